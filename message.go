@@ -9,7 +9,8 @@ import (
 	"farm/internal/program/host"
 )
 
-// Message has the address and the options of a message. Its methods return a changed copy, and Send sends it:
+// Message has the address and the options of a message. Its methods return a changed copy, and Send
+// sends it:
 //
 //	farm.To("acct-8").Send((*Account).Deposit, 30)
 //	farm.To(seat).Reply((*Order).Reserved, seat).Send((*Allocation).Reserve, farm.Namespace())
@@ -24,7 +25,8 @@ type Message struct {
 // To begins a message to a namespace. Only a method can send it.
 func To(namespace string) Message { return Message{task: Task{Namespace: namespace}} }
 
-// After makes the message a timer, which starts this long after the commit of its sender. A negative delay means now.
+// After makes the message a timer, which starts this long after the commit of its sender. A
+// negative delay means now.
 func (m Message) After(delay time.Duration) Message {
 	m.task.Delay, m.task.At = max(delay, 0), time.Time{}
 	return m
@@ -36,9 +38,9 @@ func (m Message) At(start time.Time) Message {
 	return m
 }
 
-// Named makes a message to the sender's own namespace a named timer. It replaces the object's timer of that name, which
-// then never fires, even if it is due. CancelTimer and each removal of the namespace end it too. The name has the form of a
-// task's ID.
+// Named makes a message to the sender's own namespace a named timer. It replaces the object's timer
+// of that name, which then never fires, even if it is due. CancelTimer and each removal of the
+// namespace end it too. The name has the form of a task's ID.
 func (m Message) Named(name string) Message {
 	if name == "" {
 		panic("farm.Message.Named: the name is empty")
@@ -47,16 +49,18 @@ func (m Message) Named(name string) Message {
 	return m
 }
 
-// Reply makes the message a request. Its result or its returned error reaches a method of the sender exactly once. That method
-// takes a [Reply] and then the given arguments. A request that panics is parked, and its reply follows the repair. The removal
-// of the sender cancels the reply, but not the request.
+// Reply makes the message a request. Its result or its returned error reaches a method of the
+// sender exactly once. That method takes a [Reply] and then the given arguments. A request that
+// panics is parked, and its reply follows the repair. The removal of the sender cancels the reply,
+// but not the request.
 func (m Message) Reply(method any, args ...any) Message {
 	m.reply = &host.Call{Method: method, Arguments: args}
 	return m
 }
 
-// With adds the options that are set in a task, such as Key, Queue, Timeout, Retries, Within or Unique. A request and a
-// named timer can have no ID and no unique key. The options do not apply to the reply.
+// With adds the options that are set in a task, such as Key, Queue, Timeout, Retries, Within or
+// Unique. A request and a named timer can have no ID and no unique key. The options do not apply to
+// the reply.
 func (m Message) With(options Task) Message {
 	if options.Namespace != "" || options.Call != "" {
 		panic("farm.Message.With: give the namespace to To, and the method to Send")
@@ -76,13 +80,14 @@ func (m Message) Needing(n Needs) Message {
 	return m
 }
 
-// Send sends the message, and returns the ID of its task. The message leaves if the sending method succeeds, and arrives
-// exactly once.
+// Send sends the message, and returns the ID of its task. The message leaves if the sending method
+// succeeds, and arrives exactly once.
 //
-// The method is an expression such as (*Account).Deposit, whose arguments farm's build checks. For a method of another
-// program it can be a text such as "Account.Deposit". A text without a dot names a function that a cell has declared. The message
-// runs the deployment of its namespace. If there is none, a deployed sender fails, and the message of any other
-// sender runs this program with the same shared files and grants.
+// The method is an expression such as (*Account).Deposit, whose arguments farm's build checks. For
+// a method of another program it can be a text such as "Account.Deposit". A text without a dot
+// names a function that a cell has declared. The message runs the deployment of its namespace. If
+// there is none, a deployed sender fails, and the message of any other sender runs this program
+// with the same shared files and grants.
 func (m Message) Send(method any, args ...any) string { return m.send("Message.Send", method, args) }
 
 // send is the one way of all messages. The name of the exported function begins its panics.
@@ -114,24 +119,27 @@ func (m Message) checkTies() error {
 	return nil
 }
 
-// CancelTimer ends the named timer of the running method's namespace, if that method succeeds. It does nothing if there is
-// no such timer.
+// CancelTimer ends the named timer of the running method's namespace, if that method succeeds. It
+// does nothing if there is no such timer.
 func CancelTimer(name string) {
 	check("CancelTimer", host.CurrentSender("CancelTimer").CancelTimer(name))
 }
 
-// Reply is the outcome of a request, see [Message.Reply]. T is the result of the requested method, or struct{} to ignore it.
+// Reply is the outcome of a request, see [Message.Reply]. T is the result of the requested method,
+// or struct{} to ignore it.
 //
 //	func (o *Order) Reserved(r farm.Reply[int], seat string)
 //
-// Only farm can call a method whose first parameter is a Reply, so no client can forge one. A context.Context can precede it.
+// Only farm can call a method whose first parameter is a Reply, so no client can forge one. A
+// context.Context can precede it.
 type Reply[T any] struct {
 	_       host.ReplyMark
 	Request string // the ID that Send has returned
 	Value   T      // zero unless Err is nil
-	// Err has the text of the error that the method has returned, or the reason for Unanswered. The receiver is then unchanged.
+	// Err has the text of the error that the method has returned, or the reason for Unanswered. The
+	// receiver is then unchanged.
 	Err error
-	// Unanswered reports that the request was cancelled, has passed its deadline, or was removed after a failure. An attempt
-	// may still have acted outside farm.
+	// Unanswered reports that the request was cancelled, has passed its deadline, or was removed
+	// after a failure. An attempt may still have acted outside farm.
 	Unanswered bool
 }

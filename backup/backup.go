@@ -54,9 +54,9 @@ func describe(h *fsm.BackupHeader, encrypted bool) Description {
 	return Description{h.Cluster, time.Unix(0, h.Taken), h.Index, int(h.Level), h.Version, h.Secured, encrypted, h.Bytes}
 }
 
-// Save writes a backup of a running farm to w. It contains all changes that were acknowledged before
-// the call. With keys, only the bearers of their secret parts can read it. It returns the same errors as
-// [tasks.Client.OpenBackup] and w.
+// Save writes a backup of a running farm to w. It contains all changes that were acknowledged
+// before the call. With keys, only the bearers of their secret parts can read it. It returns the
+// same errors as [tasks.Client.OpenBackup] and w.
 func Save(ctx context.Context, c *tasks.Client, w io.Writer, keys ...AgeKey) (*Description, error) {
 	return saveTo(ctx, running{c}, w, keys)
 }
@@ -111,8 +111,8 @@ func receive(ctx context.Context, from source, w io.Writer, keys []AgeKey) (*Des
 	return d, err
 }
 
-// pack checks, compresses and encrypts the bytes that a node sends. After an error the output has no
-// valid end.
+// pack checks, compresses and encrypts the bytes that a node sends. After an error the output has
+// no valid end.
 func pack(w io.Writer, from io.Reader, keys []AgeKey) (*Description, error) {
 	h, err := fsm.ReadBackupHeader(from)
 	if err != nil {

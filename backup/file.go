@@ -21,12 +21,14 @@ const (
 	nameLayout = "-20060102T150405Z.backup"
 	// partialPrefix begins the name of a file while it is written.
 	partialPrefix = ".farm-partial-"
-	// abandonedAfter is the time without a write after which a partial file belongs to a dead process.
+	// abandonedAfter is the time without a write after which a partial file belongs to a dead
+	// process.
 	abandonedAfter = 24 * time.Hour
 )
 
-// SaveFile is Save for a file that only its owner can read. The file appears, or replaces an older backup,
-// when it is complete and on disk. The error is tasks.ErrConflict if path has other content than a backup.
+// SaveFile is Save for a file that only its owner can read. The file appears, or replaces an older
+// backup, when it is complete and on disk. The error is tasks.ErrConflict if path has other content
+// than a backup.
 func SaveFile(ctx context.Context, c *tasks.Client, path string, keys ...AgeKey) (*Description, error) {
 	return saveFile(ctx, running{c}, path, keys)
 }
@@ -44,8 +46,9 @@ func saveFile(ctx context.Context, from source, path string, keys []AgeKey) (*De
 	return saveAs(ctx, from, filepath.Dir(path), keys, func(*Description) string { return path })
 }
 
-// SaveInFolder is SaveFile for a file that is named after the farm and the time. If keep is positive,
-// it then removes the oldest backups of this farm from the folder, so that keep of them remain.
+// SaveInFolder is SaveFile for a file that is named after the farm and the time. If keep is
+// positive, it then removes the oldest backups of this farm from the folder, so that keep of them
+// remain.
 func SaveInFolder(ctx context.Context, c *tasks.Client, dir string, keep int, keys ...AgeKey) (d *Description, path string, err error) {
 	return saveInFolder(ctx, running{c}, dir, keep, keys)
 }
@@ -109,8 +112,8 @@ func (w *syncingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// prune removes abandoned partial files, and all backups of a farm except for the new one and keep-1
-// others. The new one stays even if a wrong clock has given it an old name.
+// prune removes abandoned partial files, and all backups of a farm except for the new one and
+// keep-1 others. The new one stays even if a wrong clock has given it an old name.
 func prune(newest, cluster string, keep int) error {
 	dir := filepath.Dir(newest)
 	files, err := os.ReadDir(dir)

@@ -12,7 +12,8 @@ import (
 // MaxKeyBytes is the greatest size of the text that ReadKeys accepts.
 const MaxKeyBytes = 64 << 10
 
-// AgeKey is a key in the format of age. A public key can only encrypt, and a secret key can also decrypt.
+// AgeKey is a key in the format of age. A public key can only encrypt, and a secret key can also
+// decrypt.
 type AgeKey struct {
 	public age.Recipient
 	secret age.Identity // nil in a public key
@@ -27,8 +28,8 @@ func NewKey() (secret, public string, err error) {
 	return id.String(), id.Recipient().String(), nil
 }
 
-// ReadKeys reads at least one public or secret key, one on each line. It skips empty lines and lines
-// that begin with '#'. Its errors never contain the text.
+// ReadKeys reads at least one public or secret key, one on each line. It skips empty lines and
+// lines that begin with '#'. Its errors never contain the text.
 func ReadKeys(r io.Reader) (keys []AgeKey, err error) {
 	text, err := io.ReadAll(io.LimitReader(r, MaxKeyBytes+1))
 	if err != nil {

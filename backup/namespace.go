@@ -29,7 +29,8 @@ import (
 // itself, and the failed ones, count as timers that are due.
 type Timers string
 
-// Values of NamespaceOptions.Timers. Each of them gives up the replies for which the namespace waits.
+// Values of NamespaceOptions.Timers. Each of them gives up the replies for which the namespace
+// waits.
 const (
 	AllTimers    Timers = "all"    // those that have become due since the backup run now, perhaps a second time
 	FutureTimers Timers = "future" // those that have become due are given up
@@ -68,10 +69,11 @@ func (e *ChoiceError) Error() string {
 
 func (*ChoiceError) Unwrap() error { return tasks.ErrConflict }
 
-// RestoreNamespace copies one namespace of a backup into a running farm, together with its timers. It returns the
-// version that the namespace has in the backup. It loads and checks the whole backup in a temporary folder.
-// Errors include tasks.ErrNotFound if the backup lacks the namespace, tasks.ErrConflict if the farm has
-// it, and a *ChoiceError if a timer may have fired since the backup.
+// RestoreNamespace copies one namespace of a backup into a running farm, together with its timers.
+// It returns the version that the namespace has in the backup. It loads and checks the whole backup
+// in a temporary folder. Errors include tasks.ErrNotFound if the backup lacks the namespace,
+// tasks.ErrConflict if the farm has it, and a *ChoiceError if a timer may have fired since the
+// backup.
 func RestoreNamespace(ctx context.Context, c *tasks.Client, r io.Reader, name string, o NamespaceOptions) (version uint64, err error) {
 	if !slices.Contains([]Timers{"", AllTimers, FutureTimers, NoTimers}, o.Timers) {
 		return 0, fmt.Errorf("%w: the choice of timers must be all, future or none, not %q", tasks.ErrInvalid, o.Timers)
@@ -109,8 +111,9 @@ func withoutTimers(cause string) error {
 	return &ChoiceError{Cause: cause, Ways: []Way{{"to restore the namespace without timers", NoTimers}}}
 }
 
-// ReadNamespace returns the content of one namespace of a backup, for a copy with [tasks.Namespace.Import]. Like
-// an export, it has no timers. Its errors are those of [RestoreNamespace] that concern the backup.
+// ReadNamespace returns the content of one namespace of a backup, for a copy with
+// [tasks.Namespace.Import]. Like an export, it has no timers. Its errors are those of
+// [RestoreNamespace] that concern the backup.
 func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey) (*tasks.Contents, error) {
 	saved, err := readNamespace(ctx, r, name, keys)
 	if err != nil {
@@ -184,7 +187,8 @@ func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 	remarkOnLoop(ctx, s, n.name)
 }
 
-// unrepaired returns the failed tasks that the present content of a namespace can still get by a retry, the oldest first.
+// unrepaired returns the failed tasks that the present content of a namespace can still get by a
+// retry, the oldest first.
 func unrepaired(s *scheduler.State, name string) (list []*record.Task) {
 	_, _ = s.FinishedFrom("", math.MaxInt, func(t *record.Task) bool { // the empty position is always valid
 		if t.Namespace != name || t.State != record.Failed {

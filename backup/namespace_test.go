@@ -68,8 +68,8 @@ func TestRestoreNamespaceWithTimers(t *testing.T) {
 	}
 }
 
-// Only the retry of a failed timer continues its series, so a restore must not drop it. Nor may the failure stay beside the
-// restored timer, because its retry would begin a second series.
+// Only the retry of a failed timer continues its series, so a restore must not drop it. Nor may the
+// failure stay beside the restored timer, because its retry would begin a second series.
 func TestRestoreNamespaceWithAFailedTimer(t *testing.T) {
 	tier.Gate(t)
 	ctx := t.Context()

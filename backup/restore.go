@@ -30,8 +30,9 @@ type RestoreOptions struct {
 	// FailInterrupted makes the tasks fail that were running. Otherwise they are queued again.
 	FailInterrupted bool
 	// Paused lets the new farm start nothing, expire nothing and take no new work until
-	// [tasks.Client.Unpause]. Clients can read, cancel and remove meanwhile. A backup with unfinished
-	// tasks, loops or schedules gives a paused farm in any case, and so does that of a paused farm.
+	// [tasks.Client.Unpause]. Clients can read, cancel and remove meanwhile. A backup with
+	// unfinished tasks, loops or schedules gives a paused farm in any case, and so does that of a
+	// paused farm.
 	Paused bool
 
 	// NodeID is the ID of the first node; empty: a random one.
@@ -54,12 +55,12 @@ type Inventory struct {
 	Paused                bool // the new farm begins paused, see RestoreOptions.Paused
 }
 
-// Restore creates a new farm from a backup. It fills dir, which must be missing or empty, as the data
-// folder of the first node. The other nodes join that one with empty folders. Schedules skip the time
-// since the backup, and Restore logs a warning for each one that loses runs.
+// Restore creates a new farm from a backup. It fills dir, which must be missing or empty, as the
+// data folder of the first node. The other nodes join that one with empty folders. Schedules skip
+// the time since the backup, and Restore logs a warning for each one that loses runs.
 //
-// The original farm may have done the unfinished work of the backup since. So if there is any, the new farm
-// is paused until [tasks.Client.Unpause], and Restore logs that too.
+// The original farm may have done the unfinished work of the backup since. So if there is any, the
+// new farm is paused until [tasks.Client.Unpause], and Restore logs that too.
 func Restore(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (v *Inventory, err error) {
 	v = &Inventory{}
 	c := replica.RestoreConfig{Data: dir, ID: o.NodeID, FailRunning: o.FailInterrupted, KeepTokens: o.KeepTokens}

@@ -13,12 +13,12 @@ import (
 
 // Stopped is a farm whose nodes do not run. None of them can start until Close.
 type Stopped struct {
-	// Panic describes the panic of the scheduler that has ended the replay, and PanicEntry is its log
-	// entry. Backups end before that entry. Both are zero if the whole log was replayed.
+	// Panic describes the panic of the scheduler that has ended the replay, and PanicEntry is its
+	// log entry. Backups end before that entry. Both are zero if the whole log was replayed.
 	Panic      error
 	PanicEntry uint64
-	// Doubt is the reason why acknowledged changes may be missing, for example that the folders are no
-	// majority of the voters. It is empty if the folders prove that backups are complete.
+	// Doubt is the reason why acknowledged changes may be missing, for example that the folders are
+	// no majority of the voters. It is empty if the folders prove that backups are complete.
 	Doubt string
 	// Version becomes Description.Version. The caller can set it.
 	Version string
@@ -26,12 +26,13 @@ type Stopped struct {
 	farm *replica.Salvaged
 }
 
-// OpenStopped reads the data folders of stopped nodes, and changes none of them. The folder of a local or
-// embedded farm stands for all its nodes. OpenStopped replays the log up to the first entry at which the
-// scheduler panics, so it can save a farm whose nodes end with exit code 73.
+// OpenStopped reads the data folders of stopped nodes, and changes none of them. The folder of a
+// local or embedded farm stands for all its nodes. OpenStopped replays the log up to the first
+// entry at which the scheduler panics, so it can save a farm whose nodes end with exit code 73.
 //
-// It needs temporary space for two states and all logs. It fails if a node runs, if the folders belong to
-// different farms, or if they lack chunks. The caller must look at [Stopped.Doubt], and call Close.
+// It needs temporary space for two states and all logs. It fails if a node runs, if the folders
+// belong to different farms, or if they lack chunks. The caller must look at [Stopped.Doubt], and
+// call Close.
 func OpenStopped(ctx context.Context, dirs ...string) (*Stopped, error) {
 	var nodes []string
 	for _, dir := range dirs {

@@ -40,7 +40,8 @@ func newThreeNodes(t *testing.T, logStore string) (farm threeNodes) {
 	return farm
 }
 
-// run starts the nodes, calls use when all of them vote and the state has their starts, and stops them.
+// run starts the nodes, calls use when all of them vote and the state has their starts, and stops
+// them.
 func (farm threeNodes) run(t *testing.T, use func(*tasks.Client)) {
 	t.Helper()
 	nodes := make([]*replica.Node, len(farm))
@@ -148,7 +149,8 @@ func TestStoppedFarm(t *testing.T) {
 	}
 }
 
-// The farm comes from a backup, so no log has its first entries, and two nodes have begun with a snapshot.
+// The farm comes from a backup, so no log has its first entries, and two nodes have begun with a
+// snapshot.
 func testStoppedFarm(t *testing.T, first []byte, logStore string) {
 	ctx, farm := t.Context(), newThreeNodes(t, logStore)
 	dirs := farm.folders()
@@ -209,7 +211,8 @@ func testStoppedFarm(t *testing.T, first []byte, logStore string) {
 	t.Run("chunks", func(t *testing.T) { testChunksInAnyFolder(t, unflushed) })
 }
 
-// The nodes have answered the entry whose changes they cannot store, so the backup must not claim to be complete.
+// The nodes have answered the entry whose changes they cannot store, so the backup must not claim
+// to be complete.
 func testPanicInAFlush(t *testing.T, unflushed []string) {
 	problem.ProvokeBug = func(state, _ any) {
 		isStoring := bytes.Contains(debug.Stack(), []byte("(*Machine).settle("))

@@ -14,11 +14,12 @@ import (
 )
 
 const (
-	// A node needs a snapshot after it has missed laggingWrites, which are more than a log keeps, and has been down for
-	// laggingTime, after which its leader holds no entries for it.
+	// A node needs a snapshot after it has missed laggingWrites, which are more than a log keeps,
+	// and has been down for laggingTime, after which its leader holds no entries for it.
 	laggingWrites = 14
 	laggingTime   = 13 * time.Second
-	// slowSnapshotTime is the time for which a snapshot stays slow after the loss: more than ten election timeouts.
+	// slowSnapshotTime is the time for which a snapshot stays slow after the loss: more than ten
+	// election timeouts.
 	slowSnapshotTime = 8 * time.Second
 )
 
@@ -28,8 +29,9 @@ type loss struct {
 	frozen bool // they stand still and keep their connections, instead of dying
 }
 
-// duringSnapshot returns a fault that leaves a bare majority, of which one node is receiving a long snapshot. The farm
-// must accept writes again before the lost nodes return, and must not begin the snapshot again without a new leader.
+// duringSnapshot returns a fault that leaves a bare majority, of which one node is receiving a long
+// snapshot. The farm must accept writes again before the lost nodes return, and must not begin the
+// snapshot again without a new leader.
 func duringSnapshot(l loss) func(context.Context, *run, *rand.Rand) (string, error) {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		n, err := x.cluster.follower(ctx, r.IntN)
@@ -83,8 +85,8 @@ func (x *run) leaveBehind(ctx context.Context, n *node) error {
 	return errors.Join(err, sleep(ctx, time.Until(released)))
 }
 
-// beginSlowSnapshot starts a node, and waits until it receives a snapshot. The node stores that slowly until speedUp is
-// called. from is the size of its log.
+// beginSlowSnapshot starts a node, and waits until it receives a snapshot. The node stores that
+// slowly until speedUp is called. from is the size of its log.
 func (x *run) beginSlowSnapshot(ctx context.Context, n *node, from int64) (speedUp func() error, err error) {
 	slow := n.dir + ".slow"
 	if err := os.WriteFile(slow, nil, 0o600); err != nil {
@@ -97,7 +99,8 @@ func (x *run) beginSlowSnapshot(ctx context.Context, n *node, from int64) (speed
 	return func() error { return os.Remove(slow) }, err
 }
 
-// awaitWrite waits until the farm acknowledges a write. Reads do not need a majority that has caught up.
+// awaitWrite waits until the farm acknowledges a write. Reads do not need a majority that has
+// caught up.
 func (x *run) awaitWrite(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()

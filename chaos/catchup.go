@@ -106,7 +106,8 @@ func (x *run) startRewriter(ctx context.Context) (w *rewriter, stop func()) {
 	}
 }
 
-// rewritingCell returns a cell that fills the log with random variables. One further variable is large enough for chunks in files.
+// rewritingCell returns a cell that fills the log with random variables. One further variable is
+// large enough for chunks in files.
 func rewritingCell(seed int64) string {
 	var cell strings.Builder
 	var names []string
@@ -189,7 +190,8 @@ func (x *run) snapshotsOf(n *node, from int64) int {
 	return strings.Count(string(b[from:]), "this node receives a copy of the state")
 }
 
-// folderBytes returns the size of all files in a folder. Files that disappear meanwhile do not count.
+// folderBytes returns the size of all files in a folder. Files that disappear meanwhile do not
+// count.
 func folderBytes(dir string) (bytes int64) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {

@@ -113,7 +113,8 @@ func runScenarios(t *testing.T, scenarios ...Scenario) {
 	}
 	for i, sc := range scenarios {
 		t.Run(sc.Name, func(t *testing.T) {
-			// The scenarios wait most of the time, but two of them write gigabytes, which would stall the others.
+			// The scenarios wait most of the time, but two of them write gigabytes, which would
+			// stall the others.
 			if sc.Name != "catch-up" && sc.Name != "bare-majority" {
 				t.Parallel()
 			}

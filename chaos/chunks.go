@@ -23,7 +23,8 @@ import (
 	"farm/internal/credential"
 )
 
-// maxCrashJobs is the number of jobs during which a leader must reach its failpoint. A change of the leader can spoil one.
+// maxCrashJobs is the number of jobs during which a leader must reach its failpoint. A change of
+// the leader can spoil one.
 const maxCrashJobs = 5
 
 func armedPath(n *node) string { return n.dir + ".armed" }
@@ -70,7 +71,8 @@ func (x *run) wipe(n *node) error {
 	return x.cluster.spawn(n)
 }
 
-// awaitRejoined waits until a wiped node votes. The first status that shows it as healthy can still have the vote of its old folder.
+// awaitRejoined waits until a wiped node votes. The first status that shows it as healthy can still
+// have the vote of its old folder.
 func (x *run) awaitRejoined(ctx context.Context, n *node) error {
 	for range 2 {
 		if err := x.cluster.awaitHealthy(ctx); err != nil {
@@ -80,7 +82,8 @@ func (x *run) awaitRejoined(ctx context.Context, n *node) error {
 	return nil
 }
 
-// wipeNodeWithChunks runs a job while a minority is down, and wipes the leader before these nodes can fetch anything.
+// wipeNodeWithChunks runs a job while a minority is down, and wipes the leader before these nodes
+// can fetch anything.
 func wipeNodeWithChunks(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	all := x.cluster.members()
 	r.Shuffle(len(all), func(a, b int) { all[a], all[b] = all[b], all[a] })
@@ -167,7 +170,8 @@ func damageChunk(path string, r *rand.Rand) error {
 	return errors.Join(err, f.Close())
 }
 
-// noSpaceForChunks runs a job while a node cannot write chunks. The node must report that it lacks them.
+// noSpaceForChunks runs a job while a node cannot write chunks. The node must report that it lacks
+// them.
 func noSpaceForChunks(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	all := x.cluster.members()
 	n := all[r.IntN(len(all))]
@@ -193,7 +197,8 @@ func noSpaceForChunks(ctx context.Context, x *run, r *rand.Rand) (string, error)
 	return fmt.Sprintf("%s lacked %d chunks", n.id, lacking), errors.Join(err, os.Remove(armedPath(n)))
 }
 
-// backUpRemoval removes a job while a backup waits for its reader. A farm from that backup must have the files of the job.
+// backUpRemoval removes a job while a backup waits for its reader. A farm from that backup must
+// have the files of the job.
 func backUpRemoval(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err := x.runLargeJob(ctx, r, nil); err != nil {
 		return "", err
@@ -253,7 +258,8 @@ func (x *run) removeAndAwaitSpace(ctx context.Context) error {
 	})
 }
 
-// backUpDuring returns a backup. It calls change after the first byte, and reads the rest afterwards.
+// backUpDuring returns a backup. It calls change after the first byte, and reads the rest
+// afterwards.
 func (x *run) backUpDuring(ctx context.Context, dir string, change func() error) ([]byte, error) {
 	cmd := x.localCommand(ctx, dir, "backup", "-")
 	cmd.Env = append(cmd.Env, "FARM_ADDR="+strings.Join(x.cluster.proxyAddrs(), ","), "FARM_TOKEN="+x.cluster.token.Text())
@@ -277,7 +283,8 @@ func (x *run) backUpDuring(ctx context.Context, dir string, change func() error)
 	return backup, nil
 }
 
-// localCommand returns a farm command that knows none of the user's farms, and so uses the local farm in dir.
+// localCommand returns a farm command that knows none of the user's farms, and so uses the local
+// farm in dir.
 func (x *run) localCommand(ctx context.Context, dir string, args ...string) *exec.Cmd {
 	binary, err := filepath.Abs(x.options.Binary)
 	cmd := exec.CommandContext(ctx, binary, args...)

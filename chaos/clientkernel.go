@@ -24,7 +24,8 @@ type throughNotebook struct {
 	key    string
 }
 
-// adapt removes what %map lacks: its first failure ends it, and the variable takes the place of a fold.
+// adapt removes what %map lacks: its first failure ends it, and the variable takes the place of a
+// fold.
 func (*throughNotebook) adapt(p jobPlan) jobPlan { return jobPlan{Inputs: p.Inputs} }
 
 func (k *throughNotebook) start(ctx context.Context, j *clientJob) error {

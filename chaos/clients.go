@@ -14,13 +14,15 @@ import (
 	"farm/tasks"
 )
 
-// The scenario "clients" runs a generated job twice through one interface. The second time it kills the client again and
-// again, and starts it in the same way. Input N waits until the variable Gate is above N, so no kill comes too late.
+// The scenario "clients" runs a generated job twice through one interface. The second time it kills
+// the client again and again, and starts it in the same way. Input N waits until the variable Gate
+// is above N, so no kill comes too late.
 
 // clientKills is the number of kills during one job.
 const clientKills = 3
 
-// stepSource declares the function of the job. Its gaps are the gate and the distance between failing inputs.
+// stepSource declares the function of the job. Its gaps are the gate and the distance between
+// failing inputs.
 const stepSource = `
 func Step(n int) (int, error) {
 	farm.Wait(%s > n)
@@ -82,11 +84,13 @@ type jobInterface interface {
 	adapt(jobPlan) jobPlan
 	// start starts a client, and sets j.client.
 	start(ctx context.Context, j *clientJob) error
-	// find returns the ID of the job and the namespace with its gate. The ID is empty while it is not known.
+	// find returns the ID of the job and the namespace with its gate. The ID is empty while it is
+	// not known.
 	find(ctx context.Context, j *clientJob) (id, gate string)
 	// kill kills the client.
 	kill(ctx context.Context, j *clientJob, r *rand.Rand) error
-	// finish waits for the end. It returns the outcome in the farm, and what the client has given its user.
+	// finish waits for the end. It returns the outcome in the farm, and what the client has given
+	// its user.
 	finish(ctx context.Context, j *clientJob) (outcome, delivered string, err error)
 }
 

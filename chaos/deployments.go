@@ -35,10 +35,12 @@ const (
 	ownSlots     = 4 // of every second edition
 )
 
-// service is the deployment of the scenario "objects". An edition is a program with its settings, which a rollback repeats.
+// service is the deployment of the scenario "objects". An edition is a program with its settings,
+// which a rollback repeats.
 //
-// A phase begins before each deployment, and after it has returned. Each method reads the number of the phase from a file, and
-// commits later. So its log shows without any clock whether an old version has committed after the return.
+// A phase begins before each deployment, and after it has returned. Each method reads the number of
+// the phase from a file, and commits later. So its log shows without any clock whether an old
+// version has committed after the return.
 type service struct {
 	programs [objectBuilds]*tasks.Program
 	switches []*Op      // the deployments and rollbacks that have returned
@@ -59,7 +61,8 @@ func checkPrograms() error {
 	return nil
 }
 
-// startService builds the programs, deploys the first edition, and connects the client of the traffic.
+// startService builds the programs, deploys the first edition, and connects the client of the
+// traffic.
 func (x *run) startService(ctx context.Context) error {
 	admin, dir := x.load.clients[0], filepath.Join(x.dir, "object")
 	for i := range x.service.programs {
@@ -136,7 +139,8 @@ func (x *run) deploy(ctx context.Context, back bool) error {
 	return x.beginPhase(stamp(edition))
 }
 
-// whileDeploying returns the fault in which another fault strikes while an operator deploys, removes objects and retries.
+// whileDeploying returns the fault in which another fault strikes while an operator deploys,
+// removes objects and retries.
 func whileDeploying(other func(context.Context, *run, *rand.Rand) (string, error)) func(context.Context, *run, *rand.Rand) (string, error) {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		var running sync.WaitGroup
@@ -165,7 +169,8 @@ func whileDeploying(other func(context.Context, *run, *rand.Rand) (string, error
 	}
 }
 
-// startHold starts a call that cannot end before the next deployment has returned. Timers and a reply become due behind it.
+// startHold starts a call that cannot end before the next deployment has returned. Timers and a
+// reply become due behind it.
 func (x *run) startHold(ctx context.Context, running *sync.WaitGroup) error {
 	const delay = 1000
 	name := fmt.Sprint("probe-", x.lastNumber.Add(1))
@@ -186,8 +191,8 @@ func (x *run) startHold(ctx context.Context, running *sync.WaitGroup) error {
 	})
 }
 
-// removeObjects removes two objects from outside, whose timers must end with them. Their logs are lost, so their calls stay
-// out of the history.
+// removeObjects removes two objects from outside, whose timers must end with them. Their logs are
+// lost, so their calls stay out of the history.
 func (x *run) removeObjects(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*healthLimit)
 	defer cancel()

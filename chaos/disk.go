@@ -174,9 +174,9 @@ func (x *run) damage(ctx context.Context, n *node, file string, how func(path st
 	return fmt.Sprintf("%s: detected (%s); %s", what, found, replaced), err
 }
 
-// awaitOtherLeader waits until the other nodes have a leader without a node that was killed. That leader has all
-// acknowledged entries. Otherwise the node could lose the end of its log, and then help to elect a node
-// that never had those entries. farm does not promise to survive that.
+// awaitOtherLeader waits until the other nodes have a leader without a node that was killed. That
+// leader has all acknowledged entries. Otherwise the node could lose the end of its log, and then
+// help to elect a node that never had those entries. farm does not promise to survive that.
 func (x *run) awaitOtherLeader(ctx context.Context, killed *node) error {
 	if all := len(x.cluster.members()); 2*(all-1) <= all {
 		return nil

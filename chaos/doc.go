@@ -1,4 +1,5 @@
-// Package chaos injects faults into a real farm and checks that farm keeps its promises. It is not meant for users.
+// Package chaos injects faults into a real farm and checks that farm keeps its promises. It is not
+// meant for users.
 //
 // The package consists of five parts:
 //

@@ -58,8 +58,8 @@ func (x *run) awaitCrash(ctx context.Context, n *node, point string) error {
 	}
 }
 
-// crashSuccessor makes a transfer of the leadership fail. The leader refuses all proposals meanwhile,
-// and then goes on in the same term. Tasks that end in that time must not stay running.
+// crashSuccessor makes a transfer of the leadership fail. The leader refuses all proposals
+// meanwhile, and then goes on in the same term. Tasks that end in that time must not stay running.
 func crashSuccessor(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	leader, err := x.awaitLeader(ctx)
 	if err != nil {

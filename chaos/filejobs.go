@@ -10,15 +10,16 @@ import (
 	"strings"
 )
 
-// The two jobs of the scenario "files". Input N writes the first half of the file N.out, waits until the gate of
-// its phase exists, and writes the rest. The file ends with a line that has N and a number that differs for each
-// attempt. That line is also the result.
+// The two jobs of the scenario "files". Input N writes the first half of the file N.out, waits
+// until the gate of its phase exists, and writes the rest. The file ends with a line that has N and
+// a number that differs for each attempt. That line is also the result.
 
 // fileWork describes one of these jobs.
 type fileWork struct {
 	kind   string
 	inputs int // in the full form of the scenario
-	// prepare writes the code and the inputs into the client's folder, and returns the client's arguments.
+	// prepare writes the code and the inputs into the client's folder, and returns the client's
+	// arguments.
 	prepare func(j *fileJob) (verb string, args []string, err error)
 	// body returns what the file of an input has before its last line.
 	body func(n int) []byte
@@ -83,7 +84,8 @@ func Add(line string) string {
 func main() {}
 `
 
-// commandScript starts a process in another session while it waits. Only the worker ends that process.
+// commandScript starts a process in another session while it waits. Only the worker ends that
+// process.
 const commandScript = `#!/bin/sh
 echo begun >$1.out
 gate=gates/JOB.$(($1 / PHASE))
@@ -156,8 +158,9 @@ func writeFiles(dir string, files map[string][]byte) error {
 	return nil
 }
 
-// outputProblems checks the output files in a folder, and returns a text for each fault. Each file must be whole.
-// lines has the results of the job, or is nil. If it has them, the folder needs exactly the files that they name.
+// outputProblems checks the output files in a folder, and returns a text for each fault. Each file
+// must be whole. lines has the results of the job, or is nil. If it has them, the folder needs
+// exactly the files that they name.
 func (w *fileWork) outputProblems(dir string, lines []string) (problems []string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && (lines != nil || !os.IsNotExist(err)) {

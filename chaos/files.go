@@ -24,7 +24,8 @@ import (
 
 const (
 	fileQueue = "files"
-	// fileSlots is the number of slots that a job with files may use. The others are for the traffic.
+	// fileSlots is the number of slots that a job with files may use. The others are for the
+	// traffic.
 	fileSlots = 2 * machineSlots
 )
 
@@ -59,7 +60,8 @@ var (
 	}}
 )
 
-// phaseInputs returns the number of inputs that each gate holds. The last gate opens after the last strike.
+// phaseInputs returns the number of inputs that each gate holds. The last gate opens after the last
+// strike.
 func (j *fileJob) phaseInputs() int { return j.inputs/(len(j.strikes)+1) + 1 }
 
 func (c *cluster) gatesPath() string { return filepath.Join(c.options.dir, "gates") }
@@ -128,8 +130,8 @@ func (j *fileJob) startClient() error {
 	return err
 }
 
-// strikeAll first kills the client while its job lacks most inputs. Each further strike follows the opening
-// of a gate, while tasks finish. It returns the names of the victims.
+// strikeAll first kills the client while its job lacks most inputs. Each further strike follows the
+// opening of a gate, while tasks finish. It returns the names of the victims.
 func (j *fileJob) strikeAll(ctx context.Context, r *rand.Rand) (killed []string, err error) {
 	if _, err := j.await(ctx, "the job has tasks", func(job *tasks.Job) bool { return job.Total > 0 }); err != nil {
 		return nil, err
@@ -183,8 +185,9 @@ func (j *fileJob) clientError() error {
 	return err
 }
 
-// awaitPhase is awaitResults while some gates are closed. A change of the leader can reorder the inputs that are on their way, so
-// inputs of later phases can fill all slots. If the job stands still, they may pass until it has reached the goal.
+// awaitPhase is awaitResults while some gates are closed. A change of the leader can reorder the
+// inputs that are on their way, so inputs of later phases can fill all slots. If the job stands
+// still, they may pass until it has reached the goal.
 func (j *fileJob) awaitPhase(ctx context.Context, goal uint64) error {
 	allGates := filepath.Join(j.x.cluster.gatesPath(), j.id+".all")
 	for done := uint64(0); done < goal; {
@@ -238,7 +241,8 @@ func (j *fileJob) report(when string, problems []string) {
 	}
 }
 
-// killMachine kills a machine in the middle of an attempt, and starts it again with the same folder.
+// killMachine kills a machine in the middle of an attempt, and starts it again with the same
+// folder.
 func (j *fileJob) killMachine(ctx context.Context, r *rand.Rand) error {
 	c := j.x.cluster
 	var victim *machine
@@ -276,7 +280,8 @@ func (j *fileJob) awaitNone(ctx context.Context, what string, list func() []stri
 	return ctx.Err()
 }
 
-// processesIn describes the processes whose current folder is in dir, and whose command line contains a text.
+// processesIn describes the processes whose current folder is in dir, and whose command line
+// contains a text.
 func processesIn(dir, text string) (found []string) {
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = real
@@ -316,8 +321,8 @@ func (j *fileJob) check(ctx context.Context) error {
 	return err
 }
 
-// checkResults waits until the client exits. It checks the results and the output files, and that no process or
-// file of the job remains on the machines.
+// checkResults waits until the client exits. It checks the results and the output files, and that
+// no process or file of the job remains on the machines.
 func (j *fileJob) checkResults(ctx context.Context) (*tasks.Job, error) {
 	x, cl := j.x, j.x.load.clients[0]
 	if err := j.awaitResults(ctx, uint64(j.inputs)); err != nil {
@@ -356,7 +361,8 @@ func (j *fileJob) checkResults(ctx context.Context) (*tasks.Job, error) {
 		j.awaitNone(ctx, "files on the machines", func() []string { return leftovers(work) }))
 }
 
-// checkRelease drops the tasks of the job. The farm must then have no chunk of their inputs and outputs.
+// checkRelease drops the tasks of the job. The farm must then have no chunk of their inputs and
+// outputs.
 func (j *fileJob) checkRelease(ctx context.Context) error {
 	var outputs, inputs []byte
 	for n := range j.inputs {

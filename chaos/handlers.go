@@ -36,8 +36,8 @@ type handlerInput struct {
 	Fail     bool          // fail without further retries
 }
 
-// Worker serves handlers or runs a client, and never returns, if the harness started this process for that
-// purpose. Otherwise it does nothing. The main function of the farm command calls it.
+// Worker serves handlers or runs a client, and never returns, if the harness started this process
+// for that purpose. Otherwise it does nothing. The main function of the farm command calls it.
 func Worker() {
 	runOrder()
 	addrs := os.Getenv(workerVariable)

@@ -8,8 +8,8 @@ import (
 
 // storeIntervalSource is the program of the scenario "stretches". Its gap is blockWidth.
 //
-// Each round advances the stencil of stencilAlone, and moves a random amount to a random member. The
-// stencil would give the right result even if a store mixed two attempts of a round, but the
+// Each round advances the stencil of stencilAlone, and moves a random amount to a random member.
+// The stencil would give the right result even if a store mixed two attempts of a round, but the
 // balances would then lose their sum of zero. The ballast is large enough to travel in chunks.
 //
 // A task that sees a wrong state counts a flaw. After a panic, a retry would hide that state.

@@ -117,8 +117,8 @@ func (s *storeIntervalRun) start(ctx context.Context, rounds int, every time.Dur
 // stored one.
 func isAhead(l *tasks.Loop) bool { return l.RunningRound > l.Done+1 && !l.Storing }
 
-// survive lets the loop meet a kill between two stores, and one during a store. It then stops the loop.
-// A short scenario has only one of the two kills.
+// survive lets the loop meet a kill between two stores, and one during a store. It then stops the
+// loop. A short scenario has only one of the two kills.
 func (s *storeIntervalRun) survive(ctx context.Context, kill faultFunc, r *rand.Rand) error {
 	moments := []func(context.Context) error{s.compareAhead, s.awaitStore}
 	r.Shuffle(len(moments), func(i, j int) { moments[i], moments[j] = moments[j], moments[i] })

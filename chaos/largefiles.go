@@ -30,7 +30,8 @@ type largeJob struct {
 	outputs map[string][]byte // expected content by name
 }
 
-// withLargeFiles returns a fault that runs between a job with large files and a check of all such jobs.
+// withLargeFiles returns a fault that runs between a job with large files and a check of all such
+// jobs.
 func withLargeFiles(inject func(context.Context, *run, *rand.Rand) (string, error)) func(context.Context, *run, *rand.Rand) (string, error) {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		if len(x.largeJobs) == 0 {
@@ -165,7 +166,8 @@ func chunksOf(n *node) map[chunk.Hash]bool {
 	return found
 }
 
-// awaitCopies waits until all nodes have intact files of the same chunks, and returns those in ascending order.
+// awaitCopies waits until all nodes have intact files of the same chunks, and returns those in
+// ascending order.
 func (x *run) awaitCopies(ctx context.Context) ([]chunk.Hash, error) {
 	var chunks map[chunk.Hash]bool
 	var problem error

@@ -12,7 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// ledgerModel describes all accounts of a ledger as one object. The input of an operation is an *Op.
+// ledgerModel describes all accounts of a ledger as one object. The input of an operation is an
+// *Op.
 var ledgerModel = porcupine.Model{
 	Init: func() any {
 		var accounts [ledgerAccounts]Account

@@ -18,8 +18,9 @@ const linearLimit = 2 * time.Minute
 // counterState is a namespace with a number, and perhaps a large string of equal letters.
 type counterState struct{ number, letter int }
 
-// counterModel describes the calls on a counterState. A write of the string also counts, so that its
-// answer gives its position. Such writes are slow, and the search could not try all orders of a dozen.
+// counterModel describes the calls on a counterState. A write of the string also counts, so that
+// its answer gives its position. Such writes are slow, and the search could not try all orders of a
+// dozen.
 var counterModel = porcupine.Model{
 	Init: func() any { return counterState{} },
 	Step: func(state, input, output any) (bool, any) {

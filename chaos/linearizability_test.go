@@ -6,8 +6,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// TestOverlappingLargeWrites checks a history in which twelve writes are always under way. Each takes
-// effect just before it returns, and a read follows it at once.
+// TestOverlappingLargeWrites checks a history in which twelve writes are always under way. Each
+// takes effect just before it returns, and a read follows it at once.
 func TestOverlappingLargeWrites(t *testing.T) {
 	var calls []porcupine.Operation
 	for n := 1; n <= 300; n++ {

@@ -13,8 +13,9 @@ import (
 	"farm/internal/chunk/chunkdir"
 )
 
-// crashStaged kills a command that has staged chunks in the folder of its local farm, and repeats it. Then it damages the
-// chunks of that farm, which must refuse the results until the job has run again.
+// crashStaged kills a command that has staged chunks in the folder of its local farm, and repeats
+// it. Then it damages the chunks of that farm, which must refuse the results until the job has run
+// again.
 func crashStaged(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	j, err := x.newLargeJob(r)
 	if err != nil {
@@ -61,7 +62,8 @@ func (x *run) runLocally(ctx context.Context, j *largeJob, id string) error {
 	return nil
 }
 
-// localArgs returns the arguments of a command that runs the job under an ID, which also names the folder of its outputs.
+// localArgs returns the arguments of a command that runs the job under an ID, which also names the
+// folder of its outputs.
 func (j *largeJob) localArgs(id string) []string {
 	args := []string{"run", "--id", id, "--out-dir", id, "--keep-files"}
 	for _, name := range j.inputs {
@@ -70,7 +72,8 @@ func (j *largeJob) localArgs(id string) []string {
 	return append(args, "--", "dd", "if={}", "of={}.out", "bs=65536", "conv=swab")
 }
 
-// localFiles returns the files among the chunks of the job's local farm whose node and name match two patterns.
+// localFiles returns the files among the chunks of the job's local farm whose node and name match
+// two patterns.
 func (j *largeJob) localFiles(node, name string) []string {
 	paths, _ := filepath.Glob(filepath.Join(j.dir, datafolder.Local, node, chunkdir.Name, name)) // the patterns are valid
 	return paths

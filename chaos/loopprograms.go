@@ -16,8 +16,8 @@ type loopProgram struct {
 	alone  func(n, rounds int) (x []float64) // computes all n elements
 }
 
-// loopLibrary has a halo exchange and an all-reduce. Their receivers overwrite what the cell reads, so
-// a message that overtakes a cell changes the result. Its gap is blockWidth.
+// loopLibrary has a halo exchange and an all-reduce. Their receivers overwrite what the cell reads,
+// so a message that overtakes a cell changes the result. Its gap is blockWidth.
 const loopLibrary = `import ("farm"; "sort")
 
 const width = %d
@@ -218,8 +218,8 @@ func gradientAlone(n, rounds int) []float64 {
 	return x
 }
 
-// pageRank ranks pages with two links each. Every seventh page has none, and shares its rank with all.
-// The damping is weak, so that a wrong round still shows at the end.
+// pageRank ranks pages with two links each. Every seventh page has none, and shares its rank with
+// all. The damping is weak, so that a wrong round still shows at the end.
 var pageRank = loopProgram{name: "pagerank", alone: pageRankAlone, source: `
 var inbox = map[int][]float64{}
 

@@ -11,18 +11,20 @@ import (
 	"farm/tasks"
 )
 
-// The scenario "loops" advances a program by one loop of ordinary rounds for each kind of kill. When a
-// loop has begun, its client dies, and then nodes die. The loop must end without a client. The same
-// command must then find it, and run no further round.
+// The scenario "loops" advances a program by one loop of ordinary rounds for each kind of kill.
+// When a loop has begun, its client dies, and then nodes die. The loop must end without a client.
+// The same command must then find it, and run no further round.
 
 const (
-	// loopParts is the approximate number of parts in one loop. It keeps the loop running until the kills.
+	// loopParts is the approximate number of parts in one loop. It keeps the loop running until the
+	// kills.
 	loopParts = 200
 	// minLoopIterations times gradientPhases is the least number of rounds of a loop.
 	minLoopIterations = 2
 	// endlessRounds is the limit of a loop that ends by a vote.
 	endlessRounds = 1_000_000
-	// eachRound is an interval with which all rounds are ordinary. The variables then show the round for a kill.
+	// eachRound is an interval with which all rounds are ordinary. The variables then show the
+	// round for a kill.
 	eachRound = "1ms"
 )
 
@@ -109,8 +111,9 @@ func (l *loopRun) loop(ctx context.Context, kill faultFunc, r *rand.Rand) (kille
 	return killedIn, nil
 }
 
-// awaitRound waits until the first context has reached a round, and returns its present round. Each change
-// of that context renews the time limit, because a large all-reduce takes minutes on a busy machine.
+// awaitRound waits until the first context has reached a round, and returns its present round. Each
+// change of that context renews the time limit, because a large all-reduce takes minutes on a busy
+// machine.
 func (l *loopRun) awaitRound(ctx context.Context, goal int) (reached int, err error) {
 	first := l.farm().Namespace(l.group.Names()[0])
 	var version uint64

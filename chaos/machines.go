@@ -103,7 +103,8 @@ func (c *cluster) machineProblem(ready map[string]bool) error {
 	return nil
 }
 
-// listedWorker returns a worker as the leader lists it, or nil. answered is false if no leader answers.
+// listedWorker returns a worker as the leader lists it, or nil. answered is false if no leader
+// answers.
 func (c *cluster) listedWorker(ctx context.Context, name string) (w *api.WorkerInfo, answered bool) {
 	l := c.leader(ctx)
 	if l == nil {
@@ -152,7 +153,8 @@ func (x *run) checkUnlisted(ctx context.Context, name string) error {
 	return ctx.Err()
 }
 
-// checkMachines checks that only machines have run tasks. It then stops them, which must leave nothing behind.
+// checkMachines checks that only machines have run tasks. It then stops them, which must leave
+// nothing behind.
 func (x *run) checkMachines(ctx context.Context, ends map[string]*tasks.Info) error {
 	machines := x.cluster.runningMachines()
 	if len(machines) == 0 {
@@ -174,8 +176,8 @@ func (x *run) checkMachines(ctx context.Context, ends map[string]*tasks.Info) er
 
 // ---- faults ----
 
-// A mishap takes its marathon from a machine. meanwhile must run while the machine is out of action. The
-// mishap returns its evidence when the farm has as many machines as before.
+// A mishap takes its marathon from a machine. meanwhile must run while the machine is out of
+// action. The mishap returns its evidence when the farm has as many machines as before.
 type mishap func(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhile func() error) (string, error)
 
 // onMachine returns the fault in which a mishap strikes a machine during a marathon and a map.
@@ -208,7 +210,8 @@ func onMachine(strike mishap, withLeader bool) func(context.Context, *run, *rand
 	}
 }
 
-// endBy returns the mishap that ends a machine with a signal. Its replacement has the same name or a new one.
+// endBy returns the mishap that ends a machine with a signal. Its replacement has the same name or
+// a new one.
 func endBy(sig syscall.Signal) mishap {
 	return func(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhile func() error) (string, error) {
 		old, name := m.machine, m.machine.name
@@ -231,7 +234,8 @@ func endBy(sig syscall.Signal) mishap {
 	}
 }
 
-// freezeMachine stops a machine until another one has its marathon. The old attempt then goes on, and tries to save.
+// freezeMachine stops a machine until another one has its marathon. The old attempt then goes on,
+// and tries to save.
 func freezeMachine(ctx context.Context, x *run, _ *rand.Rand, m *marathon, meanwhile func() error) (string, error) {
 	if err := m.machine.proc.signal(syscall.SIGSTOP); err != nil {
 		return "", err
@@ -263,12 +267,13 @@ func cutMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhil
 	return fmt.Sprintf("%s had no network (connections refused: %v)", m.machine.name, bad.refuse), x.awaitMove(ctx, m)
 }
 
-// patientSteps is the number of steps after which a marathon is old enough for a wait of about 15 seconds.
+// patientSteps is the number of steps after which a marathon is old enough for a wait of about 15
+// seconds.
 const patientSteps = quickSteps + 14
 
-// interruptMachine disconnects a machine only until the farm waits for its marathon, which must then go on in
-// the same attempt. It finally stops the machine, because this attempt never ends. After a kill, the farm would wait
-// again, since the connection leads through a proxy.
+// interruptMachine disconnects a machine only until the farm waits for its marathon, which must
+// then go on in the same attempt. It finally stops the machine, because this attempt never ends.
+// After a kill, the farm would wait again, since the connection leads through a proxy.
 func interruptMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhile func() error) (string, error) {
 	passes := func(steps int) error {
 		return x.waitUntil(ctx, "the long task goes on", func() bool { return m.observe(ctx) && (m.moved() || len(m.saved) >= steps) })

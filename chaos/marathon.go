@@ -10,10 +10,11 @@ import (
 	"farm/tasks"
 )
 
-// A marathon is a long task that saves a checkpoint after each step. The checkpoint lists the attempt that
-// made each step, and the task returns this list. Its first attempt never ends, so a fault cannot come too
-// late. After each save it reports the step and the attempt as its progress, which tells the harness that farm has acknowledged the step.
-// Before each save it loads the checkpoint again, to notice if another attempt has replaced it.
+// A marathon is a long task that saves a checkpoint after each step. The checkpoint lists the
+// attempt that made each step, and the task returns this list. Its first attempt never ends, so a
+// fault cannot come too late. After each save it reports the step and the attempt as its progress,
+// which tells the harness that farm has acknowledged the step. Before each save it loads the
+// checkpoint again, to notice if another attempt has replaced it.
 const marathonSource = `import (
 	"farm"
 	"fmt"
@@ -119,8 +120,8 @@ func (x *run) awaitMove(ctx context.Context, m *marathon) error {
 	return err
 }
 
-// checkMarathon waits for the end of a marathon. Its result must have each acknowledged step, and it must
-// have changed its namespace once.
+// checkMarathon waits for the end of a marathon. Its result must have each acknowledged step, and
+// it must have changed its namespace once.
 func (x *run) checkMarathon(ctx context.Context, m *marathon) (evidence string, err error) {
 	id := m.task.ID
 	if err := x.waitUntil(ctx, "task "+id+" ends", func() bool { return m.observe(ctx) && m.info.State.Final() }); err != nil {
@@ -176,7 +177,8 @@ func Slow(i int) int {
 func Collect(i int) { seen = append(seen, i) }`
 )
 
-// startFoldedMap submits a map with a fold, and returns its ID, which is also the namespace of the fold.
+// startFoldedMap submits a map with a fold, and returns its ID, which is also the namespace of the
+// fold.
 func (x *run) startFoldedMap(ctx context.Context) (string, error) {
 	cl, id := x.load.clients[0], fmt.Sprint("folded-", x.lastNumber.Add(1))
 	if _, err := cl.Run(ctx, x.load.withEngine(tasks.Task{Namespace: id, Source: foldSource})); err != nil {

@@ -120,7 +120,8 @@ func (a *objectAudit) check(lives []life) {
 	}
 }
 
-// checkVersions checks that each line comes from an edition of its phase, and returns the invocations.
+// checkVersions checks that each line comes from an edition of its phase, and returns the
+// invocations.
 func (a *objectAudit) checkVersions(l life) (invocations []invocation) {
 	for _, line := range l.Log {
 		var e invocation
@@ -140,7 +141,8 @@ func (a *objectAudit) checkVersions(l life) (invocations []invocation) {
 	return invocations
 }
 
-// checkCalls checks that only successful calls and requests have lines, and that their places agree with what the clients saw.
+// checkCalls checks that only successful calls and requests have lines, and that their places agree
+// with what the clients saw.
 func (a *objectAudit) checkCalls(namespace string, invocations []invocation) {
 	var latestStart time.Duration
 	for i, e := range invocations {
@@ -164,13 +166,15 @@ func (a *objectAudit) checkCalls(namespace string, invocations []invocation) {
 	}
 }
 
-// promiseOfMessage has the lines of timers and replies, each with the promise that a wrong one breaks.
+// promiseOfMessage has the lines of timers and replies, each with the promise that a wrong one
+// breaks.
 var promiseOfMessage = map[string]string{
 	lineRing: promiseTimers, lineWake: promiseTimers, lineHear: promiseReplies,
 	objectType + "Mishear": promiseReplies, // a reply with a wrong outcome
 }
 
-// checkMessages checks that exactly those timers and replies have arrived that the object was still expecting.
+// checkMessages checks that exactly those timers and replies have arrived that the object was still
+// expecting.
 func (a *objectAudit) checkMessages(namespace string, invocations []invocation) {
 	expected := map[invocation]bool{}
 	disarm := func() { maps.DeleteFunc(expected, func(e invocation, _ bool) bool { return e.method == lineRing }) }

@@ -129,7 +129,8 @@ func peekOldLeader(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	})
 }
 
-// countElsewhere counts until another worker than the given one has done it, and returns that worker.
+// countElsewhere counts until another worker than the given one has done it, and returns that
+// worker.
 func (x *run) countElsewhere(ctx context.Context, cl *tasks.Client, namespace, avoided string) (worker string, err error) {
 	err = x.waitUntil(ctx, "another worker holds "+namespace, func() bool {
 		limited, cancel := context.WithTimeout(ctx, patience)

@@ -9,7 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// The calls of deployed objects. Each kind is a method in testdata/object, and most take Arg as a delay in milliseconds.
+// The calls of deployed objects. Each kind is a method in testdata/object, and most take Arg as a
+// delay in milliseconds.
 const (
 	objectType = "Object."
 
@@ -24,7 +25,8 @@ const (
 
 const (
 	objectNamespaces = 5
-	// objectDelay limits the delays in milliseconds. It is about the time between two calls of an object, so that timers race with them.
+	// objectDelay limits the delays in milliseconds. It is about the time between two calls of an
+	// object, so that timers race with them.
 	objectDelay = 200
 )
 

@@ -13,9 +13,10 @@ import (
 	"farm/tasks"
 )
 
-// The three stages of the scenario "pipelines". The first one writes half of a file, waits at the gate of its phase, and ends
-// the file and its output with a word that differs for each attempt. The later stages copy all that they get into their
-// products. So the total shows from which attempts its parts come. The last input fails at its gate until it is repaired.
+// The three stages of the scenario "pipelines". The first one writes half of a file, waits at the
+// gate of its phase, and ends the file and its output with a word that differs for each attempt.
+// The later stages copy all that they get into their products. So the total shows from which
+// attempts its parts come. The last input fails at its gate until it is repaired.
 
 const cleanScript = `#!/bin/sh
 echo begun >$1.out
@@ -36,7 +37,8 @@ const totalScript = `#!/bin/sh
 while read input n id; do echo $input $n $id $(cat $n.square); done
 `
 
-// totalOf returns the output that a plain loop over the later stages makes of the first stage's output.
+// totalOf returns the output that a plain loop over the later stages makes of the first stage's
+// output.
 func totalOf(cleaned string) string {
 	var total strings.Builder
 	n := 0
@@ -48,7 +50,8 @@ func totalOf(cleaned string) string {
 	return total.String()
 }
 
-// pipeline is a run of these stages. Its fileJob follows the second stage, and its client waits for the last one.
+// pipeline is a run of these stages. Its fileJob follows the second stage, and its client waits for
+// the last one.
 type pipeline struct {
 	*fileJob
 	clean, total string // IDs of the other stages
@@ -57,7 +60,8 @@ type pipeline struct {
 // farmCommand runs the farm command on some farm, and returns its standard output.
 type farmCommand func(ctx context.Context, args ...string) (string, error)
 
-// duringPipeline is the fault that kills a machine, the leader and the client during a pipeline, and takes a backup.
+// duringPipeline is the fault that kills a machine, the leader and the client during a pipeline,
+// and takes a backup.
 func duringPipeline(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	n := x.lastNumber.Add(1)
 	p := &pipeline{clean: fmt.Sprint("clean-", n), total: fmt.Sprint("total-", n)}

@@ -21,7 +21,8 @@ var (
 	endsOfNodes    = []faultFunc{rollingRestart, drainNodes, stopNodesTogether}
 )
 
-// throughPlannedEnds returns the fault that runs the loop with some code and an interval through some ends.
+// throughPlannedEnds returns the fault that runs the loop with some code and an interval through
+// some ends.
 func throughPlannedEnds(code storeIntervalCode, every time.Duration, ends []faultFunc) faultFunc {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		s, err := prepareStoreIntervals(ctx, x, code, every)
@@ -118,7 +119,8 @@ func drainNodes(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	return "each node was drained and killed", nil
 }
 
-// whileDrained drains a worker as "farm worker drain" does, lets restart replace it, and ends the drain.
+// whileDrained drains a worker as "farm worker drain" does, lets restart replace it, and ends the
+// drain.
 func (x *run) whileDrained(ctx context.Context, name string, restart func() error) error {
 	farm := x.load.clients[0]
 	if _, err := farm.DrainWorker(ctx, name, false); err != nil {

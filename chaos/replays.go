@@ -9,11 +9,12 @@ import (
 	"farm/tasks"
 )
 
-// witnessSource is the cell of a witness: a task that is certain to run on a node when that node dies.
+// witnessSource is the cell of a witness: a task that is certain to run on a node when that node
+// dies.
 //
-// The tasks of the traffic take a millisecond, so a kill can miss all of them, and the run would show
-// nothing about replays. The first attempt of a witness reports that it has begun, and outlasts each
-// wait of the harness. Later attempts end at once.
+// The tasks of the traffic take a millisecond, so a kill can miss all of them, and the run would
+// show nothing about replays. The first attempt of a witness reports that it has begun, and
+// outlasts each wait of the harness. Later attempts end at once.
 const witnessSource = `import ("farm"; "time")
 if farm.Attempt() == 1 {
 	farm.Progress(0, 1)
@@ -24,8 +25,8 @@ if farm.Attempt() == 1 {
 const maxWitnesses = 200
 
 // placeWitness returns a witness that has begun on the victim. A label would also tie the replay to
-// that node. So witnesses fill the slots of other nodes until one reaches the victim, and the others
-// are then cancelled.
+// that node. So witnesses fill the slots of other nodes until one reaches the victim, and the
+// others are then cancelled.
 func (x *run) placeWitness(ctx context.Context, victim *node) (*tasks.Submitted, error) {
 	var misplaced []*tasks.Submitted
 	for range maxWitnesses {
@@ -45,7 +46,8 @@ func (x *run) placeWitness(ctx context.Context, victim *node) (*tasks.Submitted,
 	return nil, fmt.Errorf("none of %d tasks has begun on %s", maxWitnesses, victim.id)
 }
 
-// beginsOn waits for the first attempt of a witness, and reports whether it has begun on the victim.
+// beginsOn waits for the first attempt of a witness, and reports whether it has begun on the
+// victim.
 func (x *run) beginsOn(ctx context.Context, witness *tasks.Submitted, victim *node) (placed bool, err error) {
 	err = x.waitUntil(ctx, "a long task runs", func() bool {
 		i, err := witness.Get(ctx)
@@ -98,9 +100,9 @@ func (x *run) checkReplays(ends map[string]*tasks.Info) {
 	x.checked("%d tasks were replayed on surviving nodes", x.report.Replayed)
 }
 
-// wasReplayed reports whether the record of a task shows that it has lost a worker, and has succeeded
-// on another one. The number of the attempt would not do: it also rises after a retry, and when a
-// worker returns a task that it has not begun.
+// wasReplayed reports whether the record of a task shows that it has lost a worker, and has
+// succeeded on another one. The number of the attempt would not do: it also rises after a retry,
+// and when a worker returns a task that it has not begun.
 func wasReplayed(i *tasks.Info) bool {
 	return i.State == tasks.Succeeded && slices.ContainsFunc(i.Causes, func(stored string) bool {
 		_, cause := warning.SplitCause(stored)

@@ -27,8 +27,8 @@ type RunOptions struct {
 	Engine   string        // engine for all cells, yaegi or ssa; empty means the farm's default
 	Duration time.Duration // minimum time in which faults are injected; each is injected at least once
 	Keep     bool          // keep the run's folder even without violations
-	// OldBinary is the path of the farm command of the last release, for the scenario "versions". If it
-	// is empty, Run builds the command from the Git history.
+	// OldBinary is the path of the farm command of the last release, for the scenario "versions".
+	// If it is empty, Run builds the command from the Git history.
 	OldBinary string
 	// Logf, if not nil, receives progress messages.
 	Logf func(format string, args ...any)
@@ -245,10 +245,12 @@ func (x *run) injectFaults(ctx context.Context) error {
 	return nil
 }
 
-// maxRounds is how often a run repeats its faults at most, if they have not had the effect that it needs.
+// maxRounds is how often a run repeats its faults at most, if they have not had the effect that it
+// needs.
 const maxRounds = 3
 
-// lacksEvidence reports whether the scenario needs an effect that its random faults have not had yet.
+// lacksEvidence reports whether the scenario needs an effect that its random faults have not had
+// yet.
 func (x *run) lacksEvidence() bool {
 	return x.scenario.needsRefusals && x.mostRefused == 0 || x.scenario.needsDamage && x.damagesFound.Load() == 0
 }
@@ -317,8 +319,8 @@ func (x *run) reportUnhealthy(ctx context.Context, when string, err error) error
 	return err
 }
 
-// tearDown stops all processes. It deletes the run's folder, unless the run has ended with a failure or found a
-// violation, or o.Keep is set.
+// tearDown stops all processes. It deletes the run's folder, unless the run has ended with a
+// failure or found a violation, or o.Keep is set.
 func (x *run) tearDown(failure error) error {
 	for _, cl := range x.load.clientsOrNone() {
 		_ = cl.Close()

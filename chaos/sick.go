@@ -15,8 +15,9 @@ import (
 	"farm/tasks"
 )
 
-// The job of the scenario "sick". It runs a tool that each machine has in a folder of its own. The tool waits at a gate
-// until the farm has met each illness, so that the healthy machines cannot finish the job before.
+// The job of the scenario "sick". It runs a tool that each machine has in a folder of its own. The
+// tool waits at a gate until the farm has met each illness, so that the healthy machines cannot
+// finish the job before.
 
 const (
 	toolName    = "shout"
@@ -24,7 +25,8 @@ const (
 	sickRetries = 2
 )
 
-// toolScript writes its input in capitals, and then once more as it is. It ends with exit code 0 whatever happens.
+// toolScript writes its input in capitals, and then once more as it is. It ends with exit code 0
+// whatever happens.
 const toolScript = `#!/bin/sh
 trap 'echo partial; exit 0' HUP
 out=${1#in/}.out
@@ -71,7 +73,8 @@ func (c *cluster) removeWork(m *machine) error {
 	return nil
 }
 
-// hangUp sends SIGHUP to all processes of a machine. Parents come before their children, so the witness comes before the commands.
+// hangUp sends SIGHUP to all processes of a machine. Parents come before their children, so the
+// witness comes before the commands.
 func (c *cluster) hangUp(m *machine) error {
 	all := []int{m.proc.pid()}
 	for i := 0; i < len(all); i++ {
@@ -85,7 +88,8 @@ func (c *cluster) hangUp(m *machine) error {
 	return nil
 }
 
-// sickInput returns the file of an input. One in eight is too large for its output to wait in memory.
+// sickInput returns the file of an input. One in eight is too large for its output to wait in
+// memory.
 func sickInput(n int) []byte {
 	lines := 1 + n
 	if n%8 == 0 {
@@ -160,7 +164,8 @@ func (j *sickJob) infect(ctx context.Context, midway bool) error {
 	return nil
 }
 
-// awaitCauses waits until the farm names each sick machine in the cause of an attempt. It returns these causes.
+// awaitCauses waits until the farm names each sick machine in the cause of an attempt. It returns
+// these causes.
 func (j *sickJob) awaitCauses(ctx context.Context) (string, error) {
 	var evidence []string
 	for i, ill := range illnesses {

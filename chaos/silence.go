@@ -131,7 +131,8 @@ func (x *run) checkSilence(ctx context.Context, n *node, silence func() (string,
 		if err != nil {
 			return "", fmt.Errorf("task %s: %w", h.ID, err)
 		}
-		// A healthy worker can return a cell before it starts, and the silent node can then receive it.
+		// A healthy worker can return a cell before it starts, and the silent node can then receive
+		// it.
 		otherCause := func(cause string) bool { return !strings.Contains(cause, "worker "+n.id+" was lost") }
 		switch {
 		case on[h.ID] == n.id && i.Attempt > 1:

@@ -13,7 +13,8 @@ import (
 	"syscall"
 )
 
-// socketInode returns the inode of the socket that is bound to local and connected to remote, or "".
+// socketInode returns the inode of the socket that is bound to local and connected to remote, or
+// "".
 func socketInode(local, remote *net.TCPAddr) string {
 	if inode, err := queryInode(local, remote); err == nil {
 		return inode
@@ -21,7 +22,8 @@ func socketInode(local, remote *net.TCPAddr) string {
 	return searchInode(local, remote)
 }
 
-// sockDiagByFamily is the type of the messages below. The manual page sock_diag(7) describes their fields.
+// sockDiagByFamily is the type of the messages below. The manual page sock_diag(7) describes their
+// fields.
 const sockDiagByFamily = 20
 
 // socketID is struct inet_diag_sockid. Its ports and addresses are in network order.
@@ -83,8 +85,9 @@ func queryInode(local, remote *net.TCPAddr) (string, error) {
 	return strconv.FormatUint(uint64(answer.Inode), 10), nil
 }
 
-// searchInode reads the table of all sockets, which takes many milliseconds. On a busy machine, nodes can give up their
-// connections meanwhile, and open new ones faster than the proxies identify them.
+// searchInode reads the table of all sockets, which takes many milliseconds. On a busy machine,
+// nodes can give up their connections meanwhile, and open new ones faster than the proxies identify
+// them.
 func searchInode(local, remote *net.TCPAddr) string {
 	b, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {

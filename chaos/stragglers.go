@@ -13,8 +13,9 @@ import (
 	"farm/tasks"
 )
 
-// The job of the scenario "stragglers". It runs a tool that each machine has in a folder of its own. The tool writes half of
-// its file, and waits at a gate until the slow and the hung machine have inputs. The rest differs between the machines.
+// The job of the scenario "stragglers". It runs a tool that each machine has in a folder of its
+// own. The tool writes half of its file, and waits at a gate until the slow and the hung machine
+// have inputs. The rest differs between the machines.
 
 const (
 	stragglerInputs   = 30
@@ -53,8 +54,8 @@ var stragglerWork = fileWork{kind: "stragglers", printed: programWork.printed, b
 	return append(stragglerInput(n), bytes.ToUpper(stragglerInput(n))...)
 }}
 
-// withStragglers is the fault that runs a job while one machine hangs, one is slow and one fails. The leader dies when
-// the first second attempt has started.
+// withStragglers is the fault that runs a job while one machine hangs, one is slow and one fails.
+// The leader dies when the first second attempt has started.
 func withStragglers(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	id := fmt.Sprint("stragglers-", x.lastNumber.Add(1))
 	j := &fileJob{fileWork: &stragglerWork, x: x, id: id, dir: filepath.Join(x.dir, id), inputs: stragglerInputs}

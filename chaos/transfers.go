@@ -43,7 +43,8 @@ var banking = map[string]int{opTransfer: 10, opAbort: 2, opUpdate: 5, opHandlerT
 // Account is the state of an account. Changes makes all its states different.
 type Account struct{ Money, Changes int }
 
-// afterTransfer returns two accounts after a transfer of amount, or of all the money if there is less.
+// afterTransfer returns two accounts after a transfer of amount, or of all the money if there is
+// less.
 func afterTransfer(from, to Account, amount int) (Account, Account) {
 	amount = min(amount, from.Money)
 	return Account{from.Money - amount, from.Changes + 1}, Account{to.Money + amount, to.Changes + 1}
@@ -95,8 +96,8 @@ func accountNames(ledger string, accounts []int) (names []string) {
 	return names
 }
 
-// ledgerCall makes a call of the mix banking. Its cells use the default engine, because yaegi cannot
-// import namespaces.
+// ledgerCall makes a call of the mix banking. Its cells use the default engine, because yaegi
+// cannot import namespaces.
 func (l *load) ledgerCall(patient, ctx context.Context, c *tasks.Client, o *Op, r *rand.Rand) {
 	var err error
 	o.Namespace, err = l.present(fmt.Sprint("ledger-", r.IntN(ledgers)), func(name string) error {

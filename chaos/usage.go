@@ -20,7 +20,8 @@ const (
 	childGoroutines = 4
 )
 
-// usage returns the present resource usage, with the maximum over all nodes. own leaves out their pools of children.
+// usage returns the present resource usage, with the maximum over all nodes. own leaves out their
+// pools of children.
 func (x *run) usage(ctx context.Context) (all, own Usage) {
 	live := x.cluster.running()
 	for _, n := range live {
@@ -49,8 +50,9 @@ func (u Usage) atLeast(other Usage) Usage {
 	}
 }
 
-// withoutPool subtracts the files and goroutines that a node needs for its pool of children. The pool is a cache,
-// which new code fills at any time. Children beyond its size are a leak, so they still count.
+// withoutPool subtracts the files and goroutines that a node needs for its pool of children. The
+// pool is a cache, which new code fills at any time. Children beyond its size are a leak, so they
+// still count.
 func (u Usage) withoutPool(children int) Usage {
 	pooled := min(children, openfiles.ProcessesFor(nodeSlots))
 	u.Files -= pooled * childFiles

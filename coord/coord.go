@@ -52,15 +52,15 @@ func (c *Channel[T]) Receive() (value T, ok bool) {
 	return takeFirst(&c.Values), true
 }
 
-// Close marks the end of the values. In a message, it takes effect after the earlier messages of the
-// same sender that wait for room.
+// Close marks the end of the values. In a message, it takes effect after the earlier messages of
+// the same sender that wait for room.
 func (c *Channel[T]) Close() {
 	c.Closed = true
 	recordClose(c.full())
 }
 
-// Barrier lets a number of parties work in rounds. Each party calls Arrive at the end of a task, and
-// Wait at the beginning of its next one.
+// Barrier lets a number of parties work in rounds. Each party calls Arrive at the end of a task,
+// and Wait at the beginning of its next one.
 type Barrier struct {
 	Parties int
 	Arrived int // parties that have arrived in the current round
@@ -108,8 +108,8 @@ func (c *Counter) Add(n int) int {
 func (c *Counter) Wait(n int) { wait(c.Value >= n) }
 
 // Reduction combines one value of each party in each round, and gives all of them the result, like
-// allreduce in MPI. It combines the values in the order of the parties, so that a sum of floats does
-// not depend on the order of arrival.
+// allreduce in MPI. It combines the values in the order of the parties, so that a sum of floats
+// does not depend on the order of arrival.
 type Reduction[T any] struct {
 	Parties int
 	Parts   map[int]T // values of the current round, by party
@@ -117,8 +117,9 @@ type Reduction[T any] struct {
 	Value   T         // result of the newest complete round
 }
 
-// Add contributes the value of a party, which is a number from 0 to Parties-1. It returns the number
-// of the round, beginning with 1. If the party has already contributed, Add waits for the next round.
+// Add contributes the value of a party, which is a number from 0 to Parties-1. It returns the
+// number of the round, beginning with 1. If the party has already contributed, Add waits for the
+// next round.
 func (r *Reduction[T]) Add(party int, value T, combine func(a, b T) T) (round int) {
 	if party < 0 || party >= r.Parties {
 		panic("coord: the party must be a number from 0 to Parties-1")

@@ -23,9 +23,9 @@
 // program earlier, so these must not fail without the environment.
 //
 // If a disk fails or hangs, the program ends, like any farm node, because the farm cannot guarantee
-// the stored data any more. It also ends, with exit code 73, if a bug makes farm's scheduler panic. That
-// happens again at each Open, and [farm/backup.OpenStopped] or "farm backup --data" then saves the data.
-// Without a Logger, the reason for such an end goes to standard error.
+// the stored data any more. It also ends, with exit code 73, if a bug makes farm's scheduler panic.
+// That happens again at each Open, and [farm/backup.OpenStopped] or "farm backup --data" then saves
+// the data. Without a Logger, the reason for such an end goes to standard error.
 package embedded
 
 import (
@@ -56,7 +56,8 @@ const (
 	// silent leader lost. A single replica elects itself after this time.
 	singleHeartbeat  = 20 * time.Millisecond
 	clusterHeartbeat = 300 * time.Millisecond
-	// stopTimeout is the maximum time that Close waits for running tasks, and for the return of the rest.
+	// stopTimeout is the maximum time that Close waits for running tasks, and for the return of the
+	// rest.
 	stopTimeout = 14 * time.Second
 )
 
@@ -73,16 +74,16 @@ var (
 
 var mainCalled atomic.Bool
 
-// init takes over a child process, so that the packages which import this one are not initialized there. Cells run on
-// another goroutine, because this one is locked to its thread.
+// init takes over a child process, so that the packages which import this one are not initialized
+// there. Cells run on another goroutine, because this one is locked to its thread.
 func init() {
 	var child sync.WaitGroup
 	child.Go(worker.Child)
 	child.Wait()
 }
 
-// Main enables this program to run cells in child processes, which execute the program again. Call it first in main.
-// In tests, call it in TestMain.
+// Main enables this program to run cells in child processes, which execute the program again. Call
+// it first in main. In tests, call it in TestMain.
 func Main() { mainCalled.Store(true) }
 
 // Options configure a farm. The zero value contains the defaults.
@@ -93,13 +94,15 @@ type Options struct {
 	// Slots is the number of cells that can run at the same time. 0 means the number of
 	// CPUs.
 	Slots int
-	// CPUs and Memory, in bytes, are what the farm offers to cells that ask for them. 0 means the CPUs
-	// that the program may use, and its memory less a reserve. Resources has the units of each counted
-	// resource, such as {"licence": {"a", "b"}}. With three replicas, the first one runs all such cells.
+	// CPUs and Memory, in bytes, are what the farm offers to cells that ask for them. 0 means the
+	// CPUs that the program may use, and its memory less a reserve. Resources has the units of each
+	// counted resource, such as {"licence": {"a", "b"}}. With three replicas, the first one runs
+	// all such cells.
 	CPUs      int
 	Memory    int64
 	Resources map[string][]string
-	// Allow lets the farm run programs and commands. They cannot reach its folder. An open farm refuses to allow commands.
+	// Allow lets the farm run programs and commands. They cannot reach its folder. An open farm
+	// refuses to allow commands.
 	Allow worker.Allowance
 	// Logger receives the log of the nodes. Nil discards it.
 	Logger *slog.Logger
@@ -109,8 +112,8 @@ type Options struct {
 	// HTTP contains the addresses at which the replicas serve /metrics, /livez and /readyz, one for
 	// each replica. Without them, the farm has no HTTP listener.
 	HTTP []string
-	// TraceEndpoint is the URL of a collector for OTLP over HTTP. With it, tasks continue the traces
-	// of their submitters.
+	// TraceEndpoint is the URL of a collector for OTLP over HTTP. With it, tasks continue the
+	// traces of their submitters.
 	TraceEndpoint string
 }
 

@@ -21,7 +21,8 @@ var all []int
 
 func Add(n int) []int { all = append(all, n); return all }`
 
-// squares is a worker whose handler "square" fails for the inputs in bad, and holds back those in held.
+// squares is a worker whose handler "square" fails for the inputs in bad, and holds back those in
+// held.
 type squares struct {
 	mu   sync.Mutex
 	bad  map[int]bool
@@ -51,8 +52,8 @@ func (s *squares) set(bad map[int]bool, held map[int]chan struct{}) {
 	s.bad, s.held = bad, held
 }
 
-// serveSquares returns a farm with the handlers "square", "nothing", "same", and "halve", which also submits
-// tasks to its job.
+// serveSquares returns a farm with the handlers "square", "nothing", "same", and "halve", which
+// also submits tasks to its job.
 func serveSquares(t *testing.T) (*tasks.Client, *squares) {
 	c, s, mux := open(t, t.TempDir(), embedded.Options{Replicas: 1, Slots: 1}).Client(), &squares{}, tasks.NewMux()
 	tasks.Declare[int, int]("square", tasks.Task{}).Handle(mux, s.square)
@@ -209,8 +210,8 @@ func TestMapOfHandlersContinues(t *testing.T) {
 	}
 }
 
-// The fold also gets the results of the tasks that the handler submits to the job for itself, but not
-// those of other handlers. A handler without a result has the result null.
+// The fold also gets the results of the tasks that the handler submits to the job for itself, but
+// not those of other handlers. A handler without a result has the result null.
 func TestMapOfHandlersWithOtherResults(t *testing.T) {
 	tier.Gate(t)
 	c, _ := serveSquares(t)

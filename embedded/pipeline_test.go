@@ -21,8 +21,9 @@ import (
 	"farm/tasks"
 )
 
-// Each stage of a generated pipeline mixes its numbers into one, in the same way for all kinds of work. An input fails if its
-// result is a multiple of the stage's number bad, but only until the first retry.
+// Each stage of a generated pipeline mixes its numbers into one, in the same way for all kinds of
+// work. An input fails if its result is a multiple of the stage's number bad, but only until the
+// first retry.
 
 // mixSource is the code of cells and programs. A program fails by a crash, which divides its batch.
 const mixSource = `
@@ -194,7 +195,8 @@ func newPipelineFarm(t *testing.T) *pipelineFarm {
 	return f
 }
 
-// prepare returns the map of a stage. ids has the jobs up to its own, and name tells its work from that of other pipelines.
+// prepare returns the map of a stage. ids has the jobs up to its own, and name tells its work from
+// that of other pipelines.
 func (f *pipelineFarm) prepare(name string, s stagePlan, ids []string, inputs []int, reuse bool) *tasks.MapRun {
 	jobs := func(indexes []int) (list []string) {
 		for _, i := range indexes {
@@ -227,7 +229,8 @@ func (f *pipelineFarm) prepare(name string, s stagePlan, ids []string, inputs []
 	return f.Map(m, tasks.Values(inputs))
 }
 
-// start starts a pipeline, and returns its jobs. It waits for the last one like the last command of a pipe.
+// start starts a pipeline, and returns its jobs. It waits for the last one like the last command of
+// a pipe.
 func (f *pipelineFarm) start(t *testing.T, name string, plan []stagePlan, inputs []int, reuse bool, want [][]wanted) (ids []string) {
 	for i, s := range plan {
 		ids = append(ids, tasks.NewID())
@@ -321,7 +324,8 @@ func (f *pipelineFarm) checkFaults(t *testing.T, rnd *rand.Rand, plan []stagePla
 	f.compareAll(t, plan, ids, inputs, loop(plan, inputs, false))
 }
 
-// checkEdits repeats a pipeline after edits. Programs and commands must compute exactly the work that is new.
+// checkEdits repeats a pipeline after edits. Programs and commands must compute exactly the work
+// that is new.
 func (f *pipelineFarm) checkEdits(t *testing.T, rnd *rand.Rand, plan []stagePlan, inputs []int) {
 	for i := range plan {
 		plan[i].bad = 0

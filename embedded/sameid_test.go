@@ -11,8 +11,8 @@ import (
 	"farm/tasks"
 )
 
-// A task can end while another submission with its ID is on its way into the log. That submission is a
-// conflict, and never gets the result of the first.
+// A task can end while another submission with its ID is on its way into the log. That submission
+// is a conflict, and never gets the result of the first.
 func TestOtherWorkWhileTaskEnds(t *testing.T) {
 	tier.Gate(t)
 	c, _ := serveSquares(t)

@@ -11,8 +11,8 @@ import (
 	"farm/internal/work/names"
 )
 
-// This file finds the mistakes for which a farm fails the sender of a message. They end the test, because the code under test
-// could take a returned error for an answer.
+// This file finds the mistakes for which a farm fails the sender of a message. They end the test,
+// because the code under test could take a returned error for an answer.
 
 // These limits are from package taskopts, which programs do not contain.
 const (
@@ -71,8 +71,8 @@ func (f *Farm) checkSent(call *delivery, r *host.Recording) error {
 	return nil
 }
 
-// checkMessage checks the options of a message. Of a message to a method, it also checks the address,
-// and the arguments if the farm knows the receiver.
+// checkMessage checks the options of a message. Of a message to a method, it also checks the
+// address, and the arguments if the farm knows the receiver.
 func (f *Farm) checkMessage(m Message) error {
 	if err := checkOptions(&m.Task, f.now); err != nil {
 		return err

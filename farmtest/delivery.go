@@ -26,10 +26,11 @@ type delivery struct {
 	round     *roundState      // nil outside a loop
 }
 
-// Advance moves the farm's clock, and delivers the messages in the order of their times. That clock begins at the time of New.
+// Advance moves the farm's clock, and delivers the messages in the order of their times. That clock
+// begins at the time of New.
 //
-// Advance does not move time.Now. If the methods read that, run the test in [testing/synctest.Test],
-// and move both clocks to each time at which a timer is due:
+// Advance does not move time.Now. If the methods read that, run the test in
+// [testing/synctest.Test], and move both clocks to each time at which a timer is due:
 //
 //	time.Sleep(24 * time.Hour) // returns at once
 //	f.Advance(24 * time.Hour)
@@ -53,7 +54,8 @@ func (f *Farm) Advance(by time.Duration) {
 	f.now = end
 }
 
-// next returns the message that starts or expires first, with that time. It returns nil if there is none.
+// next returns the message that starts or expires first, with that time. It returns nil if there is
+// none.
 func (f *Farm) next() (first *delivery, at time.Time) {
 	consider := func(d *delivery, event time.Time) {
 		if first == nil || event.Before(at) {
@@ -79,7 +81,8 @@ func (f *Farm) canStart(d *delivery) bool {
 	return len(d.After) == 0 || !slices.ContainsFunc(f.waiting, func(x *delivery) bool { return slices.Contains(d.After, x.ID) })
 }
 
-// isDuplicate reports whether another task has the ID or the unique key of a new message. A call passes its own key on.
+// isDuplicate reports whether another task has the ID or the unique key of a new message. A call
+// passes its own key on.
 func (f *Farm) isDuplicate(d, sentBy *delivery) bool {
 	key := d.Unique.Key
 	if isUsed := f.usedIDs[d.ID] != nil; isUsed || key == "" {

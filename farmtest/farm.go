@@ -19,11 +19,12 @@ import (
 //	f.Advance(15 * time.Minute)
 //	order := farmtest.Object[Order](f, "order-1")
 //
-// A method that returns an error changes nothing. The test fails if no caller or reply hears that error, and if a method panics.
-// It also fails if a farm could not store a field, or would refuse the address, the options or the arguments of a message.
-// Each call finds the fields as a new process would, so those with the tag `farm:"-"` are zero.
-// Messages follow their start times, deadlines, retries, IDs, unique keys and dependencies, but no backoffs or limits.
-// A Farm is not safe for concurrent use.
+// A method that returns an error changes nothing. The test fails if no caller or reply hears that
+// error, and if a method panics. It also fails if a farm could not store a field, or would refuse
+// the address, the options or the arguments of a message. Each call finds the fields as a new
+// process would, so those with the tag `farm:"-"` are zero. Messages follow their start times,
+// deadlines, retries, IDs, unique keys and dependencies, but no backoffs or limits. A Farm is not
+// safe for concurrent use.
 type Farm struct {
 	// Args stands for the flag --arg of "farm deploy". Each method can read it with farm.Arg.
 	Args map[string]string
@@ -40,8 +41,8 @@ type Farm struct {
 	readable map[string]bool // the methods that have passed checkMark
 }
 
-// New returns a farm without objects. The receivers are values such as &Order{}, of which only the types count. Messages to
-// other types and all other subtasks keep waiting.
+// New returns a farm without objects. The receivers are values such as &Order{}, of which only the
+// types count. Messages to other types and all other subtasks keep waiting.
 func New(t testing.TB, receivers ...any) *Farm {
 	t.Helper()
 	f := &Farm{t: t, structs: map[string]*host.TestObject{}, objects: map[string]*host.TestObject{}, now: time.Now(),
@@ -58,7 +59,8 @@ func New(t testing.TB, receivers ...any) *Farm {
 	return f
 }
 
-// Object returns the object in a namespace, or nil if no call has created it or if it has been removed.
+// Object returns the object in a namespace, or nil if no call has created it or if it has been
+// removed.
 func Object[T any](f *Farm, namespace string) *T {
 	f.t.Helper()
 	if f.objects[namespace] == nil {
@@ -72,8 +74,8 @@ func Object[T any](f *Farm, namespace string) *T {
 	return object
 }
 
-// Call calls a method as a client does, and then delivers messages until none is due. The method is as for farm.Message.Send.
-// Call returns its result, which is nil if it has none, and its error.
+// Call calls a method as a client does, and then delivers messages until none is due. The method is
+// as for farm.Message.Send. Call returns its result, which is nil if it has none, and its error.
 func (f *Farm) Call(namespace string, method any, args ...any) (result any, err error) {
 	f.t.Helper()
 	v, err := f.run(f.newCall(namespace, method, args))
@@ -104,7 +106,8 @@ func (f *Farm) checkCall(namespace string, method any) string {
 	return name
 }
 
-// Pause holds back the messages, replies and timers for a namespace, like a slow worker. Their deadlines still pass.
+// Pause holds back the messages, replies and timers for a namespace, like a slow worker. Their
+// deadlines still pass.
 func (f *Farm) Pause(namespace string) { f.paused[namespace] = true }
 
 // Resume ends a pause, and delivers messages until none is due.

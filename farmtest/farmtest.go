@@ -1,5 +1,6 @@
-// Package farmtest lets a unit test call methods without a farm. A [Farm] keeps objects, and delivers their messages, replies
-// and timers. [Run] returns the messages of a single call, and the test decides when they arrive:
+// Package farmtest lets a unit test call methods without a farm. A [Farm] keeps objects, and
+// delivers their messages, replies and timers. [Run] returns the messages of a single call, and the
+// test decides when they arrive:
 //
 //	effects := farmtest.Run("acct-7", func() { err = account.Pay("acct-8", 30) })
 //	deposit := effects.Messages[0] // for acct-8, with the Call "Account.Deposit" and the Arguments []any{30}
@@ -25,18 +26,20 @@ type Effects struct {
 	Removed  bool      // it has called farm.RemoveNamespace
 }
 
-// Message is a message, a timer or another subtask. Its ID is the result of the function that has sent it.
+// Message is a message, a timer or another subtask. Its ID is the result of the function that has
+// sent it.
 type Message struct {
 	farm.Task
 	farm.Needs
 	farm.Options
-	// Arguments are deep copies of the arguments of a message, with their types. A task from farm.Submit
-	// has Inputs instead.
+	// Arguments are deep copies of the arguments of a message, with their types. A task from
+	// farm.Submit has Inputs instead.
 	Arguments []any
 }
 
-// Run calls a function as if it were a method in the namespace, and returns its effects. These include the effects of the
-// goroutines that the function starts. On a farm, they happen only if the method succeeds.
+// Run calls a function as if it were a method in the namespace, and returns its effects. These
+// include the effects of the goroutines that the function starts. On a farm, they happen only if
+// the method succeeds.
 func Run(namespace string, call func()) Effects {
 	r := &host.Recording{Namespace: namespace}
 	record(r, call)
@@ -65,9 +68,10 @@ func messageOf(s host.Sent) Message {
 	return m
 }
 
-// Deliver calls the method of the message on the struct to which receiver points, in the message's namespace. It copies
-// and converts the arguments as a farm does, and ignores all options. If the arguments do not fit, or if the method returns
-// an error, Deliver returns that error and no effects. Unlike a farm, it does not restore the fields then.
+// Deliver calls the method of the message on the struct to which receiver points, in the message's
+// namespace. It copies and converts the arguments as a farm does, and ignores all options. If the
+// arguments do not fit, or if the method returns an error, Deliver returns that error and no
+// effects. Unlike a farm, it does not restore the fields then.
 func (m Message) Deliver(receiver any) (effects Effects, err error) {
 	call := host.TestCall{Method: m.Call, Inputs: m.Inputs, Arguments: m.Arguments}
 	effects = Run(m.Namespace, func() { _, err = call.Run(receiver) })
@@ -77,8 +81,9 @@ func (m Message) Deliver(receiver any) (effects Effects, err error) {
 	return effects, nil
 }
 
-// recordings has the recording of each running call of Run, by the address of its labels. The labels for profiles are the
-// only state that a goroutine passes on to the goroutines that it starts.
+// recordings has the recording of each running call of Run, by the address of its labels. The
+// labels for profiles are the only state that a goroutine passes on to the goroutines that it
+// starts.
 var recordings sync.Map
 
 func init() {

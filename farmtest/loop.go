@@ -22,9 +22,9 @@ func (r *roundState) placeOf(namespace string) round.Place {
 	return round.Place{Round: r.number, Position: slices.Index(r.group, namespace), Group: r.group}
 }
 
-// Loop stands for a step with --rounds. Each round calls the method in all namespaces of the group, and
-// then delivers their messages. Loop returns the number of complete rounds. It ends early if all
-// namespaces call farm.VoteToStop in one round, or with the first error of the method.
+// Loop stands for a step with --rounds. Each round calls the method in all namespaces of the group,
+// and then delivers their messages. Loop returns the number of complete rounds. It ends early if
+// all namespaces call farm.VoteToStop in one round, or with the first error of the method.
 func (f *Farm) Loop(group []string, rounds int, method any, args ...any) (done int, err error) {
 	f.t.Helper()
 	distinct := slices.Compact(slices.Sorted(slices.Values(group)))

@@ -22,8 +22,9 @@ import (
 // ErrNotFound is the error of [Farm.Read] for a missing object.
 var ErrNotFound = errors.New("not found")
 
-// Read is like [Farm.Call] for a read. It creates no object, and delivers no message. The test fails
-// if the method lacks the line //farm:read in its comment, changes a field, or sends a message.
+// Read is like [Farm.Call] for a read. It creates no object, and delivers no message. The test
+// fails if the method lacks the line //farm:read in its comment, changes a field, or sends a
+// message.
 func (f *Farm) Read(namespace string, method any, args ...any) (result any, err error) {
 	f.t.Helper()
 	name := f.checkCall(namespace, method)

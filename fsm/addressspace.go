@@ -39,8 +39,8 @@ func reserveAddressSpace(path string, open func(bytes int) error) (bytes int, er
 	return 0, fmt.Errorf("%w: %d MiB are free, but the state in %s needs %d MiB", ErrAddressSpace, free>>20, path, 2*minimum>>20)
 }
 
-// MaxBytes returns the size up to which the state file can grow. It is less than MaxStateBytes if the
-// process has little address space.
+// MaxBytes returns the size up to which the state file can grow. It is less than MaxStateBytes if
+// the process has little address space.
 func (m *Machine) MaxBytes() int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -22,8 +22,8 @@ func emptyStore(t *testing.T) *store {
 	return st
 }
 
-// commitAt writes records at a feature level. It returns the bytes of the written pages, and the number
-// of reports of progress.
+// commitAt writes records at a feature level. It returns the bytes of the written pages, and the
+// number of reports of progress.
 func commitAt(t *testing.T, st *store, level uint64, records map[string][]byte) (written int64, reports int) {
 	g := overlay.NewGeneration(nil)
 	for key, value := range records {
@@ -37,7 +37,8 @@ func commitAt(t *testing.T, st *store, level uint64, records map[string][]byte) 
 	return st.db.Stats().TxStats.PageAlloc - before, reports
 }
 
-// A change of a chunk does not write its large neighbours again, and a large removal shows its progress.
+// A change of a chunk does not write its large neighbours again, and a large removal shows its
+// progress.
 func TestChunksAreStoredApart(t *testing.T) {
 	const n = 32
 	st := emptyStore(t)

@@ -23,8 +23,9 @@ type Applied struct {
 	Effects     []record.Effect // valid until OnApply returns
 }
 
-// EntryError is the panic value if a committed entry cannot be applied, and MachineOptions.Fatal has
-// returned. All replicas have the same entry, so the machine can neither fetch a better copy nor skip it.
+// EntryError is the panic value if a committed entry cannot be applied, and MachineOptions.Fatal
+// has returned. All replicas have the same entry, so the machine can neither fetch a better copy
+// nor skip it.
 type EntryError struct {
 	Index   uint64
 	Command int    // position of the command in the entry, also 0 for the clock; -1 if the entry cannot be decoded

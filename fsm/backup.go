@@ -59,8 +59,8 @@ func (h *BackupHeader) Encode() []byte {
 	return append(b, sum[:]...)
 }
 
-// ReadBackupHeader reads a backup up to its snapshot. The error can be ErrNotBackup, ErrNewerFormat,
-// ErrCorrupt or an error of r.
+// ReadBackupHeader reads a backup up to its snapshot. The error can be ErrNotBackup,
+// ErrNewerFormat, ErrCorrupt or an error of r.
 func ReadBackupHeader(r io.Reader) (*BackupHeader, error) {
 	const fixed = len(backupMagic) + 3
 	b := make([]byte, fixed+math.MaxUint16+sha256.Size)
@@ -102,7 +102,8 @@ func (h *BackupHeader) CopySnapshot(w io.Writer, r io.Reader) error {
 
 // OpenBackup returns a snapshot with all entries that were applied before the call, and its header
 // without Version and Taken. One goroutine can read the snapshot while another closes it. It blocks
-// nothing, but the state file cannot reuse space until it is closed (see PinnedBytes), and the files of its chunks remain.
+// nothing, but the state file cannot reuse space until it is closed (see PinnedBytes), and the
+// files of its chunks remain.
 func (m *Machine) OpenBackup(ctx context.Context) (*BackupHeader, io.ReadCloser, error) {
 	if err := m.flush(ctx); err != nil {
 		return nil, nil, err

@@ -20,7 +20,8 @@ import (
 //	           the bytes of those chunks, in the order of their hashes
 //	32 bytes   SHA-256 of the snapshot and the chunks
 //
-// BackupHeader.Bytes includes both. So the whole still ends with its checksum, which is all that a client checks.
+// BackupHeader.Bytes includes both. So the whole still ends with its checksum, which is all that a
+// client checks.
 
 // restoredChunksPerWrite is the number of chunks that a restore holds in memory.
 const restoredChunksPerWrite = 32
@@ -125,7 +126,8 @@ func (m *Machine) restoreBackup(h *BackupHeader, r io.Reader) error {
 	return whole.nothingFollows()
 }
 
-// restoreChunkFiles reads and stores the chunks that the state has in files, and returns their number.
+// restoreChunkFiles reads and stores the chunks that the state has in files, and returns their
+// number.
 func (m *Machine) restoreChunkFiles(r *snapshotReader) (restored int, err error) {
 	_, t, err := m.openStream()
 	if err != nil {

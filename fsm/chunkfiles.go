@@ -13,14 +13,15 @@ import (
 	"farm/scheduler"
 )
 
-// The state names chunks whose bytes are in files beside it. The machine tells a ChunkKeeper which files those are. It
-// never waits for a file, so neither the state nor its hash depends on the files that a node has.
+// The state names chunks whose bytes are in files beside it. The machine tells a ChunkKeeper which
+// files those are. It never waits for a file, so neither the state nor its hash depends on the
+// files that a node has.
 
 // chunkFilesPerPage is the number of records of such chunks that are read at a time.
 const chunkFilesPerPage = 1024
 
-// ChunkKeeper keeps the files of chunks in step with the state. Changed and Replaced run with the state locked for
-// writing, so they must not block or call the machine.
+// ChunkKeeper keeps the files of chunks in step with the state. Changed and Replaced run with the
+// state locked for writing, so they must not block or call the machine.
 type ChunkKeeper interface {
 	// Changed reports that the state has gained or lost a chunk in a file.
 	Changed(h chunk.Hash)
@@ -54,7 +55,8 @@ func (ownFiles) Replaced() {}
 
 func (f ownFiles) Read(_ context.Context, h chunk.Hash) ([]byte, error) { return f.dir.Read(h) }
 
-// InChunkFile reports whether a chunk that the state has, or that a pin keeps, is stored in a file. Call it only inside View.
+// InChunkFile reports whether a chunk that the state has, or that a pin keeps, is stored in a file.
+// Call it only inside View.
 func (m *Machine) InChunkFile(h chunk.Hash) bool { return m.overlay.InChunkFile(h) }
 
 // ReadChunk returns a chunk of the state, also from its file, or nil. Call it only inside View.
@@ -65,8 +67,8 @@ func (m *Machine) ReadChunk(h chunk.Hash) []byte {
 	return m.Part(h)
 }
 
-// EachChunkFile calls visit with the chunks that the state has in files, some at a time, and returns its first error.
-// The state can change between the calls.
+// EachChunkFile calls visit with the chunks that the state has in files, some at a time, and
+// returns its first error. The state can change between the calls.
 func (m *Machine) EachChunkFile(visit func([]chunk.Hash) error) error {
 	for from := ""; ; {
 		var page []chunk.Hash
@@ -126,8 +128,8 @@ type chunkFile struct {
 	size uint64
 }
 
-// chunkFilesAfter returns the next page of the chunks that the snapshot has in files. The first call passes nil, and each
-// later call passes the previous result. An empty page is the end.
+// chunkFilesAfter returns the next page of the chunks that the snapshot has in files. The first
+// call passes nil, and each later call passes the previous result. An empty page is the end.
 func (t *snapshotStream) chunkFilesAfter(previous []chunkFile) (page []chunkFile, err error) {
 	from := overlay.ChunkFilePrefix
 	if len(previous) > 0 {

@@ -12,7 +12,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// A file is in use while the state has its chunk, in memory or on disk, and while a pin or a backup reads that state.
+// A file is in use while the state has its chunk, in memory or on disk, and while a pin or a backup
+// reads that state.
 func TestUnusedChunkFiles(t *testing.T) {
 	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	defer mustClose(t, m)

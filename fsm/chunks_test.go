@@ -118,7 +118,8 @@ func TestBudgetOfSmallChunks(t *testing.T) {
 	})
 }
 
-// After each period the state file knows the last applied entry, whether it contains the entry or not.
+// After each period the state file knows the last applied entry, whether it contains the entry or
+// not.
 func TestSkippedFlushRecordsItsEntry(t *testing.T) {
 	for _, c := range []struct {
 		level           uint64

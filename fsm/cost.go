@@ -8,8 +8,9 @@ import (
 	"farm/internal/work/problem"
 )
 
-// A flush needs far more memory than the changed bytes: the scheduler encodes its tasks only then, and bbolt holds a new
-// copy of each page on which a record changes. The cost of a generation is an estimate of that memory, in bytes.
+// A flush needs far more memory than the changed bytes: the scheduler encodes its tasks only then,
+// and bbolt holds a new copy of each page on which a record changes. The cost of a generation is an
+// estimate of that memory, in bytes.
 const (
 	recordCopies = 3       // in the overlay, with the checksum, and on a page
 	recordCost   = 256     // the entries of a record in the lists of the overlay and of bbolt
@@ -23,7 +24,8 @@ const (
 // flushCostLimit returns the cost at which a generation takes no further entry.
 func flushCostLimit() int { return int(min(maxFlushCost, memory.PartOfLimit(flushCostPart))) }
 
-// costMeter follows the cost of the current generation. Its zero value belongs to an empty generation.
+// costMeter follows the cost of the current generation. Its zero value belongs to an empty
+// generation.
 type costMeter struct {
 	records   int // number of the generation's records that pages has seen
 	tasks     int // the same for the unsettled tasks
@@ -32,8 +34,8 @@ type costMeter struct {
 	pages     touchedPages
 }
 
-// flushCost returns the cost of the current generation. The caller must hold mu. For raft's goroutine a read
-// lock suffices, because no other reader uses the meter.
+// flushCost returns the cost of the current generation. The caller must hold mu. For raft's
+// goroutine a read lock suffices, because no other reader uses the meter.
 func (m *Machine) flushCost() int {
 	if !m.dirty { // no flush would come
 		return 0

@@ -12,7 +12,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// One batch of entries, as in the replay of a log, changes few bytes at first. bbolt's own figures show what the flushes write.
+// One batch of entries, as in the replay of a log, changes few bytes at first. bbolt's own figures
+// show what the flushes write.
 func TestFlushIsBounded(t *testing.T) {
 	const limit, tasks, perEntry = 512 << 10, 2000, 5
 	id := func(i int) string { return fmt.Sprintf("%016x", uint64(i)*0x9e3779b97f4a7c15) }

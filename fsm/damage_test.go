@@ -52,8 +52,8 @@ func applyAndFlush(t *testing.T, m *Machine, logs []*raft.Log) {
 	}
 }
 
-// try opens a file, and returns the error of Open or of the first Verify. If there is none, the file must have
-// the right records, also after further writes.
+// try opens a file, and returns the error of Open or of the first Verify. If there is none, the
+// file must have the right records, also after further writes.
 func (c *damageCase) try(t *testing.T, dir string, file []byte) (refusal error) {
 	t.Helper()
 	path := filepath.Join(dir, stateFile)
@@ -87,7 +87,8 @@ func (c *damageCase) try(t *testing.T, dir string, file []byte) (refusal error) 
 	return nil
 }
 
-// Open or Verify finds any inverted bit and any cut, unless the damage has no effect even on later writes.
+// Open or Verify finds any inverted bit and any cut, unless the damage has no effect even on later
+// writes.
 func TestDamageAnywhere(t *testing.T) {
 	c, dir := newDamageCase(t), t.TempDir()
 	if err := c.try(t, dir, c.file); err != nil {
@@ -107,7 +108,8 @@ func TestDamageAnywhere(t *testing.T) {
 	t.Logf("%d pages; %d cases were found, and %d were harmless", len(c.file)/os.Getpagesize(), found, harmless)
 }
 
-// bbolt frees the old free list under the number in its header, and later overwrites the page with that number.
+// bbolt frees the old free list under the number in its header, and later overwrites the page with
+// that number.
 func TestWrongNumberOfTheFreeList(t *testing.T) {
 	const kindAt, freeListKind = 8, 0x10
 	c, dir, found := newDamageCase(t), t.TempDir(), 0
@@ -130,7 +132,8 @@ func TestWrongNumberOfTheFreeList(t *testing.T) {
 	}
 }
 
-// A machine checks a large file after Open has returned. It writes nothing to a file that is damaged.
+// A machine checks a large file after Open has returned. It writes nothing to a file that is
+// damaged.
 func TestLargeFileIsCheckedBeforeTheFirstWrite(t *testing.T) {
 	c := newDamageCase(t)
 	for _, damaged := range []bool{false, true} {

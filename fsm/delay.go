@@ -9,13 +9,14 @@ import (
 	"farm/internal/base/wire"
 )
 
-// The records of chunks and of many objects have scattered keys, so each flush writes most of their pages again. Besides,
-// many input files are removed after a few seconds. The machine therefore skips periodic flushes while it is busy.
-// The log protects the changes meanwhile, and the limits of a generation still apply. Tasks alone delay nothing:
-// their keys are neighbours, so a later flush would only make a longer pause.
+// The records of chunks and of many objects have scattered keys, so each flush writes most of their
+// pages again. Besides, many input files are removed after a few seconds. The machine therefore
+// skips periodic flushes while it is busy. The log protects the changes meanwhile, and the limits
+// of a generation still apply. Tasks alone delay nothing: their keys are neighbours, so a later
+// flush would only make a longer pause.
 //
-// A node notices that its log has lost its end because the state file knows a later entry. So in place of a
-// skipped flush, the machine writes the index of the last applied entry.
+// A node notices that its log has lost its end because the state file knows a later entry. So in
+// place of a skipped flush, the machine writes the index of the last applied entry.
 const (
 	delayLevel        = 4   // feature level from which flushes are skipped; earlier releases ignore that index
 	busyChunks        = 8   // changes of chunks in one period from which its flush is skipped
@@ -78,8 +79,8 @@ func (s *store) readLogged(info *bbolt.Bucket) error {
 	return err
 }
 
-// Logged returns the index of an entry that this node has applied, or 0. Unless the state on disk contains that
-// entry, the log must have it.
+// Logged returns the index of an entry that this node has applied, or 0. Unless the state on disk
+// contains that entry, the log must have it.
 func (s *snapshots) Logged() uint64 {
 	s.m.mu.RLock()
 	defer s.m.mu.RUnlock()

@@ -16,8 +16,8 @@
 //   - A read looks in three layers: the records changed since the last freeze, the frozen records,
 //     and the file.
 //
-// The memory of a flush has a limit, which follows the memory of the process. A flush begins early at half
-// of that limit, and at the limit the next entry waits for the disk.
+// The memory of a flush has a limit, which follows the memory of the process. A flush begins early
+// at half of that limit, and at the limit the next entry waits for the disk.
 //
 // New records fill the space that removed ones have left in the file. [Machine.Shrink] returns that
 // space to the file system if it is most of the file.
@@ -25,18 +25,18 @@
 // # Guarantees
 //
 // The state, its hash, the chain hash and the bytes of a snapshot depend only on the log. They do
-// not depend on the batches in which raft delivers entries, on the times of flushes, on crashes,
-// or on installed snapshots. Each record is stored with a checksum over its key and value, and
-// each read verifies it. The machine writes to a file only after it has checked bbolt's own data in it.
+// not depend on the batches in which raft delivers entries, on the times of flushes, on crashes, or
+// on installed snapshots. Each record is stored with a checksum over its key and value, and each
+// read verifies it. The machine writes to a file only after it has checked bbolt's own data in it.
 //
 // # Failures
 //
 // The machine never continues after an error that could make its state wrong. It calls
-// [MachineOptions.Fatal], which ends the process, if the disk reports an error, if a commit hangs, or
-// if a stored record does not match its checksum.
+// [MachineOptions.Fatal], which ends the process, if the disk reports an error, if a commit hangs,
+// or if a stored record does not match its checksum.
 //
-// It does the same if the scheduler panics, or cannot decode a committed entry. That is a bug and no
-// damage, so it has an error and an exit code of its own (problem.BugError). The state stays
+// It does the same if the scheduler panics, or cannot decode a committed entry. That is a bug and
+// no damage, so it has an error and an exit code of its own (problem.BugError). The state stays
 // locked until the process has ended, so no reader and no flush sees a part of that entry. Package
 // replica/internal/salvage then saves all earlier entries.
 //

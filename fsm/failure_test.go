@@ -281,8 +281,8 @@ func TestFailingDisk(t *testing.T) {
 	}
 }
 
-// Only MachineOptions.Fatal may end the process after a failure. While it runs, the next entry must wait
-// and must not cause a panic.
+// Only MachineOptions.Fatal may end the process after a failure. While it runs, the next entry must
+// wait and must not cause a panic.
 func TestNoPanicWhileFatalRuns(t *testing.T) {
 	called, end := make(chan struct{}), make(chan struct{})
 	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never, Fatal: func(error) { close(called); <-end }})

@@ -12,8 +12,8 @@ import (
 
 const (
 	// commitLimit is the longest time that a commit may take, plus commitLimitPerRecord for each
-	// record and an allowance for the bytes of records and pages. After that the machine assumes that the disk hangs and
-	// ends the process, so that a healthy replica can take over.
+	// record and an allowance for the bytes of records and pages. After that the machine assumes
+	// that the disk hangs and ends the process, so that a healthy replica can take over.
 	commitLimit          = 5 * time.Second
 	commitLimitPerRecord = 50 * time.Microsecond
 )
@@ -69,8 +69,9 @@ func (m *Machine) writeGeneration() error {
 	return nil
 }
 
-// freeze ends the current generation. It returns the number of that generation, the position that it reaches,
-// and the size of the pages that it touches. The number is 0 if nothing changed or the machine has failed.
+// freeze ends the current generation. It returns the number of that generation, the position that
+// it reaches, and the size of the pages that it touches. The number is 0 if nothing changed or the
+// machine has failed.
 func (m *Machine) freeze() (number uint64, p position, pageBytes int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -90,8 +91,8 @@ func (m *Machine) freeze() (number uint64, p position, pageBytes int) {
 	return m.generation - 1, m.pos, pageBytes
 }
 
-// commit writes a generation to a store, and ends the process if the disk hangs. A few records can remove
-// many GiB, so the time begins again whenever the store has read some of them.
+// commit writes a generation to a store, and ends the process if the disk hangs. A few records can
+// remove many GiB, so the time begins again whenever the store has read some of them.
 func (m *Machine) commit(to *store, p position, g *overlay.Generation, pageBytes int) error {
 	stop := m.watchCommit(len(g.Records), g.Bytes+pageBytes)
 	defer func() { stop() }()
@@ -137,9 +138,9 @@ func (m *Machine) kickFlusher() {
 // waitForDisk starts a flush if many changes are only in memory, and blocks while there are too
 // many. It comes before each entry, so a generation exceeds its limits by at most one entry.
 //
-// After a failure of the machine no further entry may be applied. MachineOptions.Fatal then ends the
-// process with its own message and exit code, so waitForDisk waits for it and panics only if Fatal
-// returns.
+// After a failure of the machine no further entry may be applied. MachineOptions.Fatal then ends
+// the process with its own message and exit code, so waitForDisk waits for it and panics only if
+// Fatal returns.
 func (m *Machine) waitForDisk() {
 	for {
 		if err := m.failed(); err != nil {

@@ -33,8 +33,8 @@ const (
 	// flushBytes is the number of changed bytes, keys and values, that starts a flush before
 	// FlushEvery is over.
 	flushBytes = 16 << 20
-	// Applying an entry blocks while FlushRecords is exceeded by this factor, or backlogBytes are changed.
-	// flushCostLimit is a third limit.
+	// Applying an entry blocks while FlushRecords is exceeded by this factor, or backlogBytes are
+	// changed. flushCostLimit is a third limit.
 	backlogFactor = 4
 	backlogBytes  = 2 * flushBytes
 	// FatalExit is the exit code of the default MachineOptions.Fatal.
@@ -56,7 +56,8 @@ type MachineOptions struct {
 	// goroutine with the state locked for writing. Therefore it must not block, must not call the
 	// machine, and must not keep references to the state.
 	OnApply func(Applied)
-	// Chunks, if set, keeps the files of the large chunks. Otherwise the machine reads those in Dir, and nothing removes them.
+	// Chunks, if set, keeps the files of the large chunks. Otherwise the machine reads those in
+	// Dir, and nothing removes them.
 	Chunks ChunkKeeper
 	// Fatal is called once, with an error after which the state is unreliable. It must end the
 	// process, because the machine stops working. It can be called on any goroutine while locks
@@ -138,11 +139,12 @@ type Machine struct {
 }
 
 // Open opens the state in the folder o.Dir, or creates a new one. The error can be ErrLocked,
-// ErrNewerFormat, ErrCorrupt, ErrAddressSpace, a panic of the scheduler or an error of the file system.
+// ErrNewerFormat, ErrCorrupt, ErrAddressSpace, a panic of the scheduler or an error of the file
+// system.
 //
-// A write would spread damage of the file's structure, so the machine checks that first. For a large
-// file the check continues after Open has returned: entries are applied, flushes wait, and damage
-// goes to MachineOptions.Fatal.
+// A write would spread damage of the file's structure, so the machine checks that first. For a
+// large file the check continues after Open has returned: entries are applied, flushes wait, and
+// damage goes to MachineOptions.Fatal.
 func Open(o MachineOptions) (*Machine, error) {
 	o.setDefaults()
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
@@ -174,7 +176,8 @@ func Open(o MachineOptions) (*Machine, error) {
 	return m, nil
 }
 
-// beginCheck checks the structure of a large file in the background, and blocks all writes meanwhile.
+// beginCheck checks the structure of a large file in the background, and blocks all writes
+// meanwhile.
 func (m *Machine) beginCheck(st *store) {
 	ctx, cancel := context.WithCancel(context.Background())
 	m.checked, m.cancelCheck = make(chan struct{}), cancel
@@ -249,7 +252,8 @@ func removeLeftovers(dir string) error {
 	return nil
 }
 
-// OwnsFile reports whether a file in the data folder is the state, a temporary file of it, or the folder of its chunks.
+// OwnsFile reports whether a file in the data folder is the state, a temporary file of it, or the
+// folder of its chunks.
 func OwnsFile(name string) bool {
 	return name == chunkdir.Name || strings.HasPrefix(name, stateFile) || strings.HasPrefix(name, restorePrefix) || strings.HasPrefix(name, incomingPrefix)
 }
@@ -291,8 +295,9 @@ func (m *Machine) View(fn func(*scheduler.State)) {
 	}
 }
 
-// BeginView begins a View, for a caller that uses the machine through an interface, where a function as the argument would
-// cost an allocation. It returns the state with its log index, or nil after Close. The caller must always call EndView.
+// BeginView begins a View, for a caller that uses the machine through an interface, where a
+// function as the argument would cost an allocation. It returns the state with its log index, or
+// nil after Close. The caller must always call EndView.
 func (m *Machine) BeginView() (s *scheduler.State, index uint64) {
 	m.mu.RLock()
 	if m.closed {
@@ -375,9 +380,10 @@ func (m *Machine) Marks() []Mark {
 	return slices.Clone(m.marks)
 }
 
-// Verify reads the whole state on disk. It waits for the check of the structure that Open began, and
-// checks each record, the number of records and their hash. Entries can be applied meanwhile. The
-// error is the error of ctx, ErrClosed, or ErrCorrupt, which is also passed to MachineOptions.Fatal.
+// Verify reads the whole state on disk. It waits for the check of the structure that Open began,
+// and checks each record, the number of records and their hash. Entries can be applied meanwhile.
+// The error is the error of ctx, ErrClosed, or ErrCorrupt, which is also passed to
+// MachineOptions.Fatal.
 func (m *Machine) Verify(ctx context.Context) error {
 	select {
 	case <-m.checked:

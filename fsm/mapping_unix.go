@@ -29,11 +29,12 @@ func freeAddressSpace() uint64 {
 	return 0
 }
 
-// prefetchBytes is the size that Linux reads ahead for one request, even with its smallest usual setting.
+// prefetchBytes is the size that Linux reads ahead for one request, even with its smallest usual
+// setting.
 const prefetchBytes = 128 << 10
 
-// prefetch lets the kernel read a value of the state file in large pieces. bbolt turns reading ahead off,
-// so a chunk that is not in memory would cost one access to the disk for each page.
+// prefetch lets the kernel read a value of the state file in large pieces. bbolt turns reading
+// ahead off, so a chunk that is not in memory would cost one access to the disk for each page.
 func prefetch(value []byte) {
 	if len(value) == 0 {
 		return

@@ -50,9 +50,9 @@ func (p *position) addEntry(index uint64, data, decided []byte) {
 // shortChainLevel is the feature level from which the rolling hash leaves out the bytes of chunks.
 const shortChainLevel = since.StatedKinds
 
-// chainedBytes returns the part of an entry that the rolling hash covers in a state of the given level. cmds
-// must come from DecodeEntry. The rest still has the SHA-256 of each chunk and the checksum of the whole entry,
-// and the state hash covers the stored bytes.
+// chainedBytes returns the part of an entry that the rolling hash covers in a state of the given
+// level. cmds must come from DecodeEntry. The rest still has the SHA-256 of each chunk and the
+// checksum of the whole entry, and the state hash covers the stored bytes.
 func chainedBytes(entry []byte, cmds []record.Command, level uint64) []byte {
 	if level < shortChainLevel {
 		return entry

@@ -7,13 +7,15 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// The memory, in bytes, with which bbolt describes a changed page and each record on it. A new record doubles the list of records.
+// The memory, in bytes, with which bbolt describes a changed page and each record on it. A new
+// record doubles the list of records.
 const (
 	pageCost      = 512
 	neighbourCost = 128
 )
 
-// touchedPages is the set of the leaf pages of the state file that a flush will write again. The zero value is empty.
+// touchedPages is the set of the leaf pages of the state file that a flush will write again. The
+// zero value is empty.
 type touchedPages struct {
 	bytes int // memory that bbolt needs for them
 	ids   map[uint64]bool
@@ -21,8 +23,8 @@ type touchedPages struct {
 	key   []byte          // reused memory
 }
 
-// gap is the space between two neighbouring keys in the file. All new keys in it go to the same page, so most
-// records need no search. A key is empty at an end of the file.
+// gap is the space between two neighbouring keys in the file. All new keys in it go to the same
+// page, so most records need no search. A key is empty at an end of the file.
 type gap struct{ previous, next []byte }
 
 func (g *gap) contains(key []byte) bool {
@@ -64,14 +66,16 @@ func (p *touchedPages) recordGap(prefix string, previous, next []byte) {
 	g.next = append(g.next[:0], next...)
 }
 
-// leafPage describes a page with records. Large records make it several blocks of bbolt's page size long.
+// leafPage describes a page with records. Large records make it several blocks of bbolt's page size
+// long.
 type leafPage struct {
 	id              uint64
 	records, blocks int
 }
 
-// The positions of the fields of bbolt that lead from a cursor to its page, for which bbolt has no method. A search by name
-// would take as long as the search for the key. TestFieldsOfBbolt fails if another version of bbolt moves them.
+// The positions of the fields of bbolt that lead from a cursor to its page, for which bbolt has no
+// method. A search by name would take as long as the search for the key. TestFieldsOfBbolt fails if
+// another version of bbolt moves them.
 const (
 	stackField    = 1 // of a cursor
 	pageField     = 0 // of an element of that stack

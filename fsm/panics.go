@@ -95,8 +95,8 @@ func (m *Machine) stopInStep(p any, index uint64, cmds []record.Command, at int)
 	m.stopAt(&EntryError{Index: index, Command: max(at, 0), Cause: err, Stack: debug.Stack()}, err)
 }
 
-// stopInDecoding stops the machine at an entry that DecodeEntry has refused. The log has checked the
-// entry's seal, so the leader has proposed these very bytes.
+// stopInDecoding stops the machine at an entry that DecodeEntry has refused. The log has checked
+// the entry's seal, so the leader has proposed these very bytes.
 func (m *Machine) stopInDecoding(index uint64, cause error) {
 	entry := &EntryError{Index: index, Command: -1, Cause: cause}
 	if errors.Is(cause, ErrNewerFormat) {

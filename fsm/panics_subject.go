@@ -61,7 +61,8 @@ func subjectOf(command record.Command) subject {
 	return subject{task: taskOf(command), job: jobOf(command), worker: workerOf(command)}
 }
 
-// taskOf returns the task of a command that names nothing else, or "". jobOf and workerOf do the same.
+// taskOf returns the task of a command that names nothing else, or "". jobOf and workerOf do the
+// same.
 func taskOf(command record.Command) string {
 	switch c := command.(type) {
 	case *record.Cancel:

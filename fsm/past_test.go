@@ -30,7 +30,8 @@ func describeNamespaces(s *scheduler.State, names []string, part func(chunk.Hash
 	return text
 }
 
-// TestPinsKeepTheirVersion changes and drops namespaces, and compares each pin with the state that it had.
+// TestPinsKeepTheirVersion changes and drops namespaces, and compares each pin with the state that
+// it had.
 func TestPinsKeepTheirVersion(t *testing.T) {
 	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	defer mustClose(t, m)

@@ -10,7 +10,8 @@ import (
 )
 
 // Peek returns the feature level and the members of the state in dir, without a write and without
-// loading the state. Both are zero if the folder has no state yet. No machine may have the state open.
+// loading the state. Both are zero if the folder has no state yet. No machine may have the state
+// open.
 func Peek(dir string) (level uint64, members raft.Configuration, err error) {
 	s := &store{path: filepath.Join(dir, stateFile)}
 	var m *meta

@@ -42,11 +42,12 @@ func (m *Machine) Release(scan, index uint64) {
 	m.overlay.Release(scan, index)
 }
 
-// Moment returns the moment of a log index, or nil unless a scan holds that index. Call it, and use its result, only inside View.
+// Moment returns the moment of a log index, or nil unless a scan holds that index. Call it, and use
+// its result, only inside View.
 func (m *Machine) Moment(index uint64) *record.ScanMoment { return m.overlay.Moment(index) }
 
-// Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if the pin
-// has ended. Call it, and use its result, only inside View or MachineOptions.OnApply.
+// Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if
+// the pin has ended. Call it, and use its result, only inside View or MachineOptions.OnApply.
 func (m *Machine) Pinned(index uint64, names []string) *scheduler.State {
 	s, err := m.overlay.Pinned(index, names)
 	if err != nil {
@@ -55,6 +56,6 @@ func (m *Machine) Pinned(index uint64, names []string) *scheduler.State {
 	return s
 }
 
-// Part returns a chunk that the state has or that a pin keeps. It returns nil for other chunks, and for those in
-// files: see InChunkFile. Call it only inside View.
+// Part returns a chunk that the state has or that a pin keeps. It returns nil for other chunks, and
+// for those in files: see InChunkFile. Call it only inside View.
 func (m *Machine) Part(h chunk.Hash) []byte { return m.overlay.Part(m.state, h) }

@@ -1,8 +1,8 @@
 package fsm
 
-// Rehearsal returns a second machine that begins with the state on disk, and keeps its own changes in
-// memory. So a tool can try the rest of a log, which may never be committed, without a change of the
-// folder. m must apply nothing while the second machine is in use.
+// Rehearsal returns a second machine that begins with the state on disk, and keeps its own changes
+// in memory. So a tool can try the rest of a log, which may never be committed, without a change of
+// the folder. m must apply nothing while the second machine is in use.
 //
 // The second machine can apply entries and serve reads, and panics where a node's machine ends the
 // process. It has no flushes, hashes, snapshots or backups, and must not be closed.
@@ -19,8 +19,8 @@ func (m *Machine) Rehearsal() (*Machine, error) {
 	return r, nil
 }
 
-// settleInMemory takes the place of the flushes in a rehearsal. It follows each entry, because a node
-// can flush there, and that can panic too.
+// settleInMemory takes the place of the flushes in a rehearsal. It follows each entry, because a
+// node can flush there, and that can panic too.
 func (m *Machine) settleInMemory() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

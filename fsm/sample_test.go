@@ -8,7 +8,8 @@ import (
 	"farm/internal/testutil/seeds"
 )
 
-// sampleOfCuts returns the moments of a crash that a test tries: all in the nightly tier, and otherwise each fifth.
+// sampleOfCuts returns the moments of a crash that a test tries: all in the nightly tier, and
+// otherwise each fifth.
 func sampleOfCuts(t *testing.T, r *diskreplay.Recording) iter.Seq[*diskreplay.Cut] {
 	return func(yield func(*diskreplay.Cut) bool) {
 		n, step := 0, seeds.Count(5, 1)

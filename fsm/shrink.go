@@ -24,8 +24,9 @@ const (
 // copy needs at most maxBytes. bbolt itself never makes a file smaller. Shrink returns the number
 // of bytes by which the file became smaller. It does nothing while a snapshot or backup is open.
 //
-// Entries are applied and flushed during the copy. Flushes wait only while Shrink copies the records
-// that have changed meanwhile. A crash leaves one of the two files, which have the same content.
+// Entries are applied and flushed during the copy. Flushes wait only while Shrink copies the
+// records that have changed meanwhile. A crash leaves one of the two files, which have the same
+// content.
 func (m *Machine) Shrink(ctx context.Context, maxBytes uint64) (freed uint64, err error) {
 	from, err := m.beginCopy(maxBytes)
 	if from == nil {
@@ -70,7 +71,8 @@ func (m *Machine) beginCopy(maxBytes uint64) (*snapshotStream, error) {
 	return from, err
 }
 
-// recordRewritten records the keys of a flushed generation for Shrink. The caller must hold writing.
+// recordRewritten records the keys of a flushed generation for Shrink. The caller must hold
+// writing.
 func (m *Machine) recordRewritten(g *overlay.Generation) {
 	if m.rewritten == nil {
 		return
@@ -159,8 +161,8 @@ func (c contextReader) Read(p []byte) (int, error) {
 	return c.r.Read(p)
 }
 
-// readPortion reads as many of the first records as one commit to the other store may write. It also returns the size of
-// their pages there. The keys must be distinct.
+// readPortion reads as many of the first records as one commit to the other store may write. It
+// also returns the size of their pages there. The keys must be distinct.
 func (m *Machine) readPortion(to, from *store, keys []string) (g *overlay.Generation, pageBytes int) {
 	r := to.acquire()
 	defer r.tx.Rollback() // the commit outdates the reader

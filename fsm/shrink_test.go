@@ -52,7 +52,8 @@ func hashAfter(t *testing.T, logs []*raft.Log) string {
 	return hash
 }
 
-// The state does not depend on a copy, whatever is flushed during it and whatever is still in memory.
+// The state does not depend on a copy, whatever is flushed during it and whatever is still in
+// memory.
 func TestShrinkKeepsTheState(t *testing.T) {
 	for seed := range seeds.Range(2, 10) {
 		logs, dir := wastefulLogs(seed, 80), t.TempDir()
@@ -164,7 +165,8 @@ func TestShrinkSurvivesEveryCrash(t *testing.T) {
 	}
 }
 
-// A snapshot that arrives needs the space of one copy of the state, and a damaged one leaves nothing.
+// A snapshot that arrives needs the space of one copy of the state, and a damaged one leaves
+// nothing.
 func TestArrivingSnapshotIsOneFile(t *testing.T) {
 	source, logs := filledMachine(t, MachineOptions{}, 12)
 	defer mustClose(t, source)

@@ -25,8 +25,8 @@ import (
 )
 
 // ErrCorrupt is returned if stored bytes have changed: a record or snapshot does not match its
-// checksum, the structure of the file is damaged, or a file is not a state file. The error names the
-// record or page.
+// checksum, the structure of the file is damaged, or a file is not a state file. The error names
+// the record or page.
 var ErrCorrupt = errors.New("fsm: corrupt state")
 
 // ErrLocked is returned by Open if another process uses the data folder.
@@ -43,7 +43,8 @@ const (
 	maxKeyBytes   = 16 << 10
 	maxValueBytes = 64 << 20
 
-	// checkAtOnceBytes is the greatest size of a file whose structure Open checks before it returns.
+	// checkAtOnceBytes is the greatest size of a file whose structure Open checks before it
+	// returns.
 	checkAtOnceBytes = 32 << 20
 
 	lockTimeout  = time.Second // how long Open waits for another process to release the file
@@ -76,8 +77,8 @@ type store struct {
 	streams  map[*snapshotStream]struct{}
 }
 
-// openStore opens the state file at path, or creates it. It checks the structure of a file of at most
-// checkBytes. The caller must call checkStructure before it writes to a larger one.
+// openStore opens the state file at path, or creates it. It checks the structure of a file of at
+// most checkBytes. The caller must call checkStructure before it writes to a larger one.
 func openStore(path string, checkBytes uint64, fail func(error)) (*store, error) {
 	s := &store{path: path, fail: fail, lastKeys: map[string]string{}, streams: map[*snapshotStream]struct{}{}}
 	err := catchFaults(path, func() error {

@@ -45,8 +45,8 @@ func (m *meta) streamBytes() int64 {
 	return int64(len(m.header())) + int64(m.Bytes) + sha256.Size
 }
 
-// snapshotStream produces a snapshot from a read transaction. One goroutine can read it while another
-// closes or aborts it.
+// snapshotStream produces a snapshot from a read transaction. One goroutine can read it while
+// another closes or aborts it.
 type snapshotStream struct {
 	store *store
 	meta  *meta

@@ -41,8 +41,8 @@ func newWriter(records *bbolt.Bucket, t *totals, level uint64, large *memory.Scr
 	return &writer{records: records, cursor: records.Cursor(), totals: t, level: level, large: large}
 }
 
-// write stores a record, or deletes it if value is nil. head precedes the value, and is usually empty.
-// The error is ErrCorrupt if the previous value is damaged, or an error of bbolt.
+// write stores a record, or deletes it if value is nil. head precedes the value, and is usually
+// empty. The error is ErrCorrupt if the previous value is damaged, or an error of bbolt.
 func (w *writer) write(key string, head, value []byte) error {
 	w.key = append(w.key[:0], key...)
 	var sealed []byte

@@ -15,8 +15,8 @@ import (
 // allowable lists the kinds that a secured farm runs besides cells.
 var allowable = []kinds.Name{kinds.Program, kinds.Command}
 
-// allow returns the variables with which the nodes run programs and commands, as far as the farm is secured and
-// this system can run them.
+// allow returns the variables with which the nodes run programs and commands, as far as the farm is
+// secured and this system can run them.
 func (c *Cluster) allow() (env []string, err error) {
 	if c.token == nil {
 		return nil, c.checkOpen()
@@ -101,7 +101,8 @@ func (c *Cluster) checkKind(kind kinds.Name) error {
 	return err
 }
 
-// Lacks returns an error for each kind of work that a secured farm does not run, because this system cannot.
+// Lacks returns an error for each kind of work that a secured farm does not run, because this
+// system cannot.
 func (c *Cluster) Lacks() (lacks []error) {
 	for _, kind := range slices.Sorted(maps.Keys(c.lacks)) {
 		lacks = append(lacks, c.lacks[kind])
@@ -118,6 +119,7 @@ func (c *Cluster) LacksByKind() map[string]string {
 	return texts
 }
 
-// MissingSandbox returns the reason why this system has no sandbox, if the farm therefore runs programs and commands without it.
-// It then runs only those of Token. The result is nil with ClusterOptions.NoSandbox.
+// MissingSandbox returns the reason why this system has no sandbox, if the farm therefore runs
+// programs and commands without it. It then runs only those of Token. The result is nil with
+// ClusterOptions.NoSandbox.
 func (c *Cluster) MissingSandbox() error { return c.missing }

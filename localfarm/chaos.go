@@ -16,13 +16,13 @@ type ChaosOptions struct {
 	// Every is the least time before the first round, and between the kills of two nodes.
 	// 0: each round begins as soon as the farm has recovered.
 	Every time.Duration
-	// Worker, if set, is a program with its arguments that serves tasks until Chaos returns. It gets
-	// the environment of this process, with FARM_ADDR and FARM_TOKEN for [tasks.Connect]. Each round
-	// kills it while it has a task, and starts it again. It needs Load.
+	// Worker, if set, is a program with its arguments that serves tasks until Chaos returns. It
+	// gets the environment of this process, with FARM_ADDR and FARM_TOKEN for [tasks.Connect]. Each
+	// round kills it while it has a task, and starts it again. It needs Load.
 	Worker []string
 	// Load, if set, does one piece of work, waits for it, and checks the outcome. Eight goroutines
-	// call it again and again, each time with a new n from 0 on. The context of a call ends after two
-	// minutes.
+	// call it again and again, each time with a new n from 0 on. The context of a call ends after
+	// two minutes.
 	Load func(ctx context.Context, n int) error
 	// Logf, if set, gets a line for each kill and each restart of a node.
 	Logf func(format string, args ...any)

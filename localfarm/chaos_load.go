@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// loadCallers is the number of concurrent calls of ChaosOptions.Load. With several, one kill hits
-	// tasks at different points of their work.
+	// loadCallers is the number of concurrent calls of ChaosOptions.Load. With several, one kill
+	// hits tasks at different points of their work.
 	loadCallers = 8
 	// loadTimeout limits one such call.
 	loadTimeout = 2 * time.Minute
@@ -56,8 +56,9 @@ func (l *load) call(ctx context.Context, work func(context.Context, int) error, 
 	l.succeeded.Add(1)
 }
 
-// awaitProgress waits until a call that has not begun yet has succeeded. Without this wait, all kills
-// could be over on a slow machine before the first task starts, and the test would prove nothing.
+// awaitProgress waits until a call that has not begun yet has succeeded. Without this wait, all
+// kills could be over on a slow machine before the first task starts, and the test would prove
+// nothing.
 func (l *load) awaitProgress(ctx context.Context) error {
 	if l == nil {
 		return nil

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// downTime is the time for which a killed node stays away. It is longer than an election, so the
-	// surviving nodes have to do the work.
+	// downTime is the time for which a killed node stays away. It is longer than an election, so
+	// the surviving nodes have to do the work.
 	downTime = 2 * time.Second
 	// statusInterval is the pause between two questions whether a kill is safe.
 	statusInterval = 100 * time.Millisecond
@@ -95,7 +95,8 @@ func (r *recovery) check(s *tasks.Status, own []NodeAddresses) error {
 	return nil
 }
 
-// checkVoters returns an error unless there is a leader, all nodes answer, and the given nodes vote.
+// checkVoters returns an error unless there is a leader, all nodes answer, and the given nodes
+// vote.
 func checkVoters(s *tasks.Status, own []NodeAddresses) error {
 	if s.Leader == "" {
 		return errors.New("the farm has no leader")
@@ -141,9 +142,9 @@ func (c *Cluster) claimVictim(i int) error {
 	return nil
 }
 
-// reviveNode starts a killed node after downTime. If another node ends meanwhile, the majority is in
-// danger, so the killed node starts at once. Unlike Restart, it has no time limit: a slow start only
-// delays the next kill.
+// reviveNode starts a killed node after downTime. If another node ends meanwhile, the majority is
+// in danger, so the killed node starts at once. Unlike Restart, it has no time limit: a slow start
+// only delays the next kill.
 func (r *chaosRun) reviveNode(ctx context.Context, i int) error {
 	c := r.cluster
 	killed := time.Now()

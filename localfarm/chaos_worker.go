@@ -34,7 +34,8 @@ func (w *workerProcess) start(ctx context.Context) error {
 		credential.FileVariable+"=")
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	cmd.SysProcAttr = process.ChildAttr()
-	// The whole process group dies, because the program can be a script that starts the real worker.
+	// The whole process group dies, because the program can be a script that starts the real
+	// worker.
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start of the worker: %w", err)

@@ -8,8 +8,9 @@ import (
 	"farm/tasks"
 )
 
-// gate keeps the nodes of a starting farm from admitting workers, until ClusterOptions.BeforeWork has returned. It is a pipe to
-// the standard input of all nodes, from which each reads one byte. If this process dies, they get none.
+// gate keeps the nodes of a starting farm from admitting workers, until ClusterOptions.BeforeWork
+// has returned. It is a pipe to the standard input of all nodes, from which each reads one byte. If
+// this process dies, they get none.
 type gate struct{ nodes, ours *os.File }
 
 func newGate() (*gate, error) {

@@ -57,23 +57,28 @@ type ClusterOptions struct {
 	Env      []string // additional environment variables of the nodes
 	// NodeArgs, if set, returns further arguments for node i.
 	NodeArgs func(i int) []string
-	// NodeSlots, if set, returns the slots of node i in a farm of n nodes. Otherwise each node has one for each CPU.
+	// NodeSlots, if set, returns the slots of node i in a farm of n nodes. Otherwise each node has
+	// one for each CPU.
 	NodeSlots func(i, n int) int
 	// Open makes the farm accept clients without a token. Otherwise Start secures it, also if it
 	// was open before, and only programs of this user find the token.
 	Open bool
-	// A secured farm runs programs and commands, see Cluster.Lacks. Grants and WorkDir are the values of the
-	// flags --grant and --work-dir of its nodes.
+	// A secured farm runs programs and commands, see Cluster.Lacks. Grants and WorkDir are the
+	// values of the flags --grant and --work-dir of its nodes.
 	Grants  []string
 	WorkDir string
-	// NoSandbox runs the programs and commands of all tokens without the sandbox. See also Cluster.MissingSandbox.
+	// NoSandbox runs the programs and commands of all tokens without the sandbox. See also
+	// Cluster.MissingSandbox.
 	NoSandbox bool
-	// AnyPorts lets the nodes use other ports for this run if one of their own is taken. Otherwise that is ErrPort.
+	// AnyPorts lets the nodes use other ports for this run if one of their own is taken. Otherwise
+	// that is ErrPort.
 	AnyPorts bool
-	// BeforeWork, if set, is called when the farm answers, but before any worker can get a task. Its error ends the start.
+	// BeforeWork, if set, is called when the farm answers, but before any worker can get a task.
+	// Its error ends the start.
 	BeforeWork func(context.Context, *tasks.Client) error
-	// OnExit, if set, is called in a new goroutine when a node of the started farm ends unexpectedly. The error
-	// contains the exit status and the end of the log. After exit status 73, a restart would fail again.
+	// OnExit, if set, is called in a new goroutine when a node of the started farm ends
+	// unexpectedly. The error contains the exit status and the end of the log. After exit status
+	// 73, a restart would fail again.
 	OnExit func(i int, err error)
 }
 
@@ -141,7 +146,8 @@ func Start(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 	}
 }
 
-// startOnce starts the nodes, and fails as soon as one of them ends. The others may be waiting for it.
+// startOnce starts the nodes, and fails as soon as one of them ends. The others may be waiting for
+// it.
 func (c *Cluster) startOnce(ctx context.Context) error {
 	running, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -161,9 +167,9 @@ func (c *Cluster) startOnce(ctx context.Context) error {
 // startTries limits the starts of a farm whose ports keep being taken.
 const startTries = 3
 
-// lostPort reports whether a node may have ended because another process had its port. A reservation does not bind
-// other users, whose farms prefer the same ports. Their farm can have failed too and freed the port, so the first start
-// of a new farm needs no proof.
+// lostPort reports whether a node may have ended because another process had its port. A
+// reservation does not bind other users, whose farms prefer the same ports. Their farm can have
+// failed too and freed the port, so the first start of a new farm needs no proof.
 func (c *Cluster) lostPort(first bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -184,7 +190,8 @@ func (c *Cluster) openFolder(base int) error {
 		return fmt.Errorf("%w: it can have 1 to %d nodes, not %d", ErrNodes, maxNodes, c.opt.Nodes)
 	}
 	if c.opt.Binary == "" {
-		// A test that lacks Binary starts itself as each node, and each of these would start three more.
+		// A test that lacks Binary starts itself as each node, and each of these would start three
+		// more.
 		if len(os.Args) > 2 && os.Args[1] == "node" && os.Args[2] == "--data" {
 			return errors.New("this program cannot be a node: set ClusterOptions.Binary to the farm command")
 		}
@@ -395,7 +402,8 @@ func (c *Cluster) awaitServing(ctx context.Context, i int) error {
 	}
 }
 
-// awaitWorkers opens the gate, and waits until a leader exists and all workers have connected with it.
+// awaitWorkers opens the gate, and waits until a leader exists and all workers have connected with
+// it.
 func (c *Cluster) awaitWorkers(ctx context.Context, g *gate) error {
 	client, err := tasks.Options{Token: c.Token()}.Dial(ctx, c.Addrs()...)
 	if err != nil {
@@ -492,7 +500,8 @@ func (p *nodeProcess) waitExit(grace time.Duration) error {
 	return p.waitExitWhile(grace, func() bool { return false })
 }
 
-// waitExitWhile is like waitExit, but grants the grace again as often as the process is still busy at its end.
+// waitExitWhile is like waitExit, but grants the grace again as often as the process is still busy
+// at its end.
 func (p *nodeProcess) waitExitWhile(grace time.Duration, isBusy func() bool) error {
 	for waits := true; waits; waits = isBusy() {
 		select {
@@ -571,8 +580,9 @@ func (c *Cluster) WaitUnused(ctx context.Context) error {
 	return nil
 }
 
-// Stop asks all nodes to stop and kills those that have not ended after StopTimeout. A node that still removes unused
-// files gets more time. Then Stop unlocks the folder. It can be called several times.
+// Stop asks all nodes to stop and kills those that have not ended after StopTimeout. A node that
+// still removes unused files gets more time. Then Stop unlocks the folder. It can be called several
+// times.
 func (c *Cluster) Stop() error {
 	c.mu.Lock()
 	if c.stopped {

@@ -41,8 +41,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// fakeNode never returns. how is "good", "dies" (prints a reason and exits at once), "deaf"
-// (is never ready), "second-dies" (n1 is deaf, and n2 dies) or "stubborn" (does not stop when asked).
+// fakeNode never returns. how is "good", "dies" (prints a reason and exits at once), "deaf" (is
+// never ready), "second-dies" (n1 is deaf, and n2 dies) or "stubborn" (does not stop when asked).
 func fakeNode(how string) {
 	f := flag.NewFlagSet("node", flag.ExitOnError)
 	var listen string
@@ -116,8 +116,9 @@ func start(t *testing.T, o ClusterOptions, how string) *Cluster {
 	return c
 }
 
-// avoidFirstPort makes the new farms of a test choose random ports. Each new farm on the machine tries
-// firstPort first, so another process could take that port while a farm of the test is stopped.
+// avoidFirstPort makes the new farms of a test choose random ports. Each new farm on the machine
+// tries firstPort first, so another process could take that port while a farm of the test is
+// stopped.
 func avoidFirstPort(t *testing.T) {
 	var claim ports.Claim
 	t.Cleanup(claim.Release)
@@ -435,7 +436,8 @@ func TestPortIsTakenDuringTheStart(t *testing.T) {
 	startWithThief(t, dir, true)
 }
 
-// startWithThief starts and stops a farm whose port is taken after its reservation, and returns the nodes.
+// startWithThief starts and stops a farm whose port is taken after its reservation, and returns the
+// nodes.
 func startWithThief(t *testing.T, dir string, anyPorts bool) []NodeAddresses {
 	t.Helper()
 	var thief net.Listener

@@ -11,10 +11,12 @@ import (
 	"farm/internal/chunk/chunkdir"
 )
 
-// tidyTimeout limits the wait for tidy. A farm without a leader keeps its unused files until its next start.
+// tidyTimeout limits the wait for tidy. A farm without a leader keeps its unused files until its
+// next start.
 const tidyTimeout = 2 * time.Second
 
-// tidy lets the running nodes agree on the files that nothing needs any longer. Each node removes those when it stops.
+// tidy lets the running nodes agree on the files that nothing needs any longer. Each node removes
+// those when it stops.
 func (c *Cluster) tidy(procs []*nodeProcess) {
 	ctx, cancel := context.WithTimeout(context.Background(), tidyTimeout)
 	defer cancel()
@@ -35,8 +37,8 @@ func (c *Cluster) tidy(procs []*nodeProcess) {
 	wg.Wait()
 }
 
-// waitTidied waits for the end of node i, which was told to stop. The grace begins again while the node removes files, which
-// takes long after a job with many GiB. The node itself limits that time.
+// waitTidied waits for the end of node i, which was told to stop. The grace begins again while the
+// node removes files, which takes long after a job with many GiB. The node itself limits that time.
 func (c *Cluster) waitTidied(i int, p *nodeProcess) error {
 	chunks := filepath.Join(c.path(c.nodes[i].ID), chunkdir.Name)
 	return p.waitExitWhile(c.grace, func() bool {

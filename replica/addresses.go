@@ -72,7 +72,8 @@ func (c *Config) webHosts() (list []string) {
 }
 
 // serviceHosts returns the names of the Kubernetes service "farm" in the namespace of a pod, if an
-// address has the form POD.SERVICE.NAMESPACE.svc[.DOMAIN]:PORT. Every certificate has the name "farm".
+// address has the form POD.SERVICE.NAMESPACE.svc[.DOMAIN]:PORT. Every certificate has the name
+// "farm".
 func serviceHosts(address string) []string {
 	host, _, _ := net.SplitHostPort(address)
 	labels := strings.SplitN(host, ".", 5)

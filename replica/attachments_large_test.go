@@ -17,7 +17,8 @@ import (
 	"farm/tasks"
 )
 
-// longestManifest returns a manifest of the greatest size with the most chunks, and the few different chunks of its value.
+// longestManifest returns a manifest of the greatest size with the most chunks, and the few
+// different chunks of its value.
 func longestManifest() (*api.Manifest, [][]byte) {
 	count := chunk.MostChunks(bundle.MaxSize)
 	short := make([]byte, bundle.MaxSize/count)
@@ -28,7 +29,8 @@ func longestManifest() (*api.Manifest, [][]byte) {
 	return &api.Manifest{Size: bundle.MaxSize, Hashes: hashes}, [][]byte{short, long}
 }
 
-// The largest shared, input and output files fit into the messages and log entries of a job, beside the largest input.
+// The largest shared, input and output files fit into the messages and log entries of a job, beside
+// the largest input.
 func TestLargestBundles(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {

@@ -19,7 +19,8 @@ import (
 	"farm/tasks"
 )
 
-// manualWorker connects a worker that passes on its assignments, and sends the reports that it gets.
+// manualWorker connects a worker that passes on its assignments, and sends the reports that it
+// gets.
 func (c *securedCluster) manualWorker(name string, token *credential.Token, has ...string) (<-chan *api.Assign, chan<- *api.Complete) {
 	s, err := c.link(name, token, record.NewestLevel).Dial(c.t.Context())
 	c.must(err)

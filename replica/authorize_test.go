@@ -108,7 +108,8 @@ var permitted = map[string]string{
 	// The role work applies to no pattern of namespaces here.
 	"read run admin":      "get_deployment",
 	"read call run admin": "list_methods",
-	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.
+	// The leader refuses the role worker unless it has a task, see
+	// TestMachineGetsOnlyWhatItsTasksNeed.
 	"read call run work worker admin": "Parts/Get",
 	"call run work worker admin":      "Parts/Offer Parts/Put",
 	"run admin": `cancel set delete drop restore fork import open_job seal_job cancel_job limit_job remove_job keep_receipt retry_job hear retry_task drop_task

@@ -13,8 +13,8 @@ import (
 	"farm/scheduler"
 )
 
-// A job fills the memory. Its inputs wait for room, but other work of its queue passes them. The answer to its cancellation
-// comes after the last portion.
+// A job fills the memory. Its inputs wait for room, but other work of its queue passes them. The
+// answer to its cancellation comes after the last portion.
 func TestBacklogOfAJob(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {

@@ -56,7 +56,8 @@ func (c *testCluster) followers() []int {
 	return []int{(at + 1) % 3, (at + 2) % 3}
 }
 
-// replaceLeader stops the leader, and returns the node that wins the election. That node need not be ready.
+// replaceLeader stops the leader, and returns the node that wins the election. That node need not
+// be ready.
 func (c *testCluster) replaceLeader() (next int) {
 	followers := c.followers()
 	c.stop(c.leader())
@@ -72,7 +73,8 @@ func (c *testCluster) replaceLeader() (next int) {
 	return next
 }
 
-// pretendToLead makes a follower a deposed leader that has not noticed the change, until end is called.
+// pretendToLead makes a follower a deposed leader that has not noticed the change, until end is
+// called.
 func (c *testCluster) pretendToLead(i int) (end func()) {
 	store := c.nodes[i].store
 	store.SetLeading(true)
@@ -109,8 +111,8 @@ func wantRetry(t *testing.T, what string, err error) {
 	}
 }
 
-// The leader stops after a client has got a result, and before it has got the files. The client's node
-// asks the next leader, which has not applied the upload.
+// The leader stops after a client has got a result, and before it has got the files. The client's
+// node asks the next leader, which has not applied the upload.
 func TestFilesOutliveTheLeader(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c, ctx := startFakeSecured(t), testContext(t)
@@ -152,8 +154,9 @@ func TestFilesOutliveTheLeader(t *testing.T) {
 	})
 }
 
-// stayAtLastNode returns a client that is connected to the last node, which does not lead. A client chooses the
-// leader only when it connects, and a leader hands over to the first node that is up to date.
+// stayAtLastNode returns a client that is connected to the last node, which does not lead. A client
+// chooses the leader only when it connects, and a leader hands over to the first node that is up to
+// date.
 func (c *securedCluster) stayAtLastNode() *tasks.Client {
 	const last = 2
 	handOver := func() {

@@ -22,7 +22,8 @@ import (
 	"farm/tasks"
 )
 
-// Answers that nobody takes fill only the share of their token, and give it back when their streams end.
+// Answers that nobody takes fill only the share of their token, and give it back when their streams
+// end.
 func TestUnreadAnswersShareABudget(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
@@ -121,7 +122,8 @@ func listQueues() *api.Call {
 	return &api.Call{Op: &api.Call_ListQueues{ListQueues: &api.ListQueues{}}}
 }
 
-// beginCall begins a single call whose request does not end. The channel gets the result of the call.
+// beginCall begins a single call whose request does not end. The channel gets the result of the
+// call.
 func beginCall(t *testing.T, ch *credential.Channel, method string, options ...grpc.CallOption) (grpc.ClientStream, <-chan error) {
 	t.Helper()
 	stream, err := ch.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true}, method, options...)
@@ -133,7 +135,8 @@ func beginCall(t *testing.T, ch *credential.Channel, method string, options ...g
 	return stream, ended
 }
 
-// Requests that reach no handler fill only the share of their token, and give it back with their connection.
+// Requests that reach no handler fill only the share of their token, and give it back with their
+// connection.
 func TestIncomingMessagesOfReadersShareABudget(t *testing.T) {
 	tier.Gate(t)
 	for name, options := range map[string][]grpc.CallOption{"plain": nil, "compressed": {grpc.UseCompressor(gzip.Name)}} {
@@ -205,7 +208,8 @@ func TestReadersAreRefusedBeforeTheirRequest(t *testing.T) {
 	})
 }
 
-// A call that waits for a task counts with its size. A follower still holds it when its client has left.
+// A call that waits for a task counts with its size. A follower still holds it when its client has
+// left.
 func TestLargeCallsOfReadersCountMore(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {

@@ -217,7 +217,8 @@ func TestChunkCommitsOnlyOnAMajority(t *testing.T) {
 	})
 }
 
-// The files of an upload look unused until it commits. That can take any time, in which their nodes can restart.
+// The files of an upload look unused until it commits. That can take any time, in which their nodes
+// can restart.
 func TestFilesWaitForTheirCommit(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
@@ -241,7 +242,8 @@ func TestFilesWaitForTheirCommit(t *testing.T) {
 	})
 }
 
-// The leader stops between storing and committing. Its files go away, and the next upload stores them again.
+// The leader stops between storing and committing. Its files go away, and the next upload stores
+// them again.
 func TestLeaderEndsBeforeTheCommit(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
@@ -462,7 +464,8 @@ func TestFullDiskHoldsNoChunks(t *testing.T) {
 	})
 }
 
-// The only node that is left lacks a chunk. The farm says so, takes new nodes, and accepts the chunk again.
+// The only node that is left lacks a chunk. The farm says so, takes new nodes, and accepts the
+// chunk again.
 func TestRecoveryWithALostChunk(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
@@ -495,7 +498,8 @@ func TestRecoveryWithALostChunk(t *testing.T) {
 	})
 }
 
-// A backup keeps the files that the farm removes meanwhile. The nodes that join its restore get them with a snapshot.
+// A backup keeps the files that the farm removes meanwhile. The nodes that join its restore get
+// them with a snapshot.
 func TestBackupDuringARemoval(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {

@@ -62,8 +62,8 @@ func newTestCluster(t testing.TB) *testCluster {
 	return configureCluster(t)
 }
 
-// newFakeCluster configures a cluster inside faketime.Test. Its nodes have no workers, because their
-// child processes would stop the clock.
+// newFakeCluster configures a cluster inside faketime.Test. Its nodes have no workers, because
+// their child processes would stop the clock.
 func newFakeCluster(t testing.TB) *testCluster {
 	t.Helper()
 	faketime.Require(t)

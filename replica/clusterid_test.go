@@ -12,8 +12,8 @@ import (
 	"farm/replica/internal/errs"
 )
 
-// A new node must not accept the stream of a client that knows its cluster, because the node may then
-// join another one.
+// A new node must not accept the stream of a client that knows its cluster, because the node may
+// then join another one.
 func TestNewNodeRefusesClientsOfAnyCluster(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(testContext(t))

@@ -13,8 +13,9 @@ import (
 // newChecker is a variable, because tests on a fake clock cannot have child processes.
 var newChecker = worker.NewChecker
 
-// codeChecker returns the function with which the service checks the code of jobs. The node's own worker does that. A node
-// without one starts a worker that does nothing else, when it first needs it.
+// codeChecker returns the function with which the service checks the code of jobs. The node's own
+// worker does that. A node without one starts a worker that does nothing else, when it first needs
+// it.
 func (n *Node) codeChecker() service.CodeChecker {
 	checker := sync.OnceValues(func() (*worker.Worker, error) {
 		if n.worker != nil {

@@ -21,7 +21,8 @@ import (
 	"farm/tasks"
 )
 
-// tenantFarm is a farm of one node, with a token for the namespaces and handlers that begin with "own".
+// tenantFarm is a farm of one node, with a token for the namespaces and handlers that begin with
+// "own".
 type tenantFarm struct {
 	node   *Node
 	admin  *tasks.Client
@@ -52,8 +53,8 @@ func startTenantFarm(t *testing.T, queues []string) *tenantFarm {
 	return &tenantFarm{n, admin, client{t, api.NewFarmClient(ch)}}
 }
 
-// fill creates the objects of a seed, and returns the IDs of the tasks. All names of foreign objects contain
-// "foreign". They are left out unless withForeign is true.
+// fill creates the objects of a seed, and returns the IDs of the tasks. All names of foreign
+// objects contain "foreign". They are left out unless withForeign is true.
 func (f *tenantFarm) fill(t *testing.T, seed uint64, withForeign bool) (ids []string) {
 	ctx, rnd := testContext(t), rand.New(rand.NewPCG(seed, 0))
 	pick := func(list ...string) string { return list[rnd.IntN(len(list))] }
@@ -105,8 +106,8 @@ func (f *tenantFarm) serve(t *testing.T, name string) {
 	eventually(t, "a worker", func() bool { return f.node.dispatch.Attached()[name].Up })
 }
 
-// clearVarying removes the fields that differ between any two farms: times, positions in the log, nodes,
-// the measured use of workers, and the IDs of tokens.
+// clearVarying removes the fields that differ between any two farms: times, positions in the log,
+// nodes, the measured use of workers, and the IDs of tokens.
 func clearVarying(m protoreflect.Message) {
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
@@ -124,8 +125,8 @@ func clearVarying(m protoreflect.Message) {
 	})
 }
 
-// Two farms that differ only in foreign data give a token the same answers, and its lists have exactly the
-// tasks and schedules that it can get by name.
+// Two farms that differ only in foreign data give a token the same answers, and its lists have
+// exactly the tasks and schedules that it can get by name.
 func TestForeignDataMakesNoDifference(t *testing.T) {
 	tier.Nightly(t)
 	tier.NoRace(t, "the test repeats one path with many values")

@@ -39,24 +39,28 @@ type Config struct {
 	BootstrapExpect int      // number of nodes that found a new cluster together; 0: 1 if Join is empty
 	Slots           int      // attempts that the node's worker runs at once; 0: the number of CPUs
 	NoWork          bool     // the node has no worker, and leaves all cells to other workers; Slots, Labels and Allow have no effect
-	// AdmitWorkers, unless it is nil, keeps all workers waiting for this node as their leader until it is closed.
+	// AdmitWorkers, unless it is nil, keeps all workers waiting for this node as their leader until
+	// it is closed.
 	AdmitWorkers <-chan struct{}
-	// CPUs, Memory in bytes, and the units of counted Resources are what the node's worker offers to tasks. 0:
-	// the CPUs that the process may use, and its memory less a reserve for the node.
+	// CPUs, Memory in bytes, and the units of counted Resources are what the node's worker offers
+	// to tasks. 0: the CPUs that the process may use, and its memory less a reserve for the node.
 	CPUs      int
 	Memory    int64
 	Resources map[string][]string
-	// NoResources makes the node offer nothing, so that it runs only tasks that ask for no resources.
+	// NoResources makes the node offer nothing, so that it runs only tasks that ask for no
+	// resources.
 	NoResources bool
 	// Token is the secret of a new secured farm, or a token with which the node can join a secured
 	// farm. A member of a secured farm no longer needs it. Without it, a new farm is open.
 	Token *credential.Token
-	// RefuseOpen keeps a node without Token from founding a farm. It can still join an open farm, or continue one.
+	// RefuseOpen keeps a node without Token from founding a farm. It can still join an open farm,
+	// or continue one.
 	RefuseOpen bool
 	// Labels are the labels of the node's worker. Tasks that need a label run only on workers
 	// that have it. kinds.CheckLabel defines which labels are valid.
 	Labels map[string]string
-	// Allow lets the node's worker run programs and commands. They cannot reach Data and the key of HTTP.
+	// Allow lets the node's worker run programs and commands. They cannot reach Data and the key of
+	// HTTP.
 	Allow    worker.Allowance
 	LogStore string // wal or boltdb; empty: the log store in Data, or wal
 	// The node takes a snapshot after SnapshotEntries new log entries (0: 8192), which it
@@ -67,15 +71,16 @@ type Config struct {
 	// Heartbeat is the time after which the others replace a silent leader (0: 700 ms). All
 	// nodes of a cluster need the same value. A shorter time is safe if they share a process.
 	Heartbeat time.Duration
-	// Patience is the longest time for which the farm waits for an attempt on this node while the node
-	// is silent (0: five minutes).
+	// Patience is the longest time for which the farm waits for an attempt on this node while the
+	// node is silent (0: five minutes).
 	Patience time.Duration
 	Logger   *slog.Logger
 	Version  string // version of the build, shown in the status
 	HTTP     WebConfig
 	Traces   monitor.TraceConfig
 	// Pages returns the handler for all paths of the HTTP listener except metrics and probes. The
-	// handler checks tokens itself. api is the address of the node's API, and ctx ends with the node.
+	// handler checks tokens itself. api is the address of the node's API, and ctx ends with the
+	// node.
 	Pages func(ctx context.Context, api string) http.Handler
 	// OnListen, if set, is called when the node has loaded its data and listens. The node may then
 	// still wait for its cluster.
@@ -165,7 +170,8 @@ func (c *Config) allowance() worker.Allowance {
 	return a
 }
 
-// secured reports whether the node has keys. It reads the data folder only if the answer matters for Allow.
+// secured reports whether the node has keys. It reads the data folder only if the answer matters
+// for Allow.
 func (c *Config) secured() bool {
 	if c.Token != nil || len(c.Allow.Kinds) == 0 {
 		return c.Token != nil

@@ -81,7 +81,8 @@ func TestSlowAndSilentConnectionOutlastsTheLongestLease(t *testing.T) {
 	})
 }
 
-// The goroutines of a node can still ask other nodes while it stops. faketime.Test fails if a connection remains.
+// The goroutines of a node can still ask other nodes while it stops. faketime.Test fails if a
+// connection remains.
 func TestStoppedNodeOpensNoConnection(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)

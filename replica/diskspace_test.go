@@ -85,7 +85,8 @@ func TestFullFarmRecoversAfterARemoval(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			const size = 250 << 20 // 90 MiB more than a node needs
-			// A larger value would be partly in a chunk file, and the state might stay too small to shrink.
+			// A larger value would be partly in a chunk file, and the state might stay too small to
+			// shrink.
 			const valueBytes = 500_000
 			dir := t.TempDir()
 			n, err := Start(testContext(t), Config{Data: dir, LogStore: kind, Slots: 1, Logger: testLogger(t),

@@ -10,7 +10,8 @@
 // Type Node creates the parts of a node, and starts and stops them in order. The parts are the
 // packages below replica/internal:
 //
-//   - folder is the data folder, and store has the log and the state. raftstore adds their members and files.
+//   - folder is the data folder, and store has the log and the state. raftstore adds their members
+//     and files.
 //   - peers connects to the other nodes, and membership keeps the cluster together.
 //   - security recognises callers and checks their rights.
 //   - route receives each request, and passes it to a part of this node or to the leader.
@@ -22,20 +23,23 @@
 //
 // # The floor
 //
-// A node serves only when its state has reached scheduler.FloorLevel. Below that it replays its log and votes. A
-// leader has always reached the floor, so the parts never ask for a lower level. The files floor.go in this
-// package, in membership and in route have the rules.
+// A node serves only when its state has reached scheduler.FloorLevel. Below that it replays its log
+// and votes. A leader has always reached the floor, so the parts never ask for a lower level. The
+// files floor.go in this package, in membership and in route have the rules.
 //
 // # A node that is behind
 //
-// A final refusal comes only from the log, or from a state that has passed a read barrier since the request arrived:
+// A final refusal comes only from the log, or from a state that has passed a read barrier since the
+// request arrived:
 //
 //   - A read always passes a barrier first (answerReads in route).
-//   - A call that the leader refuses before the log starts again after a barrier (Call.Fail in route).
+//   - A call that the leader refuses before the log starts again after a barrier (Call.Fail in
+//     route).
 //   - A write that can succeed without a command calls Router.AwaitCurrent first.
 //   - The checks of workers and watches use Store.Check.
-//   - For a new token, a backup or /readyz, any node waits until it has applied as much as the leader (LeaderApplied in peers).
+//   - For a new token, a backup or /readyz, any node waits until it has applied as much as the
+//     leader (LeaderApplied in peers).
 //
-// Stale reads and the answers to an Offer have no barrier, so they never prove that something does not exist.
-// behind_test.go holds nodes back with the failpoint log.before-apply.
+// Stale reads and the answers to an Offer have no barrier, so they never prove that something does
+// not exist. behind_test.go holds nodes back with the failpoint log.before-apply.
 package replica

@@ -23,8 +23,8 @@ import (
 // oversized does not fit into a log entry, but into a message.
 var oversized = strings.Repeat("x", store.MaxEntry+1)
 
-// extremes contains unusual values for each kind of field. Invalid UTF-8 is missing among the strings,
-// because no sender can encode it; packages tasks and text test that.
+// extremes contains unusual values for each kind of field. Invalid UTF-8 is missing among the
+// strings, because no sender can encode it; packages tasks and text test that.
 var extremes = map[protoreflect.Kind][]any{
 	protoreflect.BoolKind:   {true},
 	protoreflect.EnumKind:   {protoreflect.EnumNumber(0), protoreflect.EnumNumber(-1), protoreflect.EnumNumber(99)},
@@ -166,7 +166,8 @@ func TestEveryFieldOfCalls(t *testing.T) {
 	}
 }
 
-// A report with an extreme value in any field leaves the worker's stream open and its task readable.
+// A report with an extreme value in any field leaves the worker's stream open and its task
+// readable.
 func TestEveryFieldOfReports(t *testing.T) {
 	tier.Nightly(t)
 	tier.NoRace(t, "the test repeats one path with many values")

@@ -25,9 +25,9 @@ func (c *Config) HoldLevel(level uint64) {
 // release can start again there. It must run before the node listens, so that nodes which start
 // together do not wait for each other.
 //
-// It leaves a folder that it cannot read to openData, which explains the damage. It does not read the
-// log, so it can miss a member that has joined in the last seconds before a kill. Package membership
-// asks again before the level rises.
+// It leaves a folder that it cannot read to openData, which explains the damage. It does not read
+// the log, so it can miss a member that has joined in the last seconds before a kill. Package
+// membership asks again before the level rises.
 func refuseOlderNodes(ctx context.Context, cfg Config) (err error) {
 	f, err := folder.OpenUsed(cfg.Data)
 	switch {

@@ -43,8 +43,8 @@ const formerLevel = record.FloorLevel - 1
 // wayOn is the end of the refusal to run beside a node of that release.
 const wayOn = "or stop all of them and then start this version"
 
-// formerNode stands for a node of the release before the floor. It has a real folder, log and state,
-// and describes itself. It never raises the level by itself.
+// formerNode stands for a node of the release before the floor. It has a real folder, log and
+// state, and describes itself. It never raises the level by itself.
 type formerNode struct {
 	api.UnimplementedPeersServer
 	raftstore.Store

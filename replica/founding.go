@@ -9,7 +9,8 @@ import (
 	"farm/replica/internal/security"
 )
 
-// checkSecret returns ErrConfig if the node has a new folder, and could found an open farm against RefuseOpen.
+// checkSecret returns ErrConfig if the node has a new folder, and could found an open farm against
+// RefuseOpen.
 func (c *Config) checkSecret() error {
 	lacksSecret := c.RefuseOpen && c.Token == nil
 	if lacksSecret && c.BootstrapExpect > 0 && folder.IsNew(c.Data) {
@@ -18,8 +19,8 @@ func (c *Config) checkSecret() error {
 	return nil
 }
 
-// refuseOpenFarm is checkSecret, but accepts a node that will join a running farm, because later nodes
-// can have the settings of the founders. It writes nothing.
+// refuseOpenFarm is checkSecret, but accepts a node that will join a running farm, because later
+// nodes can have the settings of the founders. It writes nothing.
 func refuseOpenFarm(ctx context.Context, cfg Config) error {
 	refusal := cfg.checkSecret()
 	if refusal == nil {

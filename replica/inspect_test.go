@@ -12,7 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// TestInspection uses the calls that describe tasks, maps and namespaces through the client library.
+// TestInspection uses the calls that describe tasks, maps and namespaces through the client
+// library.
 func TestInspection(t *testing.T) {
 	tier.Nightly(t)
 	c := startSecured(t)

@@ -201,7 +201,8 @@ func TestLocalChunksKeepTheRightsOfTokens(t *testing.T) {
 	})
 }
 
-// The first chunk of a variable must reach the log, also if it is staged. Long chunks are files, whatever they begin with.
+// The first chunk of a variable must reach the log, also if it is staged. Long chunks are files,
+// whatever they begin with.
 func TestLocalChunksOfVariables(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {

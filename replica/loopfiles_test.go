@@ -52,7 +52,8 @@ func shootFilm(t *testing.T, n *Node, rounds uint64) {
 	}
 }
 
-// The received files of a loop give way only when the farm would refuse work. The status names the loop.
+// The received files of a loop give way only when the farm would refuse work. The status names the
+// loop.
 func TestReceivedFilesGiveWayOnFullDisks(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t)

@@ -24,7 +24,8 @@ import (
 	"farm/tasks"
 )
 
-// startWithoutWork starts the first node of a cluster as a secured farm of one node, which runs no tasks.
+// startWithoutWork starts the first node of a cluster as a secured farm of one node, which runs no
+// tasks.
 func startWithoutWork(plain *testCluster) *securedCluster {
 	t := plain.t
 	c := &securedCluster{testCluster: plain, secret: credential.NewFounder()}
@@ -44,7 +45,8 @@ func (c *securedCluster) link(name string, token *credential.Token, level uint64
 	return uplink.New(uplink.Config{Worker: name, Join: c.cfg[0].Join, Token: token, Level: level, Log: testLogger(c.t)})
 }
 
-// The tests of transactions and large values also pass if the only worker has a token with patterns.
+// The tests of transactions and large values also pass if the only worker has a token with
+// patterns.
 func TestMachineRunsEveryCell(t *testing.T) {
 	tier.Nightly(t)
 	tier.NoRace(t, "the test repeats one path with many values")
@@ -93,7 +95,8 @@ func testLargePast(x teller) {
 	}
 }
 
-// echoPause is the pause of a worker that answers each echo of the leader. Without one, the fake clock would stop.
+// echoPause is the pause of a worker that answers each echo of the leader. Without one, the fake
+// clock would stop.
 const echoPause = 10 * time.Millisecond
 
 // attach opens the stream of a worker that runs nothing, and sends heartbeats until the test ends.

@@ -8,7 +8,8 @@ import (
 	"farm/internal/testutil/faketime"
 )
 
-// While n3 is away, a new machine replaces n2. Then n1 stops and n3 returns, which has never heard of the only other node.
+// While n3 is away, a new machine replaces n2. Then n1 stops and n3 returns, which has never heard
+// of the only other node.
 func TestReturningNodeFormsAMajorityWithANewMember(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeCluster(t)

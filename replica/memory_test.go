@@ -13,7 +13,8 @@ import (
 	"farm/scheduler"
 )
 
-// One node of three has little memory. The farm refuses new work before that node is full, also while the node is away.
+// One node of three has little memory. The farm refuses new work before that node is full, also
+// while the node is away.
 func TestFullMemory(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {

@@ -152,7 +152,8 @@ func TestAddressesRotateWhileNamesAreOutdated(t *testing.T) {
 	}
 }
 
-// checkAllServe checks that each node becomes ready, passes on large values, and stores all of them.
+// checkAllServe checks that each node becomes ready, passes on large values, and stores all of
+// them.
 func (c *testCluster) checkAllServe() {
 	for _, n := range c.nodes {
 		eventually(c.t, n.ID()+" is ready", n.ready)

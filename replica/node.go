@@ -183,12 +183,12 @@ func (n *Node) listen() error {
 	return nil
 }
 
-// readBuffer is the size of gRPC's buffer for each connection, in bytes. It is small, because a leader can have
-// thousands of them, and TLS has a buffer of its own.
+// readBuffer is the size of gRPC's buffer for each connection, in bytes. It is small, because a
+// leader can have thousands of them, and TLS has a buffer of its own.
 const readBuffer = 4 << 10
 
-// pingTimeout is the time that a silent caller has to answer a ping of gRPC. It is the longest lease, so that
-// the lease alone decides when a worker is lost.
+// pingTimeout is the time that a silent caller has to answer a ping of gRPC. It is the longest
+// lease, so that the lease alone decides when a worker is lost.
 const pingTimeout = leaderstream.MaxPace * LeaseTime
 
 func (n *Node) serve() {
@@ -288,10 +288,10 @@ func (n *Node) Err() error {
 	}
 }
 
-// Stop stops the node in this order: the worker gets no new tasks, loops store, another node takes over the
-// leadership, all streams end, and the data folder is closed. It returns when the node has
-// stopped. If ctx ends earlier, Stop no longer waits for running attempts and for the new
-// leader. Stop may be called more than once.
+// Stop stops the node in this order: the worker gets no new tasks, loops store, another node takes
+// over the leadership, all streams end, and the data folder is closed. It returns when the node has
+// stopped. If ctx ends earlier, Stop no longer waits for running attempts and for the new leader.
+// Stop may be called more than once.
 func (n *Node) Stop(ctx context.Context) error { return n.stopFor(ctx, nil) }
 
 // stopFor stops the node. Err then returns reason.
@@ -348,8 +348,8 @@ func (n *Node) stop(ctx context.Context) error {
 	return n.close()
 }
 
-// close closes the log, the state and the data folder, and waits until all goroutines have ended. The
-// caller must first cancel the context and stop the API.
+// close closes the log, the state and the data folder, and waits until all goroutines have ended.
+// The caller must first cancel the context and stop the API.
 func (n *Node) close() error {
 	if n.web != nil {
 		n.web.Stop()

@@ -85,7 +85,8 @@ func (n *Node) describe(v *api.NodeInfo) {
 	}
 }
 
-// memoryShare returns a function for the memory that the node can use. A soft limit such as GOMEMLIMIT does not count.
+// memoryShare returns a function for the memory that the node can use. A soft limit such as
+// GOMEMLIMIT does not count.
 func (n *Node) memoryShare() func() uint64 {
 	machine := offer.Enforced()
 	machine.Memory = cmp.Or(n.cfg.memory, machine.Memory)

@@ -11,8 +11,8 @@ import (
 	"farm/tasks"
 )
 
-// randomList returns tasks with repeated namespaces and unique keys. With refusals, the farm refuses
-// some of them.
+// randomList returns tasks with repeated namespaces and unique keys. With refusals, the farm
+// refuses some of them.
 func randomList(seed uint64, length int, refusals bool) []tasks.Task {
 	random := rand.New(rand.NewPCG(seed, 0))
 	list := make([]tasks.Task, length)

@@ -17,7 +17,8 @@ import (
 	"farm/tasks"
 )
 
-// shuffler passes the calls of each message to a node in a random order, as a follower can after a change of the leader.
+// shuffler passes the calls of each message to a node in a random order, as a follower can after a
+// change of the leader.
 type shuffler struct {
 	api.UnimplementedFarmServer
 	node api.FarmClient

@@ -70,7 +70,8 @@ func (f *patientFarm) background(run func(context.Context) error) {
 
 var remote = map[string]string{"remote": "1"}
 
-// startCellWorker starts a worker for cells that is no node. Closing the result ends its connection for good.
+// startCellWorker starts a worker for cells that is no node. Closing the result ends its connection
+// for good.
 func (f *patientFarm) startCellWorker() *grpc.ClientConn {
 	faketime.Forbid(f.t)
 	conn := connectTo(f.t, f.cable.Addr)

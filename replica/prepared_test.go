@@ -89,7 +89,8 @@ func TestLargeSetOfALongType(t *testing.T) {
 	}
 }
 
-// The ID of a repeatable set covers the elements of an array, which stay in the memory of the caller.
+// The ID of a repeatable set covers the elements of an array, which stay in the memory of the
+// caller.
 func TestRequestWithAnotherLargeArray(t *testing.T) {
 	ctx, ns := testContext(t), dialLibrary(t, startNode(t, t.TempDir())).Namespace("a")
 	numbers := make([]float64, 100_000)

@@ -28,7 +28,8 @@ func TestMachineGetsOnlyTheProductsOfItsTasks(t *testing.T) {
 			}
 		}
 
-		// products has the chunks that the tasks have reported. Each is the name of its task, with "files" or "result".
+		// products has the chunks that the tasks have reported. Each is the name of its task, with
+		// "files" or "result".
 		var products []string
 		wantAccess := func(tasks ...string) {
 			t.Helper()
@@ -40,7 +41,8 @@ func TestMachineGetsOnlyTheProductsOfItsTasks(t *testing.T) {
 				}
 			}
 		}
-		// run runs a job one task after the other. While a task runs, the worker must get exactly the products of the given tasks.
+		// run runs a job one task after the other. While a task runs, the worker must get exactly
+		// the products of the given tasks.
 		run := func(id string, spec *api.JobSpec, access ...[]string) {
 			t.Helper()
 			spec.Kind, spec.Call, spec.KeepFiles = "program", "F", true

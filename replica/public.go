@@ -55,10 +55,10 @@ const (
 )
 
 // Times after which a worker counts as lost. The leader gives up a worker that was silent for
-// LeaseTime, or whose connection broke and did not return within Grace. It gives up a worker
-// after DeadTime if the worker's node does not answer heartbeats either. Workers send a message
-// every BeatTime. With hundreds of workers, LeaseTime and BeatTime are multiplied for those that belong to no
-// node, and many workers that connect at once get additional time.
+// LeaseTime, or whose connection broke and did not return within Grace. It gives up a worker after
+// DeadTime if the worker's node does not answer heartbeats either. Workers send a message every
+// BeatTime. With hundreds of workers, LeaseTime and BeatTime are multiplied for those that belong
+// to no node, and many workers that connect at once get additional time.
 const (
 	DeadTime  = dispatch.DeadTime
 	LeaseTime = dispatch.LeaseTime
@@ -72,8 +72,8 @@ var (
 	ErrConfig = errs.ErrConfig
 	// ErrNewerFormat means that a newer version of farm wrote the data folder.
 	ErrNewerFormat = fsm.ErrNewerFormat
-	// ErrJoin means that the node could not become a member of the cluster, or that another member runs
-	// too old a release.
+	// ErrJoin means that the node could not become a member of the cluster, or that another member
+	// runs too old a release.
 	ErrJoin = errs.ErrJoin
 	// ErrOpen means that a data folder does not belong to a secured farm.
 	ErrOpen = security.ErrOpen
@@ -116,20 +116,20 @@ type Verified struct {
 }
 
 // Verify checks the data folder of a node that is not running. It opens everything that Start
-// opens, and returns an error for every folder that Start would refuse. It also reads every
-// record of the state, every chunk in a file and every entry of the log. If the log still has its first entry, Verify
-// replays it and compares the states. Finally it tries the entries that the state lacks, in memory. The error
-// can be ErrNoNode, ErrReplay, ErrDataInUse, ErrNewerFormat, fsm.ErrCorrupt, consensus.ErrCorrupt, a panic of
-// the scheduler, or the error of ctx.
+// opens, and returns an error for every folder that Start would refuse. It also reads every record
+// of the state, every chunk in a file and every entry of the log. If the log still has its first
+// entry, Verify replays it and compares the states. Finally it tries the entries that the state
+// lacks, in memory. The error can be ErrNoNode, ErrReplay, ErrDataInUse, ErrNewerFormat,
+// fsm.ErrCorrupt, consensus.ErrCorrupt, a panic of the scheduler, or the error of ctx.
 func Verify(ctx context.Context, dir string) (*Verified, error) {
 	v, err := folder.Verify(ctx, dir)
 	return (*Verified)(v), err
 }
 
-// Recover makes the node in a data folder the only member of its farm, after all other members
-// were lost for good. The node must not run. lost must name every other member, by its ID or
-// the address of its API, and none of them may answer. New nodes can already wait at their addresses.
-// Log entries that only this node had are kept. Entries that it never received are lost.
+// Recover makes the node in a data folder the only member of its farm, after all other members were
+// lost for good. The node must not run. lost must name every other member, by its ID or the address
+// of its API, and none of them may answer. New nodes can already wait at their addresses. Log
+// entries that only this node had are kept. Entries that it never received are lost.
 //
 // The node gets a new instance, which the lost members do not know. If they return, they cannot
 // reach the node as a member, and they stop when they ask it for the list of members.
@@ -140,9 +140,9 @@ func Recover(ctx context.Context, dir string, lost []string) error {
 // Salvaged is the result of Salvage.
 type Salvaged = salvage.Farm
 
-// Salvage reads the data folders of stopped nodes for a backup, and changes none of them. It replays
-// their log up to the first entry at which the scheduler panics. The caller must close the result.
-// The error can be ErrSalvage, or an error of Verify.
+// Salvage reads the data folders of stopped nodes for a backup, and changes none of them. It
+// replays their log up to the first entry at which the scheduler panics. The caller must close the
+// result. The error can be ErrSalvage, or an error of Verify.
 func Salvage(ctx context.Context, dirs []string) (*Salvaged, error) { return salvage.Open(ctx, dirs) }
 
 // DivergedExit is the exit code of a node whose state differs from the state of most members.

@@ -30,7 +30,8 @@ import (
 	"farm/tasks"
 )
 
-// walledFarm is a secured farm whose workers reach only one forwarded port. That port first leads to a follower.
+// walledFarm is a secured farm whose workers reach only one forwarded port. That port first leads
+// to a follower.
 type walledFarm struct {
 	*securedCluster
 	wall     *slowlinktest.Wall
@@ -81,7 +82,8 @@ func (f *walledFarm) startMachine(token *credential.Token) <-chan error {
 	return w.ended
 }
 
-// startHandlers starts the worker "far" with the handler "sleep". The channel receives the result of Serve.
+// startHandlers starts the worker "far" with the handler "sleep". The channel receives the result
+// of Serve.
 func (f *walledFarm) startHandlers(token *credential.Token) <-chan error {
 	c, err := tasks.Options{Token: token.Text()}.Dial(f.t.Context(), f.door.Addr)
 	f.must(err)
@@ -185,7 +187,8 @@ func (f *walledFarm) lead(i int) {
 	f.start(old)
 }
 
-// wantContact checks that the leader never misses the worker. So addresses without an answer delay it by less than a lease.
+// wantContact checks that the leader never misses the worker. So addresses without an answer delay
+// it by less than a lease.
 func (f *walledFarm) wantContact() {
 	f.t.Helper()
 	for range 15 {
@@ -323,7 +326,8 @@ func TestRelayedHandlersHaveTheirOwnRights(t *testing.T) {
 	})
 }
 
-// attachIdle connects the worker "far", which runs nothing. Its heartbeats do not wait for the leader's messages.
+// attachIdle connects the worker "far", which runs nothing. Its heartbeats do not wait for the
+// leader's messages.
 func (f *walledFarm) attachIdle(link *uplink.Link) {
 	s, err := link.Dial(f.t.Context())
 	f.must(err)

@@ -118,7 +118,8 @@ func TestRecoverWhileReplacementsWait(t *testing.T) {
 	}
 }
 
-// The farm has replaced a node while the recovered one was away, which therefore does not know the new key.
+// The farm has replaced a node while the recovered one was away, which therefore does not know the
+// new key.
 func TestRecoverRefusesAMemberWithAnUnknownKey(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
@@ -176,7 +177,8 @@ func TestNodesNameARevokedSecret(t *testing.T) {
 	})
 }
 
-// Another farm takes the addresses of a worker's farm, as after a restore. The pauses before it shift the waits of the worker.
+// Another farm takes the addresses of a worker's farm, as after a restore. The pauses before it
+// shift the waits of the worker.
 func TestServeEndsSoonAfterAnotherFarmAnswers(t *testing.T) {
 	tier.Gate(t)
 	const promised, reconnect = 30 * time.Second, 5 * time.Second

@@ -53,7 +53,8 @@ func nextReply(stream api.Farm_DoClient) (*api.Reply, error) {
 	}
 }
 
-// While the log stands still, requests fill the budget, then wait, and then are refused. A cancellation is not.
+// While the log stands still, requests fill the budget, then wait, and then are refused. A
+// cancellation is not.
 func TestRequestsShareABudget(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {
@@ -112,7 +113,8 @@ func TestAwaitedTasksLeaveTheMemory(t *testing.T) {
 	})
 }
 
-// A follower frees the credit of an awaited task when the leader has it. It keeps some inputs for the next leader, and asks the client for the rest.
+// A follower frees the credit of an awaited task when the leader has it. It keeps some inputs for
+// the next leader, and asks the client for the rest.
 func TestFollowerForgetsAwaitedTasks(t *testing.T) {
 	tier.Gate(t)
 	faketime.Test(t, func(t *testing.T) {

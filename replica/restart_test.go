@@ -53,7 +53,8 @@ func TestFirstStartSurvivesEveryCrash(t *testing.T) {
 			r := diskreplay.Record(t, nil, func(dir string, mark func(string)) error {
 				ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 				defer cancel()
-				// The copies below run at once, on ports that the system chooses. One that got this port would look like the original.
+				// The copies below run at once, on ports that the system chooses. One that got this
+				// port would look like the original.
 				cfg, addrs := shortConfig(dir, kind), portstest.Reserve(t, 2)
 				cfg.Listen, cfg.Raft = addrs[0], addrs[1]
 				n, err := Start(ctx, cfg)

@@ -23,8 +23,8 @@ type RestoreConfig struct {
 	// token with which clients can connect.
 	Secret     *credential.Token
 	KeepTokens bool
-	// Inspect, if set, receives the unchanged state of the backup, and reports whether the new farm must
-	// begin paused. It must not keep references.
+	// Inspect, if set, receives the unchanged state of the backup, and reports whether the new farm
+	// must begin paused. It must not keep references.
 	Inspect func(*scheduler.State) (pauses bool)
 }
 
@@ -50,8 +50,8 @@ func (c *RestoreConfig) validate(h *fsm.BackupHeader) error {
 }
 
 // Restore creates a new farm from the snapshot of a backup. It fills the data folder of the only
-// member, which other nodes can join after its start. After an error the folder has no data. The error
-// can be ErrConfig, ErrNotEmpty, ErrDataInUse, or an error of fsm.LoadBackup.
+// member, which other nodes can join after its start. After an error the folder has no data. The
+// error can be ErrConfig, ErrNotEmpty, ErrDataInUse, or an error of fsm.LoadBackup.
 func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c RestoreConfig) error {
 	if err := c.validate(h); err != nil {
 		return err

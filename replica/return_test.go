@@ -197,7 +197,8 @@ func TestStopWorker(t *testing.T) {
 	}
 }
 
-// A handler whose context has ended with ErrLost returns its error only after the farm has resumed its attempt.
+// A handler whose context has ended with ErrLost returns its error only after the farm has resumed
+// its attempt.
 func TestInterruptedHandlerIsNoFailure(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		f := startTunnelFarm(t)

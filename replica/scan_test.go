@@ -106,7 +106,8 @@ func TestScanDuringTransfers(t *testing.T) {
 	})
 }
 
-// The list at a held index has the namespaces that were removed since, and lacks the new ones. The hold of a dead client ends.
+// The list at a held index has the namespaces that were removed since, and lacks the new ones. The
+// hold of a dead client ends.
 func TestListAtHeldIndex(t *testing.T) {
 	onFakeCluster(t, func(x teller) {
 		x.openAccounts("a{1..520},b1")

@@ -13,8 +13,8 @@ import (
 	"farm/tasks"
 )
 
-// A handler fails at once on one of two workers. No task fails, and only tokens that see the work see the reason.
-// After its repair, the worker gets tasks again.
+// A handler fails at once on one of two workers. No task fails, and only tokens that see the work
+// see the reason. After its repair, the worker gets tasks again.
 func TestSickWorkerIsQuarantined(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startWithoutWork(newFakeCluster(t))

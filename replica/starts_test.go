@@ -12,8 +12,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// awaitRecordedStart waits until the state and the folder of node i have recorded its start. Start leaves
-// that to the background if the feature level rises late, or if the leader changes.
+// awaitRecordedStart waits until the state and the folder of node i have recorded its start. Start
+// leaves that to the background if the feature level rises late, or if the leader changes.
 func (c *testCluster) awaitRecordedStart(i int) {
 	c.t.Helper()
 	eventually(c.t, "the record of the start", func() bool {

@@ -10,11 +10,11 @@ import (
 	"farm/scheduler"
 )
 
-// A store needs a majority of the nodes, and a node that stops cannot know whether the others follow. So
-// it asks all loops for a store, and keeps their rounds ordinary until it has gone.
+// A store needs a majority of the nodes, and a node that stops cannot know whether the others
+// follow. So it asks all loops for a store, and keeps their rounds ordinary until it has gone.
 //
-// A farm with a node of release 0.11 takes no such request. There, a node whose own worker has ended only
-// stays a member until the workers of the other stopping nodes have stored too.
+// A farm with a node of release 0.11 takes no such request. There, a node whose own worker has
+// ended only stays a member until the workers of the other stopping nodes have stored too.
 
 const (
 	// peerSignalTime is the time within which the stops of several nodes count as one event.
@@ -27,8 +27,8 @@ const (
 	leaderTimeout = 3 * time.Second
 )
 
-// holdLoops repeats the request for stores until the node has stopped. It calls release, perhaps several
-// times, when the loops need this node no more.
+// holdLoops repeats the request for stores until the node has stopped. It calls release, perhaps
+// several times, when the loops need this node no more.
 func (n *Node) holdLoops(release func()) {
 	defer release()
 	answered := time.Now()
@@ -55,7 +55,8 @@ func (n *Node) letWorkersHear() {
 	}
 }
 
-// askToStoreLoops returns a loop that has yet to store, or "". A farm without loops gets no request.
+// askToStoreLoops returns a loop that has yet to store, or "". A farm without loops gets no
+// request.
 func (n *Node) askToStoreLoops() (awaited string, err error) {
 	if len(n.store.StoresBefore(nil).Loops) == 0 {
 		return "", nil

@@ -245,7 +245,8 @@ func testUpdateMistakes(x teller) {
 
 var moveOne = tasks.Declare[[]string, bool]("move", tasks.Task{})
 
-// serveMoves serves a handler that moves 1 between two namespaces, and fails if its input has a third name.
+// serveMoves serves a handler that moves 1 between two namespaces, and fails if its input has a
+// third name.
 func (x teller) serveMoves(c *tasks.Client) {
 	mux := tasks.NewMux()
 	moveOne.Handle(mux, func(ctx context.Context, names []string) (bool, error) {

@@ -12,7 +12,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// A cancellation ends a submission that may wait for room, wherever the submission is at that moment.
+// A cancellation ends a submission that may wait for room, wherever the submission is at that
+// moment.
 func TestCancelWhileWaitingForRoom(t *testing.T) {
 	tier.Nightly(t)
 	n := startNode(t, t.TempDir())

@@ -15,7 +15,8 @@ import (
 	"farm/tasks"
 )
 
-// blockedNamespace is the namespace c0 of a node without a worker, so that a cell holds up the sets of its variable x.
+// blockedNamespace is the namespace c0 of a node without a worker, so that a cell holds up the sets
+// of its variable x.
 type blockedNamespace struct {
 	client
 	node    *Node

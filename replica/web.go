@@ -15,7 +15,8 @@ import (
 	"farm/replica/internal/web"
 )
 
-// readyTimeout is the time in which a ready node applies all that the leader had applied at the probe.
+// readyTimeout is the time in which a ready node applies all that the leader had applied at the
+// probe.
 const readyTimeout = 2 * time.Second
 
 // WebConfig configures the HTTP listener, which serves probes, metrics and Config.Pages.
@@ -49,12 +50,14 @@ func (c WebConfig) validate() error {
 // HTTP returns the address of the HTTP listener, or "" if the node has none.
 func (n *Node) HTTP() string { return n.webAddr }
 
-// ready reports whether the node votes, and has caught up with the leader. It asks the leader, because heartbeats do not
-// tell a follower how far it is behind. Probes need no token, so simultaneous ones share a question.
+// ready reports whether the node votes, and has caught up with the leader. It asks the leader,
+// because heartbeats do not tell a follower how far it is behind. Probes need no token, so
+// simultaneous ones share a question.
 //
-// A disruption budget of Kubernetes lets another pod go as soon as this one is ready, so a node must
-// first count for the majority. The leader makes it a voter whether or not it is ready. That usually
-// takes less than a second, for which a probe waits, because scripts ask right after the start.
+// A disruption budget of Kubernetes lets another pod go as soon as this one is ready, so a node
+// must first count for the majority. The leader makes it a voter whether or not it is ready. That
+// usually takes less than a second, for which a probe waits, because scripts ask right after the
+// start.
 func (n *Node) ready() bool {
 	if !n.serving.Load() {
 		return false

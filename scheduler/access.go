@@ -157,7 +157,8 @@ func (s *State) coversSubmit(t *record.Token, c *record.Submit) record.Result {
 	return r
 }
 
-// coversUniqueKey checks that the token applies to the task that holds a unique key, if there is one.
+// coversUniqueKey checks that the token applies to the task that holds a unique key, if there is
+// one.
 func (s *State) coversUniqueKey(t *record.Token, key string) record.Result {
 	h, held := s.uniqueKeys.Owner(key)
 	if !held || h.Expired(s.Clock) {
@@ -187,8 +188,8 @@ func (s *State) FeedsHandlerOf(t *record.Token, id string) bool {
 	return false
 }
 
-// InputOf returns the task whose result t needs as a dependency or for a fold. It returns nil if that
-// task is gone, also if its ID now belongs to a task that the token of t must not read.
+// InputOf returns the task whose result t needs as a dependency or for a fold. It returns nil if
+// that task is gone, also if its ID now belongs to a task that the token of t must not read.
 func (s *State) InputOf(t *record.Task, id string) *record.Task {
 	x := s.Task(id)
 	switch token := s.Token(s.access.Tokens.OwnerOf(t.By)); {
@@ -201,7 +202,8 @@ func (s *State) InputOf(t *record.Task, id string) *record.Task {
 	return x
 }
 
-// permitsCall is permits for a submission of a token with the role call. The leader has checked the rest of the body.
+// permitsCall is permits for a submission of a token with the role call. The leader has checked the
+// rest of the body.
 func (s *State) permitsCall(t *record.Token, c *record.Submit) record.Result {
 	switch {
 	case c.Kind != record.Run || !c.CallsMethod() || c.Options.HasProgram():
@@ -214,9 +216,9 @@ func (s *State) permitsCall(t *record.Token, c *record.Submit) record.Result {
 	return record.FirstRefusal(t.CoversCallBody(c.Body), s.coversSubmit(t, c))
 }
 
-// mayPassKind checks that the attempt of a task can submit work that needs an allowance. The token of the
-// task is not enough, because others have written the report. A program can submit itself, with the grants
-// that it has. A handler can submit what the token of its worker allows.
+// mayPassKind checks that the attempt of a task can submit work that needs an allowance. The token
+// of the task is not enough, because others have written the report. A program can submit itself,
+// with the grants that it has. A handler can submit what the token of its worker allows.
 func (s *State) mayPassKind(t *record.Task, c *record.Submit) record.Result {
 	if c.Options == nil || c.Options.Work == "" || s.deployments.StartsNoOwnCode(c, s.Level) {
 		return record.Result{Code: record.OK}

@@ -8,8 +8,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// shop is a secured farm with a node that runs cells, and a worker for the handler "shop". Its first task, "a", has the
-// token of the administrator.
+// shop is a secured farm with a node that runs cells, and a worker for the handler "shop". Its
+// first task, "a", has the token of the administrator.
 type shop struct {
 	*securedState
 	worker string // token of the worker for the handler
@@ -39,7 +39,8 @@ func (s *shop) deploy(name string, namespaces ...string) {
 	s.worker = record.TokenID(name, key)
 }
 
-// report sends a report as the worker of a running task, and returns the code with which the task has failed, or OK.
+// report sends a report as the worker of a running task, and returns the code with which the task
+// has failed, or OK.
 func (s *shop) report(id string, c record.Complete) record.Code {
 	s.t.Helper()
 	x, token := s.state.Task(id), ""
@@ -60,7 +61,8 @@ func (s *shop) submit(parent string, c record.Submit) record.Code {
 	return s.report(parent, record.Complete{Status: record.Success, Submits: []*record.Submit{&c}})
 }
 
-// waysToPayroll has each way in which the task "a" of a shop can reach a namespace through its descendants.
+// waysToPayroll has each way in which the task "a" of a shop can reach a namespace through its
+// descendants.
 var waysToPayroll = map[string]func(s *shop) record.Code{
 	"namespace": func(s *shop) record.Code { return s.submit("a", record.Submit{ID: "b", Namespace: "payroll"}) },
 	"import": func(s *shop) record.Code {
@@ -110,7 +112,8 @@ func TestSubtasksStayConfined(t *testing.T) {
 	}
 }
 
-// A timer outlives the tokens of its workers, and a new token with the same name gives it more namespaces.
+// A timer outlives the tokens of its workers, and a new token with the same name gives it more
+// namespaces.
 func TestConfinedTimerGetsNewTokens(t *testing.T) {
 	s := newShop(t, since.ConfinedSubtasks, "shop-*")
 	id := "a"

@@ -13,18 +13,20 @@ import (
 	"farm/scheduler/since"
 )
 
-// Work passes from one token to another in three ways. In each, the new token must be able to submit that work itself.
+// Work passes from one token to another in three ways. In each, the new token must be able to
+// submit that work itself.
 //
 //   - An administrator hands over one schedule, or all work of a token.
-//   - A token repeats the client call for a schedule whose token has ended, or whose token it replaces.
+//   - A token repeats the client call for a schedule whose token has ended, or whose token it
+//     replaces.
 //   - A token retries a task whose token was revoked.
 //
 // A token can have millions of tasks, so the hand-over of a token changes no task and no job. These
 // keep the ID of the revoked token, and handOvers leads from that ID to the successor, whose rights
 // they have from then on.
 
-// MaxPredecessors limits the tokens whose work one token has inherited. At the limit, a hand-over forgets the oldest
-// ones that have no unfinished work.
+// MaxPredecessors limits the tokens whose work one token has inherited. At the limit, a hand-over
+// forgets the oldest ones that have no unfinished work.
 const MaxPredecessors = 1000
 
 func (s *State) handOverToken(c *record.HandOverToken) record.Result {
@@ -89,7 +91,8 @@ func (s *State) couldContinue(successor *record.Token, w *loops.LastingWork) rec
 	return r
 }
 
-// couldSubmit checks the allowances and the patterns of a token against a task. A deployed call needs no allowance.
+// couldSubmit checks the allowances and the patterns of a token against a task. A deployed call
+// needs no allowance.
 func (s *State) couldSubmit(t *record.Token, kind record.Kind, namespace string, o *record.TaskOptions) record.Result {
 	r := record.Result{Code: record.OK}
 	if !s.deployments.RunsNoOwnCode(namespace, "", o, s.Level) {
@@ -101,8 +104,8 @@ func (s *State) couldSubmit(t *record.Token, kind record.Kind, namespace string,
 	return t.CoversWork(kind, namespace, o)
 }
 
-// trimPredecessors removes the oldest tokens that are not busy, until the list has at most MaxPredecessors. The newest
-// token always stays.
+// trimPredecessors removes the oldest tokens that are not busy, until the list has at most
+// MaxPredecessors. The newest token always stays.
 func trimPredecessors(list []string, busy map[string]bool) (kept []string) {
 	excess := len(list) - MaxPredecessors
 	for i, id := range list {
@@ -122,7 +125,8 @@ func (s *State) giveSchedule(x *record.Schedule, token string) {
 	s.schedules.Put(x)
 }
 
-// mayRunAgain checks that a token with patterns can retry a task: its own, or one that it has inherited or can adopt.
+// mayRunAgain checks that a token with patterns can retry a task: its own, or one that it has
+// inherited or can adopt.
 func (s *State) mayRunAgain(t *record.Token, x *record.Task) record.Result {
 	if !t.Inherits(x.By) && !s.access.Orphaned(x, s.moment()) {
 		return t.Owns("task", x.ID, x.By)
@@ -134,8 +138,9 @@ func (s *State) mayRunAgain(t *record.Token, x *record.Task) record.Result {
 	return record.FirstRefusal(r, t.CoversJob(s.Job(x.Job)))
 }
 
-// adoptIfOrphaned gives a task that the actor retries to that token, if the task's own token was revoked. The task
-// that begins a fold stays with its job, which recognises it by their common token.
+// adoptIfOrphaned gives a task that the actor retries to that token, if the task's own token was
+// revoked. The task that begins a fold stays with its job, which recognises it by their common
+// token.
 func (s *State) adoptIfOrphaned(t *record.Task) {
 	if s.access.Actor == "" || !s.access.Orphaned(t, s.moment()) {
 		return
@@ -149,8 +154,8 @@ func (s *State) adoptIfOrphaned(t *record.Task) {
 	}
 }
 
-// PermitsSubtask checks that the workers of a task's ancestors let it use namespaces. worker is the token of the task's own
-// worker, or empty.
+// PermitsSubtask checks that the workers of a task's ancestors let it use namespaces. worker is the
+// token of the task's own worker, or empty.
 func (s *State) PermitsSubtask(t *record.Task, worker string, namespaces ...string) record.Result {
 	k := t.Options.Confinement()
 	if k == nil {
@@ -159,8 +164,9 @@ func (s *State) PermitsSubtask(t *record.Task, worker string, namespaces ...stri
 	return k.With(s.Token(worker)).Covers(namespaces...)
 }
 
-// staysConfined checks the namespaces that a subtask names. It also checks those that the subtask would read through the
-// result of a dependency, or change through the fold of another job than its parent's.
+// staysConfined checks the namespaces that a subtask names. It also checks those that the subtask
+// would read through the result of a dependency, or change through the fold of another job than its
+// parent's.
 func (s *State) staysConfined(parent *record.Task, c *record.Submit) record.Result {
 	k := c.Options.Confinement()
 	if k == nil {
@@ -184,9 +190,9 @@ func CanLend(c record.Command) bool {
 	return hasToken && commandSpecOf(as.Command).canLend()
 }
 
-// LendingAllowed is the check that a leader makes before the log while the farm is below the level NotedOutsiders. It
-// refuses to start the programs and commands of another token that may do without the sandbox. farm permits that only to
-// administrators.
+// LendingAllowed is the check that a leader makes before the log while the farm is below the level
+// NotedOutsiders. It refuses to start the programs and commands of another token that may do
+// without the sandbox. farm permits that only to administrators.
 func (s *State) LendingAllowed(actor string, c record.Command) record.Result {
 	work := commandSpecOf(c).workStarted(s, c)
 	owner, o := work.owner, work.options
@@ -202,9 +208,9 @@ func (s *State) LendingAllowed(actor string, c record.Command) record.Result {
 }
 
 // Lasting work is everything in memory that can still run or create tasks after its command. It
-// keeps a token, code and files for that. So whoever takes one of these away must look at all of it:
-// a deployment that drops a method, a hand-over that replaces a token, a restore that ends a key.
-// These checks read one list, and the table lastingChecks says which kinds each of them gets.
+// keeps a token, code and files for that. So whoever takes one of these away must look at all of
+// it: a deployment that drops a method, a hand-over that replaces a token, a restore that ends a
+// key. These checks read one list, and the table lastingChecks says which kinds each of them gets.
 
 // lastingCheck is a function that reads the list.
 type lastingCheck uint8
@@ -224,7 +230,8 @@ const (
 const exempt = math.MaxUint64
 
 // lastingChecks has the feature level from which each check gets each kind. A check that is no rule
-// of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for an empty column.
+// of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for an empty
+// column.
 var lastingChecks = [lastingCheckCount][record.LastingKinds]uint64{
 	forCallers: {
 		record.LastingLoop:       since.LoopsAsCallers,

@@ -177,7 +177,8 @@ func TestRepeatedScheduleChangesItsToken(t *testing.T) {
 	repeat(wider, wider)
 }
 
-// Tokens are removed and handed over at random. The model changes the owner of each task, which the state avoids.
+// Tokens are removed and handed over at random. The model changes the owner of each task, which the
+// state avoids.
 func TestHandOversFollowAModel(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		s := newHandOverState(t)
@@ -256,7 +257,8 @@ func TestExpiredSuccessorKeepsItsWork(t *testing.T) {
 	}
 }
 
-// The commands of a revoked token do not gain the right of their new token to run without the sandbox.
+// The commands of a revoked token do not gain the right of their new token to run without the
+// sandbox.
 func TestPassedWorkKeepsTheSandbox(t *testing.T) {
 	s, guest := farmWithGuest(t, since.InheritedWork)
 	owner := s.create(access.AdminGrant("owner", testKey("owner")), 0)

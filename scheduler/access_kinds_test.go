@@ -34,7 +34,8 @@ func TestKindsNeedTheirLevel(t *testing.T) {
 	s.want(record.Invalid, "", &record.Submit{ID: "b", Kind: record.Drop, Namespace: "n", Options: &record.TaskOptions{Work: "now"}})
 }
 
-// A token that may run every cell and handler has no way to start work of a kind for administrators.
+// A token that may run every cell and handler has no way to start work of a kind for
+// administrators.
 func TestTokensDoNotGainKinds(t *testing.T) {
 	s := newSecuredState(t)
 	s.want(record.OK, "", &record.RaiseLevel{Level: since.StatedKinds})

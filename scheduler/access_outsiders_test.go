@@ -8,8 +8,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// farmWithGuest returns a farm in which the administrator has a cancelled command "task", a job "job" with such a task, a
-// cancelled job "stopped" and a paused schedule "cron". The guest may run commands.
+// farmWithGuest returns a farm in which the administrator has a cancelled command "task", a job
+// "job" with such a task, a cancelled job "stopped" and a paused schedule "cron". The guest may run
+// commands.
 func farmWithGuest(t *testing.T, level uint64) (s *securedState, guest string) {
 	s = newSecuredState(t)
 	s.want(record.OK, "", &record.RaiseLevel{Level: level})
@@ -52,7 +53,8 @@ func (s *securedState) fire() string {
 	return s.state.Schedule("cron").LastTask
 }
 
-// starts has each way to start the work of farmWithGuest, by the task that it starts. The schedule chooses its own ID.
+// starts has each way to start the work of farmWithGuest, by the task that it starts. The schedule
+// chooses its own ID.
 var starts = map[string][]record.Command{
 	"task":                    {&record.Retry{ID: "task"}},
 	"job.0":                   {&record.Retry{ID: "job.0"}},

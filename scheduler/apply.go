@@ -13,8 +13,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// Advance sets the clock to now (unix nanoseconds) and applies a portion of everything that is due. The
-// clock never runs backwards. Call Advance with the time of each log entry before its commands.
+// Advance sets the clock to now (unix nanoseconds) and applies a portion of everything that is due.
+// The clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {
 	s.entry = record.WorkBudgetUse{Order: s.Order}
 	s.pending.Avoids = false
@@ -130,8 +130,9 @@ func (s *State) NextDeadline() (at int64) {
 	return at
 }
 
-// Step applies one command. A command that cannot be applied changes nothing, and its result
-// has the reason; only a schedule that must wait records that. Call Advance before and Effects afterwards.
+// Step applies one command. A command that cannot be applied changes nothing, and its result has
+// the reason; only a schedule that must wait records that. Call Advance before and Effects
+// afterwards.
 //
 //nolint:gocyclo,funlen // one case for each command
 func (s *State) Step(c record.Command) record.Result {
@@ -291,7 +292,8 @@ func (s *State) Step(c record.Command) record.Result {
 // Step.
 func (s *State) Effects() []record.Effect {
 	e := s.effects
-	// The rest of the array has the effects of the previous call, which would keep finished tasks and their log entries in memory.
+	// The rest of the array has the effects of the previous call, which would keep finished tasks
+	// and their log entries in memory.
 	clear(e[len(e):min(max(len(e), s.effectsTaken), cap(e))])
 	s.effects, s.effectsTaken = e[:0], len(e)
 	return e
@@ -312,9 +314,10 @@ func (s *State) foundCluster(c *record.FoundCluster) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// A client call that creates a task or job is repeatable through its ID. One that cancels, retries or removes something leaves
-// no such trace, so its client stores a receipt: a short note under a key of its choice, which no later client call can change.
-// The receipts of different tokens are separate. They form a ring, in which each new one displaces the oldest:
+// A client call that creates a task or job is repeatable through its ID. One that cancels, retries
+// or removes something leaves no such trace, so its client stores a receipt: a short note under a
+// key of its choice, which no later client call can change. The receipts of different tokens are
+// separate. They form a ring, in which each new one displaces the oldest:
 //
 //	rq/k/<token>/<key>   the note
 //	rq/n/<slot>          the key of the record in that slot of the ring
@@ -370,8 +373,9 @@ func (s *State) Observe(o retention.Observer) {
 	s.retention.Observer = o
 }
 
-// ListedBefore returns the IDs in one page of the list of finished tasks, the newest first. below is
-// math.MaxUint64 for the newest page, and then the previous value of next, which is 0 at the end.
+// ListedBefore returns the IDs in one page of the list of finished tasks, the newest first. below
+// is math.MaxUint64 for the newest page, and then the previous value of next, which is 0 at the
+// end.
 func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
 	list := retention.Lookup{From: &s.retention.Finished}
 	for n := min(below, s.retention.Finished.Next); n > s.retention.Finished.First; {

@@ -345,7 +345,8 @@ func (s *State) enqueueIfFirst(t *record.Task) {
 // Store changes data and knows nothing of its consequences. The methods here call it for a task,
 // and then wake the blocked tasks and tell the workers.
 
-// carryOut executes a task that needs no worker, in this entry or a later one. n is its namespace, or nil for a Commit.
+// carryOut executes a task that needs no worker, in this entry or a later one. n is its namespace,
+// or nil for a Commit.
 func (s *State) carryOut(n *record.Namespace, t *record.Task) {
 	if !s.takesTurn(t) {
 		return
@@ -424,13 +425,16 @@ func (s *State) removeIfUnused(n *record.Namespace) {
 	s.emit(record.Effect{Kind: record.NamespaceRemoved, Namespace: n.Name})
 }
 
-// An attempt that a stopping worker has cut short shows that its task needs more time than the attempt had. From the level
-// ThriftyAllocations on, the task remembers that time, and prefers the workers that have more left.
+// An attempt that a stopping worker has cut short shows that its task needs more time than the
+// attempt had. From the level ThriftyAllocations on, the task remembers that time, and prefers the
+// workers that have more left.
 //
-// A task that an allocation has returned also insists on such a worker, because its wait causes a new allocation. The task may
-// still finish in less time, if it keeps a restart file. So the need falls to the lifetime of each new allocation that is too short.
+// A task that an allocation has returned also insists on such a worker, because its wait causes a
+// new allocation. The task may still finish in less time, if it keeps a restart file. So the need
+// falls to the lifetime of each new allocation that is too short.
 
-// offerWholeLifetime lets the waiting tasks that insist on more time take a new allocation, since no later one will have more.
+// offerWholeLifetime lets the waiting tasks that insist on more time take a new allocation, since
+// no later one will have more.
 func (s *State) offerWholeLifetime(w *record.Worker) {
 	if s.Level < since.ThriftyAllocations || w.Offer.Ends == 0 || !w.IsAllocation() {
 		return

@@ -13,14 +13,16 @@ import (
 	"farm/scheduler/since"
 )
 
-// A task, a job or a schedule holds its attachments while it can still run: a task until it succeeds, a
-// retry of its job replaces it, or it is removed; a job until it succeeds or expires. Their records keep
-// the manifests, so that a repeated client call can be compared. A task holds its output files until it is removed.
+// A task, a job or a schedule holds its attachments while it can still run: a task until it
+// succeeds, a retry of its job replaces it, or it is removed; a job until it succeeds or expires.
+// Their records keep the manifests, so that a repeated client call can be compared. A task holds
+// its output files until it is removed.
 //
-// A task does not hold what it gets from its job, because it runs only while that job is open. Nor does it hold
-// the program of its deployment, which holds the attachments of all its kept versions.
+// A task does not hold what it gets from its job, because it runs only while that job is open. Nor
+// does it hold the program of its deployment, which holds the attachments of all its kept versions.
 
-// AttachmentsOf returns the attachments of a task together with those that it gets from its job or its deployment, or nil.
+// AttachmentsOf returns the attachments of a task together with those that it gets from its job or
+// its deployment, or nil.
 func (s *State) AttachmentsOf(t *record.Task) *record.Attachments {
 	if d := t.Deployment(); d != nil {
 		if own := t.Options.Attached.OnlyInput(); own != nil {
@@ -38,9 +40,9 @@ func (s *State) AttachmentsOf(t *record.Task) *record.Attachments {
 	return t.Options.Attached.Inherit(j.Attached, t.Options.WorkKind())
 }
 
-// withProgram returns a submission with all that follows from its program. A program that parent submits
-// inherits the attachments of parent that its job lacks too. A program for only one architecture needs that one.
-// A call of a deployed method has no program. parent can be nil.
+// withProgram returns a submission with all that follows from its program. A program that parent
+// submits inherits the attachments of parent that its job lacks too. A program for only one
+// architecture needs that one. A call of a deployed method has no program. parent can be nil.
 func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
 	if s.deployments.DeploymentFor(c) != nil {
 		return s.deployments.WithoutCode(c)
@@ -66,8 +68,8 @@ func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submi
 	return &x
 }
 
-// attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of the same report,
-// and can be nil.
+// attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of
+// the same report, and can be nil.
 func attachmentsAllowed(b *blobs.Store, c *record.Submit, earlier *batch, level uint64) record.Result {
 	o := c.Options
 	if o.AttachedOrNil() == nil {
@@ -106,9 +108,9 @@ const userRecordsPerCall = 256
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
 var userPrefixes = []string{loops.LoopHistoryFilesPrefix, record.ShownPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
-// ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as in "job render".
-// A name can occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
-// empty after the last call.
+// ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as
+// in "job render". A name can occur more than once. Each call reads only some records: from is
+// empty for the first call, and next for a further one. next is empty after the last call.
 func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []string, next string) {
 	add := func(user string, values []*chunk.Manifest) {
 		for _, m := range values {

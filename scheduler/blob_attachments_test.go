@@ -173,7 +173,8 @@ func (g *fileTraffic) command() record.Command {
 	return &record.ChangeSchedule{Name: schedule, Change: []record.ScheduleChange{record.Remove, record.RunNow}[g.rnd.IntN(2)], ID: g.name("", 1000)}
 }
 
-// checkFiles compares all counts with the records that refer to files, and checks that each live task can run.
+// checkFiles compares all counts with the records that refer to files, and checks that each live
+// task can run.
 func checkFiles(s *State) error {
 	if err := s.CheckRecords(func() error { return nil }); err != nil {
 		return err
@@ -240,8 +241,8 @@ func endEverything(s *State) {
 	}
 }
 
-// The references to files are exact after each command, a replica that restarts computes the same, and
-// nothing remains in the end.
+// The references to files are exact after each command, a replica that restarts computes the same,
+// and nothing remains in the end.
 func TestFilesAreReleased(t *testing.T) {
 	tier.Gate(t)
 	accepted := map[string]int{}
@@ -350,7 +351,8 @@ func gibibyte(s *State, n int) *chunk.Manifest {
 	return m
 }
 
-// Output files stay up to their own limit. Beyond it a task fails with the remedy, and the remedy works.
+// Output files stay up to their own limit. Beyond it a task fails with the remedy, and the remedy
+// works.
 func TestLimitOfFiles(t *testing.T) {
 	tier.Gate(t)
 	s := newSecuredState(t)
@@ -439,7 +441,8 @@ func TestFullDisksLimitOutputFiles(t *testing.T) {
 	}
 }
 
-// Workers send output files in turn, which together exceed the limit of unused chunks. All of them finish.
+// Workers send output files in turn, which together exceed the limit of unused chunks. All of them
+// finish.
 func TestUploadsDoNotWaitForEachOther(t *testing.T) {
 	const workers, chunks = 5, 8
 	s := mustLoad(plainRecords{})
@@ -532,7 +535,8 @@ func TestAllowances(t *testing.T) {
 	}
 }
 
-// The tasks here belong to an administrator, so only the rules for reports can refuse their submissions.
+// The tasks here belong to an administrator, so only the rules for reports can refuse their
+// submissions.
 func TestWhoSubmitsPrograms(t *testing.T) {
 	s := newSecuredState(t)
 	for _, c := range []record.Command{&record.RaiseLevel{Level: since.StatedKinds}, uploadOf("exe"), uploadOf("other"), &record.OpenJob{ID: "j", Work: "program", Attached: programOf("exe")},
@@ -577,7 +581,8 @@ func TestWhoSubmitsPrograms(t *testing.T) {
 	}
 }
 
-// The chunks of a large message can disappear before the report of its sender arrives. The worker then sends them again.
+// The chunks of a large message can disappear before the report of its sender arrives. The worker
+// then sends them again.
 func TestArgumentsOfMessages(t *testing.T) {
 	s := newSecuredState(t)
 	message := &record.Submit{ID: "m", Namespace: "to", Kind: record.Run, Options: &record.TaskOptions{Attached: &record.Attachments{Input: manifestOf("weights")}}}

@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// runWithFiles lets a task of other work than before succeed with files. space is Complete.DefaultSpace.
+// runWithFiles lets a task of other work than before succeed with files. space is
+// Complete.DefaultSpace.
 func (s *reuseScene) runWithFiles(id, files string, space uint64) *record.Task {
 	s.t.Helper()
 	s.submit(s.alice, id, "", func(o *record.TaskOptions) { o.Fingerprint.Sum = chunk.HashOf([]byte(id)) })

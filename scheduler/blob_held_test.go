@@ -31,7 +31,8 @@ func wideSchedule(namespace string) *record.PutSchedule {
 	return &record.PutSchedule{Name: "fee", CatchUp: record.CatchUpNone, Next: record.Second, Task: wideCall("", namespace)}
 }
 
-// commandsWithValues returns commands that bring values to a namespace, in which the task "running" runs.
+// commandsWithValues returns commands that bring values to a namespace, in which the task "running"
+// runs.
 func commandsWithValues(s *State, namespace string) []record.Command {
 	t, n := s.Task("running"), s.namespaces.Get(namespace)
 	report := record.Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Epoch: t.Epoch, BaseVersion: n.Version, Status: record.Success}
@@ -75,7 +76,8 @@ func hasManifest(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return false
 }
 
-// Each command that can bring values meets a farm that lacks one chunk, with and without a deployment.
+// Each command that can bring values meets a farm that lacks one chunk, with and without a
+// deployment.
 func TestNoCommandHoldsAMissingChunk(t *testing.T) {
 	chunks := []string{"arm", "input", "plain"}
 	tried := map[reflect.Type]bool{}
@@ -107,7 +109,8 @@ func TestNoCommandHoldsAMissingChunk(t *testing.T) {
 	}
 }
 
-// wantSoundAfter checks that a command succeeds or asks for a chunk, and that all references are right afterwards.
+// wantSoundAfter checks that a command succeeds or asks for a chunk, and that all references are
+// right afterwards.
 func wantSoundAfter(t *testing.T, name string, s *State, c record.Command, mayMiss bool) {
 	t.Helper()
 	before := s.settled()

@@ -61,7 +61,8 @@ func TestSizeOfBundlesByLevel(t *testing.T) {
 	}
 }
 
-// One uploader can send the largest bundle, and the next chunk does not end the lease of its first one.
+// One uploader can send the largest bundle, and the next chunk does not end the lease of its first
+// one.
 func TestRoomForUploadsByLevel(t *testing.T) {
 	for level, want := range map[uint64]record.Code{4: record.Limit, 5: record.OK} {
 		for _, owner := range []string{"client", "w"} {

@@ -168,8 +168,8 @@ func (s *State) exceedsEntry(c *record.Complete, n *record.Namespace) bool {
 }
 
 // postponeReport asks the worker to repeat a report. The worker may have run the next tasks of the
-// namespace already. Their reports would look stale, and all these tasks would run a second time. So
-// the task gets a mark, which postpones the reports behind it too.
+// namespace already. Their reports would look stale, and all these tasks would run a second time.
+// So the task gets a mark, which postpones the reports behind it too.
 func (s *State) postponeReport(t *record.Task) record.Result {
 	if t.Home() != "" || len(t.Places) > 0 {
 		t.EnsureOptions().Postponed = true

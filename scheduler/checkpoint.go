@@ -9,20 +9,22 @@ import (
 	"farm/scheduler/since"
 )
 
-// A checkpoint is the progress that an attempt saves for the later attempts of its task. A task has one
-// for each of its inputs, so that the fate of an input does not depend on the others.
+// A checkpoint is the progress that an attempt saves for the later attempts of its task. A task has
+// one for each of its inputs, so that the fate of an input does not depend on the others.
 //
-// A checkpoint outlives the attempt, but the changes of that attempt do not. It therefore has a basis,
-// which identifies everything that the attempt has read from the farm. Attempts with another basis do not
-// get it.
+// A checkpoint outlives the attempt, but the changes of that attempt do not. It therefore has a
+// basis, which identifies everything that the attempt has read from the farm. Attempts with another
+// basis do not get it.
 //
-// Two attempts of a task share its checkpoint. The state cannot read their progress, so it counts their saves. An attempt
-// that has saved less often than the other replaces the checkpoint only when it has overtaken it, also after the other has ended.
+// Two attempts of a task share its checkpoint. The state cannot read their progress, so it counts
+// their saves. An attempt that has saved less often than the other replaces the checkpoint only
+// when it has overtaken it, also after the other has ended.
 //
 // The checkpoint of a program can hold a bundle of files, which counts for MaxFileBytes.
 //
-// The checkpoints of a task are removed when it succeeds, is divided, is replaced by a retry of its job,
-// is removed or expires. A Retry keeps them, and a Replace can first hand them over to its tasks.
+// The checkpoints of a task are removed when it succeeds, is divided, is replaced by a retry of its
+// job, is removed or expires. A Retry keeps them, and a Replace can first hand them over to its
+// tasks.
 
 // Limits of checkpoints.
 const (
@@ -38,8 +40,8 @@ const (
 // HasCheckpoint reports whether a task has a checkpoint.
 func (s *State) HasCheckpoint(task string) bool { return s.checkpoints.Has(task) }
 
-// CheckpointsOf returns the size of all checkpoints of a task in bytes, and the log time of the newest one.
-// Both are 0 if it has none.
+// CheckpointsOf returns the size of all checkpoints of a task in bytes, and the log time of the
+// newest one. Both are 0 if it has none.
 func (s *State) CheckpointsOf(task string) (size uint64, saved int64) {
 	for _, x := range s.checkpoints.ByTask[task] {
 		size, saved = size+x.Size, max(saved, x.Saved)
@@ -47,8 +49,8 @@ func (s *State) CheckpointsOf(task string) (size uint64, saved int64) {
 	return size, saved
 }
 
-// LoadCheckpoint returns a checkpoint for an attempt, or nil if there is none with its basis. The codes are
-// those of SaveCheckpoint. The caller must not change the data.
+// LoadCheckpoint returns a checkpoint for an attempt, or nil if there is none with its basis. The
+// codes are those of SaveCheckpoint. The caller must not change the data.
 func (s *State) LoadCheckpoint(a *record.CheckpointAccess) ([]byte, record.Result) {
 	basis, r := s.checkpointBasis(a)
 	if x := s.checkpoints.Get(a.Task, a.Input); r.Code == record.OK && x != nil && x.Basis == basis {
@@ -57,7 +59,8 @@ func (s *State) LoadCheckpoint(a *record.CheckpointAccess) ([]byte, record.Resul
 	return nil, r
 }
 
-// FilesOfCheckpoint returns the bundle in the checkpoint of an input, or nil. The caller must not change it.
+// FilesOfCheckpoint returns the bundle in the checkpoint of an input, or nil. The caller must not
+// change it.
 func (s *State) FilesOfCheckpoint(task string, input uint32) *chunk.Manifest {
 	if x := s.checkpoints.Get(task, input); x != nil {
 		return x.Files
@@ -101,8 +104,8 @@ func (s *State) checkpointBasis(a *record.CheckpointAccess) (basis chunk.Hash, r
 	return chunk.HashOf(b), record.Result{Code: record.OK}
 }
 
-// CheckpointAllowed returns the result that a command would have at the log time now. With it the leader
-// keeps refused checkpoints out of the log.
+// CheckpointAllowed returns the result that a command would have at the log time now. With it the
+// leader keeps refused checkpoints out of the log.
 func (s *State) CheckpointAllowed(c *record.SaveCheckpoint, now int64) record.Result {
 	if _, r := s.checkpointBasis(&c.CheckpointAccess); r.Code != record.OK {
 		return r

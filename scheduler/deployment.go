@@ -15,7 +15,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// Deployments returns the present versions of all deployments, sorted by pattern. The caller must not change the list.
+// Deployments returns the present versions of all deployments, sorted by pattern. The caller must
+// not change the list.
 func (s *State) Deployments() []*record.Deployment { return s.deployments.Present }
 
 // Versions returns the kept versions of a deployment, the oldest first.
@@ -41,8 +42,8 @@ func (s *State) deploymentAllowed(d *record.Deployment) record.Result {
 	return s.blobs.AdmitAttachments(d.Attached, options.WorkKind(), &blobs.NewFiles{}, s.Level)
 }
 
-// overlap reports whether some text matches both patterns. If both have a star, these stars can take all that the other
-// pattern has in its middle, so only the two ends count.
+// overlap reports whether some text matches both patterns. If both have a star, these stars can
+// take all that the other pattern has in its middle, so only the two ends count.
 func overlap(a, b string) bool {
 	headA, _, openA := strings.Cut(a, "*")
 	headB, _, openB := strings.Cut(b, "*")
@@ -75,7 +76,8 @@ func (s *State) removeDeployment(c *record.RemoveDeployment) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// This file applies Deploy. It checks all patterns before it changes one, so they switch together or not at all.
+// This file applies Deploy. It checks all patterns before it changes one, so they switch together
+// or not at all.
 
 // patternSwitch is the change that a Deploy makes to one pattern.
 type patternSwitch struct {
@@ -95,7 +97,8 @@ func (p *patternSwitch) present() *record.Deployment {
 	return p.kept[len(p.kept)-1]
 }
 
-// isNew reports whether the next version differs from the present one. Another commit with the same program does not count.
+// isNew reports whether the next version differs from the present one. Another commit with the same
+// program does not count.
 func (p *patternSwitch) isNew() bool {
 	was, is := p.present(), &p.next
 	servesTheSame := was.Pattern == is.Pattern && was.Type == is.Type && slices.Equal(was.Together, is.Together)
@@ -128,7 +131,8 @@ func (s *State) deploy(c *record.Deploy) record.Result {
 		if !p.mayExclude() { // the search reads the body of each call
 			continue
 		}
-		// Force cannot let such a call fail: the program still has its method, which would run on the fields of the other type.
+		// Force cannot let such a call fail: the program still has its method, which would run on
+		// the fields of the other type.
 		if n := s.findCaller(p.next.Pattern, p.calls, p.next.Excludes); n.caller != "" {
 			return record.Refuse(record.Conflict, "%s calls %.200s, but %s would serve only %s: end the calls of other types first%s",
 				n.caller, n.method, p.next.Pattern, p.next.Type, n.advice)
@@ -145,7 +149,8 @@ func (s *State) deploy(c *record.Deploy) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// planSwitch returns the changes that a command asks for. All patterns get the same number, which is new to each of them.
+// planSwitch returns the changes that a command asks for. All patterns get the same number, which
+// is new to each of them.
 func (s *State) planSwitch(c *record.Deploy) (plan []*patternSwitch) {
 	var together []string
 	var newest uint64
@@ -169,7 +174,8 @@ func (s *State) planSwitch(c *record.Deploy) (plan []*patternSwitch) {
 	return plan
 }
 
-// patternAllowed checks a new version by itself, against the deployments, and against the earlier patterns of its command.
+// patternAllowed checks a new version by itself, against the deployments, and against the earlier
+// patterns of its command.
 func (s *State) patternAllowed(p *patternSwitch, earlier []*patternSwitch) record.Result {
 	if r := record.FirstRefusal(p.next.PartsAllowed(), p.next.SizesAllowed()); r.Code != record.OK {
 		return r
@@ -248,8 +254,9 @@ func (s *State) switchPattern(p *patternSwitch) {
 	s.access.AuditDeployment(next, s.moment())
 }
 
-// ServiceOf returns the sorted patterns that switch together with a present version, including its own. It returns nil if
-// there is no other one. Unlike Deployment.Together, the list lacks the patterns that have left since.
+// ServiceOf returns the sorted patterns that switch together with a present version, including its
+// own. It returns nil if there is no other one. Unlike Deployment.Together, the list lacks the
+// patterns that have left since.
 func (s *State) ServiceOf(d *record.Deployment) (patterns []string) {
 	for _, pattern := range d.Together {
 		if i, found := s.deployments.Position(pattern); found && d.SwitchesWith(s.deployments.Present[i]) {

@@ -12,15 +12,16 @@ import (
 	"farm/scheduler/since"
 )
 
-// A live call of a method in a deployed namespace points to the present version. That version supplies the program, the
-// shared files, the grants and the least resources, whatever the task's record has. The pointer follows from the records,
-// so a new version rewrites no waiting task.
+// A live call of a method in a deployed namespace points to the present version. That version
+// supplies the program, the shared files, the grants and the least resources, whatever the task's
+// record has. The pointer follows from the records, so a new version rewrites no waiting task.
 //
-// A new version revokes the running calls in the command that makes it the present one. So each report that Step accepts
-// afterwards comes from the new code.
+// A new version revokes the running calls in the command that makes it the present one. So each
+// report that Step accepts afterwards comes from the new code.
 //
-// The caller chooses only a method and its arguments, and the token that has deployed the program has chosen all the rest.
-// So the caller needs no allowance for programs, and the subtasks have the rights of that other token.
+// The caller chooses only a method and its arguments, and the token that has deployed the program
+// has chosen all the rest. So the caller needs no allowance for programs, and the subtasks have the
+// rights of that other token.
 
 // beginCall prepares a task that becomes live, before it joins the placement.
 func (s *State) beginCall(t *record.Task) {
@@ -75,7 +76,8 @@ func (s *State) findCaller(pattern string, calls []*record.Task, wanted func(met
 	return found
 }
 
-// switchCalls gives live calls a new version, or none. No attempt of an earlier one can succeed afterwards.
+// switchCalls gives live calls a new version, or none. No attempt of an earlier one can succeed
+// afterwards.
 func (s *State) switchCalls(calls []*record.Task, d *record.Deployment) {
 	for _, t := range calls { // first, because the booking of an attempt depends on its version
 		switch {
@@ -121,7 +123,8 @@ func (s *State) TakesRead(w *record.Worker, d *record.Deployment, namespace stri
 	return token != nil && (!token.LimitsWorkers() || token.Admits(&record.Task{Kind: record.Run, Namespace: namespace}))
 }
 
-// stopAheadAfter ends the work in advance in the slots for which a worker had more attempts than it could start.
+// stopAheadAfter ends the work in advance in the slots for which a worker had more attempts than it
+// could start.
 func (s *State) stopAheadAfter(w *record.Worker, returned []record.AttemptRef) {
 	if len(returned) == 0 {
 		s.workers.StopAhead(w)
@@ -191,8 +194,8 @@ func (s *State) updatePulled(n *record.Namespace) {
 	}
 }
 
-// updateSide derives the shares of a live task again. It must follow the end of a caller's wait, and
-// a change of the task's deployment, demand, token or loop.
+// updateSide derives the shares of a live task again. It must follow the end of a caller's wait,
+// and a change of the task's deployment, demand, token or loop.
 func (s *State) updateSide(t *record.Task) {
 	hasShares := s.Level >= since.CommonTurns || (s.Level >= since.ServedCallers && t.CallsMethod())
 	if !hasShares {
@@ -212,14 +215,16 @@ func (s *State) updateSide(t *record.Task) {
 	s.updatePulled(n)
 }
 
-// beginSides derives the shares of the live tasks again, when the farm has reached a level that changes them.
+// beginSides derives the shares of the live tasks again, when the farm has reached a level that
+// changes them.
 func (s *State) beginSides() {
 	mayChange := func(t *record.Task) bool {
 		keepsShares := s.Level < since.CommonTurns || s.jobs.Open[t.Job].HasToken()
 		return t.CallsMethod() || !keepsShares
 	}
 	tasks := s.live.Where(mayChange)
-	// The candidates leave their heaps meanwhile. A heap loses its last items and gains later ones without sorting.
+	// The candidates leave their heaps meanwhile. A heap loses its last items and gains later ones
+	// without sorting.
 	var candidates []*record.Task
 	for _, t := range slices.Backward(tasks) {
 		if t.Placing.IsCandidate() {
@@ -235,9 +240,10 @@ func (s *State) beginSides() {
 	}
 }
 
-// The removal of a deployment cancels all its calls, and the removal of a namespace cancels the messages that the
-// namespace has sent to itself. A Drop can cancel those and all timers. A pending event describes each of them.
-// It stays in pending.cancelled until the last of its calls has ended.
+// The removal of a deployment cancels all its calls, and the removal of a namespace cancels the
+// messages that the namespace has sent to itself. A Drop can cancel those and all timers. A pending
+// event describes each of them. It stays in pending.cancelled until the last of its calls has
+// ended.
 
 // fewCalls is the number of calls that a removal cancels even beyond the work budget, so that
 // ordinary objects leave no pending event.
@@ -288,5 +294,6 @@ func (s *State) cancelMoreCalls() {
 	}
 }
 
-// StillCancels reports whether later log entries will cancel more tasks because of a command that the state has applied.
+// StillCancels reports whether later log entries will cancel more tasks because of a command that
+// the state has applied.
 func (s *State) StillCancels(c record.Command) bool { return commandSpecOf(c).stillCancels(s, c) }

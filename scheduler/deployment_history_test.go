@@ -127,7 +127,8 @@ func (g *deployingTraffic) check() error {
 	return nil
 }
 
-// Deployments and removals meet all other commands. No attempt outlives its version, and a loaded state decides alike.
+// Deployments and removals meet all other commands. No attempt outlives its version, and a loaded
+// state decides alike.
 func TestInvariantsWithDeployments(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})

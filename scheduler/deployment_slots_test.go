@@ -12,7 +12,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// slotFarm has the worker n1 with one ordinary slot, and the deployments slow-* with three slots and quick-* without any.
+// slotFarm has the worker n1 with one ordinary slot, and the deployments slow-* with three slots
+// and quick-* without any.
 type slotFarm struct{ *bank }
 
 func newSlotFarm(t *testing.T) slotFarm {

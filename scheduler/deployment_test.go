@@ -33,7 +33,8 @@ func deployCommand(pattern, program string, base uint64, methods ...string) *rec
 	return &record.Deploy{Deployment: d, Base: base}
 }
 
-// bank is a secured farm with one worker. The token ci has deployed the program "v1" to acct-*, and web can only use acct-1.
+// bank is a secured farm with one worker. The token ci has deployed the program "v1" to acct-*, and
+// web can only use acct-1.
 type bank struct {
 	*securedState
 	ci, web string
@@ -58,8 +59,8 @@ func (s *bank) deployer(name string, lifetime int64, queue string) string {
 	return s.create(record.Grant{Name: name, Role: record.RoleRun, Namespaces: []string{"acct-*", "log"}, Queues: []string{queue}, Allow: []string{"program"}}, lifetime)
 }
 
-// report ends the running attempt of a task, in a state that has just been loaded. It returns the code with which the task
-// has failed, or OK.
+// report ends the running attempt of a task, in a state that has just been loaded. It returns the
+// code with which the task has failed, or OK.
 func (s *bank) report(id string, c record.Complete) record.Code {
 	s.t.Helper()
 	s.state = mustLoad(s.state.settled())
@@ -156,7 +157,8 @@ func TestMessagesOutliveTheDeployingToken(t *testing.T) {
 	}
 }
 
-// Within its pattern a deployment can reach no task, key or queue that its token cannot, also after a revocation.
+// Within its pattern a deployment can reach no task, key or queue that its token cannot, also after
+// a revocation.
 func TestMessagesGiveTheDeployingTokenNoRights(t *testing.T) {
 	changes := map[string]func(*record.Submit){
 		"dependency": func(c *record.Submit) { c.Options.After, c.Options.AfterWhen = []string{"wages"}, record.AllFinished },
@@ -186,7 +188,8 @@ func TestMessagesGiveTheDeployingTokenNoRights(t *testing.T) {
 	}
 }
 
-// wantMessageToLog checks that a new call can use the namespace log, which only the deploying token covers.
+// wantMessageToLog checks that a new call can use the namespace log, which only the deploying token
+// covers.
 func (s *bank) wantMessageToLog() {
 	s.t.Helper()
 	s.want(record.OK, s.web, methodCall("pay", "acct-1", "A.Pay", ""))
@@ -370,7 +373,8 @@ func TestOverlapOfPatterns(t *testing.T) {
 	}
 }
 
-// BenchmarkDeployOverTimers measures how long a farm at its limits waits for a new version, and for the loading of its state.
+// BenchmarkDeployOverTimers measures how long a farm at its limits waits for a new version, and for
+// the loading of its state.
 func BenchmarkDeployOverTimers(b *testing.B) {
 	s := mustLoad(plainRecords{})
 	step := func(c record.Command) {

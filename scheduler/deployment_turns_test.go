@@ -51,7 +51,8 @@ func (f *renewals) step(c record.Command) {
 	}
 }
 
-// submit submits n tasks, each to an object with its ID unless adjust changes that. It lets the timers become due.
+// submit submits n tasks, each to an object with its ID unless adjust changes that. It lets the
+// timers become due.
 func (f *renewals) submit(prefix string, n int, adjust ...func(*record.Submit)) {
 	f.t.Helper()
 	for i := range n {

@@ -1,6 +1,7 @@
-// Package scheduler decides which worker runs which task. It is a pure function of the log:
-// Step applies one command to the state and returns a result and effects. All replicas apply
-// the same commands, so they hold the same state. Only the leader acts on the effects. It is not meant for users.
+// Package scheduler decides which worker runs which task. It is a pure function of the log: Step
+// applies one command to the state and returns a result and effects. All replicas apply the same
+// commands, so they hold the same state. Only the leader acts on the effects. It is not meant for
+// users.
 //
 // The package reads no clock, random number or file, depends on no map order, and starts no
 // goroutine. TestPurity parses the source to enforce this. Time is an argument: the leader
@@ -13,8 +14,8 @@
 //
 // # Parts of the state
 //
-// State is the state machine of the tasks, together with their jobs and workers. [TaskState] explains
-// that machine. Read it first.
+// State is the state machine of the tasks, together with their jobs and workers. [TaskState]
+// explains that machine. Read it first.
 //
 // Four components own the data that tasks use. The tables in this section name the fields of State.
 //
@@ -79,9 +80,9 @@
 //
 // # Where a rule belongs
 //
-// A method of State can change everything, so a reader must study its body and all that it calls. No
-// part knows State. So write a rule as a method of the part or record that it needs, and pass the
-// level, the time or a moment:
+// A method of State can change everything, so a reader must study its body and all that it calls.
+// No part knows State. So write a rule as a method of the part or record that it needs, and pass
+// the level, the time or a moment:
 //
 //	func (l *Store) LoseStoreInterval(x *Step, cause string, now int64)
 //
@@ -111,13 +112,14 @@
 //
 // # Tables
 //
-// Two tables replace lists that an author could forget, and a test fails for an empty column in either:
+// Two tables replace lists that an author could forget, and a test fails for an empty column in
+// either:
 //
 //   - Each command has a command spec with its right, its need of space, the files that it will
 //     hold and its audit event. rules.go has the columns, and the files SUBJECT_rules.go have the
 //     command specs.
-//   - access_handover.go lists the work that keeps a token, code or files after its command, and says which
-//     kinds each check of that work gets.
+//   - access_handover.go lists the work that keeps a token, code or files after its command, and
+//     says which kinds each check of that work gets.
 //
 // # Namespaces
 //
@@ -143,8 +145,8 @@
 // while no worker can run it (transaction_wait.go), and those that it has reserved while a limit
 // holds it back (transaction_wait.go).
 //
-// The methods in a namespace can belong to a deployment, whose present version supplies their code (deployment_calls.go). A method
-// can remove its namespace together with its timers (subtask.go).
+// The methods in a namespace can belong to a deployment, whose present version supplies their code
+// (deployment_calls.go). A method can remove its namespace together with its timers (subtask.go).
 //
 // # Steps, loops and store intervals
 //
@@ -185,31 +187,36 @@
 //
 // # Jobs
 //
-//   - A map knows the ranges of inputs that it has received, and refuses them a second time (record/job.go).
-//   - It stops at its limit of failed inputs (job_end.go). A retry can raise the limits of its inputs (job_retry.go).
-//   - Its fold waits for the task that resets the variables (job_fold.go), and fails if another job changes them
-//     (job_fold.go). Retried inputs keep their turn in an ordered fold (job_fold.go).
-//   - A task that may reuse a result succeeds at its submission if a kept task has its fingerprint (active/task_reuse.go).
-//   - A job counts the results, failures and time of each worker (active/job.go), and its tasks' usage (record/report.go).
+//   - A map knows the ranges of inputs that it has received, and refuses them a second time
+//     (record/job.go).
+//   - It stops at its limit of failed inputs (job_end.go). A retry can raise the limits of its
+//     inputs (job_retry.go).
+//   - Its fold waits for the task that resets the variables (job_fold.go), and fails if another job
+//     changes them (job_fold.go). Retried inputs keep their turn in an ordered fold (job_fold.go).
+//   - A task that may reuse a result succeeds at its submission if a kept task has its fingerprint
+//     (active/task_reuse.go).
+//   - A job counts the results, failures and time of each worker (active/job.go), and its tasks'
+//     usage (record/report.go).
 //   - A repeated HTTP request acts only on the job that the first request has found (apply.go).
 //
 // # Workers
 //
-//   - A silent worker stays in the state with its long attempts, until it is heard or their time is over
-//     (worker_loss.go).
-//   - A lost attempt stays resumable until its task gets another attempt or ends. A returning worker resumes such
-//     attempts before it gets any assignment (worker_loss.go).
-//   - An attempt that ends as Unfit or Disturbed uses no retry (task_fault.go). A task whose attempts are returned too
-//     often shows as a problem (task_fault.go).
-//   - Failures mark a worker for their work (workers/health.go), and a worker on which the inputs of a job fail in a row
-//     cools down (workers/cooldown.go).
-//   - Drains and stops by operators belong to the name of a worker, and outlast its record (workers/worker.go).
+//   - A silent worker stays in the state with its long attempts, until it is heard or their time is
+//     over (worker_loss.go).
+//   - A lost attempt stays resumable until its task gets another attempt or ends. A returning
+//     worker resumes such attempts before it gets any assignment (worker_loss.go).
+//   - An attempt that ends as Unfit or Disturbed uses no retry (task_fault.go). A task whose
+//     attempts are returned too often shows as a problem (task_fault.go).
+//   - Failures mark a worker for their work (workers/health.go), and a worker on which the inputs
+//     of a job fail in a row cools down (workers/cooldown.go).
+//   - Drains and stops by operators belong to the name of a worker, and outlast its record
+//     (workers/worker.go).
 //   - A worker machine belongs to its token, whose patterns keep other tasks from it (worker.go).
 //
 // # Second attempts
 //
-// A straggler of a job can have a second attempt on another worker. speculation.go starts it, and speculation.go
-// lets only one of the two take effect.
+// A straggler of a job can have a second attempt on another worker. speculation.go starts it, and
+// speculation.go lets only one of the two take effect.
 //
 // # Restores
 //

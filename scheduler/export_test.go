@@ -13,7 +13,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// ScaleRetention divides the greatest numbers of finished tasks. A state that is loaded has the usual limits again.
+// ScaleRetention divides the greatest numbers of finished tasks. A state that is loaded has the
+// usual limits again.
 func (s *State) ScaleRetention(divisor uint64) {
 	s.retention.Limits = retention.UsualRetentionLimits()
 	s.retention.Limits.Class.Count /= divisor

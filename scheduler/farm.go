@@ -66,7 +66,8 @@ func (s *State) redateMore() {
 	}
 }
 
-// redate moves the dates of a task if the correction has not reached it yet. The caller must take it out of the range.
+// redate moves the dates of a task if the correction has not reached it yet. The caller must take
+// it out of the range.
 func (s *State) redate(t *record.Task) {
 	hasDates := t.AwaitsDate(s.due()) || t.HasDateDeadline()
 	if hasDates && s.pending.Redating.Contains(t) {
@@ -183,8 +184,8 @@ func (s *State) confirmBackup(c *record.ConfirmBackup) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// LastBackup returns the calendar time of the backup that was confirmed last, or 0. The backup from which
-// the farm was created counts too.
+// LastBackup returns the calendar time of the backup that was confirmed last, or 0. The backup from
+// which the farm was created counts too.
 func (s *State) LastBackup() int64 {
 	b := s.rec.Get(lastBackupKey)
 	if b == nil {
@@ -193,10 +194,11 @@ func (s *State) LastBackup() int64 {
 	return max(wire.NewReader(b[1:]).Int(), s.RestoredFrom())
 }
 
-// While too few nodes have free disk space, the farm takes no new work: it refuses commands
-// that add tasks or data, and assigns no queued task. Running attempts can still report their
-// results unless they have large output files, and everything that frees space still works: removing, cancelling, expiring. The
-// state does not know the disks. The leader decides, and sets the reason with SetFull.
+// While too few nodes have free disk space, the farm takes no new work: it refuses commands that
+// add tasks or data, and assigns no queued task. Running attempts can still report their results
+// unless they have large output files, and everything that frees space still works: removing,
+// cancelling, expiring. The state does not know the disks. The leader decides, and sets the reason
+// with SetFull.
 
 // fullKey is the key of the record with SetFull.Reason. The record exists while the farm takes
 // no new work.
@@ -502,8 +504,8 @@ func (s *State) skipGap(skip func(*record.Schedule, int64) (int64, uint64, error
 	return nil
 }
 
-// keepRightsOfNodes adds a token for each member whose key has requested unfinished work, which would
-// lose its rights together with the member.
+// keepRightsOfNodes adds a token for each member whose key has requested unfinished work, which
+// would lose its rights together with the member.
 func (s *State) keepRightsOfNodes() {
 	hasWork := s.requesters(forNodeKeys)
 	for _, m := range s.access.Trust.Members {

@@ -16,8 +16,8 @@ func (h *history) remember(encoded []byte) {
 }
 
 // sendDamaged is a faulty client or worker: it repeats recent commands with a wrong byte. The farm
-// may refuse or apply them, but must neither panic nor store what it cannot load. The promises would
-// mean nothing afterwards, so the commands go to a copy of the farm.
+// may refuse or apply them, but must neither panic nor store what it cannot load. The promises
+// would mean nothing afterwards, so the commands go to a copy of the farm.
 func (h *history) sendDamaged() (decoded bool) {
 	const variants = 12
 	h.nextEntry()

@@ -112,7 +112,8 @@ func (h *history) problems() []*api.Problem {
 	}
 	f := problem.Facts{Now: overview.Time, Status: &api.Status{Level: h.s.Level}, Overview: overview}
 	f.Loops = apiconv.OperationOf(&api.Call{Op: &api.Call_ListLoops{}}).Reply(h.s).GetLoops().GetLoops()
-	// The status also reports a loop that stands still for no known reason. That is a fault all the same.
+	// The status also reports a loop that stands still for no known reason. That is a fault all the
+	// same.
 	f.Loops = slices.DeleteFunc(f.Loops, func(l *api.Step) bool { return strings.Contains(l.Problem, "no task") })
 	for _, j := range h.s.OpenJobs() {
 		if (!j.Sealed || j.Resuming) && j.Succeeded+j.Failed == j.Total {

@@ -69,7 +69,8 @@ func runModelSuperstep(calls []modelCall, hashes []uint64, tell func(position in
 	return next
 }
 
-// modelHashes has the hashes of all members after each round, and modelStates has each hash that a member ever has.
+// modelHashes has the hashes of all members after each round, and modelStates has each hash that a
+// member ever has.
 var modelHashes, modelStates = runModel()
 
 func runModel() (afterRound [][]uint64, states []map[uint64]bool) {
@@ -101,7 +102,8 @@ type modelWorkingCopy struct {
 	position             int
 }
 
-// meetModelLoop begins, resumes or stops the model loop, or submits other work in one of its members.
+// meetModelLoop begins, resumes or stops the model loop, or submits other work in one of its
+// members.
 func (h *history) meetModelLoop() {
 	if h.plan.has("send damaged commands") { // these could write any hash
 		return
@@ -298,7 +300,8 @@ func TestGeneratedFastPaths(t *testing.T) {
 	}
 }
 
-// finishModelLoop begins the model loop, lets the moves of the plan disturb it, and runs it to its end.
+// finishModelLoop begins the model loop, lets the moves of the plan disturb it, and runs it to its
+// end.
 func (h *history) finishModelLoop() {
 	h.begin()
 	h.model.hasBegun = h.send("", h.openingOfModel())

@@ -72,7 +72,8 @@ type event struct {
 
 var entryBegins Command = &Tick{}
 
-// promise is a model of something that farm guarantees. It calls history.fail if an event breaks it.
+// promise is a model of something that farm guarantees. It calls history.fail if an event breaks
+// it.
 type promise interface{ follow(*history, *event) }
 
 func newPromises() []promise {
@@ -284,7 +285,8 @@ func (h *history) do(c Command) Result {
 	return r
 }
 
-// isSeenByUsers is false if an answer only says whether a chunk was still stored, or that a report must come again.
+// isSeenByUsers is false if an answer only says whether a chunk was still stored, or that a report
+// must come again.
 func isSeenByUsers(c Command, r Result) bool {
 	_, isUpload := WithoutToken(c).(*Upload)
 	isStored := isUpload && (r.Code == OK || r.Code == Duplicate)

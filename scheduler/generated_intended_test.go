@@ -52,7 +52,8 @@ var openLevel = levelChange{
 	avoided: []string{defaultStoreEvery, "store now and then", "model loop", "run rounds", "step in a loop", "few kept tasks", "keep"},
 }
 
-// losesFailedSubtask reports whether a failed subtask outside a job has expired, or counts for a small limit.
+// losesFailedSubtask reports whether a failed subtask outside a job has expired, or counts for a
+// small limit.
 func losesFailedSubtask(h *history, _ *event) bool {
 	hasExpired := slices.ContainsFunc(h.failedSubtasks, func(t *Task) bool {
 		keep := Retention
@@ -71,8 +72,8 @@ func losesFailedSubtask(h *history, _ *event) bool {
 
 func isFailedSubtask(t *Task) bool { return t.State == Failed && t.Parent != "" && t.Job == "" }
 
-// removesBesideTimers reports whether an event asks for a removal, or carries one out, in a namespace
-// that has timers or messages from itself.
+// removesBesideTimers reports whether an event asks for a removal, or carries one out, in a
+// namespace that has timers or messages from itself.
 func removesBesideTimers(h *history, e *event) bool {
 	removed := map[string]bool{}
 	if c, submits := e.command.(*Submit); submits && c.Kind == Drop {
@@ -90,7 +91,8 @@ func removesBesideTimers(h *history, e *event) bool {
 	})
 }
 
-// meetsRunningLoop reports whether other work uses the group of a loop that runs, or could notice the copies for its readers.
+// meetsRunningLoop reports whether other work uses the group of a loop that runs, or could notice
+// the copies for its readers.
 func meetsRunningLoop(h *history, e *event) bool {
 	return slices.ContainsFunc(h.s.Loops(nil), func(x *StepInfo) bool {
 		isMember := func(name string) bool { return slices.Contains(x.Group, name) }
@@ -135,7 +137,8 @@ func opensLoopWithStoreIntervals(_ *history, e *event) bool {
 	return c.StoreEvery != 0 || c.Task.Options == nil || c.Task.Options.FailAfterLosses <= 0
 }
 
-// stopsWithoutWorker reports whether a stopping loop has a task that cannot start until somebody acts.
+// stopsWithoutWorker reports whether a stopping loop has a task that cannot start until somebody
+// acts.
 func stopsWithoutWorker(h *history, _ *event) bool {
 	return slices.ContainsFunc(h.s.Loops(nil), func(x *StepInfo) bool { return x.Stopping && h.s.LoopWaitsFor(x.ID, nil) != "" })
 }

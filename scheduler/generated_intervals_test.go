@@ -91,7 +91,8 @@ func (a *attempt) lacksMemory() {
 	}
 }
 
-// markUndraftable can say in the report of a loop's task that its code could wait or import namespaces.
+// markUndraftable can say in the report of a loop's task that its code could wait or import
+// namespaces.
 func (a *attempt) markUndraftable() {
 	if a.workingCopies[attemptOf(a.task)].FallsBack && a.happens("undraftable code", 30) {
 		a.Undraftable = true
@@ -349,7 +350,8 @@ func (k *watchedStoreInterval) hasEnded(h *history) bool {
 	if x := h.s.StepInfo(k.loop, nil); x.Storing && x.Cells == 0 {
 		return false
 	}
-	// Other work can follow in the same command, but it neither sets the mark nor lowers the version.
+	// Other work can follow in the same command, but it neither sets the mark nor lowers the
+	// version.
 	stored := 0
 	for _, name := range k.group {
 		if m := k.members[name]; m.isRemoved || versionOf(h, name) != m.version || h.s.Namespace(name) == nil {

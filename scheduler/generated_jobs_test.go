@@ -174,7 +174,8 @@ func (h *history) addToJob() bool {
 	return isAdded
 }
 
-// submitAfterRemoval ends and removes a task of the job p. A client or a subtask can then use its ID.
+// submitAfterRemoval ends and removes a task of the job p. A client or a subtask can then use its
+// ID.
 func (h *history) submitAfterRemoval(id string) {
 	h.request(&Cancel{ID: id})
 	h.reportAll()
@@ -187,7 +188,8 @@ func (h *history) submitAfterRemoval(id string) {
 	}
 }
 
-// pickRemovedID returns the ID of a removed task that its job keeps, or "". No code can choose a derived ID.
+// pickRemovedID returns the ID of a removed task that its job keeps, or "". No code can choose a
+// derived ID.
 func (h *history) pickRemovedID() string {
 	isOther := func(t *Task) bool { return t.Handling != Dismissed || strings.Contains(t.ID, "/") }
 	return h.pick("removed", idsOf(slices.DeleteFunc(h.finished(), isOther)))
@@ -266,8 +268,8 @@ func (h *history) submitWithKeys() (accepted bool) {
 
 const lostFailure faultKind = "a removal takes inputs and results from a job"
 
-// jobFailures checks that no removal of a task deletes a failure of a job that counts its inputs. It
-// has the jobs of the failed and cancelled tasks, by the ID of the task.
+// jobFailures checks that no removal of a task deletes a failure of a job that counts its inputs.
+// It has the jobs of the failed and cancelled tasks, by the ID of the task.
 type jobFailures map[string]*Job
 
 func (f jobFailures) follow(h *history, e *event) {

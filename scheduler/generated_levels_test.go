@@ -16,9 +16,10 @@ import (
 	. "farm/scheduler/record"
 )
 
-// Two farms play the same plan, one at the level of the last release and one at the open level. After
-// each event, a user must see the same in both, until the situation of an intended difference has
-// occurred. The history ends at its first difference, because the farms no longer get the same commands.
+// Two farms play the same plan, one at the level of the last release and one at the open level.
+// After each event, a user must see the same in both, until the situation of an intended difference
+// has occurred. The history ends at its first difference, because the farms no longer get the same
+// commands.
 
 // difference is a fact with two values.
 type difference struct {

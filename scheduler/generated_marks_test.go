@@ -5,8 +5,8 @@ import . "farm/scheduler/record"
 // samplesLoop is the ID of the loop of emptySamples, and the name of its namespace.
 const samplesLoop = "samples"
 
-// emptySamples is a script that prepares a namespace, runs a loop there, gives the variable its first
-// content again, and repeats the command of the loop. The last cell can repeat the setup.
+// emptySamples is a script that prepares a namespace, runs a loop there, gives the variable its
+// first content again, and repeats the command of the loop. The last cell can repeat the setup.
 func (h *history) emptySamples() bool {
 	if h.s.Namespace(samplesLoop) != nil || h.s.StepInfo(samplesLoop, nil) != nil {
 		return false

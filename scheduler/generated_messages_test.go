@@ -189,8 +189,8 @@ func (m *mail) ofEndedSteps(h *history, namespace string) (list []*message) {
 	return list
 }
 
-// unknownOfLoops returns the live messages of loops to a namespace whose senders are unknown, because
-// they have a dependency, or are older than a restore.
+// unknownOfLoops returns the live messages of loops to a namespace whose senders are unknown,
+// because they have a dependency, or are older than a restore.
 func (m *mail) unknownOfLoops(h *history, namespace string) (list []*message) {
 	for _, t := range h.live() {
 		if t.Namespace == namespace && strings.Contains(t.Origin(), "/r") && m.find(t.ID) < 0 {
@@ -265,14 +265,16 @@ func (m *mail) followSuccess(h *history, t *Task) {
 	m.open = slices.Delete(m.open, i, i+1)
 }
 
-// areOfTwoLoops reports whether two messages belong to different loops, which do not wait for each other.
+// areOfTwoLoops reports whether two messages belong to different loops, which do not wait for each
+// other.
 func areOfTwoLoops(a, b *message) bool {
 	first, _, isOfLoop := strings.Cut(a.origin, "/r")
 	second, _, alsoOfLoop := strings.Cut(b.origin, "/r")
 	return isOfLoop && alsoOfLoop && first != second
 }
 
-// failsItsLoop reports whether a cancelled message waits for the repair of its loop, as after a cut.
+// failsItsLoop reports whether a cancelled message waits for the repair of its loop, as after a
+// cut.
 func failsItsLoop(h *history, t *Task) bool {
 	x := h.s.StepInfo(StepOf(t), nil)
 	return x != nil && x.Rounds > 0 && x.Failures > 0

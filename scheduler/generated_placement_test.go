@@ -117,7 +117,8 @@ func (b bookings) check(h *history, w *Worker, started *Task) {
 			used.Counted["licence"] += bookedFor(t).Counted["licence"]
 		}
 	}
-	// An offer can have shrunk below the earlier attempts, so only the resources of the new one count.
+	// An offer can have shrunk below the earlier attempts, so only the resources of the new one
+	// count.
 	offer := w.Offer.Amounts
 	lacksCPUs := booked.CPUs > 0 && used.CPUs > offer.CPUs
 	lacksMemory := booked.Memory > 0 && used.Memory > offer.Memory

@@ -5,7 +5,8 @@ import (
 	. "farm/scheduler/record"
 )
 
-// serviceSubject has deployments and schedules. The timers and replies of objects are among the deeds.
+// serviceSubject has deployments and schedules. The timers and replies of objects are among the
+// deeds.
 var serviceSubject = subject{
 	name:     "services",
 	features: []string{"objects", "call", "deploy", "named timer", "request", "message", "schedule", "fire a schedule"},

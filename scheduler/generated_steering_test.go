@@ -11,7 +11,8 @@ import (
 	. "farm/scheduler/record"
 )
 
-// This file has what users and the leader do to a loop that runs, and what its readers see meanwhile.
+// This file has what users and the leader do to a loop that runs, and what its readers see
+// meanwhile.
 
 // The actions that the level of the last release lacks.
 const (
@@ -52,12 +53,14 @@ func onRunningLoop(do func(*history, *StepInfo) bool) func(*history) bool {
 	}
 }
 
-// changePrefix begins the IDs of the changes of a whole group. A dash and a position follow for their tasks.
+// changePrefix begins the IDs of the changes of a whole group. A dash and a position follow for
+// their tasks.
 const changePrefix = "steer"
 
 func (h *history) changeID() string { return fmt.Sprint(changePrefix, h.roll("change", 1e9)) }
 
-// submitToAll submits a task for each member, and reports whether the farm has them all. The loop runs on meanwhile.
+// submitToAll submits a task for each member, and reports whether the farm has them all. The loop
+// runs on meanwhile.
 func (h *history) submitToAll(id string, group []string, task func(id, namespace string) *Submit) bool {
 	for position, name := range group {
 		isAccepted := false
@@ -114,7 +117,8 @@ func (h *history) requestStores() bool {
 	return len(loops) > 0 && h.send("", &StoreLoops{Loops: loops})
 }
 
-// steeringWatch compares what readers and changes meet in the model loop with the hashes after its rounds.
+// steeringWatch compares what readers and changes meet in the model loop with the hashes after its
+// rounds.
 type steeringWatch struct {
 	hasLooked bool
 	hasFailed bool           // and has started no task since its repair
@@ -173,8 +177,8 @@ func (w *steeringWatch) checkReaders(h *history) {
 	}
 }
 
-// inAnyRound marks a change that may land within a round: it has met a failed round, and can be the repair,
-// or its code waits for a change, and runs when that comes.
+// inAnyRound marks a change that may land within a round: it has met a failed round, and can be the
+// repair, or its code waits for a change, and runs when that comes.
 const inAnyRound = -2
 
 // changeOfTask returns the change of a whole group to which a task belongs, or "".
@@ -205,8 +209,8 @@ func (w *steeringWatch) checkChange(h *history, t *Task, x *StepInfo) {
 	w.landed[change] = round
 }
 
-// leftovers is the promise that the records of a round end with their loop, and not only with its namespaces.
-// checkLeaks finds the chunks that such a record has failed to release.
+// leftovers is the promise that the records of a round end with their loop, and not only with its
+// namespaces. checkLeaks finds the chunks that such a record has failed to release.
 type leftovers struct{}
 
 func (leftovers) follow(h *history, _ *event) {
@@ -238,7 +242,8 @@ func TestGeneratedSteering(t *testing.T) {
 	playStoreIntervals(t, &about, seeds.Range(15, 300))
 }
 
-// The model loop is steered and cut while it fails, catches up, loses workers, or reaches the open level.
+// The model loop is steered and cut while it fails, catches up, loses workers, or reaches the open
+// level.
 func TestGeneratedSteeringKeepsRoundsWhole(t *testing.T) {
 	about := &subject{name: "one steered loop", isPure: true,
 		features: []string{cutRound, requestStores, "start a worker", "lose a worker", "lost draft", "new leader", "failure", "killed client",

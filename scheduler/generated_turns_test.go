@@ -12,8 +12,8 @@ import (
 	. "farm/scheduler/record"
 )
 
-// This file has the bound of turns: several parties flood a small farm, and none waits for the whole
-// backlog of another. testdata/turns.txt shows whose turn it is.
+// This file has the bound of turns: several parties flood a small farm, and none waits for the
+// whole backlog of another. testdata/turns.txt shows whose turn it is.
 
 const (
 	starved    faultKind = "a job, a loop or a single task starves"
@@ -104,7 +104,8 @@ func (w *turnWatch) followEnd(h *history, served string) {
 	w.passed = passed
 }
 
-// floodFarm lets the parties arrive in any order, and ends the attempts in the order of their start.
+// floodFarm lets the parties arrive in any order, and ends the attempts in the order of their
+// start.
 func (h *history) floodFarm() {
 	h.begin()
 	if h.roll("second worker", 2) == 0 {

@@ -225,9 +225,9 @@ func (s *State) endJob(j *record.Job) {
 	}
 }
 
-// A local farm ends with the command that has started it, so the unfinished job of a killed command would continue with
-// the next farm in that folder. The command that starts that farm holds such a job instead. The scheduler only stores the
-// attendance of a job and starts no task of a held one.
+// A local farm ends with the command that has started it, so the unfinished job of a killed command
+// would continue with the next farm in that folder. The command that starts that farm holds such a
+// job instead. The scheduler only stores the attendance of a job and starts no task of a held one.
 
 func (s *State) attendJob(c *record.AttendJob) record.Result {
 	j := s.Job(c.ID)
@@ -291,8 +291,8 @@ func (s *State) applyJobLimit(j *record.Job) {
 	s.reviewClaims(func(t *record.Task) bool { return t.Job == j.ID })
 }
 
-// awaitsEarlier lets a queued task of a stage look at its earlier jobs. It returns false if the task can go on to a worker, as
-// all other tasks can.
+// awaitsEarlier lets a queued task of a stage look at its earlier jobs. It returns false if the
+// task can go on to a worker, as all other tasks can.
 func (s *State) awaitsEarlier(t *record.Task) bool {
 	j := s.Pipelines.StageOf(t)
 	if j == nil {

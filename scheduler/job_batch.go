@@ -89,8 +89,8 @@ func (s *State) addParts(t *record.Task, parts []record.Part, priority int32) {
 
 // A client sizes a batch by the inputs that have run before. If its own inputs are far slower, one
 // slot works through them while the others idle. So a slow batch yields: its worker stops between
-// two inputs, and reports the outcome of the started ones. The task keeps only those inputs, and new
-// tasks get the others. The report then counts as if the task had always been that short.
+// two inputs, and reports the outcome of the started ones. The task keeps only those inputs, and
+// new tasks get the others. The report then counts as if the task had always been that short.
 //
 // For example, j.100 has the inputs 100 to 355, and input 102 takes a minute. After that minute
 // j.100 succeeds with three results, and j.103, j.104 and further tasks begin. A division
@@ -151,8 +151,8 @@ func inheritPlace(part, whole *record.Task, position, level uint64) {
 	}
 }
 
-// Tokens and loops take turns. owner.go in internal/placement has the rule, and this file gives each
-// task its owner and its role:
+// Tokens and loops take turns. owner.go in internal/placement has the rule, and this file gives
+// each task its owner and its role:
 //
 //	task                            owner            role
 //	of a job                        the job's token  OfJob
@@ -163,13 +163,14 @@ func inheritPlace(part, whole *record.Task, position, level uint64) {
 // its token. In a farm without tokens, jobs and single tasks have one owner and one order.
 // Below the level CommonTurns, only the jobs of tokens have an owner.
 //
-// No task record has a share, so a replica that loads its state derives the shares again. updateSide
-// must therefore follow each change of a live task that TurnsIn can notice. The record Y/<hash>
-// remembers the last turn of a share.
+// No task record has a share, so a replica that loads its state derives the shares again.
+// updateSide must therefore follow each change of a live task that TurnsIn can notice. The record
+// Y/<hash> remembers the last turn of a share.
 
 const sharePrefix = "Y/"
 
-// beginTurns gives the live tasks of jobs their shares when the farm has reached the level FairTokens.
+// beginTurns gives the live tasks of jobs their shares when the farm has reached the level
+// FairTokens.
 func (s *State) beginTurns() {
 	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job != "" && t.Placing.Joined() }) {
 		s.placement.SetTurns(&t.Placing, s.jobs.Open[t.Job].TurnsOf(t, s.Level), t.State == record.Running)

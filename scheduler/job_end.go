@@ -11,18 +11,21 @@ import (
 	"farm/scheduler/since"
 )
 
-// A map can have a limit of failed inputs. It reaches the limit at the failure that is number Stop.After in the order
-// of the inputs. The job then takes no later inputs and cancels those that it has. The earlier ones go on. If one of
-// them fails, the job stops at an earlier position. So the final position does not depend on batches, workers or timing.
-// When the earlier inputs have ended and are folded, the job ends as cancelled.
+// A map can have a limit of failed inputs. It reaches the limit at the failure that is number
+// Stop.After in the order of the inputs. The job then takes no later inputs and cancels those that
+// it has. The earlier ones go on. If one of them fails, the job stops at an earlier position. So
+// the final position does not depend on batches, workers or timing. When the earlier inputs have
+// ended and are folded, the job ends as cancelled.
 //
-// An open job has a record for each failed input that counts. The position is inverted, so the last one comes first:
+// An open job has a record for each failed input that counts. The position is inverted, so the last
+// one comes first:
 //
 //	x/<job>/<position>
 //
 // Each retry of the job counts from 0.
 
-// maxSwept is the greatest number of tasks that a stopped job cancels at a time. The next log entry cancels more.
+// maxSwept is the greatest number of tasks that a stopped job cancels at a time. The next log entry
+// cancels more.
 const maxSwept = 10_000
 
 func (s *State) limitFailures(c *record.LimitFailures) record.Result {
@@ -61,7 +64,8 @@ func lastFailure(rec record.Records, job string) (position uint64) {
 	return position
 }
 
-// countFailedInputs counts the failed inputs of a task whose other inputs have results. See Complete.FailedInputs.
+// countFailedInputs counts the failed inputs of a task whose other inputs have results. See
+// Complete.FailedInputs.
 func (s *State) countFailedInputs(t *record.Task, indexes []uint32) {
 	j, p := s.jobs.Open[t.Job], t.InputSpan()
 	if j == nil {
@@ -118,7 +122,8 @@ func forgetFailures(rec record.Records, j *record.Job) {
 	j.Stop = record.Stop{After: j.Stop.After, Retried: j.Stop.Retried}
 }
 
-// endFailures removes what a job that ends no longer needs. One that has reached its limit keeps the reason.
+// endFailures removes what a job that ends no longer needs. One that has reached its limit keeps
+// the reason.
 func endFailures(rec record.Records, j *record.Job) {
 	removeFailures(rec, j)
 	j.Stop.SweepFrom = 0
@@ -141,7 +146,8 @@ func (s *State) countForStop(j *record.Job, t *record.Task) {
 	}
 }
 
-// beginSweep lets a job that has reached its limit cancel its tasks from an Order on, before the command ends.
+// beginSweep lets a job that has reached its limit cancel its tasks from an Order on, before the
+// command ends.
 func (s *State) beginSweep(j *record.Job, from uint64) {
 	if !j.Stop.Reached || j.Resuming { // the last step of the retry calls it again
 		return
@@ -184,7 +190,8 @@ func (s *State) sweep(j *record.Job) {
 	}
 }
 
-// endStopped cancels a job that has reached its limit, if nothing is left to do for the inputs up to there.
+// endStopped cancels a job that has reached its limit, if nothing is left to do for the inputs up
+// to there.
 func (s *State) endStopped(j *record.Job) {
 	if !j.Stop.Reached || j.Cancelled || j.Succeeded+j.Failed < j.Total || j.FoldTasks() > 0 || j.Begin == record.BeginLive || !j.HasReceivedUpTo(j.Stop.At) {
 		return
@@ -197,9 +204,10 @@ func (s *State) endStopped(j *record.Job) {
 	}
 }
 
-// The removal of a job takes effect at once: RemoveJob replaces the job's record by a record R/<job>, so that nothing
-// can open the job again. Its tasks can be too many for one log entry. Each entry therefore removes some, until the
-// removal has passed all its stages. Until then no new job can have the ID.
+// The removal of a job takes effect at once: RemoveJob replaces the job's record by a record
+// R/<job>, so that nothing can open the job again. Its tasks can be too many for one log entry.
+// Each entry therefore removes some, until the removal has passed all its stages. Until then no new
+// job can have the ID.
 
 const removalPrefix = "R/"
 

@@ -7,7 +7,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// newFailedBatch returns a scene with the ended job j. Its only task j.0 has a result and a failed input.
+// newFailedBatch returns a scene with the ended job j. Its only task j.0 has a result and a failed
+// input.
 func newFailedBatch(t *testing.T, level uint64) *scene {
 	s := newScene(t, 1)
 	s.do(&record.RaiseLevel{Level: level})

@@ -11,9 +11,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// The client of a map with a fold first submits the task JOB.begin, which gives the fold fresh variables. From the level
-// JobRules it need not wait for that task. The job runs its inputs meanwhile, and keeps their results in the records of
-// job_fold.go. If the task does not succeed, the job is cancelled. The retry of the job then runs the task again.
+// The client of a map with a fold first submits the task JOB.begin, which gives the fold fresh
+// variables. From the level JobRules it need not wait for that task. The job runs its inputs
+// meanwhile, and keeps their results in the records of job_fold.go. If the task does not succeed,
+// the job is cancelled. The retry of the job then runs the task again.
 
 // awaitBegin lets a new job follow the task that begins its fold, if there is one.
 func (s *State) awaitBegin(j *record.Job) {
@@ -68,8 +69,8 @@ func (s *State) cancelBegin(j *record.Job) {
 	}
 }
 
-// repeatBegin runs the task that begins the fold of a finished job again, if that is necessary. After it, the retry of
-// the job must begin and call followBegin, unless t is nil.
+// repeatBegin runs the task that begins the fold of a finished job again, if that is necessary.
+// After it, the retry of the job must begin and call followBegin, unless t is nil.
 func (s *State) repeatBegin(j *record.Job) (t *record.Task, r record.Result) {
 	if !j.LacksBegin() {
 		return nil, record.Result{Code: record.OK}
@@ -95,16 +96,19 @@ func (s *State) awaitsFold(t *record.Task) bool {
 	return s.unfolded[t.ID] || hasLiveFold
 }
 
-// The total of a fold is in variables of a namespace that other jobs can use too. Each variable that a job has changed has
-// a record with the newest change by any job, and the newest one by a task that begins a fold:
+// The total of a fold is in variables of a namespace that other jobs can use too. Each variable
+// that a job has changed has a record with the newest change by any job, and the newest one by a
+// task that begins a fold:
 //
 //	fv/<namespace>/<variable>
 //
-// Before a fold task commits, its job compares the records of its variables with its own last task. If another job has
-// changed one since then, the fold is disturbed for good, and the job cannot succeed. A job that continues from the present
-// variables shares them on purpose, so only a reset disturbs it. Changes by tasks outside jobs never do.
+// Before a fold task commits, its job compares the records of its variables with its own last task.
+// If another job has changed one since then, the fold is disturbed for good, and the job cannot
+// succeed. A job that continues from the present variables shares them on purpose, so only a reset
+// disturbs it. Changes by tasks outside jobs never do.
 //
-// Task.Seq orders the changes, because the tasks of a namespace commit in the order of their assignments.
+// Task.Seq orders the changes, because the tasks of a namespace commit in the order of their
+// assignments.
 
 // newFoldGuard returns the guard of a new job, or nil if it has none.
 func newFoldGuard(c *record.OpenJob, level uint64) *record.FoldGuard {
@@ -114,7 +118,8 @@ func newFoldGuard(c *record.OpenJob, level uint64) *record.FoldGuard {
 	return &record.FoldGuard{Variables: slices.Compact(slices.Sorted(slices.Values(c.Variables)))}
 }
 
-// guardFold records the changes of a task that begins or continues a fold. Call it before a successful report takes effect.
+// guardFold records the changes of a task that begins or continues a fold. Call it before a
+// successful report takes effect.
 func (s *State) guardFold(t *record.Task, c *record.Complete) {
 	if s.Level < since.GuardedFolds || t.Namespace == "" {
 		return
@@ -151,7 +156,8 @@ func (s *State) guardFoldTask(t *record.Task, delta *record.Delta) {
 	}
 }
 
-// NextDisturbance returns the disturbance that the fold of a job has, or would have after a further result.
+// NextDisturbance returns the disturbance that the fold of a job has, or would have after a further
+// result.
 func (s *State) NextDisturbance(j *record.Job) record.Disturbance {
 	g := j.Guard
 	switch {
@@ -180,7 +186,8 @@ func (s *State) NextDisturbance(j *record.Job) record.Disturbance {
 //	o/<job>/<position of its first input>
 //
 // Job.FoldAt is the position of the next result. Inputs without a result are skipped.
-// record/job_fold.go explains the results of a later retry. Below the level ResumedFolds they have no position, and are folded last.
+// record/job_fold.go explains the results of a later retry. Below the level ResumedFolds they have
+// no position, and are folded last.
 
 // MaxFoldsAhead is the number of fold tasks that an ordered job can have at a time. Other
 // results wait in records, which need less memory than tasks.
@@ -288,7 +295,8 @@ func (s *State) foldNext(j *record.Job) {
 	}
 }
 
-// foldMore continues the jobs for which foldNext, stopFolding, sweep or ContinueDigest has left work.
+// foldMore continues the jobs for which foldNext, stopFolding, sweep or ContinueDigest has left
+// work.
 func (s *State) foldMore() {
 	if len(s.folding) == 0 {
 		return
@@ -329,7 +337,8 @@ func (s *State) loadFolding() {
 	}
 }
 
-// stopFolding removes the waiting results of a cancelled job, or a portion of them. A retry of the job folds them.
+// stopFolding removes the waiting results of a cancelled job, or a portion of them. A retry of the
+// job folds them.
 func (s *State) stopFolding(j *record.Job) {
 	if !j.FoldsInTurn() {
 		return
@@ -369,16 +378,17 @@ func (s *State) stopFolding(j *record.Job) {
 	}
 }
 
-// A fold task takes the results of a batch in one transaction. If that fails, the task is divided, so that in the end
-// only single results fail. The attempt has no effect, and uses no retry.
+// A fold task takes the results of a batch in one transaction. If that fails, the task is divided,
+// so that in the end only single results fail. The attempt has no effect, and uses no retry.
 //
-// New tasks get the first results. The task itself keeps the last ones, because the farm keeps the results for as long as
-// it is live. It moves behind the new tasks, and so do the later fold tasks of the job.
-// All of them keep their places in the wait for a worker, see record/job_batch.go.
+// New tasks get the first results. The task itself keeps the last ones, because the farm keeps the
+// results for as long as it is live. It moves behind the new tasks, and so do the later fold tasks
+// of the job. All of them keep their places in the wait for a worker, see record/job_batch.go.
 
-// FoldIsGivenUp reports whether a task belongs to a broken fold, which would need a task for each result only to fail again. The task
-// then needs no division. It must not succeed either, because the size of batches would decide which results count.
-// A retry of the job tries each result. A retry of the task has its chance too, because the user may have mended the fold.
+// FoldIsGivenUp reports whether a task belongs to a broken fold, which would need a task for each
+// result only to fail again. The task then needs no division. It must not succeed either, because
+// the size of batches would decide which results count. A retry of the job tries each result. A
+// retry of the task has its chance too, because the user may have mended the fold.
 func (s *State) FoldIsGivenUp(t *record.Task) bool {
 	if t.FoldOf == "" || s.Level < since.ResumedFolds {
 		return false

@@ -18,7 +18,8 @@ func (s *scene) submitA(job string) {
 	s.do(&record.Submit{ID: "a", Job: job, Kind: record.Run, Inputs: 2, Options: &record.TaskOptions{Timing: record.Timing{Keep: 60 * record.Second}}})
 }
 
-// Jobs use one ID again and again, while the level rises. Some stay open for weeks, and some are removed.
+// Jobs use one ID again and again, while the level rises. Some stay open for weeks, and some are
+// removed.
 func TestFoldsOfTasksWithOneID(t *testing.T) {
 	const jobs = 8
 	for seed := range seeds.Range(50, 500) {

@@ -10,7 +10,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// A large job goes in bounded steps, also on full disks and in a state that is loaded after each step. Other tasks stay.
+// A large job goes in bounded steps, also on full disks and in a state that is loaded after each
+// step. Other tasks stay.
 func TestRemovalOfLargeJob(t *testing.T) {
 	const n = 2*active.RemovalWork + 10
 	s := newestState()

@@ -121,8 +121,8 @@ func (s *State) reopenJob(j *record.Job) {
 	s.addOpenJob(j)
 }
 
-// createReplacement creates item i of a command that replaces t, unless it exists. If requires is nil, it has the
-// requirements of t.
+// createReplacement creates item i of a command that replaces t, unless it exists. If requires is
+// nil, it has the requirements of t.
 func (s *State) createReplacement(j *record.Job, t *record.Task, c *record.Replace, i int, requires *record.Requirements) {
 	it := &c.Items[i]
 	x := s.Task(it.ID)
@@ -238,9 +238,9 @@ func (s *State) OpenJobs() []*record.Job {
 	return out
 }
 
-// A job succeeds only if each of its inputs has a result. Cancelling seals a job, so the job records
-// whether it had received the end of its input by then. If it had not, a retry opens it for further
-// tasks, and it ends only after a client has sealed it.
+// A job succeeds only if each of its inputs has a result. Cancelling seals a job, so the job
+// records whether it had received the end of its input by then. If it had not, a retry opens it for
+// further tasks, and it ends only after a client has sealed it.
 //
 // The retry of a cancelled job begins with a Replace without a task. A Replace without items then
 // lets a cancelled task run again as it is, so that its results keep their turn in the fold. Until
@@ -292,12 +292,12 @@ func (s *State) endRetryStep(j *record.Job) {
 	s.endJob(j)
 }
 
-// TaskToRetry returns the task of u. It returns nil if farm no longer keeps that task, or the results
-// that the task folds.
+// TaskToRetry returns the task of u. It returns nil if farm no longer keeps that task, or the
+// results that the task folds.
 func (s *State) TaskToRetry(u record.Unfinished) *record.Task { return s.tasks.TaskToRetry(u, s.Level) }
 
-// OnlyUnfolded reports whether an unfinished task of a job lacks nothing but the fold of its results:
-// it has succeeded, or a retry has replaced its failed inputs.
+// OnlyUnfolded reports whether an unfinished task of a job lacks nothing but the fold of its
+// results: it has succeeded, or a retry has replaced its failed inputs.
 func (s *State) OnlyUnfolded(t *record.Task) bool {
 	u, there := s.unfinished.Get(t.Job, t)
 	if t.State == record.Succeeded || !there || s.Level < since.WholeJobs {

@@ -50,7 +50,8 @@ type machine struct {
 // hung is the slowness of a machine on which nothing ends.
 const hung = 1_000_000
 
-// runOnMachines runs a job of cells with the given durations in simulated time. It returns the job at its end.
+// runOnMachines runs a job of cells with the given durations in simulated time. It returns the job
+// at its end.
 func runOnMachines(t *testing.T, machines []machine, durations []int64, mode record.SpeculationMode) *record.Job {
 	const step = record.Second / 10
 	s := mustLoad(plainRecords{})

@@ -30,7 +30,8 @@ func newMapScene(t *testing.T, slots uint32, open *record.OpenJob, stopAfter uin
 	return s
 }
 
-// report ends a running task of a map, whose bad inputs fail. The command passes through its encoding.
+// report ends a running task of a map, whose bad inputs fail. The command passes through its
+// encoding.
 func (s *scene) report(t *record.Task, bad map[uint64]bool) {
 	s.t.Helper()
 	p := t.InputSpan()
@@ -53,7 +54,8 @@ func (s *scene) report(t *record.Task, bad map[uint64]bool) {
 	s.do(decoded)
 }
 
-// runMap submits and ends tasks in a random order until nothing is left. It returns the first inputs of the folded tasks.
+// runMap submits and ends tasks in a random order until nothing is left. It returns the first
+// inputs of the folded tasks.
 func (s *scene) runMap(rnd *rand.Rand, waiting []*record.Submit, inputs uint64, bad map[uint64]bool) (folded []uint64) {
 	s.t.Helper()
 	for len(waiting) > 0 || len(s.state.tasks.ByID) > 0 {
@@ -88,7 +90,8 @@ func (s *scene) runMap(rnd *rand.Rand, waiting []*record.Submit, inputs uint64, 
 	return folded
 }
 
-// resumeMap takes the steps of the retry of a cancelled job, as the leader does. Each failed task has one input.
+// resumeMap takes the steps of the retry of a cancelled job, as the leader does. Each failed task
+// has one input.
 func (s *scene) resumeMap() {
 	s.t.Helper()
 	round := s.state.Job("j").Round + 1
@@ -103,7 +106,8 @@ func (s *scene) resumeMap() {
 	}
 }
 
-// A map stops at the same input and folds the same results, whatever the batches and the order of events are. So does its retry.
+// A map stops at the same input and folds the same results, whatever the batches and the order of
+// events are. So does its retry.
 func TestStopIsTheSameInEveryOrder(t *testing.T) {
 	for seed := range seeds.Range(60, 1000) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
@@ -187,7 +191,8 @@ func TestStopCancelsManyTasksInSteps(t *testing.T) {
 	}
 }
 
-// An earlier input can still submit tasks to a job that has reached its limit, but these do not run.
+// An earlier input can still submit tasks to a job that has reached its limit, but these do not
+// run.
 func TestStopCancelsJoinedTasks(t *testing.T) {
 	s := newMapScene(t, 2, &record.OpenJob{ID: "j"}, 1)
 	s.do(mapTask(0, 1))

@@ -11,7 +11,8 @@ func checkJobs(s *State) error { return checkJobsAfter(s, nil) }
 // checkJobs also knows which jobs the traffic has cancelled by the rule of a released level.
 func (g *traffic) checkJobs(s *State) error { return checkJobsAfter(s, g.oldCancels) }
 
-// checkJobsAfter checks the jobs of a state. oldCancels has those that were cancelled below SpanlessFailures.
+// checkJobsAfter checks the jobs of a state. oldCancels has those that were cancelled below
+// SpanlessFailures.
 func checkJobsAfter(s *State, oldCancels map[string]bool) error {
 	for id, j := range s.jobs.Open {
 		live, folds := uint64(0), uint64(0)
@@ -43,8 +44,9 @@ func checkJobsAfter(s *State, oldCancels map[string]bool) error {
 	return nil
 }
 
-// checkFailures checks that the records of unfinished tasks contain each failed task of a job
-// once. An old cancellation of an ordered job can note a batch without a span wrongly, which no retry corrects.
+// checkFailures checks that the records of unfinished tasks contain each failed task of a job once.
+// An old cancellation of an ordered job can note a batch without a span wrongly, which no retry
+// corrects.
 func checkFailures(s *State, j *record.Job, hadOldCancel bool) error {
 	failed, folds := uint64(0), uint64(0)
 	for _, u := range s.Unfinished(j.ID, 0, 1000) {

@@ -274,7 +274,8 @@ func TestMessageOfAnUndoneLoopBecomesASingleTask(t *testing.T) {
 	}
 }
 
-// checkShares compares the shares of the live tasks with those that a replica would derive after a restart.
+// checkShares compares the shares of the live tasks with those that a replica would derive after a
+// restart.
 func checkShares(s *State) error {
 	if s.Level < since.CommonTurns {
 		return nil

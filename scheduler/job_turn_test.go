@@ -56,7 +56,8 @@ func (l *lab) wantNoStoredTurn() {
 	}
 }
 
-// do applies a command to the state, and to a copy that has just been loaded. Both must start the same tasks.
+// do applies a command to the state, and to a copy that has just been loaded. Both must start the
+// same tasks.
 func (l *lab) do(c record.Command) {
 	l.t.Helper()
 	loaded := mustLoad(l.state.settled())
@@ -166,7 +167,8 @@ func TestTurnsHaveNoMemory(t *testing.T) {
 	}
 }
 
-// A task that needs the whole worker gets its turn too, although the small tasks of another user were first.
+// A task that needs the whole worker gets its turn too, although the small tasks of another user
+// were first.
 func TestLargeRequirementGetsItsTurn(t *testing.T) {
 	l := newLab(t, 4, 4)
 	l.submit("a", 20, cpus(1))
@@ -176,7 +178,8 @@ func TestLargeRequirementGetsItsTurn(t *testing.T) {
 	}
 }
 
-// Whatever the jobs ask for, all their tasks run, and a loaded state decides the same after each command.
+// Whatever the jobs ask for, all their tasks run, and a loaded state decides the same after each
+// command.
 func TestTurnsInRandomHistories(t *testing.T) {
 	for seed := range seeds.Range(10, 200) {
 		rnd := rand.New(rand.NewPCG(seed, 4))

@@ -160,7 +160,8 @@ func TestDeploymentRespectsTheProgramOfALoop(t *testing.T) {
 	}
 }
 
-// newLoopOfParts returns a bank whose token web has a loop in two namespaces. Only the part in a0 is live.
+// newLoopOfParts returns a bank whose token web has a loop in two namespaces. Only the part in a0
+// is live.
 func newLoopOfParts(t *testing.T, lifetime int64) *loopInBank {
 	s := &loopInBank{newStepBank(t), &record.OpenStep{ID: "l", Group: []string{"b0", "a0"}, Rounds: 3, Task: &record.Submit{Kind: record.Run}}}
 	s.web = s.runner("old", lifetime, "a*", "b*")

@@ -29,7 +29,8 @@ func (v Ledgers) AreKept() (forNew, forEarlier bool) {
 // Has reports whether a namespace has receipts.
 func (v Ledgers) Has(namespace string) bool { return v.book.Of(namespace) != nil }
 
-// RanAt returns the log time at which the single task, step or loop with an ID has last taken effect in a namespace, or 0.
+// RanAt returns the log time at which the single task, step or loop with an ID has last taken
+// effect in a namespace, or 0.
 func (v Ledgers) RanAt(namespace, id string) int64 {
 	for _, key := range []string{id + receipts.GroupMark, id} {
 		if r := v.book.Find(namespace, key); r != nil && (r.HasRun || r.Kind == ledger.Loop) {
@@ -61,12 +62,14 @@ func (v Ledgers) Governs(t *record.Task) bool {
 // Export returns the receipts of a namespace for its copy, or nil if it has none.
 func (v Ledgers) Export(namespace string) []byte { return v.book.Export(namespace) }
 
-// The receipts of an export can be much larger than a log entry. So an import names their chunks, as those
-// of one more item. That item never enters the namespace. The chunks must be short enough to be in the log,
-// because a node can lack the files of longer ones. They have a chunk.Salt, because the import keeps none of them.
+// The receipts of an export can be much larger than a log entry. So an import names their chunks,
+// as those of one more item. That item never enters the namespace. The chunks must be short enough
+// to be in the log, because a node can lack the files of longer ones. They have a chunk.Salt,
+// because the import keeps none of them.
 
-// ExportPage returns about size bytes of the result of Export, and the name of the next page unless this is the
-// last. page is nil for the first one. ok is false if the namespace was removed since then. The token can be nil.
+// ExportPage returns about size bytes of the result of Export, and the name of the next page unless
+// this is the last. page is nil for the first one. ok is false if the namespace was removed since
+// then. The token can be nil.
 func (v Ledgers) ExportPage(namespace string, page []byte, size int, token *record.Token) (b, next []byte, ok bool) {
 	l := v.book.Of(namespace)
 	if l == nil {
@@ -80,8 +83,9 @@ func (v Ledgers) ExportPage(namespace string, page []byte, size int, token *reco
 	})
 }
 
-// AnewAfterEdit returns the advice for a command whose ID belongs to other work. It returns nil unless that
-// work has a receipt in one of the namespaces, because only then does their removal free the ID.
+// AnewAfterEdit returns the advice for a command whose ID belongs to other work. It returns nil
+// unless that work has a receipt in one of the namespaces, because only then does their removal
+// free the ID.
 func (v Ledgers) AnewAfterEdit(id string, namespaces []string) *record.Anew {
 	if !slices.ContainsFunc(namespaces, func(name string) bool { return v.RanAt(name, id) != 0 }) {
 		return nil

@@ -103,7 +103,8 @@ func TestUndoRemovesTheMessagesOfItsGroup(t *testing.T) {
 	})
 }
 
-// failMessage begins a loop without options, and returns the ID of its message, which has failed once.
+// failMessage begins a loop without options, and returns the ID of its message, which has failed
+// once.
 func (s *scene) failMessage() string {
 	s.t.Helper()
 	s.do(loopOf(1, false))

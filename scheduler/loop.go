@@ -20,9 +20,9 @@ func (s *State) FilesCanGiveWay(now int64) bool {
 	return len(r.Candidates()) > 0
 }
 
-// LoopsBySpace returns the IDs of the loops that a token sees, the largest first. It compares the size
-// of their files, then the size of their output, and then prefers the newer loop. With onlyClosed, it
-// leaves out the loops that State.Loops lists.
+// LoopsBySpace returns the IDs of the loops that a token sees, the largest first. It compares the
+// size of their files, then the size of their output, and then prefers the newer loop. With
+// onlyClosed, it leaves out the loops that State.Loops lists.
 //
 // A loop history records the ID of its loop only from feature level 11 on. An older loop is found
 // only through its files.
@@ -219,8 +219,9 @@ func (s *State) partOf(x *loops.Step, position int) (*record.Submit, record.Resu
 const cutGrace = record.Second
 
 // A loop keeps its round, and its namespaces keep the results of the rounds. Other work can
-// separate the two. Suppose that a script declares day := 0, and runs a loop of 40 rounds with day++.
-// The user stops it after round 5, and starts the script again. The loop would then end on day 35.
+// separate the two. Suppose that a script declares day := 0, and runs a loop of 40 rounds with
+// day++. The user stops it after round 5, and starts the script again. The loop would then end on
+// day 35.
 //
 // So the mark of a loop follows the variables that the loop has changed:
 //
@@ -229,7 +230,8 @@ const cutGrace = record.Second
 //	given all of them their content before round 1     is refused, if a setup has run again (namespaces/loop_markers.go)
 //	put back the values that the loop had left         continues
 //
-// From the level SteeredLoops on, the mark of a running or failed loop follows only a repeated setup.
+// From the level SteeredLoops on, the mark of a running or failed loop follows only a repeated
+// setup.
 //
 // A loop that still runs builds on a reset value at once. So the reset counts until other work
 // changes the variable again, or until a command has continued the loop in spite of the warning.
@@ -272,7 +274,8 @@ func (s *State) followLoops(n *record.Namespace, t *record.Task, c *record.Delta
 	}
 }
 
-// markOwnChange adds a change of the loop itself to its mark, and reports whether the mark has changed.
+// markOwnChange adds a change of the loop itself to its mark, and reports whether the mark has
+// changed.
 func markOwnChange(d *namespaces.Store, m *record.LoopMark, x *loops.Step, n *record.Namespace, c *record.Delta) (hasChanged bool) {
 	hasChanged = m.Opened != x.Opened()
 	if hasChanged { // the continued loop can read the new variables, so their next change counts

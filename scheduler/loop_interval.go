@@ -47,8 +47,9 @@ import (
 
 // beginStoreInterval lets the next round of a loop begin a store interval, if it can.
 //
-// The first round is an ordinary one, and so is the first after a loss. So a loop gains a round between
-// any two losses, and the ordinary rules find a task that kills its worker, or a value that cannot be stored.
+// The first round is an ordinary one, and so is the first after a loss. So a loop gains a round
+// between any two losses, and the ordinary rules find a task that kills its worker, or a value that
+// cannot be stored.
 func (s *State) beginStoreInterval(x *loops.Step) {
 	h := &x.StoreInterval
 	lastRound := h.Wanted
@@ -251,7 +252,8 @@ func (s *State) WorkingCopyHomeWorker(namespace string, interval uint64) string 
 // their content after round 10 to their content after round 40, each in one version. A store can
 // also come between two supersteps, and the rest of that round is then ordinary.
 
-// advanceStore creates a portion of the store's tasks, and decides the store when all have succeeded.
+// advanceStore creates a portion of the store's tasks, and decides the store when all have
+// succeeded.
 func (s *State) advanceStore(x *loops.Step) {
 	h := &x.StoreInterval
 	for h.Cursor < uint64(len(x.Group)) && s.mayDo(record.Stepping) {

@@ -27,8 +27,8 @@ func (s valueScene) removeItem(key string) {
 	s.do(&record.Submit{ID: "removal", Namespace: "c0", Kind: record.Patch, Body: d.Encode()})
 }
 
-// runRounds lets one part succeed for each name. It first finds out that it needs the namespace with
-// that name, unless the name is empty.
+// runRounds lets one part succeed for each name. It first finds out that it needs the namespace
+// with that name, unless the name is empty.
 func (s valueScene) runRounds(imports ...string) {
 	for _, name := range imports {
 		id := s.heads()[0].ID

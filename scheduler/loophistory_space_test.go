@@ -13,7 +13,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// filmScene runs loops of one namespace each. Each round creates one bundle of two bytes, such as "l1".
+// filmScene runs loops of one namespace each. Each round creates one bundle of two bytes, such as
+// "l1".
 type filmScene struct{ *scene }
 
 func newFilmScene(t *testing.T, level, rounds uint64) filmScene {

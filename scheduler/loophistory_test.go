@@ -29,7 +29,8 @@ func newLoopHistoryScene(t *testing.T, level, rounds uint64, namespaces int) *sc
 	return s
 }
 
-// reportWith returns the report of the next task, with an outcome, and with a bundle unless files is empty.
+// reportWith returns the report of the next task, with an outcome, and with a bundle unless files
+// is empty.
 func (s *scene) reportWith(o *api.Outcome, files string, receivers ...string) *record.Complete {
 	s.t.Helper()
 	c := s.logReport(s.heads()[0].ID, receivers...)

@@ -14,10 +14,11 @@ import (
 // know the nodes: the leader sets the limit of the memory budget from the memory of the smallest
 // node, with SetMemory.
 //
-// At the limit the farm refuses the work of clients that would add to a backlog (memory_backlog.go). Accepted tasks can go on
-// adding subtasks and namespaces in a reserve above the limit. To spare the reserve, their subtasks then start before other tasks.
-// When the reserve is used up too, an attempt that would add to a backlog has no effect, and its task runs again later
-// (memory_backlog.go).
+// At the limit the farm refuses the work of clients that would add to a backlog
+// (memory_backlog.go). Accepted tasks can go on adding subtasks and namespaces in a reserve above
+// the limit. To spare the reserve, their subtasks then start before other tasks. When the reserve
+// is used up too, an attempt that would add to a backlog has no effect, and its task runs again
+// later (memory_backlog.go).
 
 // reservePart divides the limit to give the reserve above it.
 const reservePart = 4
@@ -114,8 +115,9 @@ func (s *State) needsMemory(c *record.Submit) bool {
 	return s.submitAdds(c)
 }
 
-// changeNeedsMemory reports whether a task that needs no worker creates a namespace, or would wait beyond the reserve.
-// Other changes must pass, because accepted tasks may wait for them, and because they can remove namespaces.
+// changeNeedsMemory reports whether a task that needs no worker creates a namespace, or would wait
+// beyond the reserve. Other changes must pass, because accepted tasks may wait for them, and
+// because they can remove namespaces.
 func (s *State) changeNeedsMemory(c *record.Submit) bool {
 	stays := func(name string) bool {
 		n := s.namespaces.Get(name)
@@ -146,9 +148,10 @@ func (s *State) outgrewMemory(t *record.Task, children []*record.Submit, namespa
 	return s.reportAddedToBacklog(t, s.retention.WithoutMovedTimers(t, children), namespaces)
 }
 
-// nextStageHasRoom reports whether a task can create subtasks and namespaces beyond the reserve. It can while the stage after
-// its own is small. So the last stage of a pipeline always continues, and makes room for the stages before it. A runaway
-// recursion stops after the counted stages, and namespaces, which need not end, stop at twice the limit.
+// nextStageHasRoom reports whether a task can create subtasks and namespaces beyond the reserve. It
+// can while the stage after its own is small. So the last stage of a pipeline always continues, and
+// makes room for the stages before it. A runaway recursion stops after the counted stages, and
+// namespaces, which need not end, stop at twice the limit.
 func (s *State) nextStageHasRoom(t *record.Task) bool {
 	limit, next := s.memory.Limit.Bytes, t.Depth+1
 	return next < active.CountedStages && s.memory.Stages[next] <= limit/active.StagePart && s.memoryOfWork() < 2*limit
@@ -166,14 +169,16 @@ func (s *State) joinedBacklog(t *record.Task, continuesTimer bool) bool {
 	return s.memory.Backlogs.Get(id).Bytes >= share && !s.passesBacklog(t)
 }
 
-// reportAddedToBacklog reports whether the success of a task would let the large backlogs grow, by its subtasks or by a number of
-// new namespaces. The end of the task makes room for its successor in a series.
+// reportAddedToBacklog reports whether the success of a task would let the large backlogs grow, by
+// its subtasks or by a number of new namespaces. The end of the task makes room for its successor
+// in a series.
 func (s *State) reportAddedToBacklog(t *record.Task, children []*record.Submit, namespaces int) bool {
 	added := 0
 	if s.namespaces.Footprint() >= s.share() {
 		added = namespaces
 	}
-	// A task that leaves a backlog makes room for any other. That must not hold near the share, to which clients fill it again.
+	// A task that leaves a backlog makes room for any other. That must not hold near the share, to
+	// which clients fill it again.
 	makesRoom := s.memory.Backlogs.Get(s.memory.BacklogOf(t)).Bytes >= 2*s.share()
 	roomIsTaken := false
 	lastTimer := s.tasks.LastTimerOf(t)
@@ -194,8 +199,9 @@ func (s *State) reportAddedToBacklog(t *record.Task, children []*record.Submit, 
 	return added > 0
 }
 
-// continuesTimer reports whether a subtask is the next link of lastTimer, which can be nil. Only a direct successor of the
-// same kind is certain. The others can be the end of a pipeline that clients keep filling, so they have a limit.
+// continuesTimer reports whether a subtask is the next link of lastTimer, which can be nil. Only a
+// direct successor of the same kind is certain. The others can be the end of a pipeline that
+// clients keep filling, so they have a limit.
 func (s *State) continuesTimer(child, parent, lastTimer *record.Task) bool {
 	if lastTimer == nil || !child.StartsLate() {
 		return false

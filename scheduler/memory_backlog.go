@@ -81,7 +81,8 @@ func (s *State) retryAddsToBacklog(id string) bool {
 	return s.Level < since.OwnBacklogs || s.joinsLargeBacklog(s.sketchOfRetry(id))
 }
 
-// exceedsShare is addsToBacklog for a new job or step. All jobs are one backlog, and so are all steps.
+// exceedsShare is addsToBacklog for a new job or step. All jobs are one backlog, and so are all
+// steps.
 func (s *State) exceedsShare(used uint64) bool {
 	return s.Level < since.OwnBacklogs || used >= s.share()
 }
@@ -184,9 +185,9 @@ func (s *State) largeBacklogOfReport(t *record.Task, children []*record.Submit, 
 	return large[0], true
 }
 
-// resumesTimer reports whether a subtask takes the place of a timer among its ancestors. For example,
-// a timer asks another object, and the reply sets the next timer. Several descendants can claim that
-// place, so the rule ends far above the limit.
+// resumesTimer reports whether a subtask takes the place of a timer among its ancestors. For
+// example, a timer asks another object, and the reply sets the next timer. Several descendants can
+// claim that place, so the rule ends far above the limit.
 func (s *State) resumesTimer(next record.OwnerKey, parent *record.Task) bool {
 	if !next.Delayed || s.isFarAboveLimit() {
 		return false
@@ -279,7 +280,8 @@ func (s *State) waitOfReport(t *record.Task, c *record.Complete, children []*rec
 	return &record.MemoryWait{Backlog: new(id), Bytes: uint64(bytes)}
 }
 
-// awaitMemory ends an attempt without effect, and lets its task try again later. That uses no retry.
+// awaitMemory ends an attempt without effect, and lets its task try again later. That uses no
+// retry.
 func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
 	s.blocked.DropCondition(t)
 	s.revokeFollowers(t)

@@ -204,7 +204,8 @@ func TestRefusalHidesForeignBacklog(t *testing.T) {
 	}
 }
 
-// A dead worker's mail has used up the reserve, and the timers are a large backlog too. None of them needs more memory than it has.
+// A dead worker's mail has used up the reserve, and the timers are a large backlog too. None of
+// them needs more memory than it has.
 func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 	const timers, steps = 20, 6
 	for name, between := range map[string]*record.TaskOptions{"messages": nil, "start times that have passed": timed(record.Timing{At: 1})} {
@@ -233,7 +234,8 @@ func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 	}
 }
 
-// Each delayed payment leaves a delayed mail for a dead worker, which looks like the next link of a timer.
+// Each delayed payment leaves a delayed mail for a dead worker, which looks like the next link of a
+// timer.
 func TestDelayedTasksDoNotEndTheAllowance(t *testing.T) {
 	f := newSmallFarm(t, shopMemory, 1)
 	for f.state.Step(&record.Submit{ID: fmt.Sprint("pay", f.state.Order), Kind: record.Run, Delay: record.Second}).Code == record.OK {

@@ -290,7 +290,8 @@ func failEach(s *State, times int) {
 	}
 }
 
-// TestFinishedTasksAreFreed checks that no list of the state keeps a finished task, whose outcome is part of a log entry.
+// TestFinishedTasksAreFreed checks that no list of the state keeps a finished task, whose outcome
+// is part of a log entry.
 func TestFinishedTasksAreFreed(t *testing.T) {
 	for seed := range seeds.Range(4, 40) {
 		s := mustLoad(plainRecords{})
@@ -322,7 +323,8 @@ func TestFinishedTasksAreFreed(t *testing.T) {
 	}
 }
 
-// work lets the worker make attempts until all tasks have ended. It returns the number of discarded reports.
+// work lets the worker make attempts until all tasks have ended. It returns the number of discarded
+// reports.
 func (f smallFarm) work(report func(*record.Task) *record.Complete) (discarded int) {
 	f.t.Helper()
 	const week = 7 * 24 * 3600 * record.Second
@@ -373,7 +375,8 @@ func TestBacklogFinishesAfterOutage(t *testing.T) {
 	}
 }
 
-// The first stage of a pipeline uses up the reserve before the second one starts, whose tasks also need room.
+// The first stage of a pipeline uses up the reserve before the second one starts, whose tasks also
+// need room.
 func TestPipelineFinishesBeyondReserve(t *testing.T) {
 	fanOut := []int{4, 2, 0}
 	f := newSmallFarm(t, 100_000, 1)

@@ -104,12 +104,12 @@ func (s *State) ChangedItems(ns string, limit int) []namespaces.VersionItems {
 	return s.namespaces.ChangedItems(ns, limit)
 }
 
-// A request is open until its reply has succeeded. The fields of its sender usually record that it waits,
-// as in State == "charging", but the reply is no item. A copy of these fields would wait for ever. So
-// each task that separates the fields from the replies names the requests in its remark.
+// A request is open until its reply has succeeded. The fields of its sender usually record that it
+// waits, as in State == "charging", but the reply is no item. A copy of these fields would wait for
+// ever. So each task that separates the fields from the replies names the requests in its remark.
 
-// OpenRequests returns the number of requests whose replies a namespace still wants, and the titles of
-// the first ones. It names a request only if isVisible accepts its reply.
+// OpenRequests returns the number of requests whose replies a namespace still wants, and the titles
+// of the first ones. It names a request only if isVisible accepts its reply.
 func (s *State) OpenRequests(namespace string, isVisible func(reply *record.Task) bool) (count int, titles []string) {
 	var first []string
 	s.rec.Scan(record.BindingKey(namespace, record.ReplyName("")), "", func(_ string, b []byte) bool {
@@ -142,7 +142,8 @@ func (s *State) remarkOnEndedRequests(t *record.Task, namespace string) {
 	}
 }
 
-// remarkOnRequests names the requests that do not fit the content which a Restore or a Fork is about to write.
+// remarkOnRequests names the requests that do not fit the content which a Restore or a Fork is
+// about to write.
 func (s *State) remarkOnRequests(t *record.Task) {
 	switch t.Kind {
 	case record.Fork:
@@ -187,8 +188,9 @@ func (s *State) remarkOnUndoneReplies(t *record.Task) {
 	}
 }
 
-// LoadNamespaces returns a state that answers only queries about the content of the named namespaces,
-// and Part. Nodes use it for the records of an earlier log index. Errors are those of Load.
+// LoadNamespaces returns a state that answers only queries about the content of the named
+// namespaces, and Part. Nodes use it for the records of an earlier log index. Errors are those of
+// Load.
 func LoadNamespaces(rec record.Records, names []string) (*State, error) {
 	blobs := blobs.NewBlobStore(rec)
 	s := &State{rec: rec, blobs: blobs, namespaces: namespaces.NewNamespaceStore(rec, blobs.Chunks)}
@@ -217,13 +219,14 @@ func (s *State) Moment() *record.ScanMoment {
 	return m
 }
 
-// recordsOfMoment are the Records of an earlier log index. Moment returns nil unless a scan holds that index.
+// recordsOfMoment are the Records of an earlier log index. Moment returns nil unless a scan holds
+// that index.
 type recordsOfMoment interface {
 	Moment() *record.ScanMoment
 }
 
-// exposure returns the function that tells which members of loops show the middle of a round. The answers of a scan
-// must not change between its pages, so they come from its Moment.
+// exposure returns the function that tells which members of loops show the middle of a round. The
+// answers of a scan must not change between its pages, so they come from its Moment.
 func exposure(rec record.Records, membership func(string) Membership) func(name string) bool {
 	if past, ok := rec.(recordsOfMoment); ok && past.Moment() != nil {
 		return func(name string) bool { return past.Moment().Exposed[name] }
@@ -231,11 +234,11 @@ func exposure(rec record.Records, membership func(string) Membership) func(name 
 	return func(name string) bool { return membership(name).isExposed }
 }
 
-// AfterRounds returns a view in which each named member of a running loop has its content after the last
-// whole round. The view answers only queries about the content of these namespaces.
+// AfterRounds returns a view in which each named member of a running loop has its content after the
+// last whole round. The view answers only queries about the content of these namespaces.
 //
-// s may be nil, or come from LoadNamespaces. Such a state knows no loops, so the caller passes the method
-// Membership of the present state.
+// s may be nil, or come from LoadNamespaces. Such a state knows no loops, so the caller passes the
+// method Membership of the present state.
 func (s *State) AfterRounds(names []string, membership func(string) Membership) *State {
 	if s == nil {
 		return nil

@@ -86,7 +86,8 @@ func TestLargeNamespaceLeavesDrainingHomeWorker(t *testing.T) {
 	}
 }
 
-// TestLargeNamespacesSpreadAndStay runs rounds of steps in random order, and loads the state again between them.
+// TestLargeNamespacesSpreadAndStay runs rounds of steps in random order, and loads the state again
+// between them.
 func TestLargeNamespacesSpreadAndStay(t *testing.T) {
 	for seed, took := range []int64{5e6, 30e6, 200e6} {
 		rnd := rand.New(rand.NewPCG(uint64(seed), 0))

@@ -126,7 +126,8 @@ func TestCallKeepsItsMethodVersionAndSender(t *testing.T) {
 	}
 }
 
-// newBusyBank returns a bank whose acct-1 has a timer from a method and one from a cell, and whose acct-2 has one from acct-1.
+// newBusyBank returns a bank whose acct-1 has a timer from a method and one from a cell, and whose
+// acct-2 has one from acct-1.
 func newBusyBank(t *testing.T) *bank {
 	s := newBank(t)
 	s.state.Step(&record.RaiseLevel{Level: since.EndedTimers})

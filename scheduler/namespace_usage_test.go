@@ -115,7 +115,8 @@ func (r *orderedRecords) Scan(prefix, from string, fn func(string, []byte) bool)
 
 func orderName(i int) string { return fmt.Sprintf("order-%07d", i) }
 
-// recordsOfOrders returns the records of a state whose worker holds many namespaces. Their items are left out.
+// recordsOfOrders returns the records of a state whose worker holds many namespaces. Their items
+// are left out.
 func recordsOfOrders(count int) *orderedRecords {
 	rec := &orderedRecords{}
 	s := mustLoad(rec)
@@ -129,7 +130,8 @@ func recordsOfOrders(count int) *orderedRecords {
 	return rec
 }
 
-// operationsAmongOrders are the queries and commands whose time must not depend on the number of namespaces. Each can be repeated.
+// operationsAmongOrders are the queries and commands whose time must not depend on the number of
+// namespaces. Each can be repeated.
 var operationsAmongOrders = []struct {
 	name string
 	do   func(s *State)

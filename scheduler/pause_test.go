@@ -320,7 +320,8 @@ func TestCancellationInAPauseExpiresNothing(t *testing.T) {
 	}
 }
 
-// The operator sets a wrong clock right again, so the dates must not follow the first correction alone.
+// The operator sets a wrong clock right again, so the dates must not follow the first correction
+// alone.
 func TestCorrectionsOfTheCalendarInAPause(t *testing.T) {
 	for _, last := range []int64{0, hour, -hour} {
 		s := newCalendarScene(t, 1)

@@ -10,7 +10,8 @@ import (
 
 // Package apiconv tests whole pipelines, because it has the leader's part of retries and divisions.
 
-// stage submits a job with one command, and checks from which task it has its result. change can be nil.
+// stage submits a job with one command, and checks from which task it has its result. change can be
+// nil.
 func (s *reuseScene) stage(token, job, from string, earlier []record.EarlierJob, change func(*record.TaskOptions)) {
 	s.t.Helper()
 	c := reusing(job+".0", change)
@@ -64,7 +65,8 @@ func TestReuseOfAStageFollowsTheFiles(t *testing.T) {
 	}
 }
 
-// A job that is removed and runs again under its ID is another run, although its task has the same ID and outcome.
+// A job that is removed and runs again under its ID is another run, although its task has the same
+// ID and outcome.
 func TestReuseAfterAJobFollowsItsRuns(t *testing.T) {
 	s := newReuseScene(t, since.StagedJobs)
 	after := func(job string) []record.EarlierJob { return []record.EarlierJob{{ID: job, Use: record.AfterAll}} }

@@ -53,8 +53,8 @@ func checkWorkers(s *State) error {
 	return nil
 }
 
-// sharesLimitWithRequirement reports whether another candidate within a limit of t may have reserved
-// a worker. Its reservation also keeps a place within that limit.
+// sharesLimitWithRequirement reports whether another candidate within a limit of t may have
+// reserved a worker. Its reservation also keeps a place within that limit.
 func sharesLimitWithRequirement(s *State, t *record.Task) bool {
 	name, key := namesOf(t)
 	q := s.queueState(name)
@@ -83,7 +83,8 @@ func inOrder[T heap.Item[T]](h heap.Heap[T], i int) bool {
 	return int(*x.Position()) == i+1 && (i == 0 || !x.Before(h[(i-1)/2]))
 }
 
-// checkNeeds checks that the placement knows the needs of exactly the live tasks that need a worker.
+// checkNeeds checks that the placement knows the needs of exactly the live tasks that need a
+// worker.
 func checkNeeds(s *State) error {
 	sets := map[string]bool{"[]": true}
 	for _, t := range s.tasks.ByID {

@@ -339,7 +339,8 @@ func TestInvariants(t *testing.T) {
 	})
 }
 
-// playHistory applies the commands that next returns to the state of a traffic, and checks each step.
+// playHistory applies the commands that next returns to the state of a traffic, and checks each
+// step.
 func playHistory(t *rapid.T, g *traffic, next func() record.Command) {
 	s, h := g.s, newHistory()
 	twins := []*twin{s.twin()} // the first twin does not write its records before the end

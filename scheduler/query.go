@@ -20,8 +20,8 @@ import (
 // Task returns a live or finished task, or nil. The caller must not change it.
 func (s *State) Task(id string) *record.Task { return s.tasks.Find(id) }
 
-// TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the finished tasks with
-// that prefix, it only looks at the one with the first ID.
+// TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the
+// finished tasks with that prefix, it only looks at the one with the first ID.
 func (s *State) TaskWithPrefix(namespace, prefix string) (found *record.Task) {
 	hasPrefix := func(t *record.Task) bool { return strings.HasPrefix(t.ID, prefix) }
 	for _, list := range [][]*record.Task{s.namespaces.GetOrEmpty(namespace).Tasks, s.deferredTasks.ByLine[namespace]} {
@@ -84,8 +84,8 @@ func (s *State) Finished(ns, job string, limit int) []*record.Task {
 	return out
 }
 
-// Assigned returns the tasks of a worker in the order of their assignment. For a second attempt, the list
-// has the result of Task.SecondAttempt.
+// Assigned returns the tasks of a worker in the order of their assignment. For a second attempt,
+// the list has the result of Task.SecondAttempt.
 func (s *State) Assigned(worker string) []*record.Task {
 	w := s.workers.Get(worker)
 	if w == nil {
@@ -155,8 +155,8 @@ func (s *State) Cluster() string { return s.cluster }
 
 // This file has figures for monitoring. Step never reads them, so they may differ between replicas.
 
-// Waiting reports whether a task could start if a worker had capacity, its turn had come and no limit
-// held it back. QueueInfo.Waiting counts these tasks.
+// Waiting reports whether a task could start if a worker had capacity, its turn had come and no
+// limit held it back. QueueInfo.Waiting counts these tasks.
 func (s *State) Waiting(t *record.Task) bool {
 	return t.State == record.Queued && t.Placing.Joined() && !t.Awaiting && !t.Blocked() && t.NotBefore <= s.due()
 }
@@ -182,8 +182,8 @@ func (s *State) QueueCounts() (out []record.QueueInfo) {
 	return out
 }
 
-// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. It counts only those that use more
-// than half of a limit. If the token is nil, it returns LimitUsages.
+// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. It counts only
+// those that use more than half of a limit. If the token is nil, it returns LimitUsages.
 func (s *State) LimitUsagesSeenBy(t *record.Token) []record.LimitUsage {
 	if t == nil {
 		return s.LimitUsages()
@@ -246,8 +246,8 @@ func (s *State) UnsettledTasks(skip int, fn func(prefix, id string, bytes int)) 
 	return len(s.dirtyTasks), int(s.memory.Tasks)
 }
 
-// RealRetention returns the real retention at a log time. It returns nil below the level RetentionByOutcome, where the
-// state does not know it.
+// RealRetention returns the real retention at a log time. It returns nil below the level
+// RetentionByOutcome, where the state does not know it.
 func (s *State) RealRetention(now int64) *record.RealRetention {
 	if s.Level < since.RetentionByOutcome {
 		return nil

@@ -13,8 +13,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// WaitsFor describes for people why a queued task waits, or that the worker of a running one is silent.
-// It returns "" for other tasks. There can be more reasons than the one that it returns.
+// WaitsFor describes for people why a queued task waits, or that the worker of a running one is
+// silent. It returns "" for other tasks. There can be more reasons than the one that it returns.
 func (s *State) WaitsFor(t *record.Task) string {
 	n := cmp.Or(t.BehindIn(), s.namespaces.Get(t.Home()))
 	switch {
@@ -137,10 +137,10 @@ func (w WaitReasons) ofPlacement(t *placement.Task, queue, job string) record.Wa
 	return record.WaitReason{Code: r.Code, Text: r.Text, Remedy: r.Remedy, Stuck: !t.Served()}
 }
 
-// A task can wait for other work in two places. It is queued while all its workers are busy. Or it is
-// assigned, and waits on the worker that holds its namespace. The state calls such a task running,
-// because workers report no starts. But a worker starts its tasks in the order of their assignment,
-// so the state shows which of them have the slots.
+// A task can wait for other work in two places. It is queued while all its workers are busy. Or it
+// is assigned, and waits on the worker that holds its namespace. The state calls such a task
+// running, because workers report no starts. But a worker starts its tasks in the order of their
+// assignment, so the state shows which of them have the slots.
 //
 // These queries name the other work, as far as a token may see it. They store nothing.
 
@@ -166,8 +166,9 @@ func (w WaitReasons) blockersFor(token *record.Token) *blockers {
 	return &blockers{WaitReasons: w, token: token, occupants: map[workerSlots][]*record.Task{}}
 }
 
-// OfTask is like State.WaitsFor, but names the work in the way as far as a token sees it. It returns ""
-// if it has nothing to add. The token can be nil. now is the log time, or 0 if that is unknown.
+// OfTask is like State.WaitsFor, but names the work in the way as far as a token sees it. It
+// returns "" if it has nothing to add. The token can be nil. now is the log time, or 0 if that is
+// unknown.
 func (w WaitReasons) OfTask(t *record.Task, token *record.Token, now int64) string {
 	r := w.blockersFor(token)
 	if t.State == record.Running && max(now, w.state.Clock)-t.Started >= notableWait {
@@ -181,8 +182,9 @@ func (w WaitReasons) OfTask(t *record.Task, token *record.Token, now int64) stri
 	return ""
 }
 
-// OfRound describes the other work for which the round of a loop waits, or returns "". A loop without
-// tasks waits for nothing, and neither does one that has just made progress. token and now are as in OfTask.
+// OfRound describes the other work for which the round of a loop waits, or returns "". A loop
+// without tasks waits for nothing, and neither does one that has just made progress. token and now
+// are as in OfTask.
 func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
 	x := w.state.steps.Open[id]
 	if x == nil || !x.IsLoop() || x.Admitted == 0 || max(now, w.state.Clock)-x.Active < notableWait {
@@ -197,7 +199,8 @@ func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
 	return fmt.Sprintf("round %d waits for %s", x.Round, cause)
 }
 
-// describeHolders describes a worker that has a task of a loop, but is silent or runs only other work.
+// describeHolders describes a worker that has a task of a loop, but is silent or runs only other
+// work.
 func (r *blockers) describeHolders(x *loops.Step, tasks []*record.Task) string {
 	isOwn := func(t *record.Task) bool { return r.state.steps.Of(t) == x }
 	for _, t := range tasks {
@@ -211,7 +214,8 @@ func (r *blockers) describeHolders(x *loops.Step, tasks []*record.Task) string {
 	return ""
 }
 
-// describeLines describes a namespace of the group in which a task of the loop stands behind other work.
+// describeLines describes a namespace of the group in which a task of the loop stands behind other
+// work.
 func (r *blockers) describeLines(x *loops.Step) string {
 	isOwn := func(t *record.Task) bool { return r.state.steps.Of(t) == x }
 	for _, name := range x.Group {
@@ -269,7 +273,8 @@ func (r *blockers) describeBusy(w *record.Worker, running *record.Task) string {
 	return "worker " + w.ID + ", which runs " + r.nameOf(running)
 }
 
-// inTheWayOnWorker returns the tasks that run on the worker of an assigned task, if these leave no room for it.
+// inTheWayOnWorker returns the tasks that run on the worker of an assigned task, if these leave no
+// room for it.
 func (r *blockers) inTheWayOnWorker(t *record.Task) []*record.Task {
 	if t.State != record.Running || !r.beginsSeries(t) || r.isSilent(t) {
 		return nil
@@ -313,9 +318,9 @@ func (r *blockers) occupantsOf(at workerSlots) []*record.Task {
 }
 
 // describeAhead names the queued work that a task cannot pass while it waits for a busy worker. The
-// result is a clause for the end of its reason, such as "; it is behind job night, which has a higher
-// priority". It is "" if the task gets its turn anyway, or if it only waits for earlier single tasks,
-// which is the ordinary case.
+// result is a clause for the end of its reason, such as "; it is behind job night, which has a
+// higher priority". It is "" if the task gets its turn anyway, or if it only waits for earlier
+// single tasks, which is the ordinary case.
 func (r *blockers) describeAhead(t *record.Task) string {
 	if !t.Placing.IsCandidate() || r.Of(t).Code != waiting.Busy {
 		return ""
@@ -345,9 +350,9 @@ func (r *blockers) describeAhead(t *record.Task) string {
 	return ""
 }
 
-// describeKept is like describeAhead, but names a loop that keeps the slots which a task could use. It
-// names a loop with a higher priority even while these slots are busy, because the task would not get
-// them afterwards either. It names another loop only if the worker has a free slot.
+// describeKept is like describeAhead, but names a loop that keeps the slots which a task could use.
+// It names a loop with a higher priority even while these slots are busy, because the task would
+// not get them afterwards either. It names another loop only if the worker has a free slot.
 func (r *blockers) describeKept(t *record.Task) string {
 	if !r.state.placement.KeepsSlots() || !t.Placing.Pool().IsOrdinary() {
 		return ""
@@ -371,7 +376,8 @@ func (r *blockers) describeKept(t *record.Task) string {
 	return ""
 }
 
-// nameOf names the job, loop or task to which a live task belongs, or only its kind if the reader may not see it.
+// nameOf names the job, loop or task to which a live task belongs, or only its kind if the reader
+// may not see it.
 func (r *blockers) nameOf(t *record.Task) string {
 	j, x := r.state.jobs.Open[t.Job], r.state.steps.Of(t)
 	kind, id, isVisible := "task", t.ID, !r.token.Hides(t)

@@ -224,7 +224,8 @@ func (f *flow) recordPassedKey(s *State, t *record.Task) {
 	}
 }
 
-// recordPeriod makes a task that has ended the owner of its unique key, if its period lasts and the key is not known yet.
+// recordPeriod makes a task that has ended the owner of its unique key, if its period lasts and the
+// key is not known yet.
 func (f *flow) recordPeriod(s *State, t *record.Task) {
 	u := t.Options.UniqueOrNil()
 	if u == nil || t.Submitted+u.Period <= s.Clock {

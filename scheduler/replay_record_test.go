@@ -34,9 +34,9 @@ const (
 //
 //	go test ./scheduler -run TestRecordLogs -record . -v -timeout 1h
 //
-// It captures the commands of the other tests, and keeps a few logs of each. For each new rule it adds
-// the smallest log that notices the rule when the farm is held at the level before. All hashes come
-// from a plain replay, so it does no harm if a test has also changed its state in other ways.
+// It captures the commands of the other tests, and keeps a few logs of each. For each new rule it
+// adds the smallest log that notices the rule when the farm is held at the level before. All hashes
+// come from a plain replay, so it does no harm if a test has also changed its state in other ways.
 func TestRecordLogs(t *testing.T) {
 	if *recordedTests == "" {
 		t.Skip("only with -record")
@@ -98,7 +98,8 @@ func noticingNewRules(t *testing.T, logs []*recordedLog) []*recordedLog {
 	return slices.DeleteFunc(logs, func(l *recordedLog) bool { return !isChosen[l.Name] })
 }
 
-// buildWithCapture compiles the tests with testdata/logs/capture.go, and returns the path of the binary.
+// buildWithCapture compiles the tests with testdata/logs/capture.go, and returns the path of the
+// binary.
 func buildWithCapture(t *testing.T) string {
 	renamed := strings.NewReplacer(
 		"\nfunc Load(", "\nfunc originalLoad(",

@@ -59,7 +59,8 @@ func levelOfRule(rule string, level uint64) uint64 {
 }
 `
 
-// buildWithEarlyRules turns the rules of package since into variables, so that one build serves for all.
+// buildWithEarlyRules turns the rules of package since into variables, so that one build serves for
+// all.
 func buildWithEarlyRules(t *testing.T) earlyRules {
 	t.Helper()
 	early := earlyRules{levels: map[string]uint64{}}
@@ -103,8 +104,8 @@ func (e earlyRules) firstNoticing(t *testing.T, rule, files string) string {
 	return string(match[1])
 }
 
-// buildChangedTests compiles the tests of this package with other contents of some files, and returns
-// the path of the binary. An empty content leaves the file out.
+// buildChangedTests compiles the tests of this package with other contents of some files, and
+// returns the path of the binary. An empty content leaves the file out.
 func buildChangedTests(t *testing.T, contents map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -30,8 +30,8 @@ import (
 // Never record the logs of a closed level again. If one fails, the change needs a rule in level.go.
 // The names of the fields in recordedLog are part of the files.
 //
-// Release 0.11 has recorded the levels 1 to 11. A log has the name of the test, generated history or
-// script from which its commands came.
+// Release 0.11 has recorded the levels 1 to 11. A log has the name of the test, generated history
+// or script from which its commands came.
 
 var (
 	logFiles = flag.String("logs", "testdata/logs/*.gob.gz", "pattern of the files that TestRecordedLogs replays")

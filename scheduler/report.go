@@ -46,7 +46,8 @@ func (s *State) completeCurrent(t *record.Task, c *record.Complete) record.Resul
 	return s.applyReport(t, c, n)
 }
 
-// applyReport applies the report of a current attempt. n is the namespace in which it has run, or nil.
+// applyReport applies the report of a current attempt. n is the namespace in which it has run, or
+// nil.
 func (s *State) applyReport(t *record.Task, c *record.Complete, n *record.Namespace) record.Result {
 	v := s.judgeReport(t, c, n)
 	if v.Checked.Code == record.Missing {
@@ -252,8 +253,8 @@ func (s *State) cancelTask(t *record.Task) {
 	}
 }
 
-// endIfCancelling ends a task that was cancelled while it ran, and reports whether it did. Each rule that ends an
-// attempt without a success or failure must call it before the task waits again.
+// endIfCancelling ends a task that was cancelled while it ran, and reports whether it did. Each
+// rule that ends an attempt without a success or failure must call it before the task waits again.
 func (s *State) endIfCancelling(t *record.Task) bool {
 	if !t.Cancelling {
 		return false
@@ -263,7 +264,8 @@ func (s *State) endIfCancelling(t *record.Task) bool {
 }
 
 // requeueWithSuccessors queues a running task again. It also revokes the later tasks of the same
-// namespace or series, because they build on this one. It does nothing for a task that is already revoked.
+// namespace or series, because they build on this one. It does nothing for a task that is already
+// revoked.
 func (s *State) requeueWithSuccessors(t *record.Task) {
 	if t.State != record.Running {
 		return
@@ -305,20 +307,23 @@ func (s *State) revokeNamespace(n *record.Namespace) {
 	s.enqueueNamespace(n)
 }
 
-// A worker says how an attempt has ended, but the scheduler decides whether that counts. The functions
-// in this file check a report and reach a verdict, without changing the state. applyReport carries it out.
+// A worker says how an attempt has ended, but the scheduler decides whether that counts. The
+// functions in this file check a report and reach a verdict, without changing the state.
+// applyReport carries it out.
 //
 // Suppose that a transaction reports a success. If a namespace that it has read has changed since,
-// the verdict is to run it again. If its variables exceed a limit, the verdict is a failure with that
-// cause. Otherwise the report counts as it is.
+// the verdict is to run it again. If its variables exceed a limit, the verdict is a failure with
+// that cause. Otherwise the report counts as it is.
 
-// refusedVerdict returns the verdict by which an attempt fails for good, because a check has refused its report.
+// refusedVerdict returns the verdict by which an attempt fails for good, because a check has
+// refused its report.
 func refusedVerdict(c *record.Complete, checked record.Result, cause string) record.Verdict {
 	failure := &record.Complete{Status: record.Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration, Notes: c.Notes}
 	return record.Verdict{Checked: checked, Report: failure, Parts: c.Parts}
 }
 
-// judgeReport decides about the report of a current attempt. n is the namespace in which it has run, or nil.
+// judgeReport decides about the report of a current attempt. n is the namespace in which it has
+// run, or nil.
 func (s *State) judgeReport(t *record.Task, c *record.Complete, n *record.Namespace) record.Verdict {
 	if r := s.completeAllowed(c, n); r.Code != record.OK {
 		return refusedVerdict(c, r, r.Detail)
@@ -379,7 +384,8 @@ func (s *State) completeAllowed(c *record.Complete, n *record.Namespace) record.
 	return s.blobs.Chunks.DeltaExists(&c.Delta)
 }
 
-// outputsAllowed checks the files, tasks and folded results that a report leaves behind, and returns these tasks.
+// outputsAllowed checks the files, tasks and folded results that a report leaves behind, and
+// returns these tasks.
 func (s *State) outputsAllowed(t *record.Task, c *record.Complete, succeeds bool) (children []*record.Submit, r record.Result) {
 	if !succeeds && !keepsFailedFiles(t, c, s.Level) {
 		return nil, record.Result{Code: record.OK}
@@ -399,8 +405,8 @@ func (s *State) outputsAllowed(t *record.Task, c *record.Complete, succeeds bool
 	return children, record.FirstRefusal(r, s.memoryForOrdered(t, c, children))
 }
 
-// SetDetached records in the call of a method that its client does not wait. It does nothing for other submissions, or
-// if older nodes could not read the mark.
+// SetDetached records in the call of a method that its client does not wait. It does nothing for
+// other submissions, or if older nodes could not read the mark.
 func (s *State) SetDetached(c *record.Submit) {
 	if s.Level >= since.FinalAnswers && c.CallsMethod() {
 		c.Options.Caller |= record.CallerDetached

@@ -96,8 +96,8 @@ func TestReplacedTimerDoesNotLast(t *testing.T) {
 	}
 }
 
-// sendAtLimit lets a new call in acct-1, or a running task, succeed with messages in a farm that keeps two failures
-// for each destination. It reports whether the attempt has taken effect.
+// sendAtLimit lets a new call in acct-1, or a running task, succeed with messages in a farm that
+// keeps two failures for each destination. It reports whether the attempt has taken effect.
 func (s *bank) sendAtLimit(id string, messages ...*record.Submit) bool {
 	s.t.Helper()
 	if s.state.Task(id) == nil {

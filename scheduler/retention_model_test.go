@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// This file is a model of the promises in docs/tasks.md#retention. It uses nothing of the scheduler.
+// This file is a model of the promises in docs/tasks.md#retention. It uses nothing of the
+// scheduler.
 
 const (
 	day  = int64(24 * time.Hour)
@@ -34,7 +35,8 @@ type promises struct {
 	limit int // a million at the real limits
 	tasks map[string]*ended
 	lines map[string]*line
-	// recent has the last tasks that count towards the limit of succeeded tasks. Those of other classes are nil.
+	// recent has the last tasks that count towards the limit of succeeded tasks. Those of other
+	// classes are nil.
 	recent  []*ended
 	removed []*ended // since the last check
 	early   bool     // the farm has the feature level 4, in which each task without Keep counts towards that limit
@@ -82,7 +84,8 @@ func (p *promises) displace(e *ended) {
 	p.remove(e)
 }
 
-// total returns the number of tasks and jobs in the classes with a prefix, and the line with the most.
+// total returns the number of tasks and jobs in the classes with a prefix, and the line with the
+// most.
 func (p *promises) total(prefix string) (n int, most *line) {
 	for _, class := range slices.Sorted(maps.Keys(p.lines)) {
 		if l := p.lines[class]; strings.HasPrefix(class, prefix) {
@@ -101,7 +104,8 @@ func (p *promises) canKeep() bool {
 	return n < 2*p.limit
 }
 
-// countRecent counts a task towards the limit of succeeded tasks. e is nil unless that limit can remove it.
+// countRecent counts a task towards the limit of succeeded tasks. e is nil unless that limit can
+// remove it.
 func (p *promises) countRecent(e *ended) {
 	p.recent = append(p.recent, e)
 	if len(p.recent) <= p.limit {

@@ -37,7 +37,8 @@ type work struct {
 	fails          bool
 }
 
-// month is a service that submits 20 tasks in each step. A step takes scale seconds, and the limits are divided by scale.
+// month is a service that submits 20 tasks in each step. A step takes scale seconds, and the limits
+// are divided by scale.
 type month struct {
 	*testing.T
 	*promises
@@ -57,8 +58,9 @@ type month struct {
 	seen         map[string]int // events that the month must have
 }
 
-// TestMonth runs a month of a small service on the state machine of a node. After each step it compares the finished tasks with
-// the model. A second replica never restarts, and must have the same state.
+// TestMonth runs a month of a small service on the state machine of a node. After each step it
+// compares the finished tasks with the model. A second replica never restarts, and must have the
+// same state.
 func TestMonth(t *testing.T) {
 	tier.Gate(t)
 	if *realDays > 0 {
@@ -153,7 +155,8 @@ func (m *month) do(commands ...record.Command) {
 	}
 }
 
-// wait lets time pass, with the ticks that the state asks for. It returns the time of the last log entry.
+// wait lets time pass, with the ticks that the state asks for. It returns the time of the last log
+// entry.
 func (m *month) wait(d int64) (clock int64) {
 	m.now += d
 	for {
@@ -327,7 +330,8 @@ func (w *work) submit() *record.Submit {
 	return &record.Submit{ID: w.id, Job: w.job, Kind: record.Run, Body: make([]byte, 100), Options: options}
 }
 
-// serve submits tasks, checks the answers, and completes the accepted tasks. It returns their number.
+// serve submits tasks, checks the answers, and completes the accepted tasks. It returns their
+// number.
 func (m *month) serve(list []work) int {
 	var commands []record.Command
 	for _, w := range list {
@@ -384,7 +388,8 @@ func has(s *scheduler.State, e *ended) bool {
 	return t != nil && t.Finished == e.at
 }
 
-// check checks that the removed tasks are gone, that those which go next are there, and the real retention.
+// check checks that the removed tasks are gone, that those which go next are there, and the real
+// retention.
 func (m *month) check() {
 	m.view(func(s *scheduler.State) {
 		for _, e := range m.removed {
@@ -468,7 +473,8 @@ func (m *month) restart() {
 	m.replicas[0] = m.open(0)
 }
 
-// idle lets the farm be idle until all tasks have expired. A task may remain for a minute longer than its retention period.
+// idle lets the farm be idle until all tasks have expired. A task may remain for a minute longer
+// than its retention period.
 func (m *month) idle() {
 	for range 31 * 4 {
 		clock := m.wait(6*hour + second)

@@ -242,7 +242,8 @@ func checkNewestFirst(t *testing.T, a *retention.RetentionClasses, want []retent
 	}
 }
 
-// Load or CheckRecords must notice if any record of retention is missing or cut short, or lacks its task or job.
+// Load or CheckRecords must notice if any record of retention is missing or cut short, or lacks its
+// task or job.
 func TestCheckRetentionFindsDamage(t *testing.T) {
 	s := smallScene(t)
 	s.do(&record.OpenJob{ID: "j"})
@@ -294,7 +295,8 @@ func TestIdleFarmExpires(t *testing.T) {
 	}
 }
 
-// While the list has nothing but results, the next one displaces the oldest directly. The status must show that too.
+// While the list has nothing but results, the next one displaces the oldest directly. The status
+// must show that too.
 func TestResultsDisplaceResults(t *testing.T) {
 	s := smallScene(t)
 	s.do(&record.OpenJob{ID: "j"})
@@ -307,7 +309,8 @@ func TestResultsDisplaceResults(t *testing.T) {
 	}
 }
 
-// Clients read variables with tasks that have a Keep of one minute. That must work while other Keeps are refused.
+// Clients read variables with tasks that have a Keep of one minute. That must work while other
+// Keeps are refused.
 func TestBriefKeepHasMoreRoom(t *testing.T) {
 	s := smallScene(t)
 	for i := range 8 {

@@ -282,7 +282,8 @@ func TestKeptForDependents(t *testing.T) {
 	}
 }
 
-// longJob returns a scene in which the job j runs the task last, and its tasks first and short have ended.
+// longJob returns a scene in which the job j runs the task last, and its tasks first and short have
+// ended.
 func longJob(t *testing.T, level uint64) *scene {
 	s := newScene(t, 3)
 	s.do(&record.RaiseLevel{Level: level})

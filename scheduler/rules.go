@@ -12,7 +12,8 @@ import "farm/scheduler/record"
 
 // rules is the command spec for commands of the type C.
 type rules[C record.Command] struct {
-	// right returns the rights of which a token needs one, or 0 if no token may request the command.
+	// right returns the rights of which a token needs one, or 0 if no token may request the
+	// command.
 	right func(C) record.Right
 	// covers checks that the patterns of a token match everything that the command uses.
 	covers func(*State, *record.Token, C) record.Result
@@ -188,8 +189,8 @@ func noPatterns[C record.Command](_ *State, t *record.Token, _ C) record.Result 
 	return record.Refuse(record.Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
 }
 
-// admitsItsValues fills the column "holds" for a command whose own rule checks the very values that it
-// then holds. Missing is one of several answers there, and their order is released.
+// admitsItsValues fills the column "holds" for a command whose own rule checks the very values that
+// it then holds. Missing is one of several answers there, and their order is released.
 func admitsItsValues[C record.Command](*State, C) *record.TaskOptions { return nil }
 
 func holdsNothing[C record.Command](*State, C) *record.TaskOptions { return nil }

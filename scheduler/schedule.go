@@ -120,8 +120,8 @@ func (s *State) handOver(x *record.Schedule, token string) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// RunAt returns the calendar time at which a RunNow has submitted a task. It returns 0 for other tasks, and after the
-// removal of the schedule.
+// RunAt returns the calendar time at which a RunNow has submitted a task. It returns 0 for other
+// tasks, and after the removal of the schedule.
 func (s *State) RunAt(t *record.Task) int64 {
 	i := strings.LastIndex(t.ID, record.RunMark)
 	if i < 0 || t.Source() != source.Schedule || s.Schedule(t.ID[:i]) == nil {
@@ -189,7 +189,8 @@ func (s *State) fireSchedule(c *record.FireSchedule) record.Result {
 	return r
 }
 
-// fireAt submits the task of a schedule for one time. If it returns a refusal, the schedule waits for room, and that time stays due.
+// fireAt submits the task of a schedule for one time. If it returns a refusal, the schedule waits
+// for room, and that time stays due.
 func (s *State) fireAt(x *record.Schedule, at int64) record.Result {
 	t := *x.Task
 	t.ID = record.TickID(x.Name, at)

@@ -12,11 +12,13 @@ import (
 	"farm/scheduler/since"
 )
 
-// A straggler is an attempt that runs much longer than the typical task of its job. If a worker has a slot that no other task can
-// use, the straggler gets a second attempt there (speculation.go). That attempt gives way as soon as other work waits.
+// A straggler is an attempt that runs much longer than the typical task of its job. If a worker has
+// a slot that no other task can use, the straggler gets a second attempt there (speculation.go).
+// That attempt gives way as soon as other work waits.
 //
-// Both happen only in the command Speculate, which the leader proposes when SpeculationDue says so. Other commands never search for
-// stragglers. docs/develop/why/scheduling.md has the reasons for the rules.
+// Both happen only in the command Speculate, which the leader proposes when SpeculationDue says so.
+// Other commands never search for stragglers. docs/develop/why/scheduling.md has the reasons for
+// the rules.
 
 func noSpeculation() record.Result {
 	return record.Refuse(record.Invalid, "tasks can have second attempts only from feature level %d on", since.Speculation)
@@ -55,7 +57,8 @@ func (s *State) MaySpeculate() bool {
 	return s.Level >= since.Speculation && s.full == "" && len(s.jobs.Open) > 0
 }
 
-// AwaitsConsent reports whether a running task could get a second attempt at the log time now if its job asked for that.
+// AwaitsConsent reports whether a running task could get a second attempt at the log time now if
+// its job asked for that.
 func (s *State) AwaitsConsent(t *record.Task, now int64) bool {
 	j := s.jobs.Open[t.Job]
 	if j == nil || j.Speculation.Mode != record.SpeculateCells || j.Speculation.Covers(t, s.Level) || t.WritesGrantedFolder() {
@@ -64,7 +67,8 @@ func (s *State) AwaitsConsent(t *record.Task, now int64) bool {
 	return j.Concurrency != 1 && len(s.workers.List) > 1 && s.tasks.MayHaveSecond(t, now, s.Level)
 }
 
-// SpeculationDue reports whether a Speculate at the log time now would change the state. It changes nothing itself.
+// SpeculationDue reports whether a Speculate at the log time now would change the state. It changes
+// nothing itself.
 func (s *State) SpeculationDue(now int64) bool {
 	if !s.MaySpeculate() {
 		return false
@@ -122,7 +126,8 @@ func (s *State) withSecondAttempts() (list []*record.Task) {
 	return list
 }
 
-// mustGiveWay reports whether a task has a second attempt that keeps a candidate waiting, or that only a lower level has allowed.
+// mustGiveWay reports whether a task has a second attempt that keeps a candidate waiting, or that
+// only a lower level has allowed.
 func (s *State) mustGiveWay(t *record.Task, now int64) bool {
 	a := t.SecondAttempt()
 	if a == nil {
@@ -132,8 +137,9 @@ func (s *State) mustGiveWay(t *record.Task, now int64) bool {
 	return isUnasked || s.workers.Get(a.Worker).Place.Obstructs(&a.Placing, now)
 }
 
-// isMisplaced reports whether a task has a second attempt that is a straggler too, on a machine that may hang, while a
-// proven worker has capacity. The task must be able to get a further second attempt.
+// isMisplaced reports whether a task has a second attempt that is a straggler too, on a machine
+// that may hang, while a proven worker has capacity. The task must be able to get a further second
+// attempt.
 func (s *State) isMisplaced(t *record.Task, now int64) bool {
 	a, j := t.SecondAttempt(), s.jobs.Open[t.Job]
 	if s.Level < since.SickMachines || a == nil || t.Race().Mishaps+1 >= active.MaxMishaps || !j.Straggles(a, now, s.Level) {
@@ -148,13 +154,14 @@ func (s *State) isMisplaced(t *record.Task, now int64) bool {
 	})
 }
 
-// isProvenElsewhere reports whether a worker has results in the job of a running task, and another machine than that task.
+// isProvenElsewhere reports whether a worker has results in the job of a running task, and another
+// machine than that task.
 func (s *State) isProvenElsewhere(w *record.Worker, t *record.Task) bool {
 	return w.ID != t.Worker && s.jobs.Open[t.Job].Tallies.HasResults(w.ID) && !w.SharesHost(s.workers.Get(t.Worker))
 }
 
-// secondStarts yields the stragglers that can get a second attempt, the oldest first, each with its worker. The
-// caller can start each attempt before it takes the next.
+// secondStarts yields the stragglers that can get a second attempt, the oldest first, each with its
+// worker. The caller can start each attempt before it takes the next.
 func (s *State) secondStarts(now int64) func(yield func(*record.Task, *record.Worker) bool) {
 	return func(yield func(*record.Task, *record.Worker) bool) {
 		idle := slices.DeleteFunc(slices.Clone(s.workers.List), func(w *record.Worker) bool { return !w.Place.HasFreeSlot() })
@@ -188,7 +195,8 @@ const (
 	onlyFails
 )
 
-// findStragglers returns the stragglers that may have a second attempt, the oldest first, and a survey for each of their jobs.
+// findStragglers returns the stragglers that may have a second attempt, the oldest first, and a
+// survey for each of their jobs.
 func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys map[string]*workers.JobSurvey) {
 	surveys = map[string]*workers.JobSurvey{}
 	for _, w := range s.workers.List {
@@ -232,9 +240,10 @@ func (s *State) newSurvey(j *record.Job) *workers.JobSurvey {
 	return v
 }
 
-// workerForSecond chooses the worker for the second attempt of a straggler, or returns nil. It takes a doubtful worker only
-// if it cannot expect a trusted one. Among equals it prefers one on another machine, then one that has results of the job, and
-// then the emptiest. After a useless second attempt, it waits for a proven worker of another machine, if the farm has one.
+// workerForSecond chooses the worker for the second attempt of a straggler, or returns nil. It
+// takes a doubtful worker only if it cannot expect a trusted one. Among equals it prefers one on
+// another machine, then one that has results of the job, and then the emptiest. After a useless
+// second attempt, it waits for a proven worker of another machine, if the farm has one.
 func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*record.Worker, now int64) (best *record.Worker) {
 	j, first := s.jobs.Open[t.Job], s.workers.Get(t.Worker)
 	rank := func(w *record.Worker) []int {
@@ -270,20 +279,23 @@ func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*re
 // speculation.go decides when. This file keeps the two attempts apart from the rest of the state
 // machine.
 //
-// The task itself always has the older attempt. The second attempt is a copy of its record, which only its worker and the
-// placement know. So it uses a slot and counts for limits like any attempt, and the leader sends and awaits it like any other.
-// Effects always name the task itself.
+// The task itself always has the older attempt. The second attempt is a copy of its record, which
+// only its worker and the placement know. So it uses a slot and counts for limits like any attempt,
+// and the leader sends and awaits it like any other. Effects always name the task itself.
 //
-// Whatever happens to one of the attempts, the task first returns to a single attempt, and then follows the usual rules:
+// Whatever happens to one of the attempts, the task first returns to a single attempt, and then
+// follows the usual rules:
 //
 //	one succeeds                            it becomes the only attempt, and the other is revoked
 //	one fails, or is lost or returned       the other becomes the only attempt; no retry or loss counts
 //	anything else ends the older attempt    the second attempt is revoked
 //
-// So a failure on a sick machine never ends a task whose first attempt can still succeed. But after the older attempt has failed
-// once, the next failure counts. A bad input would otherwise pass from worker to worker.
+// So a failure on a sick machine never ends a task whose first attempt can still succeed. But after
+// the older attempt has failed once, the next failure counts. A bad input would otherwise pass from
+// worker to worker.
 
-// joinSecond tells the placement about a second attempt. It is never a candidate, so it has no needs.
+// joinSecond tells the placement about a second attempt. It is never a candidate, so it has no
+// needs.
 func (s *State) joinSecond(t, a *record.Task) {
 	t.DescribeSecond(a)
 	a.Placing.Owner = a
@@ -323,8 +335,8 @@ func (s *State) loadSecond(t *record.Task) error {
 	return nil
 }
 
-// endOneOfTwo ends the attempt with this number, and leaves the task running with the other one. The worker learns of
-// it through an effect of the given kind.
+// endOneOfTwo ends the attempt with this number, and leaves the task running with the other one.
+// The worker learns of it through an effect of the given kind.
 func (s *State) endOneOfTwo(t *record.Task, number uint32, kind record.EffectKind, cause string) {
 	if t.Attempt == number {
 		s.workers.SwapAttempts(t)
@@ -353,7 +365,8 @@ func (s *State) revokeSecond(t *record.Task, cause string) {
 	}
 }
 
-// endRace revokes the second attempt of a task that stops running, and keeps only what later attempts need.
+// endRace revokes the second attempt of a task that stops running, and keeps only what later
+// attempts need.
 func (s *State) endRace(t *record.Task) {
 	if x := t.Race(); x != &record.NoRace {
 		s.revokeSecond(t, "")
@@ -391,7 +404,8 @@ func (s *State) decidesRace(t, a *record.Task, c *record.Complete) bool {
 	case record.Unfit, record.Disturbed:
 		return false
 	}
-	// A second attempt may have to wait only because of the first one. But a trial ends on any worker.
+	// A second attempt may have to wait only because of the first one. But a trial ends on any
+	// worker.
 	return a == t || (c.Status == record.Snoozed && s.divides(t, c.Status, c.Parts))
 }
 

@@ -21,8 +21,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// State is the replicated state of a farm. It is not safe for concurrent use. The package documentation
-// lists its parts, and [TaskState] explains how tasks move through them.
+// State is the replicated state of a farm. It is not safe for concurrent use. The package
+// documentation lists its parts, and [TaskState] explains how tasks move through them.
 type State struct {
 	rec record.Records
 	record.Counters
@@ -545,7 +545,8 @@ const pagesMark = "F"
 // parkedMark is the key of the record that marks a farm that counts parked tasks.
 const parkedMark = "P"
 
-// ExpiredFailures returns the failed tasks that would still be there without their Keep. now is the log time.
+// ExpiredFailures returns the failed tasks that would still be there without their Keep. now is the
+// log time.
 func (s *State) ExpiredFailures(now int64) []record.ExpiredFailures {
 	return s.retention.Expired.Current(max(now, s.Clock))
 }

@@ -203,7 +203,8 @@ func (s *State) coversOpenStep(t *record.Token, c *record.OpenStep) record.Resul
 }
 
 // coversStep checks that a token with patterns may change a step. Messages can leave the group, so
-// the step must also be its own, have lost its token, or be a plain one that passes coversOpenTasks.
+// the step must also be its own, have lost its token, or be a plain one that passes
+// coversOpenTasks.
 func (s *State) coversStep(t *record.Token, id string) record.Result {
 	x := s.steps.Find(id)
 	if x == nil {
@@ -220,9 +221,9 @@ func (s *State) coversStep(t *record.Token, id string) record.Result {
 	return t.Outside("step", id)
 }
 
-// coversChangeStep also checks the tasks that an undo or a removal would end. Even a token's own step
-// can have messages beyond its patterns: a colleague's part or a deployed method can send them.
-// The undo of a plain step leaves such a message alone if it has failed, see removeFailed.
+// coversChangeStep also checks the tasks that an undo or a removal would end. Even a token's own
+// step can have messages beyond its patterns: a colleague's part or a deployed method can send
+// them. The undo of a plain step leaves such a message alone if it has failed, see removeFailed.
 func (s *State) coversChangeStep(t *record.Token, c *record.ChangeStep) record.Result {
 	if c.Change == record.SkipMessage && s.Level >= since.SkippedMessages {
 		return s.coversSkip(t, s.Task(c.ID))
@@ -243,7 +244,8 @@ func (s *State) coversChangeStep(t *record.Token, c *record.ChangeStep) record.R
 	return s.coversStep(t, c.ID)
 }
 
-// coversSkip checks that a token with patterns applies to a message, which can be nil, and to its loop.
+// coversSkip checks that a token with patterns applies to a message, which can be nil, and to its
+// loop.
 func (s *State) coversSkip(t *record.Token, message *record.Task) record.Result {
 	if message.Link() == nil {
 		return record.Result{Code: record.OK} // the command finds no message
@@ -306,8 +308,9 @@ func (s *State) repeatStep(c *record.OpenStep, x *loops.Step) record.Result {
 }
 
 // removeInterruptedPart frees the ID of a part that the step's own client has cancelled, so that a
-// script gets past its setup after Ctrl-C. A part with a checkpoint waits for a resumption, which keeps it.
-// A part that must not run twice waits too, because only the user can find out its effects.
+// script gets past its setup after Ctrl-C. A part with a checkpoint waits for a resumption, which
+// keeps it. A part that must not run twice waits too, because only the user can find out its
+// effects.
 func (s *State) removeInterruptedPart(x *loops.Step, position int) {
 	if !x.Interrupted {
 		return
@@ -380,7 +383,8 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 	}
 }
 
-// skipMessage removes a message that can never succeed, such as one to a misspelt name. t can be nil.
+// skipMessage removes a message that can never succeed, such as one to a misspelt name. t can be
+// nil.
 func (s *State) skipMessage(t *record.Task) record.Result {
 	switch {
 	case t != nil && s.steps.StandsForMessage(t):

@@ -26,8 +26,8 @@ import (
 // order of sending. After a failure, the loop releases nothing, and buffers the later messages of
 // that receiver again.
 //
-// A task outside the group sends with the position of the group's last namespace on its way. If c0 asks two
-// such tasks, either can answer first. So their answers get the order of the questions.
+// A task outside the group sends with the position of the group's last namespace on its way. If c0
+// asks two such tasks, either can answer first. So their answers get the order of the questions.
 //
 // loops/step_order.go keeps later tasks behind the buffered messages.
 

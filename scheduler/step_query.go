@@ -121,14 +121,15 @@ func (s *State) RoundOf(t *record.Task) (round uint64, position int, group []str
 	return max(x.Round, 1), position, x.Group
 }
 
-// TakeLoopCounts returns the counts since its last call, or since Load. They are not part of the replicated state.
+// TakeLoopCounts returns the counts since its last call, or since Load. They are not part of the
+// replicated state.
 func (s *State) TakeLoopCounts() (counts record.LoopCounts) {
 	counts, s.steps.Counts = s.steps.Counts, record.LoopCounts{}
 	return counts
 }
 
-// MessageQueries answers the questions of a step's client about its messages. It reads the state, and
-// needs the same lock.
+// MessageQueries answers the questions of a step's client about its messages. It reads the state,
+// and needs the same lock.
 type MessageQueries struct {
 	tasks   active.TaskTable
 	steps   *loops.Store
@@ -140,7 +141,8 @@ func (s *State) MessageQueries() MessageQueries {
 	return MessageQueries{tasks: s.tasks, steps: &s.steps, blocked: &s.blocked}
 }
 
-// Blocked returns the number of messages with one of the origins that wait in farm.Wait without a time limit.
+// Blocked returns the number of messages with one of the origins that wait in farm.Wait without a
+// time limit.
 func (q MessageQueries) Blocked(origins []string) (count int) {
 	if len(q.blocked.ByNamespace) == 0 {
 		return 0
@@ -164,8 +166,8 @@ func (q MessageQueries) Blocked(origins []string) (count int) {
 	return count
 }
 
-// FilesOfStep returns at most limit messages of a plain step that have created files within its group, and
-// the cursor of the following ones or "". The first call has an empty cursor.
+// FilesOfStep returns at most limit messages of a plain step that have created files within its
+// group, and the cursor of the following ones or "". The first call has an empty cursor.
 func (q MessageQueries) FilesOfStep(id, cursor string, limit int) (list []*record.Task, next string) {
 	x := q.steps.Find(id)
 	if x == nil {
@@ -244,7 +246,8 @@ func (s *State) LoopWaitsFor(id string, token *record.Token) string {
 	return ""
 }
 
-// examinedOfRound is the number of live tasks behind a round's first part that nextTasksOf examines.
+// examinedOfRound is the number of live tasks behind a round's first part that nextTasksOf
+// examines.
 const examinedOfRound = 1000
 
 // nextTasksOf returns tasks for which a loop waits now: the heads of its group, and some tasks

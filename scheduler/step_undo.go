@@ -87,8 +87,9 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 	return record.Result{Code: record.OK}
 }
 
-// undoAllowed checks that an undo would restore a namespace of the group, and lose no other work there.
-// hasAside means that a message to it waits for a loop, and could run between the undo and the restore.
+// undoAllowed checks that an undo would restore a namespace of the group, and lose no other work
+// there. hasAside means that a message to it waits for a loop, and could run between the undo and
+// the restore.
 func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.Result {
 	n, flags := s.namespaces.Get(x.Group[position]), x.Members[position]
 	if loop := s.steps.Steered[x.Group[position]]; loop != x && loop.IsSteerable() {
@@ -119,7 +120,8 @@ func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.R
 	return canUndo(&s.namespaces, n, x, s.Level)
 }
 
-// removalsPerScan is large, because each scan sorts the keys that have changed since the last write to disk.
+// removalsPerScan is large, because each scan sorts the keys that have changed since the last write
+// to disk.
 const removalsPerScan = 64 * failuresPerScan
 
 // endTasksOf removes a portion of the waiting and failed tasks of a step. They must not stay as
@@ -180,8 +182,8 @@ func (s *State) removeFailed(x *loops.Step, t *record.Task) {
 	s.retention.ForgetFinished(t, s.moment())
 }
 
-// cancelTasksOf cancels a portion of the live tasks of a step that ends, or of a round that is cut, the
-// newest first. When only the messages are left that outlast an undo, it lets these go.
+// cancelTasksOf cancels a portion of the live tasks of a step that ends, or of a round that is cut,
+// the newest first. When only the messages are left that outlast an undo, it lets these go.
 func (s *State) cancelTasksOf(x *loops.Step) {
 	isDoomed := (*record.Task).IsCutOff
 	if x.Ending {

@@ -21,7 +21,8 @@ func payingLoop(retries uint32, resume bool) *record.OpenStep {
 	return &record.OpenStep{ID: "l", Group: []string{"acct-1"}, Rounds: 1, Resume: resume, Task: task}
 }
 
-// newAskingLoop returns a loop whose request runs. own is the number of retries that its sender asks for.
+// newAskingLoop returns a loop whose request runs. own is the number of retries that its sender
+// asks for.
 func newAskingLoop(t *testing.T, level uint64, loop *record.OpenStep, own uint32) askingLoop {
 	s := newBank(t)
 	s.want(record.OK, "", &record.RaiseLevel{Level: level})
@@ -36,7 +37,8 @@ func newAskingLoop(t *testing.T, level uint64, loop *record.OpenStep, own uint32
 	return askingLoop{bank: s, request: part + "/1"}
 }
 
-// wantAttempts lets a task fail until it has no retry left, and checks the number of these attempts.
+// wantAttempts lets a task fail until it has no retry left, and checks the number of these
+// attempts.
 func (s *bank) wantAttempts(id, cause string, want int) {
 	s.t.Helper()
 	got := 0

@@ -78,7 +78,8 @@ func TestResumptionIgnoresTheSuccessorOfASuccessfulPartsID(t *testing.T) {
 	s.do(&record.OpenStep{ID: "a", Group: trio[:2], Resume: true})
 }
 
-// The first message to c1 waits in farm.Wait, so c1 handles the second one first, and answers it first.
+// The first message to c1 waits in farm.Wait, so c1 handles the second one first, and answers it
+// first.
 func TestPassedMessageOfALoopSendsLater(t *testing.T) {
 	for level, want := range map[uint64]string{since.RecordedSteps: "> x first second", since.OrderedMessages: "> x second first"} {
 		s := newStepScene(t)

@@ -299,7 +299,8 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	s.do(&record.Tick{})
 }
 
-// giveLoopAToken moves the parts of the loop to the queue "sim", and gives it a token for some queues.
+// giveLoopAToken moves the parts of the loop to the queue "sim", and gives it a token for some
+// queues.
 func (s *storeIntervalScene) giveLoopAToken(queues string) {
 	x := s.state.steps.Open["l"]
 	x.By, x.Task.Options.Queue = "t", "sim"

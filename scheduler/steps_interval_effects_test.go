@@ -19,7 +19,8 @@ func newDefaultScene(t *testing.T) *storeIntervalScene {
 	return s
 }
 
-// reportAlso applies the report of a namespace's first task with a further subtask, and loads the state again.
+// reportAlso applies the report of a namespace's first task with a further subtask, and loads the
+// state again.
 func (s *storeIntervalScene) reportAlso(namespace string, subtask *record.Submit) {
 	s.t.Helper()
 	c := s.reportIn(namespace)

@@ -70,7 +70,8 @@ func (s *storeIntervalScene) wantHolders(want ...string) {
 	}
 }
 
-// spreadOverThree puts each member on its own worker, and runs the loop until the parts of round 5 are assigned.
+// spreadOverThree puts each member on its own worker, and runs the loop until the parts of round 5
+// are assigned.
 func (s *storeIntervalScene) spreadOverThree() {
 	s.t.Helper()
 	s.replaceWorker(func(c *record.WorkerUp) { c.Slots = 1 })

@@ -17,7 +17,8 @@ func failingLoop(t *testing.T, retries uint32, round uint64) *storeIntervalScene
 	return s
 }
 
-// wantFailedAfter checks that the loop ends with one failed task, and that its members show a round.
+// wantFailedAfter checks that the loop ends with one failed task, and that its members show a
+// round.
 func (s *storeIntervalScene) wantFailedAfter(done uint64, failed *record.Task) {
 	s.t.Helper()
 	s.runToEnd()

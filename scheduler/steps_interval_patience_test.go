@@ -22,7 +22,8 @@ func (s *storeIntervalScene) silence(worker string, interval bool, tasks ...stri
 	s.do(c)
 }
 
-// The worker of c0 has no attempt when it falls silent, and its next task is due during the silence.
+// The worker of c0 has no attempt when it falls silent, and its next task is due during the
+// silence.
 func TestStoreIntervalWaitsForASilentWorker(t *testing.T) {
 	onEachLevel(t, func(t *testing.T, s *storeIntervalScene) {
 		s.spreadOverThree()

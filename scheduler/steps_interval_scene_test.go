@@ -181,7 +181,8 @@ func (s *storeIntervalScene) run(t *record.Task) *record.Complete {
 	return c
 }
 
-// messageOf returns a message of the same kind as its sender, which appends a word to the receiver's log.
+// messageOf returns a message of the same kind as its sender, which appends a word to the
+// receiver's log.
 func messageOf(sender *record.Task, receiver, word string) *record.Submit {
 	id := sender.ID + "/" + receiver
 	if sender.CallsMethod() {

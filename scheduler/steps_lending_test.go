@@ -23,7 +23,8 @@ func encodedWork(t *testing.T, w *api.Work) []byte {
 	return b
 }
 
-// lentIn returns the fields that the first task of a namespace, which must be a message, gets from its step.
+// lentIn returns the fields that the first task of a namespace, which must be a message, gets from
+// its step.
 func (s *scene) lentIn(namespace string) *api.Work {
 	s.t.Helper()
 	s.reload()

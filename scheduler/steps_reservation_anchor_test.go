@@ -26,7 +26,8 @@ func (f *sharedFarm) wantStored(rounds uint64) {
 	f.wantNoLoss()
 }
 
-// Each job would keep the rest of the round waiting for an hour. It must get all that it would get alone.
+// Each job would keep the rest of the round waiting for an hour. It must get all that it would get
+// alone.
 func TestUrgentJobWaitsForTheStore(t *testing.T) {
 	allCPUs := resources.Amounts{CPUs: 4}
 	for name, c := range map[string]struct {
@@ -70,7 +71,8 @@ func TestUrgentJobWaitsForTheStore(t *testing.T) {
 	}
 }
 
-// The job's inputs are fewer than the workers would get in advance, so they must not hide there from the review.
+// The job's inputs are fewer than the workers would get in advance, so they must not hide there
+// from the review.
 func TestUrgentJobBesideShortParts(t *testing.T) {
 	forEachStoreInterval(t, func(t *testing.T, x simulation) {
 		f := newSharedFarm(t, since.FirmAnchors, 2)

@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// beginCrowded runs a loop of large members with a long interval into round 5, on a worker with one slot.
+// beginCrowded runs a loop of large members with a long interval into round 5, on a worker with one
+// slot.
 func (s *storeIntervalScene) beginCrowded(worker func(*record.WorkerUp), options *record.TaskOptions) {
 	s.t.Helper()
 	s.replaceWorker(func(c *record.WorkerUp) {

@@ -141,7 +141,8 @@ func (f *sharedFarm) laneOf(t *record.Task) string {
 	return ""
 }
 
-// start lets a worker start what it can. It returns the attempts that run, and those that it could return.
+// start lets a worker start what it can. It returns the attempts that run, and those that it could
+// return.
 func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 	type entrant struct {
 		lane    string
@@ -305,7 +306,8 @@ func (f *sharedFarm) report(running, waiting []*record.Task) {
 	}
 }
 
-// measure lets some time pass. It returns the rounds of each loop, and the mean number of slots in which each work has run.
+// measure lets some time pass. It returns the rounds of each loop, and the mean number of slots in
+// which each work has run.
 func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) {
 	f.t.Helper()
 	rounds, slots = map[string]float64{}, map[string]float64{}

@@ -32,8 +32,8 @@ func forEachLoop(t *testing.T, test func(*testing.T, simulation)) {
 	}
 }
 
-// besideMap lets a map arrive beside a ring on four workers. It returns the part of its rate alone that
-// the loop keeps, and the mean number of slots in which the map runs.
+// besideMap lets a map arrive beside a ring on four workers. It returns the part of its rate alone
+// that the loop keeps, and the mean number of slots in which the map runs.
 func besideMap(t *testing.T, level uint64, slots uint32, x simulation, input int64, priority int32) (rate, mapSlots float64) {
 	f := newSharedFarm(t, level, slots, slots, slots, slots)
 	f.hasRing = true
@@ -83,7 +83,8 @@ func beginLoop(t *testing.T, x simulation) *sharedFarm {
 	return f
 }
 
-// wantRounds lets a second pass, and checks the rounds of the loop "l". Its parts take a twentieth of that.
+// wantRounds lets a second pass, and checks the rounds of the loop "l". Its parts take a twentieth
+// of that.
 func (f *sharedFarm) wantRounds(want float64) {
 	f.t.Helper()
 	if rounds, _ := f.measure(record.Second); rounds["l"] < want-1 || rounds["l"] > want+1 {
@@ -290,7 +291,8 @@ func TestLoopShutsNoTaskOut(t *testing.T) {
 	}
 }
 
-// Small inputs must not take each slot that is freed for the large task, and the loop must not wait for it.
+// Small inputs must not take each slot that is freed for the large task, and the loop must not wait
+// for it.
 func TestLargeTaskGetsRoomBesideALoop(t *testing.T) {
 	f := newSharedFarm(t, since.FirmAnchors, 4)
 	f.openLoop("l", simulation{members: 2}, 0)
@@ -467,8 +469,8 @@ func TestLoopKeepsNoMoreThanItsQueueAllows(t *testing.T) {
 	f.wantRunning("map", 2)
 }
 
-// The parts are so short that the next one waits on the worker, behind the long task. A loop that is steered
-// would pause for that task instead.
+// The parts are so short that the next one waits on the worker, behind the long task. A loop that
+// is steered would pause for that task instead.
 func TestTaskInAdvanceDoesNotCountAsRunning(t *testing.T) {
 	f := newSharedFarm(t, since.SteeredLoops-1, 2)
 	f.openLoop("l", simulation{members: 2}, 0)

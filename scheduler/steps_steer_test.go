@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// forEachKindOfRound runs a test with the loop "l" of nine rounds, in the middle of round 3: c0 has run its part.
+// forEachKindOfRound runs a test with the loop "l" of nine rounds, in the middle of round 3: c0 has
+// run its part.
 func forEachKindOfRound(t *testing.T, test func(*testing.T, *storeIntervalScene)) {
 	for name, prepare := range map[string]func(*storeIntervalScene, *record.OpenStep){
 		"ordinary rounds":           func(_ *storeIntervalScene, c *record.OpenStep) { c.StoreEvery = 1 },

@@ -30,7 +30,8 @@ func ordinaryLoop() *record.OpenStep {
 	return c
 }
 
-// stateAfterCut returns the state of a loop of forBothKindsOfRounds after the cut of a round that has started.
+// stateAfterCut returns the state of a loop of forBothKindsOfRounds after the cut of a round that
+// has started.
 func stateAfterCut(loop *record.OpenStep) record.TaskState {
 	if loop.StoreEvery == storeEvery {
 		return record.Cancelled
@@ -92,7 +93,8 @@ func TestCutKeepsTheRoundsBeforeAHangingOne(t *testing.T) {
 	})
 }
 
-// Each task succeeds before its worker hears of the cancellation, as the messages of an endless exchange do.
+// Each task succeeds before its worker hears of the cancellation, as the messages of an endless
+// exchange do.
 func TestCutReachesTasksThatAriseLater(t *testing.T) {
 	forBothKindsOfRounds(t, func(s *storeIntervalScene, loop *record.OpenStep) {
 		s.do(loop)

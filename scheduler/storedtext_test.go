@@ -112,7 +112,8 @@ func (s *sources) bodiesOfRows(info *types.Info) map[types.Object][]ast.Node {
 	return bodies
 }
 
-// declared returns the declaration of a field or method, also if it belongs to an instance of a generic type.
+// declared returns the declaration of a field or method, also if it belongs to an instance of a
+// generic type.
 func declared(x types.Object) types.Object {
 	switch x := x.(type) {
 	case *types.Var:
@@ -123,8 +124,8 @@ func declared(x types.Object) types.Object {
 	return x
 }
 
-// storingFunctions give a task a cause or add an audit event. The names are in lower case, so that it
-// does not matter whether they are exported.
+// storingFunctions give a task a cause or add an audit event. The names are in lower case, so that
+// it does not matter whether they are exported.
 var storingFunctions = []string{"addcause", "addfailure", "fail", "endattempt", "carryoutverdict", "audit"}
 
 // storesText reports whether a function calls one of storingFunctions or sets the problem of a

@@ -92,8 +92,9 @@ func mentionsState(part ast.Node) bool {
 	return false
 }
 
-// TestAllRulesAreListed checks that package since declares each constant that is compared with a feature level, or is
-// described as one. The second check finds the rules that only other packages apply.
+// TestAllRulesAreListed checks that package since declares each constant that is compared with a
+// feature level, or is described as one. The second check finds the rules that only other packages
+// apply.
 func TestAllRulesAreListed(t *testing.T) {
 	others := slices.DeleteFunc(parseAll(t).files, func(f *ast.File) bool { return f.Name.Name == "since" })
 	unlisted := constantNames(others)

@@ -126,8 +126,8 @@ func (s *State) submitAllowed(c *record.Submit, parent *record.Task, b *batch) r
 	return s.codeAllowed(c, j, b)
 }
 
-// codeAllowed checks the attachments of a submission, and that it has code to run. j is its open job, and b is as for
-// submitAllowed.
+// codeAllowed checks the attachments of a submission, and that it has code to run. j is its open
+// job, and b is as for submitAllowed.
 func (s *State) codeAllowed(c *record.Submit, j *record.Job, b *batch) record.Result {
 	if c.CallsMethod() {
 		if r := s.deployments.CallAllowed(c.Namespace, c.Options, c.Body, s.Level); r.Code != record.OK {
@@ -225,11 +225,12 @@ func (s *State) roomByNumber(queue, namespace string) int {
 	return max(free, 0)
 }
 
-// Nodes and clients repeat each unanswered call on its own, so submissions can reach the log in any order. A client that sends
-// many at once, and needs their order, lets each name the task before it. It sends those again that have come too early.
+// Nodes and clients repeat each unanswered call on its own, so submissions can reach the log in any
+// order. A client that sends many at once, and needs their order, lets each name the task before
+// it. It sends those again that have come too early.
 
-// comesTooEarly reports whether a submission follows a task that does not exist. If its unique key is held, it creates no
-// task, and so needs no turn.
+// comesTooEarly reports whether a submission follows a task that does not exist. If its unique key
+// is held, it creates no task, and so needs no turn.
 func (s *State) comesTooEarly(c *record.Submit) bool {
 	if c.Follows == "" || s.Level < since.FollowingTasks || s.Task(c.Follows) != nil {
 		return false
@@ -249,8 +250,9 @@ func (s *State) detach(c *record.Detach) record.Result {
 	return record.Result{Code: record.OK, Order: t.Order}
 }
 
-// machinePause is the least backoff of an input that fails in an allocation before its job has a result. All allocations can be
-// on one broken machine, and the client needs this time to take them out of use.
+// machinePause is the least backoff of an input that fails in an allocation before its job has a
+// result. All allocations can be on one broken machine, and the client needs this time to take them
+// out of use.
 const machinePause = 5 * record.Second
 
 // pauseForAnotherMachine returns the least backoff of a task whose attempt has just failed.

@@ -21,8 +21,9 @@ import (
 // none of the tasks. If Step must refuse one submission, the reporting task fails, and Step
 // creates none of them.
 
-// SubtaskBase returns the text from which an attempt must derive the IDs of its subtasks, or "" for the ID of its task.
-// That ID does not serve while the farm has descendants of an earlier task with the same ID.
+// SubtaskBase returns the text from which an attempt must derive the IDs of its subtasks, or "" for
+// the ID of its task. That ID does not serve while the farm has descendants of an earlier task with
+// the same ID.
 func (s *State) SubtaskBase(t *record.Task) string {
 	if strings.Contains(t.ID, "/") { // the first ancestor has made the ID unique
 		return ""
@@ -178,8 +179,8 @@ func sameWork(l *active.DeploymentList, c *record.Submit, t *record.Task, b *bat
 	return record.Result{Code: record.Duplicate}
 }
 
-// refuseUsedID returns the conflict of a subtask whose ID stands for other work. With the longest ID,
-// each text still fits into MaxCauseBytes. t is as for sameWork.
+// refuseUsedID returns the conflict of a subtask whose ID stands for other work. With the longest
+// ID, each text still fits into MaxCauseBytes. t is as for sameWork.
 func refuseUsedID(id string, t *record.Task, level uint64) record.Result {
 	switch {
 	case level < since.DescribedConflicts:
@@ -329,8 +330,9 @@ func (s *State) MessagesFrom(origin string, limit int) (live int, failed []*reco
 // looks for a message.
 const examinedLine = 1000
 
-// MessagesTo reports whether a message is due in a namespace, and returns at most limit failed or cancelled ones. Timers and
-// the calls of deployed methods never count as due, because an object has them all the time.
+// MessagesTo reports whether a message is due in a namespace, and returns at most limit failed or
+// cancelled ones. Timers and the calls of deployed methods never count as due, because an object
+// has them all the time.
 func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*record.Task) {
 	n := s.namespaces.Get(namespace)
 	if n == nil {
@@ -345,8 +347,9 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*rec
 	return due, s.tasks.FailedMessages(record.FailuresIn(namespace), limit, func(t *record.Task) bool { return t.Finished <= n.Created })
 }
 
-// removeOwnNamespace removes the namespace of a method that has just succeeded, with the messages that the namespace has sent to
-// itself. The other tasks continue in an empty namespace, as after a task of the kind Drop.
+// removeOwnNamespace removes the namespace of a method that has just succeeded, with the messages
+// that the namespace has sent to itself. The other tasks continue in an empty namespace, as after a
+// task of the kind Drop.
 func (s *State) removeOwnNamespace(t *record.Task) {
 	s.retention.Bindings().Clear(t.Namespace) // their live tasks are among its own messages
 	n := s.namespaces.Get(t.Namespace)
@@ -368,7 +371,8 @@ func (s *State) removeOwnNamespace(t *record.Task) {
 // comparedMessages is the number of messages that OtherCode examines.
 const comparedMessages = 16
 
-// OtherCode returns the ID of a message with another program that waits in the namespace of a client's call, or "".
+// OtherCode returns the ID of a message with another program that waits in the namespace of a
+// client's call, or "".
 func (s *State) OtherCode(t *record.Task) string {
 	if !t.CallsMethod() || t.Parent != "" || t.Deployment() != nil {
 		return ""
@@ -385,7 +389,8 @@ func (s *State) OtherCode(t *record.Task) string {
 // Owes reports whether a task is a cancelled reply for which its object still waits.
 func (s *State) Owes(t *record.Task) bool { return t.IsOwed() && s.retention.Bindings().Holds(t) }
 
-// cancelReplaced cancels the timers that a running method has replaced. No worker has them, see canFollow.
+// cancelReplaced cancels the timers that a running method has replaced. No worker has them, see
+// canFollow.
 func (s *State) cancelReplaced(by *record.Task, replaced []string) {
 	for _, id := range replaced {
 		if timer := s.tasks.ByID[id]; timer != nil {
@@ -395,8 +400,9 @@ func (s *State) cancelReplaced(by *record.Task, replaced []string) {
 	}
 }
 
-// A method submits a request together with its reply: a message to its own namespace that depends on the request. So the reply
-// has its room from the start, and the end of the request cannot fail. Deployments and removals see it like any waiting message.
+// A method submits a request together with its reply: a message to its own namespace that depends
+// on the request. So the reply has its room from the start, and the end of the request cannot fail.
+// Deployments and removals see it like any waiting message.
 //
 //	the request                             its reply                      a retry of the request
 //	succeeds                                gets the result
@@ -405,7 +411,8 @@ func (s *State) cancelReplaced(by *record.Task, replaced []string) {
 //	fails in another way, and is parked     keeps waiting                  is its repair
 //	is removed while it is parked           gets an error
 //
-// If the reply has been cancelled, nobody would hear an error. The request then ends like any other message.
+// If the reply has been cancelled, nobody would hear an error. The request then ends like any other
+// message.
 
 // markReplied decides whether the end of a request is the outcome for its reply.
 func (s *State) markReplied(t *record.Task) {
@@ -417,7 +424,8 @@ func (s *State) markReplied(t *record.Task) {
 		return
 	}
 	t.Options.Binding.Replied = true
-	// Only now does the reply become a message of a step. That step would otherwise wait for a delay, or for a repair.
+	// Only now does the reply become a message of a step. That step would otherwise wait for a
+	// delay, or for a repair.
 	if reply != nil && reply.Origin() == "" {
 		reply.Options.Origin = t.Origin()
 		s.live.CountMessage(reply, 1)
@@ -426,7 +434,8 @@ func (s *State) markReplied(t *record.Task) {
 	}
 }
 
-// cancelFinished answers the cancellation of a finished task. An operator must not believe that it has ended the wait of a sender.
+// cancelFinished answers the cancellation of a finished task. An operator must not believe that it
+// has ended the wait of a sender.
 func (s *State) cancelFinished(id string) record.Result {
 	awaitsRepair := func(t *record.Task) bool { return t.Source() == source.Reply && !s.tasks.HasOutcomeFor(t) }
 	if slices.ContainsFunc(s.dependencies.Waiting[id], awaitsRepair) {

@@ -203,7 +203,8 @@ func (s *State) enqueueAgain(t *record.Task) {
 	s.enqueueNamespace(s.namespaces.Get(t.Namespace))
 }
 
-// assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace or series.
+// assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace
+// or series.
 func (s *State) assign(t *record.Task, w *record.Worker, shared bool) {
 	s.Seq++
 	t.Seq = s.Seq
@@ -500,11 +501,11 @@ func factsInJob(of *record.Task, level uint64) record.TaskFacts {
 
 // farm knows the history of a task, but not whether its work is still wanted. So it advises no
 // retry, and shows the facts that speak against one. They depend on the time and on other records,
-// so they are derived for each read, and no rule of the state machine depends on them. record/task_source.go
-// keeps the events that they need.
+// so they are derived for each read, and no rule of the state machine depends on them.
+// record/task_source.go keeps the events that they need.
 
-// Cautions returns the codes of package caution for a failed or cancelled task, and the reason why a
-// retry would be refused, or "". now is the log time, which can be later than the last entry.
+// Cautions returns the codes of package caution for a failed or cancelled task, and the reason why
+// a retry would be refused, or "". now is the log time, which can be later than the last entry.
 func (s *State) Cautions(t *record.Task, now int64) (codes []string, refusal string) {
 	now = max(now, s.Clock)
 	refusal = s.refusalOfRetry(t)
@@ -535,8 +536,9 @@ func (s *State) refusalOfRetry(t *record.Task) string {
 	return record.FirstRefusal(s.retryAllowed(&trial), s.selectionAllowsRetry(t)).Detail
 }
 
-// KeyHasSucceeded reports whether a task with the unique key of a failed or cancelled task has succeeded
-// since that failure. isKnown is false if the task has no key, or has ended at an earlier level.
+// KeyHasSucceeded reports whether a task with the unique key of a failed or cancelled task has
+// succeeded since that failure. isKnown is false if the task has no key, or has ended at an earlier
+// level.
 func (s *State) KeyHasSucceeded(t *record.Task) (hasSucceeded, isKnown bool) {
 	return record.LaterEventList{Rec: s.rec}.Of(t)&record.KeySuccess != 0, t.LaterEvents().Watched&record.KeySuccess != 0
 }

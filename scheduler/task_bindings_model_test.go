@@ -39,7 +39,8 @@ func (m *bindingModel) newID(prefix string) string {
 	return m.ids[len(m.ids)-1]
 }
 
-// end marks the timer with a name as unwanted, or all timers and replies of the namespace if the name is empty.
+// end marks the timer with a name as unwanted, or all timers and replies of the namespace if the
+// name is empty.
 func (m *bindingModel) end(namespace, name string) {
 	for _, x := range m.bound {
 		isMeant := name == "" || x.name == name
@@ -215,7 +216,8 @@ func (m *bindingModel) step() {
 	}
 }
 
-// repair retries everything, and lets each attempt succeed. Then each wanted timer and reply must have run.
+// repair retries everything, and lets each attempt succeed. Then each wanted timer and reply must
+// have run.
 func (m *bindingModel) repair() {
 	for range 4 {
 		m.both(func(s *State) { s.Advance(s.Clock + 3*record.Second) })

@@ -31,7 +31,8 @@ func newBoundBank(t *testing.T) *bank {
 	return s
 }
 
-// order runs the call o in acct-1, which sends the request o/1 with the reply o/1r. It returns the result of report.
+// order runs the call o in acct-1, which sends the request o/1 with the reply o/1r. It returns the
+// result of report.
 func (s *bank) order(adjust func(*record.Complete)) record.Code {
 	s.t.Helper()
 	s.want(record.OK, s.web, methodCall("o", "acct-1", "A.Pay", ""))

@@ -116,7 +116,8 @@ var keyModes = map[string]*record.UniqueKey{
 	"minute":  {Key: "k", While: record.WhilePeriod, Period: 60 * record.Second},
 }
 
-// The first subtask with the key of its parent gets that key, and the key is held until both periods have ended.
+// The first subtask with the key of its parent gets that key, and the key is held until both
+// periods have ended.
 func TestPassedKeys(t *testing.T) {
 	for from, own := range keyModes {
 		for to, next := range keyModes {

@@ -10,15 +10,17 @@ import (
 	"farm/scheduler/since"
 )
 
-// A fault of a worker is not the task's. An attempt that ends as Unfit or Disturbed uses no retry, and the task runs
-// elsewhere. Only when every suitable worker is unfit does the last report count as a failure.
+// A fault of a worker is not the task's. An attempt that ends as Unfit or Disturbed uses no retry,
+// and the task runs elsewhere. Only when every suitable worker is unfit does the last report count
+// as a failure.
 //
-// After a failure or a fault, a task prefers the other workers. If only workers with marks (see workers/health.go) have
-// capacity, the task is held: it waits for a better worker while there is one. Tasks are not held earlier, because each
-// combination of avoided workers costs the placement a group.
+// After a failure or a fault, a task prefers the other workers. If only workers with marks (see
+// workers/health.go) have capacity, the task is held: it waits for a better worker while there is
+// one. Tasks are not held earlier, because each combination of avoided workers costs the placement
+// a group.
 
-// followReport updates the health of the workers for the accepted report of a running task, before the attempt ends. It
-// returns the report that counts.
+// followReport updates the health of the workers for the accepted report of a running task, before
+// the attempt ends. It returns the report that counts.
 func (s *State) followReport(t *record.Task, c *record.Complete) *record.Complete {
 	if s.Level < since.SickWorkers {
 		return c
@@ -79,8 +81,9 @@ func (s *State) followUnfit(t *record.Task, c *record.Complete) *record.Complete
 	return c
 }
 
-// hasFitWorker reports whether a task should try a further worker after unfit ones. In a large farm it tries only some
-// of those that were unfit for other tasks of its work, so that a wrong name of a program fails each task soon.
+// hasFitWorker reports whether a task should try a further worker after unfit ones. In a large farm
+// it tries only some of those that were unfit for other tasks of its work, so that a wrong name of
+// a program fails each task soon.
 func (s *State) hasFitWorker(t *record.Task) bool {
 	x, work := t.FailedAttempts(), t.Work()
 	return x.Unfit < record.MaxUnfit && s.placement.HasWorker(&t.Placing, func(w *placement.Worker) bool {
@@ -128,16 +131,17 @@ func (s *State) followHealth() {
 	h.MarksChanged, h.WorksChanged = false, false
 }
 
-// A worker that stops returns its running attempts, which costs their tasks nothing. So a task that needs more
-// time than any worker lives would start again for ever. From the level Resources on, a task counts such
-// attempts, and its cause says when there are too many. It still does not fail, because the next worker can
-// live longer.
+// A worker that stops returns its running attempts, which costs their tasks nothing. So a task that
+// needs more time than any worker lives would start again for ever. From the level Resources on, a
+// task counts such attempts, and its cause says when there are too many. It still does not fail,
+// because the next worker can live longer.
 
-// cutShortAfter is the time in nanoseconds from which a returned attempt counts as begun. A worker returns
-// an attempt earlier if it has no slot for it.
+// cutShortAfter is the time in nanoseconds from which a returned attempt counts as begun. A worker
+// returns an attempt earlier if it has no slot for it.
 const cutShortAfter = record.Second / 2
 
-// countReturn counts the current attempt of a task if its worker returns it because the worker stops, and reports whether it has.
+// countReturn counts the current attempt of a task if its worker returns it because the worker
+// stops, and reports whether it has.
 func (s *State) countReturn(w *record.Worker, t *record.Task) bool {
 	ran := s.Clock - t.Began()
 	if s.Level < since.Resources || !w.Drain || ran < cutShortAfter || s.namespaces.Follows(t) {

@@ -34,8 +34,9 @@ func checkHistories(s *State) (err error) {
 	return err
 }
 
-// TestStoredHistoryIsTheSame gives a task the same failures and retries in two states. One keeps the history in the task's
-// record, and is the oracle. The other one moves it to disk from some moment on.
+// TestStoredHistoryIsTheSame gives a task the same failures and retries in two states. One keeps
+// the history in the task's record, and is the oracle. The other one moves it to disk from some
+// moment on.
 func TestStoredHistoryIsTheSame(t *testing.T) {
 	for seed := range seeds.Range(5, 50) {
 		rnd := rand.New(rand.NewPCG(seed, 0))

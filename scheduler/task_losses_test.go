@@ -24,7 +24,8 @@ func withLossLimit(id string, limit int32) *record.Submit {
 	return c
 }
 
-// preempt starts a worker with four slots and loses it. It returns the number of tasks that the worker had.
+// preempt starts a worker with four slots and loses it. It returns the number of tasks that the
+// worker had.
 func preempt(s *State) int {
 	s.Step(&record.WorkerUp{Worker: "spot", Incarnation: 1, Slots: 4})
 	busy := len(s.Assigned("spot"))

@@ -92,8 +92,8 @@ func TestWorkerForAReturnedTask(t *testing.T) {
 	}
 }
 
-// Allocations come and go. A task starts only where it has more time than in its last attempt, or in a new allocation, and it
-// never waits beside such a worker.
+// Allocations come and go. A task starts only where it has more time than in its last attempt, or
+// in a new allocation, and it never waits beside such a worker.
 func TestReturnedTaskAmongAllocations(t *testing.T) {
 	for seed := range seeds.Range(30, 300) {
 		s, random := newEndingScene(t, since.ThriftyAllocations), rand.New(rand.NewPCG(seed, 0))

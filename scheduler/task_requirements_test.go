@@ -84,8 +84,8 @@ func asking(o record.TaskOptions, cpus, gpus uint32) *record.TaskOptions {
 	return &o
 }
 
-// A large task starts although each small task that ends is replaced by another one, and the other workers
-// stay busy meanwhile.
+// A large task starts although each small task that ends is replaced by another one, and the other
+// workers stay busy meanwhile.
 func TestLargeRequirementsDoNotStarve(t *testing.T) {
 	var none record.TaskOptions
 	keyA, keyB, limited := record.TaskOptions{Key: "a"}, record.TaskOptions{Key: "b"}, record.TaskOptions{Queue: "limited"}
@@ -137,7 +137,8 @@ func TestLargeRequirementsDoNotStarve(t *testing.T) {
 	}
 }
 
-// The parts of a divided task, and the tasks that try its inputs again, only need the time for their own inputs.
+// The parts of a divided task, and the tasks that try its inputs again, only need the time for
+// their own inputs.
 func TestDurationFollowsInputs(t *testing.T) {
 	f := newBusyFarm()
 	f.step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Offer: record.Offer{Amounts: resources.Amounts{CPUs: 1}}})
@@ -220,8 +221,9 @@ func TestLimitOfKeyedRequirements(t *testing.T) {
 	submit(9001, "a", record.OK)
 }
 
-// BenchmarkRequirements measures the end of one task and the submission of another, each in an entry of its own.
-// The farm has MaxWorkers full workers of different sizes, and nearly MaxLive waiting tasks.
+// BenchmarkRequirements measures the end of one task and the submission of another, each in an
+// entry of its own. The farm has MaxWorkers full workers of different sizes, and nearly MaxLive
+// waiting tasks.
 func BenchmarkRequirements(b *testing.B) {
 	for _, c := range []struct {
 		name        string

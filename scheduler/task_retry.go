@@ -264,8 +264,8 @@ func stillNeeded(t *record.Task) record.Result {
 // private task keeps its position in its queue. A transaction leaves its namespace queues
 // meanwhile.
 
-// KeepFullBackoffs stops the shortening of waits, so that a test knows when a retry starts. The setting is not stored, so
-// a state that has replicas must not get it.
+// KeepFullBackoffs stops the shortening of waits, so that a test knows when a retry starts. The
+// setting is not stored, so a state that has replicas must not get it.
 func (s *State) KeepFullBackoffs() { s.fullBackoffs = true }
 
 // retryAfterBackoff queues a failed task again, after its backoff.

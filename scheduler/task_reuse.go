@@ -30,8 +30,8 @@ func (s *State) reusableFor(c *record.Submit) *record.Task {
 	return nil
 }
 
-// WouldReuse returns the finished task whose result a submission with the given token would get now, or nil. For a
-// stage that is not known yet.
+// WouldReuse returns the finished task whose result a submission with the given token would get
+// now, or nil. For a stage that is not known yet.
 func (s *State) WouldReuse(c *record.Submit, by string) *record.Task {
 	if c.Options.FingerprintOrNil() == nil || s.Pipelines.IsOpenStage(c.Job) {
 		return nil
@@ -39,7 +39,8 @@ func (s *State) WouldReuse(c *record.Submit, by string) *record.Task {
 	return s.reusableFor(s.withProgram(c, nil).WithWholeFingerprint(s.jobs.Open[c.Job], by, s.Level))
 }
 
-// Superseded reports whether a later task with the same work has ended the reuse of a successful one.
+// Superseded reports whether a later task with the same work has ended the reuse of a successful
+// one.
 func (s *State) Superseded(t *record.Task) bool {
 	if !t.Reusable() {
 		return false
@@ -51,7 +52,8 @@ func (s *State) Superseded(t *record.Task) bool {
 	return len(ids) == 0 || s.Task(ids[0]).ReusedFrom() != cmp.Or(t.ReusedFrom(), t.ID)
 }
 
-// submitReusing creates a task with the result of an earlier one. The farm need not have its input files.
+// submitReusing creates a task with the result of an earlier one. The farm need not have its input
+// files.
 func (s *State) submitReusing(c *record.Submit, earlier, replaced *record.Task, by string) record.Result {
 	x, o := *c, *c.Options
 	x.Options, o.Attached = &o, c.Options.Attached.WithoutInput()
@@ -75,13 +77,15 @@ func (s *State) passesKey(t *record.Task, c *record.Submit) bool {
 	if s.Level < since.PassedKeys || own == nil || own.Key != key || s.UniqueHolder(key) != t.ID {
 		return false
 	}
-	// A period rules out the same work before its end. A crawler would otherwise follow the link of a page to itself for ever.
+	// A period rules out the same work before its end. A crawler would otherwise follow the link of
+	// a page to itself for ever.
 	repeats := active.StartsInPeriod(t, c, s.moment()) && s.deployments.HasWorkOf(t, c)
 	return !repeats
 }
 
-// heldByOtherHandler reports whether the task that holds the unique key of a subtask has another handler, so that nobody
-// does the work of the subtask. sibling is the submission of the same report that gets the key, or nil.
+// heldByOtherHandler reports whether the task that holds the unique key of a subtask has another
+// handler, so that nobody does the work of the subtask. sibling is the submission of the same
+// report that gets the key, or nil.
 func (s *State) heldByOtherHandler(c, sibling *record.Submit) bool {
 	var needs []string
 	switch h, _ := s.uniqueKeys.Owner(c.Options.Unique.Key); {
@@ -97,8 +101,9 @@ func (s *State) heldByOtherHandler(c, sibling *record.Submit) bool {
 	return kinds.HandlerIn(needs) != kinds.HandlerIn(c.Options.Needs)
 }
 
-// recordDuplicates records which submissions of a successful report create no task, because another task holds their
-// unique key. children are the submissions that do create one. Call it before these exist.
+// recordDuplicates records which submissions of a successful report create no task, because another
+// task holds their unique key. children are the submissions that do create one. Call it before
+// these exist.
 func (s *State) recordDuplicates(t *record.Task, submits, children []*record.Submit) {
 	if s.Level < since.RecordedDuplicates || len(submits) == len(children) {
 		return

@@ -98,7 +98,8 @@ func TestReuseComparesTheWork(t *testing.T) {
 	}
 }
 
-// The files of a result last as long as any task that has them, and the input files are not needed again.
+// The files of a result last as long as any task that has them, and the input files are not needed
+// again.
 func TestReusedResultHasALifeOfItsOwn(t *testing.T) {
 	s := newReuseScene(t, since.ReusedResults)
 	withFiles := func(o *record.TaskOptions) {
@@ -138,8 +139,8 @@ func TestReuseOfARetry(t *testing.T) {
 	}
 }
 
-// Jobs with equal inputs are open side by side, and tasks end at any time. No job gets two results from
-// one run. Level 4 has that fault, and keeps it.
+// Jobs with equal inputs are open side by side, and tasks end at any time. No job gets two results
+// from one run. Level 4 has that fault, and keeps it.
 func TestARunServesOneInputOfAJob(t *testing.T) {
 	tier.Gate(t)
 	for level, wantRepeats := range map[uint64]bool{since.ReusedResults: true, since.SeparateRuns: false} {
@@ -154,7 +155,8 @@ func TestARunServesOneInputOfAJob(t *testing.T) {
 	}
 }
 
-// reuseEqualInputs submits the same work to random jobs. It counts the reused results, and those that a job got again.
+// reuseEqualInputs submits the same work to random jobs. It counts the reused results, and those
+// that a job got again.
 func reuseEqualInputs(s *reuseScene, rnd *rand.Rand) (reused, repeated int) {
 	type use struct{ job, run string }
 	var jobs, running []string
@@ -190,7 +192,8 @@ func reuseEqualInputs(s *reuseScene, rnd *rand.Rand) (reused, repeated int) {
 	return reused, repeated
 }
 
-// A task that must run ends the reuse of the earlier one, whether it waits, fails or is cancelled. Level 4 goes on with the earlier one.
+// A task that must run ends the reuse of the earlier one, whether it waits, fails or is cancelled.
+// Level 4 goes on with the earlier one.
 func TestLaterRunEndsTheReuse(t *testing.T) {
 	for level, from := range map[uint64]string{since.ReusedResults: "first", since.NamedFiles: ""} {
 		for _, status := range []record.Status{record.Success, record.Permanent, record.Stopped} {

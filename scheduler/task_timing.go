@@ -51,8 +51,8 @@ func setTimes(t *record.Task, tasks active.TaskTable, at record.Moment) {
 	recordEndStates(t, tasks)
 }
 
-// due returns the log time up to which delays have ended: a task waits for its time exactly if its NotBefore is later. It is behind
-// the clock while more tasks are due than one entry can start.
+// due returns the log time up to which delays have ended: a task waits for its time exactly if its
+// NotBefore is later. It is behind the clock while more tasks are due than one entry can start.
 func (s *State) due() int64 { return s.Clock - s.pending.Lag }
 
 // startDelayed queues the delayed tasks whose time has come, or a portion of them.
@@ -68,7 +68,8 @@ func (s *State) startDelayed() {
 			if !s.mayDo(record.Starting) {
 				return
 			}
-			// Other tasks can have the same time. One nanosecond tells the records of the started ones from theirs.
+			// Other tasks can have the same time. One nanosecond tells the records of the started
+			// ones from theirs.
 			t.NotBefore--
 			s.pending.Lag = s.Clock - t.NotBefore
 			s.touch(t)
@@ -118,8 +119,8 @@ func (s *State) isOverdue(t *record.Task) bool {
 	return t.Deadline() > 0 && t.Deadline() <= s.Clock
 }
 
-// failOverdue fails the tasks whose deadline has passed, or a portion of them and all that run. It starts with the newest one,
-// because the end of a task can start the next one in its namespace.
+// failOverdue fails the tasks whose deadline has passed, or a portion of them and all that run. It
+// starts with the newest one, because the end of a task can start the next one in its namespace.
 func (s *State) failOverdue() {
 	var late []*record.Task
 	leavesSome := s.pending.Redating.By != 0 // the heap has times of two calendars

@@ -12,19 +12,22 @@ import (
 	"farm/scheduler/since"
 )
 
-// The timers of a namespace are its live tasks with a delay or a start time, whoever has submitted them. They are no items, so
-// a restore of a version leaves them, and a fork lacks them. The task of such a change names them in a remark.
+// The timers of a namespace are its live tasks with a delay or a start time, whoever has submitted
+// them. They are no items, so a restore of a version leaves them, and a fork lacks them. The task
+// of such a change names them in a remark.
 //
-// A timer that outlasts its namespace creates it again. So each removal ends the timers and messages that the namespace has
-// sent to itself. The timers of others may still be wanted, such as a delayed payment. A Drop is refused because of them,
-// unless it has a Body, with which it cancels them too. A method or a transaction cannot ask, and only names them.
+// A timer that outlasts its namespace creates it again. So each removal ends the timers and
+// messages that the namespace has sent to itself. The timers of others may still be wanted, such as
+// a delayed payment. A Drop is refused because of them, unless it has a Body, with which it cancels
+// them too. A method or a transaction cannot ask, and only names them.
 
 // Timers returns the timers of a namespace, the next one first.
 func (s *State) Timers(namespace string) []*record.Task {
 	return s.pendingIn(namespace, (*record.Task).IsTimerOfNamespace)
 }
 
-// pendingIn returns the wanted messages and timers of a namespace, without those that are being cancelled.
+// pendingIn returns the wanted messages and timers of a namespace, without those that are being
+// cancelled.
 func (s *State) pendingIn(namespace string, isWanted func(*record.Task) bool) []*record.Task {
 	list := slices.DeleteFunc(slices.Concat(s.messages[namespace], s.otherTimers[namespace]), func(t *record.Task) bool {
 		return !isWanted(t) || t.Cancelling || s.pending.CancellationOf(t) != nil
@@ -35,7 +38,8 @@ func (s *State) pendingIn(namespace string, isWanted func(*record.Task) bool) []
 	return list
 }
 
-// remarkOnRemoval names the timers that outlast a namespace which a task removes. The task is about to succeed.
+// remarkOnRemoval names the timers that outlast a namespace which a task removes. The task is about
+// to succeed.
 func (s *State) remarkOnRemoval(t *record.Task, namespace string) {
 	if s.Level < since.ReportedTimers {
 		return
@@ -49,7 +53,8 @@ func (s *State) remarkOnRemoval(t *record.Task, namespace string) {
 	}
 }
 
-// remarkOnContent names the timers that do not belong to the content which a Restore or a Fork has just written.
+// remarkOnContent names the timers that do not belong to the content which a Restore or a Fork has
+// just written.
 func (s *State) remarkOnContent(t *record.Task) {
 	replacesContent := t.Kind == record.Restore || t.Kind == record.Fork
 	if s.Level < since.ReportedTimers || !replacesContent {
@@ -83,7 +88,8 @@ func (b *batch) removalAllowed(c *record.Submit, by string) record.Result {
 		c.Namespace, s.access.TimerList(&record.Task{By: by}, left, s.moment()))
 }
 
-// endOwnWork ends the messages that a namespace has sent to itself, because another task removes the namespace.
+// endOwnWork ends the messages that a namespace has sent to itself, because another task removes
+// the namespace.
 func (s *State) endOwnWork(namespace string, remover *record.Task) {
 	s.remarkOnEndedRequests(remover, namespace)
 	hadBindings := s.retention.Bindings().Clear(namespace)
@@ -119,9 +125,11 @@ func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// A namespace from a backup gets its timers in the command that submits its items, so no crash leaves it with only one of the two.
+// A namespace from a backup gets its timers in the command that submits its items, so no crash
+// leaves it with only one of the two.
 //
-// A timer keeps its ID where it can, and that ID prevents a second copy. What the farm has under the ID decides:
+// A timer keeps its ID where it can, and that ID prevents a second copy. What the farm has under
+// the ID decides:
 //
 //	the farm has                     the timer from the backup
 //	nothing                          is created
@@ -129,9 +137,11 @@ func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
 //	the timer, which has started     is left out, unless the client asks to run it again
 //	the timer, failed or cancelled   otherwise replaces that record, so that no retry doubles it
 //
-// A timer that has succeeded and runs again gets a new ID, because the subtasks of its first run have IDs that derive from the old one.
+// A timer that has succeeded and runs again gets a new ID, because the subtasks of its first run
+// have IDs that derive from the old one.
 
-// importWithTimers creates the task of a submission with Timers, and these timers. replaced is as for FreeID.
+// importWithTimers creates the task of a submission with Timers, and these timers. replaced is as
+// for FreeID.
 func (b *batch) importWithTimers(c *record.Submit, replaced *record.Task, by string) record.Result {
 	s := b.s
 	if r := b.importAllowed(c); r.Code != record.OK {
@@ -162,8 +172,8 @@ func (b *batch) importWithTimers(c *record.Submit, replaced *record.Task, by str
 	return record.Result{Code: record.OK, Order: t.Order}
 }
 
-// importAllowed checks that the items of an import with timers cannot fail at their turn, and that no earlier
-// namespace with this name has left a series of timers.
+// importAllowed checks that the items of an import with timers cannot fail at their turn, and that
+// no earlier namespace with this name has left a series of timers.
 func (b *batch) importAllowed(c *record.Submit) record.Result {
 	s := b.s
 	isPatch := c.Kind == record.Patch || c.Kind == record.PatchChunks
@@ -186,8 +196,9 @@ func (b *batch) importAllowed(c *record.Submit) record.Result {
 	return r
 }
 
-// admitTimer checks a timer of the import c, and gives it the submission and the token with which it begins. The code
-// is Duplicate if the farm has the timer already. newID serves if the timer cannot keep its ID.
+// admitTimer checks a timer of the import c, and gives it the submission and the token with which
+// it begins. The code is Duplicate if the farm has the timer already. newID serves if the timer
+// cannot keep its ID.
 func (b *batch) admitTimer(x *record.RestoredTimer, c *record.Submit, newID, by string) record.Result {
 	s, t := b.s, *x.Task
 	if !x.IsValid(c.Namespace, s.Level) {

@@ -59,7 +59,8 @@ func tooManyImports(n int) record.Result {
 
 // foldOptions returns the options of the task that folds the results of t into a namespace. Both
 // run the same program, so they have the same imports. A fold must have no backoff, during which
-// later results would overtake it. It does no harm to repeat a fold, so it has only a raised loss limit.
+// later results would overtake it. It does no harm to repeat a fold, so it has only a raised loss
+// limit.
 func foldOptions(t *record.Task, namespace string) *record.TaskOptions {
 	var o record.TaskOptions
 	if t.IsTransaction() && !t.Uses(namespace) {
@@ -74,7 +75,8 @@ func foldOptions(t *record.Task, namespace string) *record.TaskOptions {
 	return new(o)
 }
 
-// accessAllowed checks that a task may use the namespaces of an access, and that the writes are valid.
+// accessAllowed checks that a task may use the namespaces of an access, and that the writes are
+// valid.
 func (s *State) accessAllowed(t *record.Task, a *record.Access) record.Result {
 	if a.Drops() && s.Level < since.RemovingCommits {
 		return malformedTransaction() // as for earlier releases, which cannot read it
@@ -144,7 +146,8 @@ func (s *State) dropInCommit(t *record.Task, name string) {
 	s.access.AuditDrop(t, name, s.moment())
 }
 
-// commitGrows reports whether the Body of a Commit can add data. It cannot if it only removes namespaces.
+// commitGrows reports whether the Body of a Commit can add data. It cannot if it only removes
+// namespaces.
 func commitGrows(body []byte, level uint64) bool {
 	a := record.ReadAccess(wire.NewReader(body))
 	if level < since.RemovingCommits || !a.Drops() {
@@ -205,9 +208,10 @@ func (s *State) grant(t *record.Task) {
 // namespace, they share a slot. Their worker runs each one on the results of the one before it,
 // without waiting for the commit.
 //
-// Nothing but the series can change its namespaces, and each change raises a version by one. So the sum of the
-// versions is the same on the worker and here only if Step has applied every change that the worker assumes.
-// The report of a transaction that was assigned in advance names this sum as its BaseVersion.
+// Nothing but the series can change its namespaces, and each change raises a version by one. So the
+// sum of the versions is the same on the worker and here only if Step has applied every change that
+// the worker assumes. The report of a transaction that was assigned in advance names this sum as
+// its BaseVersion.
 //
 // A transaction that has to run again takes the later ones of its series with it, so a series never
 // changes the order of a namespace queue.

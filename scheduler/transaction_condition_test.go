@@ -11,8 +11,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// channelModel is a channel in the namespace pipe, and a worker that runs its operations. The body of a
-// task is its operation: "receive", "close", or a value to send.
+// channelModel is a channel in the namespace pipe, and a worker that runs its operations. The body
+// of a task is its operation: "receive", "close", or a value to send.
 type channelModel struct {
 	t        *rapid.T
 	s        *State
@@ -89,8 +89,8 @@ func (m *channelModel) run() bool {
 	return true
 }
 
-// TestChannelKeepsOrder lets one task send values and then close the channel. Receivers come at any time,
-// also as later messages of the same sender, and workers and nodes start again.
+// TestChannelKeepsOrder lets one task send values and then close the channel. Receivers come at any
+// time, also as later messages of the same sender, and workers and nodes start again.
 func TestChannelKeepsOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newChannelModel(t)
@@ -122,8 +122,8 @@ func TestChannelKeepsOrder(t *testing.T) {
 	})
 }
 
-// TestAttemptsAreProportional counts the attempts for N receivers of N messages, of which some are cancelled
-// after they were woken.
+// TestAttemptsAreProportional counts the attempts for N receivers of N messages, of which some are
+// cancelled after they were woken.
 func TestAttemptsAreProportional(t *testing.T) {
 	const attemptsPerPair = 10
 	rapid.Check(t, func(t *rapid.T) {
@@ -154,7 +154,8 @@ func TestAttemptsAreProportional(t *testing.T) {
 	})
 }
 
-// TestGrantedCommitSucceeds checks after any traffic that a client commits if it has read while it held a reservation.
+// TestGrantedCommitSucceeds checks after any traffic that a client commits if it has read while it
+// held a reservation.
 func TestGrantedCommitSucceeds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})

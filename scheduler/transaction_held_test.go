@@ -12,8 +12,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// checkClaims checks that no limit holds back a task with reserved places, and that claims wait for nothing else than
-// running tasks.
+// checkClaims checks that no limit holds back a task with reserved places, and that claims wait for
+// nothing else than running tasks.
 func checkClaims(s *State) error {
 	if len(s.heldBack) > 0 {
 		return fmt.Errorf("task %s has not stepped aside", s.heldBack[0].ID)
@@ -55,7 +55,8 @@ func checkReserved(s *State, t *record.Task) error {
 	return nil
 }
 
-// contendedCommand is sharingCommand with many handlers that use the same namespaces, and that have limits.
+// contendedCommand is sharingCommand with many handlers that use the same namespaces, and that have
+// limits.
 func (g *traffic) contendedCommand() record.Command {
 	if g.one(25) {
 		return g.setQueue()
@@ -91,7 +92,8 @@ func TestInvariantsUnderContention(t *testing.T) {
 	})
 }
 
-// heldFarm has the namespace "stock", a worker for cells and one for handlers, and the paused queue "q".
+// heldFarm has the namespace "stock", a worker for cells and one for handlers, and the paused queue
+// "q".
 type heldFarm struct {
 	state *State
 	t     *testing.T
@@ -112,7 +114,8 @@ func newHeldFarm(t *testing.T, limits record.SetQueue) heldFarm {
 	return s
 }
 
-// submitHandler submits a handler to the queue. It is like one after a conflict if it writes namespaces.
+// submitHandler submits a handler to the queue. It is like one after a conflict if it writes
+// namespaces.
 func (s heldFarm) submitHandler(id string, writes ...string) {
 	o := handling("h", nil)
 	o.Queue, o.Key, o.Sharing = "q", "k", importing(nil, writes)
@@ -132,7 +135,8 @@ func (s heldFarm) report(x *record.Task, status record.Status) {
 
 func (s heldFarm) succeed(x *record.Task) { s.report(x, record.Success) }
 
-// endOne ends the first running task of the namespace, or else one that uses no namespace. The task "waiter" waits again.
+// endOne ends the first running task of the namespace, or else one that uses no namespace. The task
+// "waiter" waits again.
 func (s heldFarm) endOne(inNamespace bool) {
 	running := s.state.live.Where(func(x *record.Task) bool {
 		return x.State == record.Running && (len(x.Namespaces()) > 0) == inNamespace
@@ -154,8 +158,8 @@ var heldLimits = map[string]record.SetQueue{
 	"key rate":        {KeyRate: &record.Rate{Count: 1, Period: 3 * record.Second}},
 }
 
-// A handler that has stepped aside gets its turn, although its namespace and its queue always have other work, and although
-// each change wakes an older task.
+// A handler that has stepped aside gets its turn, although its namespace and its queue always have
+// other work, and although each change wakes an older task.
 func TestHeldTransactionDoesNotStarve(t *testing.T) {
 	for name, limits := range heldLimits {
 		t.Run(name, func(t *testing.T) {

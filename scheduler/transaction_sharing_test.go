@@ -339,8 +339,8 @@ func (s *State) blockedContentVersions() awaitedContentVersions {
 	return all
 }
 
-// check checks that the step has lost no wake-up. A task with a guard can stay blocked if another task
-// with that guard is on its way.
+// check checks that the step has lost no wake-up. A task with a guard can stay blocked if another
+// task with that guard is on its way.
 func (all awaitedContentVersions) check(s *State) error {
 	for t, was := range all {
 		for _, contentVersion := range was {

@@ -189,7 +189,8 @@ func TestContentVersionsNeverRepeat(t *testing.T) {
 	}
 }
 
-// TestOneNamespaceKeepsItsRecords checks that ordinary tasks have the same records as at the first level.
+// TestOneNamespaceKeepsItsRecords checks that ordinary tasks have the same records as at the first
+// level.
 func TestOneNamespaceKeepsItsRecords(t *testing.T) {
 	records := func(level uint64) plainRecords {
 		s := mustLoad(plainRecords{})

@@ -12,8 +12,8 @@ import (
 // A task is blocked if its code has found a condition to be false. It is then in no namespace queue
 // and has no worker. The next change of one of its namespaces queues it again.
 //
-// A handler names its namespaces only in its report, and can add a time at which its wait ends in any case. Such a task
-// is both blocked and delayed. The first of the two events ends both waits.
+// A handler names its namespaces only in its report, and can add a time at which its wait ends in
+// any case. Such a task is both blocked and delayed. The first of the two events ends both waits.
 
 // limitWait lets a task that has just been blocked run again at a calendar time. 0 means never.
 func (s *State) limitWait(t *record.Task, until int64) {
@@ -90,15 +90,16 @@ func (s *State) describeBlocked(t *record.Task) string {
 	return text
 }
 
-// A worker describes the condition for which an attempt waits. Step uses the description for two rules.
+// A worker describes the condition for which an attempt waits. Step uses the description for two
+// rules.
 //
 // Tasks with the same guard wait for the same thing, such as a value in one mailbox: if one of them
 // has to wait, the others would too. So a change wakes only the oldest of them. When that task no
 // longer waits for the guard, the next ones follow. All of them have a place in one namespace
 // queue, so they could not run at the same time anyway.
 //
-// Later messages pass one that waits, because they may wake it. But a message that sends to a channel, or
-// closes it, must not pass one that waits for space there.
+// Later messages pass one that waits, because they may wake it. But a message that sends to a
+// channel, or closes it, must not pass one that waits for space there.
 
 // handOverTasks is the number of tasks with the same guard that follow one that has left. It is
 // more than one, so that a guard that stays open soon fills the namespace queue.
@@ -120,8 +121,8 @@ func (s *State) wakeNext(h active.HandOver) {
 }
 
 // keepChannelOrder checks a successful attempt. It returns the same as checkSharing: a message runs
-// again if it would pass a woken task on its way into a channel, and it is blocked if it would close a
-// channel before the values of its sender.
+// again if it would pass a woken task on its way into a channel, and it is blocked if it would
+// close a channel before the values of its sender.
 func (s *State) keepChannelOrder(t *record.Task, c record.Condition) (rerun bool, by string, r record.Result) {
 	if s.Level >= since.Conditions && c.Channel && t.IsMessage() {
 		for _, name := range t.Namespaces() {
@@ -154,8 +155,9 @@ func (s *State) passesBlocked(t *record.Task) bool {
 // A rerun follows an attempt that had no effect and did not fail: it lacked a namespace, its reads
 // were outdated, or its condition was false. A rerun uses no retry and has no backoff.
 
-// checkSharing checks the parts of a report that concern other namespaces and waiting. rerun reports
-// whether the attempt has no effect, and by names the namespace that is the reason, if there is one.
+// checkSharing checks the parts of a report that concern other namespaces and waiting. rerun
+// reports whether the attempt has no effect, and by names the namespace that is the reason, if
+// there is one.
 func (s *State) checkSharing(t *record.Task, c *record.Complete) (rerun bool, by string, r record.Result) {
 	a := c.Access
 	switch {
@@ -282,9 +284,10 @@ func (s *State) wakeIf(name string, selects func(*record.Task) bool) {
 // stands aside: it keeps only the places that give cells their order, and waits as an ordinary
 // candidate. When the placement chooses it, it returns to its namespace queues with its old Order.
 //
-// Another task may run there by then, and the limit could be reached again before that task ends. So the transaction takes
-// a claim within its limits (placement/claim.go), and keeps it until it starts. Only running tasks and tasks with
-// claims stand ahead of a task with a claim. Therefore it waits for no task that needs a place within the same limits.
+// Another task may run there by then, and the limit could be reached again before that task ends.
+// So the transaction takes a claim within its limits (placement/claim.go), and keeps it until it
+// starts. Only running tasks and tasks with claims stand ahead of a task with a claim. Therefore it
+// waits for no task that needs a place within the same limits.
 //
 // Below the level HeldTransactions, all tasks have the standing InNamespaceQueues.
 

@@ -73,7 +73,8 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	files                               show the bytes of files, and the spares
 //	reload                              load the state again from its records
 //
-// transcript_objects_test.go has the commands for deployments and methods, and transcript_steps_test.go for loops.
+// transcript_objects_test.go has the commands for deployments and methods, and
+// transcript_steps_test.go for loops.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

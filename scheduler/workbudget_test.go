@@ -173,8 +173,8 @@ func (f smallFarm) reportAll(status record.Status) {
 	f.must(&record.WorkerLost{Worker: "w", Incarnation: 1})
 }
 
-// play applies the event, and lets a worker run all that remains. It returns the fate of each task, and the greatest number of
-// records that an entry has changed.
+// play applies the event, and lets a worker run all that remains. It returns the fate of each task,
+// and the greatest number of records that an entry has changed.
 func (e crowdEvent) play(t *testing.T, level uint64) (fates []string, mostChanged int) {
 	f := smallFarm{mustLoad(plainRecords{}), t}
 	f.must(&record.RaiseLevel{Level: level}, &record.SetMemory{Bytes: crowdMemory, Node: "n1"})

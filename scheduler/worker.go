@@ -84,7 +84,8 @@ func (s *State) loseWorker(w *record.Worker, began []record.AttemptRef, guess bo
 	s.requeueLost(tasks)
 }
 
-// blame counts the loss of a worker against the tasks that may have caused it, unless they are spared.
+// blame counts the loss of a worker against the tasks that may have caused it, unless they are
+// spared.
 func (s *State) blame(w *record.Worker, begun []*record.Task, spared func(*record.Task) bool, cause string) {
 	s.workers.RecordLost(slices.DeleteFunc(slices.Clone(begun), spared), s.Clock)
 	for _, t := range slices.DeleteFunc(blamed(begun, s.Level), spared) {
@@ -94,7 +95,8 @@ func (s *State) blame(w *record.Worker, begun []*record.Task, spared func(*recor
 	}
 }
 
-// requeueLost queues or ends the tasks that a worker has lost. Those in namespaces must have been revoked.
+// requeueLost queues or ends the tasks that a worker has lost. Those in namespaces must have been
+// revoked.
 func (s *State) requeueLost(tasks []*record.Task) {
 	for _, t := range tasks {
 		if t.State.Final() { // it was being cancelled, and an earlier transaction of its series has revoked it
@@ -123,11 +125,12 @@ func WorkerLimit(level uint64) int {
 	return record.MaxWorkers
 }
 
-// maxEndError is the time by which the end of a worker in the state may be too late, because its Hello was delayed.
+// maxEndError is the time by which the end of a worker in the state may be too late, because its
+// Hello was delayed.
 const maxEndError = 60 * record.Second
 
-// correctEnd follows the attempts that a worker returns. If one of them would only just have ended in time,
-// the worker has less time than the state assumes, and must not get the task again.
+// correctEnd follows the attempts that a worker returns. If one of them would only just have ended
+// in time, the worker has less time than the state assumes, and must not get the task again.
 func (s *State) correctEnd(c *record.Return) {
 	w := s.workers.Get(c.Worker)
 	if w == nil || w.Incarnation != c.Incarnation || w.Offer.Ends == 0 {
@@ -143,9 +146,11 @@ func (s *State) correctEnd(c *record.Return) {
 	}
 }
 
-// mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier one.
+// mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier
+// one.
 func (s *State) mayGetInAdvance(w *record.Worker, t *record.Task) bool {
-	// The task would begin on the changes of the earlier one. If those never commit, farm can undo only what is inside it.
+	// The task would begin on the changes of the earlier one. If those never commit, farm can undo
+	// only what is inside it.
 	if s.Level >= since.CommittedSideEffects && t.CanActOutside(w) {
 		return false
 	}
@@ -155,15 +160,15 @@ func (s *State) mayGetInAdvance(w *record.Worker, t *record.Task) bool {
 	return !s.workers.IsLaden(w, s.Level) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
 }
 
-// A worker machine runs cells, but is no node. In a secured farm it belongs to its token: no other token
-// can take its name, and it is removed when the token ends.
+// A worker machine runs cells, but is no node. In a secured farm it belongs to its token: no other
+// token can take its name, and it is removed when the token ends.
 //
-// The patterns of that token limit its tasks. Each live task has a bar (see placement.Bar) for every
-// limited token that does not admit it. The bars follow from the task and the tokens, so they are not
-// stored, and workers come and go without a change of any task.
+// The patterns of that token limit its tasks. Each live task has a bar (see placement.Bar) for
+// every limited token that does not admit it. The bars follow from the task and the tokens, so they
+// are not stored, and workers come and go without a change of any task.
 //
-// The tasks whose results a task receives can change or expire while it waits. So they are checked only
-// when a limited worker is about to get the task, and a refusal is stored in Sharing.Barred.
+// The tasks whose results a task receives can change or expire while it waits. So they are checked
+// only when a limited worker is about to get the task, and a refusal is stored in Sharing.Barred.
 
 // updateBars follows a change of a live task's imports or stored bars.
 func (s *State) updateBars(t *record.Task) {
@@ -215,7 +220,8 @@ func (s *State) followTokens() {
 	s.reviewPlaces()
 }
 
-// dismissWorkers removes the worker machines whose token has ended. Their tasks are queued again without blame.
+// dismissWorkers removes the worker machines whose token has ended. Their tasks are queued again
+// without blame.
 func (s *State) dismissWorkers() {
 	var ended []*record.Worker
 	for _, w := range s.workers.List {
@@ -257,7 +263,8 @@ func (s *State) mayReceiveInputs(w *record.Worker, t *record.Task) bool {
 	return (t.FoldOf == "" || !foreign(t.FoldOf)) && !slices.ContainsFunc(t.Timing().After, foreign)
 }
 
-// bar keeps a task from the workers of a token, or from EarlyWorkers. The task was a candidate, and becomes one again.
+// bar keeps a task from the workers of a token, or from EarlyWorkers. The task was a candidate, and
+// becomes one again.
 func (s *State) bar(t *record.Task, token string) {
 	x := t.Sharing()
 	x.Barred = append(slices.DeleteFunc(x.Barred, func(id string) bool { return id != record.EarlyWorkers && s.access.Tokens.ByID[id] == nil }), token)
@@ -307,8 +314,8 @@ func (s *State) orderWorker(c *record.OrderWorker) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// returnAll returns the attempts of a worker that must end, as the worker itself would. A silent one may go on with
-// them, so they are lost instead.
+// returnAll returns the attempts of a worker that must end, as the worker itself would. A silent
+// one may go on with them, so they are lost instead.
 func (s *State) returnAll(w *record.Worker) {
 	if w.Silent() {
 		return
@@ -437,7 +444,8 @@ func (s *State) QuarantinedFor(w *record.Worker) (list []SetAside) {
 	return list
 }
 
-// followStreak updates the streak of a worker for the accepted report of a running task, before the attempt ends.
+// followStreak updates the streak of a worker for the accepted report of a running task, before the
+// attempt ends.
 func (s *State) followStreak(t *record.Task, c *record.Complete) {
 	hasResults := c.Status == record.Success || c.InputsDone > 0
 	// A task that is divided or retried would count its inputs twice.
@@ -479,8 +487,9 @@ func (s *State) extendStreak(j *record.Job, t *record.Task, took int64) {
 	h.StreaksChanged(w)
 }
 
-// hasBetterWorker reports whether another worker could run a failing task, and does not only fail such tasks. A worker
-// that is full of other work counts only if it has had results in the job, or else bad inputs would wait for it.
+// hasBetterWorker reports whether another worker could run a failing task, and does not only fail
+// such tasks. A worker that is full of other work counts only if it has had results in the job, or
+// else bad inputs would wait for it.
 func (s *State) hasBetterWorker(j *record.Job, t *record.Task) bool {
 	work := t.Work()
 	return s.placement.HasWorker(&t.Placing, func(p *placement.Worker) bool {
@@ -496,7 +505,8 @@ func (s *State) hasBetterWorker(j *record.Job, t *record.Task) bool {
 	})
 }
 
-// Rests reports whether a worker gets the inputs of a job only as probes, because they keep failing there.
+// Rests reports whether a worker gets the inputs of a job only as probes, because they keep failing
+// there.
 func (s *State) Rests(worker, job string) bool {
 	return slices.ContainsFunc(s.health.Streaks[s.workers.Get(worker)], func(x *workers.Streak) bool { return x.Job == job && x.Phase != workers.Counting })
 }
@@ -529,6 +539,6 @@ func (s *State) returnElsewhere(t *record.Task, cause string) {
 	s.returnFaulted(t, &record.Complete{Status: record.Elsewhere, Cause: cause})
 }
 
-// WhyUnseen names the workers that have lately not seen the folder of a need, with the cause of the first one. It
-// returns "" if there is none.
+// WhyUnseen names the workers that have lately not seen the folder of a need, with the cause of the
+// first one. It returns "" if there is none.
 func (s *State) WhyUnseen(need string) string { return s.placement.WhyUnseen(need) }

@@ -100,7 +100,8 @@ func (f *sickFarm) run() uint64 {
 	return f.state.Failed
 }
 
-// finishOn ends the attempts of a worker that are due: all of a sick one, and otherwise one for each slot and second.
+// finishOn ends the attempts of a worker that are due: all of a sick one, and otherwise one for
+// each slot and second.
 func (f *sickFarm) finishOn(w *record.Worker) {
 	status, tasks := f.sickness[w.ID], w.AssignedTasks()
 	if status == 0 {

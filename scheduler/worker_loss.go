@@ -10,10 +10,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// A worker that has fallen silent may still compute. The farm therefore waits for its long attempts,
-// and takes back all others. The leader decides for which attempts it waits and for how long, see
-// package leases. It repeats WorkerSilent while the time passes, so the state has the time that is
-// left, and a period without a leader uses none of it.
+// A worker that has fallen silent may still compute. The farm therefore waits for its long
+// attempts, and takes back all others. The leader decides for which attempts it waits and for how
+// long, see package leases. It repeats WorkerSilent while the time passes, so the state has the
+// time that is left, and a period without a leader uses none of it.
 //
 // A silent worker gets no tasks. It keeps the namespace of an awaited attempt, and an awaited
 // transaction keeps its places. loop_interval.go extends the wait to the store intervals of loops.
@@ -86,7 +86,8 @@ func (s *State) workerHeard(c *record.WorkerHeard) record.Result {
 	s.workers.MayBind = s.workers.MayBind || w.Drain
 	s.workers.Changed(w)
 	for _, a := range c.Resent {
-		// Started stays, because priorities, limits, pauses and unique keys were checked at that time.
+		// Started stays, because priorities, limits, pauses and unique keys were checked at that
+		// time.
 		if t := s.tasks.AttemptOn(w, a); t != nil && s.Clock-t.Began() > record.Second {
 			t.EnsureOptions().Resent = s.Clock - t.Started
 			s.ageChanged(t)
@@ -129,19 +130,21 @@ func describeAwaitedAttempt(w *record.Worker, t *record.Task, loop *loops.Step) 
 	return ""
 }
 
-// The loss of a worker only permits other attempts. A worker that returns names the attempts that it has begun, and
-// those that nothing has replaced continue under their old numbers. That happens in the command that registers the worker,
-// so either another attempt has started before and the old one stays void, or the old one is current and no other starts.
+// The loss of a worker only permits other attempts. A worker that returns names the attempts that
+// it has begun, and those that nothing has replaced continue under their old numbers. That happens
+// in the command that registers the worker, so either another attempt has started before and the
+// old one stays void, or the old one is current and no other starts.
 //
-// A resumed attempt is no new start. So it ignores rates, paused queues, full disks, drains and the lifetime of its worker, and its
-// loss no longer counts. It stays void in these cases:
+// A resumed attempt is no new start. So it ignores rates, paused queues, full disks, drains and the
+// lifetime of its worker, and its loss no longer counts. It stays void in these cases:
 //
 //   - Its task has ended, even if a Retry has followed.
 //   - One of its namespaces has changed, or another task is ahead of it in a namespace queue. A
 //     cell can follow the attempt that it has followed before, but a transaction must be the first
 //     of its series.
 //   - Its queue or key has no capacity for one more running attempt.
-//   - The worker may no longer have the task, or has got other tasks since the loss, which may use its resources.
+//   - The worker may no longer have the task, or has got other tasks since the loss, which may use
+//     its resources.
 
 // loseResumably calls lose, which takes attempts from a worker, and makes these attempts resumable.
 func (s *State) loseResumably(worker string, lose func() record.Result) record.Result {
@@ -164,7 +167,8 @@ func (s *State) loseResumably(worker string, lose func() record.Result) record.R
 	return r
 }
 
-// resumeHeld decides on the resumable attempts that a worker has named when it registered, and reports whether there were any.
+// resumeHeld decides on the resumable attempts that a worker has named when it registered, and
+// reports whether there were any.
 func (s *State) resumeHeld(c *record.WorkerUp) bool {
 	var tasks []*record.Task
 	for _, a := range c.Held {
@@ -243,9 +247,9 @@ func (s *State) resume(t *record.Task, w *record.Worker, lost *record.Resumable)
 	s.emit(record.Effect{Kind: record.Resumed, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
 }
 
-// blamed returns the tasks against which the loss of a worker counts: the suspects among those
-// that had started or, if there are none, all of them. A task that has lost as many workers as makes
-// a suspect, and is none only because of its higher loss limit, is blamed instead of the suspects.
+// blamed returns the tasks against which the loss of a worker counts: the suspects among those that
+// had started or, if there are none, all of them. A task that has lost as many workers as makes a
+// suspect, and is none only because of its higher loss limit, is blamed instead of the suspects.
 func blamed(begun []*record.Task, level uint64) []*record.Task {
 	var suspects, competitors []*record.Task
 	enough := uint32(record.SuspectLosses)

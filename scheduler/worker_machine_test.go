@@ -228,8 +228,8 @@ func (g *traffic) machineCommand() record.Command {
 	return c
 }
 
-// No worker gets a task or a result outside its token, no task waits while a worker could run it, and a state
-// that is loaded in between continues in the same way.
+// No worker gets a task or a result outside its token, no task waits while a worker could run it,
+// and a state that is loaded in between continues in the same way.
 func TestLimitedWorkersInRandomHistories(t *testing.T) {
 	limited, barred := 0, 0
 	for seed := range seeds.Range(12, 100) {
@@ -288,7 +288,8 @@ func checkMachinesAreUsed(s *State, barred *int) error {
 	return checkReady(s)
 }
 
-// BenchmarkLimitedWorkerToken measures the creation or removal of a token beside many others and a full queue.
+// BenchmarkLimitedWorkerToken measures the creation or removal of a token beside many others and a
+// full queue.
 func BenchmarkLimitedWorkerToken(b *testing.B) {
 	s := mustLoad(plainRecords{})
 	for _, c := range []record.Command{&record.FoundCluster{Cluster: "c"}, &record.RaiseLevel{Level: since.WorkerMachines}, secureAtOnce} {

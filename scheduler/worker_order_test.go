@@ -36,7 +36,8 @@ func TestWorkerOfNodeCannotBeStopped(t *testing.T) {
 	}
 }
 
-// The drain of a node outlasts the loss of its worker, but not a restart. That of another worker outlasts both.
+// The drain of a node outlasts the loss of its worker, but not a restart. That of another worker
+// outlasts both.
 func TestRestartOfANodeEndsItsDrain(t *testing.T) {
 	for node, want := range map[string]bool{"n1": false, "": true} {
 		s := mustLoad(plainRecords{})
@@ -58,7 +59,8 @@ func TestRestartOfANodeEndsItsDrain(t *testing.T) {
 	}
 }
 
-// A stop moves even a task that no loss may repeat, unless its worker is silent and may go on with it.
+// A stop moves even a task that no loss may repeat, unless its worker is silent and may go on with
+// it.
 func TestStopUnderTheStrictestLossLimit(t *testing.T) {
 	for silent, want := range map[bool]record.TaskState{false: record.Queued, true: record.Failed} {
 		s := mustLoad(plainRecords{})

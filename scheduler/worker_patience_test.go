@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// silence returns a command about a silent worker. It can name attempts that the worker cannot keep.
+// silence returns a command about a silent worker. It can name attempts that the worker cannot
+// keep.
 func (g *traffic) silence(lost *record.WorkerLost) record.Command {
 	heard := &record.WorkerHeard{Worker: lost.Worker, Incarnation: lost.Incarnation, Patience: g.rnd.Int64N(3) * record.Second}
 	silent := &record.WorkerSilent{WorkerLost: *lost}
@@ -25,7 +26,8 @@ func (g *traffic) silence(lost *record.WorkerLost) record.Command {
 	return silent
 }
 
-// silent reports that worker w is silent, and that the farm waits for the first attempts of some tasks.
+// silent reports that worker w is silent, and that the farm waits for the first attempts of some
+// tasks.
 func silent(ids ...string) *record.WorkerSilent {
 	c := &record.WorkerSilent{WorkerLost: record.WorkerLost{Worker: "w", Incarnation: 1, Guess: true, Cause: "silence"}}
 	for _, id := range ids {
@@ -119,7 +121,8 @@ func TestSilenceAndTransactions(t *testing.T) {
 	s.wantState("tx-b", record.Running)
 }
 
-// The age of an attempt that was assigned in advance begins with its turn, from the level Patience on.
+// The age of an attempt that was assigned in advance begins with its turn, from the level Patience
+// on.
 func TestAgeOfFollower(t *testing.T) {
 	for level, want := range map[uint64]int64{since.Patience - 1: 60 * record.Second, since.Patience: 0} {
 		s := newScene(t, 1)
@@ -154,7 +157,8 @@ func TestPatienceRefusals(t *testing.T) {
 	}
 }
 
-// An attempt that is sent again is young, but keeps the start at which it passed the rules of its queue.
+// An attempt that is sent again is young, but keeps the start at which it passed the rules of its
+// queue.
 func TestResentAttemptKeepsItsStart(t *testing.T) {
 	for _, rate := range []record.Rate{{}, {Count: 1, Period: record.Second}} {
 		s := newPatientScene(t, 1)

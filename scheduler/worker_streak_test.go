@@ -16,7 +16,8 @@ import (
 
 const millisecond = record.Second / 1000
 
-// timedFarm runs the job "job" on workers with a handler. Unlike sickFarm it gives each attempt its own duration.
+// timedFarm runs the job "job" on workers with a handler. Unlike sickFarm it gives each attempt its
+// own duration.
 type timedFarm struct {
 	state   *State
 	t       *testing.T
@@ -127,7 +128,8 @@ func (f *timedFarm) breaks(took int64, fails func(input int, worker string) bool
 
 func onFirstWorker(_ int, worker string) bool { return worker == "w0" }
 
-// probesWithin returns the number of probes in a time: after 3, 33 and 333 seconds, and then every ten minutes.
+// probesWithin returns the number of probes in a time: after 3, 33 and 333 seconds, and then every
+// ten minutes.
 func probesWithin(d int64) (n uint64) {
 	for _, at := range []int64{3, 33, 333} {
 		if d >= at*record.Second {
@@ -244,8 +246,9 @@ func TestFailingJobEndsPromptly(t *testing.T) {
 	}
 }
 
-// countPausesAfterLateProbes adds up the long pauses that workers earn if their second or a later probe fails with an input that
-// counts. About one farm in a thousand has such bad luck, and cannot tell it from a broken machine.
+// countPausesAfterLateProbes adds up the long pauses that workers earn if their second or a later
+// probe fails with an input that counts. About one farm in a thousand has such bad luck, and cannot
+// tell it from a broken machine.
 func (f *timedFarm) countPausesAfterLateProbes(counts func(input int) bool) (sum *int64) {
 	sum = new(int64)
 	failedAt := map[string]int64{} // by worker, if its last attempt fails

@@ -8,7 +8,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// A slot has as many tasks as fit into the lookahead. Only commands have the longer one, and only when all nodes know it.
+// A slot has as many tasks as fit into the lookahead. Only commands have the longer one, and only
+// when all nodes know it.
 func TestTasksInAdvance(t *testing.T) {
 	const millisecond = record.Second / 1000
 	cell := func(id, job string) *record.Submit { return &record.Submit{ID: id, Job: job, Kind: record.Run} }

@@ -12,8 +12,8 @@ import (
 	"farm/internal/work/warning"
 )
 
-// NamespaceActivity has the tasks that concern a namespace, as far as the token applies to them. Each list has only its first ten
-// tasks, without their results and output.
+// NamespaceActivity has the tasks that concern a namespace, as far as the token applies to them.
+// Each list has only its first ten tasks, without their results and output.
 type NamespaceActivity struct {
 	Deployment        string // pattern of its deployment, or empty
 	DeploymentVersion uint64 // the present version
@@ -22,21 +22,23 @@ type NamespaceActivity struct {
 	TimerCount int     // number of all its timers
 	Unfinished []*Info // its other unfinished tasks, and then up to ten that its methods have sent elsewhere
 	Latest     []*Info // its finished tasks, the newest first
-	// Failed has the failed messages to the namespace and from its methods, and its failed calls whose error was no answer
-	// to a caller. The newest comes first.
+	// Failed has the failed messages to the namespace and from its methods, and its failed calls
+	// whose error was no answer to a caller. The newest comes first.
 	Failed   []*Info
 	Indexing bool // see TaskPage
 
 	openRequests string // for remarks
 }
 
-// IsObject reports whether the namespace has a deployment, or whether one of its listed tasks calls a method.
+// IsObject reports whether the namespace has a deployment, or whether one of its listed tasks calls
+// a method.
 func (a *NamespaceActivity) IsObject() bool {
 	listed := slices.Concat(a.Timers, a.Unfinished, a.Latest)
 	return a.Deployment != "" || slices.ContainsFunc(listed, func(t *Info) bool { return t.Method != "" })
 }
 
-// Activity returns the timers, calls and failed messages of the namespace, even if it has no content.
+// Activity returns the timers, calls and failed messages of the namespace, even if it has no
+// content.
 func (n *Namespace) Activity(ctx context.Context) (*NamespaceActivity, error) {
 	if err := n.check(); err != nil {
 		return nil, err
@@ -69,7 +71,8 @@ func (a *NamespaceActivity) timerList() string {
 	return kinds.TimerList(a.TimerCount, titles)
 }
 
-// timersForRemark returns the timers and open requests after a request that has succeeded. An error must not look like the failure of that request.
+// timersForRemark returns the timers and open requests after a request that has succeeded. An error
+// must not look like the failure of that request.
 func (n *Namespace) timersForRemark(ctx context.Context) *NamespaceActivity {
 	a, err := n.activity(ctx, &api.GetActivity{Namespace: n.name, OnlyTimers: true})
 	if err != nil {
@@ -116,8 +119,8 @@ func checkMethodFilter(method string) error {
 	return nil
 }
 
-// CallCounts has the figures of a deployment for about the last hour. Of the time before its start, the leader knows only the calls
-// that the farm still keeps, and not their durations.
+// CallCounts has the figures of a deployment for about the last hour. Of the time before its start,
+// the leader knows only the calls that the farm still keeps, and not their durations.
 type CallCounts struct {
 	Methods []MethodCounts // those that were called, sorted by name
 	Partial bool           // the leader is still reading its tasks, or more than 2,000 methods were called

@@ -15,13 +15,14 @@ import (
 	"farm/internal/work/warning/caution"
 )
 
-// These values for Filter.State select a part of the failed tasks, and are never the state of a task. Neither selects a
-// call whose method has returned an error to a waiting caller.
+// These values for Filter.State select a part of the failed tasks, and are never the state of a
+// task. Neither selects a call whose method has returned an error to a waiting caller.
 const (
 	// Unheard selects the failed tasks for which Info.Heard is false, such as messages and timers.
 	Unheard State = "unheard"
-	// Unconfirmed selects the failed tasks that are problems of the farm although Info.Heard is true: tasks for
-	// which a client has waited, and calls of deployed methods that were detached or broke off.
+	// Unconfirmed selects the failed tasks that are problems of the farm although Info.Heard is
+	// true: tasks for which a client has waited, and calls of deployed methods that were detached
+	// or broke off.
 	Unconfirmed State = "unconfirmed"
 )
 
@@ -74,8 +75,9 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 	}
 }
 
-// Detach tells the farm that this client has stopped waiting for the call of a deployed method. The call continues, and its
-// error will be Unconfirmed, so that an operator sees it. Run does that in the background when its context ends.
+// Detach tells the farm that this client has stopped waiting for the call of a deployed method. The
+// call continues, and its error will be Unconfirmed, so that an operator sees it. Run does that in
+// the background when its context ends.
 //
 // Detach does nothing for finished calls and other tasks.
 //
@@ -88,7 +90,8 @@ func (c *Client) Detach(ctx context.Context, id string) error {
 	return nil
 }
 
-// markDetached says in a request that does not wait whether an interface of farm will wait for the task.
+// markDetached says in a request that does not wait whether an interface of farm will wait for the
+// task.
 func markDetached(ctx context.Context, msg *api.Submit) {
 	msg.Awaited, msg.ReportsWaits = taskopts.IsAwaited(ctx), true
 	msg.Detached = kinds.ReceiverOf(msg.Work.Call) != "" && !msg.Awaited
@@ -97,8 +100,8 @@ func markDetached(ctx context.Context, msg *api.Submit) {
 // hearTimeout limits the time for which reportHeard delays a result.
 const hearTimeout = 5 * time.Second
 
-// needsHearing reports whether the farm takes a failure for unheard until a client says otherwise. One
-// task of a job says nothing about the others, so they all keep what their map has said.
+// needsHearing reports whether the farm takes a failure for unheard until a client says otherwise.
+// One task of a job says nothing about the others, so they all keep what their map has said.
 func needsHearing(t *api.Task) bool {
 	isUnheard := State(t.GetState()) == Failed && !t.GetHeard()
 	return isUnheard && t.GetJob() == "" && source.Named(t.GetSource()).NeedsHearing()

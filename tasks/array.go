@@ -12,10 +12,11 @@ import (
 	"farm/internal/value"
 )
 
-// SetArray is like [Var.Push] for numbers whose type is only known at run time, such as the result of [ReadArray]. A new
-// variable gets the type of the array. An existing variable keeps its type, and each number must fit that type exactly: 0.1 is no
-// float32, and -0 is no integer. Otherwise the error is ErrInvalid, and no namespace changes. While the farm has nodes of
-// release 0.11, an existing variable must have the type of the array.
+// SetArray is like [Var.Push] for numbers whose type is only known at run time, such as the result
+// of [ReadArray]. A new variable gets the type of the array. An existing variable keeps its type,
+// and each number must fit that type exactly: 0.1 is no float32, and -0 is no integer. Otherwise
+// the error is ErrInvalid, and no namespace changes. While the farm has nodes of release 0.11, an
+// existing variable must have the type of the array.
 func (v *View) SetArray(ctx context.Context, key string, array any) error {
 	x, err := encodeArray(reflect.ValueOf(array))
 	if err == nil {
@@ -44,7 +45,8 @@ func (v *View) ScatterArray(ctx context.Context, key string, list any) error {
 	return v.setArrays(ctx, key, func(i int) *sentValue { return parts[i] })
 }
 
-// SetArrayAs is [View.SetArray] for one namespace. Unless request is empty, the call can be repeated like [Namespace.SetJSONAs].
+// SetArrayAs is [View.SetArray] for one namespace. Unless request is empty, the call can be
+// repeated like [Namespace.SetJSONAs].
 //
 // It serves farm's own tools. Other programs have a [Var].
 func (n *Namespace) SetArrayAs(ctx context.Context, request, key string, array any) error {
@@ -69,8 +71,8 @@ func encodeArray(array reflect.Value) (*sentValue, error) {
 	return x, err
 }
 
-// checkOldFarm refuses a variable of another type than the array if a node of release 0.11 may convert it. Such a node
-// rounds the numbers, or gives the variable another type.
+// checkOldFarm refuses a variable of another type than the array if a node of release 0.11 may
+// convert it. Such a node rounds the numbers, or gives the variable another type.
 func (v *View) checkOldFarm(ctx context.Context, key string, array any) error {
 	if level, err := v.c.conn.Level(ctx); err != nil || level >= preparedLevel {
 		return err
@@ -97,7 +99,8 @@ func otherTypeAdvice(key string) string {
 	return fmt.Sprintf(`give the array the type of the variable, or delete that variable first with "farm remove NS %s"`, key)
 }
 
-// nothingSet returns the first cause in the error of a view, because the other namespaces have not failed themselves.
+// nothingSet returns the first cause in the error of a view, because the other namespaces have not
+// failed themselves.
 func nothingSet(err error) error {
 	if e, ok := errors.AsType[*NamespaceError](err); ok {
 		return fmt.Errorf("nothing was set: %w", e.Err)

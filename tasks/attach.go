@@ -14,8 +14,9 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// MaxBundle is a size in bytes that farm always accepts for the shared files of a program or command together, for the
-// files of one input, and for the files that one task creates. The limit for each of them is higher: 16 GiB.
+// MaxBundle is a size in bytes that farm always accepts for the shared files of a program or
+// command together, for the files of one input, and for the files that one task creates. The limit
+// for each of them is higher: 16 GiB.
 const MaxBundle = bundle.MaxSmallBytes
 
 // SuppliedFile is a file that a program supplies itself. See Map.Supplied.
@@ -26,8 +27,8 @@ type SuppliedFile struct {
 
 // Transfers counts the programs and files that a client has moved.
 type Transfers struct {
-	// ToSend is the number of bytes that the calls so far have to send. Sent is the part that the farm has,
-	// whether it needed them or had them before.
+	// ToSend is the number of bytes that the calls so far have to send. Sent is the part that the
+	// farm has, whether it needed them or had them before.
 	Sent, ToSend int64
 	// Waiting is the reason why the farm accepts no more bytes at present. It is usually empty.
 	Waiting string
@@ -79,7 +80,8 @@ func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api
 	return c.doProgram(ctx, t.Program.payload(), a, msg, call)
 }
 
-// doProgram makes a call that contains msg, which has the attachments a. p is their program, or nil.
+// doProgram makes a call that contains msg, which has the attachments a. p is their program, or
+// nil.
 func (c *Client) doProgram(ctx context.Context, p *payload.Program, a payload.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
 	err = p.OrReleased(ctx, func(p *payload.Program) (err error) {
 		sent := a.With(p)
@@ -93,8 +95,8 @@ func (c *Client) doProgram(ctx context.Context, p *payload.Program, a payload.At
 	return r, err
 }
 
-// doTasks makes the calls that submit the tasks of list, in their order. Neighbours with the same attachments
-// travel together.
+// doTasks makes the calls that submit the tasks of list, in their order. Neighbours with the same
+// attachments travel together.
 func (c *Client) doTasks(ctx context.Context, list []Task, calls []*api.Call, each func(i int, r *api.Reply)) error {
 	attached := func(i int) bool { return calls[i].GetSubmit().Kind != "" }
 	for from, to := 0, 0; from < len(list); from = to {
@@ -133,7 +135,8 @@ func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Cal
 	return c.doAllProgram(ctx, first.Program.payload(), a, calls, each)
 }
 
-// doAllProgram is like doProgram for many submissions. Only those of existing tasks get the program of a release.
+// doAllProgram is like doProgram for many submissions. Only those of existing tasks get the program
+// of a release.
 func (c *Client) doAllProgram(ctx context.Context, p *payload.Program, a payload.Attachments, calls []*api.Call, each func(i int, r *api.Reply)) error {
 	return p.OrReleased(ctx, func(tried *payload.Program) error {
 		if tried != p {

@@ -30,14 +30,16 @@ type Attempt struct {
 	Args    map[string]string // arguments of the task
 	// Last reports that no retry is left: if this attempt fails, the task fails for good.
 	Last bool
-	// Scheduled is the time for which a schedule submitted the task, or the time of Client.RunSchedule. It is zero
-	// for other tasks.
+	// Scheduled is the time for which a schedule submitted the task, or the time of
+	// Client.RunSchedule. It is zero for other tasks.
 	Scheduled time.Time
-	// CPUs and Memory, in bytes, are what the task has asked for, or 0. The handler should not use more.
+	// CPUs and Memory, in bytes, are what the task has asked for, or 0. The handler should not use
+	// more.
 	CPUs   int
 	Memory int64
-	// Resources has the attempt's units of each counted resource that the task has asked for, such as
-	// {"gpu": {"2", "3"}}. No other handler of the worker gets them before this one has returned.
+	// Resources has the attempt's units of each counted resource that the task has asked for, such
+	// as {"gpu": {"2", "3"}}. No other handler of the worker gets them before this one has
+	// returned.
 	Resources map[string][]string
 
 	live *liveAttempt // nil outside a worker
@@ -101,10 +103,10 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 // If t has no ID, the new task has this task's ID, a slash and a number. Repeated attempts that
 // submit in the same order get the same IDs. If a task with the ID exists, Submit refers to that
 // task; if it has other code or input, this task fails. t can run After tasks that this attempt has
-// submitted before. If another task holds the unique key of t, farm creates no task with the returned ID, and lists
-// that ID in Info.DuplicateSubtasks of this task. If the owner has another handler, Info.Causes says so too.
-// If this task is the owner, the key passes to t. t.Job is empty or this task's job.
-// t can call a deployed method, but cannot have a Program or a Command.
+// submitted before. If another task holds the unique key of t, farm creates no task with the
+// returned ID, and lists that ID in Info.DuplicateSubtasks of this task. If the owner has another
+// handler, Info.Causes says so too. If this task is the owner, the key passes to t. t.Job is empty
+// or this task's job. t can call a deployed method, but cannot have a Program or a Command.
 //
 // Only the farm can check some conditions: for example, whether the tasks in After exist and
 // whether the queue has room. If it must refuse t, this task fails with the reason. One attempt can
@@ -219,7 +221,8 @@ func (a *Attempt) Log(format string, args ...any) {
 	}
 }
 
-// logAndKeep is like Log for a line that the task must keep. If the output is full, the line replaces its end.
+// logAndKeep is like Log for a line that the task must keep. If the output is full, the line
+// replaces its end.
 func (a *Attempt) logAndKeep(line string) {
 	if l := a.live; l != nil {
 		l.mu.Lock()
@@ -267,8 +270,8 @@ func (a *Attempt) Progress(done, total int64, message string) {
 	a.live.progress = &api.Progress{Task: a.Task, Attempt: uint32(a.Number), Done: done, Total: total, Message: message}
 }
 
-// Now returns the time of the farm, which decides about delays, schedules and [WaitForChange]. Unlike time.Now, it follows
-// the clock of package taskstest. Outside a worker, it is time.Now.
+// Now returns the time of the farm, which decides about delays, schedules and [WaitForChange].
+// Unlike time.Now, it follows the clock of package taskstest. Outside a worker, it is time.Now.
 func (a *Attempt) Now() time.Time {
 	l := a.live
 	if l == nil || l.tracked.Assign.Now == 0 {

@@ -15,9 +15,9 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// OpenBackup returns the whole state of the farm, with all changes that were acknowledged before the
-// call. Most programs use package farm/backup instead, which checks, compresses and encrypts these
-// bytes. The caller must close the reader, and ctx applies until then.
+// OpenBackup returns the whole state of the farm, with all changes that were acknowledged before
+// the call. Most programs use package farm/backup instead, which checks, compresses and encrypts
+// these bytes. The caller must close the reader, and ctx applies until then.
 //
 // Errors: ErrDenied without an admin token for the whole farm; ErrLimit if the nodes send too many
 // backups, or if the caller reads too slowly; ErrUnavailable.

@@ -64,10 +64,11 @@ func planRetry(list []parkedTask, f *Filter) *retryPlan {
 	return p
 }
 
-// objections returns the cautions that keep a task from its retry. Its dependencies must be decided.
+// objections returns the cautions that keep a task from its retry. Its dependencies must be
+// decided.
 //
-// A client that waits for the last task of a chain sees the failure of an earlier one. The last task has
-// never run, so the cautions of that earlier one decide for both.
+// A client that waits for the last task of a chain sees the failure of an earlier one. The last
+// task has never run, so the cautions of that earlier one decide for both.
 func (p *retryPlan) objections(t *parkedTask) []string {
 	isStrict := p.filter.WithoutCautions
 	if t.source == source.Job && !isStrict { // "farm job retry" repeats them too

@@ -8,7 +8,8 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// takeExact keeps the exact value of a cell, and gives Value the unexported fields that the JSON of a variable would have.
+// takeExact keeps the exact value of a cell, and gives Value the unexported fields that the JSON of
+// a variable would have.
 func (i *Info) takeExact(unit []byte) {
 	i.exact, i.Value = unit, value.CompleteJSON(unit, i.Value, value.MarshalOptions{Result: true})
 	if i.Shown == string(i.Value) {
@@ -30,8 +31,9 @@ func (i *Info) decodeValue(v any) error {
 	return decodeCellResult(i.ID, value.CellResult{JSON: i.Value, Unit: i.exact, Shown: []byte(i.Shown)}, v)
 }
 
-// Decode stores the result of the input in v, as [Info.Decode] does. So the result of a cell's function arrives with the
-// unexported fields that Value lacks. For an input without a result, Decode returns the error of Err.
+// Decode stores the result of the input in v, as [Info.Decode] does. So the result of a cell's
+// function arrives with the unexported fields that Value lacks. For an input without a result,
+// Decode returns the error of Err.
 func (x InputResult) Decode(v any) error {
 	if err := x.Err(); err != nil && x.exact == nil {
 		return err

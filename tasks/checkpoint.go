@@ -14,20 +14,22 @@ import (
 // MaxCheckpoint is the greatest size of an encoded checkpoint, in bytes.
 const MaxCheckpoint = value.MaxCheckpointBytes
 
-// SaveCheckpoint stores v, or the variable to which it points, as the progress of the task. It returns when a
-// majority of the nodes has the checkpoint on disk. Later attempts read it with LoadCheckpoint, on any worker.
+// SaveCheckpoint stores v, or the variable to which it points, as the progress of the task. It
+// returns when a majority of the nodes has the checkpoint on disk. Later attempts read it with
+// LoadCheckpoint, on any worker.
 //
-// The value is stored exactly, with its private fields. It must not contain functions or channels, and its
-// interfaces can hold only predeclared types and those of the standard library. Nobody may change it during
-// the call.
+// The value is stored exactly, with its private fields. It must not contain functions or channels,
+// and its interfaces can hold only predeclared types and those of the standard library. Nobody may
+// change it during the call.
 //
-// A later attempt skips the work before the checkpoint, so that work must not depend on the success of this
-// attempt. SaveCheckpoint therefore returns ErrInvalid after Submit, and after a read or write of Tx.
+// A later attempt skips the work before the checkpoint, so that work must not depend on the success
+// of this attempt. SaveCheckpoint therefore returns ErrInvalid after Submit, and after a read or
+// write of Tx.
 //
-// It returns ErrLost if the attempt is over or another one has replaced it. It returns ErrLimit if the value
-// is larger than MaxCheckpoint, if the attempt has saved ten times and saves more than once a second, and if
-// the farm has no room. It returns ErrClosed outside a worker. After
-// these errors the previous checkpoint remains. If ctx ends first, the farm can have either one.
+// It returns ErrLost if the attempt is over or another one has replaced it. It returns ErrLimit if
+// the value is larger than MaxCheckpoint, if the attempt has saved ten times and saves more than
+// once a second, and if the farm has no room. It returns ErrClosed outside a worker. After these
+// errors the previous checkpoint remains. If ctx ends first, the farm can have either one.
 func (a *Attempt) SaveCheckpoint(ctx context.Context, v any) error {
 	l := a.live
 	if l == nil {
@@ -51,11 +53,11 @@ func (a *Attempt) SaveCheckpoint(ctx context.Context, v any) error {
 	return nil
 }
 
-// LoadCheckpoint sets the variable to which v points to the newest checkpoint of the task. If there is none,
-// and outside a worker, it returns false and leaves the variable as it is.
+// LoadCheckpoint sets the variable to which v points to the newest checkpoint of the task. If there
+// is none, and outside a worker, it returns false and leaves the variable as it is.
 //
-// The variable must have the type that was saved. Fields that the type has gained since then are zero. For
-// any other difference the error is ErrInvalid, and the variable is unchanged.
+// The variable must have the type that was saved. Fields that the type has gained since then are
+// zero. For any other difference the error is ErrInvalid, and the variable is unchanged.
 func (a *Attempt) LoadCheckpoint(ctx context.Context, v any) (found bool, err error) {
 	if err := value.CheckCheckpointTarget(v); err != nil {
 		return false, fmt.Errorf("load checkpoint: %w: %w", ErrInvalid, err)
@@ -78,7 +80,8 @@ func (a *Attempt) LoadCheckpoint(ctx context.Context, v any) (found bool, err er
 	return true, nil
 }
 
-// checkRepeatable returns an error if the attempt has done something that counts only together with its success.
+// checkRepeatable returns an error if the attempt has done something that counts only together with
+// its success.
 func (l *liveAttempt) checkRepeatable() error {
 	l.mu.Lock()
 	submitted, tx := len(l.submits) > 0, l.tx

@@ -57,9 +57,9 @@ type Client struct {
 // Errors: ErrInvalid if no address is a valid host:port, ErrUnavailable if no node answered,
 // ErrTimeout if the deadline of ctx passed, ErrDenied if the token is missing or wrong.
 //
-// A client works with the nodes of its own release and of the one before. In an older farm, its calls
-// change nothing and return errors.ErrUnsupported. Only those that an upgrade needs still work:
-// [Client.Status] and [Client.RemoveNode].
+// A client works with the nodes of its own release and of the one before. In an older farm, its
+// calls change nothing and return errors.ErrUnsupported. Only those that an upgrade needs still
+// work: [Client.Status] and [Client.RemoveNode].
 func Dial(ctx context.Context, addrs ...string) (*Client, error) {
 	return Options{}.Dial(ctx, addrs...)
 }
@@ -160,9 +160,9 @@ type Submitted struct {
 	// Duplicate reports that another task already held the unique key. Then nothing was submitted,
 	// and ID names that other task.
 	Duplicate bool
-	// Existing is the state of the task that already had the ID, or empty if there was none. That task keeps
-	// its options, and does not run again if it has ended. If the client had to repeat its request, the
-	// existing task can be the one from the first request.
+	// Existing is the state of the task that already had the ID, or empty if there was none. That
+	// task keeps its options, and does not run again if it has ended. If the client had to repeat
+	// its request, the existing task can be the one from the first request.
 	Existing State `json:",omitempty"`
 	c        *Client
 	ended    *api.Task // nil unless the answer to the submission had the outcome
@@ -186,7 +186,8 @@ func (h *Submitted) Cancel(ctx context.Context) (*Info, error) { return h.c.Canc
 func (h *Submitted) Watch(ctx context.Context) iter.Seq2[Event, error] { return h.c.Watch(ctx, h.ID) }
 
 // Submit submits a task and returns its handle. After a nil error the task is durable: farm
-// executes it even if this program ends. Submit sends the task's program and files, unless the farm has them.
+// executes it even if this program ends. Submit sends the task's program and files, unless the farm
+// has them.
 //
 //	h, err := c.Submit(ctx, tasks.Task{ID: "report-7", Source: "6 * 7", Retries: 3})
 func (c *Client) Submit(ctx context.Context, t Task) (*Submitted, error) {
@@ -197,7 +198,8 @@ func (c *Client) Submit(ctx context.Context, t Task) (*Submitted, error) {
 	return submitted(c, msg, answer), nil
 }
 
-// submit submits a task. The answer describes that task, or the one that already holds its unique key.
+// submit submits a task. The answer describes that task, or the one that already holds its unique
+// key.
 func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *api.Task, err error) {
 	msg, err = t.request(false)
 	if err != nil {
@@ -234,9 +236,10 @@ func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
 // with the same slice: tasks that the farm has already accepted are not created twice. If there is
 // an error, the handles of tasks that were not accepted are nil.
 //
-// Tasks with the same Namespace join its line in the order of list, also if the leader changes meanwhile. So if the farm has
-// no room for one of them, it does not get the later ones. Other tasks can arrive in any order.
-// A task that repeats a unique key of the list can be a duplicate even if the first task ends during the call.
+// Tasks with the same Namespace join its line in the order of list, also if the leader changes
+// meanwhile. So if the farm has no room for one of them, it does not get the later ones. Other
+// tasks can arrive in any order. A task that repeats a unique key of the list can be a duplicate
+// even if the first task ends during the call.
 func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, error) {
 	calls := make([]*api.Call, len(list))
 	for i := range list {
@@ -258,8 +261,8 @@ func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, err
 // Run submits a task and waits until it has ended. If the task failed or was cancelled, the error
 // is a *TaskError, and Run returns the Info as well.
 //
-// If another task holds the unique key, Run waits for that task and sets Info.Duplicate. But if the two tasks
-// differ in their Handler, the error is ErrConflict.
+// If another task holds the unique key, Run waits for that task and sets Info.Duplicate. But if the
+// two tasks differ in their Handler, the error is ErrConflict.
 func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 	msg, err := t.request(true)
 	if err != nil {
@@ -286,8 +289,8 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 // calls done once with the result, unless RunAsync itself returns an error. done must not block,
 // because the goroutine that receives all replies calls it.
 //
-// Tasks that are in flight together can reach the farm in any order, as if goroutines had called Run. If their order
-// matters, use [Client.SubmitMany].
+// Tasks that are in flight together can reach the farm in any order, as if goroutines had called
+// Run. If their order matters, use [Client.SubmitMany].
 func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) error {
 	msg, err := t.request(true)
 	if err != nil {
@@ -326,8 +329,8 @@ func (c *Client) awaitFinal(ctx context.Context, t *api.Task) (*Info, error) {
 	return c.Wait(ctx, t.GetId())
 }
 
-// finalResult returns the description of a finished task with its whole result and output, and the error of a task that
-// failed or was cancelled.
+// finalResult returns the description of a finished task with its whole result and output, and the
+// error of a task that failed or was cancelled.
 func (c *Client) finalResult(ctx context.Context, t *api.Task) (*Info, error) {
 	if err := c.farm.Complete(ctx, t); err != nil {
 		return nil, err
@@ -339,7 +342,8 @@ func (c *Client) finalResult(ctx context.Context, t *api.Task) (*Info, error) {
 }
 
 // Wait waits until a task has ended. If the task failed or was cancelled, the error is a
-// *TaskError, and Wait returns the Info as well. The failure of a client's task is then no longer Unheard.
+// *TaskError, and Wait returns the Info as well. The failure of a client's task is then no longer
+// Unheard.
 func (c *Client) Wait(ctx context.Context, id string) (*Info, error) {
 	t, err := c.farm.WaitTask(ctx, id)
 	if err != nil {

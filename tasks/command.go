@@ -15,8 +15,8 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// CommandOutput returns the standard output of a command from its result. That result is a JSON string if
-// the output is text in UTF-8, and otherwise an object with the member "base64".
+// CommandOutput returns the standard output of a command from its result. That result is a JSON
+// string if the output is text in UTF-8, and otherwise an object with the member "base64".
 func CommandOutput(result json.RawMessage) ([]byte, error) {
 	out, err := argv.DecodeOutput(result)
 	if err != nil {
@@ -25,7 +25,8 @@ func CommandOutput(result json.RawMessage) ([]byte, error) {
 	return out, nil
 }
 
-// addProcess adds to a submission the fields that only programs and commands have, except the attachments.
+// addProcess adds to a submission the fields that only programs and commands have, except the
+// attachments.
 func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 	if err := cmp.Or(t.checkProcess(), payload.CheckShell(t.Command, t.Shell, t.Bash)); err != nil {
 		return conn.Invalid(err)

@@ -14,18 +14,20 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// Connect connects to the farm that the command farm would use in this folder. That is the first of these:
+// Connect connects to the farm that the command farm would use in this folder. That is the first of
+// these:
 //
 //  1. the nodes in the environment variable FARM_ADDR, with commas between them
 //  2. the local farm of this folder, or of the nearest one above it
 //  3. the farm of the newest "farm login"
 //
-// Unlike the command, Connect neither starts a local farm nor keeps it running, so use "farm dev". If that farm is not
-// running, the error is ErrUnavailable, even after a login. Otherwise Connect fails as [Dial] does.
-// [Options] says where the token comes from.
+// Unlike the command, Connect neither starts a local farm nor keeps it running, so use "farm dev".
+// If that farm is not running, the error is ErrUnavailable, even after a login. Otherwise Connect
+// fails as [Dial] does. [Options] says where the token comes from.
 //
 // Like the command, the client gives its new namespaces and private cells the engine in the
-// environment variable FARM_ENGINE, vm or yaegi. Another value is ErrInvalid. [Dial] ignores the variable.
+// environment variable FARM_ENGINE, vm or yaegi. Another value is ErrInvalid. [Dial] ignores the
+// variable.
 func Connect(ctx context.Context) (*Client, error) { return Options{}.Connect(ctx) }
 
 // Connect is like the function [Connect], with these options.
@@ -41,7 +43,8 @@ func (o Options) Connect(ctx context.Context) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A service must not keep the claim, because a command that has started the farm would wait for it.
+	// A service must not keep the claim, because a command that has started the farm would wait for
+	// it.
 	defer datafolder.Unlock(claim)
 	c, err := o.Dial(ctx, local.Addrs...)
 	if own, _ := os.Hostname(); err != nil && local.Host != "" && local.Host != own {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// errExpired is the cause with which the context of a handler ends at the deadline of its task. It matches ErrLost
-// too, because the farm takes the attempt away at that time.
+// errExpired is the cause with which the context of a handler ends at the deadline of its task. It
+// matches ErrLost too, because the farm takes the attempt away at that time.
 var errExpired error = expiredError{}
 
 type expiredError struct{}
@@ -20,10 +20,12 @@ func (expiredError) Unwrap() []error { return []error{ErrTimeout, ErrLost} }
 // attemptContext is the key of the Attempt in a handlerContext.
 type attemptContext struct{}
 
-// handlerContext is the context of a handler. It has no timer for its deadline, because the worker ends it then.
+// handlerContext is the context of a handler. It has no timer for its deadline, because the worker
+// ends it then.
 //
-// It passes its calls to a context of package context, which it creates at the first use. So derived contexts end
-// in the usual way, and a handler that ignores its context costs no allocation.
+// It passes its calls to a context of package context, which it creates at the first use. So
+// derived contexts end in the usual way, and a handler that ignores its context costs no
+// allocation.
 type handlerContext struct {
 	attempt  *Attempt
 	deadline time.Time
@@ -63,8 +65,8 @@ func (c *handlerContext) standard() context.Context {
 	return c.inner
 }
 
-// end ends the context. Err then returns context.DeadlineExceeded if the cause matches ErrTimeout, and otherwise
-// context.Canceled. Only the first call has an effect.
+// end ends the context. Err then returns context.DeadlineExceeded if the cause matches ErrTimeout,
+// and otherwise context.Canceled. Only the first call has an effect.
 func (c *handlerContext) end(cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -85,8 +87,9 @@ func (c *handlerContext) passCause() {
 	}
 }
 
-// expiry is the parent of exactly one context, which it can end with context.DeadlineExceeded. Package context has no
-// function for that, but a context takes the error and the cause from a parent that ends.
+// expiry is the parent of exactly one context, which it can end with context.DeadlineExceeded.
+// Package context has no function for that, but a context takes the error and the cause from a
+// parent that ends.
 type expiry struct {
 	values   context.Context // has the values, and never ends
 	endChild func()
@@ -95,7 +98,8 @@ type expiry struct {
 	expired context.Context // has the error and the cause; nil before expire
 }
 
-// never is the channel of each expiry. The child does not wait for it, because the expiry has the method AfterFunc.
+// never is the channel of each expiry. The child does not wait for it, because the expiry has the
+// method AfterFunc.
 var never = make(chan struct{})
 
 // Deadline implements context.Context.
@@ -110,7 +114,8 @@ func (e *expiry) Err() error { return e.current().Err() }
 // Value implements context.Context. context.Cause uses it too.
 func (e *expiry) Value(key any) any { return e.current().Value(key) }
 
-// AfterFunc receives the function that ends the child. Package context calls it when it creates the child.
+// AfterFunc receives the function that ends the child. Package context calls it when it creates the
+// child.
 func (e *expiry) AfterFunc(endChild func()) (stop func() bool) {
 	e.endChild = endChild
 	return func() bool { return true }

@@ -29,7 +29,8 @@ func derive(parent context.Context, t *testing.T, way int) context.Context {
 	return ctx
 }
 
-// The context of a handler and all that derive from it, before or after its end, behave like those of package context.
+// The context of a handler and all that derive from it, before or after its end, behave like those
+// of package context.
 func TestContextIsLikeTheStandardOne(t *testing.T) {
 	type facts struct {
 		err, cause  error

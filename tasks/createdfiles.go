@@ -12,8 +12,9 @@ import (
 	"farm/tasks/internal/job/deliver"
 )
 
-// ErrFileConflict is the last error of results in which a created file has the name of a different file, of another
-// input or of the user. All files have been delivered by then, see ResultOptions.OutDir. It also matches ErrConflict.
+// ErrFileConflict is the last error of results in which a created file has the name of a different
+// file, of another input or of the user. All files have been delivered by then, see
+// ResultOptions.OutDir. It also matches ErrConflict.
 var ErrFileConflict = deliver.ErrFileConflict
 
 // The folders of ResultOptions.OutDir that farm fills itself.
@@ -30,8 +31,8 @@ type FileConflict struct {
 	Existing bool   // the folder already has a file that farm does not replace, and Holder is empty
 }
 
-// WithOverwrite returns a context with which ResultOptions.OutDir, Client.SaveFiles and LoopFiles.Save replace any
-// existing file, instead of reporting a conflict.
+// WithOverwrite returns a context with which ResultOptions.OutDir, Client.SaveFiles and
+// LoopFiles.Save replace any existing file, instead of reporting a conflict.
 func WithOverwrite(ctx context.Context) context.Context { return bundle.WithOverwrite(ctx) }
 
 // CreatedFile describes a file or an empty folder for ResultOptions.EachFile.
@@ -52,10 +53,11 @@ func eachFileTo(to FileReceiver) func(bundle.Entry, io.Reader) error {
 	}
 }
 
-// SaveFiles waits until a program or command has ended, and writes the files that it has created into a folder.
-// Each file appears as a whole, by the rules of ResultOptions.OutDir. If the task failed or was cancelled, the error
-// is a *TaskError, and the files of Task.KeepFailedFiles are below FailedFolder. For the part of a step, SaveFiles also
-// writes the files that the step's messages have created in the same namespace so far.
+// SaveFiles waits until a program or command has ended, and writes the files that it has created
+// into a folder. Each file appears as a whole, by the rules of ResultOptions.OutDir. If the task
+// failed or was cancelled, the error is a *TaskError, and the files of Task.KeepFailedFiles are
+// below FailedFolder. For the part of a step, SaveFiles also writes the files that the step's
+// messages have created in the same namespace so far.
 func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 	t, err := c.farm.WaitTask(ctx, id)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// One declaration gives a handler its name, its types and its default options. Workers and callers share it.
+// One declaration gives a handler its name, its types and its default options. Workers and callers
+// share it.
 func ExampleDeclare() {
 	sell := tasks.Declare[order, receipt]("sell", tasks.Task{Queue: "shop", Retries: 3})
 
@@ -25,7 +26,8 @@ func ExampleDeclare() {
 	// Output: 3 × apple <nil>
 }
 
-// With adds options for one task. The second submission creates no task, because the first one holds the unique key.
+// With adds options for one task. The second submission creates no task, because the first one
+// holds the unique key.
 func ExampleHandler_With() {
 	report := tasks.Declare[string, string]("report", tasks.Task{Delay: time.Hour})
 	mux := tasks.NewMux()
@@ -49,7 +51,8 @@ func ExampleHandler_With() {
 	// the report for May <nil>
 }
 
-// Task returns the task for a schedule or a subtask. Here a schedule starts a handler that submits another one.
+// Task returns the task for a schedule or a subtask. Here a schedule starts a handler that submits
+// another one.
 func ExampleHandler_Task() {
 	plan := tasks.Declare[struct{}, string]("plan", tasks.Task{})
 	bake := tasks.Declare[order, struct{}]("bake", tasks.Task{Queue: "oven"})

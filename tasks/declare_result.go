@@ -13,14 +13,15 @@ import (
 	"farm/internal/value"
 )
 
-// The result of a declared handler has the rules of its input (input.go). They apply to each value and not to the
-// type, because a result can be right although its type has a private part, such as a cache.
+// The result of a declared handler has the rules of its input (input.go). They apply to each value
+// and not to the type, because a result can be right although its type has a private part, such as
+// a cache.
 
 // lostFieldWarning begins the line of a task's log about an exported field that has lost its value.
 const lostFieldWarning = "warning: a field of the result has lost its value: "
 
-// logLoss logs what JSON loses of a result. The task must not fail, because its work is done and its result may have no
-// reader. The result must have JSON, so that it has no cycle.
+// logLoss logs what JSON loses of a result. The task must not fail, because its work is done and
+// its result may have no reader. The result must have JSON, so that it has no cycle.
 func logLoss(ctx context.Context, result any) {
 	var loss resultLoss
 	loss.inspect(reflect.ValueOf(result))
@@ -113,7 +114,8 @@ func hasParts(t reflect.Type) bool {
 	return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Struct, reflect.Slice, reflect.Array, reflect.Map}, t.Kind())
 }
 
-// setsNamedField reports whether a value is a struct with data in an exported field that is not embedded.
+// setsNamedField reports whether a value is a struct with data in an exported field that is not
+// embedded.
 func setsNamedField(v reflect.Value) bool {
 	for i := 0; v.Kind() == reflect.Struct && i < v.NumField(); i++ {
 		if !v.Type().Field(i).Anonymous && jsonfields.MayShow(v.Type(), i) && !v.Field(i).IsZero() {
@@ -123,7 +125,8 @@ func setsNamedField(v reflect.Value) bool {
 	return false
 }
 
-// checkIntegers returns an error if an interface in a decoded result has rounded an integer of its JSON.
+// checkIntegers returns an error if an interface in a decoded result has rounded an integer of its
+// JSON.
 func checkIntegers[Out any](j json.RawMessage, decoded *Out) error {
 	var exact Out
 	if err := numberDecoder(plainjson.WithAliases(j, reflect.TypeFor[Out]())).Decode(&exact); err != nil || reflect.DeepEqual(&exact, decoded) {

@@ -16,8 +16,8 @@ import (
 	"farm/tasks/taskstest"
 )
 
-// checkReturned lets a declared handler return a result, with which its task succeeds. The errors of its readers and
-// the log must contain the wanted text, or be empty like that.
+// checkReturned lets a declared handler return a result, with which its task succeeds. The errors
+// of its readers and the log must contain the wanted text, or be empty like that.
 func checkReturned[Out any](t *testing.T, result Out, wantErr, wantLog string) {
 	t.Helper()
 	faketime.Test(t, func(t *testing.T) {

@@ -118,7 +118,8 @@ func TestDeclaredInputIsRefusedEverywhere(t *testing.T) {
 	})
 }
 
-// A renamed field fails the attempt instead of arriving as zero. Another worker can then run the retry.
+// A renamed field fails the attempt instead of arriving as zero. Another worker can then run the
+// retry.
 func TestUnknownFieldFailsTheAttempt(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		type before struct{ File string }
@@ -225,7 +226,8 @@ func TestCutOffWorkerLogs(t *testing.T) {
 	})
 }
 
-// A submission that creates no task is a duplicate, also if the expired owner of its key had the same ID.
+// A submission that creates no task is a duplicate, also if the expired owner of its key had the
+// same ID.
 func TestKeyOutlastsItsTask(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const day = 24 * time.Hour

@@ -11,9 +11,10 @@ import (
 	"farm/internal/base/text/plainjson"
 )
 
-// A caller ignores the fields of a result that its type lacks, so that a newer worker can add some. But if it ignores all
-// of them, the two sides disagree about the names, and the zeros that it would get are no result. The exception is a
-// struct of optional fields, all of which a result can omit.
+// A caller ignores the fields of a result that its type lacks, so that a newer worker can add some.
+// But if it ignores all of them, the two sides disagree about the names, and the zeros that it
+// would get are no result. The exception is a struct of optional fields, all of which a result can
+// omit.
 
 // checkRead returns an error if a result has data, of which the decoded value has nothing.
 func checkRead(task *Info, decoded reflect.Value) error {
@@ -31,7 +32,8 @@ func checkRead(task *Info, decoded reflect.Value) error {
 		ErrInvalid, task.ID, decoded.Type(), r.missed)
 }
 
-// mayBeUnread reports whether a value consists only of containers and zeros. It saves most results a second decoding.
+// mayBeUnread reports whether a value consists only of containers and zeros. It saves most results
+// a second decoding.
 func mayBeUnread(v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Pointer:

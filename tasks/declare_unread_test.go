@@ -10,7 +10,8 @@ import (
 	"farm/tasks"
 )
 
-// checkUnread decodes a result as an Out. The error must name a missed key, or be nil if that is empty.
+// checkUnread decodes a result as an Out. The error must name a missed key, or be nil if that is
+// empty.
 func checkUnread[Out any](t *testing.T, result, missed string) {
 	t.Helper()
 	_, err := tasks.Declare[int, Out]("h", tasks.Task{}).Decode(&tasks.Info{Handler: "h", State: tasks.Succeeded, Value: json.RawMessage(result)})

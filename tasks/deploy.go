@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// maxDeployRounds is how often a deployment repeats its check because other clients have deployed meanwhile.
+	// maxDeployRounds is how often a deployment repeats its check because other clients have
+	// deployed meanwhile.
 	maxDeployRounds = 10
 	// describeKeep is how long the farm keeps the task that has described a program.
 	describeKeep = 10 * time.Minute
@@ -29,12 +30,14 @@ const (
 	describeCancelTime = 2 * time.Second
 )
 
-// Deployment binds a program to the namespaces of a pattern, also to future ones. Each call, message, timer and
-// schedule in these namespaces then runs that program, and callers need only the name of a method.
+// Deployment binds a program to the namespaces of a pattern, also to future ones. Each call,
+// message, timer and schedule in these namespaces then runs that program, and callers need only the
+// name of a method.
 type Deployment struct {
-	// Pattern is a name in which '*' stands for any text, such as "acct-*". No name can match two deployments.
-	// With a type, as in "acct-*=Account", its namespaces run only the methods of that struct. If the pattern includes that
-	// of one deployment of the same package, it takes over its versions and timers.
+	// Pattern is a name in which '*' stands for any text, such as "acct-*". No name can match two
+	// deployments. With a type, as in "acct-*=Account", its namespaces run only the methods of that
+	// struct. If the pattern includes that of one deployment of the same package, it takes over its
+	// versions and timers.
 	Pattern string
 	// Program has the structs whose methods the namespaces run. See Client.Build.
 	Program *Program
@@ -49,33 +52,35 @@ type Deployment struct {
 	Memory    int64
 	Resources map[string]int
 
-	// Accept has the names of the refusals that do not stop the deployment. The error of Client.Deploy shows each name.
-	// A name stands for one change, so it can stay in the list: it accepts no later change.
+	// Accept has the names of the refusals that do not stop the deployment. The error of
+	// Client.Deploy shows each name. A name stands for one change, so it can stay in the list: it
+	// accepts no later change.
 	Accept []string
 	// Force overrides all refusals, also those for waiting calls. See DeploymentInfo.Overridden.
 	Force bool
 
-	// Together has up to 15 further patterns in the form of Pattern. All patterns switch and roll back together, so later
-	// versions must name all of them too.
+	// Together has up to 15 further patterns in the form of Pattern. All patterns switch and roll
+	// back together, so later versions must name all of them too.
 	Together []string
-	// Slots lets each worker run up to this number of calls of these patterns, beside its ordinary slots. The limit is
-	// 1,000.
+	// Slots lets each worker run up to this number of calls of these patterns, beside its ordinary
+	// slots. The limit is 1,000.
 	Slots int
 }
 
-// Deploy creates a deployment, or adds a version to it. Each call that starts after Deploy has returned runs the new
-// program, whenever it was submitted.
+// Deploy creates a deployment, or adds a version to it. Each call that starts after Deploy has
+// returned runs the new program, whenever it was submitted.
 //
 //	program, err := c.Build(ctx, "./bank", tasks.BuildOptions{})
 //	…
 //	info, err := c.Deploy(ctx, tasks.Deployment{Pattern: "acct-*", Program: program})
 //
-// Deploy first runs the program once on a worker, where it describes its fields and methods. So Deploy waits while no
-// worker can run it. A paused queue does not delay it, unless the token is limited to some queues.
+// Deploy first runs the program once on a worker, where it describes its fields and methods. So
+// Deploy waits while no worker can run it. A paused queue does not delay it, unless the token is
+// limited to some queues.
 //
 // The error is ErrConflict if the program cannot read all state that the earlier versions may have
-// stored, or cannot take a call that waits, or introduces a wrong result, as a shifted list with iota or a forgotten
-// argument does. It names each cause, and the remedy.
+// stored, or cannot take a call that waits, or introduces a wrong result, as a shifted list with
+// iota or a forgotten argument does. It names each cause, and the remedy.
 func (c *Client) Deploy(ctx context.Context, d Deployment) (*DeploymentInfo, error) {
 	info, err := c.deploy(ctx, d)
 	if err != nil {
@@ -205,13 +210,15 @@ func (c *Client) submitDespitePause(ctx context.Context, msg *api.Submit, parcel
 	return err
 }
 
-// RollbackDeployment deploys an earlier version again, under a new number. The version 0 stands for the version before
-// the present one. It makes the same check as Deploy, so it refuses an earlier version that lacks a stored field, unless
-// accept has the name of that refusal, as in Deployment.Accept. It may undo a change of constants or settings. Errors
-// include ErrNotFound if the farm does not keep that version.
+// RollbackDeployment deploys an earlier version again, under a new number. The version 0 stands for
+// the version before the present one. It makes the same check as Deploy, so it refuses an earlier
+// version that lacks a stored field, unless accept has the name of that refusal, as in
+// Deployment.Accept. It may undo a change of constants or settings. Errors include ErrNotFound if
+// the farm does not keep that version.
 //
-// All patterns of a service go back together. If one has joined the service after that version, the error is ErrConflict.
-// With force, such a pattern leaves the service and keeps its present version.
+// All patterns of a service go back together. If one has joined the service after that version, the
+// error is ErrConflict. With force, such a pattern leaves the service and keeps its present
+// version.
 func (c *Client) RollbackDeployment(ctx context.Context, pattern string, version uint64, force bool, accept ...string) (*DeploymentInfo, error) {
 	info, err := c.rollback(ctx, pattern, version, force, accept)
 	if err != nil {
@@ -252,7 +259,8 @@ func (c *Client) rollback(ctx context.Context, pattern string, number uint64, fo
 	return c.switchTo(ctx, next)
 }
 
-// earlierVersion returns a kept version for a rollback. The number 0 stands for the version before the present one.
+// earlierVersion returns a kept version for a rollback. The number 0 stands for the version before
+// the present one.
 func (c *Client) earlierVersion(ctx context.Context, pattern string, number uint64) (version, error) {
 	if number == 0 {
 		present, err := c.deployment(ctx, pattern, 0)

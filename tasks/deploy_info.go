@@ -19,7 +19,8 @@ type DeploymentInfo struct {
 	Methods  []string  // sorted names such as Account.Deposit
 	Restores uint64    // for a rollback: the version that it repeats
 
-	// Archs are the architectures of the program. The sizes are those of its executables and of the shared files.
+	// Archs are the architectures of the program. The sizes are those of its executables and of the
+	// shared files.
 	Archs                     []string
 	ProgramBytes, SharedBytes int64
 
@@ -31,7 +32,8 @@ type DeploymentInfo struct {
 	Memory    int64
 	Resources map[string]int
 
-	// Earlier has the kept versions before this one, the newest first. Only Client.Deployment returns it.
+	// Earlier has the kept versions before this one, the newest first. Only Client.Deployment
+	// returns it.
 	Earlier []*DeploymentInfo
 
 	// Only Client.Deploy and Client.RollbackDeployment set the following fields.
@@ -42,26 +44,27 @@ type DeploymentInfo struct {
 	Type     string   // the only struct that the pattern serves, or empty
 	Together []string // the other patterns of its service, sorted
 	Slots    int      // as in Deployment
-	// Commit is the Git commit from which this program was first deployed, or empty. It ends with "-dirty" if the
-	// repository had further changes.
+	// Commit is the Git commit from which this program was first deployed, or empty. It ends with
+	// "-dirty" if the repository had further changes.
 	Commit string
-	// Signatures describes the Methods, by their names. Client.Deployments and the versions in Earlier lack it.
+	// Signatures describes the Methods, by their names. Client.Deployments and the versions in
+	// Earlier lack it.
 	Signatures map[string]Signature
 }
 
 // Signature describes a deployed method for its callers.
 type Signature struct {
 	Text string // for people, such as "(to string, n int) error"
-	// IsString has an element for each parameter except a first context, which reports whether the underlying type is
-	// string. For a variadic parameter it describes the elements.
+	// IsString has an element for each parameter except a first context, which reports whether the
+	// underlying type is string. For a variadic parameter it describes the elements.
 	IsString []bool
 	Nullable []bool // like IsString: whether the type can be nil, or reads its JSON itself
 	Variadic bool
 	Read     bool // its source permits Client.ReadObject
 }
 
-// DeployedMethods describes the methods that a namespace runs. It sets only Pattern, Version, Type, Methods and Signatures, and
-// needs only the right for that namespace. Errors include ErrNotFound.
+// DeployedMethods describes the methods that a namespace runs. It sets only Pattern, Version, Type,
+// Methods and Signatures, and needs only the right for that namespace. Errors include ErrNotFound.
 func (c *Client) DeployedMethods(ctx context.Context, namespace string) (*DeploymentInfo, error) {
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMethods{ListMethods: &api.ListMethods{Namespace: namespace}}}, false)
 	if err != nil {
@@ -70,7 +73,8 @@ func (c *Client) DeployedMethods(ctx context.Context, namespace string) (*Deploy
 	return newDeployment(r.GetDeployment()), nil
 }
 
-// Deployments returns the present versions of the deployments to which the token applies, sorted by pattern.
+// Deployments returns the present versions of the deployments to which the token applies, sorted by
+// pattern.
 func (c *Client) Deployments(ctx context.Context) ([]*DeploymentInfo, error) {
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListDeployments{ListDeployments: &api.ListDeployments{}}}, false)
 	if err != nil {
@@ -83,7 +87,8 @@ func (c *Client) Deployments(ctx context.Context) ([]*DeploymentInfo, error) {
 	return out, nil
 }
 
-// Deployment returns the deployment with exactly this pattern, and its earlier versions. Errors include ErrNotFound.
+// Deployment returns the deployment with exactly this pattern, and its earlier versions. Errors
+// include ErrNotFound.
 func (c *Client) Deployment(ctx context.Context, pattern string) (*DeploymentInfo, error) {
 	d, err := c.deployment(ctx, pattern, 0)
 	if err != nil {
@@ -92,8 +97,9 @@ func (c *Client) Deployment(ctx context.Context, pattern string) (*DeploymentInf
 	return newDeployment(d), nil
 }
 
-// RemoveDeployment removes a deployment with all its versions. Its namespaces stay. The error is ErrConflict while calls
-// wait for it or schedules call it, unless force is set, which cancels the calls. Errors also include ErrNotFound.
+// RemoveDeployment removes a deployment with all its versions. Its namespaces stay. The error is
+// ErrConflict while calls wait for it or schedules call it, unless force is set, which cancels the
+// calls. Errors also include ErrNotFound.
 func (c *Client) RemoveDeployment(ctx context.Context, pattern string, force bool) error {
 	if _, err := c.Deployment(ctx, pattern); err != nil {
 		return err
@@ -105,7 +111,8 @@ func (c *Client) RemoveDeployment(ctx context.Context, pattern string, force boo
 	return nil
 }
 
-// deployment returns a version of a deployment with its description. The version 0 is the present one.
+// deployment returns a version of a deployment with its description. The version 0 is the present
+// one.
 func (c *Client) deployment(ctx context.Context, pattern string, version uint64) (*api.Deployment, error) {
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetDeployment{GetDeployment: &api.GetDeployment{Pattern: pattern, Version: version}}}, false)
 	return r.GetDeployment(), err

@@ -29,7 +29,8 @@ func (d *Deployment) hiddenFlags(tags []string) []string {
 	return slices.Sorted(slices.Values(flags))
 }
 
-// flags returns the sorted settings of a version. They lack their values, which can be secrets, and which change on purpose.
+// flags returns the sorted settings of a version. They lack their values, which can be secrets, and
+// which change on purpose.
 func (v version) flags() []string {
 	i := newDeployment(v.Deployment)
 	flags := slices.Concat(v.description.Flags, flagsFor("--use", i.Grants),
@@ -59,8 +60,9 @@ func flagsForKeys[V any](flag string, values map[string]V) []string {
 	return flagsFor(flag, slices.Collect(maps.Keys(values)))
 }
 
-// droppedSettings refuses each setting that the next version lacks, if its loss can change a result. One warning
-// names the other dropped settings. readers is nil for a rollback, which restores the settings together with their code.
+// droppedSettings refuses each setting that the next version lacks, if its loss can change a
+// result. One warning names the other dropped settings. readers is nil for a rollback, which
+// restores the settings together with their code.
 func droppedSettings(present, next version, readers func() payload.Readers) (refusals, warnings []string) {
 	before, now := present.flags(), next.flags()
 	hasFiles := next.GetProgram().GetAttached().GetShared() != nil
@@ -90,9 +92,9 @@ func countFiles(flags []string) int {
 	return len(slices.DeleteFunc(slices.Clone(flags), func(flag string) bool { return !isFileFlag(flag) }))
 }
 
-// changesResults reports whether a call could notice the loss of a setting. Labels and resources only decide
-// where and when it runs. A file can give way to a file with another name, as the rates of January do
-// to those of February, unless the code or an argument still has the old name.
+// changesResults reports whether a call could notice the loss of a setting. Labels and resources
+// only decide where and when it runs. A file can give way to a file with another name, as the rates
+// of January do to those of February, unless the code or an argument still has the old name.
 func changesResults(flag string, readers func() payload.Readers, replacesFiles bool, args map[string]string) bool {
 	switch kind, name, _ := strings.Cut(flag, " "); kind {
 	case "--arg":

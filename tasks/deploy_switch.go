@@ -17,10 +17,12 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// This file checks the new versions of a deployment or rollback against the present ones, and asks the farm to switch.
+// This file checks the new versions of a deployment or rollback against the present ones, and asks
+// the farm to switch.
 
 const (
-	// searchedNamespaces is the number of names among which a new pattern looks for namespaces that had no deployment.
+	// searchedNamespaces is the number of names among which a new pattern looks for namespaces that
+	// had no deployment.
 	searchedNamespaces = 1000
 	// namespaceReaders is the number of these namespaces that the check reads at once.
 	namespaceReaders = 16
@@ -44,8 +46,8 @@ type version struct {
 	description *schema.Description
 }
 
-// switchTo checks versions against the present ones, and deploys them. The farm refuses them if a present version has
-// changed meanwhile, and then the check begins again.
+// switchTo checks versions against the present ones, and deploys them. The farm refuses them if a
+// present version has changed meanwhile, and then the check begins again.
 func (c *Client) switchTo(ctx context.Context, next service) (*DeploymentInfo, error) {
 	present, err := c.presentVersions(ctx, next)
 	if err != nil {
@@ -143,7 +145,8 @@ func (c *Client) replace(ctx context.Context, present []*api.Deployment, next se
 	return info, nil
 }
 
-// appendNew appends the texts that a list lacks, because the patterns of a service often have the same findings.
+// appendNew appends the texts that a list lacks, because the patterns of a service often have the
+// same findings.
 func appendNew(list, texts []string) []string {
 	for _, text := range texts {
 		if !slices.Contains(list, text) {
@@ -172,8 +175,8 @@ func (s service) checkAccepted(refusals []string) error {
 		ErrConflict, &list, remedy)
 }
 
-// undoes reports whether a version is a rollback to code that is older than the present code. A second rollback
-// in a row is none, because it brings back what the first one has undone.
+// undoes reports whether a version is a rollback to code that is older than the present code. A
+// second rollback in a row is none, because it brings back what the first one has undone.
 func (v version) undoes(present *api.Deployment) bool {
 	if v.Restores == 0 || present == nil {
 		return false
@@ -217,7 +220,8 @@ func compareVersions(present *api.Deployment, next version, readers func() paylo
 	return msg, v, err
 }
 
-// checkUndeployed checks the namespaces that exist before their first deployment. before is the pattern so far, or empty.
+// checkUndeployed checks the namespaces that exist before their first deployment. before is the
+// pattern so far, or empty.
 func (c *Client) checkUndeployed(ctx context.Context, next version, before string) (refusals, warnings []string) {
 	if next.Pattern == before {
 		return nil, nil

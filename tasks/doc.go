@@ -1,14 +1,16 @@
-// Package tasks is the Go client of farm. It computes in contexts, calls deployed objects, and runs your functions as a task
-// queue. In each case, the result, the state and the subtasks of a task commit together.
+// Package tasks is the Go client of farm. It computes in contexts, calls deployed objects, and runs
+// your functions as a task queue. In each case, the result, the state and the subtasks of a task
+// commit together.
 //
-// Start "farm dev" in your folder, or set FARM_ADDR. Then share one [Client] between all goroutines:
+// Start "farm dev" in your folder, or set FARM_ADDR. Then share one [Client] between all
+// goroutines:
 //
 //	c, err := tasks.Connect(ctx)
 //
 // # Contexts
 //
-// A context is a namespace with variables, in which Go code runs. A [View] is a group of them, a [Var] reads and writes
-// a variable, and [View.Exec] runs a cell, which is a few lines of Go:
+// A context is a namespace with variables, in which Go code runs. A [View] is a group of them, a
+// [Var] reads and writes a variable, and [View.Exec] runs a cell, which is a few lines of Go:
 //
 //	var Xs = tasks.DeclareVar[[]int]("xs")
 //	var Sum = tasks.DeclareVar[int]("sum")
@@ -18,9 +20,9 @@
 //	_, err = view.Exec(ctx, "sum := 0; for _, x := range xs { sum += x }")
 //	sums, err := Sum.Pull(ctx, view)
 //
-// [Client.Build] compiles your own package instead, and [CallEach] calls a [Program.Method] in each context.
-// Such a step also waits for the messages that it sends, unless the view is [View.WithoutMessages]. [Client.Update] changes
-// several variables in one transaction.
+// [Client.Build] compiles your own package instead, and [CallEach] calls a [Program.Method] in each
+// context. Such a step also waits for the messages that it sends, unless the view is
+// [View.WithoutMessages]. [Client.Update] changes several variables in one transaction.
 //
 // # Loops
 //
@@ -36,8 +38,9 @@
 //
 // # Objects
 //
-// After "farm deploy --ns 'acct-*=Account' ./bank", each of these namespaces is one bank.Account. [Method1] declares
-// a method with one parameter, by the types of its receiver, parameter and result:
+// After "farm deploy --ns 'acct-*=Account' ./bank", each of these namespaces is one bank.Account.
+// [Method1] declares a method with one parameter, by the types of its receiver, parameter and
+// result:
 //
 //	var Deposit = tasks.Method1[bank.Account, int, int]((*bank.Account).Deposit, tasks.Task{})
 //
@@ -54,7 +57,8 @@
 //
 // # Handlers
 //
-// A handler is a function of your own process. [Declare] gives it a name, types and the options of a [Task]:
+// A handler is a function of your own process. [Declare] gives it a name, types and the options of
+// a [Task]:
 //
 //	var Resize = tasks.Declare[Picture, Thumb]("resize", tasks.Task{Retries: 3})
 //
@@ -64,12 +68,14 @@
 //
 //	thumb, err := Resize.Call(ctx, c, picture) // Submit does not wait
 //
-// [FromContext] gives a handler its transaction and its subtasks, and [Client.Schedule] submits a task again and again.
-// Package [farm/tasks/taskstest] runs handlers in a unit test, with a clock that the test moves.
+// [FromContext] gives a handler its transaction and its subtasks, and [Client.Schedule] submits a
+// task again and again. Package [farm/tasks/taskstest] runs handlers in a unit test, with a clock
+// that the test moves.
 //
 // # Jobs
 //
-// [Client.Map] runs a function or a command for each of many inputs. A [JobHandle] reads, cancels or retries that job.
+// [Client.Map] runs a function or a command for each of many inputs. A [JobHandle] reads, cancels
+// or retries that job.
 //
 // # Failures
 //

@@ -21,9 +21,9 @@ func (c *Client) DrainWorker(ctx context.Context, id string, undo bool) (*Worker
 	return &w, nil
 }
 
-// StopWorker ends a worker at once. Its tasks start again on other workers, which uses no retry. A worker that is silent
-// ends when it connects again, and the farm no longer waits for it. Errors include ErrNotFound, and ErrConflict for the
-// worker of a node.
+// StopWorker ends a worker at once. Its tasks start again on other workers, which uses no retry. A
+// worker that is silent ends when it connects again, and the farm no longer waits for it. Errors
+// include ErrNotFound, and ErrConflict for the worker of a node.
 func (c *Client) StopWorker(ctx context.Context, id string) error {
 	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_StopWorker{StopWorker: &api.StopWorker{Worker: id}}}, false)
 	if err != nil {

@@ -10,18 +10,21 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// isDuplicate reports whether the farm has answered a submission with the task that holds its unique key.
+// isDuplicate reports whether the farm has answered a submission with the task that holds its
+// unique key.
 func isDuplicate(msg *api.Submit, answerID string) bool {
 	return msg.Unique != nil && answerID != msg.Id
 }
 
-// ownerIsGone reports whether the farm has answered a submission with only the ID of the task that holds its unique
-// key. A task can hold a key for longer than the farm keeps it, and can have had the ID of the submission.
+// ownerIsGone reports whether the farm has answered a submission with only the ID of the task that
+// holds its unique key. A task can hold a key for longer than the farm keeps it, and can have had
+// the ID of the submission.
 func ownerIsGone(msg *api.Submit, answer *api.Task) bool {
 	return msg.Unique != nil && answer.GetState() == ""
 }
 
-// checkKeyOwner returns ErrConflict if the farm has answered a submission with a task of another handler.
+// checkKeyOwner returns ErrConflict if the farm has answered a submission with a task of another
+// handler.
 func checkKeyOwner(msg *api.Submit, answer *api.Task) error {
 	if !isDuplicate(msg, answer.GetId()) || ownerIsGone(msg, answer) {
 		return nil
@@ -32,7 +35,8 @@ func checkKeyOwner(msg *api.Submit, answer *api.Task) error {
 	return nil
 }
 
-// checkInputOfOwner returns ErrConflict if the task that holds the unique key of t has another input than t.
+// checkInputOfOwner returns ErrConflict if the task that holds the unique key of t has another
+// input than t.
 func (c *Client) checkInputOfOwner(ctx context.Context, t *Task, owner string) error {
 	in, err := c.TaskInput(ctx, owner)
 	if err != nil {
@@ -45,10 +49,12 @@ func (c *Client) checkInputOfOwner(ctx context.Context, t *Task, owner string) e
 	return nil
 }
 
-// sameJSON reports whether two JSON texts differ at most in spaces, escapes and the order of fields.
+// sameJSON reports whether two JSON texts differ at most in spaces, escapes and the order of
+// fields.
 func sameJSON(a, b json.RawMessage) bool { return reflect.DeepEqual(withNumbers(a), withNumbers(b)) }
 
-// markDuplicate sets Info.Duplicate in the result of a submission, and returns that result. It can be nil.
+// markDuplicate sets Info.Duplicate in the result of a submission, and returns that result. It can
+// be nil.
 func markDuplicate(msg *api.Submit, i *Info) *Info {
 	if i != nil {
 		i.Duplicate = isDuplicate(msg, i.ID)

@@ -91,7 +91,8 @@ func encode(v reflect.Value, mode value.Mode) (*sentValue, error) {
 	return &sentValue{data: data, unit: true, mode: mode}, nil
 }
 
-// decode sets the Go variable behind a pointer, for any call that reads variables. stored describes the unit, and can be nil.
+// decode sets the Go variable behind a pointer, for any call that reads variables. stored describes
+// the unit, and can be nil.
 func decode(unit []byte, stored *api.Variable, to any, mode value.Mode) error {
 	root := int(stored.GetRoot())
 	if p, ok := to.(*slicePart); ok {

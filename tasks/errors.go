@@ -23,10 +23,11 @@ var (
 	ErrIncomplete = record.ErrIncomplete
 	// ErrLimit is returned if the request is larger than a limit, or would exceed one.
 	ErrLimit = conn.ErrLimit
-	// ErrNoRoom matches an ErrLimit that passes when other work has ended, such as that of a full queue.
+	// ErrNoRoom matches an ErrLimit that passes when other work has ended, such as that of a full
+	// queue.
 	ErrNoRoom = conn.ErrNoRoom
-	// ErrNoMethod matches the ErrNotFound of a read whose method is not deployed. Any other ErrNotFound
-	// means that the object is missing.
+	// ErrNoMethod matches the ErrNotFound of a read whose method is not deployed. Any other
+	// ErrNotFound means that the object is missing.
 	ErrNoMethod = conn.ErrNoMethod
 	// ErrInvalid is returned if the request is wrong, so that it would fail at any time.
 	ErrInvalid = conn.ErrInvalid
@@ -39,34 +40,38 @@ var (
 	// ErrCancelled matches the error of a cancelled task.
 	ErrCancelled = record.ErrCancelled
 	// ErrDenied is returned if the token is missing, expired, revoked or for another farm, or if it
-	// lacks a right. If a token becomes invalid during a request, the farm may have executed that one.
+	// lacks a right. If a token becomes invalid during a request, the farm may have executed that
+	// one.
 	ErrDenied = conn.ErrDenied
 	// ErrClosed is returned if the client was closed.
 	ErrClosed = conn.ErrClosed
-	// ErrDataLost is returned if no node has an intact copy of a large value, a result or a file. Sending the same
-	// data again repairs it.
+	// ErrDataLost is returned if no node has an intact copy of a large value, a result or a file.
+	// Sending the same data again repairs it.
 	ErrDataLost = conn.ErrDataLost
 )
 
 // Errors about the end of a map.
 var (
-	// ErrStopped is returned if a job has reached the limit of Map.StopAfter. The error also matches ErrCancelled.
+	// ErrStopped is returned if a job has reached the limit of Map.StopAfter. The error also
+	// matches ErrCancelled.
 	ErrStopped = record.ErrStopped
-	// ErrSkipped matches the error of an input that has not run, because an earlier job of its pipeline lacks a result.
+	// ErrSkipped matches the error of an input that has not run, because an earlier job of its
+	// pipeline lacks a result.
 	ErrSkipped = record.ErrSkipped
-	// ErrDetached lets a map end without cancelling its job, and a step without stopping its loop. Make it the cause of the map's context, with
-	// context.WithCancelCause, for example when the program gets SIGTERM.
+	// ErrDetached lets a map end without cancelling its job, and a step without stopping its loop.
+	// Make it the cause of the map's context, with context.WithCancelCause, for example when the
+	// program gets SIGTERM.
 	ErrDetached = record.ErrDetached
 )
 
 // ReplayError is the refusal of a script that starts again, and that would not end as it does in an
-// empty farm: other work has changed its variables, or a command has other code under its old ID. It
-// matches ErrConflict. Its text names the cause and the ways on, and its fields have them too.
+// empty farm: other work has changed its variables, or a command has other code under its old ID.
+// It matches ErrConflict. Its text names the cause and the ways on, and its fields have them too.
 type ReplayError = warning.RerunError
 
 // TaskError is the reason why a task failed or was cancelled. errors.Is matches it with
-// ErrCancelled, ErrSkipped, ErrConflict, ErrLimit, ErrNotFound, ErrInvalid or ErrDenied if Kind is the
-// corresponding word.
+// ErrCancelled, ErrSkipped, ErrConflict, ErrLimit, ErrNotFound, ErrInvalid or ErrDenied if Kind is
+// the corresponding word.
 type TaskError struct {
 	Task    string   // ID of the task
 	Kind    string   // the cause as one word: compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, skipped, interrupted, denied or internal; error if a handler or a deployed method has returned one; for handlers also stuck
@@ -106,7 +111,8 @@ func (e *InputError) Error() string {
 // Unwrap returns the reason as a *TaskError.
 func (e *InputError) Unwrap() error { return e.Err }
 
-// MapError is an error that ends a whole map. MapRun.Results, ResultsWith, Submit, Check and Verify return it.
+// MapError is an error that ends a whole map. MapRun.Results, ResultsWith, Submit, Check and Verify
+// return it.
 type MapError struct {
 	Job string // ID of the map's job
 	Err error

@@ -110,7 +110,8 @@ func ExampleView_Exec() {
 	fmt.Println(sum.Pull(ctx, view))
 }
 
-// Each of four contexts calls a compiled method. The example needs a running farm, and this package in the folder model:
+// Each of four contexts calls a compiled method. The example needs a running farm, and this package
+// in the folder model:
 //
 //	package model
 //
@@ -147,7 +148,8 @@ func (p *Purse) Deposit(n int) int {
 	return p.Money
 }
 
-// The example needs a farm with a deployment for 'purse-*=Purse'. Because of the ID, a second run deposits nothing.
+// The example needs a farm with a deployment for 'purse-*=Purse'. Because of the ID, a second run
+// deposits nothing.
 func ExampleMethod1() {
 	deposit := tasks.Method1[Purse, int, int]((*Purse).Deposit, tasks.Task{})
 	ctx := context.Background()

@@ -35,8 +35,8 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
-// expiringContext returns a context with a deadline after d. It ends only when the test calls expire, as if
-// its timer were late.
+// expiringContext returns a context with a deadline after d. It ends only when the test calls
+// expire, as if its timer were late.
 func expiringContext(t *testing.T, d time.Duration) (_ context.Context, expire func()) {
 	ctx, cancel := context.WithCancel(testContext(t))
 	t.Cleanup(cancel)

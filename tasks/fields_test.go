@@ -15,10 +15,11 @@ import (
 	"farm/tasks/internal/job/describe"
 )
 
-// The options of work are copied by hand between Task, Map and the messages of the API. This test walks the fields of
-// the messages, and names each path that loses one.
+// The options of work are copied by hand between Task, Map and the messages of the API. This test
+// walks the fields of the messages, and names each path that loses one.
 
-// notFromFields has the fields of the messages that no field of a Task or Map fills, each with its origin.
+// notFromFields has the fields of the messages that no field of a Task or Map fills, each with its
+// origin.
 var notFromFields = map[string]string{
 	"Work.set":                  "Namespace.Set",
 	"Work.is_message":           "Program.Method, and tasks that send messages",
@@ -51,8 +52,8 @@ var notFromFields = map[string]string{
 	"JobSpec.parameters":        "the source of a program",
 }
 
-// filledBy returns the fields of a message that a path fills. It tries each base of a kind of work, alone and with a sample
-// in each further field. path returns nil if it refuses the combination.
+// filledBy returns the fields of a message that a path fills. It tries each base of a kind of work,
+// alone and with a sample in each further field. path returns nil if it refuses the combination.
 func filledBy[T any](bases []T, path func(*T) proto.Message) map[string]bool {
 	filled := map[string]bool{}
 	note := func(v T) {

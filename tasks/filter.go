@@ -12,8 +12,9 @@ import (
 
 // Filter selects tasks. Each field that is not empty is a condition.
 type Filter struct {
-	// Namespace is a name, or a selection as for Client.Select, with at most 100 patterns. A pattern
-	// also selects the tasks of namespaces that do not exist, but never a task without a namespace.
+	// Namespace is a name, or a selection as for Client.Select, with at most 100 patterns. A
+	// pattern also selects the tasks of namespaces that do not exist, but never a task without a
+	// namespace.
 	Namespace  string
 	Job        string
 	Parent     string // ID of the task that submitted them
@@ -25,9 +26,9 @@ type Filter struct {
 	By         string            // ID of their token
 
 	Worker string // ID of the worker on which they run or ended
-	// Cause selects failed tasks, or retrying ones with that State. It is a kind such as "timeout", a FailureGroup.Cause, or the first
-	// line of a cause, such as "error: HTTP 404 for #". There, "#" stands for any quoted text or word
-	// with a digit.
+	// Cause selects failed tasks, or retrying ones with that State. It is a kind such as "timeout",
+	// a FailureGroup.Cause, or the first line of a cause, such as "error: HTTP 404 for #". There,
+	// "#" stands for any quoted text or word with a digit.
 	Cause     string
 	ErrorText string // text in their error or in Info.Causes, in any case
 	Waiting   string // WaitingGroup.Reason of queued tasks
@@ -39,10 +40,11 @@ type Filter struct {
 	// WithoutCautions leaves out the tasks that have Info.Cautions. RetryAll then leaves out
 	// the tasks of jobs and those with unused unique keys too, and yields no error for any of them.
 	WithoutCautions bool
-	// WithoutReplaced leaves out the tasks that a retry of their job has replaced, as the numbers in Overview do.
+	// WithoutReplaced leaves out the tasks that a retry of their job has replaced, as the numbers
+	// in Overview do.
 	WithoutReplaced bool
-	// Accept has the codes of the cautions despite which RetryAll retries a task, such as "overtaken".
-	// Other methods ignore it.
+	// Accept has the codes of the cautions despite which RetryAll retries a task, such as
+	// "overtaken". Other methods ignore it.
 	Accept []string
 }
 

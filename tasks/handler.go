@@ -15,7 +15,8 @@ import (
 )
 
 // HandlerFunc is a handler with JSON as input and result. If it returns an error, the attempt has
-// failed, and farm retries the task as its Retries allow. See also DoNotRetry, Snooze and WaitForChange.
+// failed, and farm retries the task as its Retries allow. See also DoNotRetry, Snooze and
+// WaitForChange.
 type HandlerFunc func(ctx context.Context, input json.RawMessage) (json.RawMessage, error)
 
 // Middleware wraps handlers. It receives the next function and returns the one to call instead. In
@@ -58,8 +59,9 @@ func StuckAfter(d time.Duration) HandlerOption { return func(h *handler) { h.max
 // because no retry is left or the handler returned DoNotRetry. FromContext(ctx) returns the
 // attempt. The context ends after WorkerOptions.Grace.
 //
-// A failed task changes nothing, so Attempt.Submit and the writes of Attempt.Tx return ErrInvalid in fn. Use a Client
-// there, or let the handler record the failure and succeed if Attempt.Last is true.
+// A failed task changes nothing, so Attempt.Submit and the writes of Attempt.Tx return ErrInvalid
+// in fn. Use a Client there, or let the handler record the failure and succeed if Attempt.Last is
+// true.
 //
 // The worker calls fn before it reports the failure. Like a handler, fn can run more than once for
 // a task. It does not run if the task was cancelled or expired, if its result is too large, or if

@@ -6,10 +6,11 @@ import (
 	"slices"
 )
 
-// refuseIfHeld returns ErrInvalid if ctx belongs to an attempt that holds a namespace of the client's farm. A call that waits
-// for its turn there would wait until the timeout of the attempt.
+// refuseIfHeld returns ErrInvalid if ctx belongs to an attempt that holds a namespace of the
+// client's farm. A call that waits for its turn there would wait until the timeout of the attempt.
 //
-// The function from OnLastFailure is exempt. It has no other way to write, and its write takes effect after the attempt.
+// The function from OnLastFailure is exempt. It has no other way to write, and its write takes
+// effect after the attempt.
 func (c *Client) refuseIfHeld(ctx context.Context, namespace string) error {
 	l := FromContext(ctx).live
 	if l == nil || !slices.Contains(l.tracked.Assign.Holds, namespace) {

@@ -32,20 +32,20 @@ const (
 	Cancelled State = "cancelled"
 )
 
-// Retrying is a value for Filter.State, and never the state of a task. It selects the queued and running
-// tasks of which an attempt has failed.
+// Retrying is a value for Filter.State, and never the state of a task. It selects the queued and
+// running tasks of which an attempt has failed.
 const Retrying State = "retrying"
 
 // Final reports whether a task in this state has ended. Only Client.Retry changes it then.
 func (s State) Final() bool { return s == Succeeded || s == Failed || s == Cancelled }
 
 // Task describes a task to submit. It executes a cell (Source), calls a function for many inputs
-// (Call and Inputs), calls a handler (Handler and Input), runs a compiled program (Program), or runs a
-// command (Command). All other fields are optional.
+// (Call and Inputs), calls a handler (Handler and Input), runs a compiled program (Program), or
+// runs a command (Command). All other fields are optional.
 type Task struct {
-	// ID makes a submission repeatable: submitting the ID of an existing task returns that task. In a
-	// namespace without a deployment, a task that has succeeded keeps its ID for as long as its effect stays there.
-	// Empty: NewID.
+	// ID makes a submission repeatable: submitting the ID of an existing task returns that task. In
+	// a namespace without a deployment, a task that has succeeded keeps its ID for as long as its
+	// effect stays there. Empty: NewID.
 	ID string
 	// Namespace in which the task runs. Empty: a private namespace, which exists only for this
 	// task.
@@ -54,45 +54,49 @@ type Task struct {
 	// the job or the namespace declares it.
 	Source string
 	// Call is the name of a function. farm calls it once for each of Inputs, or once without an
-	// argument if there are none. With a Namespace and without Source, a name such as "Account.Deposit" calls
-	// that method of the namespace's deployment. Its one input is an array if it has several parameters. See also Method.
+	// argument if there are none. With a Namespace and without Source, a name such as
+	// "Account.Deposit" calls that method of the namespace's deployment. Its one input is an array
+	// if it has several parameters. See also Method.
 	Call   string
 	Inputs []json.RawMessage
 	// Engine executes the code: "vm", farm's virtual machine, or "yaegi", an interpreter. Empty:
 	// the engine of the namespace, or "vm" if that is new or private. A namespace keeps the engine
-	// of its first cell, and a task with another one fails. "ssa" is another name for "vm", and
-	// the one that farm returns. With [Connect], FARM_ENGINE chooses for a new or private namespace.
+	// of its first cell, and a task with another one fails. "ssa" is another name for "vm", and the
+	// one that farm returns. With [Connect], FARM_ENGINE chooses for a new or private namespace.
 	Engine string
 	// Handler is the name of a compiled function of a worker, instead of Source. See Declare. Input
 	// is its input: JSON of at most MaxInput bytes. Such a task has no namespace.
 	Handler string
 	Input   json.RawMessage
-	// Program is a compiled Go package, instead of Source. See Client.Build. With Call, the task calls
-	// that function of the package. Otherwise it runs the function main, with Argv as its arguments. With a
-	// Namespace, Call names a method: see Program.Method.
+	// Program is a compiled Go package, instead of Source. See Client.Build. With Call, the task
+	// calls that function of the package. Otherwise it runs the function main, with Argv as its
+	// arguments. With a Namespace, Call names a method: see Program.Method.
 	Program *Program
 	Argv    []string
-	// Command is the name of an executable and its arguments, instead of Source. If
-	// the name is a relative path, such as ./simulate, that file travels with the task. Env has further
+	// Command is the name of an executable and its arguments, instead of Source. If the name is a
+	// relative path, such as ./simulate, that file travels with the task. Env has further
 	// environment variables. The result is the standard output: see CommandOutput.
 	Command []string
 	Env     map[string]string
-	// With Shell or Bash, Command is a script for /bin/sh or bash, whose programs with relative paths travel too.
-	// Bash stops at the first command or stage of a pipe that fails; docs/run.md has the rules.
+	// With Shell or Bash, Command is a script for /bin/sh or bash, whose programs with relative
+	// paths travel too. Bash stops at the first command or stage of a pipe that fails; docs/run.md
+	// has the rules.
 	Shell, Bash bool
-	// A Command does not start if its script reads a variable that this process has, and the run lacks. IgnoreExported
-	// turns that off, for a server that submits the commands of other people.
+	// A Command does not start if its script reads a variable that this process has, and the run
+	// lacks. IgnoreExported turns that off, for a server that submits the commands of other people.
 	IgnoreExported bool
 	// Shared names files and folders of this machine that a program or command finds in its private
 	// folder, beside Files. Each key is a relative path there, and its value is the path here. The
-	// limit for all together is 16 GiB; see MaxBundle. A folder travels without .farm, and without the .git at its top.
+	// limit for all together is 16 GiB; see MaxBundle. A folder travels without .farm, and without
+	// the .git at its top.
 	Shared map[string]string
-	// The files that a program or command creates in its folder are a part of the result, unless the task has several
-	// Inputs. See Client.SaveFiles. By default, all such files share half of the farm's space for files. KeepFiles
-	// lets the task use the whole space, and refuses several Inputs. Otherwise DiscardFiles discards the files.
+	// The files that a program or command creates in its folder are a part of the result, unless
+	// the task has several Inputs. See Client.SaveFiles. By default, all such files share half of
+	// the farm's space for files. KeepFiles lets the task use the whole space, and refuses several
+	// Inputs. Otherwise DiscardFiles discards the files.
 	KeepFiles, DiscardFiles bool
-	// KeepFailedFiles is KeepFiles, but a task that fails also keeps the files of its last attempt, which can be
-	// incomplete.
+	// KeepFailedFiles is KeepFiles, but a task that fails also keeps the files of its last attempt,
+	// which can be incomplete.
 	KeepFailedFiles bool
 	// Grants are what a program or command needs outside its folder: "network", "read:NAME" or
 	// "write:NAME". The task waits while no worker's operator has granted all of them.
@@ -107,9 +111,9 @@ type Task struct {
 	// Retries is the number of further attempts after a failed one. An attempt that was lost with
 	// its worker does not count.
 	Retries int
-	// FailAfterLosses is the number of lost workers that fails the task, with the kind "lost". 0: 6. With 1,
-	// farm never repeats the task after a loss, even if it may not have begun. With NeverFail, any number of
-	// workers can be lost.
+	// FailAfterLosses is the number of lost workers that fails the task, with the kind "lost".
+	// 0: 6. With 1, farm never repeats the task after a loss, even if it may not have begun. With
+	// NeverFail, any number of workers can be lost.
 	FailAfterLosses int
 	// Priority decides which task starts first: the one with the highest number. Tasks of one
 	// namespace ignore it and run in the order of their submission.
@@ -126,10 +130,10 @@ type Task struct {
 	Delay time.Duration
 	// Queue is the queue of the task. Empty: DefaultQueue.
 	Queue string
-	// WaitForRoom lets the submission wait while its queue, its namespace or the farm's memory is full, until
-	// the context ends. Without it, the submission fails with ErrLimit. Waiting submissions for a full queue, or for
-	// the same backlog in memory, continue in the order of their arrival. WaitForRoom has no effect on tasks that a
-	// schedule or another task submits.
+	// WaitForRoom lets the submission wait while its queue, its namespace or the farm's memory is
+	// full, until the context ends. Without it, the submission fails with ErrLimit. Waiting
+	// submissions for a full queue, or for the same backlog in memory, continue in the order of
+	// their arrival. WaitForRoom has no effect on tasks that a schedule or another task submits.
 	WaitForRoom bool
 	// Key names the tasks of a queue that belong together, for example the tasks of a customer. It
 	// has at most 256 bytes. A queue can have limits for each key. Among tasks of equal priority,
@@ -155,14 +159,14 @@ type Task struct {
 	// Labels are labels that a worker must have to execute the task. The task waits while no worker
 	// has all of them.
 	Labels map[string]string
-	// CPUs, Memory in bytes, and counted Resources such as {"gpu": 2} are what each attempt needs. The task
-	// waits until a worker has that much free.
+	// CPUs, Memory in bytes, and counted Resources such as {"gpu": 2} are what each attempt needs.
+	// The task waits until a worker has that much free.
 	CPUs      int
 	Memory    int64
 	Resources map[string]int
-	// Duration is how long an attempt is expected to take, with Inputs for each of them. A worker that ends
-	// sooner does not get the task. It must not exceed Timeout. If Timeout is 0 and Duration is more than
-	// 5 minutes, the timeout is twice the Duration, except for a command.
+	// Duration is how long an attempt is expected to take, with Inputs for each of them. A worker
+	// that ends sooner does not get the task. It must not exceed Timeout. If Timeout is 0 and
+	// Duration is more than 5 minutes, the timeout is twice the Duration, except for a command.
 	Duration time.Duration
 	// Job is the ID of the task's job, and First the position of its first input in that job. See
 	// OpenJob.
@@ -319,7 +323,8 @@ type Info struct {
 	// StdoutBytes and StderrBytes are the numbers of bytes that the attempt printed. 0: none, or
 	// not known.
 	StdoutBytes, StderrBytes int64
-	// StdoutEnd and StderrEnd are the last bytes of a stream that is cut, if a cell, program or command has failed.
+	// StdoutEnd and StderrEnd are the last bytes of a stream that is cut, if a cell, program or
+	// command has failed.
 	StdoutEnd, StderrEnd string
 	Error                *TaskError // reason of the failure; nil in other states
 	Causes               []string   // reason of each attempt that did not succeed
@@ -346,17 +351,19 @@ type Info struct {
 	After     []string // IDs of the tasks on which it depends
 	AfterWhen When
 	Awaits    []string // tasks of After that have not ended, while the task waits for them
-	// Options has the ID and the options of the task, such as Timeout and Retries, but not its work.
-	// NotBefore takes the place of Delay and At. Only Client.Get returns it.
+	// Options has the ID and the options of the task, such as Timeout and Retries, but not its
+	// work. NotBefore takes the place of Delay and At. Only Client.Get returns it.
 	Options *Task
 
 	By string // ID of the token whose rights the task has; empty in an open farm
 
-	// Method is the method that the task calls, such as Account.Deposit. DeploymentVersion is the version of the deployment in
-	// its current or last attempt, or 0. A farm records that from feature level 8.
+	// Method is the method that the task calls, such as Account.Deposit. DeploymentVersion is the
+	// version of the deployment in its current or last attempt, or 0. A farm records that from
+	// feature level 8.
 	Method            string
 	DeploymentVersion uint64
-	// Order is the position of the task among all tasks. It tells the order in which the calls of one commit have run.
+	// Order is the position of the task among all tasks. It tells the order in which the calls of
+	// one commit have run.
 	Order     uint64
 	Timer     string // name of a named timer, see farm.Message.Named
 	RepliesTo string // for a reply: the ID of its request, see farm.Message.Reply
@@ -368,7 +375,8 @@ type Info struct {
 	CheckpointSaved time.Time
 
 	Usage Usage // of the last attempt, after its end
-	// Slow lists the large variables that the last attempt has loaded or encoded as a whole. It has at most 8 entries.
+	// Slow lists the large variables that the last attempt has loaded or encoded as a whole. It has
+	// at most 8 entries.
 	Slow []SlowStep
 
 	Grants       []string // as in Task
@@ -376,34 +384,38 @@ type Info struct {
 	ReusedFrom   string   // task that has computed its result, if that is another one. See Map.Reuse
 	Discarded    string   // name of one file that it has created, and that farm has not kept; usually empty
 	Notice       string   // a sentence of the worker that the user should read once for each job; usually empty
-	// ChangedFile is a file that all commands of its job name, and that has changed between the submission and the end of this
-	// command. The results that the job has reused can then be out of date. It is usually empty.
+	// ChangedFile is a file that all commands of its job name, and that has changed between the
+	// submission and the end of this command. The results that the job has reused can then be out
+	// of date. It is usually empty.
 	ChangedFile string
 
-	// Source is the reason for the task: client, call, delayed, schedule, job, subtask, message, timer, request or
-	// reply. Later versions can add sources.
+	// Source is the reason for the task: client, call, delayed, schedule, job, subtask, message,
+	// timer, request or reply. Later versions can add sources.
 	Source string
-	// Heard reports that the task has failed or is cancelled, and that its client may know that. A retry would
-	// then do what the client takes for refused.
+	// Heard reports that the task has failed or is cancelled, and that its client may know that. A
+	// retry would then do what the client takes for refused.
 	Heard bool
-	// Cautions has the codes of the facts that speak against the retry of a failed or cancelled task: seen,
-	// unique, early, late, once, no-namespace, overtaken, no-retry or refused. Later versions can add codes. Get, List and Search
-	// set it.
+	// Cautions has the codes of the facts that speak against the retry of a failed or cancelled
+	// task: seen, unique, early, late, once, no-namespace, overtaken, no-retry or refused. Later
+	// versions can add codes. Get, List and Search set it.
 	Cautions []string
 	// RetryRefusal is the reason for the caution "refused".
 	RetryRefusal string
-	// KeySince belongs to the caution "unique". It tells people whether a task with the same key has succeeded since the
-	// failure, and is empty for a failure below feature level 11.
+	// KeySince belongs to the caution "unique". It tells people whether a task with the same key
+	// has succeeded since the failure, and is empty for a failure below feature level 11.
 	KeySince string `json:",omitempty"`
-	// Duplicate reports that Client.Run or RunAsync has created no task, because this one held the unique key.
+	// Duplicate reports that Client.Run or RunAsync has created no task, because this one held the
+	// unique key.
 	Duplicate bool
-	// DuplicateSubtasks has the submissions of this task that created no task because of their unique key. It maps the
-	// ID of each to the task that held the key. A farm records them from feature level 5.
+	// DuplicateSubtasks has the submissions of this task that created no task because of their
+	// unique key. It maps the ID of each to the task that held the key. A farm records them from
+	// feature level 5.
 	DuplicateSubtasks map[string]string
 
-	// RanAt is zero unless the task has expired, and its ID has brought it back from the receipt in its namespace. It is
-	// then the time of the original success. A receipt keeps 4 KiB of value and output: beyond that, ResultGone is set,
-	// and Err returns ErrNotFound. FilesGone means that the task had created files, for which SaveFiles returns that error.
+	// RanAt is zero unless the task has expired, and its ID has brought it back from the receipt in
+	// its namespace. It is then the time of the original success. A receipt keeps 4 KiB of value
+	// and output: beyond that, ResultGone is set, and Err returns ErrNotFound. FilesGone means that
+	// the task had created files, for which SaveFiles returns that error.
 	RanAt      time.Time `json:",omitzero"`
 	ResultGone bool      `json:",omitempty"`
 	FilesGone  bool      `json:",omitempty"`
@@ -424,7 +436,8 @@ type EarlierAttempt struct {
 	Usage  Usage
 }
 
-// Err returns the error of a failed or cancelled task, or of one with ResultGone, and nil for any other one.
+// Err returns the error of a failed or cancelled task, or of one with ResultGone, and nil for any
+// other one.
 func (i *Info) Err() error {
 	switch {
 	case i.ResultGone:
@@ -440,12 +453,13 @@ func (i *Info) Err() error {
 	}
 }
 
-// Decode stores the result of the task in v. It returns ErrNotFound if the task has no result, and ErrLimit if the
-// Info does not contain it; then Missing has the reason.
+// Decode stores the result of the task in v. It returns ErrNotFound if the task has no result, and
+// ErrLimit if the Info does not contain it; then Missing has the reason.
 //
-// The result of a task from Method or Program.Method arrives exactly, without JSON. So does the result of a cell, with
-// its unexported fields, if v has the same structure. Other types read it like json.Unmarshal, but the error is
-// ErrInvalid if a field stays unfilled while a part of the result fills no field. Other results are JSON.
+// The result of a task from Method or Program.Method arrives exactly, without JSON. So does the
+// result of a cell, with its unexported fields, if v has the same structure. Other types read it
+// like json.Unmarshal, but the error is ErrInvalid if a field stays unfilled while a part of the
+// result fills no field. Other results are JSON.
 func (i *Info) Decode(v any) error {
 	if len(i.encoded) > 0 {
 		return i.decodeExactly(v)
@@ -558,77 +572,88 @@ type Job struct {
 	Created    time.Time
 	Finished   time.Time
 	By         string // ID of the token that opened the job; empty in an open farm
-	// Cancelled is the number of cancelled tasks among Failed, and FoldCancelled the same for FoldFailed. A farm
-	// counts them from feature level 3.
+	// Cancelled is the number of cancelled tasks among Failed, and FoldCancelled the same for
+	// FoldFailed. A farm counts them from feature level 3.
 	Cancelled, FoldCancelled uint64
 	// Cancelling reports that the job is cancelled, but that some of its tasks have not ended.
 	Cancelling bool
 	// Incomplete is empty if the job has received the end of its input. Otherwise it is a sentence
 	// that says so, and how to continue the job. Such a job does not succeed.
 	Incomplete string
-	// CPUSeconds is the processor time of all attempts of its tasks. It can exceed the range of time.Duration.
-	// PeakMemory is the greatest peak of these attempts in bytes, without those of the fold. See Usage.
+	// CPUSeconds is the processor time of all attempts of its tasks. It can exceed the range of
+	// time.Duration. PeakMemory is the greatest peak of these attempts in bytes, without those of
+	// the fold. See Usage.
 	CPUSeconds float64
 	PeakMemory int64
-	// Kind is the kind of work of its tasks, as in Info. Call is their function or handler, and Command their
-	// command line with its placeholders, as a shell would read it. KeepFiles is also true by default. ProgramBytes and
-	// SharedBytes are the sizes of the executables and the shared files. A job of cells has Kind and Call only
-	// after Client.InspectJob and Client.Jobs. The latter shortens a long Command.
+	// Kind is the kind of work of its tasks, as in Info. Call is their function or handler, and
+	// Command their command line with its placeholders, as a shell would read it. KeepFiles is also
+	// true by default. ProgramBytes and SharedBytes are the sizes of the executables and the shared
+	// files. A job of cells has Kind and Call only after Client.InspectJob and Client.Jobs. The
+	// latter shortens a long Command.
 	Kind, Call, Command       string
 	Parameters                string // for a program: the names of Call's parameters with commas, if it has several
 	KeepFiles                 bool
 	ProgramBytes, SharedBytes int64
-	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
+	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number.
+	// See Client.LimitJob.
 	Concurrency int
-	// Rate is the number of inputs that have lately ended in each second in which tasks of the job ran.
+	// Rate is the number of inputs that have lately ended in each second in which tasks of the job
+	// ran.
 	Rate float64
-	// Only Client.InspectJob and Client.Jobs fill the next three fields.
-	// StoredBytes is the size of its code and files, and of the inputs, results and files of its tasks. Equal data counts each
+	// Only Client.InspectJob and Client.Jobs fill the next three fields. StoredBytes is the size of
+	// its code and files, and of the inputs, results and files of its tasks. Equal data counts each
 	// time, although farm stores it once. Running is the number of its tasks that workers have.
 	StoredBytes int64
 	Running     uint64
 	Waiting     JobWait
-	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers that have lately not
-	// seen it, and says why. Client.Jobs and JobHandle.Wait can lack Unseen.
+	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers
+	// that have lately not seen it, and says why. Client.Jobs and JobHandle.Wait can lack Unseen.
 	Folder, Unseen string
 	Attendance     Attendance
-	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the job, at this limit or
-	// because its fold could not begin. It is then a sentence with the reason. At the limit, StoppedAt is the position of
-	// the last failed input that counts. It can fall until the job has ended.
+	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the
+	// job, at this limit or because its fold could not begin. It is then a sentence with the
+	// reason. At the limit, StoppedAt is the position of the last failed input that counts. It can
+	// fall until the job has ended.
 	StopAfter int
 	Stopped   string
 	StoppedAt uint64
 
-	// FoldNamespace and FoldCall are as in Map. Only Client.InspectJob and Client.Jobs are sure to fill FoldCall.
+	// FoldNamespace and FoldCall are as in Map. Only Client.InspectJob and Client.Jobs are sure to
+	// fill FoldCall.
 	FoldNamespace, FoldCall string
-	// Disturbed is empty unless the total of the fold is wrong, because another job has changed its variables or the namespace
-	// was removed. It is then a sentence with the reason, and the job does not succeed.
+	// Disturbed is empty unless the total of the fold is wrong, because another job has changed its
+	// variables or the namespace was removed. It is then a sentence with the reason, and the job
+	// does not succeed.
 	Disturbed string
-	// OutOfOrder reports that the job has succeeded, but that its fold has taken the results of retried inputs after later
-	// ones. It is never set with Map.FoldAnyOrder.
+	// OutOfOrder reports that the job has succeeded, but that its fold has taken the results of
+	// retried inputs after later ones. It is never set with Map.FoldAnyOrder.
 	OutOfOrder bool
 
 	// KeepFailedFiles is as in Map. Like KeepFiles, it is not set in the list of Client.Jobs.
 	KeepFailedFiles bool
-	// DiscardedFiles is the number of files that its inputs with a result have created, and that farm has not kept.
-	// MoreDiscarded means that there are others whose number is unknown. A farm counts them from feature level 4.
+	// DiscardedFiles is the number of files that its inputs with a result have created, and that
+	// farm has not kept. MoreDiscarded means that there are others whose number is unknown. A farm
+	// counts them from feature level 4.
 	DiscardedFiles uint64
 	MoreDiscarded  bool
 
-	// Reuse is as in Map. Reused is the number of inputs among Done that have got the result of an earlier task.
+	// Reuse is as in Map. Reused is the number of inputs among Done that have got the result of an
+	// earlier task.
 	Reuse  bool
 	Reused uint64
 
 	// LeastRetries is the number of retries that each input gets at least, see Client.RaiseRetries.
 	LeastRetries int
 
-	// SecondAttempts is the number of second attempts that its slow inputs have got, see Map.Speculate. SecondAttemptsWon
-	// counts those that have succeeded first. ExtraTime is the time for which inputs have had two attempts, all added up.
+	// SecondAttempts is the number of second attempts that its slow inputs have got, see
+	// Map.Speculate. SecondAttemptsWon counts those that have succeeded first. ExtraTime is the
+	// time for which inputs have had two attempts, all added up.
 	SecondAttempts, SecondAttemptsWon uint64
 	ExtraTime                         time.Duration
 
-	// Skipped is the number of inputs of a stage that have not run, because an earlier job lacks a result. SkippedTasks is the
-	// number of tasks among Failed in which no input has failed by itself.
+	// Skipped is the number of inputs of a stage that have not run, because an earlier job lacks a
+	// result. SkippedTasks is the number of tasks among Failed in which no input has failed by
+	// itself.
 	Skipped, SkippedTasks uint64
 
 	lists *jobLists
@@ -718,7 +743,8 @@ type NodeStatus struct {
 	// ClockAhead is how far the node's clock is ahead of the farm's calendar time; negative if it
 	// is behind. Differences below a second count as 0.
 	ClockAhead time.Duration
-	// SinceRestart is the time for which the node has run. It is 0 if the node has started only once.
+	// SinceRestart is the time for which the node has run. It is 0 if the node has started only
+	// once.
 	SinceRestart time.Duration
 }
 
@@ -736,10 +762,11 @@ type WorkerStatus struct {
 	Handlers  []string // handlers that it offers; a worker with handlers executes no cells
 	By        string   // ID of its token, unless it belongs to a node
 
-	// Offers is what the worker has; zero if it does not say. Booked is the part for which its attempts have asked.
+	// Offers is what the worker has; zero if it does not say. Booked is the part for which its
+	// attempts have asked.
 	Offers, Booked WorkerResources
-	// UsedCPUs and UsedMemory are what its running attempts use at present, in busy processors and in bytes. They are
-	// 0 if the worker is away or does not measure them.
+	// UsedCPUs and UsedMemory are what its running attempts use at present, in busy processors and
+	// in bytes. They are 0 if the worker is away or does not measure them.
 	UsedCPUs   float64
 	UsedMemory int64
 	Ends       time.Time // end of its lifetime; zero if it has no limit
@@ -756,8 +783,8 @@ type WorkerStatus struct {
 	SetAside []SetAside // work that it does not get at present
 }
 
-// SetAside is work that a worker gets only if no other worker could run it, because tasks that failed on the
-// worker have succeeded elsewhere.
+// SetAside is work that a worker gets only if no other worker could run it, because tasks that
+// failed on the worker have succeeded elsewhere.
 type SetAside struct {
 	Work   string    // such as "job sweep", "handler resize" or "commands"
 	Reason string    // cause of the last failure on the worker

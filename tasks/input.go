@@ -15,8 +15,8 @@ import (
 	"farm/internal/base/text/plainjson"
 )
 
-// encodeInput returns the JSON of a handler's input. It refuses text that JSON would change, and a struct of which
-// nothing would arrive.
+// encodeInput returns the JSON of a handler's input. It refuses text that JSON would change, and a
+// struct of which nothing would arrive.
 func encodeInput(in any) (json.RawMessage, error) {
 	j, err := plainjson.MarshalExact(in)
 	if err == nil && string(j) == "{}" {
@@ -41,8 +41,8 @@ func checkNotEmptied(v reflect.Value) error {
 	return shape.loss
 }
 
-// decodeInput stores the input of a handler in the variable to which in points. It refuses fields that the
-// variable's type lacks.
+// decodeInput stores the input of a handler in the variable to which in points. It refuses fields
+// that the variable's type lacks.
 func decodeInput[In any](input json.RawMessage, in *In) error {
 	if len(input) == 0 {
 		return nil
@@ -61,8 +61,8 @@ func decodeInput[In any](input json.RawMessage, in *In) error {
 	return nil
 }
 
-// checkNumbers returns an error if a number of the JSON text changes in a variable of type In. An interface gets each
-// number as a float64.
+// checkNumbers returns an error if a number of the JSON text changes in a variable of type In. An
+// interface gets each number as a float64.
 func checkNumbers[In any](j json.RawMessage) error {
 	var in In
 	if err := decodeInput(j, &in); err != nil {
@@ -95,7 +95,8 @@ type jsonShape struct {
 	seen   []typeUse
 }
 
-// typeUse is a type in one place. encoding/json calls the methods of a pointer only for a value that has an address.
+// typeUse is a type in one place. encoding/json calls the methods of a pointer only for a value
+// that has an address.
 type typeUse struct {
 	t           reflect.Type
 	addressable bool
@@ -151,8 +152,8 @@ func droppedField(t reflect.Type, f reflect.StructField) error {
 	return fmt.Errorf("JSON drops the unexported field %s of %v; export it, or give it the tag `json:\"-\"`", f.Name, t)
 }
 
-// checkNames returns an error if two fields of a struct have the same name in JSON, which then drops one or both. It
-// includes the fields of embedded structs.
+// checkNames returns an error if two fields of a struct have the same name in JSON, which then
+// drops one or both. It includes the fields of embedded structs.
 func checkNames(t reflect.Type) error {
 	for _, f := range jsonfields.All(t, jsonfields.Reflected) {
 		if f.Rival == nil {
@@ -175,8 +176,8 @@ func selector(t reflect.Type, path []int) string {
 	return strings.Join(names, ".")
 }
 
-// checkInheritedEncoding returns an error if a struct has the JSON of a field that it embeds, such as a time.Time, and
-// therefore loses its other fields.
+// checkInheritedEncoding returns an error if a struct has the JSON of a field that it embeds, such
+// as a time.Time, and therefore loses its other fields.
 func checkInheritedEncoding(t reflect.Type) error {
 	t = withoutPointer(t)
 	if t.Kind() != reflect.Struct {
@@ -210,8 +211,8 @@ func withoutPointer(t reflect.Type) reflect.Type {
 	return t
 }
 
-// encodesItself reports whether the fields of a type say nothing about its JSON: the type has a method for that, or is a
-// protocol buffer, whose unexported fields are only caches.
+// encodesItself reports whether the fields of a type say nothing about its JSON: the type has a
+// method for that, or is a protocol buffer, whose unexported fields are only caches.
 func encodesItself(t reflect.Type, addressable bool) bool {
 	if t.Kind() == reflect.Interface {
 		return false

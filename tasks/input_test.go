@@ -69,7 +69,8 @@ func TestInputArrivesUnchangedOrIsRefused(t *testing.T) {
 	}
 }
 
-// JSON from other sources can have invalid text too. The worker refuses it if the handler would see another text.
+// JSON from other sources can have invalid text too. The worker refuses it if the handler would see
+// another text.
 func TestInvalidTextInJSON(t *testing.T) {
 	for input, arrives := range map[string]bool{
 		"{\"Text\":\"M\xfcller\"}": false, `{"Text":"\ud800"}`: false, `{"Text":"\udc00\ud800"}`: false, `{"Text":"\ud800 \udc00"}`: false,

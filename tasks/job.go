@@ -20,8 +20,8 @@ type JobSpec struct {
 	Source string // program that declares the functions Call and FoldCall
 	Call   string
 	// FoldNamespace and FoldCall, if set, name a namespace and a function. farm calls the function
-	// in the namespace with the result of each input of the job, each result exactly once. The value
-	// of a task that only executes its Source is not such a result.
+	// in the namespace with the result of each input of the job, each result exactly once. The
+	// value of a task that only executes its Source is not such a result.
 	FoldNamespace string
 	FoldCall      string
 	// FoldAnyOrder folds each result as soon as it is ready. Otherwise farm folds results in the
@@ -70,9 +70,9 @@ func jobOrError(j record.Job, err error) (*Job, error) {
 }
 
 // MapOptions returns the options of the map with an ID, in the form of Info.Options. Each task of a
-// job has its own options, and these are the ones of its first task, with the limits that retries of the
-// job have changed since. MapOptions returns nil if the job is not a map, if farm no longer keeps that task,
-// or if the token cannot read it.
+// job has its own options, and these are the ones of its first task, with the limits that retries
+// of the job have changed since. MapOptions returns nil if the job is not a map, if farm no longer
+// keeps that task, or if the token cannot read it.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (c *Client) MapOptions(ctx context.Context, id string) (*Task, error) {
@@ -106,8 +106,8 @@ func (c *Client) Jobs(ctx context.Context, f JobFilter) ([]*Job, error) {
 	return jobs, err
 }
 
-// JobPage is like Jobs, but continues at a cursor unless that is empty. next is the cursor of the older jobs. It is empty
-// if there are none.
+// JobPage is like Jobs, but continues at a cursor unless that is empty. next is the cursor of the
+// older jobs. It is empty if there are none.
 func (c *Client) JobPage(ctx context.Context, f JobFilter, cursor string) (jobs []*Job, next string, err error) {
 	q := &api.ListJobs{State: f.State, Limit: uint32(max(f.Limit, 0)), Cursor: cursor}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: q}}, false)
@@ -134,14 +134,14 @@ type RetryOptions struct {
 	Memory int64 // bytes
 	// LeastTimeout is the new timeout of the inputs that have a lower one.
 	LeastTimeout time.Duration
-	// Number makes the call repeatable. Set it to Job.Retries + 1, as the job was before the first call. A repetition then only
-	// completes that retry, even if the inputs have failed again.
+	// Number makes the call repeatable. Set it to Job.Retries + 1, as the job was before the first
+	// call. A repetition then only completes that retry, even if the inputs have failed again.
 	Number uint64
 }
 
-// RetryJobWithTimeout is JobHandle.Retry with other resources, for example for inputs that ran out of
-// memory. It also replaces the timeout of the retried inputs, unless the new one is 0. In a pipeline, the new limits
-// apply to the job and its earlier jobs.
+// RetryJobWithTimeout is JobHandle.Retry with other resources, for example for inputs that ran out
+// of memory. It also replaces the timeout of the retried inputs, unless the new one is 0. In a
+// pipeline, the new limits apply to the job and its earlier jobs.
 func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOptions, timeout time.Duration) (*Job, error) {
 	if limit := cmp.Or(timeout, o.LeastTimeout); limit != 0 {
 		if err := (&taskopts.Values{Timeout: limit}).Check(); err != nil {
@@ -169,7 +169,8 @@ func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOpti
 	return retried, c.checkRetried(ctx, job, retried)
 }
 
-// checkRetried returns ErrNotFound if the retry of a job with failures has had to leave some of them out.
+// checkRetried returns ErrNotFound if the retry of a job with failures has had to leave some of
+// them out.
 func (c *Client) checkRetried(ctx context.Context, before record.Job, after *Job) error {
 	const remedy = "unless a new task with the same ID has done the work, start a new job for their inputs; --keep (Keep) lets tasks stay longer"
 	switch {
@@ -190,8 +191,9 @@ func (c *Client) checkRetried(ctx context.Context, before record.Job, after *Job
 }
 
 // ResumeJob continues a cancelled job, and leaves any other job unchanged. It retries the inputs
-// without a result, like JobHandle.Retry. If the job lacks the end of its input, it becomes open: submit the
-// other tasks, and call SealJob. A Map with the ID of a cancelled job does all this itself.
+// without a result, like JobHandle.Retry. If the job lacks the end of its input, it becomes open:
+// submit the other tasks, and call SealJob. A Map with the ID of a cancelled job does all this
+// itself.
 func (c *Client) ResumeJob(ctx context.Context, id string) (*Job, error) {
 	return jobOrError(c.farm.ResumeJob(ctx, id, record.Retry{}))
 }

@@ -86,9 +86,9 @@ func (h *JobHandle) Results(ctx context.Context) iter.Seq2[json.RawMessage, erro
 // also yields the failed tasks of the job's fold. Retry retries all of them.
 //
 // If Failures yields an error that is not nil, that is the last element. ErrNotFound means that the
-// job does not exist, or that farm no longer keeps some of the failed tasks. ErrIncomplete means that
-// the job has ended before all inputs had arrived, so that the list lacks these. For jobs from before
-// farm recorded failures, Failures yields nothing.
+// job does not exist, or that farm no longer keeps some of the failed tasks. ErrIncomplete means
+// that the job has ended before all inputs had arrived, so that the list lacks these. For jobs from
+// before farm recorded failures, Failures yields nothing.
 func (h *JobHandle) Failures(ctx context.Context) iter.Seq2[*InputError, error] {
 	return func(yield func(*InputError, error) bool) {
 		lost := uint64(0)
@@ -123,17 +123,18 @@ func (h *JobHandle) Failures(ctx context.Context) iter.Seq2[*InputError, error] 
 	}
 }
 
-// Cancel cancels the unfinished tasks of a job, which then accepts no others. Retry or [Client.ResumeJob]
-// continue it.
+// Cancel cancels the unfinished tasks of a job, which then accepts no others. Retry or
+// [Client.ResumeJob] continue it.
 func (h *JobHandle) Cancel(ctx context.Context) (*Job, error) {
 	return jobOrError(h.c.farm.CancelJob(ctx, h.ID))
 }
 
 // Retry retries the failed and cancelled inputs of a job, each failed one in its own task, and
 // folds the new results. Existing results stay, and are not folded again. Retry returns the running
-// job, or an unchanged one if nothing had failed. Each input continues from its checkpoint.
-// For a job in a pipeline, Retry retries all stages, the earliest first; see Job.Stages.
-// If farm no longer keeps some of the failed tasks, Retry retries the others, and returns the job with ErrNotFound.
+// job, or an unchanged one if nothing had failed. Each input continues from its checkpoint. For a
+// job in a pipeline, Retry retries all stages, the earliest first; see Job.Stages. If farm no
+// longer keeps some of the failed tasks, Retry retries the others, and returns the job with
+// ErrNotFound.
 //
 // It returns ErrConflict while the job's tasks are being cancelled. If the job lacks the end of its
 // input, the error also matches ErrIncomplete: continue such a job with Map or [Client.ResumeJob].

@@ -10,11 +10,14 @@ import (
 	"farm/internal/work/warning/waiting"
 )
 
-// JobWait is the reason why a job waits. The zero value means that it does not, or that the farm cannot tell.
+// JobWait is the reason why a job waits. The zero value means that it does not, or that the farm
+// cannot tell.
 type JobWait struct {
-	// Cause is a code. A worker with other properties would end no-worker, kind, handler, label, arch, grant, folder, level, token,
-	// cpus, memory, resource, lifetime and draining. The others are busy, paused, queue-limit, key-limit, job-limit, disk,
-	// node-memory, failures, turn, condition, deadlock, dependency, earlier-job, backoff, start-time, input and retry. Later versions can add causes.
+	// Cause is a code. A worker with other properties would end no-worker, kind, handler, label,
+	// arch, grant, folder, level, token, cpus, memory, resource, lifetime and draining. The others
+	// are busy, paused, queue-limit, key-limit, job-limit, disk, node-memory, failures, turn,
+	// condition, deadlock, dependency, earlier-job, backoff, start-time, input and retry. Later
+	// versions can add causes.
 	Cause  string
 	Text   string // for people; it continues "waits for"
 	Remedy string // empty if nobody needs to act, or if Text contains it
@@ -48,17 +51,19 @@ func (j *Job) WaitText() string {
 	return who + " waits for " + w.Text + "; " + w.Remedy
 }
 
-// InspectJob is like JobHandle.Get, but also fills StoredBytes, Running and Waiting. The farm counts its unfinished tasks for that. If it has
-// more than 2,000, it reuses a count for up to a second for each 10,000 of them.
+// InspectJob is like JobHandle.Get, but also fills StoredBytes, Running and Waiting. The farm
+// counts its unfinished tasks for that. If it has more than 2,000, it reuses a count for up to a
+// second for each 10,000 of them.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (c *Client) InspectJob(ctx context.Context, id string) (*Job, error) {
 	return jobOrError(c.farm.CallJob(ctx, "get", id, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id, Inspect: true}}}))
 }
 
-// TimeFor estimates the time in which the job would finish a number of further inputs. It returns 0 if the farm cannot tell:
-// while nothing runs, while inputs wait for an earlier job, until half as many inputs have ended as run at once, and if a
-// straggler has already run for longer than the estimate. The job must come from InspectJob or Jobs.
+// TimeFor estimates the time in which the job would finish a number of further inputs. It returns 0
+// if the farm cannot tell: while nothing runs, while inputs wait for an earlier job, until half as
+// many inputs have ended as run at once, and if a straggler has already run for longer than the
+// estimate. The job must come from InspectJob or Jobs.
 func (j *Job) TimeFor(inputs uint64) time.Duration {
 	const longest = 100 * 365 * 24 * time.Hour
 	hasPace := j.Rate > 0 && j.Running > 0 && 2*(j.Succeeded+j.Failed) >= j.Running
@@ -81,11 +86,12 @@ func (j *Job) Remaining() time.Duration {
 	return j.TimeFor(j.Inputs - min(ended, j.Inputs))
 }
 
-// RemoveJob removes a job that has ended, with its tasks, results, checkpoints, files and program. The namespace of its fold stays.
-// A new job can then have the same ID. If the context ends early, the farm completes the removal by itself, and another call
-// waits for that.
+// RemoveJob removes a job that has ended, with its tasks, results, checkpoints, files and program.
+// The namespace of its fold stays. A new job can then have the same ID. If the context ends early,
+// the farm completes the removal by itself, and another call waits for that.
 //
-// The error is ErrConflict if the job has not ended, or if an unfinished task comes from it or depends on it.
+// The error is ErrConflict if the job has not ended, or if an unfinished task comes from it or
+// depends on it.
 func (c *Client) RemoveJob(ctx context.Context, id string) error {
 	if err := c.removeJob(ctx, id); err != nil {
 		return fmt.Errorf("remove job %s: %w", id, err)

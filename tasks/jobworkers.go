@@ -9,8 +9,8 @@ import (
 	"farm/internal/work/warning"
 )
 
-// JobWorker is what one worker has done for a job, in all retries of the job. Folds and the tasks that other tasks have
-// submitted do not count.
+// JobWorker is what one worker has done for a job, in all retries of the job. Folds and the tasks
+// that other tasks have submitted do not count.
 type JobWorker struct {
 	ID       string
 	Done     uint64        // inputs that have got their results there
@@ -72,8 +72,8 @@ func newJobLists(j *api.Job) *jobLists {
 	return l
 }
 
-// Workers returns the first 256 workers that have got inputs of the job, by ID. The job must come from InspectJob. A
-// farm records them from feature level 5.
+// Workers returns the first 256 workers that have got inputs of the job, by ID. The job must come
+// from InspectJob. A farm records them from feature level 5.
 func (j *Job) Workers() []JobWorker {
 	if j.lists == nil {
 		return nil
@@ -81,8 +81,8 @@ func (j *Job) Workers() []JobWorker {
 	return j.lists.workers
 }
 
-// Stragglers returns the ten oldest stragglers of the job, the oldest first. The job must come from InspectJob or Jobs. A
-// farm finds them from feature level 5.
+// Stragglers returns the ten oldest stragglers of the job, the oldest first. The job must come from
+// InspectJob or Jobs. A farm finds them from feature level 5.
 func (j *Job) Stragglers() []Straggler {
 	if j.lists == nil {
 		return nil
@@ -90,9 +90,10 @@ func (j *Job) Stragglers() []Straggler {
 	return j.lists.stragglers
 }
 
-// Suspects returns the workers that may have spoiled the job, and the number of retries with which RaiseRetries and
-// JobHandle.Retry would finish it elsewhere. Suspects have only failures, while another worker has results or no failures. A job
-// has none without failed inputs, if it has had these retries, or if it runs cells, which need nothing of their machine.
+// Suspects returns the workers that may have spoiled the job, and the number of retries with which
+// RaiseRetries and JobHandle.Retry would finish it elsewhere. Suspects have only failures, while
+// another worker has results or no failures. A job has none without failed inputs, if it has had
+// these retries, or if it runs cells, which need nothing of their machine.
 func (j *Job) Suspects() (workers []string, retries int) {
 	for _, w := range j.Workers() {
 		if w.Failures > 0 && w.Done == 0 {
@@ -107,9 +108,9 @@ func (j *Job) Suspects() (workers []string, retries int) {
 	return workers, retries
 }
 
-// RaiseRetries gives each input of an existing job at least n retries, from its next attempt on. A retry prefers another
-// worker. Inputs that have already failed run again only after JobHandle.Retry. Only the token that has opened the job can
-// call RaiseRetries.
+// RaiseRetries gives each input of an existing job at least n retries, from its next attempt on. A
+// retry prefers another worker. Inputs that have already failed run again only after
+// JobHandle.Retry. Only the token that has opened the job can call RaiseRetries.
 func (c *Client) RaiseRetries(ctx context.Context, id string, n int) (*Job, error) {
 	return jobOrError(c.farm.RaiseRetries(ctx, id, n))
 }

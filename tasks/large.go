@@ -16,7 +16,8 @@ import (
 
 // Limits of large values, which travel in chunks.
 const (
-	// MaxSetBytes is the greatest size of the JSON of one Set, in bytes. A Go value can be as large as a variable.
+	// MaxSetBytes is the greatest size of the JSON of one Set, in bytes. A Go value can be as large
+	// as a variable.
 	MaxSetBytes = 64 << 20
 	// MaxItemBytes is the greatest size of one variable in an Import or Export, encoded, in bytes.
 	MaxItemBytes = conn.MaxValueBytes
@@ -24,13 +25,15 @@ const (
 	maxPlainSet = 1 << 20
 	// maxPlainPush is maxPlainSet for a value that goes to several namespaces.
 	maxPlainPush = 32 << 10
-	// maxImportChange is the greatest size of the keys, small values and manifests of an import, in bytes.
+	// maxImportChange is the greatest size of the keys, small values and manifests of an import, in
+	// bytes.
 	maxImportChange = 1 << 20
 	// maxExportTries is how often Export starts again because the namespace has changed.
 	maxExportTries = 5
 )
 
-// uploadChunks uploads all chunks of a request. The farm keeps the first ones until the last have arrived.
+// uploadChunks uploads all chunks of a request. The farm keeps the first ones until the last have
+// arrived.
 func (c *Client) uploadChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	if len(chunks) == 0 {
 		return nil
@@ -51,7 +54,8 @@ func (u *upload) setChunks(m chunk.Manifest, chunks []chunk.Chunk) {
 	u.manifest, u.chunks = transfer.EncodeManifest(&m), chunks
 }
 
-// send uploads the chunks. Further calls wait for the first one, and then send only the chunks that have expired.
+// send uploads the chunks. Further calls wait for the first one, and then send only the chunks that
+// have expired.
 func (u *upload) send(ctx context.Context, c *Client) error {
 	u.mu.Lock()
 	if u.isSent {
@@ -122,8 +126,8 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 	return out, n.c.uploadChunks(ctx, all)
 }
 
-// selectImportChunks reports which items of an import travel in chunks. A namespace can have more small
-// values than fit into one change. Then the largest of them become chunks too.
+// selectImportChunks reports which items of an import travel in chunks. A namespace can have more
+// small values than fit into one change. Then the largest of them become chunks too.
 func selectImportChunks(keys []string, sizes []int) []bool {
 	const framing, manifest = 8, chunk.HashBytes + 8 // upper bounds for one item, in bytes
 	chunked := chunk.SelectChunked(sizes, 0)

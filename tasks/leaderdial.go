@@ -55,8 +55,8 @@ func (d *leaderDialer) recordFailure(addr string) {
 	d.relay.Failed(addr)
 }
 
-// nextAddress returns the address for the next stream. After a failure it is that of the client's node, which
-// may be the leader behind a forwarded port.
+// nextAddress returns the address for the next stream. After a failure it is that of the client's
+// node, which may be the leader behind a forwarded port.
 func (d *leaderDialer) nextAddress(ctx context.Context) (string, error) {
 	failed := d.failed
 	d.failed = false
@@ -72,7 +72,8 @@ func (d *leaderDialer) nextAddress(ctx context.Context) (string, error) {
 	return leader, nil
 }
 
-// leaderStream adds the worker's addresses to its first message, and stores the leader's address if it ends with one.
+// leaderStream adds the worker's addresses to its first message, and stores the leader's address if
+// it ends with one.
 type leaderStream struct {
 	api.Workers_AttachClient
 	*slowlink.Probe

@@ -56,7 +56,8 @@ func (c *Client) list(ctx context.Context, f Filter, brief bool, fn func(*api.Ta
 	return nil
 }
 
-// listIndexed lists tasks with searches. It waits for an incomplete index only if the filter needs it.
+// listIndexed lists tasks with searches. It waits for an incomplete index only if the filter needs
+// it.
 func (c *Client) listIndexed(ctx context.Context, f Filter, brief bool, fn func(*api.Task) bool) error {
 	mode := searchWhole
 	if brief {

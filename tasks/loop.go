@@ -17,8 +17,8 @@ type Loop struct {
 	ID         string
 	Namespaces []string
 	Work       string // the beginning of its code, or its method
-	// State is Running, Succeeded, Failed or Cancelled. A cancelled loop has stopped between two rounds,
-	// and can continue unless it was undone.
+	// State is Running, Succeeded, Failed or Cancelled. A cancelled loop has stopped between two
+	// rounds, and can continue unless it was undone.
 	State            State
 	Rounds, Done     int    // requested and completed rounds
 	Stopping         bool   // it stops after the current round
@@ -28,14 +28,15 @@ type Loop struct {
 	Started, Changed time.Time
 	// Failed has up to 100 failed or cancelled parts and messages, each with a *TaskError.
 	Failed []*NamespaceError
-	// Steerable means that the loop runs, and that other work in its namespaces waits for the end of a round. Steering
-	// has a sentence for each of the last 8 changes by such work, with the variables and the round.
+	// Steerable means that the loop runs, and that other work in its namespaces waits for the end
+	// of a round. Steering has a sentence for each of the last 8 changes by such work, with the
+	// variables and the round.
 	Steerable bool
 	Steering  []string
 	// RoundWarnings has the first occurrence of each warning of the loop's tasks.
 	RoundWarnings []string
-	// Value is the newest value of the first namespace's part, or empty. It is JSON, unless it is cut
-	// after 100 bytes or JSON cannot represent it. See also Client.LoopValues.
+	// Value is the newest value of the first namespace's part, or empty. It is JSON, unless it is
+	// cut after 100 bytes or JSON cannot represent it. See also Client.LoopValues.
 	Value      string
 	ValueRound int
 	// KeepFiles is as in Task. FileBytes is the size of the files that the farm keeps for
@@ -49,8 +50,8 @@ type Loop struct {
 	// FailedRound is the round in which a failed loop has failed, and otherwise 0.
 	FailedRound int
 
-	// The other fields are zero for a loop that can only store after each task. Otherwise Done counts
-	// only the stored rounds, which the namespaces show.
+	// The other fields are zero for a loop that can only store after each task. Otherwise Done
+	// counts only the stored rounds, which the namespaces show.
 
 	StoreEvery         time.Duration // the present interval
 	HasDefaultInterval bool          // StepOptions.StoreEvery was 0
@@ -110,8 +111,9 @@ func (c *Client) findLoop(ctx context.Context, id string, details bool) (*api.St
 	return x, err
 }
 
-// Loops returns the loops that run, have failed, or were stopped in the last 7 days, the oldest first.
-// They lack Failed, the warnings, the value and the figures of files. If their groups have several MiB, the older ones also lack their namespaces.
+// Loops returns the loops that run, have failed, or were stopped in the last 7 days, the oldest
+// first. They lack Failed, the warnings, the value and the figures of files. If their groups have
+// several MiB, the older ones also lack their namespaces.
 func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{}}}, false)
 	for _, x := range r.GetLoops().GetLoops() {
@@ -120,10 +122,10 @@ func (c *Client) Loops(ctx context.Context) (list []*Loop, err error) {
 	return list, err
 }
 
-// FinishedLoops returns the loops that have left Loops, and whose output, values or files the farm still
-// keeps. It returns at most 100, first those with the most files, and then those with the most output.
-// They lack Failed, the warnings and the value. DropLoop frees their space. Loops that have ended below
-// feature level 11 appear only if they have files.
+// FinishedLoops returns the loops that have left Loops, and whose output, values or files the farm
+// still keeps. It returns at most 100, first those with the most files, and then those with the
+// most output. They lack Failed, the warnings and the value. DropLoop frees their space. Loops that
+// have ended below feature level 11 appear only if they have files.
 func (c *Client) FinishedLoops(ctx context.Context) (list []*Loop, err error) {
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListLoops{ListLoops: &api.ListLoops{Finished: true}}}, false)
 	for _, x := range r.GetLoops().GetFinished() {
@@ -133,7 +135,8 @@ func (c *Client) FinishedLoops(ctx context.Context) (list []*Loop, err error) {
 }
 
 // WaitLoop waits until a loop has succeeded, failed or stopped, and returns it with its Err. After
-// another error it returns the last known state, or nil. watch receives the progress, and can be nil.
+// another error it returns the last known state, or nil. watch receives the progress, and can be
+// nil.
 func (c *Client) WaitLoop(ctx context.Context, id string, watch func(*Loop)) (*Loop, error) {
 	x, err := c.findLoop(ctx, id, true)
 	if err != nil {
@@ -144,7 +147,8 @@ func (c *Client) WaitLoop(ctx context.Context, id string, watch func(*Loop)) (*L
 	return l, cmp.Or(err, l.Err())
 }
 
-// awaitLoop follows a loop from a state with details. It returns the last known state, also with an error.
+// awaitLoop follows a loop from a state with details. It returns the last known state, also with an
+// error.
 func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) (*api.Step, error) {
 	for began := time.Now(); State(x.State) == Running; {
 		if watch != nil {
@@ -166,8 +170,8 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 	return x, nil
 }
 
-// DropLoop removes a loop with its waiting and failed tasks. The namespaces stay as they are, and keep
-// the receipts of its rounds. The error is ErrConflict while a task of the loop runs.
+// DropLoop removes a loop with its waiting and failed tasks. The namespaces stay as they are, and
+// keep the receipts of its rounds. The error is ErrConflict while a task of the loop runs.
 func (c *Client) DropLoop(ctx context.Context, id string) error {
 	_, err := c.changeLoop(ctx, id, api.ChangeStep_REMOVE)
 	return err
@@ -217,7 +221,8 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	return report, cmp.Or(report.Loop.Err(), err)
 }
 
-// awaitCatchUp waits while a loop repeats the rounds before its failure. Only then can it be resumed.
+// awaitCatchUp waits while a loop repeats the rounds before its failure. Only then can it be
+// resumed.
 func (c *Client) awaitCatchUp(ctx context.Context, id string) error {
 	catchesUp := func() bool {
 		x, _ := c.findStep(ctx, id, false) // the next request has the better error
@@ -295,8 +300,9 @@ func loopNotices(x *api.Step) []string {
 	return []string{fmt.Sprintf(text, x.Id, x.Done, warning.Date(unixTime(cmp.Or(x.RanAt, x.Active))))}
 }
 
-// deliverRound passes on the parts of the last round of a loop that has succeeded, or its failed parts.
-// If only some results are left, that is an error, unless the user has accepted the present state.
+// deliverRound passes on the parts of the last round of a loop that has succeeded, or its failed
+// parts. If only some results are left, that is an error, unless the user has accepted the present
+// state.
 func (c *Client) deliverRound(ctx context.Context, x *api.Step, isResumed bool, result func(string, *Info, error)) (err error) {
 	var parts []*stepPart
 	for i, id := range x.Tasks {

@@ -18,11 +18,11 @@ import (
 // LoopFiles writes the files that the parts and messages of a loop create. Create it with
 // Client.LoopFiles. It is not safe for concurrent use.
 type LoopFiles struct {
-	// Flat puts the files into the folder itself, and not into a folder for each namespace. It suits
-	// only a loop of one namespace.
+	// Flat puts the files into the folder itself, and not into a folder for each namespace. It
+	// suits only a loop of one namespace.
 	Flat bool
-	// MissingRound is above 0 if the folder can lack files of the rounds up to this one, because the
-	// farm had dropped them before Save asked.
+	// MissingRound is above 0 if the folder can lack files of the rounds up to this one, because
+	// the farm had dropped them before Save asked.
 	MissingRound int
 
 	c       *Client
@@ -60,7 +60,8 @@ func (f *LoopFiles) subfolder(namespace string) string {
 	return namespace
 }
 
-// Saved returns the number and the size of the files of a namespace that Save has written. Each name counts once.
+// Saved returns the number and the size of the files of a namespace that Save has written. Each
+// name counts once.
 func (f *LoopFiles) Saved(namespace string) (files, bytes int64) {
 	for _, size := range f.sizes[namespace] {
 		bytes += size
@@ -141,7 +142,8 @@ func (f *LoopFiles) savePages(ctx context.Context) error {
 	}
 }
 
-// examineGap finds out whether the folder has once received the files that have given way up to a round.
+// examineGap finds out whether the folder has once received the files that have given way up to a
+// round.
 func (f *LoopFiles) examineGap(ctx context.Context, round uint64) error {
 	x, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.memo.Next(), KnowsGaveWay: true})
 	if err != nil {
@@ -178,8 +180,8 @@ func (f *LoopFiles) readPage(ctx context.Context) (*api.Step, error) {
 	return x, nil
 }
 
-// reportReceived tells the farm that the folder has all bundles below next. An error loses nothing: the
-// farm keeps these files, and the next page repeats the report.
+// reportReceived tells the farm that the folder has all bundles below next. An error loses nothing:
+// the farm keeps these files, and the next page repeats the report.
 func (f *LoopFiles) reportReceived(ctx context.Context, page *api.LoopJournal) {
 	if len(page.Id) == 0 || f.next <= page.ReceivedBundles || f.isDenied {
 		return
@@ -244,7 +246,8 @@ func (f *LoopFiles) saveParts(ctx context.Context) error {
 	return nil
 }
 
-// write is deliver.FilesOfRounds for the folder of a namespace. A conflict is no error yet, because its file has arrived too.
+// write is deliver.FilesOfRounds for the folder of a namespace. A conflict is no error yet, because
+// its file has arrived too.
 func (f *LoopFiles) write(ctx context.Context, list []*api.LoopFiles, namespace string, written func([]bundle.Entry)) error {
 	err := deliver.FilesOfRounds(ctx, f.c.farm, list, f.Folder(namespace), written)
 	if !errors.Is(err, ErrFileConflict) {

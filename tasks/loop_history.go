@@ -37,8 +37,8 @@ type LoopOutputOptions struct {
 }
 
 // LoopOutput returns the output of a loop's parts and messages, in the order in which these tasks
-// have ended. The farm keeps only its end, and a note marks each gap. If the loop has already succeeded
-// or stopped, the standard output of dropped rounds is left out.
+// have ended. The farm keeps only its end, and a note marks each gap. If the loop has already
+// succeeded or stopped, the standard output of dropped rounds is left out.
 func (c *Client) LoopOutput(ctx context.Context, id string, o LoopOutputOptions) iter.Seq2[LoopText, error] {
 	return func(yield func(LoopText, error) bool) {
 		err := c.readOutput(ctx, id, o, func(t LoopText) bool { return yield(t, nil) })
@@ -87,8 +87,8 @@ func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions,
 	}
 }
 
-// maxOutputPages ends the reading of a loop that prints faster than the client reads. So many answers
-// hold much more than the farm keeps.
+// maxOutputPages ends the reading of a loop that prints faster than the client reads. So many
+// answers hold much more than the farm keeps.
 const maxOutputPages = 16
 
 // extendOutput appends the following pages to a page. It stops before a gap.
@@ -150,8 +150,9 @@ type LoopValue struct {
 	Value float64
 }
 
-// LoopValues returns the values of the first namespace's part, as far as they are numbers. It returns
-// at most 1,000 evenly spaced rounds and the newest one, and none that has run below feature level 10.
+// LoopValues returns the values of the first namespace's part, as far as they are numbers. It
+// returns at most 1,000 evenly spaced rounds and the newest one, and none that has run below
+// feature level 10.
 func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue, err error) {
 	x, err := c.readLoopHistory(ctx, id, &api.JournalQuery{Series: true})
 	for i, round := range x.GetJournal().GetSeriesRounds() {
@@ -170,8 +171,8 @@ func (c *Client) readLoopHistory(ctx context.Context, id string, q *api.JournalQ
 	return r.GetStep(), err
 }
 
-// RetryLoop continues a stopped or failed loop with its own code and options, and does not wait for its end. Only
-// the token that has started the loop can do that.
+// RetryLoop continues a stopped or failed loop with its own code and options, and does not wait for
+// its end. Only the token that has started the loop can do that.
 func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
 	if err := c.awaitCatchUp(ctx, id); err != nil {
 		return nil, err

@@ -12,9 +12,10 @@ import (
 	"farm/internal/work/warning"
 )
 
-// Whoever stops a loop wants to read its namespaces next, so a command waits until the loop has stored
-// its last round. But that round may never end. The wait therefore lasts only as long as the round should
-// take, judging by the rounds before it. It begins anew whenever the loop shows progress.
+// Whoever stops a loop wants to read its namespaces next, so a command waits until the loop has
+// stored its last round. But that round may never end. The wait therefore lasts only as long as the
+// round should take, judging by the rounds before it. It begins anew whenever the loop shows
+// progress.
 const (
 	// stopTimeout is the time for which a stop waits beyond twice the duration of a recent round.
 	stopTimeout = 10 * time.Second
@@ -24,12 +25,13 @@ const (
 	silentStopWait = 3 * time.Second
 )
 
-// StopLoop lets a loop begin no further round, and does not wait for the current one; WaitLoop does. The
-// same call of View.Step continues the loop. A loop for which the farm has no suitable worker stops at once.
+// StopLoop lets a loop begin no further round, and does not wait for the current one; WaitLoop
+// does. The same call of View.Step continues the loop. A loop for which the farm has no suitable
+// worker stops at once.
 //
-// If the loop is already Stopping, StopLoop cancels the tasks of its round, so that also an endless round
-// ends. The earlier rounds stay. If some results of the cancelled round are already stored, the loop then
-// counts as failed, and RetryLoop completes that round.
+// If the loop is already Stopping, StopLoop cancels the tasks of its round, so that also an endless
+// round ends. The earlier rounds stay. If some results of the cancelled round are already stored,
+// the loop then counts as failed, and RetryLoop completes that round.
 func (c *Client) StopLoop(ctx context.Context, id string) (*Loop, error) {
 	x, err := c.findLoop(ctx, id, false)
 	if err != nil {
@@ -55,16 +57,18 @@ func (c *Client) StopLoop(ctx context.Context, id string) (*Loop, error) {
 	return newLoop(x), nil
 }
 
-// stopsLoop reports whether the end of a context stops the loop. Like a job, a loop outlives a client
-// that is only told to end.
+// stopsLoop reports whether the end of a context stops the loop. Like a job, a loop outlives a
+// client that is only told to end.
 func (o *StepOptions) stopsLoop(ctx context.Context) bool {
 	return o.Cancel && ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrDetached)
 }
 
-// interruptLoop stops a loop after the end of ctx, and waits for its round and its store. It returns the
-// last known state, or nil. It never cuts the round, even if somebody else has stopped the loop before.
+// interruptLoop stops a loop after the end of ctx, and waits for its round and its store. It
+// returns the last known state, or nil. It never cuts the round, even if somebody else has stopped
+// the loop before.
 //
-// A client whose farm ends with it waits without a limit, because the rounds since the last store would be lost.
+// A client whose farm ends with it waits without a limit, because the rounds since the last store
+// would be lost.
 func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)) *api.Step {
 	late := context.WithoutCancel(ctx)
 	request, done := context.WithTimeout(late, cancelTime)

@@ -50,7 +50,8 @@ func TestStopWaitsForAsLongAsTheRoundShouldTake(t *testing.T) {
 	}
 }
 
-// interruptHeat runs the loop of a storingNode until its first progress, like a command that gets Ctrl-C.
+// interruptHeat runs the loop of a storingNode until its first progress, like a command that gets
+// Ctrl-C.
 func interruptHeat(ctx context.Context, t *testing.T, c *Client) *Loop {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

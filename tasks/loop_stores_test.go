@@ -14,7 +14,8 @@ import (
 	"farm/tasks/internal/fake"
 )
 
-// storingNode has one loop. After a stop, its round takes the time round, and its store the time store.
+// storingNode has one loop. After a stop, its round takes the time round, and its store the time
+// store.
 type storingNode struct {
 	round, store time.Duration
 	roundTime    time.Duration // of the rounds before

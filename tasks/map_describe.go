@@ -13,7 +13,8 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// describe is the first stage of a job: it translates the map for the others. Package internal/job has them in order.
+// describe is the first stage of a job: it translates the map for the others. Package internal/job
+// has them in order.
 func (r *MapRun) describe() *describe.Map {
 	s := &r.spec
 	m := &describe.Map{

@@ -7,8 +7,9 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// beginFold lets the farm execute the program in the fold's namespace, so that its variables have their initial
-// values. If the map continues an earlier one with the same ID, beginFold changes nothing. It is describe.Map.BeginFold.
+// beginFold lets the farm execute the program in the fold's namespace, so that its variables have
+// their initial values. If the map continues an earlier one with the same ID, beginFold changes
+// nothing. It is describe.Map.BeginFold.
 func (r *MapRun) beginFold(ctx context.Context, source string) (isNew bool, err error) {
 	s := &r.spec
 	resets := !s.Continue && (source != "" || len(s.Command) == 0)
@@ -45,12 +46,14 @@ func (r *MapRun) resetFold(ctx context.Context, source string) error {
 		}
 	}
 	begin := Task{ID: beginID(r.ID), Namespace: s.FoldNamespace, Source: source, Engine: engine, Args: s.Args, Files: s.cellFiles(), Timeout: s.Timeout}
-	// The job reports a failure. Nobody may advise a retry, which could reset the total of a later job.
+	// The job reports a failure. Nobody may advise a retry, which could reset the total of a later
+	// job.
 	_, err := r.c.Submit(taskopts.Awaited(ctx), begin)
 	return err
 }
 
-// dropFailedBegin removes an unsuccessful task that was to begin the fold of an earlier job with the map's ID. It would stop the new job.
+// dropFailedBegin removes an unsuccessful task that was to begin the fold of an earlier job with
+// the map's ID. It would stop the new job.
 func (r *MapRun) dropFailedBegin(ctx context.Context) {
 	if i, err := r.c.Get(ctx, beginID(r.ID)); err == nil && (i.State == Failed || i.State == Cancelled) {
 		_ = r.c.Drop(ctx, i.ID) // otherwise the job reports the failure

@@ -7,7 +7,8 @@ import (
 	"farm/tasks/internal/job/send"
 )
 
-// joinRunning gives a map with Here and without an ID of its own the ID of the running job that it repeats, if there is one.
+// joinRunning gives a map with Here and without an ID of its own the ID of the running job that it
+// repeats, if there is one.
 func (r *MapRun) joinRunning(ctx context.Context) error {
 	if !r.mayJoin || r.spec.Supplied != nil {
 		return nil

@@ -11,7 +11,8 @@ import (
 	"farm/tasks/internal/job/check"
 )
 
-// Inputs yields the inputs of the map. Those of a map with From come from its first earlier job. An error is the last element.
+// Inputs yields the inputs of the map. Those of a map with From come from its first earlier job. An
+// error is the last element.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (r *MapRun) Inputs(ctx context.Context) iter.Seq2[json.RawMessage, error] {
@@ -22,9 +23,10 @@ func (r *MapRun) Inputs(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return inputs
 }
 
-// FirstCause returns the reason why a stage of a pipeline has skipped the input at a position: the first job in which
-// something went wrong, and the input that has failed or was cancelled there. cause is nil if that job has ended without a
-// success for another reason. The error is ErrNotFound if the earlier jobs have no failure any more, as after a retry.
+// FirstCause returns the reason why a stage of a pipeline has skipped the input at a position: the
+// first job in which something went wrong, and the input that has failed or was cancelled there.
+// cause is nil if that job has ended without a success for another reason. The error is ErrNotFound
+// if the earlier jobs have no failure any more, as after a retry.
 func (h *JobHandle) FirstCause(ctx context.Context, position uint64) (job string, cause *InputError, err error) {
 	stage, err := h.Get(ctx)
 	if err != nil {
@@ -52,8 +54,9 @@ func (h *JobHandle) FirstCause(ctx context.Context, position uint64) (job string
 	return "", nil, fmt.Errorf("%w: no earlier job of job %s has a failure", ErrNotFound, h.ID)
 }
 
-// firstFailure returns the wanted failure that explains most, or nil. An input that has failed by itself comes before a
-// skipped one, and that before a cancelled one, because one failure can cancel the rest of its job.
+// firstFailure returns the wanted failure that explains most, or nil. An input that has failed by
+// itself comes before a skipped one, and that before a cancelled one, because one failure can
+// cancel the rest of its job.
 func (h *JobHandle) firstFailure(ctx context.Context, wanted func(*InputError) bool) (first *InputError, err error) {
 	rank := func(e *InputError) []uint64 {
 		switch {

@@ -14,7 +14,8 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// maxPlainArguments is the greatest size of the arguments that travel in the request itself, in bytes.
+// maxPlainArguments is the greatest size of the arguments that travel in the request itself, in
+// bytes.
 const maxPlainArguments = 128 << 10
 
 // arguments are the encoded arguments of a method.
@@ -23,37 +24,39 @@ type arguments struct {
 	large *payload.Parcel // travels instead of plain, unless it is nil
 }
 
-// Method returns a task that calls a deployed method, such as "Account.Deposit". Set Task.Namespace and further options,
-// or pass the task to View.Run or CallEach. The arguments and the result travel as for [Program.Method]. [Method1] lets the
-// compiler check the name and the types.
+// Method returns a task that calls a deployed method, such as "Account.Deposit". Set Task.Namespace
+// and further options, or pass the task to View.Run or CallEach. The arguments and the result
+// travel as for [Program.Method]. [Method1] lets the compiler check the name and the types.
 //
 //	t := tasks.Method("Account.Deposit", 100)
 //	t.Namespace = "acct-7"
 //	info, err := c.Run(ctx, t)
 //
-// The farm refuses the task with ErrNotFound unless the namespace has a deployment with this method. If the method returns
-// an error, the task fails with a *TaskError of the kind "error", whose Message is the text of that error.
+// The farm refuses the task with ErrNotFound unless the namespace has a deployment with this
+// method. If the method returns an error, the task fails with a *TaskError of the kind "error",
+// whose Message is the text of that error.
 func Method(name string, args ...any) Task {
 	t := Task{Call: name}
 	t.arguments, t.invalid = encodeArguments(args)
 	return t
 }
 
-// callsDeployment reports whether the task names a method, and leaves the code to the deployment of its namespace.
+// callsDeployment reports whether the task names a method, and leaves the code to the deployment of
+// its namespace.
 func (t *Task) callsDeployment() bool {
 	hasOtherCode := t.Source != "" || t.Handler != "" || len(t.Command) > 0
 	needsNamespace := t.Namespace != "" || t.arguments != nil // addMethod explains a missing namespace, and refuses a job
 	return t.Program == nil && kinds.CallsMethod(kinds.Target{Call: t.Call, HasOtherCode: hasOtherCode, InNamespace: needsNamespace})
 }
 
-// Method returns a task that calls a method of the program, such as "Shard.Assign". Each field of the receiver is a
-// variable of the task's namespace, and a call that fails changes nothing. Set Task.Namespace and further options, or
-// pass the task to View.Run or CallEach:
+// Method returns a task that calls a method of the program, such as "Shard.Assign". Each field of
+// the receiver is a variable of the task's namespace, and a call that fails changes nothing. Set
+// Task.Namespace and further options, or pass the task to View.Run or CallEach:
 //
 //	sums, err := tasks.CallEach[model.Sums](ctx, view, program.Method("Shard.Assign", centres))
 //
-// Method copies the arguments, which can have 64 MiB together. They and the result travel exactly, with unexported fields
-// and without JSON. The submission reports an argument that cannot travel.
+// Method copies the arguments, which can have 64 MiB together. They and the result travel exactly,
+// with unexported fields and without JSON. The submission reports an argument that cannot travel.
 func (p *Program) Method(name string, args ...any) Task {
 	t := Method(name, args...)
 	t.Program = p
@@ -110,7 +113,8 @@ func (t *Task) addMethod(s *api.Submit) error {
 	return kinds.CheckMethod(t.Call, t.Job, len(t.Inputs))
 }
 
-// inlineArguments lets large arguments travel in the request itself, because a subtask has no attachments.
+// inlineArguments lets large arguments travel in the request itself, because a subtask has no
+// attachments.
 func (t *Task) inlineArguments() error {
 	switch a := t.arguments; {
 	case a == nil || a.large == nil:
@@ -139,7 +143,8 @@ func (i *Info) decodeExactly(to any) error {
 	return nil
 }
 
-// CallEach is like View.Run, but returns the results, in the order of the view. After an error there are none.
+// CallEach is like View.Run, but returns the results, in the order of the view. After an error
+// there are none.
 func CallEach[Out any](ctx context.Context, v *View, t Task) ([]Out, error) {
 	infos, err := v.Run(ctx, t)
 	if err != nil {

@@ -14,8 +14,9 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// Go cannot infer type arguments from several shapes of a function, but it can check a function against them. So a
-// declaration names the types, and each number of parameters has a union of its eight shapes.
+// Go cannot infer type arguments from several shapes of a function, but it can check a function
+// against them. So a declaration names the types, and each number of parameters has a union of its
+// eight shapes.
 
 type method0[T, Out any] interface {
 	func(*T) | func(*T) error | func(*T) Out | func(*T) (Out, error) |
@@ -39,18 +40,20 @@ type method3[T, A, B, C, Out any] interface {
 		func(*T, context.Context, A, B, C) Out | func(*T, context.Context, A, B, C) (Out, error)
 }
 
-// Method1 declares a deployed method with one parameter, so that a wrong name, argument or result does not compile. It
-// returns the function that describes a call in a namespace.
+// Method1 declares a deployed method with one parameter, so that a wrong name, argument or result
+// does not compile. It returns the function that describes a call in a namespace.
 //
 //	var Deposit = tasks.Method1[bank.Account, int, int]((*bank.Account).Deposit, tasks.Task{})
 //
 //	balance, err := Deposit("acct-7", 100).Call(ctx, c)
 //
-// The type arguments are the receiver, the parameter and the result. They leave out a first context.Context and a final
-// error of the method. The result of a method without one is struct{}. The options apply to each call, as for [Declare].
+// The type arguments are the receiver, the parameter and the result. They leave out a first
+// context.Context and a final error of the method. The result of a method without one is struct{}.
+// The options apply to each call, as for [Declare].
 //
-// Method1 panics if the function is not an exported method that T declares itself, if the method lacks the result Out,
-// or if the options have an ID, a Namespace or work of their own. Call a variadic method, or one with more than three parameters, with [Method].
+// Method1 panics if the function is not an exported method that T declares itself, if the method
+// lacks the result Out, or if the options have an ID, a Namespace or work of their own. Call a
+// variadic method, or one with more than three parameters, with [Method].
 func Method1[T, A, Out any, F method1[T, A, Out]](method F, options Task) func(namespace string, a A) MethodCall[Out] {
 	d := declareMethod(method, 1, reflect.TypeFor[Out](), options)
 	return func(namespace string, a A) MethodCall[Out] { return MethodCall[Out]{d.call(namespace, a)} }
@@ -76,34 +79,40 @@ func Method3[T, A, B, C, Out any, F method3[T, A, B, C, Out]](method F, options 
 	}
 }
 
-// MethodCall is a call of a deployed method that has not been submitted. It has copies of its arguments, and never changes.
-// See [Method1].
+// MethodCall is a call of a deployed method that has not been submitted. It has copies of its
+// arguments, and never changes. See [Method1].
 type MethodCall[Out any] struct{ task Task }
 
-// With returns a copy of the call with further options, like [Handler.With]. An ID makes the call repeatable.
+// With returns a copy of the call with further options, like [Handler.With]. An ID makes the call
+// repeatable.
 //
 //	task, err := Deposit("acct-7", 100).With(tasks.Task{ID: "wage-17"}).Submit(ctx, c)
 func (m MethodCall[Out]) With(options Task) MethodCall[Out] {
 	return MethodCall[Out]{m.task.withCallOptions(options)}
 }
 
-// Task returns the task of the call, for [Attempt.Submit], [Schedule].Task or [Client.SubmitMany]. With the namespace "" it
-// suits [View.Run] and [CallEach]. If an argument cannot travel, the call that gets the task returns ErrInvalid.
+// Task returns the task of the call, for [Attempt.Submit], [Schedule].Task or [Client.SubmitMany].
+// With the namespace "" it suits [View.Run] and [CallEach]. If an argument cannot travel, the call
+// that gets the task returns ErrInvalid.
 func (m MethodCall[Out]) Task() Task { return m.task }
 
-// Submit submits the call, like [Client.Submit]. The function [Result] returns its result. The call counts as detached,
-// so an error of its method is a problem in the status of the farm. See [Unconfirmed].
+// Submit submits the call, like [Client.Submit]. The function [Result] returns its result. The call
+// counts as detached, so an error of its method is a problem in the status of the farm. See
+// [Unconfirmed].
 func (m MethodCall[Out]) Submit(ctx context.Context, c *Client) (*Submitted, error) {
 	return c.Submit(ctx, m.task)
 }
 
-// Call submits the call, waits until it has ended, and returns its result. If the task failed or was cancelled, the error is
-// a *TaskError. It has the kind "error" if the method has returned one, and then its Message is the text of that error.
+// Call submits the call, waits until it has ended, and returns its result. If the task failed or
+// was cancelled, the error is a *TaskError. It has the kind "error" if the method has returned one,
+// and then its Message is the text of that error.
 //
-// If the result of the deployed version does not fit Out, Call returns an error, although the call has taken effect.
+// If the result of the deployed version does not fit Out, Call returns an error, although the call
+// has taken effect.
 //
-// If another task holds the unique key, Call waits for that task. It returns that task's result only if both call the same
-// method in the same namespace with the same arguments of at most 128 KiB, and otherwise ErrConflict.
+// If another task holds the unique key, Call waits for that task. It returns that task's result
+// only if both call the same method in the same namespace with the same arguments of at most 128
+// KiB, and otherwise ErrConflict.
 func (m MethodCall[Out]) Call(ctx context.Context, c *Client) (out Out, err error) {
 	err = c.callMethod(ctx, m.task, &out)
 	return out, err
@@ -135,7 +144,8 @@ func decodeMethodResult(info *Info, method string, out any) error {
 	return nil
 }
 
-// checkCallOfOwner returns ErrConflict unless the task that holds the unique key of t makes the same call.
+// checkCallOfOwner returns ErrConflict unless the task that holds the unique key of t makes the
+// same call.
 func (c *Client) checkCallOfOwner(ctx context.Context, t *Task, owner *Info) error {
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: owner.ID}}}, false)
 	if err != nil {
@@ -202,8 +212,8 @@ func (t *Task) checkOnlyOptions() error {
 	return nil
 }
 
-// methodName returns the name under which a program has the method of a method expression, such as Account.Deposit.
-// After an error it returns a description of the function.
+// methodName returns the name under which a program has the method of a method expression, such as
+// Account.Deposit. After an error it returns a description of the function.
 func methodName(function reflect.Value) (string, error) {
 	pointer := function.Type().In(0)
 	receiver := pointer.Elem()
@@ -227,15 +237,17 @@ func methodName(function reflect.Value) (string, error) {
 	return "of " + receiver.String(), fmt.Errorf("the function is not an exported method: write an expression such as (*%v).Name, and no closure", receiver)
 }
 
-// isGenerated reports whether the compiler has written a method, which it does for the methods of embedded fields.
+// isGenerated reports whether the compiler has written a method, which it does for the methods of
+// embedded fields.
 func isGenerated(m reflect.Method) bool {
 	entry := m.Func.Pointer()
 	file, _ := runtime.FuncForPC(entry).FileLine(entry)
 	return file == "<autogenerated>"
 }
 
-// checkShape returns an error if a program would read the parameters or results of a method differently than its declaration.
-// The unions accept any Out for a method without a result, and also a context as a parameter and an error as the result.
+// checkShape returns an error if a program would read the parameters or results of a method
+// differently than its declaration. The unions accept any Out for a method without a result, and
+// also a context as a parameter and an error as the result.
 func checkShape(method reflect.Type, parameters int, out reflect.Type) error {
 	takesContext := method.NumIn() > 1 && method.In(1) == reflect.TypeFor[context.Context]()
 	if takesContext && method.NumIn() == 1+parameters {

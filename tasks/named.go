@@ -11,9 +11,10 @@ import (
 	"farm/internal/work/warning"
 )
 
-// WithID returns a view for the setup of a program that may start again. Each variable that the view sets, as with
-// [Var.Push] and [Var.Scatter], is set only once under that ID, even if it has changed since. The same ID with another value
-// is ErrConflict. A call that is skipped says so with log/slog. A step of the view gets the ID, unless its task has one.
+// WithID returns a view for the setup of a program that may start again. Each variable that the
+// view sets, as with [Var.Push] and [Var.Scatter], is set only once under that ID, even if it has
+// changed since. The same ID with another value is ErrConflict. A call that is skipped says so with
+// log/slog. A step of the view gets the ID, unless its task has one.
 //
 // Each namespace remembers the ID for as long as it has the effect of the set.
 func (v *View) WithID(id string) *View {
@@ -22,7 +23,8 @@ func (v *View) WithID(id string) *View {
 	return &w
 }
 
-// WithID is like [View.WithID] for the variables of one namespace. It does not apply to tasks, or to SetJSONAsync.
+// WithID is like [View.WithID] for the variables of one namespace. It does not apply to tasks, or
+// to SetJSONAsync.
 func (n *Namespace) WithID(id string) *Namespace {
 	w := *n
 	w.id = id
@@ -37,9 +39,9 @@ func (n *Namespace) nameChange(q *api.SetKey, x *sentValue) {
 	q.Id = fmt.Sprintf("%s%.12x", q.Request, x.sum())
 }
 
-// gatherSets returns a context that collects the outcomes of a named set in one or several namespaces.
-// The caller must call tell after the last set, to print one notice for all of them. If ctx already
-// collects outcomes, tell does nothing, because the creator of ctx tells the user.
+// gatherSets returns a context that collects the outcomes of a named set in one or several
+// namespaces. The caller must call tell after the last set, to print one notice for all of them. If
+// ctx already collects outcomes, tell does nothing, because the creator of ctx tells the user.
 func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell func()) {
 	if id == "" || warning.NamedSetsOf(ctx) != nil {
 		return ctx, func() {}

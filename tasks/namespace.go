@@ -27,8 +27,8 @@ import (
 //	err := tasks.DeclareVar[[]float64]("prices").Set(ctx, n, []float64{2.5, 4})
 //	info, err := n.Exec(ctx, "prices[0] * 3") // info.Value is 7.5
 //
-// Read and write its variables with a [Var]. A program that does not know their Go types uses [Namespace.Variable] and
-// [Namespace.SetJSON].
+// Read and write its variables with a [Var]. A program that does not know their Go types uses
+// [Namespace.Variable] and [Namespace.SetJSON].
 type Namespace struct {
 	c        *Client
 	name     string
@@ -70,15 +70,17 @@ func (n *Namespace) Exec(ctx context.Context, source string) (*Info, error) {
 	return n.c.Run(ctx, Task{Namespace: n.name, Source: source})
 }
 
-// Set sets a variable to v. An existing variable keeps its type; if that cannot hold v, the error is ErrInvalid and
-// names the field. A new variable gets the type of the JSON of v if that type holds it, so cells see a struct as a map.
-// Use a [Var] to keep the Go type.
+// Set sets a variable to v. An existing variable keeps its type; if that cannot hold v, the error
+// is ErrInvalid and names the field. A new variable gets the type of the JSON of v if that type
+// holds it, so cells see a struct as a map. Use a [Var] to keep the Go type.
 //
-// Each reader of the variable sees all that is stored. So the error is also ErrInvalid if an unexported field of your own types
-// has data: use a Var to store that field, or the tag `farm:"-"` to leave it out. The types of libraries keep their fields.
+// Each reader of the variable sees all that is stored. So the error is also ErrInvalid if an
+// unexported field of your own types has data: use a Var to store that field, or the tag `farm:"-"`
+// to leave it out. The types of libraries keep their fields.
 //
-// Get into the same type returns an equal value, with NaN and any bytes in strings. The JSON methods and tags of
-// a type define what is stored of it. Locks stay behind, and so do unexported functions, channels, files and connections.
+// Get into the same type returns an equal value, with NaN and any bytes in strings. The JSON
+// methods and tags of a type define what is stored of it. Locks stay behind, and so do unexported
+// functions, channels, files and connections.
 func (n *Namespace) Set(ctx context.Context, key string, v any) error {
 	return n.set(ctx, key, reflect.ValueOf(v), value.Loose)
 }
@@ -95,19 +97,21 @@ func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode v
 }
 
 // SetJSON sets a variable to a JSON value of at most MaxSetBytes. It waits for its turn among the
-// tasks of the namespace. Errors include ErrLimit, and ErrInvalid if the variable's type has no place for a key, if an
-// array has another length, or if the set would clear data about which the JSON says nothing, such as an unexported field.
+// tasks of the namespace. Errors include ErrLimit, and ErrInvalid if the variable's type has no
+// place for a key, if an array has another length, or if the set would clear data about which the
+// JSON says nothing, such as an unexported field.
 func (n *Namespace) SetJSON(ctx context.Context, key string, value json.RawMessage) error {
 	return n.setValue(ctx, key, &sentValue{data: value, strict: true}, &api.SetKey{})
 }
 
-// SetJSONData is SetJSON for the content of a data file. Like encoding/json, it ignores the keys that have no place.
+// SetJSONData is SetJSON for the content of a data file. Like encoding/json, it ignores the keys
+// that have no place.
 func (n *Namespace) SetJSONData(ctx context.Context, key string, value json.RawMessage) error {
 	return n.setValue(ctx, key, &sentValue{data: value}, &api.SetKey{})
 }
 
-// JSONSetter returns a function like [Namespace.SetJSON] for one value, which it converts and uploads only once for all
-// namespaces. With isData, the function is like [Namespace.SetJSONData].
+// JSONSetter returns a function like [Namespace.SetJSON] for one value, which it converts and
+// uploads only once for all namespaces. With isData, the function is like [Namespace.SetJSONData].
 //
 // It serves farm's own tools. Other programs have [Var.Push].
 func JSONSetter(value json.RawMessage, isData bool) func(ctx context.Context, n *Namespace, key string) error {
@@ -117,15 +121,16 @@ func JSONSetter(value json.RawMessage, isData bool) func(ctx context.Context, n 
 	}
 }
 
-// changeID returns the ID of a change. The farm does not compare the values of two changes with one ID, so the
-// ID depends on the value.
+// changeID returns the ID of a change. The farm does not compare the values of two changes with one
+// ID, so the ID depends on the value.
 func (n *Namespace) changeID(request, key string, x *sentValue) string {
 	return fmt.Sprintf("set-%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x", request, n.name, key, x.sum())))
 }
 
-// SetJSONAs is like SetJSON, but can be repeated after an error such as ErrUnavailable. request is any text that names this
-// change. While farm keeps the task of the first call, a repetition has no effect, even if the variable has changed since.
-// The same request with another key or value is ErrConflict.
+// SetJSONAs is like SetJSON, but can be repeated after an error such as ErrUnavailable. request is
+// any text that names this change. While farm keeps the task of the first call, a repetition has no
+// effect, even if the variable has changed since. The same request with another key or value is
+// ErrConflict.
 func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value json.RawMessage) error {
 	return n.setAs(ctx, request, key, &sentValue{data: value, strict: true})
 }
@@ -182,8 +187,8 @@ func (n *Namespace) setError(key string, err error) error {
 }
 
 // SetJSONAsync is like SetJSON, but does not wait. It is for programs with thousands of calls in
-// flight; see Client.RunAsync. Such calls can take effect in any order, so wait for done before you set the same variable
-// again. The value must fit into one request (MaxCall).
+// flight; see Client.RunAsync. Such calls can take effect in any order, so wait for done before you
+// set the same variable again. The value must fit into one request (MaxCall).
 func (n *Namespace) SetJSONAsync(ctx context.Context, key string, value json.RawMessage, done func(error)) error {
 	msg := &api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: NewID(), Namespace: n.name, Key: key, Json: value, Strict: true}}}
 	return n.async(ctx, msg, true, func(r *api.Reply, err error) {
@@ -194,7 +199,8 @@ func (n *Namespace) SetJSONAsync(ctx context.Context, key string, value json.Raw
 	})
 }
 
-// hasSucceeded reports whether a write has taken effect. It has no result, so its caller can save the cost of an Info.
+// hasSucceeded reports whether a write has taken effect. It has no result, so its caller can save
+// the cost of an Info.
 func hasSucceeded(r *api.Reply) bool { return State(r.GetTask().GetState()) == Succeeded }
 
 // VariableAsync is like Variable, but does not wait. It is for programs with thousands of calls in
@@ -218,14 +224,15 @@ func (n *Namespace) Delete(ctx context.Context, key string) error {
 }
 
 // Drop removes the namespace with its whole content, after the tasks that were submitted to it
-// before. The timers and messages that the namespace has sent to itself end with it. The error is ErrConflict
-// if others have set timers there, which would create it again, or if a loop runs in the namespace.
+// before. The timers and messages that the namespace has sent to itself end with it. The error is
+// ErrConflict if others have set timers there, which would create it again, or if a loop runs in
+// the namespace.
 func (n *Namespace) Drop(ctx context.Context) error {
 	return n.drop(ctx, false)
 }
 
-// DropWithTimers is like Drop, but the same commit also cancels the timers that others have set for the
-// namespace. The token must apply to all its timers.
+// DropWithTimers is like Drop, but the same commit also cancels the timers that others have set for
+// the namespace. The token must apply to all its timers.
 func (n *Namespace) DropWithTimers(ctx context.Context) error {
 	return n.drop(ctx, true)
 }
@@ -264,14 +271,16 @@ func (n *Namespace) History(ctx context.Context) ([]NamespaceVersion, error) {
 
 // Restore sets the content of the namespace to an earlier version. It waits for its turn among the
 // tasks of the namespace, and creates a new version, so it can be undone in the same way. Errors
-// include ErrNotFound if farm does not have the version, and ErrConflict if a loop runs in the namespace.
+// include ErrNotFound if farm does not have the version, and ErrConflict if a loop runs in the
+// namespace.
 func (n *Namespace) Restore(ctx context.Context, version uint64) error {
 	return n.writeOrForget(ctx, "restore", &api.Call{Op: &api.Call_Restore{Restore: &api.RestoreNamespace{Id: NewID(), Namespace: n.name, Version: version}}})
 }
 
 // Fork copies the committed content of the namespace to a new namespace with the name to. Queued
-// and running tasks have no effect on the copy, and a member of a running loop is copied after a whole round. Fork logs a warning
-// if a loop has failed there. Errors include ErrConflict if the new name exists, ErrNotFound and ErrLimit.
+// and running tasks have no effect on the copy, and a member of a running loop is copied after a
+// whole round. Fork logs a warning if a loop has failed there. Errors include ErrConflict if the
+// new name exists, ErrNotFound and ErrLimit.
 func (n *Namespace) Fork(ctx context.Context, to string) error {
 	if err := n.check(); err != nil {
 		return err
@@ -289,9 +298,10 @@ type Contents struct {
 }
 
 // Export returns the whole content of the namespace, with the receipts of its named work. Errors
-// include ErrLimit if the small values are too many for one answer, and ErrConflict if the namespace kept changing.
-// The content has no timers, so Export logs a warning that names them. A member of a running loop has its content after a
-// whole round, and Export warns if a loop has failed there.
+// include ErrLimit if the small values are too many for one answer, and ErrConflict if the
+// namespace kept changing. The content has no timers, so Export logs a warning that names them. A
+// member of a running loop has its content after a whole round, and Export warns if a loop has
+// failed there.
 func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
 	n.warnOfUnfinishedLoop(ctx)
 	c, err := n.readContents(ctx, func(string) bool { return true })
@@ -311,7 +321,8 @@ func (n *Namespace) Import(ctx context.Context, items map[string][]byte) error {
 	return nil
 }
 
-// ImportWithTimers is like Import, but also creates timers, whose programs and arguments consist of the chunks.
+// ImportWithTimers is like Import, but also creates timers, whose programs and arguments consist of
+// the chunks.
 //
 // It serves farm's own tools. Other programs have RestoreNamespace in package backup.
 func (n *Namespace) ImportWithTimers(ctx context.Context, items map[string][]byte, timers []*api.RestoredTimer, chunks []chunk.Chunk) error {
@@ -381,7 +392,8 @@ func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {
 	return items, nil
 }
 
-// ItemsWith is like Items, but has the whole values of some variables. Its errors are those of Export.
+// ItemsWith is like Items, but has the whole values of some variables. Its errors are those of
+// Export.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) ItemsWith(ctx context.Context, variables ...string) (map[string][]byte, error) {
@@ -409,8 +421,8 @@ func (c *Client) Namespaces(ctx context.Context, pattern string) ([]*NamespaceIn
 	}
 }
 
-// NamespacePage is like Namespaces, but returns at most 1,000 of them. It continues at a cursor unless that is empty. next is
-// the cursor of the further namespaces, or empty if there are none.
+// NamespacePage is like Namespaces, but returns at most 1,000 of them. It continues at a cursor
+// unless that is empty. next is the cursor of the further namespaces, or empty if there are none.
 func (c *Client) NamespacePage(ctx context.Context, pattern, cursor string) (page []*NamespaceInfo, next string, err error) {
 	if !isOnePattern(pattern) {
 		if err := checkGroupFilter(pattern); err != nil {

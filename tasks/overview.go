@@ -25,8 +25,8 @@ type Overview struct {
 	OtherWaiting  int            // number of queued tasks in none of them
 	Indexing      bool           // see TaskPage
 
-	// Retrying groups the unfinished tasks by the cause of their last failed attempt. Task is any task of
-	// the group, and Newest is zero.
+	// Retrying groups the unfinished tasks by the cause of their last failed attempt. Task is any
+	// task of the group, and Newest is zero.
 	Retrying      []FailureGroup
 	RetryingTasks int // number of all such tasks
 
@@ -45,8 +45,8 @@ type QueueActivity struct {
 	// Succeeded and Failed count the tasks that ended in each of 60 intervals, the oldest first.
 	// Retried counts the failed attempts that did not end their task.
 	Succeeded, Failed, Retried []int
-	// Sleeping counts the queued tasks that wait for their start time, such as timers. They are no backlog.
-	// OldestDue and OldestDueTask are like Oldest and OldestTask without them.
+	// Sleeping counts the queued tasks that wait for their start time, such as timers. They are no
+	// backlog. OldestDue and OldestDueTask are like Oldest and OldestTask without them.
 	Sleeping      int
 	OldestDue     time.Time
 	OldestDueTask string

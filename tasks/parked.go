@@ -19,12 +19,12 @@ import (
 // again; a Deadline in the past no longer applies. The timer of an object keeps a
 // start time that has not come yet. Other delayed tasks run at once.
 //
-// If an unfinished task waits for its next attempt after a failure or a snooze, Retry ends that wait and
-// changes nothing else. It also ends each wait for a change of a namespace.
-// Retry has no effect on other unfinished tasks.
+// If an unfinished task waits for its next attempt after a failure or a snooze, Retry ends that
+// wait and changes nothing else. It also ends each wait for a change of a namespace. Retry has no
+// effect on other unfinished tasks.
 //
-// If the failure has dropped rounds of a loop with StoreEvery, the loop repeats them with new task IDs.
-// The result then has only the ID and the state: use WaitLoop.
+// If the failure has dropped rounds of a loop with StoreEvery, the loop repeats them with new task
+// IDs. The result then has only the ID and the state: use WaitLoop.
 //
 // Errors include ErrNotFound, and ErrConflict if the task succeeded, if a task in After failed, or
 // if farm no longer keeps something that the task needs.
@@ -38,12 +38,13 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 	return newInfo(r.GetTask()), nil
 }
 
-// Drop removes a failed or cancelled task before its retention period is over. It also removes a succeeded
-// task that has kept files, once its job has ended, which makes space for other files. Dropping a task that
-// does not exist has no effect. Errors include ErrConflict for any other task; Purge removes succeeded ones.
+// Drop removes a failed or cancelled task before its retention period is over. It also removes a
+// succeeded task that has kept files, once its job has ended, which makes space for other files.
+// Dropping a task that does not exist has no effect. Errors include ErrConflict for any other task;
+// Purge removes succeeded ones.
 //
-// A job keeps its results and can still retry its inputs. So its failed or cancelled task
-// leaves the lists and the problems, but keeps its ID until its job is removed, or until it expires.
+// A job keeps its results and can still retry its inputs. So its failed or cancelled task leaves
+// the lists and the problems, but keeps its ID until its job is removed, or until it expires.
 func (c *Client) Drop(ctx context.Context, id string) error {
 	before := c.taskForRemark(ctx, id)
 	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}, false); err != nil {
@@ -56,21 +57,21 @@ func (c *Client) Drop(ctx context.Context, id string) error {
 // RetryAll retries all failed tasks that match the filter or, if its State is Cancelled, all
 // cancelled ones. It ignores Filter.Limit, and leaves out the calls of tokens with RoleCall.
 //
-// It also leaves out each task with a caution that Filter.Accept lacks, and then ends with ErrConflict.
-// That does not apply to the tasks of jobs, to a unique key that no other task has used since, or to a
-// task that has only failed with a dependency that is retried too.
+// It also leaves out each task with a caution that Filter.Accept lacks, and then ends with
+// ErrConflict. That does not apply to the tasks of jobs, to a unique key that no other task has
+// used since, or to a task that has only failed with a dependency that is retried too.
 //
 //	for id, err := range c.RetryAll(ctx, tasks.Filter{Queue: "mail", Accept: []string{"late"}}) { … }
 //
 // It yields the ID of each task, with an error if farm refused that task. An element without an ID
-// is another error, and the last element. After a break or ErrUnavailable, call RetryAll again for the
-// rest.
+// is another error, and the last element. After a break or ErrUnavailable, call RetryAll again for
+// the rest.
 func (c *Client) RetryAll(ctx context.Context, f Filter) iter.Seq2[string, error] {
 	return c.RetryAllCounting(ctx, f, &RetriedAnswers{})
 }
 
-// DropAll removes the failed or cancelled tasks that match the filter or, if the filter's State is Succeeded, the succeeded
-// ones that have kept files. It yields the same elements as RetryAll.
+// DropAll removes the failed or cancelled tasks that match the filter or, if the filter's State is
+// Succeeded, the succeeded ones that have kept files. It yields the same elements as RetryAll.
 func (c *Client) DropAll(ctx context.Context, f Filter) iter.Seq2[string, error] {
 	if f.State != Succeeded {
 		return c.dropParked(ctx, f)
@@ -101,8 +102,8 @@ func (c *Client) CancelAll(ctx context.Context, f Filter) iter.Seq2[string, erro
 	}
 }
 
-// unfinished returns the IDs and sources of the unfinished tasks that match a filter. It lists queued tasks
-// before running ones, so it also finds tasks that start meanwhile.
+// unfinished returns the IDs and sources of the unfinished tasks that match a filter. It lists
+// queued tasks before running ones, so it also finds tasks that start meanwhile.
 func (c *Client) unfinished(ctx context.Context, f Filter) (ids []string, sources map[string]source.Source, err error) {
 	states := []State{Queued, Running}
 	switch f.State {
@@ -273,8 +274,8 @@ func dependenciesFirst(list []parkedTask) (ids []string) {
 	return ids
 }
 
-// sortMessages puts the messages in a list into the order in which they were sent. A message that has
-// failed a second time has ended after its successors, but must not follow them.
+// sortMessages puts the messages in a list into the order in which they were sent. A message that
+// has failed a second time has ended after its successors, but must not follow them.
 func sortMessages(list []parkedTask) {
 	var places []int
 	var messages []parkedTask

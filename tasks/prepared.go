@@ -14,13 +14,15 @@ import (
 	"farm/internal/value"
 )
 
-// The client makes the stored item of a large value itself, and only once for all namespaces that need the same form.
-// Package form explains the division of the work.
+// The client makes the stored item of a large value itself, and only once for all namespaces that
+// need the same form. Package form explains the division of the work.
 
 const (
-	// preparedLevel is the feature level from which every node answers with forms, and accepts long chunks.
+	// preparedLevel is the feature level from which every node answers with forms, and accepts long
+	// chunks.
 	preparedLevel = chunk.LongLevel
-	// maxForms is how often the client makes an item for one set, if other sets keep changing the variable's form.
+	// maxForms is how often the client makes an item for one set, if other sets keep changing the
+	// variable's form.
 	maxForms = 3
 )
 
@@ -31,7 +33,8 @@ type preparedItem struct {
 	upload
 }
 
-// otherFormError is the answer to a set whose item has an outdated form. The set has changed nothing.
+// otherFormError is the answer to a set whose item has an outdated form. The set has changed
+// nothing.
 type otherFormError struct{ form form.Form }
 
 func (otherFormError) Error() string { return "the type of the variable has changed" }
@@ -109,8 +112,8 @@ func (x *sentValue) prepare(f form.Form) (*preparedItem, error) {
 	return p, p.err
 }
 
-// setPrepared makes a set with an item that the client has made. It returns form.ErrNeedsLeader if there is no such item, and
-// has then changed nothing.
+// setPrepared makes a set with an item that the client has made. It returns form.ErrNeedsLeader if
+// there is no such item, and has then changed nothing.
 func (n *Namespace) setPrepared(ctx context.Context, x *sentValue, q *api.SetKey) error {
 	f, err := n.askForm(ctx, x, q)
 	if err != nil {

@@ -5,11 +5,11 @@ import (
 	"farm/internal/work/problem"
 )
 
-// Problem is a reason why work fails, has stopped or is about to stop. A token with patterns sees only the
-// problems of the nodes and of its own work.
+// Problem is a reason why work fails, has stopped or is about to stop. A token with patterns sees
+// only the problems of the nodes and of its own work.
 type Problem struct {
-	// Kind is node, disk, limit, stuck, paused, waiting, schedule, token, job, retrying or failed. Later
-	// versions can add kinds.
+	// Kind is node, disk, limit, stuck, paused, waiting, schedule, token, job, retrying or failed.
+	// Later versions can add kinds.
 	Kind    string
 	Subject string // identifies the problem among those of its kind for as long as it lasts
 	Message string

@@ -6,8 +6,8 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// Program is a compiled Go package, for Task.Program and Map.Program. Later changes of its folder do not
-// change it. It is safe for concurrent use, also with other clients, and needs no Close.
+// Program is a compiled Go package, for Task.Program and Map.Program. Later changes of its folder
+// do not change it. It is safe for concurrent use, also with other clients, and needs no Close.
 type Program struct{ built payload.Program }
 
 // payload returns the executables of the program, or nil if p is nil.

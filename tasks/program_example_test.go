@@ -9,7 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// Each picture travels to a worker, which calls Thumb with its path. The files that Thumb creates arrive in thumbs.
+// Each picture travels to a worker, which calls Thumb with its path. The files that Thumb creates
+// arrive in thumbs.
 func ExampleClient_Build() {
 	ctx := context.Background()
 	c, err := tasks.Connect(ctx)

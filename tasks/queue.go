@@ -14,10 +14,10 @@ import (
 // DefaultQueue is the queue of tasks that name none.
 const DefaultQueue = "default"
 
-// Unique is a unique key: only one task at a time can hold it, among all queues and handlers. Submitting another task
-// with the key returns the existing one, and creates none. Submitted.Duplicate, Info.Duplicate and
-// Info.DuplicateSubtasks report that. A call that waits for a result returns ErrConflict if the existing task has
-// another handler.
+// Unique is a unique key: only one task at a time can hold it, among all queues and handlers.
+// Submitting another task with the key returns the existing one, and creates none.
+// Submitted.Duplicate, Info.Duplicate and Info.DuplicateSubtasks report that. A call that waits for
+// a result returns ErrConflict if the existing task has another handler.
 type Unique struct {
 	Key string // 1 to 256 bytes; empty: no unique key
 	// While is how long the task holds the key. Empty: For if it is set, and otherwise
@@ -73,7 +73,8 @@ func (r Rate) String() string {
 	return fmt.Sprintf("%d/%v", r.Count, r.Per)
 }
 
-// ParseRate parses a rate such as "10/s", "100/m", "5/h", "1000/d" or "1/1m30s". "none" is no limit.
+// ParseRate parses a rate such as "10/s", "100/m", "5/h", "1000/d" or "1/1m30s". "none" is no
+// limit.
 func ParseRate(text string) (Rate, error) {
 	if text == "none" {
 		return Rate{}, nil
@@ -90,8 +91,8 @@ func ParseRate(text string) (Rate, error) {
 	return Rate{Count: n, Per: d}, nil
 }
 
-// maxQueueLimit is the highest concurrency, rate and burst. The client checks it too, because a request has
-// only 32 bits for these numbers.
+// maxQueueLimit is the highest concurrency, rate and burst. The client checks it too, because a
+// request has only 32 bits for these numbers.
 const maxQueueLimit = 1_000_000
 
 func (r *Rate) wire() *api.Rate {

@@ -14,24 +14,25 @@ import (
 // readGrace lets the leader report the timeout of a read first, because only it knows the reason.
 const readGrace = time.Second
 
-// ReadObject runs a deployed method as a read. The method needs the line //farm:read in its comment. It
-// sees every change that was acknowledged before it began, and nothing uncommitted. It does not
-// wait for the calls of a small object, writes no log entry and leaves no task, so the Info has no ID.
+// ReadObject runs a deployed method as a read. The method needs the line //farm:read in its
+// comment. It sees every change that was acknowledged before it began, and nothing uncommitted. It
+// does not wait for the calls of a small object, writes no log entry and leaves no task, so the
+// Info has no ID.
 //
 //	t := tasks.Method("Account.Total")
 //	t.Namespace = "acct-7"
 //	info, err := c.ReadObject(ctx, t)
 //
-// Task.Timeout includes all waits; it is 30 seconds by default, and at most 10 minutes. A read ignores
-// the options for queues, workers, retries and retention, so one declaration serves calls and reads.
-// It refuses an ID, Args, Grants, start times and dependencies.
+// Task.Timeout includes all waits; it is 30 seconds by default, and at most 10 minutes. A read
+// ignores the options for queues, workers, retries and retention, so one declaration serves calls
+// and reads. It refuses an ID, Args, Grants, start times and dependencies.
 //
-// When ctx ends, a method that has begun runs on until other work needs its place, so that it can fill
-// a cache. It ends at the latest a minute after its timeout.
+// When ctx ends, a method that has begun runs on until other work needs its place, so that it can
+// fill a cache. It ends at the latest a minute after its timeout.
 //
-// Errors include ErrNotFound for a missing object, ErrNoMethod, ErrConflict for a method without the
-// mark, ErrNoRoom and ErrTimeout. If the method fails, ReadObject returns the Info and a *TaskError, whose
-// kind is "not-allowed" if the method has changed a field or sent a message.
+// Errors include ErrNotFound for a missing object, ErrNoMethod, ErrConflict for a method without
+// the mark, ErrNoRoom and ErrTimeout. If the method fails, ReadObject returns the Info and a
+// *TaskError, whose kind is "not-allowed" if the method has changed a field or sent a message.
 func (c *Client) ReadObject(ctx context.Context, t Task) (*Info, error) {
 	q, err := t.readRequest()
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// receiptsItem is the key of the receipts in Contents.Items, as in package namespace. The farm has them beside the items.
+// receiptsItem is the key of the receipts in Contents.Items, as in package namespace. The farm has
+// them beside the items.
 const receiptsItem = "h/receipts"
 
 // withReceipts adds the receipts that begin in the answer with the items.

@@ -27,7 +27,8 @@ func (c *Client) removeSelected(ctx context.Context, change string, ids []string
 	return removed
 }
 
-// removeSucceeded removes the succeeded tasks that match a filter and a condition, the oldest first.
+// removeSucceeded removes the succeeded tasks that match a filter and a condition, the oldest
+// first.
 func (c *Client) removeSucceeded(ctx context.Context, change string, f Filter, wanted func(*api.Task) bool, yield func(string, error) bool) {
 	var ids []string
 	sources := map[string]source.Source{}
@@ -47,7 +48,8 @@ func (c *Client) removeSucceeded(ctx context.Context, change string, f Filter, w
 	warning.Tell(ctx, c.removeSelected(ctx, change, ids, sources, yield).Removal())
 }
 
-// remarkOnKeptFailures explains what remains of the failed or cancelled tasks of jobs after their removal.
+// remarkOnKeptFailures explains what remains of the failed or cancelled tasks of jobs after their
+// removal.
 func remarkOnKeptFailures(ctx context.Context) {
 	warning.Tell(ctx, "a job keeps the inputs and results of its removed failures until they expire or the job is removed; "+
 		"a new task with the same ID replaces one that is no batch or fold")
@@ -64,8 +66,8 @@ func (c *Client) remarkOnRemoved(ctx context.Context, t *api.Task) {
 // maxNamedMessages is the number of failed messages that the removal of a namespace names.
 const maxNamedMessages = 5
 
-// messageSources has the sources of the tasks that another task can send to a namespace, and that can
-// outlast it. The filter for timers includes the named ones.
+// messageSources has the sources of the tasks that another task can send to a namespace, and that
+// can outlast it. The filter for timers includes the named ones.
 var messageSources = []source.Source{source.Message, source.Request, source.Reply, source.Timer, source.Delayed, source.Job}
 
 // remarkOnFailedMessages names the failed messages to namespaces that have just been removed. An
@@ -91,11 +93,11 @@ func (c *Client) remarkOnFailedMessages(ctx context.Context, namespaces []string
 	}
 }
 
-// listFailedMessages calls fn for the failed messages to some namespaces. It can pass further failed
-// tasks, and a task twice.
+// listFailedMessages calls fn for the failed messages to some namespaces. It can pass further
+// failed tasks, and a task twice.
 //
-// It asks only the index, which finds these tasks by their source. A list from the records would read
-// the finished tasks of the whole farm.
+// It asks only the index, which finds these tasks by their source. A list from the records would
+// read the finished tasks of the whole farm.
 func (c *Client) listFailedMessages(ctx context.Context, namespaces []string, fn func(*api.Task) bool) error {
 	for part := range slices.Chunk(namespaces, group.MaxNames) {
 		for _, from := range messageSources {

@@ -15,10 +15,11 @@ const (
 	maxConflicts = 3
 	// maxReserved is the number of namespaces that one transaction can use.
 	maxReserved = 1024
-	// renewEvery is the time between two renewals of a reservation. The farm ends one after five times that.
+	// renewEvery is the time between two renewals of a reservation. The farm ends one after five
+	// times that.
 	renewEvery = 2 * time.Second
-	// minHold is the time for which Update holds namespaces, in addition to twice the time that its function
-	// has needed. The limit frees a function that waits for a task in its own namespaces.
+	// minHold is the time for which Update holds namespaces, in addition to twice the time that its
+	// function has needed. The limit frees a function that waits for a task in its own namespaces.
 	minHold = 10 * time.Second
 )
 
@@ -32,8 +33,8 @@ type reservation struct {
 	committed atomic.Bool   // the commit has ended the reservation
 }
 
-// reserve waits until the client holds the namespaces, and keeps them for at most limit. It returns nil
-// if the reservation has ended while it waited.
+// reserve waits until the client holds the namespaces, and keeps them for at most limit. It returns
+// nil if the reservation has ended while it waited.
 func (c *Client) reserve(ctx context.Context, namespaces []string, limit time.Duration) (*reservation, error) {
 	return c.hold(ctx, &api.Commit{Id: NewID(), Reserve: namespaces}, limit)
 }

@@ -9,8 +9,8 @@ import (
 	"farm/internal/work/warning"
 )
 
-// HasRun reports whether the task, step or loop with an ID has taken effect in the namespace, so that
-// the farm would skip it. The ID of a set has the form ID=VARIABLE.
+// HasRun reports whether the task, step or loop with an ID has taken effect in the namespace, so
+// that the farm would skip it. The ID of a set has the form ID=VARIABLE.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) HasRun(ctx context.Context, id string) (bool, error) {

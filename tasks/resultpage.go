@@ -30,12 +30,13 @@ type InputResult struct {
 	Input    json.RawMessage
 	Value    json.RawMessage // nil if it has no result, or none that JSON can represent
 	Error    *TaskError      // reason why a finished input has no Value
-	// Stderr, StderrCut and StderrEnd are as in Info. ResultOptions.Stderr asks for them. MapRun.ResultsWith always
-	// sets them for commands.
+	// Stderr, StderrCut and StderrEnd are as in Info. ResultOptions.Stderr asks for them.
+	// MapRun.ResultsWith always sets them for commands.
 	Stderr    string
 	StderrCut bool
 	StderrEnd string
-	// StderrInputs is the number of inputs that have written Stderr together, or 0 if that is not known.
+	// StderrInputs is the number of inputs that have written Stderr together, or 0 if that is not
+	// known.
 	StderrInputs int
 	// CreatedBytes and Discarded are as in Info, for the task of the input.
 	CreatedBytes int64
@@ -44,7 +45,8 @@ type InputResult struct {
 	Notice string
 	// Conflicts are the created files that have not got their own names, see ResultOptions.OutDir.
 	Conflicts []FileConflict
-	// FailedFiles is the folder in ResultOptions.OutDir that has got the files of a failed input, or empty.
+	// FailedFiles is the folder in ResultOptions.OutDir that has got the files of a failed input,
+	// or empty.
 	FailedFiles string
 	// Joined is set for a task that has joined the job, see ResultOptions.Joined.
 	Joined bool
@@ -79,9 +81,10 @@ func parseResultCursor(text string) (x resultCursor, err error) {
 }
 
 // JobResultPage returns up to limit inputs of a map with their results; 0 means 100, at most 1000.
-// Unlike JobHandle.Results it does not wait. cursor is empty, or ResultPage.Next of the previous page.
-// Errors include ErrNotFound if farm no longer keeps the tasks, or no map created them. If only some
-// tasks are missing, the pages leave out their inputs, and that error follows the last page.
+// Unlike JobHandle.Results it does not wait. cursor is empty, or ResultPage.Next of the previous
+// page. Errors include ErrNotFound if farm no longer keeps the tasks, or no map created them. If
+// only some tasks are missing, the pages leave out their inputs, and that error follows the last
+// page.
 func (c *Client) JobResultPage(ctx context.Context, id, cursor string, limit int) (*ResultPage, error) {
 	job, err := c.JobHandle(id).Get(ctx)
 	if err != nil {
@@ -138,8 +141,8 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 	return page, nil
 }
 
-// tasksOfPage lists the tasks of a map from a cursor on. It moves the cursor behind a gap, and returns
-// the error for all gaps when no task is left.
+// tasksOfPage lists the tasks of a map from a cursor on. It moves the cursor behind a gap, and
+// returns the error for all gaps when no task is left.
 func (c *Client) tasksOfPage(ctx context.Context, job string, at *resultCursor, limit int) (*api.TaskList, error) {
 	for {
 		q := &api.ListMapTasks{Job: job, First: at.first, Inputs: wireLimit(at.skip + limit)}

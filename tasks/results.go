@@ -14,24 +14,28 @@ import (
 
 // ResultOptions configure MapRun.ResultsWith and Client.JobResultsWith.
 type ResultOptions struct {
-	// OutDir, if not empty, is the folder into which the files that each input has created are written,
-	// before its result is yielded. The files of joined tasks follow at the end. It implies Map.KeepFiles, unless
-	// the map has DiscardFiles. Each file appears as a whole. If the loop ends at a failed input, the files of
-	// later inputs are not written.
+	// OutDir, if not empty, is the folder into which the files that each input has created are
+	// written, before its result is yielded. The files of joined tasks follow at the end. It
+	// implies Map.KeepFiles, unless the map has DiscardFiles. Each file appears as a whole. If the
+	// loop ends at a failed input, the files of later inputs are not written.
 	//
-	// A file replaces an existing one only if its task has received that one, or if farm has written it and nobody has
-	// changed it since. Any other file with different content is a conflict, unless the context comes from WithOverwrite.
+	// A file replaces an existing one only if its task has received that one, or if farm has
+	// written it and nobody has changed it since. Any other file with different content is a
+	// conflict, unless the context comes from WithOverwrite.
 	//
-	// The first input that creates a name keeps it, and an equal file of a later one is the same file. A different
-	// one goes into ConflictFolder/input-POSITION, or ConflictFolder/task-ID for a joined task. Its result then
-	// has Conflicts, and the last element is ErrFileConflict. The files of Map.KeepFailedFiles go into FailedFolder.
+	// The first input that creates a name keeps it, and an equal file of a later one is the same
+	// file. A different one goes into ConflictFolder/input-POSITION, or ConflictFolder/task-ID for
+	// a joined task. Its result then has Conflicts, and the last element is ErrFileConflict. The
+	// files of Map.KeepFailedFiles go into FailedFolder.
 	OutDir string
-	// Joined also yields the tasks that other tasks have submitted into the job, after the inputs and after the
-	// end of the job. They have no Input and no Value. If they all succeed and keep no files, they can be left out.
+	// Joined also yields the tasks that other tasks have submitted into the job, after the inputs
+	// and after the end of the job. They have no Input and no Value. If they all succeed and keep
+	// no files, they can be left out.
 	Joined bool
 	// Stderr gives the first input of each task its standard error, as far as farm keeps it.
 	Stderr bool
-	// EachFile, instead of OutDir, gets each file that OutDir would have, for example to write an archive.
+	// EachFile, instead of OutDir, gets each file that OutDir would have, for example to write an
+	// archive.
 	EachFile FileReceiver
 }
 
@@ -41,8 +45,8 @@ type FileReceiver interface {
 	ReceiveFile(f CreatedFile, content io.Reader) error
 }
 
-// JobResultsWith is like JobHandle.Results, but yields each input together with its result or its failure. An
-// error concerns the whole job, and is the last element.
+// JobResultsWith is like JobHandle.Results, but yields each input together with its result or its
+// failure. An error concerns the whole job, and is the last element.
 func (c *Client) JobResultsWith(ctx context.Context, id string, o ResultOptions) iter.Seq2[InputResult, error] {
 	return func(yield func(InputResult, error) bool) {
 		if err := job.Results(ctx, c.farm, id, true, c.outputTo(o, yield)); err != nil {
@@ -51,7 +55,8 @@ func (c *Client) JobResultsWith(ctx context.Context, id string, o ResultOptions)
 	}
 }
 
-// Err returns the *InputError of an input that has ended without a Value, and nil for any other one.
+// Err returns the *InputError of an input that has ended without a Value, and nil for any other
+// one.
 func (x InputResult) Err() error {
 	if x.Error == nil {
 		return nil

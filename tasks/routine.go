@@ -63,8 +63,8 @@ func (e *routine) wakeAt(deadline time.Time) {
 	e.timer.Reset(time.Until(deadline))
 }
 
-// checkDeadline interrupts the current attempt if its time is over, and detaches it if its grace is over. The timer
-// may have fired for an earlier deadline. The caller must hold the lock.
+// checkDeadline interrupts the current attempt if its time is over, and detaches it if its grace is
+// over. The timer may have fired for an earlier deadline. The caller must hold the lock.
 func (r *runner) checkDeadline(e *routine) {
 	switch a := e.attempt; {
 	case a == nil || a.detached || time.Now().Before(e.deadline):
@@ -163,8 +163,8 @@ func (r *runner) endIdleRoutines(now time.Time) {
 	}
 }
 
-// Run implements agent.Service. When ctx ends, it ends the idle goroutines. Each other one ends after
-// its current attempt.
+// Run implements agent.Service. When ctx ends, it ends the idle goroutines. Each other one ends
+// after its current attempt.
 func (r *runner) Run(ctx context.Context) {
 	select {
 	case <-r.agent.Stopping():

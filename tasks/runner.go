@@ -19,8 +19,8 @@ import (
 const (
 	// maxSlotWait is how long an attempt waits for a slot before the worker returns it.
 	maxSlotWait = 100 * time.Millisecond
-	// expirySlack is how much earlier than the worker the farm can notice the deadline of a task. The worker counts the
-	// time from the arrival of the attempt.
+	// expirySlack is how much earlier than the worker the farm can notice the deadline of a task.
+	// The worker counts the time from the arrival of the attempt.
 	expirySlack = time.Second
 	// awayLeases is the number of leases after which a worker without a leader considers its
 	// attempts lost. An election and a new connection can take one lease.
@@ -210,7 +210,8 @@ func (r *runner) finish(a *assignment, out outcome) {
 	}
 }
 
-// Tick implements agent.Service. It sends progress, and looks for stuck handlers and idle goroutines.
+// Tick implements agent.Service. It sends progress, and looks for stuck handlers and idle
+// goroutines.
 func (r *runner) Tick(now time.Time) {
 	r.agent.Lock()
 	defer r.agent.Unlock()
@@ -227,15 +228,16 @@ func (r *runner) Tick(now time.Time) {
 	r.endIdleRoutines(now)
 }
 
-// checkSilence interrupts a handler that has been silent for too long. The caller must hold the lock.
+// checkSilence interrupts a handler that has been silent for too long. The caller must hold the
+// lock.
 func (r *runner) checkSilence(a *assignment, now time.Time) {
 	if limit := a.handler.maxSilence; limit > 0 && a.silence(now) > limit {
 		r.interrupt(a, ErrStuck)
 	}
 }
 
-// Interrupt implements agent.Interrupter. It ends the contexts of all handlers, except those for which the
-// farm still waits.
+// Interrupt implements agent.Interrupter. It ends the contexts of all handlers, except those for
+// which the farm still waits.
 func (r *runner) Interrupt(why agent.Reason) {
 	cause := ErrLost
 	if why == agent.DrainOver {

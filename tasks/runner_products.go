@@ -15,8 +15,8 @@ import (
 	"farm/internal/work/mapjob"
 )
 
-// stageInput describes the input of a handler, for the products of earlier jobs. The zero value belongs to a
-// handler that reads JSON itself, and gets the results as their jobs have stored them.
+// stageInput describes the input of a handler, for the products of earlier jobs. The zero value
+// belongs to a handler that reads JSON itself, and gets the results as their jobs have stored them.
 type stageInput struct {
 	parameter    func() *records.Type
 	checkNumbers func(json.RawMessage) error

@@ -165,8 +165,8 @@ func TestRevokedAttemptEnds(t *testing.T) {
 	})
 }
 
-// TestLostLease checks that a worker without a leader for two leases ends its attempts, and does not
-// report them to the next leader.
+// TestLostLease checks that a worker without a leader for two leases ends its attempts, and does
+// not report them to the next leader.
 func TestLostLease(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		mux := NewMux()

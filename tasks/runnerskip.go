@@ -74,7 +74,8 @@ func (r *runner) Skip(d time.Duration) {
 	}
 }
 
-// mayReturnSoon reports whether the handler has not had its timeskip.Wait yet. Skipped time does not count for it.
+// mayReturnSoon reports whether the handler has not had its timeskip.Wait yet. Skipped time does
+// not count for it.
 func (a *assignment) mayReturnSoon() bool { return a.isWithin(timeskip.Wait) }
 
 // isWithin reports whether the handler has started, or its context has ended, less than d ago.
@@ -82,8 +83,8 @@ func (a *assignment) isWithin(d time.Duration) bool {
 	return time.Since(a.Started) < d || time.Since(a.interrupted) < d
 }
 
-// mayCompute reports whether the process has been busy at each look since the handler's timeskip.Wait, and
-// timeskip.BusyWait is not over.
+// mayCompute reports whether the process has been busy at each look since the handler's
+// timeskip.Wait, and timeskip.BusyWait is not over.
 func (a *assignment) mayCompute() bool {
 	if !a.seenIdle && a.isWithin(timeskip.BusyWait) {
 		a.seenIdle = !timeskip.Busy()
@@ -92,8 +93,8 @@ func (a *assignment) mayCompute() bool {
 	return false
 }
 
-// mustBeat reports whether the handler has StuckAfter and has fallen silent. A handler that still gives signs of life
-// would also give them in the skipped time.
+// mustBeat reports whether the handler has StuckAfter and has fallen silent. A handler that still
+// gives signs of life would also give them in the skipped time.
 func (a *assignment) mustBeat(now time.Time) bool {
 	return a.handler.maxSilence > 0 && a.silence(now) > timeskip.Wait/2
 }

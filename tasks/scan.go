@@ -16,15 +16,18 @@ import (
 // ScanOptions says what [View.Scan] reads.
 type ScanOptions struct {
 	Variables []string
-	// Pages lets a scan that has lost its moment go on at a new one. Each row still belongs to one moment, but a sum
-	// over the rows can be wrong, and a namespace that was removed meanwhile has no values.
+	// Pages lets a scan that has lost its moment go on at a new one. Each row still belongs to one
+	// moment, but a sum over the rows can be wrong, and a namespace that was removed meanwhile has
+	// no values.
 	Pages bool
-	// Repeatable promises that the function never calls NoRestart. A small scan then costs the farm less.
+	// Repeatable promises that the function never calls NoRestart. A small scan then costs the farm
+	// less.
 	Repeatable bool
 }
 
-// Scan reads variables from the namespaces of a view, as they were at one moment. All its passes see that moment. It
-// keeps the names in memory, some megabytes of small values, and the large values of about one namespace.
+// Scan reads variables from the namespaces of a view, as they were at one moment. All its passes
+// see that moment. It keeps the names in memory, some megabytes of small values, and the large
+// values of about one namespace.
 type Scan struct {
 	view    *View
 	options ScanOptions
@@ -60,17 +63,20 @@ type StoredValue struct {
 const (
 	// scanTries is the number of tries to read a view at one moment.
 	scanTries = 5
-	// renewHoldEvery is the time between the signs of life of a scan. A node ends a pin that has had none for 30 seconds.
+	// renewHoldEvery is the time between the signs of life of a scan. A node ends a pin that has
+	// had none for 30 seconds.
 	renewHoldEvery = 10 * time.Second
-	// releaseTimeout limits the wait for the end of a hold, which the node would otherwise end a minute later.
+	// releaseTimeout limits the wait for the end of a hold, which the node would otherwise end a
+	// minute later.
 	releaseTimeout = time.Second
 )
 
 var errMomentLost = fmt.Errorf("%w: the farm could not keep the moment of the read, because its leader has changed, or because the read "+
 	"was too slow for the changes: try again, or accept values from different moments with --pages (ScanOptions.Pages)", ErrConflict)
 
-// Scan calls read with a scan of the view. A view from [Client.Select] matches its patterns again at the moment of the scan.
-// The members of a running loop have their values after the same round. Calls and loops do not wait for a scan.
+// Scan calls read with a scan of the view. A view from [Client.Select] matches its patterns again
+// at the moment of the scan. The members of a running loop have their values after the same round.
+// Calls and loops do not wait for a scan.
 //
 //	err := view.Scan(ctx, tasks.ScanOptions{Variables: []string{"Money"}}, func(s *tasks.Scan) error {
 //		sum = 0
@@ -80,9 +86,10 @@ var errMomentLost = fmt.Errorf("%w: the farm could not keep the moment of the re
 //		return nil
 //	})
 //
-// The moment is lost if the leader changes, after an hour, or if the values that are replaced meanwhile exceed the leader's
-// memory for them. The pass then ends with an error, which read must return. Scan then calls read again, a few times. After
-// that, or after [Scan.NoRestart], the error is ErrConflict.
+// The moment is lost if the leader changes, after an hour, or if the values that are replaced
+// meanwhile exceed the leader's memory for them. The pass then ends with an error, which read must
+// return. Scan then calls read again, a few times. After that, or after [Scan.NoRestart], the error
+// is ErrConflict.
 func (v *View) Scan(ctx context.Context, o ScanOptions, read func(*Scan) error) error {
 	switch {
 	case len(v.names) == 0:
@@ -127,7 +134,8 @@ func (s *Scan) begin(stale, holds bool) {
 	}
 }
 
-// matchPatterns chooses the moment, and lists the group there. A node of release 0.11 cannot, so the names of the view stay.
+// matchPatterns chooses the moment, and lists the group there. A node of release 0.11 cannot, so
+// the names of the view stay.
 func (s *Scan) matchPatterns(ctx context.Context) (err error) {
 	if _, err = s.fetch(ctx, nil, false); err == nil && s.snapshot.held {
 		s.names, err = s.view.c.selectNames(ctx, s.view.selection, s.snapshot)
@@ -135,7 +143,8 @@ func (s *Scan) matchPatterns(ctx context.Context) (err error) {
 	return err
 }
 
-// fetch is snapshot.fetch. Once the node holds the moment, the scan renews that hold, also while its reader is blocked.
+// fetch is snapshot.fetch. Once the node holds the moment, the scan renews that hold, also while
+// its reader is blocked.
 func (s *Scan) fetch(ctx context.Context, keys []*api.GetKey, typesOnly bool) (*api.Reply, error) {
 	r, err := s.snapshot.fetch(ctx, keys, typesOnly)
 	if s.snapshot.held && s.stopRenewal == nil {
@@ -182,7 +191,8 @@ func (s *Scan) end(ctx context.Context) {
 // Names returns the namespaces of the scan in their order. The caller must not change the list.
 func (s *Scan) Names() []string { return s.names }
 
-// NoRestart says that results have left for good, so that the function of the scan must not run again.
+// NoRestart says that results have left for good, so that the function of the scan must not run
+// again.
 func (s *Scan) NoRestart() { s.hasDelivered = true }
 
 // Rows returns a pass over the namespaces in their order. An error is its last element.
@@ -213,9 +223,10 @@ func (s *Scan) rows(ctx context.Context, o passOptions) iter.Seq2[*Row, error] {
 	}
 }
 
-// Each makes a pass like Rows for work that can run in parallel. It calls prepare for several rows at once, and the
-// returned functions one after the other, in the order of the rows. Their first error ends the pass. With
-// ScanOptions.Pages, it can prepare a row again whose function it has not called.
+// Each makes a pass like Rows for work that can run in parallel. It calls prepare for several rows
+// at once, and the returned functions one after the other, in the order of the rows. Their first
+// error ends the pass. With ScanOptions.Pages, it can prepare a row again whose function it has not
+// called.
 func (s *Scan) Each(ctx context.Context, prepare func(*Row) (emit func() error)) error {
 	return s.pass(ctx, passOptions{share: viewReadBytes / 2, downloads: true}, prepare)
 }

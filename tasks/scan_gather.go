@@ -14,9 +14,9 @@ import (
 )
 
 // GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in
-// the order of the view. If the variable is no slice or array, it returns the value of each namespace. It returns
-// all elements or an error, such as ErrInvalid if only some namespaces have a list. The elements are like Variable.JSON,
-// and it logs a Variable.Warning once with log/slog.
+// the order of the view. If the variable is no slice or array, it returns the value of each
+// namespace. It returns all elements or an error, such as ErrInvalid if only some namespaces have a
+// list. The elements are like Variable.JSON, and it logs a Variable.Warning once with log/slog.
 func (v *View) GatherJSON(ctx context.Context, key string) (list []json.RawMessage, err error) {
 	var warning string
 	err = v.scanVariable(ctx, key, func(s *Scan) (err error) {
@@ -39,8 +39,9 @@ func (v *View) GatherJSON(ctx context.Context, key string) (list []json.RawMessa
 	return nil, v.failRead(key, err)
 }
 
-// GatherJSON makes a pass that gives add the elements of the first variable, as [View.GatherJSON] returns them. It returns the
-// first Variable.Warning. If some namespaces fail, the error is a *ViewError.
+// GatherJSON makes a pass that gives add the elements of the first variable, as [View.GatherJSON]
+// returns them. It returns the first Variable.Warning. If some namespaces fail, the error is a
+// *ViewError.
 //
 // It serves farm's own tools, and other programs do not need it.
 func (s *Scan) GatherJSON(ctx context.Context, add func([]json.RawMessage) error) (warning string, err error) {
@@ -74,7 +75,8 @@ func (s *Scan) GatherJSON(ctx context.Context, add func([]json.RawMessage) error
 type partKind int
 
 const (
-	// A nil pointer among single values is an element, and a nil slice of a named type has none. Both have the same JSON.
+	// A nil pointer among single values is an element, and a nil slice of a named type has none.
+	// Both have the same JSON.
 	nullPart partKind = iota
 	listPart
 	singlePart
@@ -108,7 +110,8 @@ func partOf(ctx context.Context, r *Row) (part gatheredPart, err error) {
 	return part, nil
 }
 
-// bytesOf returns the elements of a list of bytes whose JSON is a text in base64. Its types can have names, as in []Cell.
+// bytesOf returns the elements of a list of bytes whose JSON is a text in base64. Its types can
+// have names, as in []Cell.
 func bytesOf(x StoredValue, j json.RawMessage) (list []byte, ok bool) {
 	if !bytes.HasPrefix(j, []byte(`"`)) || x.Type == "string" {
 		return nil, false

@@ -12,8 +12,9 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// A pass of a scan has three stages, which work at the same time. One goroutine fetches the next page. Others prepare
-// the rows of the page before, which includes the download of large values. The caller's goroutine emits the rows in order.
+// A pass of a scan has three stages, which work at the same time. One goroutine fetches the next
+// page. Others prepare the rows of the page before, which includes the download of large values.
+// The caller's goroutine emits the rows in order.
 
 const (
 	// keysPerPage is the greatest number of variables in a page, unless one row has more.
@@ -36,7 +37,8 @@ type preparedRow struct {
 	bytes int64        // its part of viewReadBytes
 }
 
-// pass prepares and emits all rows. With ScanOptions.Pages, it goes on at a new moment after each loss.
+// pass prepares and emits all rows. With ScanOptions.Pages, it goes on at a new moment after each
+// loss.
 func (s *Scan) pass(ctx context.Context, o passOptions, prepare func(*Row) func() error) error {
 	for next, tries := 0, 1; ; tries++ {
 		emitted, err := s.passFrom(ctx, next, o, prepare)
@@ -185,7 +187,8 @@ func (r *Row) size() (bytes int64) {
 	return bytes
 }
 
-// prepare fills Values, and returns the function that emits the row or reports the loss of the moment.
+// prepare fills Values, and returns the function that emits the row or reports the loss of the
+// moment.
 func (r *Row) prepare(ctx context.Context, o passOptions, prepare func(*Row) func() error) (emit func() error) {
 	r.Values = make([]StoredValue, len(r.keys))
 	for i, key := range r.keys {

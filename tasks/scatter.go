@@ -14,11 +14,12 @@ import (
 	"farm/internal/value"
 )
 
-// ScatterJSON is [Var.Scatter] for values that are JSON. An existing variable keeps its type. A new one gets the slice type
-// that fits all values, so cells see objects as maps. The values count as the rows of a data file, see [Namespace.SetJSONData].
+// ScatterJSON is [Var.Scatter] for values that are JSON. An existing variable keeps its type. A new
+// one gets the slice type that fits all values, so cells see objects as maps. The values count as
+// the rows of a data file, see [Namespace.SetJSONData].
 func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMessage) error {
-	// One part could lead to another type than the whole list: [1] of [1, 2.5], or an empty part. So a
-	// new variable gets the type of an example.
+	// One part could lead to another type than the whole list: [1] of [1, 2.5], or an empty part.
+	// So a new variable gets the type of an example.
 	example := commonExample(values)
 	ctx, tell := gatherSets(ctx, v.id, key)
 	defer tell()
@@ -34,7 +35,8 @@ func (v *View) share(i, length int) (from, to int) {
 	return i*size + min(i, longer), (i+1)*size + min(i+1, longer)
 }
 
-// scatterSlice encodes all parts before it sends one, so that an invalid element changes no namespace.
+// scatterSlice encodes all parts before it sends one, so that an invalid element changes no
+// namespace.
 func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value) error {
 	parts, err := v.encodeParts(list, func(part reflect.Value) (*sentValue, error) { return encode(part, value.Exact) })
 	if err != nil {
@@ -56,7 +58,8 @@ func (v *View) encodeParts(list reflect.Value, encodePart func(reflect.Value) (*
 	return parts, nil
 }
 
-// setNothing returns the first failure in an error of the view as the failure of all its namespaces.
+// setNothing returns the first failure in an error of the view as the failure of all its
+// namespaces.
 func (v *View) setNothing(err error) error {
 	return v.each(func(int, *Namespace) error { return fmt.Errorf("nothing was set: %w", firstFailure(err)) })
 }
@@ -112,7 +115,8 @@ func exampleOfJSON(j json.RawMessage) string {
 	return exampleInts
 }
 
-// commonExample returns exampleAny, unless all values have one example. Integers and floats together are floats.
+// commonExample returns exampleAny, unless all values have one example. Integers and floats
+// together are floats.
 func commonExample(values []json.RawMessage) string {
 	isNumber := func(example string) bool { return example == exampleInts || example == exampleFloats }
 	common := ""
@@ -143,7 +147,8 @@ func gather[S any](ctx context.Context, v *View, key string) (list S, err error)
 	return list, err
 }
 
-// slicePart receives a part of a slice. Plain elements stay encoded until the whole slice has its memory, which saves a copy.
+// slicePart receives a part of a slice. Plain elements stay encoded until the whole slice has its
+// memory, which saves a copy.
 type slicePart struct {
 	decoded reflect.Value // addressable slice
 	encoded int           // instead of decoded: the number of elements that fill writes
@@ -155,7 +160,8 @@ func (p *slicePart) UnmarshalJSON(j []byte) error {
 	return plainjson.Unmarshal(j, p.decoded.Addr().Interface())
 }
 
-// joinParts sets a slice to the elements of all parts. It leaves the slice alone if all parts are nil.
+// joinParts sets a slice to the elements of all parts. It leaves the slice alone if all parts are
+// nil.
 func joinParts(all reflect.Value, parts []slicePart) error {
 	size, isNil := 0, true
 	for _, p := range parts {

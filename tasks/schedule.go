@@ -38,7 +38,8 @@ type Schedule struct {
 	Spec string
 	// Zone is the time zone of Spec, such as "Europe/Berlin". Empty: UTC.
 	Zone string
-	// CatchUp is the policy for missed times. Empty: CatchUpOne, but an existing schedule keeps its own.
+	// CatchUp is the policy for missed times. Empty: CatchUpOne, but an existing schedule keeps its
+	// own.
 	CatchUp CatchUp
 	// Task is the task to submit. Its ID, Job, At, Deadline and After must be empty.
 	Task Task
@@ -62,20 +63,21 @@ type ScheduleInfo struct {
 	Problem          string    // reason why farm skipped the newest time, such as a limit, or why its token is no longer valid; or empty
 	By               string    // ID of the token whose rights its tasks have; empty in an open farm
 	TokenExpires     time.Time // when that token expires, which stops the schedule; zero: never
-	// SharedBytes is the size of the shared files of a program or command. Task does not list them, but it
-	// keeps them if it is submitted again without Shared and Files.
+	// SharedBytes is the size of the shared files of a program or command. Task does not list them,
+	// but it keeps them if it is submitted again without Shared and Files.
 	SharedBytes int64
-	// Skipped is the number of times that got no task: the farm has missed them, another task had the unique
-	// key, or the submission was refused. LastSkip is the reason for the newest of them. The times of a
-	// pause do not count, and farms below feature level 12 count only those of the unique key.
+	// Skipped is the number of times that got no task: the farm has missed them, another task had
+	// the unique key, or the submission was refused. LastSkip is the reason for the newest of them.
+	// The times of a pause do not count, and farms below feature level 12 count only those of the
+	// unique key.
 	Skipped  int
 	LastSkip string
 }
 
 // Schedule creates a schedule, or changes it if Replace is set. Creating the same schedule again
-// changes at most its token: it passes to this client's token if its own has ended, or if this one is
-// newer, has the same rights and lasts at least as long. Errors include ErrInvalid if Spec or Zone is not
-// valid, and ErrConflict if another schedule has the name.
+// changes at most its token: it passes to this client's token if its own has ended, or if this one
+// is newer, has the same rights and lasts at least as long. Errors include ErrInvalid if Spec or
+// Zone is not valid, and ErrConflict if another schedule has the name.
 func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error) {
 	switch {
 	case s.Task.ID != "" || s.Task.Job != "":
@@ -105,7 +107,8 @@ func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error
 	return newSchedule(r.GetSchedule()), nil
 }
 
-// defaultCatchUp returns the policy for a request without one. A leader of release 0.11 would choose CatchUpNone.
+// defaultCatchUp returns the policy for a request without one. A leader of release 0.11 would
+// choose CatchUpNone.
 func (c *Client) defaultCatchUp(ctx context.Context, name string) (CatchUp, error) {
 	old, err := c.GetSchedule(ctx, name)
 	switch {
@@ -146,8 +149,9 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) (*ScheduleInfo
 	return c.schedule(ctx, name, scheduleChange(name, "resume", ""))
 }
 
-// HandOverSchedule gives the later tasks of a schedule the rights of another token, which is named as for
-// RemoveToken. It needs the role admin. Errors include ErrConflict if that token could not submit the task.
+// HandOverSchedule gives the later tasks of a schedule the rights of another token, which is named
+// as for RemoveToken. It needs the role admin. Errors include ErrConflict if that token could not
+// submit the task.
 func (c *Client) HandOverSchedule(ctx context.Context, name, token string) (*ScheduleInfo, error) {
 	id, err := c.findToken(ctx, token)
 	if err != nil {

@@ -92,8 +92,8 @@ func (c *Client) askIndex(ctx context.Context, q *api.SearchTasks) (*api.TaskLis
 // wireLimit converts a limit without overflow.
 func wireLimit(n int) uint32 { return uint32(min(max(n, 0), math.MaxInt32)) }
 
-// wireBound converts an end of a range of times to Unix nanoseconds, without overflow. Only the zero
-// time becomes 0.
+// wireBound converts an end of a range of times to Unix nanoseconds, without overflow. Only the
+// zero time becomes 0.
 func wireBound(t time.Time) int64 {
 	if t.IsZero() {
 		return 0

@@ -36,8 +36,8 @@ func newSecurity(s *api.Security) Security {
 }
 
 // Secure takes a running farm from ModeOpen to ModeMixed, and returns its first token, which has
-// RoleAdmin and never expires. Give tokens to all clients, and then call RequireTokens. The error is
-// ErrConflict if a node does not answer, or if the farm already has tokens.
+// RoleAdmin and never expires. Give tokens to all clients, and then call RequireTokens. The error
+// is ErrConflict if a node does not answer, or if the farm already has tokens.
 func (c *Client) Secure(ctx context.Context) (token string, err error) {
 	secret := credential.NewSecret()
 	key := secret.Fingerprint()

@@ -33,7 +33,8 @@ func (c *Client) Select(ctx context.Context, selection string) (*View, error) {
 	return &View{c: c, names: names, selection: selection}, nil
 }
 
-// selectNames returns the names of a selection, at the moment that a snapshot holds. For nil, it matches patterns in the present.
+// selectNames returns the names of a selection, at the moment that a snapshot holds. For nil, it
+// matches patterns in the present.
 func (c *Client) selectNames(ctx context.Context, selection string, at *snapshot) (names []string, err error) {
 	parts, err := patterns(selection)
 	if err != nil {

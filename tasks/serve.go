@@ -34,21 +34,23 @@ const (
 )
 
 // Reasons why the context of a handler ends, as context.Cause returns them. ErrCancelled and
-// ErrTimeout are further reasons. At the deadline of the task, the cause matches both ErrTimeout and ErrLost.
+// ErrTimeout are further reasons. At the deadline of the task, the cause matches both ErrTimeout
+// and ErrLost.
 var (
 	// ErrStuck is the cause if the handler was silent for longer than its StuckAfter allows. Serve
 	// also returns it if handlers have not returned when it ends.
 	ErrStuck = errors.New("the handler is stuck")
 	// ErrLost is the cause if another worker may have the attempt, because this one had no contact
-	// with the farm for too long, or was stopped. If the handler then returns an error, it costs no retry.
-	// A result counts only if no other attempt has started.
+	// with the farm for too long, or was stopped. If the handler then returns an error, it costs no
+	// retry. A result counts only if no other attempt has started.
 	ErrLost = errors.New("the farm has given the attempt to another worker")
 	// ErrDraining is the cause if Serve is ending and DrainTimeout is over. If the handler then
 	// returns an error, another worker repeats the attempt, and it costs no retry.
 	ErrDraining = errors.New("the worker is stopping")
 )
 
-// WorkerOptions configure a worker. The zero value has the defaults. A worker serves its handlers in all queues.
+// WorkerOptions configure a worker. The zero value has the defaults. A worker serves its handlers
+// in all queues.
 type WorkerOptions struct {
 	// Name of the worker, unique in the farm. Empty: the host's name with a random part. A new
 	// worker replaces a running one with the same name, whose Serve then returns ErrConflict.
@@ -69,17 +71,18 @@ type WorkerOptions struct {
 	// Logger gets warnings, for example while the worker cannot reach the farm. If it is nil,
 	// slog.Default gets only panics, and a drain with running handlers.
 	Logger *slog.Logger
-	// Patience lets long handlers continue while the worker cannot reach the farm: each for as long as it
-	// has already run, up to this limit. The farm gives its task to another worker only after its context
-	// has ended, so it also waits that long if the process dies, unless a new worker takes the Name.
-	// 0: the farm waits for no handler. The greatest value is 24 hours.
+	// Patience lets long handlers continue while the worker cannot reach the farm: each for as long
+	// as it has already run, up to this limit. The farm gives its task to another worker only after
+	// its context has ended, so it also waits that long if the process dies, unless a new worker
+	// takes the Name. 0: the farm waits for no handler. The greatest value is 24 hours.
 	Patience time.Duration
-	// CPUs and Memory, in bytes, are what the worker offers to tasks that ask for them. The worker runs only
-	// as many handlers as fit into its offer, but it cannot stop one that uses more. 0: it gets no such tasks.
+	// CPUs and Memory, in bytes, are what the worker offers to tasks that ask for them. The worker
+	// runs only as many handlers as fit into its offer, but it cannot stop one that uses more. 0:
+	// it gets no such tasks.
 	CPUs   int
 	Memory int64
-	// Resources has the units of each counted resource that the worker offers, such as {"gpu": {"0", "1"}}.
-	// Attempt.Resources tells a handler which of them it may use.
+	// Resources has the units of each counted resource that the worker offers, such as {"gpu":
+	// {"0", "1"}}. Attempt.Resources tells a handler which of them it may use.
 	Resources map[string][]string
 }
 
@@ -152,14 +155,14 @@ func workerName() string {
 //
 // When ctx ends, the worker gives attempts that have not started back to the farm, and waits up to
 // DrainTimeout for the running ones. Then it ends their contexts, and Serve returns nil. The worker
-// continues when nodes fail or another node becomes the leader. After [Client.StopWorker], it ends the
-// contexts at once with ErrLost, and Serve returns nil too.
+// continues when nodes fail or another node becomes the leader. After [Client.StopWorker], it ends
+// the contexts at once with ErrLost, and Serve returns nil too.
 //
 // Handlers run concurrently. Their contexts have the values of ctx, and end when the task is
 // cancelled, the time of the attempt is over, or the farm has given the attempt to another worker;
 // context.Cause returns the reason. Err returns context.DeadlineExceeded at the deadline of a
-// context, and otherwise context.Canceled. If a handler panics, its attempt fails. Several attempts can
-// run on one goroutine, one after the other, so a handler that locks its thread must unlock it.
+// context, and otherwise context.Canceled. If a handler panics, its attempt fails. Several attempts
+// can run on one goroutine, one after the other, so a handler that locks its thread must unlock it.
 //
 // Errors: ErrInvalid or ErrLimit for invalid options; ErrConflict if another worker has taken the
 // name; ErrStuck if handlers have not returned; ErrClosed if the client was closed, which ends the

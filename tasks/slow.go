@@ -9,7 +9,8 @@ import (
 	"farm/internal/work/warning"
 )
 
-// SlowStep records that a task has loaded or encoded all of a large variable. A task usually pays only for its changes.
+// SlowStep records that a task has loaded or encoded all of a large variable. A task usually pays
+// only for its changes.
 type SlowStep struct {
 	Namespace, Variable string
 	Bytes               int64  // encoded size of the variable
@@ -17,7 +18,8 @@ type SlowStep struct {
 	Text                string // a sentence for people
 }
 
-// warnIfSlow logs the notice of a task with slow steps. Only one task of a namespace gets that warning.
+// warnIfSlow logs the notice of a task with slow steps. Only one task of a namespace gets that
+// warning.
 func warnIfSlow(t *api.Task) {
 	if len(t.GetSlow()) > 0 {
 		warnOnce(strings.TrimPrefix(t.Notice, "warning: "))

@@ -19,8 +19,8 @@ import (
 type variableName struct{ namespace, key string }
 
 // snapshot reads variables that all belong to one log index. Each further request checks that the
-// namespaces of the earlier ones are unchanged. If they have changed, the node answers from the index
-// that it has pinned for the snapshot; without one, the snapshot is outdated.
+// namespaces of the earlier ones are unchanged. If they have changed, the node answers from the
+// index that it has pinned for the snapshot; without one, the snapshot is outdated.
 //
 // The snapshot of a scan can instead hold its index. Its requests then need no content versions.
 type snapshot struct {
@@ -70,7 +70,8 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 	return nil
 }
 
-// fetch makes one request for variables. The answer has the first of them, and at least one if there are any.
+// fetch makes one request for variables. The answer has the first of them, and at least one if
+// there are any.
 func (s *snapshot) fetch(ctx context.Context, keys []*api.GetKey, typesOnly bool) (*api.Reply, error) {
 	q := &api.ReadVariables{Keys: keys[:min(len(keys), api.MaxReadVariables)], Task: s.task, TypesOnly: typesOnly}
 	advances := false
@@ -204,8 +205,8 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 
 var errKeptChanging = fmt.Errorf("%w: the namespaces kept changing, and the farm could not keep one version of them: read fewer or smaller values", ErrConflict)
 
-// scanVariable is View.Scan for the functions that return a variable of all namespaces. Their results must fit
-// View.Names, so it does not match patterns again.
+// scanVariable is View.Scan for the functions that return a variable of all namespaces. Their
+// results must fit View.Names, so it does not match patterns again.
 func (v *View) scanVariable(ctx context.Context, key string, read func(*Scan) error) error {
 	var question sync.WaitGroup // the check for loops runs beside the read, and so adds no round trip
 	question.Go(func() { v.warnOfUnfinishedLoop(ctx) })
@@ -219,8 +220,8 @@ func (v *View) scanVariable(ctx context.Context, key string, read func(*Scan) er
 	return err
 }
 
-// eachValue is View.each for a function that reads the variable key. All values belong to one moment.
-// If that is impossible, the error is errKeptChanging.
+// eachValue is View.each for a function that reads the variable key. All values belong to one
+// moment. If that is impossible, the error is errKeptChanging.
 func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Namespace) error) error {
 	errs := make([]error, len(v.names))
 	err := v.scanVariable(ctx, key, func(s *Scan) error {

@@ -21,10 +21,12 @@ func checkSourceFilter(name string) error {
 	return nil
 }
 
-// isEarly reports whether a task has ended, and its start time has still not come. The task can be nil.
+// isEarly reports whether a task has ended, and its start time has still not come. The task can be
+// nil.
 func isEarly(t *api.Task) bool { return unixTime(t.GetUnusedStart()).After(time.Now()) }
 
-// remarkOnCancelled names the cancelled tasks on which objects count, given the number for each source.
+// remarkOnCancelled names the cancelled tasks on which objects count, given the number for each
+// source.
 func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	if n := cancelled[source.Timer]; n > 0 {
 		warning.Tell(ctx, fmt.Sprintf("the cancelled tasks include timers of objects (%d), which do not fire unless you retry them", n))
@@ -34,7 +36,8 @@ func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	}
 }
 
-// remarkOnLoss names the loss of an object after the cancellation or removal of a task, which can be nil.
+// remarkOnLoss names the loss of an object after the cancellation or removal of a task, which can
+// be nil.
 func remarkOnLoss(ctx context.Context, t *api.Task, condition string) {
 	if State(t.GetState()) == Succeeded || t.GetFinalAnswer() { // its object has got it, or has ended it
 		return

@@ -13,31 +13,39 @@ import (
 
 // StepOptions configure [View.Step]. All fields are optional.
 type StepOptions struct {
-	// Detach ends the call when the farm has all tasks. The Info of a result then has only the ID, the namespace and, if the
-	// task existed before, its state.
+	// Detach ends the call when the farm has all tasks. The Info of a result then has only the ID,
+	// the namespace and, if the task existed before, its state.
 	Detach bool
-	// Cancel cancels the unfinished tasks when the context ends, and takes a few seconds to learn their outcomes. Messages
-	// that are on their way continue. The same call with the same ID runs the cancelled tasks again.
+	// Cancel cancels the unfinished tasks when the context ends, and takes a few seconds to learn
+	// their outcomes. Messages that are on their way continue. The same call with the same ID runs
+	// the cancelled tasks again.
 	Cancel bool
-	// Resume completes the earlier step with the ID of the task, on the same view. Only the namespaces of Resume take part,
-	// and a task that has failed or was cancelled there runs again. If the step includes its messages, the failed ones run again too.
-	// They get the program, timeout, retries and resources of the task. Resume also accepts the present values after a [ReplayError].
+	// Resume completes the earlier step with the ID of the task, on the same view. Only the
+	// namespaces of Resume take part, and a task that has failed or was cancelled there runs again.
+	// If the step includes its messages, the failed ones run again too. They get the program,
+	// timeout, retries and resources of the task. Resume also accepts the present values after a
+	// [ReplayError].
 	Resume *View
-	// Prepare can change the code and the options of a namespace's task, or refuse the task. Several goroutines call it.
+	// Prepare can change the code and the options of a namespace's task, or refuse the task.
+	// Several goroutines call it.
 	Prepare func(*Task) error
-	// Result receives the outcome of each namespace as from Client.Run, in the order of the view and on the caller's goroutine.
+	// Result receives the outcome of each namespace as from Client.Run, in the order of the view
+	// and on the caller's goroutine.
 	Result func(namespace string, info *Info, err error)
-	// Progress receives the numbers of ended tasks and of all tasks, and after the last task those of the unfinished and the failed
-	// messages. The calls come one at a time, and must not block.
+	// Progress receives the numbers of ended tasks and of all tasks, and after the last task those
+	// of the unfinished and the failed messages. The calls come one at a time, and must not block.
 	Progress func(ended, total, messages, failed int)
-	// Rounds makes the step a [Loop], which the farm repeats so many times even if the client ends. A round includes its messages.
-	// The same call finds the loop again, and continues it after a stop. After a failure it needs Resume, with any view, and
-	// can then bring other code and options. Cancel stops the loop after its round, unless the cause of the context is
-	// ErrDetached. Result receives the tasks of the last round, or the failed ones. A loop has no Prepare.
+	// Rounds makes the step a [Loop], which the farm repeats so many times even if the client ends.
+	// A round includes its messages. The same call finds the loop again, and continues it after a
+	// stop. After a failure it needs Resume, with any view, and can then bring other code and
+	// options. Cancel stops the loop after its round, unless the cause of the context is
+	// ErrDetached. Result receives the tasks of the last round, or the failed ones. A loop has no
+	// Prepare.
 	Rounds int
-	// StoreEvery is the time between two stores of a loop's variables, at most a day. 0 means 5 seconds, or more if
-	// stores are slow. A millisecond stores each round. The rounds between two stores commit together, and run
-	// again after a crash. On a worker without a sandbox, methods store each round unless StoreEvery is set. It needs Rounds.
+	// StoreEvery is the time between two stores of a loop's variables, at most a day. 0 means 5
+	// seconds, or more if stores are slow. A millisecond stores each round. The rounds between two
+	// stores commit together, and run again after a crash. On a worker without a sandbox, methods
+	// store each round unless StoreEvery is set. It needs Rounds.
 	StoreEvery time.Duration
 	// Watch replaces Progress in a loop.
 	Watch func(*Loop)
@@ -56,16 +64,18 @@ type StepReport struct {
 	Notices []string
 }
 
-// Step runs a cell or a method in each namespace. It is the general form of [View.Run], and keeps no results. Step submits all
-// tasks without waiting for any, so only the farm limits how many run. If the farm is full, the later tasks follow when
-// earlier ones have ended. With Task.Within, which counts from each submission, Step submits 64 tasks at a time.
+// Step runs a cell or a method in each namespace. It is the general form of [View.Run], and keeps
+// no results. Step submits all tasks without waiting for any, so only the farm limits how many run.
+// If the farm is full, the later tasks follow when earlier ones have ended. With Task.Within, which
+// counts from each submission, Step submits 64 tasks at a time.
 //
 // A step in several namespaces includes its messages, see [View.WithMessages].
 //
-// A step or loop with an ID that has run is skipped. If the namespaces no longer fit it, the error is a *[ReplayError].
+// A step or loop with an ID that has run is skipped. If the namespaces no longer fit it, the error
+// is a *[ReplayError].
 //
-// The report is nil if the step could not begin. The error has a *ViewError if a namespace has failed, and a
-// *NamespaceError for each failed message.
+// The report is nil if the step could not begin. The error has a *ViewError if a namespace has
+// failed, and a *NamespaceError for each failed message.
 func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, error) {
 	t = v.named(t)
 	if err := v.checkStep(ctx, &t, &o); err != nil {
@@ -78,7 +88,8 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	if err != nil {
 		return nil, err
 	}
-	// After the end of ctx, run submits nothing, and the report tells the caller so for each namespace.
+	// After the end of ctx, run submits nothing, and the report tells the caller so for each
+	// namespace.
 	if err := s.open(ctx, v); err != nil && (ctx.Err() == nil || o.Resume != nil) {
 		return nil, err
 	}
@@ -130,7 +141,8 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 	if kinds.ReceiverOf(t.Call) == "" {
 		return nil
 	}
-	// The role call cannot read messages. After the call, that refusal would look as if nothing had happened.
+	// The role call cannot read messages. After the call, that refusal would look as if nothing had
+	// happened.
 	if _, err := v.c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMessages{ListMessages: &api.ListMessages{}}}, false); err != nil {
 		return fmt.Errorf("ask for messages: %w", err)
 	}
@@ -143,9 +155,9 @@ func (v *View) Exec(ctx context.Context, source string) ([]*Info, error) {
 	return v.Run(ctx, Task{Source: source})
 }
 
-// Run runs a task in each namespace and waits for all, like Exec. The task has no Namespace and no unique key. If it has
-// an ID, the tasks have the IDs ID-0, ID-1 and so on; a single one with WithMessages has the ID itself.
-// Its program and its files travel only once. See also [View.Step].
+// Run runs a task in each namespace and waits for all, like Exec. The task has no Namespace and no
+// unique key. If it has an ID, the tasks have the IDs ID-0, ID-1 and so on; a single one with
+// WithMessages has the ID itself. Its program and its files travel only once. See also [View.Step].
 func (v *View) Run(ctx context.Context, t Task) ([]*Info, error) {
 	var infos []*Info
 	report, err := v.Step(ctx, t, StepOptions{Result: func(_ string, info *Info, _ error) { infos = append(infos, info) }})

@@ -20,21 +20,24 @@ const (
 	withoutMessages
 )
 
-// WithMessages returns a view whose steps include their messages, also in a single namespace. In several namespaces, that
-// is the default. Exec, Run, Step and CallEach then end only when the subtasks of their tasks have ended, and the subtasks
-// of those. They fail if one has failed or was cancelled. They wait neither for timers, which are subtasks with a delay or
-// a start time, nor for the messages of other steps.
+// WithMessages returns a view whose steps include their messages, also in a single namespace. In
+// several namespaces, that is the default. Exec, Run, Step and CallEach then end only when the
+// subtasks of their tasks have ended, and the subtasks of those. They fail if one has failed or was
+// cancelled. They wait neither for timers, which are subtasks with a delay or a start time, nor for
+// the messages of other steps.
 //
-// A step cannot wait if it is detached, belongs to a job, or has a token with the role call. By default, it then ends with
-// its tasks. This view refuses such a step instead, and also one with a Keep below 7 days.
+// A step cannot wait if it is detached, belongs to a job, or has a token with the role call. By
+// default, it then ends with its tasks. This view refuses such a step instead, and also one with a
+// Keep below 7 days.
 func (v *View) WithMessages() *View {
 	w := *v
 	w.messages = withMessages
 	return &w
 }
 
-// WithoutMessages returns a view whose steps end with their own tasks, while their messages continue. It suits messages
-// that wait for a later step, and objects that never stop sending. The rounds of a loop always include their messages.
+// WithoutMessages returns a view whose steps end with their own tasks, while their messages
+// continue. It suits messages that wait for a later step, and objects that never stop sending. The
+// rounds of a loop always include their messages.
 func (v *View) WithoutMessages() *View {
 	w := *v
 	w.messages = withoutMessages
@@ -45,7 +48,8 @@ func (v *View) includesMessages() bool {
 	return v.messages == withMessages || (v.messages == messagesOfGroups && len(v.names) > 1)
 }
 
-// doesWithoutMessages reports whether a step goes on after an error, because its token may not see messages.
+// doesWithoutMessages reports whether a step goes on after an error, because its token may not see
+// messages.
 func (v *View) doesWithoutMessages(err error) bool {
 	return v.messages != withMessages && errors.Is(err, ErrDenied)
 }
@@ -53,20 +57,22 @@ func (v *View) doesWithoutMessages(err error) bool {
 // Messages describes the messages of a step, or those to some namespaces.
 type Messages struct {
 	Due int // unfinished messages of a step; from View.Messages, the namespaces in which one runs or waits for its turn
-	// Failed has up to 100 failed or cancelled messages, each with its receiver and a *TaskError. The receiver is "?" if there
-	// is none, or if the farm does not tell it.
+	// Failed has up to 100 failed or cancelled messages, each with its receiver and a *TaskError.
+	// The receiver is "?" if there is none, or if the farm does not tell it.
 	Failed []*NamespaceError
-	// Cells is the number of namespaces in which the task of a step is unfinished. Loops has the IDs of the loops
-	// that are in the middle of a round there. Only View.Messages sets them.
+	// Cells is the number of namespaces in which the task of a step is unfinished. Loops has the
+	// IDs of the loops that are in the middle of a round there. Only View.Messages sets them.
 	Cells int
 	Loops []string
-	// HalfRounds has those of Loops whose readers can see a part of that round, for example because the loop has failed.
+	// HalfRounds has those of Loops whose readers can see a part of that round, for example because
+	// the loop has failed.
 	HalfRounds []string
 	steerable  []string // those of Loops that let other work wait for the end of a round
 	// StoredRounds has Loop.Done for the IDs in Loops that run with StepOptions.StoreEvery.
 	StoredRounds map[string]int
-	// Files has the messages of a step that have created files within its group, by receiver and then in the order in which they
-	// ran. Each has only ID, Namespace, State, CreatedBytes and Discarded. Client.SaveFiles writes their files.
+	// Files has the messages of a step that have created files within its group, by receiver and
+	// then in the order in which they ran. Each has only ID, Namespace, State, CreatedBytes and
+	// Discarded. Client.SaveFiles writes their files.
 	Files []*Info
 
 	blocked int // those of Due that wait in farm.Wait
@@ -75,14 +81,15 @@ type Messages struct {
 // maxFailedMessages is the greatest length of Messages.Failed.
 const maxFailedMessages = 100
 
-// Messages tells whether the variables of the view may lack the effects of messages. Call it before you read them. It
-// returns the newest failed message of each namespace. Timers and unfinished calls of deployed methods do not count.
+// Messages tells whether the variables of the view may lack the effects of messages. Call it before
+// you read them. It returns the newest failed message of each namespace. Timers and unfinished
+// calls of deployed methods do not count.
 func (v *View) Messages(ctx context.Context) (Messages, error) {
 	return v.c.listMessages(ctx, v.names, v.stale, func(part []string) *api.ListMessages { return &api.ListMessages{Namespaces: part} })
 }
 
-// messagesFrom returns the messages of finished tasks. The requests see different moments, but a task without
-// unfinished messages gets no new ones.
+// messagesFrom returns the messages of finished tasks. The requests see different moments, but a
+// task without unfinished messages gets no new ones.
 func (c *Client) messagesFrom(ctx context.Context, ids []string) (Messages, error) {
 	return c.listMessages(ctx, ids, false, func(part []string) *api.ListMessages { return &api.ListMessages{Origins: part} })
 }
@@ -116,7 +123,8 @@ func failureOf(noun string, t *api.Task) *NamespaceError {
 	return &NamespaceError{cmp.Or(t.Namespace, "?"), reason}
 }
 
-// senders returns the IDs of the step's tasks that may have sent messages, and reports whether all tasks have succeeded.
+// senders returns the IDs of the step's tasks that may have sent messages, and reports whether all
+// tasks have succeeded.
 func (s *step) senders() (ids []string, isComplete bool) {
 	isComplete = true
 	for _, p := range s.all {
@@ -130,7 +138,8 @@ func (s *step) senders() (ids []string, isComplete bool) {
 	return ids, isComplete
 }
 
-// reportMessages waits for the messages of a step, and adds them to its report. Without a sender, it makes no request.
+// reportMessages waits for the messages of a step, and adds them to its report. Without a sender,
+// it makes no request.
 func (s *step) reportMessages(ctx context.Context, v *View, report *StepReport) (err error) {
 	ids, isComplete := s.senders()
 	report.Messages, err = s.awaitMessages(ctx, ids, isComplete)
@@ -148,7 +157,8 @@ func (s *step) reportMessages(ctx context.Context, v *View, report *StepReport) 
 	return err
 }
 
-// awaitMessages waits for the end of the messages of some tasks. With an error, it returns their last known state.
+// awaitMessages waits for the end of the messages of some tasks. With an error, it returns their
+// last known state.
 func (s *step) awaitMessages(ctx context.Context, ids []string, isComplete bool) (last Messages, err error) {
 	began := time.Now()
 	wait := messageWait{step: s.task.ID, began: began, active: began}
@@ -157,7 +167,8 @@ func (s *step) awaitMessages(ctx context.Context, ids []string, isComplete bool)
 		if err != nil {
 			return last, err
 		}
-		// A message can wait for a namespace in which the step has failed, and would then hide that failure for ever.
+		// A message can wait for a namespace in which the step has failed, and would then hide that
+		// failure for ever.
 		if now.Due == 0 || !isComplete {
 			return now, nil
 		}
@@ -217,7 +228,8 @@ func (c *Client) messagesWithFiles(ctx context.Context, q *api.ListMessages) (li
 	}
 }
 
-// saveFilesOfMessages writes the files of the messages that a task's step has delivered to its namespace so far.
+// saveFilesOfMessages writes the files of the messages that a task's step has delivered to its
+// namespace so far.
 func (c *Client) saveFilesOfMessages(ctx context.Context, t *api.Task, dir string) error {
 	if mayBePart := t.Namespace != "" && t.Parent == "" && t.Job == ""; !mayBePart {
 		return nil

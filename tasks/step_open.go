@@ -141,8 +141,9 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 	return s.reopen(ctx, v, q)
 }
 
-// resumeFromReceipts resumes a step whose record has expired. Only its receipts can tell where it has
-// succeeded. A request without Resume reads them: it restores the record, or its refusal names the missing parts.
+// resumeFromReceipts resumes a step whose record has expired. Only its receipts can tell where it
+// has succeeded. A request without Resume reads them: it restores the record, or its refusal names
+// the missing parts.
 func (s *step) resumeFromReceipts(ctx context.Context, v *View, q *api.OpenStep) error {
 	r, err := s.c.conn.Do(ctx, openStepCall(&api.OpenStep{Id: q.Id, Namespaces: q.Namespaces, Messages: len(s.all) == 1, Details: true}), false)
 	if refusal := replayRefusal(err); refusal != nil {
@@ -219,8 +220,9 @@ func (s *step) takeIDs(x *api.Step) {
 // farmTimeout is the time for which messages wait for a part that the client has not submitted.
 const farmTimeout = time.Minute
 
-// warnIfOvertaken adds a notice if messages have run before a part. The farm permits that only after
-// a failure, or after its patience has ended. A step with receipts holds its messages back instead.
+// warnIfOvertaken adds a notice if messages have run before a part. The farm permits that only
+// after a failure, or after its patience has ended. A step with receipts holds its messages back
+// instead.
 func (s *step) warnIfOvertaken(ctx context.Context, began time.Time) {
 	isLate := s.isRepeated || time.Since(began.Round(0)) >= farmTimeout // the wall clock includes a suspension
 	if !s.isRecorded || !isLate {
@@ -283,8 +285,9 @@ func (s *step) checkEarlierTasks(ctx context.Context, v *View) error {
 	return v.each(func(i int, _ *Namespace) error { return s.checkEarlierTask(ctx, s.all[i]) })
 }
 
-// checkEarlierTask returns an error if the positions in the view have moved, which would give a namespace a second task. It
-// also does if Resume leaves out a part whose task has not succeeded. With a short Keep, that task can have expired.
+// checkEarlierTask returns an error if the positions in the view have moved, which would give a
+// namespace a second task. It also does if Resume leaves out a part whose task has not succeeded.
+// With a short Keep, that task can have expired.
 func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
 	isLeftOut := p.outcome == partChanged
 	t, err := s.c.findTask(ctx, p.id)

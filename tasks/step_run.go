@@ -160,7 +160,8 @@ func (s *step) run(ctx context.Context) {
 	}
 }
 
-// stopIfUnavailable ends a step whose farm does not answer. Each further call would wait for the whole timeout again.
+// stopIfUnavailable ends a step whose farm does not answer. Each further call would wait for the
+// whole timeout again.
 func stopIfUnavailable(stop context.CancelCauseFunc, err error) {
 	if errors.Is(err, ErrUnavailable) {
 		stop(ErrUnavailable)

@@ -61,8 +61,8 @@ func (s *step) submitAll(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
-// meetsLoop reports whether a step with more than pacedParallel parts has one in a running loop. None of
-// its parts would end before the loop has all of them.
+// meetsLoop reports whether a step with more than pacedParallel parts has one in a running loop.
+// None of its parts would end before the loop has all of them.
 func (s *step) meetsLoop(ctx context.Context) bool {
 	if len(s.parts) <= pacedParallel {
 		return false
@@ -75,8 +75,9 @@ func (s *step) meetsLoop(ctx context.Context) bool {
 	return hasLoop
 }
 
-// growStack gives a new goroutine the stack that a submission needs. Otherwise the runtime copies the
-// stack twice in the middle of deep calls, which takes a tenth of the client's time in an empty step.
+// growStack gives a new goroutine the stack that a submission needs. Otherwise the runtime copies
+// the stack twice in the middle of deep calls, which takes a tenth of the client's time in an empty
+// step.
 //
 //go:noinline
 func growStack() {
@@ -235,7 +236,8 @@ func (s *step) offerUntilRoom(ctx context.Context, p *stepPart, t *Task) (*api.T
 	}
 }
 
-// hasLiveTask reports whether the farm has an unfinished task of the step. It asks the farm, because a task may have no reader yet.
+// hasLiveTask reports whether the farm has an unfinished task of the step. It asks the farm,
+// because a task may have no reader yet.
 func (s *step) hasLiveTask(ctx context.Context) bool {
 	for _, p := range s.parts {
 		if !p.mayBeLive.Load() || ctx.Err() != nil {

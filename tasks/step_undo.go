@@ -12,18 +12,20 @@ import (
 	"farm/internal/work/warning"
 )
 
-// Undo restores the namespaces to their content before the step with the given ID, which has run on the same view. That
-// includes the changes of the step's messages there. Their effects in other namespaces stay, and so do timers. Undo returns the
-// namespaces that it has restored. The command of the step then runs again, unless such an effect remains.
+// Undo restores the namespaces to their content before the step with the given ID, which has run on
+// the same view. That includes the changes of the step's messages there. Their effects in other
+// namespaces stay, and so do timers. Undo returns the namespaces that it has restored. The command
+// of the step then runs again, unless such an effect remains.
 //
-// Undo checks all namespaces first. It returns ErrConflict and changes nothing if other work would be lost, if tasks are
-// unfinished, or if a history lacks the earlier content. A namespace that changes after the check keeps its content, and is in
-// the *ViewError. Repeat an interrupted call to restore the rest.
+// Undo checks all namespaces first. It returns ErrConflict and changes nothing if other work would
+// be lost, if tasks are unfinished, or if a history lacks the earlier content. A namespace that
+// changes after the check keeps its content, and is in the *ViewError. Repeat an interrupted call
+// to restore the rest.
 //
 // The last 8 steps can be undone, the newest first, and a loop counts as one step. Undo removes the
 // waiting and failed tasks of the step, so only its running tasks are an obstacle. It keeps the
-// messages of senders that it does not restore, and logs a warning with their number. It also takes back the cells
-// and sets that have repaired a failed loop.
+// messages of senders that it does not restore, and logs a warning with their number. It also takes
+// back the cells and sets that have repaired a failed loop.
 func (v *View) Undo(ctx context.Context, step string) (restored []string, err error) {
 	x, err := v.c.findStep(ctx, step, true)
 	if whole := stepOfTask(step); whole != "" && x == nil && err == nil { // a history shows only the IDs of tasks
@@ -87,8 +89,8 @@ func tellOfMessages(ctx context.Context, x *api.Step) {
 	}
 }
 
-// checkUndo compares the view with the group of a step, and returns the obstacles of all namespaces.
-// The farm checks again, but names only the first.
+// checkUndo compares the view with the group of a step, and returns the obstacles of all
+// namespaces. The farm checks again, but names only the first.
 func (v *View) checkUndo(x *api.Step) error {
 	err := v.each(func(i int, n *Namespace) error {
 		if i < len(x.Namespaces) && x.Namespaces[i] != n.name {
@@ -105,7 +107,8 @@ func (v *View) checkUndo(x *api.Step) error {
 	return err
 }
 
-// restoreAll sends the request of each namespace that has one, and returns those that it has restored.
+// restoreAll sends the request of each namespace that has one, and returns those that it has
+// restored.
 func (v *View) restoreAll(ctx context.Context, plans []*api.RestoreNamespace) (restored []string, err error) {
 	restored = make([]string, len(v.names))
 	err = v.each(func(i int, n *Namespace) error {
@@ -121,5 +124,6 @@ func (v *View) restoreAll(ctx context.Context, plans []*api.RestoreNamespace) (r
 	return slices.DeleteFunc(restored, func(name string) bool { return name == "" }), err
 }
 
-// undoMark returns the ID of the first task that undoes a step. The IDs of the others begin with it.
+// undoMark returns the ID of the first task that undoes a step. The IDs of the others begin with
+// it.
 func undoMark(step string) string { return fmt.Sprintf("undo-%.8x", sha256.Sum256([]byte(step))) }

@@ -48,14 +48,16 @@ func (s *step) recall(ctx context.Context, v *View) error {
 	return s.checkEarlierTasks(ctx, v)
 }
 
-// wasUndone reports whether the farm has the mark of View.Undo. The submissions report a farm that does not answer.
+// wasUndone reports whether the farm has the mark of View.Undo. The submissions report a farm that
+// does not answer.
 func (s *step) wasUndone(ctx context.Context) bool {
 	mark, _ := s.c.findTask(ctx, undoMark(s.task.ID))
 	return mark != nil
 }
 
-// adoptSingleTask lets the task of a step in one namespace have the ID of the step itself. The same command without --messages
-// submits such a task, and the part must not run twice. The view can have grown since.
+// adoptSingleTask lets the task of a step in one namespace have the ID of the step itself. The same
+// command without --messages submits such a task, and the part must not run twice. The view can
+// have grown since.
 func (s *step) adoptSingleTask(ctx context.Context) error {
 	t, err := s.c.findTask(ctx, s.task.ID)
 	beginsAlone := t == nil && len(s.all) == 1 && !s.hasBegun(ctx)
@@ -67,7 +69,8 @@ func (s *step) adoptSingleTask(ctx context.Context) error {
 	return err
 }
 
-// hasBegun reports whether the farm has the first task of the step. The submissions report a farm that does not answer.
+// hasBegun reports whether the farm has the first task of the step. The submissions report a farm
+// that does not answer.
 func (s *step) hasBegun(ctx context.Context) bool {
 	first, _ := s.c.findTask(ctx, s.all[0].id)
 	return first != nil

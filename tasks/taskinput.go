@@ -13,8 +13,8 @@ import (
 
 // TaskInput is the code and the data with which a task was submitted. Task describes the fields.
 type TaskInput struct {
-	// Kind is cell, call, message, handler, program, command or fold. For tasks that only change a namespace, it is
-	// change, remove, restore or fork, and the other fields are empty.
+	// Kind is cell, call, message, handler, program, command or fold. For tasks that only change a
+	// namespace, it is change, remove, restore or fork, and the other fields are empty.
 	Kind    string
 	Source  string // for a task of a job: the program of the job, if the token can see the job
 	Call    string
@@ -29,8 +29,8 @@ type TaskInput struct {
 	Env             map[string]string
 	KeepFiles       bool
 	KeepFailedFiles bool
-	// Archs are the architectures of the program. The sizes are those of its executables, of the shared
-	// files and of the input's files.
+	// Archs are the architectures of the program. The sizes are those of its executables, of the
+	// shared files and of the input's files.
 	Archs                                 []string
 	ProgramBytes, SharedBytes, InputBytes int64
 }

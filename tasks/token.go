@@ -25,8 +25,9 @@ const (
 	RoleNode  Role = "node"  // add a node, which then has all data and all rights
 	// RoleWorker can only run "farm worker". Its patterns select the tasks that these workers get.
 	RoleWorker Role = "worker"
-	// RoleCall can only call deployed methods, and read its own calls. Its Handlers are patterns of methods, such as
-	// "Account.Pay". Empty Namespaces or Handlers mean all, and empty Queues mean DefaultQueue.
+	// RoleCall can only call deployed methods, and read its own calls. Its Handlers are patterns of
+	// methods, such as "Account.Pay". Empty Namespaces or Handlers mean all, and empty Queues mean
+	// DefaultQueue.
 	RoleCall Role = "call"
 )
 
@@ -44,14 +45,15 @@ type TokenOptions struct {
 	Lifetime time.Duration // 0: the default; negative: NeverExpires
 	// Namespaces and Handlers are patterns in which '*' stands for any text. If both are empty, the
 	// token applies to all namespaces and handlers, and otherwise only to the listed ones. A token
-	// without namespaces cannot run cells. With RoleWork, Namespaces are the ones that handlers can use
-	// in Attempt.Tx: empty Namespaces mean none, and empty Handlers mean all.
-	// With RoleCall, Handlers are the methods that the token may call.
+	// without namespaces cannot run cells. With RoleWork, Namespaces are the ones that handlers can
+	// use in Attempt.Tx: empty Namespaces mean none, and empty Handlers mean all. With RoleCall,
+	// Handlers are the methods that the token may call.
 	Namespaces, Handlers []string
 	Queues               []string // patterns of queues. Empty: all
 	Once                 bool     // for RoleNode: only one node can join
-	// Allow has the kinds of work that need a right of their own: "program" and "command". Administrators
-	// without patterns have both anyway. With RoleWork, it is what the token's handlers may submit.
+	// Allow has the kinds of work that need a right of their own: "program" and "command".
+	// Administrators without patterns have both anyway. With RoleWork, it is what the token's
+	// handlers may submit.
 	Allow []string
 }
 
@@ -164,9 +166,10 @@ func (c *Client) RemoveToken(ctx context.Context, idOrName string) (id string, e
 	return id, nil
 }
 
-// HandOverToken replaces a token: it revokes the token from, and gives its tasks, jobs and schedules to the token to,
-// whose rights they have from then on. Both tokens are named as for RemoveToken. If from is already revoked, it must be
-// an ID, as in Info.By. HandOverToken returns the IDs of both tokens, and needs the role admin.
+// HandOverToken replaces a token: it revokes the token from, and gives its tasks, jobs and
+// schedules to the token to, whose rights they have from then on. Both tokens are named as for
+// RemoveToken. If from is already revoked, it must be an ID, as in Info.By. HandOverToken returns
+// the IDs of both tokens, and needs the role admin.
 //
 // Errors include ErrConflict if the new token could not submit some of the unfinished work.
 // After an error nothing has changed.
@@ -193,8 +196,8 @@ func (c *Client) handOverRequest(ctx context.Context, from, to string) (*api.Han
 	return &api.HandOverToken{From: fromID, To: toID}, err
 }
 
-// checkRevoked returns ErrNotFound unless a task, a schedule or the audit log names the token with an ID. The farm
-// has no list of revoked tokens, and would accept a mistyped ID.
+// checkRevoked returns ErrNotFound unless a task, a schedule or the audit log names the token with
+// an ID. The farm has no list of revoked tokens, and would accept a mistyped ID.
 func (c *Client) checkRevoked(ctx context.Context, id string) error {
 	if id == "" {
 		return fmt.Errorf("%w: the ID of the token is empty", ErrInvalid)
@@ -218,10 +221,10 @@ func (c *Client) checkRevoked(ctx context.Context, id string) error {
 // RenewedTokenLifetime is the time for which RenewToken keeps a token valid.
 const RenewedTokenLifetime = 5 * time.Minute
 
-// RenewToken lets the token with an ID expire RenewedTokenLifetime from now, even if it has expired. A program that
-// starts workers can so give them a token that ends soon after the program does. The token must have RoleWorker and at
-// most that time left, and this client's token must have created it. Errors include ErrNotFound after RemoveToken,
-// and ErrConflict for other tokens.
+// RenewToken lets the token with an ID expire RenewedTokenLifetime from now, even if it has
+// expired. A program that starts workers can so give them a token that ends soon after the program
+// does. The token must have RoleWorker and at most that time left, and this client's token must
+// have created it. Errors include ErrNotFound after RemoveToken, and ErrConflict for other tokens.
 func (c *Client) RenewToken(ctx context.Context, id string) error {
 	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RenewToken{RenewToken: &api.RenewToken{Id: id}}}, false)
 	if err != nil {

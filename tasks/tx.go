@@ -48,14 +48,15 @@ func newTx(ctx context.Context, c *Client) *Tx {
 // Otherwise it calls fn again, until ctx ends. If fn returns an error, Update writes nothing and
 // returns that error.
 //
-// After three conflicts, Update waits for its turn in these namespaces and holds them while fn runs,
-// so that it finishes however often they change. fn should therefore not wait for other tasks in them.
+// After three conflicts, Update waits for its turn in these namespaces and holds them while fn
+// runs, so that it finishes however often they change. fn should therefore not wait for other tasks
+// in them.
 func (c *Client) Update(ctx context.Context, fn func(tx *Tx) error) error {
 	return c.transact(ctx, false, fn)
 }
 
-// Read is Update for a function that only reads. It delays no writer. If a namespace changes between
-// two reads, it calls fn again, and farm then keeps the version that fn reads.
+// Read is Update for a function that only reads. It delays no writer. If a namespace changes
+// between two reads, it calls fn again, and farm then keeps the version that fn reads.
 func (c *Client) Read(ctx context.Context, fn func(tx *Tx) error) error {
 	return c.transact(ctx, true, fn)
 }
@@ -112,7 +113,8 @@ func (x *transaction) try(ctx context.Context) (done bool, err error) {
 	return !errors.Is(err, ErrConflict), err
 }
 
-// recordUsed adds the namespaces of a try to used. It forgets earlier ones if they are too many to reserve.
+// recordUsed adds the namespaces of a try to used. It forgets earlier ones if they are too many to
+// reserve.
 func (x *transaction) recordUsed(a *api.Access) {
 	if len(x.used)+len(a.Reads)+len(a.Sets) > maxReserved {
 		clear(x.used)
@@ -205,8 +207,8 @@ func (n TxNamespace) get(ctx context.Context, key string, v any, mode value.Mode
 	})
 }
 
-// Set is Namespace.Set in the transaction. If the value does not fit the variable, or if a method of
-// the variable's type must decode it, the commit fails with ErrInvalid.
+// Set is Namespace.Set in the transaction. If the value does not fit the variable, or if a method
+// of the variable's type must decode it, the commit fails with ErrInvalid.
 //
 // Prefer [Var.Set], which accepts a TxNamespace.
 func (n TxNamespace) Set(key string, v any) error {
@@ -230,12 +232,12 @@ func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode 
 	return nil
 }
 
-// Drop removes the namespace with its content and its history when the transaction commits. A namespace that does not exist
-// is no error. Tasks that wait for a change of the namespace run again, and tasks that are queued behind the
-// transaction find an empty namespace.
+// Drop removes the namespace with its content and its history when the transaction commits. A
+// namespace that does not exist is no error. Tasks that wait for a change of the namespace run
+// again, and tasks that are queued behind the transaction find an empty namespace.
 //
-// Drop discards the transaction's earlier writes to the namespace. After it, Get returns ErrNotFound, and Set begins a new
-// namespace. Drop needs the same tokens as Set.
+// Drop discards the transaction's earlier writes to the namespace. After it, Get returns
+// ErrNotFound, and Set begins a new namespace. Drop needs the same tokens as Set.
 func (n TxNamespace) Drop() error {
 	tx := n.tx
 	err := tx.write("remove a namespace", &api.SetKey{Namespace: n.name, Drop: true}, func() error {
@@ -253,7 +255,8 @@ func (n TxNamespace) Drop() error {
 	return nil
 }
 
-// write adds a request to the sets. It first calls prepare with mu held, if the transaction can write.
+// write adds a request to the sets. It first calls prepare with mu held, if the transaction can
+// write.
 func (tx *Tx) write(action string, q *api.SetKey, prepare func() error) error {
 	if err := tx.attempt.refuseIfFailing(action); err != nil {
 		return err
@@ -280,14 +283,15 @@ func (tx *Tx) write(action string, q *api.SetKey, prepare func() error) error {
 
 func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()) + len(q.GetJson()) }
 
-// Tx returns the transaction of the attempt. Its writes commit in the same log entry as the handler's
-// result, and not at all if the handler fails. ctx of the first call applies to its reads.
-// The tokens of the worker and of the task must both apply to its namespaces, or a read returns ErrDenied.
+// Tx returns the transaction of the attempt. Its writes commit in the same log entry as the
+// handler's result, and not at all if the handler fails. ctx of the first call applies to its
+// reads. The tokens of the worker and of the task must both apply to its namespaces, or a read
+// returns ErrDenied.
 //
 // If another task gets in between, the handler runs again without using a retry. It then holds the
-// namespaces, so it must not wait for other tasks in them. Calls such as Namespace.Set, Namespace.Exec and
-// Client.Update would wait for ever there, so they return ErrInvalid if they get the handler's context. Outside a
-// worker, the methods of the transaction return ErrClosed.
+// namespaces, so it must not wait for other tasks in them. Calls such as Namespace.Set,
+// Namespace.Exec and Client.Update would wait for ever there, so they return ErrInvalid if they get
+// the handler's context. Outside a worker, the methods of the transaction return ErrClosed.
 func (a *Attempt) Tx(ctx context.Context) *Tx {
 	l := a.live
 	if l == nil {
@@ -303,8 +307,8 @@ func (a *Attempt) Tx(ctx context.Context) *Tx {
 	return l.tx
 }
 
-// settleFailure reports whether the error of a handler counts as a failure. It does not if a read was
-// outdated, because the handler then runs again.
+// settleFailure reports whether the error of a handler counts as a failure. It does not if a read
+// was outdated, because the handler then runs again.
 func (l *liveAttempt) settleFailure() bool {
 	tx := l.attempt.Tx(context.Background())
 	tx.mu.Lock()
@@ -313,8 +317,8 @@ func (l *liveAttempt) settleFailure() bool {
 	return tx.failed
 }
 
-// refuseIfFailing returns ErrInvalid for an action of the function from OnLastFailure. It also logs the reason, because
-// that function cannot return an error. l can be nil.
+// refuseIfFailing returns ErrInvalid for an action of the function from OnLastFailure. It also logs
+// the reason, because that function cannot return an error. l can be nil.
 func (l *liveAttempt) refuseIfFailing(action string) error {
 	if l == nil || !l.failing.Load() {
 		return nil

@@ -6,8 +6,8 @@ import (
 	"farm/internal/api"
 )
 
-// Usage is what an attempt has used. A field is 0 if farm does not know it: the attempt has not ended or
-// was lost, its worker cannot measure the figure, or the farm was below feature level 3.
+// Usage is what an attempt has used. A field is 0 if farm does not know it: the attempt has not
+// ended or was lost, its worker cannot measure the figure, or the farm was below feature level 3.
 type Usage struct {
 	CPU        time.Duration // processor time of all cores together
 	PeakMemory int64         // bytes

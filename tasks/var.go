@@ -9,24 +9,25 @@ import (
 	"farm/internal/value"
 )
 
-// Var is the declaration of a variable: its name and its Go type. Create it with [DeclareVar]. It works in any
-// namespace, never changes, and is safe for concurrent use.
+// Var is the declaration of a variable: its name and its Go type. Create it with [DeclareVar]. It
+// works in any namespace, never changes, and is safe for concurrent use.
 //
 //	var Account = tasks.DeclareVar[Balance]("account")
 //
 //	err := Account.Set(ctx, c.Namespace("ann"), Balance{Spent: 10})
 //	balance, err := Account.Get(ctx, tx.Namespace("ann"))
 //
-// A value arrives as it was sent, or the error names the field that would change. JSON methods and tags play no part.
-// Cells see a new variable with the type T, because farm declares the named types in T in the namespace, without their
-// methods. A later program can add fields, rename types and widen numbers. The tag `farm:"-"` leaves a field out, and
-// discards its stored value.
+// A value arrives as it was sent, or the error names the field that would change. JSON methods and
+// tags play no part. Cells see a new variable with the type T, because farm declares the named
+// types in T in the namespace, without their methods. A later program can add fields, rename types
+// and widen numbers. The tag `farm:"-"` leaves a field out, and discards its stored value.
 //
-// Locks stay behind, and so do functions and channels with the tag `json:"-"`. An interface can hold only predeclared types,
-// common types of the standard library, and slices and maps of these.
+// Locks stay behind, and so do functions and channels with the tag `json:"-"`. An interface can
+// hold only predeclared types, common types of the standard library, and slices and maps of these.
 type Var[T any] struct{ name string }
 
-// Scope is the place of a variable: a *[Namespace], or the [TxNamespace] of a client's or handler's transaction.
+// Scope is the place of a variable: a *[Namespace], or the [TxNamespace] of a client's or handler's
+// transaction.
 type Scope interface {
 	get(ctx context.Context, key string, to any, mode value.Mode) error
 	set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error
@@ -43,11 +44,12 @@ func DeclareVar[T any](name string) Var[T] {
 // Name returns the name of the variable.
 func (v Var[T]) Name() string { return v.name }
 
-// Get returns the value of the variable. Fields that the stored value lacks are zero. Errors include ErrNotFound, and
-// ErrInvalid if T cannot hold the value, for example because a later deployment has filled a new field.
+// Get returns the value of the variable. Fields that the stored value lacks are zero. Errors
+// include ErrNotFound, and ErrInvalid if T cannot hold the value, for example because a later
+// deployment has filled a new field.
 //
-// In a transaction, Get sees its writes, and returns ErrConflict if an earlier read is outdated. Return that error: the
-// function or handler then runs again.
+// In a transaction, Get sees its writes, and returns ErrConflict if an earlier read is outdated.
+// Return that error: the function or handler then runs again.
 func (v Var[T]) Get(ctx context.Context, in Scope) (T, error) {
 	var x T
 	err := in.get(ctx, v.name, &x, value.Exact)
@@ -64,13 +66,15 @@ func (v Var[T]) Push(ctx context.Context, to *View, x T) error {
 	return to.push(ctx, v.name, reflect.ValueOf(&x).Elem())
 }
 
-// Pull returns the value from each namespace of a view, in the order of the view. All values belong to one moment.
+// Pull returns the value from each namespace of a view, in the order of the view. All values belong
+// to one moment.
 func (v Var[T]) Pull(ctx context.Context, from *View) ([]T, error) {
 	return pull[T](ctx, from, v.name)
 }
 
-// Scatter divides a slice among the namespaces of a view. T must be a slice type. Each namespace gets a contiguous part, in the
-// order of the view. The parts differ in length by at most one, and the first ones are longer.
+// Scatter divides a slice among the namespaces of a view. T must be a slice type. Each namespace
+// gets a contiguous part, in the order of the view. The parts differ in length by at most one, and
+// the first ones are longer.
 func (v Var[T]) Scatter(ctx context.Context, to *View, list T) error {
 	if err := v.checkSlice(); err != nil {
 		return err

@@ -34,8 +34,9 @@ type Variable struct {
 	// Shown is the value for people, if JSON hides a part of it, such as the fields of a library's
 	// type. It is JSON, unless it was cut after 64 KiB. Its form can change between releases.
 	Shown string
-	// Warning says how JSON differs from the value: it lacks data, such as the state of a random generator, or it is not what the JSON methods of
-	// a program's type would write. Otherwise it is empty. The text is for people.
+	// Warning says how JSON differs from the value: it lacks data, such as the state of a random
+	// generator, or it is not what the JSON methods of a program's type would write. Otherwise it
+	// is empty. The text is for people.
 	Warning string
 }
 
@@ -43,8 +44,8 @@ type Variable struct {
 // in the namespace computes the JSON.
 //
 // Errors include ErrNotFound, ErrLimit if the JSON has more than MaxJSON bytes, and ErrInvalid if
-// the value contains itself, or if JSON would have only {} for its data. After ErrInvalid, the returned
-// Variable has no JSON.
+// the value contains itself, or if JSON would have only {} for its data. After ErrInvalid, the
+// returned Variable has no JSON.
 func (n *Namespace) Variable(ctx context.Context, key string) (*Variable, error) {
 	v, err := n.variable(ctx, key)
 	if err != nil {
@@ -61,10 +62,11 @@ func (n *Namespace) variable(ctx context.Context, key string) (v *Variable, err 
 	return v, err
 }
 
-// Get reads a variable into v, like json.Unmarshal. It also reads unexported fields, NaN and infinities, and pointers
-// that refer to one value still do in v.
+// Get reads a variable into v, like json.Unmarshal. It also reads unexported fields, NaN and
+// infinities, and pointers that refer to one value still do in v.
 //
-// Prefer [Var.Get]. Use Get to read only some fields of a value, or to let the JSON methods of a type decode it.
+// Prefer [Var.Get]. Use Get to read only some fields of a value, or to let the JSON methods of a
+// type decode it.
 func (n *Namespace) Get(ctx context.Context, key string, v any) error {
 	return n.get(ctx, key, v, value.Loose)
 }
@@ -145,8 +147,8 @@ func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (
 	return v, valueError(err)
 }
 
-// variableJSON returns the JSON of a variable, and the options that have written it. It leaves out the unexported
-// fields if they close a cycle, need a method or exceed the limit.
+// variableJSON returns the JSON of a variable, and the options that have written it. It leaves out
+// the unexported fields if they close a cycle, need a method or exceed the limit.
 func variableJSON(unit []byte, root int, plain value.MarshalOptions) (json.RawMessage, value.MarshalOptions, error) {
 	if value.MayHaveGaps(unit) {
 		whole := plain

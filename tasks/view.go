@@ -13,13 +13,14 @@ import (
 	"farm/internal/value"
 )
 
-// viewParallel is how many namespaces of a view are read or written at the same time. It does not limit a step.
+// viewParallel is how many namespaces of a view are read or written at the same time. It does not
+// limit a step.
 const viewParallel = 64
 
 // View is an ordered list of namespaces to use together. A method of a view acts on each of its
-// namespaces, on several at the same time. A change is not one transaction: if some fail, the others
-// have still changed, and the error is a *ViewError that lists the failures. A running loop gets the change
-// in all its namespaces between the same two rounds.
+// namespaces, on several at the same time. A change is not one transaction: if some fail, the
+// others have still changed, and the error is a *ViewError that lists the failures. A running loop
+// gets the change in all its namespaces between the same two rounds.
 type View struct {
 	c         *Client
 	names     []string
@@ -166,8 +167,9 @@ func (v *View) Delete(ctx context.Context, key string) error {
 // nil if its read failed. [Var.Pull] returns Go values.
 //
 // All values belong to one moment, here and in Gather. If the namespaces keep changing and the farm
-// cannot keep one version of them, the error is ErrConflict and there are no values.
-// The members of a running loop have their values after the same round. Both log a warning if a loop has failed there.
+// cannot keep one version of them, the error is ErrConflict and there are no values. The members of
+// a running loop have their values after the same round. Both log a warning if a loop has failed
+// there.
 func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 	out := make([]*Variable, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) (err error) {

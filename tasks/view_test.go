@@ -122,7 +122,8 @@ func TestScatterAndGather(t *testing.T) {
 	})
 }
 
-// TestScatterGivesOneType checks that a new variable gets its type from all values, not from one part.
+// TestScatterGivesOneType checks that a new variable gets its type from all values, not from one
+// part.
 func TestScatterGivesOneType(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		ctx := testContext(t)

@@ -14,22 +14,24 @@ import (
 	"farm/internal/api"
 )
 
-// A running loop must get the sets of a view between the same two rounds. So the client first submits a
-// rendezvous, which is a task that does nothing, and then all sets as tasks that depend on it. The loop runs
-// on meanwhile. When the farm has all sets, the client commits the rendezvous, and they wait together for the
-// end of the round. If the client dies before, the rendezvous expires, and no namespace changes.
+// A running loop must get the sets of a view between the same two rounds. So the client first
+// submits a rendezvous, which is a task that does nothing, and then all sets as tasks that depend
+// on it. The loop runs on meanwhile. When the farm has all sets, the client commits the rendezvous,
+// and they wait together for the end of the round. If the client dies before, the rendezvous
+// expires, and no namespace changes.
 
-// Together is like Each, but if a loop runs in the view, the first variable that each call of fn sets or
-// removes reaches the loop between the same two rounds. If one call fails before that, none of these
-// changes is made. The calls must not wait for each other.
+// Together is like Each, but if a loop runs in the view, the first variable that each call of fn
+// sets or removes reaches the loop between the same two rounds. If one call fails before that, none
+// of these changes is made. The calls must not wait for each other.
 //
 // It serves farm's own tools. Other programs have Var.Push and Var.Scatter.
 func (v *View) Together(ctx context.Context, fn func(ctx context.Context, n *Namespace) error) error {
 	return v.together(ctx, func(_ int, n *Namespace) error { return fn(ctx, n) })
 }
 
-// hasRunningLoop reports whether the view has several namespaces, and a loop runs in one of them that lets
-// other work wait for the end of a round. A farm below feature level 12 has no such loops.
+// hasRunningLoop reports whether the view has several namespaces, and a loop runs in one of them
+// that lets other work wait for the end of a round. A farm below feature level 12 has no such
+// loops.
 func (v *View) hasRunningLoop(ctx context.Context) (bool, error) {
 	if len(v.names) < 2 {
 		return false, nil
@@ -140,8 +142,8 @@ func (g *rendezvousGuest) arrive(name string, err error) {
 	g.r.missing.Done()
 }
 
-// sendChange sends a request that changes the namespace. If it is the first set of a rendezvous, sendChange
-// waits for the other namespaces.
+// sendChange sends a request that changes the namespace. If it is the first set of a rendezvous,
+// sendChange waits for the other namespaces.
 func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, error) {
 	g := n.guest
 	if g == nil || g.hasArrived || (msg.GetSet() == nil && msg.GetDelete() == nil) {
@@ -179,8 +181,8 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 	return &api.Reply{Result: &api.Reply_Task{Task: t}}, nil
 }
 
-// Frozen returns the namespaces of the view for Items and ItemsWith. If a loop runs there, these methods
-// show all of them after the same round, or fail with ErrConflict.
+// Frozen returns the namespaces of the view for Items and ItemsWith. If a loop runs there, these
+// methods show all of them after the same round, or fail with ErrConflict.
 //
 // It serves farm's own tools. Other programs have Var.Pull and Var.Gather.
 func (v *View) Frozen(ctx context.Context) ([]*Namespace, error) {

@@ -15,21 +15,22 @@ const MaxSnooze = 366 * 24 * time.Hour
 // Snooze returns an error with which a handler postpones its task by d. It is not a failure and
 // costs no retry. farm does not keep the output of the attempt.
 //
-// The task fails for good if the attempt has submitted a task or set a variable, because only a success commits
-// these. To keep them, succeed and submit the next step with a Delay.
+// The task fails for good if the attempt has submitted a task or set a variable, because only a
+// success commits these. To keep them, succeed and submit the next step with a Delay.
 func Snooze(d time.Duration) error { return &snoozeError{d: min(max(d, 0), MaxSnooze)} }
 
-// WaitForChange returns an error with which a handler waits until a namespace changes that it has read with [Attempt.Tx],
-// but at most until the given time. A zero time means no limit. The task holds no slot meanwhile, and uses no retry. Then
-// the handler starts again from its beginning, also if the change concerns another variable.
+// WaitForChange returns an error with which a handler waits until a namespace changes that it has
+// read with [Attempt.Tx], but at most until the given time. A zero time means no limit. The task
+// holds no slot meanwhile, and uses no retry. Then the handler starts again from its beginning,
+// also if the change concerns another variable.
 //
 //	if !account.Paid && attempt.Now().Before(invoice.Due) {
 //		return tasks.WaitForChange(invoice.Due)
 //	}
 //
-// Take the time from the input or the state, so that it is the same in each attempt. The task fails for good if the time
-// had passed when the attempt began. It also fails if the attempt has submitted a task or set a variable, because only a
-// success commits these.
+// Take the time from the input or the state, so that it is the same in each attempt. The task fails
+// for good if the time had passed when the attempt began. It also fails if the attempt has
+// submitted a task or set a variable, because only a success commits these.
 func WaitForChange(until time.Time) error { return &snoozeError{forChange: true, until: until} }
 
 // snoozeError is the error of Snooze or WaitForChange.
@@ -79,8 +80,8 @@ func (a *assignment) checkSnooze(e *snoozeError) error {
 	return e
 }
 
-// uncommitted describes the subtasks and writes of the attempt, and reports whether it has read a namespace. The
-// description is empty if there are neither subtasks nor writes.
+// uncommitted describes the subtasks and writes of the attempt, and reports whether it has read a
+// namespace. The description is empty if there are neither subtasks nor writes.
 func (l *liveAttempt) uncommitted() (changes string, hasRead bool) {
 	l.mu.Lock()
 	subtasks, tx := len(l.submits), l.tx

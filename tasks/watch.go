@@ -169,12 +169,12 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 	return e, true
 }
 
-// outputAfter returns the part of data after the yielded output. A new stream repeats the output that
-// the node still has: all, some or none of it, if the leader has changed.
+// outputAfter returns the part of data after the yielded output. A new stream repeats the output
+// that the node still has: all, some or none of it, if the leader has changed.
 //
-// The yielded output has no gaps: if a piece is missing, outputAfter drops the later pieces, and the
-// finished task has the rest. But beyond MaxOutput the finished task has no more, and then the output
-// continues at the next line.
+// The yielded output has no gaps: if a piece is missing, outputAfter drops the later pieces, and
+// the finished task has the rest. But beyond MaxOutput the finished task has no more, and then the
+// output continues at the next line.
 func (w *watch) outputAfter(p outputKey, at uint64, data []byte) []byte {
 	next, end := max(w.nextPosition[p], 1), at+uint64(len(data))
 	switch {

@@ -26,8 +26,8 @@ const apiFile = "testdata/api.txt"
 // publicPackages lists the packages whose names can be guarded.
 var publicPackages = []string{".", "./backup", "./coord", "./embedded", "./farmtest", "./localfarm", "./tasks", "./tasks/taskstest"}
 
-// changedOnPurpose lists the guarded names that have changed or gone. Each entry says why no program
-// can break, or names the upgrade step in CHANGELOG.md. A new release empties the list.
+// changedOnPurpose lists the guarded names that have changed or gone. Each entry says why no
+// program can break, or names the upgrade step in CHANGELOG.md. A new release empties the list.
 var changedOnPurpose = map[string]string{}
 
 // Each name that the manual or the examples of the last release show still has its declaration.
@@ -77,7 +77,8 @@ func breaks(list string, now library) map[string]string {
 	return found
 }
 
-// library has the exported names of the public packages, such as "tasks.Client" and "tasks.Client.Submit".
+// library has the exported names of the public packages, such as "tasks.Client" and
+// "tasks.Client.Submit".
 type library map[string]*exported
 
 // exported is a name of a package, or a field or method of such a name.
@@ -212,7 +213,8 @@ func (d describer) declaration(o types.Object) string {
 	return d.typ(o.Type())
 }
 
-// members returns the declarations of the exported fields and methods of a type, including promoted ones.
+// members returns the declarations of the exported fields and methods of a type, including promoted
+// ones.
 func (d describer) members(t types.Type) map[types.Object]string {
 	all := map[types.Object]string{}
 	for _, receiver := range []struct {
@@ -232,7 +234,8 @@ func (d describer) members(t types.Type) map[types.Object]string {
 	return all
 }
 
-// fieldNames returns the names of the exported fields of a struct and of the structs that it embeds.
+// fieldNames returns the names of the exported fields of a struct and of the structs that it
+// embeds.
 func fieldNames(t types.Type) (names []string) {
 	if pointer, ok := t.(*types.Pointer); ok {
 		t = pointer.Elem()

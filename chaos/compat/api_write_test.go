@@ -61,7 +61,8 @@ func isForUsers(path string) bool {
 	return path == "README.md" || strings.HasPrefix(path, "docs/") || strings.HasPrefix(path, "examples/")
 }
 
-// namesInExamples returns the names that the compiled examples and their tests use, each with its files.
+// namesInExamples returns the names that the compiled examples and their tests use, each with its
+// files.
 func namesInExamples(t *testing.T, dir string, api library) map[string][]string {
 	names := map[token.Position][]string{} // a promoted field or method has several names
 	for name, e := range api {
@@ -87,8 +88,9 @@ var (
 	stringOfGo = regexp.MustCompile("`[^`]*`|\"(?:[^\"\\\\\n]|\\\\.)*\"")
 )
 
-// codeOfFiles returns the code that no compiler sees, by the path of its file: the blocks and quoted
-// words of pages, scripts, notebooks, sources of cells, and the cells in the strings of programs.
+// codeOfFiles returns the code that no compiler sees, by the path of its file: the blocks and
+// quoted words of pages, scripts, notebooks, sources of cells, and the cells in the strings of
+// programs.
 func codeOfFiles(t *testing.T, dir string) map[string]string {
 	code := map[string]string{}
 	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {

@@ -75,7 +75,8 @@ func startDevOf(t *testing.T, binary, dir string, env []string, args ...string) 
 	return start(t, binary, dir, env, readyLine, append([]string{"dev", "--work-dir", t.TempDir()}, args...))
 }
 
-// startNode is like startDev, but runs one "farm node" on free ports. It ends the pause of a farm in the folder "restored".
+// startNode is like startDev, but runs one "farm node" on free ports. It ends the pause of a farm
+// in the folder "restored".
 func startNode(t *testing.T, dir string, env []string, args ...string) *dev {
 	t.Helper()
 	farm := startNodeOf(t, current, dir, env, args...)
@@ -147,8 +148,8 @@ func allowAll(t *testing.T) []string {
 	return []string{"--allow", "programs", "--allow", "commands", "--work-dir", t.TempDir()}
 }
 
-// needConfinement skips the test if this machine cannot confine programs and commands, unless all tools
-// are required.
+// needConfinement skips the test if this machine cannot confine programs and commands, unless all
+// tools are required.
 func needConfinement(t *testing.T) {
 	t.Helper()
 	err := errors.Join(sandbox.CheckPrograms(), sandbox.CheckCommands())

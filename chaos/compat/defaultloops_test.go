@@ -12,9 +12,11 @@ import (
 )
 
 // A new loop stores at intervals without a flag, which the last release does not know. The test
-// TestEffectsOfLoopsOnAWorkerOfTheLastRelease in cmd/farm has the timers, requests and failures of such loops.
+// TestEffectsOfLoopsOnAWorkerOfTheLastRelease in cmd/farm has the timers, requests and failures of
+// such loops.
 
-// fastRingSource is like ringSource. It sleeps only for nap milliseconds, and fails in the round bad.
+// fastRingSource is like ringSource. It sleeps only for nap milliseconds, and fails in the round
+// bad.
 var fastRingSource = strings.Replace(ringSource, "time.Sleep(100 * time.Millisecond)",
 	`time.Sleep(time.Duration(nap) * time.Millisecond); if farm.Round() == bad { panic("broken") }`, 1) + "\nvar nap, bad int"
 
@@ -92,7 +94,8 @@ func (l oldLoop) continueAndStop(m *mixed) {
 	m.stopRing(l.id)
 }
 
-// checkWay repeats the command of the loop with this version. Only the flag keeps its rounds out of the log.
+// checkWay repeats the command of the loop with this version. Only the flag keeps its rounds out of
+// the log.
 func (l oldLoop) checkWay(m *mixed) {
 	m.output(current, "set", l.id+"{0..2}", "nap", "0")
 	m.runRing(current, l.id, m.loop(l.id).Done+countedRounds, l.flags == nil, append(args{"--resume", "{}"}, l.flags...)...)
@@ -157,7 +160,8 @@ func (m *mixed) logEntries() (entries uint64) {
 	return entries
 }
 
-// checkClientOfTheRelease lets the old command start, watch, stop, extend and resume loops without the flag.
+// checkClientOfTheRelease lets the old command start, watch, stop, extend and resume loops without
+// the flag.
 func (m *mixed) checkClientOfTheRelease() {
 	m.output(m.old, "exec", "fresh{0..2}", fastRingSource)
 	m.runRing(m.old, "fresh", countedRounds, false)
@@ -184,7 +188,8 @@ func (m *mixed) checkClientOfTheRelease() {
 	m.checkRing("fresh", m.loop("fresh").Done)
 }
 
-// checkJoiningWorkerOfTheRelease moves a running loop from a worker of this version to an old one, by way of both.
+// checkJoiningWorkerOfTheRelease moves a running loop from a worker of this version to an old one,
+// by way of both.
 func (m *mixed) checkJoiningWorkerOfTheRelease() {
 	holders := func() []string {
 		return strings.Fields(m.output(current, "ns", "list", "-o", "{{.worker}}", "moving*"))

@@ -1,7 +1,7 @@
-// Package compat tests the two promises of a release. The stored data of every release opens in this
-// version, and its work continues. And the last release works with this version: its nodes, workers
-// and clients in the same farm, and the programs that follow its manual. The package contains only
-// tests, and builds no release but the last one.
+// Package compat tests the two promises of a release. The stored data of every release opens in
+// this version, and its work continues. And the last release works with this version: its nodes,
+// workers and clients in the same farm, and the programs that follow its manual. The package
+// contains only tests, and builds no release but the last one.
 //
 // # The last release
 //
@@ -14,8 +14,8 @@
 //	uses_test.go      generated uses of values and subtasks
 //	oracle/           the scripts of the manual and the help, and the flags
 //
-// defaultloops_test.go runs loops without --store-every with the loops, the client and the worker of
-// that release. The tests of Go values (govalues_test.go, roads_test.go) need only this version.
+// defaultloops_test.go runs loops without --store-every with the loops, the client and the worker
+// of that release. The tests of Go values (govalues_test.go, roads_test.go) need only this version.
 //
 // # Stored data
 //
@@ -39,21 +39,23 @@
 //	0.11-upgraded.tar.gz  an open node with the whole log of releases 0.10 and 0.11
 //	0.10-three-*.tar.gz   a secured local farm of three nodes with such logs, killed or stopped
 //
-// The keys and tokens in these files exist only for the tests. Never change a file that a release has
-// written. If an archive has Go source with a name that is gone, the test edits its unpacked copy.
+// The keys and tokens in these files exist only for the tests. Never change a file that a release
+// has written. If an archive has Go source with a name that is gone, the test edits its unpacked
+// copy.
 //
 // Every clone has the data of all releases, so keep it small. A farm without a program needs about
-// 0.3 MB in each file, and an executable adds 2.5 MB. So store at most one executable, and leave the
-// files of chunks out of the folder's archive, as for 0.9.
+// 0.3 MB in each file, and an executable adds 2.5 MB. So store at most one executable, and leave
+// the files of chunks out of the folder's archive, as for 0.9.
 //
 // # At each release
 //
-//  1. Let the released binary write a folder and a backup with its new kinds of records, and a folder
-//     that was killed right after a result. Add them with their tests.
+//  1. Let the released binary write a folder and a backup with its new kinds of records, and a
+//     folder that was killed right after a result. Add them with their tests.
 //  2. Set Last in farm/internal/released.
-//  3. Run "go test ./chaos/compat -run WriteAPI -write-api", and read the diff of testdata/api.txt. With -v
-//     the test names a file that shows each name.
-//  4. Empty changedOnPurpose in api_test.go, corrected in uses_test.go and oracle/testdata/accepted.txt.
-//     In worksOfTheOpenLevel, keep only work whose outcome is the same in all phases.
+//  3. Run "go test ./chaos/compat -run WriteAPI -write-api", and read the diff of testdata/api.txt.
+//     With -v the test names a file that shows each name.
+//  4. Empty changedOnPurpose in api_test.go, corrected in uses_test.go and
+//     oracle/testdata/accepted.txt. In worksOfTheOpenLevel, keep only work whose outcome is the
+//     same in all phases.
 //  5. Add the release's new ways to testdata/bakery, and remove what its manual no longer shows.
 package compat

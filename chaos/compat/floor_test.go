@@ -10,12 +10,14 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// The archives 0.10-three-*.tar.gz have a secured local farm of three nodes. It was killed or stopped
-// right after a loop with --store-every had printed its random numbers, which are in walk.txt, and while
-// a job was folding the squares of 1 to 400. tails.txt has the last entry of each node's state and log.
+// The archives 0.10-three-*.tar.gz have a secured local farm of three nodes. It was killed or
+// stopped right after a loop with --store-every had printed its random numbers, which are in
+// walk.txt, and while a job was folding the squares of 1 to 400. tails.txt has the last entry of
+// each node's state and log.
 //
-// The rules of the floor would drop the loop's last reports, and draw other numbers. So the nodes must
-// replay their logs at level 10, and so must a fourth node, which receives the log from its first entry.
+// The rules of the floor would drop the loop's last reports, and draw other numbers. So the nodes
+// must replay their logs at level 10, and so must a fourth node, which receives the log from its
+// first entry.
 func TestThreeNodesBelowTheFloor(t *testing.T) {
 	tier.Gate(t)
 	for _, end := range []string{"killed", "stopped"} {
@@ -62,7 +64,8 @@ func checkWalkAndSquares(t *testing.T, farm *dev) {
 	}
 }
 
-// awaitOneHash waits until a number of nodes have applied the same entries, and have the same state.
+// awaitOneHash waits until a number of nodes have applied the same entries, and have the same
+// state.
 func awaitOneHash(t *testing.T, farm *dev, nodes int) {
 	t.Helper()
 	for end := time.Now().Add(commandTimeout); ; time.Sleep(100 * time.Millisecond) {

@@ -90,7 +90,8 @@ func testTwoForms(u goUser) {
 	}), "read it without the declaration")
 }
 
-// testGrowthUnderCode adds fields to a struct that functions use. farm refuses the fields that would break a function.
+// testGrowthUnderCode adds fields to a struct that functions use. farm refuses the fields that
+// would break a function.
 func testGrowthUnderCode(u goUser) {
 	first := account{Spent: 10}
 	type account struct {
@@ -162,7 +163,8 @@ func F(l Line) int { return l.UnitPrice + int(l.LogLevel) }`
 	}
 }
 
-// testProgramInputs checks that a compiled function gets a fitted input, and that the user sees the original.
+// testProgramInputs checks that a compiled function gets a fitted input, and that the user sees the
+// original.
 func testProgramInputs(u goUser) {
 	dir, inputs := u.t.TempDir(), []json.RawMessage{[]byte(priceInput)}
 	u.ok(os.WriteFile(filepath.Join(dir, "main.go"), []byte(spawnSource+priceSource), 0o600))
@@ -201,7 +203,8 @@ func testProgramInputs(u goUser) {
 	}
 }
 
-// testReadMemory checks that a read allocates less than three times the size of its value, including garbage.
+// testReadMemory checks that a read allocates less than three times the size of its value,
+// including garbage.
 func testReadMemory(u goUser) {
 	const size = 40 << 20
 	list := make([]point, size/16)

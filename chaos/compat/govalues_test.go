@@ -245,7 +245,8 @@ func testLateDeclaration(u goUser) {
 	u.refused(err, "read it without the declaration")
 }
 
-// testGrownReceiver sends a struct with a JSON method in one field to versions of that struct with other fields.
+// testGrownReceiver sends a struct with a JSON method in one field to versions of that struct with
+// other fields.
 func testGrownReceiver(u goUser) {
 	const side = `type side int
 func (s side) MarshalText() ([]byte, error) { return []byte("buy"), nil }

@@ -51,8 +51,8 @@ func step() string {
 	return fmt.Sprintf("%d %v %T %v %q %d", w.N, m, held, w.R, out.String(), sum.Sum32())
 }`
 
-// TestMixedGoVersions moves namespaces between nodes of the last release, whose cells are Go 1.26, and of this build.
-// They must give the same results as namespaces that stay on the release.
+// TestMixedGoVersions moves namespaces between nodes of the last release, whose cells are Go 1.26,
+// and of this build. They must give the same results as namespaces that stay on the release.
 func TestMixedGoVersions(t *testing.T) {
 	tier.Nightly(t)
 	m := startMixed(t)
@@ -92,7 +92,8 @@ func TestMixedGoVersions(t *testing.T) {
 	m.compare()
 }
 
-// checkCodeOfGo127 checks that the last release refuses what only Go 1.27 has, and leaves it in the namespace.
+// checkCodeOfGo127 checks that the last release refuses what only Go 1.27 has, and leaves it in the
+// namespace.
 func (m *mixed) checkCodeOfGo127() {
 	const counter = `type A struct{ N int }; type B struct{ A }; n := 0; `
 	declarations := map[string]string{

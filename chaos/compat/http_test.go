@@ -13,13 +13,13 @@ import (
 	"farm/localfarm"
 )
 
-// openAPIFile describes the HTTP API. The tests of package httpapi prove that the server has exactly its
-// routes, parameters and fields.
+// openAPIFile describes the HTTP API. The tests of package httpapi prove that the server has
+// exactly its routes, parameters and fields.
 const openAPIFile = "docs/reference/openapi.yaml"
 
-// The HTTP API has each route, parameter and field of the last release, with the same type. Its answers
-// still have the fields that were always present, and its requests need nothing new. A deprecated field
-// may go.
+// The HTTP API has each route, parameter and field of the last release, with the same type. Its
+// answers still have the fields that were always present, and its requests need nothing new. A
+// deprecated field may go.
 func TestReleasedRoutes(t *testing.T) {
 	old := describeRoutes(t, releaseFile(t, openAPIFile))
 	now := describeRoutes(t, readFile(t, filepath.Join("../..", openAPIFile)))

@@ -27,7 +27,8 @@ func (p promises) checkKeptIn(t *testing.T, now promises) {
 	}
 }
 
-// fieldsFile lists the fields of --json and -o. It is generated from the structs that the commands print.
+// fieldsFile lists the fields of --json and -o. It is generated from the structs that the commands
+// print.
 const fieldsFile = "docs/reference/json.md"
 
 // Each command prints the JSON fields of the last release, with the same types.
@@ -35,8 +36,8 @@ func TestReleasedJSONFields(t *testing.T) {
 	describeFields(releaseFile(t, fieldsFile)).checkKeptIn(t, describeFields(readFile(t, filepath.Join("../..", fieldsFile))))
 }
 
-// The lines of fieldsFile: the heading with the commands, the names of the objects that the next table
-// describes, and a row of a table.
+// The lines of fieldsFile: the heading with the commands, the names of the objects that the next
+// table describes, and a row of a table.
 var (
 	commandsLine = regexp.MustCompile("^## farm (.*)")
 	objectsLine  = regexp.MustCompile("^`(.*)`:")

@@ -10,8 +10,8 @@ import (
 )
 
 // load is work that the command of the last release starts, and that lasts for a whole upgrade: the
-// loop "ring", the job "squares" with a fold, and the schedule "tick". A lost, repeated or reordered
-// piece of work changes its result.
+// loop "ring", the job "squares" with a fold, and the schedule "tick". A lost, repeated or
+// reordered piece of work changes its result.
 type load struct {
 	*mixed
 	job            *exec.Cmd // waits for the job, and prints the result of the fold
@@ -44,8 +44,8 @@ func foldedSquares(count int) (total int) {
 	return total
 }
 
-// loadInputs is the size of the job. Its queue starts one input in a second until the load finishes,
-// so the job outlasts mixedLimit.
+// loadInputs is the size of the job. Its queue starts one input in a second until the load
+// finishes, so the job outlasts mixedLimit.
 const loadInputs = 500
 
 func startLoad(m *mixed) *load {
@@ -73,7 +73,8 @@ func startLoad(m *mixed) *load {
 	return l
 }
 
-// progress counts the stored rounds of the loop, the finished inputs of the job, and the runs of the schedule.
+// progress counts the stored rounds of the loop, the finished inputs of the job, and the runs of
+// the schedule.
 type progress struct{ rounds, inputs, runs int }
 
 func (l *load) progress() (p progress) {

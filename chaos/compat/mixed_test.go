@@ -35,13 +35,15 @@ type mixed struct {
 	old    string // path of the farm command of the last release
 }
 
-// Numbers of the nodes of a mixed farm that get this version last and first. A third node lies between them.
+// Numbers of the nodes of a mixed farm that get this version last and first. A third node lies
+// between them.
 const (
 	oldNode = 0
 	newNode = 2
 )
 
-// startMixed starts a secured farm with three nodes of the last release. Any of them can be the leader.
+// startMixed starts a secured farm with three nodes of the last release. Any of them can be the
+// leader.
 func startMixed(t *testing.T) *mixed {
 	t.Helper()
 	old := releaseBinary(t)

@@ -3,7 +3,8 @@ package compat
 import "farm/tasks"
 
 // changedWork is work whose outcome can depend on a rule of the open feature level. begin leaves it
-// unfinished, and finish returns the outcome. Its namespaces, IDs and queues begin with the given name.
+// unfinished, and finish returns the outcome. Its namespaces, IDs and queues begin with the given
+// name.
 type changedWork struct {
 	what   string
 	begin  func(m *mixed, name string)
@@ -22,9 +23,9 @@ const (
 
 type outcomesByPhase map[phase]string
 
-// worksOfTheOpenLevel has an entry for each rule that the last release lacks, and for work that must
-// stay the same. TestRollingUpgrade runs each entry in each phase. A new release removes the entries
-// whose outcomes differ.
+// worksOfTheOpenLevel has an entry for each rule that the last release lacks, and for work that
+// must stay the same. TestRollingUpgrade runs each entry in each phase. A new release removes the
+// entries whose outcomes differ.
 var worksOfTheOpenLevel = []changedWork{
 	{
 		what: "the sum of a loop with --store-every", begin: beginSumWithIntervals, finish: finishSumWithIntervals,

@@ -120,7 +120,8 @@ func TestRepeatedCommandsOfTheRelease(t *testing.T) {
 	}
 }
 
-// buildProgram compiles a package or a list of files with the current library, and returns the path of the program.
+// buildProgram compiles a package or a list of files with the current library, and returns the path
+// of the program.
 func buildProgram(t *testing.T, source ...string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), filepath.Base(source[0]))
@@ -131,8 +132,8 @@ func buildProgram(t *testing.T, source ...string) string {
 	return program
 }
 
-// buildStoredService compiles a file from the data of a release. It corrects the import of the library first, as a user does
-// after "make module-path".
+// buildStoredService compiles a file from the data of a release. It corrects the import of the
+// library first, as a user does after "make module-path".
 func buildStoredService(t *testing.T, file string) string {
 	t.Helper()
 	const archived, present = `"farm` + `/tasks"`, `"farm/tasks"` // the rename changes only the second

@@ -16,7 +16,8 @@ func releaseBinary(t *testing.T) string {
 	return binary
 }
 
-// releaseFile returns a file of the source of the last release, or skips the test like releaseBinary.
+// releaseFile returns a file of the source of the last release, or skips the test like
+// releaseBinary.
 func releaseFile(t *testing.T, path string) []byte {
 	t.Helper()
 	content, err := released.Last.ReadFile(t.Context(), path)

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// typeMaker generates the source of Go types, of their values, and of functions that show all details of a value.
+// typeMaker generates the source of Go types, of their values, and of functions that show all
+// details of a value.
 type typeMaker struct {
 	*rand.Rand
 	tame   bool // only values that every way carries

@@ -14,11 +14,12 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// paddings put a value just above each size at which it takes another path, and so below the next one: into chunks on its
-// way, in a namespace and in a push, and without its JSON in a message.
+// paddings put a value just above each size at which it takes another path, and so below the next
+// one: into chunks on its way, in a namespace and in a push, and without its JSON in a message.
 var paddings = []int{0, 0, taskopts.MaxSubmissionBytes, chunk.LargeBytes, 32 << 10, taskopts.MaxSubmissionBytes / 2}
 
-// writeRoads writes the program in testdata/roads with a trial for each padding, and returns its files.
+// writeRoads writes the program in testdata/roads with a trial for each padding, and returns its
+// files.
 func writeRoads(t *testing.T) (files []string) {
 	m := typeMaker{Rand: rand.New(rand.NewPCG(seeds.Chosen(), 0))}
 	cases := "package main\n" + roadImports
@@ -55,7 +56,8 @@ func writeFolder(t *testing.T, dir string, contents map[string]string) (files []
 // expectedWarnings matches the warnings that the generated values cause on purpose.
 var expectedWarnings = regexp.MustCompile(`(?m)^.* WARN farm: a \S+ has slices that overlap.*\n`)
 
-// Values of generated types arrive unchanged through each pair of a way in and a way out. Compiled Go is the oracle.
+// Values of generated types arrive unchanged through each pair of a way in and a way out. Compiled
+// Go is the oracle.
 func TestValueRoads(t *testing.T) {
 	tier.Nightly(t)
 	program := buildProgram(t, writeRoads(t)...)

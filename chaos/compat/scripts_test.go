@@ -12,8 +12,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// The named work of a stored farm becomes receipts. Each script exists twice: one starts again right after the
-// upgrade, and both do on day 100, when the farm has forgotten their tasks.
+// The named work of a stored farm becomes receipts. Each script exists twice: one starts again
+// right after the upgrade, and both do on day 100, when the farm has forgotten their tasks.
 func TestScriptsThatTheReleaseHasBegun(t *testing.T) {
 	tier.Gate(t)
 	release, dir := releaseBinary(t), t.TempDir()

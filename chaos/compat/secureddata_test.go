@@ -20,8 +20,8 @@ const exitRefused = 4
 // denied is the expected output of such a command.
 const denied = "(refused)"
 
-// step is a farm command with its expected standard output. token is the name of the file with its token,
-// or empty for the administrator.
+// step is a farm command with its expected standard output. token is the name of the file with its
+// token, or empty for the administrator.
 type step struct {
 	what, token string
 	command     args
@@ -111,8 +111,8 @@ func TestReleasedBackups(t *testing.T) {
 	}
 }
 
-// unpackSecured returns the secured farm of an archive, which is not running yet. Its clock continues some
-// time after its data was made.
+// unpackSecured returns the secured farm of an archive, which is not running yet. Its clock
+// continues some time after its data was made.
 func unpackSecured(t *testing.T, archive string, later time.Duration) *dev {
 	t.Helper()
 	dir := t.TempDir()

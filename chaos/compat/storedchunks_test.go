@@ -18,7 +18,8 @@ const (
 	storedChunksBackup = "testdata/stored/0.5-plain.backup"
 )
 
-// The current farm opens the data folder of release 0.5, whose large values are files beside the log.
+// The current farm opens the data folder of release 0.5, whose large values are files beside the
+// log.
 func TestStoredChunks(t *testing.T) {
 	tier.Gate(t)
 	needConfinement(t)

@@ -13,14 +13,16 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// The data folder and the backup of release 0.7 contain the same farm. Its queue "later" is paused, and its deployment
-// has four versions with two executables. The archive also has the source of the second one in bank, and the program service.
+// The data folder and the backup of release 0.7 contain the same farm. Its queue "later" is paused,
+// and its deployment has four versions with two executables. The archive also has the source of the
+// second one in bank, and the program service.
 const (
 	storedDeploymentFolder = "testdata/stored/0.7-wal.tar.gz"
 	storedDeploymentBackup = "testdata/stored/0.7-plain.backup"
 )
 
-// The current farm opens the data folder of release 0.7, runs its executables and timers, and deploys over them.
+// The current farm opens the data folder of release 0.7, runs its executables and timers, and
+// deploys over them.
 func TestStoredDeployment(t *testing.T) {
 	tier.Gate(t)
 	farm := unpackDeployment(t, storedDeploymentFolder)
@@ -40,7 +42,8 @@ func TestStoredDeploymentInABackup(t *testing.T) {
 	})
 }
 
-// replaceByBackup removes the data of an unpacked node, and restores a backup to the folder "restored".
+// replaceByBackup removes the data of an unpacked node, and restores a backup to the folder
+// "restored".
 func (d *dev) replaceByBackup(t *testing.T, backup string) {
 	t.Helper()
 	file, err := filepath.Abs(backup)
@@ -159,7 +162,8 @@ func checkStoredGrowth(t *testing.T, farm *dev) {
 	farm.mustMention(t, args{"get", "grown", "rows"}, `"new","Next":{"N":10,`)
 }
 
-// checkStoredService checks the declared variables and the tasks of the program service, and resumes the queue.
+// checkStoredService checks the declared variables and the tasks of the program service, and
+// resumes the queue.
 func checkStoredService(t *testing.T, farm *dev, service string) {
 	expect := func(verb, want string) {
 		t.Helper()
@@ -206,7 +210,8 @@ func checkStoredTimers(t *testing.T, farm *dev) {
 	farm.mustMention(t, args{"logs", "--attempt", "1", "flaky"}, "line of attempt 1")
 }
 
-// checkDeployingOverStored checks new code against the stored descriptions of types, and then returns to the stored executables.
+// checkDeployingOverStored checks new code against the stored descriptions of types, and then
+// returns to the stored executables.
 func checkDeployingOverStored(t *testing.T, farm *dev) {
 	farm.mustFail(t, "Note", "deployment", "rollback", "--to", "1", "acct-*")
 	// The archived source sends its messages with a function that this version lacks.

@@ -22,7 +22,8 @@ const (
 	killedRounds = 400
 )
 
-// The current farm opens the data folder of release 0.11, and continues its loops, jobs and schedule.
+// The current farm opens the data folder of release 0.11, and continues its loops, jobs and
+// schedule.
 func TestStoredFastPaths(t *testing.T) {
 	tier.Gate(t)
 	farm := unpackWithSecret(t, storedFastPathsFolder)
@@ -189,7 +190,8 @@ func checkStoredRemovedIDs(t *testing.T, farm *dev) {
 	})
 }
 
-// checkStoredDoubts checks five failed tasks. Only "plain" has no fact that speaks against its retry.
+// checkStoredDoubts checks five failed tasks. Only "plain" has no fact that speaks against its
+// retry.
 func checkStoredDoubts(t *testing.T, farm *dev) {
 	farm.awaitListed(t, "id", "no-retry overtaken plain reborn unique", "--queue", "doubts", "--state", "failed")
 	farm.mustMention(t, args{"task", "show", "-o", "{{.error.message}}", "no-retry"}, "perhaps paid")

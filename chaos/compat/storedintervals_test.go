@@ -61,7 +61,8 @@ func TestStoredIntervalsInABackup(t *testing.T) {
 	checkStoredLab(t, farm)
 }
 
-// unpackWithSecret is like unpackSecured for an archive that has the secret beside its data folders.
+// unpackWithSecret is like unpackSecured for an archive that has the secret beside its data
+// folders.
 func unpackWithSecret(t *testing.T, archive string) *dev {
 	farm := unpackSecured(t, archive, 15*time.Minute)
 	farm.env = append(farm.env, "FARM_TOKEN_FILE=secret")
@@ -239,7 +240,8 @@ func checkStoredScript(t *testing.T, farm *dev) {
 	})
 }
 
-// checkStoredRepairs checks loops that were repaired, and loops whose variables other work has changed.
+// checkStoredRepairs checks loops that were repaired, and loops whose variables other work has
+// changed.
 func checkStoredRepairs(t *testing.T, farm *dev) {
 	checkLoopEnds(t, farm, "repaired", "succeeded", 6)
 	checkLoopEnds(t, farm, "skipped", "succeeded", 6)
@@ -314,7 +316,8 @@ func checkStoredKeptFailures(t *testing.T, farm *dev) {
 	checkSquares(t, farm, "hidden")
 }
 
-// checkStoredParts checks the waiting parts of a batch, and a task whose ID only looks like a part's.
+// checkStoredParts checks the waiting parts of a batch, and a task whose ID only looks like a
+// part's.
 func checkStoredParts(t *testing.T, farm *dev) {
 	priorities := farm.mustRun(t, "task", "list", "--job", "parts", "--state", "queued", "-o", "{{.priority}}")
 	if priorities == "" || strings.Trim(priorities, "0\n") != "" {

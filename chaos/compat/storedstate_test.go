@@ -12,14 +12,16 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// The data folder and the backup of release 0.6 contain the same farm. Its queue "later" is paused. The archive also
-// has the source of two programs: service uses declared variables and serves a handler that waits, and model has methods.
+// The data folder and the backup of release 0.6 contain the same farm. Its queue "later" is paused.
+// The archive also has the source of two programs: service uses declared variables and serves a
+// handler that waits, and model has methods.
 const (
 	storedStateFolder = "testdata/stored/0.6-wal.tar.gz"
 	storedStateBackup = "testdata/stored/0.6-plain.backup"
 )
 
-// The current farm opens the data folder of release 0.6, with its patched and declared variables and its waiting handlers.
+// The current farm opens the data folder of release 0.6, with its patched and declared variables
+// and its waiting handlers.
 func TestStoredState(t *testing.T) {
 	tier.Gate(t)
 	needConfinement(t)
@@ -95,7 +97,8 @@ func checkStoredState(t *testing.T, farm *dev) {
 	farm.mustRun(t, "backup", "new.backup")
 }
 
-// checkStoredHandlers checks the declared variables, the waiting handlers and the token of their worker.
+// checkStoredHandlers checks the declared variables, the waiting handlers and the token of their
+// worker.
 func checkStoredHandlers(t *testing.T, farm *dev) {
 	service := buildStoredService(t, filepath.Join(farm.dir, "service/main.go"))
 	const declared = `[{1 2} {NaN 4} {8 16}] false <nil> 1152921504606846977 [255 0] "\xff"` + "\n"

@@ -13,8 +13,8 @@ import (
 
 // The archives in this file have logs that must be replayed under the rules of the releases that
 // wrote them. Their loops draw random numbers, so work that is dropped and done again gives other
-// values than the user has seen. Each archive has the folder n1 of an open farm, and text files with
-// the values that the release has printed.
+// values than the user has seen. Each archive has the folder n1 of an open farm, and text files
+// with the values that the release has printed.
 
 // The node was killed right after its client had printed the result of a loop, so the end of that
 // loop is only in the log. Both the node and a backup of its folder keep the result.
@@ -41,8 +41,8 @@ func TestStoredTails(t *testing.T) {
 	}
 }
 
-// Releases 0.10 and 0.11 have run in the same folder, and its log still begins with the first entry.
-// A node that joins replays all of it, and gets the same state.
+// Releases 0.10 and 0.11 have run in the same folder, and its log still begins with the first
+// entry. A node that joins replays all of it, and gets the same state.
 func TestStoredLogForANewNode(t *testing.T) {
 	tier.Gate(t)
 	stopped := unpackOpen(t, "testdata/stored/0.11-upgraded.tar.gz")

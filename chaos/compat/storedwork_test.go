@@ -17,7 +17,8 @@ import (
 const (
 	storedFolder = "testdata/stored/0.3-wal.tar.zst"
 	storedBackup = "testdata/stored/0.3-plain.backup"
-	// afterBackoff is a time after the making of these files at which their task "saved" runs again.
+	// afterBackoff is a time after the making of these files at which their task "saved" runs
+	// again.
 	afterBackoff = 15 * time.Minute
 )
 
@@ -26,8 +27,8 @@ var storedInputs = []string{"in/a.txt", "in/deep/b c.txt", "in/long.txt"}
 
 const wordCounts = "2\n3\n200000"
 
-// finishedWork lists what release 0.3 has finished or stored. Each job of a command or program exists
-// twice: finished, and waiting in the paused queue "later".
+// finishedWork lists what release 0.3 has finished or stored. Each job of a command or program
+// exists twice: finished, and waiting in the paused queue "later".
 var finishedWork = []step{
 	{"results of commands", "", args{"job", "results", "--out-dir", "cmd-done", "cmd-done"}, wordCounts},
 	{"their job", "", args{"job", "show", "-o", "{{.state}} {{.kind}} {{.command}} {{.keep_files}} {{.shared_bytes}} {{.cpu_seconds}} {{.peak_memory}}", "cmd-done"},
@@ -57,8 +58,8 @@ var continuedWork = []step{
 	{"token that may not", "cells", args{"run", "--", "echo", "hi"}, denied},
 }
 
-// The current farm opens the data folder of release 0.3, runs its commands and its compiled program, and
-// answers the released HTTP routes about them.
+// The current farm opens the data folder of release 0.3, runs its commands and its compiled
+// program, and answers the released HTTP routes about them.
 func TestStoredWork(t *testing.T) {
 	tier.Gate(t)
 	farm := unpackStored(t)
@@ -109,8 +110,8 @@ func checkStoredWork(t *testing.T, farm *dev) {
 	farm.follow(t, []step{{"worker with a stored token", "", args{"task", "wait", "-o", "{{.value}} {{.worker}}", "far"}, `42 hands`}})
 }
 
-// checkCreated checks the file that a job has created for each input, and that farm has written into a folder
-// with the job's name.
+// checkCreated checks the file that a job has created for each input, and that farm has written
+// into a folder with the job's name.
 func checkCreated(t *testing.T, dir, job, suffix string, executable bool, convert func(input []byte) []byte) {
 	t.Helper()
 	for _, name := range storedInputs {

@@ -22,7 +22,8 @@ func logged(f func()) string {
 	return text.String()
 }
 
-// warned has the texts that warns has looked for. A test can run several times in a process, which logs each warning once.
+// warned has the texts that warns has looked for. A test can run several times in a process, which
+// logs each warning once.
 var warned = map[string]bool{}
 
 // warns checks that a function logs a text.

@@ -55,8 +55,8 @@ func TestRollingUpgrade(t *testing.T) {
 	m.replay()
 }
 
-// checkReturn checks that a node can go back to the release while the level has not risen. The release must
-// recover the files of a killed node of this version.
+// checkReturn checks that a node can go back to the release while the level has not risen. The
+// release must recover the files of a killed node of this version.
 func (m *mixed) checkReturn(load *load) {
 	m.t.Helper()
 	m.must(m.nodes.Kill(newNode))
@@ -66,8 +66,8 @@ func (m *mixed) checkReturn(load *load) {
 	m.upgrade(newNode)
 }
 
-// checkNoReturn checks that the release refuses the data of a node after the level has risen above its own, and
-// leaves that data usable.
+// checkNoReturn checks that the release refuses the data of a node after the level has risen above
+// its own, and leaves that data usable.
 func (m *mixed) checkNoReturn() {
 	m.t.Helper()
 	m.must(m.nodes.Terminate(oldNode))

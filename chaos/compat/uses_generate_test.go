@@ -6,15 +6,17 @@ import (
 	"strings"
 )
 
-// trait is a property of a struct on which the ways of a value can disagree. In its source, $T is the name of the struct,
-// $E a generated type, $V a value of that type, and $S the function that shows such a value.
+// trait is a property of a struct on which the ways of a value can disagree. In its source, $T is
+// the name of the struct, $E a generated type, $V a value of that type, and $S the function that
+// shows such a value.
 type trait struct {
 	name   string
 	fields string
 	fill   string // statements that set the fields of v
 	show   string // operands that show them
 	source string // further declarations
-	// decisive reports that the trait can decide whether farm calls a marshaler. Even a short run combines it with each one.
+	// decisive reports that the trait can decide whether farm calls a marshaler. Even a short run
+	// combines it with each one.
 	decisive bool
 }
 
@@ -67,8 +69,8 @@ func (c $TCents) MarshalJSON() ([]byte, error) { return json.Marshal(int(c) / 10
 func (c *$TCents) UnmarshalJSON(b []byte) error { var n int; err := json.Unmarshal(b, &n); *c = $TCents(100 * n); return err }`},
 }
 
-// marshaler returns the trait of a struct with the methods for a format. They write the JSON of its fields, so a private
-// field shows whether farm has called them.
+// marshaler returns the trait of a struct with the methods for a format. They write the JSON of its
+// fields, so a private field shows whether farm has called them.
 func marshaler(name, format, receiver, tag string) trait {
 	const methods = `type plain$T $T
 func (v %[2]s$T) Marshal%[1]s() ([]byte, error) { return json.Marshal(plain$T(%[2]sv)) }
@@ -105,8 +107,8 @@ func (m *typeMaker) structWith(t trait) madeType {
 	return m.finish(name, show, func() string { return fmt.Sprintf("*new%s(%d)", name, 1+m.IntN(99)) })
 }
 
-// trialWith is like trial, for a type that has a trait at a random place. Its other parts are tame, because the refusal
-// of one of them would hide the trait.
+// trialWith is like trial, for a type that has a trait at a random place. Its other parts are tame,
+// because the refusal of one of them would hide the trait.
 func (m *typeMaker) trialWith(name string, t trait) string {
 	m.source.Reset()
 	subject := m.structWith(t)
@@ -127,8 +129,9 @@ type useTrial struct {
 	padding int
 }
 
-// generateUses returns a trial for each trait, and further ones with random types and random pairs of a trait and a
-// marshaler. A greater number of further trials leaves the earlier trials as they are.
+// generateUses returns a trial for each trait, and further ones with random types and random pairs
+// of a trait and a marshaler. A greater number of further trials leaves the earlier trials as they
+// are.
 func generateUses(seed uint64, further int) (trials []useTrial) {
 	m := typeMaker{Rand: rand.New(rand.NewPCG(seed, 0))}
 	add := func(t trait) {
@@ -153,7 +156,8 @@ func generateUses(seed uint64, further int) (trials []useTrial) {
 	return trials
 }
 
-// trialMethods is the compiled code for the trial $T. Relay stores no value, so it also takes those that farm cannot store.
+// trialMethods is the compiled code for the trial $T. Relay stores no value, so it also takes those
+// that farm cannot store.
 const trialMethods = `
 type Keeper$T struct{ x []$T }
 func (k *Keeper$T) Take(v []$T) { k.x = v }
@@ -173,7 +177,8 @@ func (*Relay) Read$T(id string, exact bool) (string, error) {
 }
 `
 
-// sourceOfUses returns the trials as a file of the program in testdata/uses, and as the package with its methods.
+// sourceOfUses returns the trials as a file of the program in testdata/uses, and as the package
+// with its methods.
 func sourceOfUses(trials []useTrial) (cases, model string) {
 	imports, uses, _ := strings.Cut(traitImports, "\n")
 	head := imports + "\n" + roadImports + uses

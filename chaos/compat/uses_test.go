@@ -17,8 +17,9 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// corrected lists the wrong results of the last release. Each key is a regular expression for the differences that
-// TestGeneratedUses prints, and its value says why no ordinary use has relied on the result. A new release empties the list.
+// corrected lists the wrong results of the last release. Each key is a regular expression for the
+// differences that TestGeneratedUses prints, and its value says why no ordinary use has relied on
+// the result. A new release empties the list.
 var corrected = map[string]string{
 	`\+ refused: .*JSON cannot set the field`:               "the field stayed zero, whatever the earlier task had returned",
 	`\+ refused: .*farm.Input: JSON would drop the field`:   "the subtask got a zero for the field",
@@ -36,8 +37,8 @@ var gateUses = usePlan{seed: 1, furtherTrials: 1, chains: 100}
 // maxShownDifferences limits the output, because one change can affect hundreds of uses.
 const maxShownDifferences = 30
 
-// Generated uses of values and of subtasks have the same outcome with the library and the farm of this version as with
-// those of the last release.
+// Generated uses of values and of subtasks have the same outcome with the library and the farm of
+// this version as with those of the last release.
 func TestGeneratedUses(t *testing.T) {
 	tier.Gate(t)
 	plan := usePlan{
@@ -51,7 +52,8 @@ func TestGeneratedUses(t *testing.T) {
 		shown := open[:min(len(open), maxShownDifferences)]
 		t.Errorf("%d uses differ between release %s (-) and this version (+):\n%s", len(open), released.Last.Version, strings.Join(shown, "\n"))
 	}
-	// Only a whole run with the usual seed is sure to contain the use for which an entry was written.
+	// Only a whole run with the usual seed is sure to contain the use for which an entry was
+	// written.
 	if len(unused) > 0 && plan.seed == gateUses.seed && tier.IsNightly {
 		t.Errorf("remove these entries of the list corrected, which match no difference: %q", unused)
 	}
@@ -72,7 +74,8 @@ func TestDifferencesOfUses(t *testing.T) {
 // outcomes has the outcome of each use, by the name of the use.
 type outcomes map[string]string
 
-// differences returns the name and the first different line of each use that the old version has not refused.
+// differences returns the name and the first different line of each use that the old version has
+// not refused.
 func differences(old, now outcomes) (list []string) {
 	for _, name := range slices.Sorted(maps.Keys(old)) {
 		if old[name] == now[name] || strings.HasPrefix(old[name], "refused: ") {

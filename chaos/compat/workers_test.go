@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// startWorker starts a command "farm worker" and waits until it has joined. stop ends it with SIGTERM, and so does
-// the end of the test.
+// startWorker starts a command "farm worker" and waits until it has joined. stop ends it with
+// SIGTERM, and so does the end of the test.
 func startWorker(t *testing.T, cmd *exec.Cmd) (stop func()) {
 	t.Helper()
 	var stderr bytes.Buffer

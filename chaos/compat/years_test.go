@@ -7,7 +7,8 @@ import (
 	"farm/tasks"
 )
 
-// testYears changes the types of declared variables, and reads them in cells. Package namespace generates sequences of such edits.
+// testYears changes the types of declared variables, and reads them in cells. Package namespace
+// generates sequences of such edits.
 func testYears(u goUser) {
 	type Item struct{ Count int32 }
 	type Order struct {

@@ -40,8 +40,8 @@ func retries() feature {
 	}
 }
 
-// lostLogTime is how much shorter a duration can be in log time than on the clock of a worker. A new
-// leader continues from the newest log time that it has received, which took a while to arrive.
+// lostLogTime is how much shorter a duration can be in log time than on the clock of a worker. A
+// new leader continues from the newest log time that it has received, which took a while to arrive.
 const lostLogTime = 500 * time.Millisecond
 
 // timeout checks that each attempt ends when its timeout is over.
@@ -219,7 +219,8 @@ func pausedSchedule() feature {
 // leader at the same time.
 func checkMissedTimes(f *farm) {
 	const every = 30 * time.Minute
-	// The clocks first move to the middle between two times of the schedules, so that none comes by itself.
+	// The clocks first move to the middle between two times of the schedules, so that none comes by
+	// itself.
 	middle := time.Now().Truncate(every).Add(every + every/2)
 	f.setClocks(time.Until(middle))
 	first := map[tasks.CatchUp]time.Time{}

@@ -1,2 +1,3 @@
-// Package methods tests the methods of programs on a farm of real nodes. Its oracle is package model in the process of the test.
+// Package methods tests the methods of programs on a farm of real nodes. Its oracle is package
+// model in the process of the test.
 package methods

@@ -32,7 +32,8 @@ type history struct {
 	changes []change
 }
 
-// TestHistories compares four namespaces on three workers with plain values, while nodes die and the code is edited.
+// TestHistories compares four namespaces on three workers with plain values, while nodes die and
+// the code is edited.
 func TestHistories(t *testing.T) {
 	tier.Gate(t)
 	const steps = 240
@@ -94,7 +95,8 @@ func (h *history) step() {
 	}
 }
 
-// submitCalls submits calls without waiting. It returns the results of the plain value by the IDs of the tasks.
+// submitCalls submits calls without waiting. It returns the results of the plain value by the IDs
+// of the tasks.
 func (h *history) submitCalls(count int) map[string]int {
 	results, names := map[string]int{}, slices.Sorted(maps.Keys(calls))
 	for len(results) < count {
@@ -131,7 +133,8 @@ func (h *history) fail(n int) {
 	h.fails(way[1], t)
 }
 
-// restore undoes some calls. The plain value repeats its earlier steps, so it does not depend on the codec.
+// restore undoes some calls. The plain value repeats its earlier steps, so it does not depend on
+// the codec.
 func (h *history) restore() {
 	version, earlier := h.version(), slices.Clone(h.changes)
 	h.await(h.submitCalls(3))
@@ -142,7 +145,8 @@ func (h *history) restore() {
 	}
 }
 
-// killDuringCalls kills the leader, or else the worker of the namespace, while calls wait behind a slow cell.
+// killDuringCalls kills the leader, or else the worker of the namespace, while calls wait behind a
+// slow cell.
 func (h *history) killDuringCalls(leader bool) {
 	victim := h.run(h.task("Account.Total", 0)).Worker
 	if leader {

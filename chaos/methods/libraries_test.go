@@ -12,7 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// outcome is what farm does with a type. The zero outcome means that all results are right, without a warning.
+// outcome is what farm does with a type. The zero outcome means that all results are right, without
+// a warning.
 type outcome struct {
 	refusal, warning string
 	fault            string // a text in the refusal of a call whose results would be wrong
@@ -124,7 +125,8 @@ func TestTypesOfLibraries(t *testing.T) {
 	}
 }
 
-// checkUnproved checks that the first deployment of a program refuses exactly the unproved modules, and the second one none.
+// checkUnproved checks that the first deployment of a program refuses exactly the unproved modules,
+// and the second one none.
 func (u *user) checkUnproved(program *tasks.Program) {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(outcomes)) {

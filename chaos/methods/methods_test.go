@@ -71,7 +71,8 @@ func TestProcessStaysWarm(t *testing.T) {
 	}
 }
 
-// After a removal the worker loads the namespace again, and then lacks the bytes that the warm process patches.
+// After a removal the worker loads the namespace again, and then lacks the bytes that the warm
+// process patches.
 func TestWarmProcessPatchesAReloadedField(t *testing.T) {
 	tier.Gate(t)
 	u := newUser(t)
@@ -275,7 +276,8 @@ func TestInvalidChangesAreRefused(t *testing.T) {
 	} {
 		u.fails("crash", forge(c))
 	}
-	// The worker does not decode values. Each reader refuses a damaged value, and the other variables stay usable.
+	// The worker does not decode values. Each reader refuses a damaged value, and the other
+	// variables stay usable.
 	u.run(forge(protocol.Change{Unit: []string{"Own"}, Data: []byte{1, 1, 0xff}}))
 	if err := u.ns.Get(t.Context(), "Own", new(int)); err == nil {
 		t.Error("a damaged value is readable")

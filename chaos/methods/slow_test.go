@@ -10,7 +10,8 @@ import (
 	"farm/tasks"
 )
 
-// The labels force the namespace to another worker for each call, as if its holder were always busy.
+// The labels force the namespace to another worker for each call, as if its holder were always
+// busy.
 func TestMovingNamespaceGetsOneWarning(t *testing.T) {
 	tier.Gate(t)
 	u := newUser(t)

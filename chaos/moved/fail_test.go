@@ -73,8 +73,8 @@ func (f *faultTest) cancel(id string) {
 	}
 }
 
-// killChildProcess kills the child process that runs a task. It is the only one that keeps using processor
-// time. A spare child is busy too while it starts.
+// killChildProcess kills the child process that runs a task. It is the only one that keeps using
+// processor time. A spare child is busy too while it starts.
 func (f *faultTest) killChildProcess(id string) {
 	node := f.cluster.PID(f.awaitRunning(id))
 	for first := map[int]time.Duration{}; f.ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {

@@ -14,8 +14,8 @@ import (
 	"farm/tasks"
 )
 
-// TestStatedLimits works with the largest variable in a full namespace, on nodes with default flags.
-// It needs 12 GiB of memory and 6 GiB of disk.
+// TestStatedLimits works with the largest variable in a full namespace, on nodes with default
+// flags. It needs 12 GiB of memory and 6 GiB of disk.
 func TestStatedLimits(t *testing.T) {
 	tier.Nightly(t)
 	const elements = 512 << 20 / 8

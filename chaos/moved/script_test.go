@@ -57,8 +57,9 @@ func runScript(ctx context.Context, c *tasks.Client, name string, script []line,
 	return result, nil
 }
 
-// TestScriptsStartAgainAfterTheLossOfTheLeader interrupts scripts of real cells, and kills the leader at the same time. The
-// oracle is the same script in other namespaces. Package scheduler/internal/scripttest has many more histories, on a model of the worker.
+// TestScriptsStartAgainAfterTheLossOfTheLeader interrupts scripts of real cells, and kills the
+// leader at the same time. The oracle is the same script in other namespaces. Package
+// scheduler/internal/scripttest has many more histories, on a model of the worker.
 func TestScriptsStartAgainAfterTheLossOfTheLeader(t *testing.T) {
 	tier.Nightly(t)
 	c, cl := start(t)

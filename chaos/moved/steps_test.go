@@ -12,8 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// TestSmallStepsInLargeVariables changes a large list and a large map while processes and nodes die, and compares
-// them with the same steps in this process.
+// TestSmallStepsInLargeVariables changes a large list and a large map while processes and nodes
+// die, and compares them with the same steps in this process.
 func TestSmallStepsInLargeVariables(t *testing.T) {
 	tier.Nightly(t)
 	const size, steps, stepsPerKill = 40_000, 30, 5

@@ -110,7 +110,8 @@ type listedPackage struct {
 	GoFiles    []string
 }
 
-// listPackages returns the packages in the folders and all that they need. Each comes after its imports.
+// listPackages returns the packages in the folders and all that they need. Each comes after its
+// imports.
 func listPackages(t *testing.T, folders map[string]bool) (packages []listedPackage) {
 	args := []string{"list", "-deps", "-export", "-json=ImportPath,Export,GoFiles"}
 	for folder := range folders {
@@ -130,7 +131,8 @@ func listPackages(t *testing.T, folders map[string]bool) (packages []listedPacka
 	return packages
 }
 
-// mutatedImporter imports farm's packages from their mutated source, and the others as they are compiled.
+// mutatedImporter imports farm's packages from their mutated source, and the others as they are
+// compiled.
 type mutatedImporter struct {
 	checked  map[string]*types.Package
 	compiled types.Importer

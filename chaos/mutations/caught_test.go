@@ -17,7 +17,8 @@ import (
 const (
 	// maxHistories ends a search instead of a time, so that a busy machine gives the same verdict.
 	maxHistories = 1000
-	// maxRuns is the number of seeds for a scenario, because some faults only sometimes cause a violation.
+	// maxRuns is the number of seeds for a scenario, because some faults only sometimes cause a
+	// violation.
 	maxRuns = 4
 )
 
@@ -87,8 +88,8 @@ func (s simulation) catch(t *testing.T, flags []string) {
 	}
 }
 
-// checkWithoutFault repeats the failed history with the real code. A history that fails there too says
-// nothing about the mutation.
+// checkWithoutFault repeats the failed history with the real code. A history that fails there too
+// says nothing about the mutation.
 func (s simulation) checkWithoutFault(t *testing.T, report string) {
 	var seed uint64
 	_, verdict, _ := strings.Cut(report, "the history of seed ")

@@ -28,8 +28,8 @@ var inside = flag.Bool("inside", false, "the process already runs in its namespa
 // user is the ID of the account "farmer", which exists only in the namespaces.
 const user = 64123
 
-// enter prepares the namespaces of the client. The folder of the test becomes /mnt, which all hosts share. The shell stays as
-// process 1, whose end is the end of all other processes.
+// enter prepares the namespaces of the client. The folder of the test becomes /mnt, which all hosts
+// share. The shell stays as process 1, whose end is the end of all other processes.
 const enter = `set -e
 mount --bind "$0" /mnt
 cd /mnt
@@ -53,8 +53,8 @@ echo "* $(cat host_key.pub)" >/home/farmer/.ssh/known_hosts
 chown -R farmer: /home/farmer
 "$@"`
 
-// boot is process 1 of the host with a number. The host has an empty home folder, and no farm. sshd goes into the
-// background before it listens, and writes its PidFile afterwards.
+// boot is process 1 of the host with a number. The host has an empty home folder, and no farm. sshd
+// goes into the background before it listens, and writes its PidFile afterwards.
 const boot = `set -e
 hostname lab$0
 for folder in /home /tmp /var/tmp; do mount -t tmpfs tmpfs $folder; done
@@ -229,11 +229,13 @@ func (l lab) startHost(n int) host {
 	l.Cleanup(func() {
 		_ = cmd.Process.Kill() // the test may have done that
 		_ = cmd.Wait()
-		// The next host needs the name of the cable, which the kernel removes in its own time. It may have done so already.
+		// The next host needs the name of the cable, which the kernel removes in its own time. It
+		// may have done so already.
 		_ = exec.Command("ip", "link", "delete", fmt.Sprint("cable", n)).Run()
 		l.must(os.Remove(up))
 	})
-	// A host keeps its hardware address when it starts again, because the client remembers that address for a while.
+	// A host keeps its hardware address when it starts again, because the client remembers that
+	// address for a while.
 	l.ip(fmt.Sprintf("link add cable%d type veth peer name eth%[1]d address 02:00:00:00:00:%02[1]d netns %d", n, cmd.Process.Pid))
 	l.ip(fmt.Sprintf("link set cable%d master lab up", n))
 	l.await(fmt.Sprintf("lab%d is up", n), func() bool { return exists(up) })
@@ -303,8 +305,8 @@ type command struct {
 	out, errs string // paths
 }
 
-// start starts a command in a folder. Spaces separate the words of line, and each of more is one further word. The first
-// word can set a variable, as in a shell.
+// start starts a command in a folder. Spaces separate the words of line, and each of more is one
+// further word. The first word can set a variable, as in a shell.
 func (l lab) start(dir, line string, more ...string) command {
 	logs := l.TempDir()
 	env, words := []string{"HOME=/home/farmer", "PATH=/usr/bin:/bin"}, strings.Fields(line)

@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// held is a command that records its start in the folder $0, waits for the file "go" there, and prints its host.
+// held is a command that records its start in the folder $0, waits for the file "go" there, and
+// prints its host.
 const held = `hostname >>$0/starts; until [ -e $0/go ]; do sleep 0.1; done; hostname`
 
 // job is a "farm run" of held.
@@ -21,8 +22,8 @@ type job struct {
 	marks string // the folder of held
 }
 
-// startJob starts a job with a task on each of two hosts, and waits until both run. Each task fills its host, so a host that
-// returns first cannot take the task of the other one.
+// startJob starts a job with a task on each of two hosts, and waits until both run. Each task fills
+// its host, so a host that returns first cannot take the task of the other one.
 func (l lab) startJob(dir, hosts string) job {
 	marks, err := os.MkdirTemp("/mnt/shared", "")
 	l.must(err)
@@ -85,7 +86,8 @@ func TestHosts(t *testing.T) {
 	l.await("the client notices the silence", func() bool { return strings.Count(textOf(j.errs), "the connection is lost") == 4 })
 	l.ip("link set cable1 up")
 	l.await("both hosts are back", func() bool { return strings.Count(textOf(j.errs), "has kept running") == 4 })
-	// A worker connects some time after its tunnel. Until then, a free host could start its task again.
+	// A worker connects some time after its tunnel. Until then, a free host could start its task
+	// again.
 	l.await("both workers have their attempts again", func() bool {
 		return strings.Count(l.finish(l.start(dir, "worker list -o", "{{.state}} {{.assigned}}")), "ready 1\n") == 2
 	})
@@ -158,7 +160,8 @@ func TestJumpHostGetsNoPassword(t *testing.T) {
 		t.Errorf("%d logins for three commands", logins)
 	}
 
-	// A key with a passphrase must not end a login that the next key permits, and neither must settings for other uses of ssh.
+	// A key with a passphrase must not end a login that the next key permits, and neither must
+	// settings for other uses of ssh.
 	for _, host := range []string{"locked-key", "unusual"} {
 		if out := l.finish(l.start(dir, "run --label via=ssh --ssh "+host+" -- hostname")); out != "lab3\n" {
 			t.Errorf("%s has printed %q", host, out)
@@ -166,7 +169,8 @@ func TestJumpHostGetsNoPassword(t *testing.T) {
 	}
 }
 
-// With --no-sandbox, the worker of a host runs the commands of its client without the sandbox, and no command of another token.
+// With --no-sandbox, the worker of a host runs the commands of its client without the sandbox, and
+// no command of another token.
 func TestNoSandbox(t *testing.T) {
 	l := newLab(t)
 	l.startHost(3)
@@ -201,7 +205,8 @@ func TestNoSandbox(t *testing.T) {
 	_ = owner.Wait() // the signal has cancelled the job
 }
 
-// BenchmarkFirstTask measures the time from the start of "farm run" to that of its task, on a host that has the binary.
+// BenchmarkFirstTask measures the time from the start of "farm run" to that of its task, on a host
+// that has the binary.
 func BenchmarkFirstTask(b *testing.B) {
 	l := newLab(b)
 	l.startHost(3)

@@ -28,8 +28,8 @@ var (
 	remind    = tasks.Declare[none, none]("remind", tasks.Task{})
 )
 
-// bystanders are the users of a full farm who have no backlog. One makes payments in a second queue and runs cells in a
-// context, all the time. A timer and a schedule run once in each step.
+// bystanders are the users of a full farm who have no backlog. One makes payments in a second queue
+// and runs cells in a context, all the time. A timer and a schedule run once in each step.
 type bystanders struct {
 	*farm
 	calendar calendar
@@ -65,7 +65,8 @@ func (b *bystanders) nextReminder() tasks.Task {
 	return remind.With(tasks.Task{Delay: b.calendar.delayOf(1)}).Task(none{})
 }
 
-// remind is the timer. It sends a message and its own successor, so it adds more tasks than it ends.
+// remind is the timer. It sends a message and its own successor, so it adds more tasks than it
+// ends.
 func (b *bystanders) remind(ctx context.Context, _ none) (none, error) {
 	attempt := tasks.FromContext(ctx)
 	if _, err := attempt.Submit(increment.Task(remindersNamespace)); err != nil {
@@ -105,7 +106,8 @@ func (b *bystanders) runTask(name string, task tasks.Task) {
 	b.longest = max(b.longest, time.Since(began))
 }
 
-// endStep compares the payments, the context and the timer with their model. It returns the longest time of a task.
+// endStep compares the payments, the context and the timer with their model. It returns the longest
+// time of a task.
 func (b *bystanders) endStep() time.Duration {
 	b.expect(remindersNamespace, b.step)
 	b.stopRounds()
@@ -114,7 +116,8 @@ func (b *bystanders) endStep() time.Duration {
 	return b.longest
 }
 
-// compareSchedule compares the schedule with its model. The farm must have room, because schedules wait for that.
+// compareSchedule compares the schedule with its model. The farm must have room, because schedules
+// wait for that.
 func (b *bystanders) compareSchedule() { b.expect(billsNamespace, 1+b.step) }
 
 // expect waits until the count of a namespace has reached a number, which it must not exceed.

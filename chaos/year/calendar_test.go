@@ -8,8 +8,9 @@ import (
 	"farm/internal/base/clock"
 )
 
-// calendar divides the year into equal steps. The clocks jump to the beginning of each step, and then
-// run as usual. A step is far longer than its work, so a slow machine does not change the tasks that are due in it.
+// calendar divides the year into equal steps. The clocks jump to the beginning of each step, and
+// then run as usual. A step is far longer than its work, so a slow machine does not change the
+// tasks that are due in it.
 type calendar struct {
 	start time.Time
 	step  time.Duration
@@ -25,7 +26,8 @@ func (c calendar) enter(step int) error {
 	return os.Rename(path+".new", path)
 }
 
-// stepAt returns the step to which a time of the farm belongs. That time can be a little behind the clocks.
+// stepAt returns the step to which a time of the farm belongs. That time can be a little behind the
+// clocks.
 func (c calendar) stepAt(t time.Time) int {
 	return int((t.Sub(c.start) + 10*time.Second) / c.step)
 }

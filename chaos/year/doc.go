@@ -1,7 +1,7 @@
-// Package year tests that a farm can be left alone for a year. A small shop runs on three real nodes
-// with 1 GiB each, while the test moves their clocks forward. The results must equal a model, and the
-// memory and the disks of the nodes must level off.
+// Package year tests that a farm can be left alone for a year. A small shop runs on three real
+// nodes with 1 GiB each, while the test moves their clocks forward. The results must equal a model,
+// and the memory and the disks of the nodes must level off.
 //
-// The gate runs it with small numbers. The nightly tier has the real ones, which need 15 GB of disk, and
-// adds tests of farms whose memory is full.
+// The gate runs it with small numbers. The nightly tier has the real ones, which need 15 GB of
+// disk, and adds tests of farms whose memory is full.
 package year

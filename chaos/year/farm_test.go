@@ -27,8 +27,8 @@ const (
 // patience limits the real time of one step with all its waits.
 const patience = 6 * time.Minute
 
-// TestMain runs the tests in a process whose clocks can move, because clients check the dates of certificates.
-// The nodes inherit its environment.
+// TestMain runs the tests in a process whose clocks can move, because clients check the dates of
+// certificates. The nodes inherit its environment.
 func TestMain(m *testing.M) {
 	if os.Getenv(clock.Variable) != "" {
 		os.Exit(m.Run())
@@ -88,7 +88,8 @@ func startFarm(t *testing.T, memory int, flags ...string) *farm {
 
 var crashLine = regexp.MustCompile(`(?m)^(fatal error|panic): .*`)
 
-// reportCrashes reports why nodes have crashed. The end of such a log has only the stacks of other goroutines.
+// reportCrashes reports why nodes have crashed. The end of such a log has only the stacks of other
+// goroutines.
 func (f *farm) reportCrashes() {
 	for node := range f.nodes.Nodes() {
 		if line := crashLine.FindString(f.nodeLog(node)); line != "" {
@@ -97,7 +98,8 @@ func (f *farm) reportCrashes() {
 	}
 }
 
-// buildCappedCommand returns the path of a farm command that dies when it needs more than the given bytes.
+// buildCappedCommand returns the path of a farm command that dies when it needs more than the given
+// bytes.
 func (f *farm) buildCappedCommand(memory int) string {
 	binary, err := localfarm.Build(f.t.TempDir())
 	f.must(err)
@@ -145,7 +147,8 @@ func (f *farm) await(check func() error) {
 	}
 }
 
-// awaitCount waits until a count has reached a number. The patience begins again whenever the count rises.
+// awaitCount waits until a count has reached a number. The patience begins again whenever the count
+// rises.
 func (f *farm) awaitCount(what string, want int, count func() int) {
 	f.t.Helper()
 	highest := 0

@@ -89,7 +89,8 @@ func (b *backlog) newMail(number int) tasks.Task {
 	return mail.With(times).Task(fmt.Sprintf("%0798d", number))
 }
 
-// fill fills the account. Only subtasks can exceed its limit, so the pages come first, and run last.
+// fill fills the account. Only subtasks can exceed its limit, so the pages come first, and run
+// last.
 func (b *backlog) fill(percent int) {
 	_, limit := b.account()
 	pages := make([]tasks.Task, 2*limit*(percent-100)/100/mailMemory/mailsPerPage) // twice as many as fit

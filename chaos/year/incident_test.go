@@ -156,8 +156,9 @@ func (r *run) awaitRemoved(files []string) {
 	})
 }
 
-// pauseAudits submits an audit of each customer, and pauses their queue. One audit has begun by then, and meets a
-// conflict. It reserves its namespace for the next attempt, which must not block the orders of that customer.
+// pauseAudits submits an audit of each customer, and pauses their queue. One audit has begun by
+// then, and meets a conflict. It reserves its namespace for the next attempt, which must not block
+// the orders of that customer.
 func (r *run) pauseAudits() {
 	hasRead, mayCommit := make(chan none), make(chan none)
 	r.shop.nextAudit.Store(new(func() {

@@ -26,7 +26,8 @@ import (
 func TestDeadMailWorker(t *testing.T) {
 	tier.Nightly(t)
 	const accounts, mailsPerDeposit = 50_000, 500
-	// The loop keeps four slots, and the large deposits use four. With the ninth, other work waits only for memory.
+	// The loop keeps four slots, and the large deposits use four. With the ninth, other work waits
+	// only for memory.
 	f := startFarm(t, nodeMemory, "--slots", "3", "--allow", "programs")
 	peaks := watchPeaks(f)
 	f.openBank(accounts)
@@ -79,8 +80,8 @@ func TestDeadMailWorker(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second) // their first waits time out
 	})
-	// The nodes now store mails as fast as they can. The other work passes the mail worker's reports,
-	// but the timer gets its slot only after the resumed deposits, which are older.
+	// The nodes now store mails as fast as they can. The other work passes the mail worker's
+	// reports, but the timer gets its slot only after the resumed deposits, which are older.
 	phase("freeing", func() {
 		began := time.Now()
 		mux := tasks.NewMux()

@@ -49,8 +49,8 @@ const (
 // sameLimits returns equal limits for all three nodes.
 func sameLimits(u usage) map[int]usage { return map[int]usage{0: u, 1: u, 2: u} }
 
-// withMargins returns the limits of a node that has levelled off at a usage. Its disk has no margin of that kind,
-// because the log fills only slowly. The size of the records takes its place.
+// withMargins returns the limits of a node that has levelled off at a usage. Its disk has no margin
+// of that kind, because the log fills only slowly. The size of the records takes its place.
 func (u usage) withMargins() usage {
 	return usage{resident: u.resident + residentMargin, heap: u.heap + heapMargin, disk: calmLimits.disk}
 }
@@ -60,7 +60,8 @@ func (u usage) within(limits usage) bool {
 	return hasMemory && u.disk <= limits.disk
 }
 
-// traceCollections makes a node print a line for each garbage collection. No metric has the live heap.
+// traceCollections makes a node print a line for each garbage collection. No metric has the live
+// heap.
 const traceCollections = "GODEBUG=gctrace=1"
 
 var (
@@ -68,8 +69,8 @@ var (
 	residentLine   = regexp.MustCompile(`RssAnon:\s*(\d+) kB`)
 )
 
-// awaitUsage waits until some nodes are within their limits, and logs and returns their usage. A node needs
-// some time to return its garbage and to shrink its files, but no wait removes a leak.
+// awaitUsage waits until some nodes are within their limits, and logs and returns their usage. A
+// node needs some time to return its garbage and to shrink its files, but no wait removes a leak.
 func (f *farm) awaitUsage(when string, limits map[int]usage) map[int]usage {
 	f.t.Helper()
 	f.stall.Reset(patience)
@@ -104,8 +105,9 @@ func (f *farm) resident(node int) int {
 	return kib >> 10
 }
 
-// liveHeap lets a node make garbage until it has collected twice, because the first collection does not empty the pools
-// of buffers. It returns the result of the second, or false if the step has run out of time.
+// liveHeap lets a node make garbage until it has collected twice, because the first collection does
+// not empty the pools of buffers. It returns the result of the second, or false if the step has run
+// out of time.
 func (f *farm) liveHeap(node int) (mib int, collected bool) {
 	log, err := os.Open(f.nodes.LogPath(node))
 	f.must(err)
@@ -161,7 +163,8 @@ func (f *farm) disk(node int) int {
 	return int(bytes >> 20)
 }
 
-// recordBytes returns the size of a backup without the audit log. It shows a small leak, which the free pages of the state file would hide.
+// recordBytes returns the size of a backup without the audit log. It shows a small leak, which the
+// free pages of the state file would hide.
 func (f *farm) recordBytes() int64 {
 	backup, err := f.OpenBackup(f.life)
 	f.must(err)
@@ -171,8 +174,8 @@ func (f *farm) recordBytes() int64 {
 	return bytes - f.auditBytes()
 }
 
-// auditBytes returns the size of the audit log, and checks its limit. Each removal of a namespace is an event, so the log
-// grows for most of the year.
+// auditBytes returns the size of the audit log, and checks its limit. Each removal of a namespace
+// is an event, so the log grows for most of the year.
 func (f *farm) auditBytes() (bytes int64) {
 	const maxRemovals = 100_000
 	const eventOverhead = 30 // bytes of the key, the numbers and the lengths

@@ -22,8 +22,8 @@ type size struct {
 	ordersPerStep int
 	customers     int // so few that the histories of their namespaces are full after a tenth
 	usual, worst  incident
-	// A leader keeps the replaced values of namespaces for up to a minute, and no event marks their end. If they have
-	// megabytes, a pause before each measurement keeps them from hiding a leak.
+	// A leader keeps the replaced values of namespaces for up to a minute, and no event marks their
+	// end. If they have megabytes, a pause before each measurement keeps them from hiding a leak.
 	pause time.Duration
 }
 
@@ -101,7 +101,8 @@ func startRun(t *testing.T) *run {
 	return r
 }
 
-// startPoller submits the first poll. Its token expires after 90 days, which must not end the series.
+// startPoller submits the first poll. Its token expires after 90 days, which must not end the
+// series.
 func (r *run) startPoller() {
 	token, _, err := r.CreateToken(r.life, tasks.TokenOptions{Name: "tracker", Role: tasks.RoleRun})
 	r.must(err)
@@ -136,7 +137,8 @@ func (r *run) liveUntil(step int) {
 	}
 }
 
-// liveStep moves the clocks to the next step, places its orders, and waits for them and for the poller.
+// liveStep moves the clocks to the next step, places its orders, and waits for them and for the
+// poller.
 func (r *run) liveStep() {
 	r.stall.Reset(patience)
 	r.step++

@@ -233,8 +233,8 @@ func refuseLateFlags(path string, raw []string, next cli.ActionFunc) cli.ActionF
 	}
 }
 
-// readingVerbs are the verbs that only read, that need a deployment, or that manage the security of a farm. They can
-// start an existing farm, but never create one.
+// readingVerbs are the verbs that only read, that need a deployment, or that manage the security of
+// a farm. They can start an existing farm, but never create one.
 var readingVerbs = []string{
 	"status", "get", "gather", "logs", "ns list", "ns show", "ns history", "ns export", "node list", "worker list",
 	"task list", "task show", "task wait", "job list", "job show", "job wait", "job results", "job failures",
@@ -264,8 +264,8 @@ func (a *app) markSubjects(path string, next cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
-// loginFlagsFirst moves the address of "farm login ADDRESS --token TOKEN" behind the flags, where the
-// parser expects it.
+// loginFlagsFirst moves the address of "farm login ADDRESS --token TOKEN" behind the flags, where
+// the parser expects it.
 func loginFlagsFirst(args []string) []string {
 	if len(args) > 3 && args[1] == "login" && !strings.HasPrefix(args[2], "-") {
 		return slices.Concat(args[:2], args[3:], args[2:3])

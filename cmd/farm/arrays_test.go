@@ -9,7 +9,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// farm reads the files of NumPy, and writes the bytes that NumPy would write. The script has all cases.
+// farm reads the files of NumPy, and writes the bytes that NumPy would write. The script has all
+// cases.
 func TestArraysWithPython(t *testing.T) {
 	tier.Nightly(t)
 	tier.Need(t, "NumPy", exec.Command("python3", "-c", "import numpy").Run())

@@ -15,8 +15,8 @@ import (
 	"farm/tasks"
 )
 
-// fateProgram does with each input what the input says. Its results have a field that only farm's own
-// encoding carries to the fold.
+// fateProgram does with each input what the input says. Its results have a field that only farm's
+// own encoding carries to the fold.
 const fateProgram = `
 import ("errors"; "farm"; "math/rand"; "os"; "time")
 
@@ -130,8 +130,8 @@ func TestBatchingChangesNoOutcome(t *testing.T) {
 	all.Wait()
 }
 
-// checkFates runs a map of fateProgram, and compares its results, failures, submissions and fold with
-// the fates of its inputs.
+// checkFates runs a map of fateProgram, and compares its results, failures, submissions and fold
+// with the fates of its inputs.
 func checkFates(t *testing.T, c *tasks.Client, spec tasks.Map, fates []string, detach bool) {
 	var inputs [][]any
 	var want, wantFailed, got, gotFailed []string

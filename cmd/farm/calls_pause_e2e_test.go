@@ -7,7 +7,8 @@ import (
 	"farm/tasks"
 )
 
-// deployDuringPause deploys with the token that the guide recommends. The pause still holds the calls.
+// deployDuringPause deploys with the token that the guide recommends. The pause still holds the
+// calls.
 func (s tillShop) deployDuringPause(program *tasks.Program) {
 	ctx, cancel := context.WithTimeout(s.Context(), 2*time.Minute)
 	defer cancel()

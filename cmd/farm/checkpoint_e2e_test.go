@@ -17,8 +17,8 @@ import (
 	"farm/tasks"
 )
 
-// stubbornCell saves the number of its attempt and then hangs, until its checkpoint has the given number of
-// attempts.
+// stubbornCell saves the number of its attempt and then hangs, until its checkpoint has the given
+// number of attempts.
 func stubbornCell(attempts int) string {
 	return fmt.Sprintf(`import ("farm"; "time")
 type State struct{ attempts []int }
@@ -32,8 +32,9 @@ if len(s.attempts) < %d {
 len(s.attempts)`, attempts)
 }
 
-// countSteps is a handler that saves each step, and then writes its number to a file. It waits for its worker's
-// death unless it has continued from a checkpoint, and then returns the step of that checkpoint.
+// countSteps is a handler that saves each step, and then writes its number to a file. It waits for
+// its worker's death unless it has continued from a checkpoint, and then returns the step of that
+// checkpoint.
 func countSteps(ctx context.Context, file string) (step int, err error) {
 	a := tasks.FromContext(ctx)
 	if found, err := a.LoadCheckpoint(ctx, &step); found || err != nil {
@@ -83,7 +84,8 @@ func (f checkpointFarm) start(task tasks.Task) {
 	f.must(err)
 }
 
-// awaitCheckpoint waits until the checkpoint of a task has more than the given size, or the task has succeeded.
+// awaitCheckpoint waits until the checkpoint of a task has more than the given size, or the task
+// has succeeded.
 func (f checkpointFarm) awaitCheckpoint(id string, above int64) (i *tasks.Info) {
 	f.Helper()
 	await(f.T, "a checkpoint of "+id, func() bool {
@@ -130,7 +132,8 @@ func TestCheckpointsSurviveKills(t *testing.T) {
 		f.wantValue(engine, "2")
 	}
 
-	// The handler saves before and after the death of the leader, and then dies together with the next one.
+	// The handler saves before and after the death of the leader, and then dies together with the
+	// next one.
 	w, file := startUserWorker(t, f.nodes, "first"), f.dir+"/step"
 	f.start(tasks.Task{ID: "steps", Handler: "steps", Input: fmt.Appendf(nil, "%q", file)})
 	acknowledged := func() (n int) {

@@ -33,7 +33,8 @@ func Write(n int) error {
 }
 `
 
-// A worker machine gets only the chunks of its tasks, so these must include those of their checkpoints.
+// A worker machine gets only the chunks of its tasks, so these must include those of their
+// checkpoints.
 func TestFilesOfACheckpointOutliveTheirWorker(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()

@@ -36,7 +36,8 @@ var groups = []struct{ title, commands string }{
 	{"Get help", "example manual completion version"},
 }
 
-// commands returns the commands of all packages in the order of groups. Those without a group come last.
+// commands returns the commands of all packages in the order of groups. Those without a group come
+// last.
 func (a *app) commands() (sorted []*cli.Command) {
 	tree := func() *cli.App { return a.cli(nil) }
 	all := slices.Concat(

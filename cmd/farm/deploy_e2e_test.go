@@ -14,7 +14,8 @@ import (
 	"farm/tasks"
 )
 
-// bankSource is the first version of a deployed program. Parser cannot be a receiver, and Entry is only nested.
+// bankSource is the first version of a deployed program. Parser cannot be a receiver, and Entry is
+// only nested.
 const bankSource = `package bank
 
 import (
@@ -55,7 +56,8 @@ type deployFolder struct {
 	dir string
 }
 
-// expect checks the exit code of a command, and that each text is in standard output or standard error.
+// expect checks the exit code of a command, and that each text is in standard output or standard
+// error.
 func (f deployFolder) expect(line string, code int, texts ...string) commandResult {
 	f.Helper()
 	r := runProcess(f.T, f.dir, "", strings.Fields(line)...)
@@ -72,7 +74,8 @@ func (f deployFolder) expect(line string, code int, texts ...string) commandResu
 
 var acceptFlags = regexp.MustCompile(` --accept \S+-[0-9a-f]{8}`)
 
-// acceptance checks that a command has one refusal for each text, and returns the flags that accept them.
+// acceptance checks that a command has one refusal for each text, and returns the flags that accept
+// them.
 func (f deployFolder) acceptance(line string, texts ...string) string {
 	f.Helper()
 	r := f.expect(line, exitRefused, texts...)
@@ -141,7 +144,8 @@ func TestDeploymentsOnARealFarm(t *testing.T) {
 	f.expect("deploy --ns acct-* bank", exitFailed, "does not start on a worker", "no config")
 }
 
-// checkRestored checks that a backup has the present version and the earlier ones, with their programs and files.
+// checkRestored checks that a backup has the present version and the earlier ones, with their
+// programs and files.
 func (f deployFolder) checkRestored() {
 	to := deployFolder{f.T, f.TempDir()}
 	if r := runProcess(f.T, to.dir, f.expect("backup -", 0).out, "restore", "-"); r.code != 0 {

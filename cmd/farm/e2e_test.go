@@ -252,7 +252,8 @@ func TestLocalFarmOfOneCommand(t *testing.T) {
 	}
 }
 
-// The local farms of two folders can have the same ports. One of them runs on other ports meanwhile.
+// The local farms of two folders can have the same ports. One of them runs on other ports
+// meanwhile.
 func TestLocalFarmWithTakenPorts(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()

@@ -49,8 +49,8 @@ func TestGetSeveralVariablesAndFiles(t *testing.T) {
 	}
 }
 
-// pandas and DuckDB read the tables of variables from files and from a URL, and their own tables pass through farm
-// unchanged. The script runs the commands.
+// pandas and DuckDB read the tables of variables from files and from a URL, and their own tables
+// pass through farm unchanged. The script runs the commands.
 func TestExportWithPython(t *testing.T) {
 	tier.Nightly(t)
 	tier.Need(t, "Python's libraries for tables", exec.Command("python3", "-c", "import pyarrow, pandas, duckdb, openpyxl").Run())

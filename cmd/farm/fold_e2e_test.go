@@ -41,7 +41,8 @@ func TestFoldsInOneNamespace(t *testing.T) {
 	expect(whole, "map --call Id --id a --fold a:Add sum.go", exitRefused, "job a2 has used its variables in namespace a")
 	expect("", "job wait a2", 0, "6")
 
-	// This job stops before it has reset its variables, because their namespace is busy. So it can still continue.
+	// This job stops before it has reset its variables, because their namespace is busy. So it can
+	// still continue.
 	expect("", "submit --detach --id busy --ns d busy.go", 0, "busy")
 	expect(stops, "map --call Id --chunk 1 --id d --fold d:Add sum.go", exitUsage, "--id d")
 	runProcess(t, dir, "", "task", "cancel", "busy")
@@ -127,8 +128,8 @@ func Add(n int) string { all += fmt.Sprint(n); return all }`
 	expect("", "job results --stderr alone", 0, inputs, "")
 }
 
-// interruptFold starts a map of the inputs 1 and 2, and stops it with an invalid input after its fold has begun.
-// The job and the namespace of the fold are both named id.
+// interruptFold starts a map of the inputs 1 and 2, and stops it with an invalid input after its
+// fold has begun. The job and the namespace of the fold are both named id.
 func interruptFold(t *testing.T, dir, id string) {
 	t.Helper()
 	cmd := farmProcess(t.Context(), dir, "map", "--call", "Id", "--chunk", "1", "--id", id, "--fold", id+":Add", "sum.go")
@@ -167,7 +168,8 @@ func TestSetArgumentWithAnyKey(t *testing.T) {
 	}
 }
 
-// A fold that fails for one result takes all others in their order, also if the results are stored in chunks.
+// A fold that fails for one result takes all others in their order, also if the results are stored
+// in chunks.
 func TestFoldFailsForOneResult(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()

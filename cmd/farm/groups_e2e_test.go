@@ -21,8 +21,8 @@ type groupUse struct {
 
 const refusedGroup = "is a group of namespaces, but"
 
-// groupUses has each verb that takes a namespace. The lines run in this order. At first, c0, c1, c2 and other each have a
-// failed task and a delayed one, and so has a private namespace.
+// groupUses has each verb that takes a namespace. The lines run in this order. At first, c0, c1, c2
+// and other each have a failed task and a delayed one, and so has a private namespace.
 var groupUses = []groupUse{
 	{"task list --ns c* --state queued -o {{.id}}", 0, "later-c0\nlater-c1\nlater-c2\n"},
 	{"task cancel --ns c{0..1}", 0, "cancelled 2 tasks"},

@@ -10,7 +10,8 @@ import (
 	"farm/localfarm"
 )
 
-// readSecret is a line for a shell that prints whether it can read the secret of the farm in a project.
+// readSecret is a line for a shell that prints whether it can read the secret of the farm in a
+// project.
 func readSecret(project string) string {
 	return "head -c 1 " + filepath.Join(project, localDir, "secret") + " >/dev/null 2>&1 && echo readable || echo hidden"
 }

@@ -11,7 +11,8 @@ import (
 	"farm/cmd/farm/internal/view/console"
 )
 
-// init replaces the help of the library. The library still decides when to show help, and for which command.
+// init replaces the help of the library. The library still decides when to show help, and for which
+// command.
 func init() {
 	cli.HelpPrinter = func(w io.Writer, _ string, subject any) {
 		if h, ok := w.(*helpWriter); ok {
@@ -20,8 +21,8 @@ func init() {
 	}
 }
 
-// helpWriter is the standard output of the library. It carries what the global cli.HelpPrinter needs to
-// know about one command line.
+// helpWriter is the standard output of the library. It carries what the global cli.HelpPrinter
+// needs to know about one command line.
 type helpWriter struct {
 	io.Writer
 	streams *console.Streams
@@ -29,7 +30,8 @@ type helpWriter struct {
 	args    []string
 }
 
-// print prints the help of subject if that is one of farm's commands, and otherwise that of farm itself.
+// print prints the help of subject if that is one of farm's commands, and otherwise that of farm
+// itself.
 func (h *helpWriter) print(subject any) {
 	pages := manual.Pages(h.app)
 	page := pages[max(0, slices.IndexFunc(pages, func(p manual.Page) bool { return p.Command == subject }))]
@@ -40,8 +42,8 @@ func (h *helpWriter) print(subject any) {
 	}
 }
 
-// helpOfSubcommand turns "farm help ns export" into "farm ns --help export", because the help of the
-// library reads only one word. It returns other command lines unchanged.
+// helpOfSubcommand turns "farm help ns export" into "farm ns --help export", because the help of
+// the library reads only one word. It returns other command lines unchanged.
 func helpOfSubcommand(c *cli.App, args []string) []string {
 	if len(args) > 3 && slices.Contains([]string{"help", "h", "--help", "-h"}, args[1]) && !strings.HasPrefix(args[3], "-") {
 		if noun := c.Command(args[2]); noun != nil && len(noun.Subcommands) > 0 {

@@ -14,7 +14,8 @@ import (
 	"farm/tasks"
 )
 
-// gatedProgram fails for input 3 until the gate is open. Its fold counts the results that come in order.
+// gatedProgram fails for input 3 until the gate is open. Its fold counts the results that come in
+// order.
 const gatedProgram = `
 import ("errors"; "ns/gate")
 

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A removed job leaves nothing that a new one with its ID would meet, not even the start of its fold.
+// A removed job leaves nothing that a new one with its ID would meet, not even the start of its
+// fold.
 func (f commandFarm) testRemove(t *testing.T) {
 	const start = "run --id again --fold-source folds.go --fold again:Add -- echo {}"
 	f.run(t, "1\n2\n", start).prints(t, "3\n")
@@ -46,7 +47,8 @@ func (f commandFarm) testWhyItWaits(t *testing.T) {
 	}
 }
 
-// firstMessage returns the first line that a command prints on standard error, and ends the command.
+// firstMessage returns the first line that a command prints on standard error, and ends the
+// command.
 func (f commandFarm) firstMessage(t *testing.T, args ...string) string {
 	return f.firstMessageWith(t, "", args...)
 }

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A waiting pipeline has one problem, that of its first stage. A failed one has one failure, that of its bad input.
+// A waiting pipeline has one problem, that of its first stage. A failed one has one failure, that
+// of its bad input.
 func (f commandFarm) testShownStages(t *testing.T) {
 	f.run(t, "", "queue pause shown").has(t, 0)
 	f.run(t, "1\n0\n2\n", "run --detach --id shown-a --queue shown -- expr 6 / {}").has(t, 0)

@@ -114,8 +114,8 @@ func TestValuesOfEnvStayWithTheirToken(t *testing.T) {
 	bob.want(0, "API_KEY=own", "cron", "show", "nightly")
 }
 
-// checkAnswersLack checks the whole answers of a node about the job fetch and the schedule nightly, because a
-// client does not print all their fields.
+// checkAnswersLack checks the whole answers of a node about the job fetch and the schedule nightly,
+// because a client does not print all their fields.
 func checkAnswersLack(t *testing.T, addr, tokenText, secret string) {
 	token, _ := credential.Parse(tokenText)
 	conn, err := credential.Dial(addr, token.Handshake)

@@ -108,7 +108,8 @@ func (f *effectFarm) compareWays(t *testing.T, runner string, plan effectPlan, w
 	}
 }
 
-// With these options, a repeated call could do harm outside farm. The granted folder records each call.
+// With these options, a repeated call could do harm outside farm. The granted folder records each
+// call.
 func TestLoopsThatMustNotRepeatRounds(t *testing.T) {
 	tier.Gate(t)
 	t.Parallel()
@@ -158,7 +159,8 @@ func TestDefaultLoopsStayOutOfTheLog(t *testing.T) {
 	}
 }
 
-// Methods on a worker without a sandbox can act outside farm, so only the flag holds their rounds back.
+// Methods on a worker without a sandbox can act outside farm, so only the flag holds their rounds
+// back.
 func TestLoopsWithoutASandbox(t *testing.T) {
 	tier.Gate(t)
 	t.Parallel()
@@ -282,7 +284,8 @@ func effectCell(t *testing.T) string {
 	return source + string(own)
 }
 
-// declareCells leaves out the code that waits, imports or saves checkpoints, unless the plan needs it. Its mere presence can make all rounds ordinary ones.
+// declareCells leaves out the code that waits, imports or saves checkpoints, unless the plan needs
+// it. Its mere presence can make all rounds ordinary ones.
 func (l *effectLoop) declareCells(engine string, plan effectPlan) {
 	const stubs = "func take() int { return 0 }; func peek() int { return 0 }; func rate() int { return 0 }; func deposit(int) {}; func save(int) {}"
 	declare := func(source string, names ...string) {
@@ -326,7 +329,8 @@ func (l *effectLoop) wait() commandResult {
 	return runProcess(l.T, l.dir, "", args...)
 }
 
-// run runs the loop to its end, repairs each failure, and compares all that it leaves with the model.
+// run runs the loop to its end, repairs each failure, and compares all that it leaves with the
+// model.
 func (l *effectLoop) run() {
 	r := l.submit()
 	for _, failure := range l.model.failures {
@@ -358,7 +362,8 @@ func (l *effectLoop) wantNotice(said string) {
 	}
 }
 
-// wantFailure checks the error and the state of a failed loop, and returns the ID of the failed task.
+// wantFailure checks the error and the state of a failed loop, and returns the ID of the failed
+// task.
 func (l *effectLoop) wantFailure(r commandResult, failure modelFailure) string {
 	cause := "broken at " + failure.String()
 	if failure.effect == "job" {

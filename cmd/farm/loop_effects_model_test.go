@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// This file generates plans for the loop of testdata/effects, and computes their results in plain Go.
+// This file generates plans for the loop of testdata/effects, and computes their results in plain
+// Go.
 
 const (
 	effectMembers    = 4

@@ -84,7 +84,8 @@ func TestOnlyACrashCostsRounds(t *testing.T) {
 	l.want(0, "", "token", "remove", "owner")
 	l.wantKept("the revocation of the loop's token", round)
 
-	// The revocation meets either a running part or the next one, and "farm task wait" has an exit code for each.
+	// The revocation meets either a running part or the next one, and "farm task wait" has an exit
+	// code for each.
 	await(t, "the loop fails", func() bool { return l.want(0, "", "task", "show", "-o", "{{.state}}", "s") == "failed" })
 	l.want(0, "was revoked", "task", "show", "s")
 	l.want(0, "", l.command("999999999", "--resume", "{}")...)

@@ -93,7 +93,8 @@ func (m *mixModel) act(me, round, superstep int) {
 	}
 }
 
-// mixCell returns the package as a cell. Cells have no messages with options, so a subtask replaces that one.
+// mixCell returns the package as a cell. Cells have no messages with options, so a subtask replaces
+// that one.
 func mixCell(source string) string {
 	for _, edit := range [][2]string{
 		{`(?m)^package mix$`, ""},

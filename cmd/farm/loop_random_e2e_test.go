@@ -18,12 +18,14 @@ const (
 	quietRounds = 3        // before the first draw
 )
 
-// falseAlarm limits the probability of each of the twelve tails in which a correct farm fails the test.
+// falseAlarm limits the probability of each of the twelve tails in which a correct farm fails the
+// test.
 const falseAlarm = 5e-8
 
-// A loop that repeated a round because of its effect would draw that round again, and the event would
-// come late. The number of draws up to the first event must have the geometric distribution, with a
-// mean of 16. The test accepts a mean from about 6 to 33 for each kind of event, and from 11 to 23 for all.
+// A loop that repeated a round because of its effect would draw that round again, and the event
+// would come late. The number of draws up to the first event must have the geometric distribution,
+// with a mean of 16. The test accepts a mean from about 6 to 33 for each kind of event, and from 11
+// to 23 for all.
 func TestRareEventsOfLoopsKeepTheirDistribution(t *testing.T) {
 	tier.Gate(t)
 	t.Parallel()

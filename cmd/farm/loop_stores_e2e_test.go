@@ -25,7 +25,8 @@ func TestStoreEveryOnARealFarm(t *testing.T) {
 	t.Run("refusals", func(t *testing.T) { loopFarm{t, dir}.refusesStoreEvery() })
 }
 
-// ringCell passes the number of each round to the next namespace. The last one fails in the round bad.
+// ringCell passes the number of each round to the next namespace. The last one fails in the round
+// bad.
 const ringCell = `import "farm"; n, sum, bad := 0, 0, 0; func Add(k int) { sum += k }
 func turn() int {
 	names, me := farm.Group()

@@ -5,7 +5,8 @@
 //
 // This package puts the commands together, and adds what applies to all of them: the help,
 // --timeout, -o and the exit code. The commands are in packages below internal, one for each
-// subject, such as task, job and node. These share console, cmdline, connect, view, work and datafile.
+// subject, such as task, job and node. These share console, cmdline, connect, view, work and
+// datafile.
 //
 // A verb has a function that returns its *cli.Command and one whose name begins with run, which
 // does the work. The flags of a large verb fill a struct, whose method validate checks them before

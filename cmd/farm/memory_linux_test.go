@@ -93,7 +93,8 @@ func (f cappedFarm) addLargeWorker() {
 	f.must(err)
 }
 
-// measure runs a step, and logs the most memory that each node has had besides the cache of its files.
+// measure runs a step, and logs the most memory that each node has had besides the cache of its
+// files.
 func (f cappedFarm) measure(name string, step func()) {
 	ctx, stop := context.WithCancel(f.Context())
 	var wg sync.WaitGroup
@@ -132,8 +133,8 @@ func (f cappedFarm) catchUpBySnapshot(node int) {
 	f.Fatal("the node has installed no snapshot")
 }
 
-// Thirty clients detach their maps at once before a worker exists. A node that was away catches up through a snapshot,
-// another one restarts, one job is cancelled, and the others finish.
+// Thirty clients detach their maps at once before a worker exists. A node that was away catches up
+// through a snapshot, another one restarts, one job is cancelled, and the others finish.
 func TestNodesHoldWaitingInputs(t *testing.T) {
 	tier.Nightly(t)
 	const clients = 30
@@ -219,7 +220,8 @@ func TestNodeHoldsLargeVariables(t *testing.T) {
 	})
 }
 
-// A small node refuses the values that it cannot hold or convert, and still replaces large variables.
+// A small node refuses the values that it cannot hold or convert, and still replaces large
+// variables.
 func TestNodeRefusesWhatDoesNotFit(t *testing.T) {
 	tier.Nightly(t)
 	const refusal = "give the nodes more memory"
@@ -267,7 +269,8 @@ func TestNodeRefusesWhatDoesNotFit(t *testing.T) {
 	f.must(f.Update(ctx, func(tx *tasks.Tx) error { return tx.Namespace("copy").Set("large", []byte{1}) }))
 }
 
-// The worker of a small node frees the variables of earlier cells, and leaves the tasks that do not fit to a larger worker.
+// The worker of a small node frees the variables of earlier cells, and leaves the tasks that do not
+// fit to a larger worker.
 func TestOwnWorkerRefusesWhatDoesNotFit(t *testing.T) {
 	tier.Nightly(t)
 	f, ctx := startCappedFarm(t, 1, "GOMEMLIMIT=64MiB"), t.Context()
@@ -296,7 +299,8 @@ func TestOwnWorkerRefusesWhatDoesNotFit(t *testing.T) {
 	f.must(err)
 }
 
-// Cells whose variables do not fit into the worker together take turns, however long the others run.
+// Cells whose variables do not fit into the worker together take turns, however long the others
+// run.
 func TestCellsWaitForMemory(t *testing.T) {
 	tier.Nightly(t)
 	const contexts = 4
@@ -316,7 +320,8 @@ func TestCellsWaitForMemory(t *testing.T) {
 	f.must(g.Wait())
 }
 
-// fillShards creates namespaces with the variables A to L. Each has 10 MiB, and byte 1 is its position from 1 on.
+// fillShards creates namespaces with the variables A to L. Each has 10 MiB, and byte 1 is its
+// position from 1 on.
 func (f cappedFarm) fillShards(names []string) {
 	first := f.Namespace(names[0])
 	for i, name := range "ABCDEFGHIJKL" {
@@ -373,7 +378,8 @@ func TestPartlyLoadedTasksDoNotWaitForEachOther(t *testing.T) {
 	}
 }
 
-// The sets behind a cell have limited memory, which they give back. They do not hold up other namespaces.
+// The sets behind a cell have limited memory, which they give back. They do not hold up other
+// namespaces.
 func TestWaitingSetsAreLimited(t *testing.T) {
 	tier.Nightly(t)
 	const fitting = 41 // documents in a sixteenth of the memory

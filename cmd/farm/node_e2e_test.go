@@ -31,7 +31,8 @@ func startNode(ctx context.Context, t *testing.T, crashPoint string, args ...str
 	return startNodeWith(ctx, t, failpoint.Variable+"="+crashPoint, args...)
 }
 
-// startNodeWith starts a node with one more environment variable. Without --secret, its farm is open.
+// startNodeWith starts a node with one more environment variable. Without --secret, its farm is
+// open.
 func startNodeWith(ctx context.Context, t *testing.T, variable string, args ...string) *runningNode {
 	t.Helper()
 	n := &runningNode{Cmd: farmProcess(ctx, t.TempDir(), append([]string{"node"}, args...)...), ready: make(chan string, 1)}
@@ -147,7 +148,8 @@ func TestNodeNamesLimits(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		// glibc reserves 64 MiB for each thread, which can use up the address space before farm checks it.
+		// glibc reserves 64 MiB for each thread, which can use up the address space before farm
+		// checks it.
 		cmd := nodeWithLimit(ctx, t.TempDir(), "export MALLOC_ARENA_MAX=1; "+limit)
 		var errs bytes.Buffer
 		cmd.Stderr = &errs

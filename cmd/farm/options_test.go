@@ -100,7 +100,8 @@ func (set sampleSet) without(names ...string) sampleSet {
 	return set.where(func(s sampleOption) bool { return !slices.Contains(names, s.Name) })
 }
 
-// eachSet calls f with two sets, which together have all options. Dates and durations exclude each other.
+// eachSet calls f with two sets, which together have all options. Dates and durations exclude each
+// other.
 func eachSet(t *testing.T, f func(id string, set sampleSet)) {
 	name := filepath.Base(t.Name())
 	f(name+"-durations", allSamples(t, name+"-durations").without("At", "Deadline"))
@@ -160,7 +161,8 @@ func (set sampleSet) checkText(t *testing.T, what, text string) {
 	}
 }
 
-// optionFarm is a farm in which no worker has the labels of the samples, so their tasks stay queued.
+// optionFarm is a farm in which no worker has the labels of the samples, so their tasks stay
+// queued.
 type optionFarm struct {
 	*tasks.Client
 	dir     string
@@ -206,8 +208,8 @@ func (f *optionFarm) checkTask(t *testing.T, id string, set sampleSet) {
 	set.checkFields(t, i.Options)
 }
 
-// checkShown checks the text, JSON and template of a command show, and a page of the dashboard. inner is
-// the field of the JSON object that has the options, if it does not have them itself.
+// checkShown checks the text, JSON and template of a command show, and a page of the dashboard.
+// inner is the field of the JSON object that has the options, if it does not have them itself.
 func (f *optionFarm) checkShown(t *testing.T, noun, id, inner, page string, set sampleSet) {
 	t.Helper()
 	set.checkText(t, noun+" show", f.run(t, noun, "show", id))

@@ -39,7 +39,8 @@ func (f commandFarm) testConflicts(t *testing.T) {
 }
 
 func (f commandFarm) testDiscarded(t *testing.T) {
-	// Each attempt of the second input creates files, but only that of the job's retry has a result.
+	// Each attempt of the second input creates files, but only that of the job's retry has a
+	// result.
 	const script = `mkdir d; touch a d/b; test $FARM_TASK != waste.1 -a {n}`
 	f.run(t, "", "run --id waste --keep-files=false --detach --retries 1 --backoff 1ms --max-failures -1 --grid n=1..3 --shell --", script).has(t, 0)
 	f.run(t, "", "job wait waste").has(t, exitFailed, "has discarded 4 created files")
@@ -83,7 +84,8 @@ func (f commandFarm) testRetry(t *testing.T) {
 			t.Errorf("after job retry %s, the task is %s; want the timeout %q", flags, got, want)
 		}
 	}
-	// Only a detached job is sure to get the end of its input although it stops, and a retry needs that.
+	// Only a detached job is sure to get the end of its input although it stops, and a retry needs
+	// that.
 	startFailing := func(job, flags string) {
 		t.Helper()
 		f.run(t, "", "run --detach --max-failures 0 --id "+job+" "+flags+" -- false").has(t, 0)

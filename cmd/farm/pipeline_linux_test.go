@@ -79,7 +79,8 @@ func TestPipelineOnAFarmOfItsOwn(t *testing.T) {
 	r.has(t, 0, "the local farm stops")
 	r.lacks(t, "warning")
 
-	// The subshell keeps the pipe open, and the variable has no command that could take the farm over.
+	// The subshell keeps the pipe open, and the variable has no command that could take the farm
+	// over.
 	f.shell(t, `A=$(farm run --detach --grid n=1,2 -- echo {n}) && (farm run --detach --from $A -- cat; true) | farm run --from-all - -- cat`).prints(t, "1\n2\n")
 }
 
@@ -228,7 +229,8 @@ func (f commandFarm) testRefusedStages(t *testing.T) {
 }
 
 func (f commandFarm) testRetryOfPipeline(t *testing.T) {
-	// Input 2 is slow in its first task. The last stage stops at that input, and yet has all its inputs.
+	// Input 2 is slow in its first task. The last stage stops at that input, and yet has all its
+	// inputs.
 	const pipeline = `farm run --detach --id slow --timeout 5s --grid n=1,2,3 --shell -- 'case $FARM_TASK in slow.1) exit 1;; esac; echo {n}' |
 		farm run --detach --id middle --from - -- cat | farm run --id end --from - -- cat`
 	f.shell(t, pipeline).has(t, 1, "has failed in job slow", `"farm job retry end"`)
@@ -256,7 +258,8 @@ func (f commandFarm) testInterruptedPipeline(t *testing.T) {
 	f.shell(t, "farm job wait late; farm queue resume later >&2 && farm job retry late && farm job results late").prints(t, "1\n2\n")
 }
 
-// The stages write files that their lines do not name, while the next command looks through the folder.
+// The stages write files that their lines do not name, while the next command looks through the
+// folder.
 func (f commandFarm) testPipelineHere(t *testing.T) {
 	writeScript(t, f.dir, "first", "#!/bin/sh\ntail -n 1 $1 >$(basename $1).1\n")
 	writeScript(t, f.dir, "second", "#!/bin/sh\ncat $1.1 $1.1 >$1.2\n")
@@ -277,7 +280,8 @@ func (f commandFarm) testPipelineHere(t *testing.T) {
 	run("1 7 3\n", "reused 3 inputs, computed 0")
 	run("1 7 3\n", "reused 1 input, computed 0")
 
-	// The first stage has ended, so its repetition is a new job. The second one would then write its files twice at once.
+	// The first stage has ended, so its repetition is a new job. The second one would then write
+	// its files twice at once.
 	const waiting = `farm run --here --detach --reuse --files 'raw/*' -- ./first {} | farm run --here --detach --queue twice --from - -- cat`
 	old := strings.TrimSpace(f.shell(t, "farm queue pause twice >&2 && "+waiting).out)
 	f.shell(t, waiting).has(t, exitRefused, `"farm job cancel `+old+`"`)
@@ -306,7 +310,8 @@ func (f commandFarm) testOtherStageHere(t *testing.T) {
 	f.shell(t, "echo idle | farm run --from - -- cat").has(t, exitUsage, `"farm job cancel idle"`)
 }
 
-// A failed pipe cancels neither a job that its repetition needs, nor one for which another branch waits.
+// A failed pipe cancels neither a job that its repetition needs, nor one for which another branch
+// waits.
 func (f commandFarm) testFailedPipeSparesOtherJobs(t *testing.T) {
 	const stage, refused = "farm run --here --detach --queue spared ", " -- true | farm run --from - -- cat"
 	f.shell(t, "farm queue pause spared && "+stage+"--id index -- true && sleep 1.1").has(t, 0)

@@ -45,7 +45,8 @@ func Add(r Row) int16 { total += r.N; return total }
 func AddWithContext(ctx context.Context, r Row) {}
 `
 
-// The declared types of a program give those of its tables. A first context and a final error are no part of them.
+// The declared types of a program give those of its tables. A first context and a final error are
+// no part of them.
 func TestDeclaredTypesOfAProgram(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()

@@ -15,7 +15,8 @@ import (
 	"farm/tasks"
 )
 
-// Succeeded tasks go only with --force, or if they have no --keep and full disks have stopped the farm.
+// Succeeded tasks go only with --force, or if they have no --keep and full disks have stopped the
+// farm.
 func TestRemoveSucceededTasks(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()
@@ -62,7 +63,8 @@ func TestRemoveSucceededTasks(t *testing.T) {
 	run("task remove --all --state succeeded --force").prints(t, "charge\n")
 }
 
-// chunkBytes returns the size of the chunk files in a local farm. A file that several nodes have counts once.
+// chunkBytes returns the size of the chunk files in a local farm. A file that several nodes have
+// counts once.
 func chunkBytes(t *testing.T, dir string) (bytes int64) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(dir, localDir, "n?", "chunks", "*"))
@@ -86,8 +88,8 @@ func chunkBytes(t *testing.T, dir string) (bytes int64) {
 	return bytes
 }
 
-// The command reports the space that a job keeps. The farm deletes the input files when the job ends, and the output files
-// when the job is removed.
+// The command reports the space that a job keeps. The farm deletes the input files when the job
+// ends, and the output files when the job is removed.
 func TestJobsGiveTheirSpaceBack(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()

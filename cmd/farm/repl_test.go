@@ -46,8 +46,8 @@ func TestUndo(t *testing.T) {
 	f := newFakeFarm(t)
 	f.vars["c"] = map[string]string{"x": "1"}
 	f.version.Store(7)
-	// The first undo restores 6 as version 8, and the second 5 as version 9. After the cell, which makes
-	// version 10, the third restores 9. Version 9 restored 5, so its predecessor is 4.
+	// The first undo restores 6 as version 8, and the second 5 as version 9. After the cell, which
+	// makes version 10, the third restores 9. Version 9 restored 5, so its predecessor is 4.
 	if r := farmCommand(t.Context(), t, f, ":undo\n:undo\n1\n:undo\n:undo\n", "repl", "c"); r.code != 0 {
 		t.Fatalf("%+v", r)
 	}

@@ -86,7 +86,8 @@ func (f restartFarm) script(prefix string) guideScript {
 	return guideScript{restartFarm: f, prefix: prefix, commands: commands, output: rename(example[3])}
 }
 
-// command returns a line of the script as a process that becomes farm itself, and so gets the signals.
+// command returns a line of the script as a process that becomes farm itself, and so gets the
+// signals.
 func (s guideScript) command(line int) *exec.Cmd {
 	farm := farmProcess(s.Context(), s.dir)
 	cmd := exec.CommandContext(s.Context(), "sh", "-c", `farm() { exec "$0" "$@"; }; `+s.commands[line], farm.Path)
@@ -108,7 +109,8 @@ func (s guideScript) run(lines int) string {
 	return out.String()
 }
 
-// interrupt runs the script up to a line, and signals that line after a call of wait. It returns the line's standard error.
+// interrupt runs the script up to a line, and signals that line after a call of wait. It returns
+// the line's standard error.
 func (s guideScript) interrupt(line int, signal syscall.Signal, wait func()) string {
 	s.run(line)
 	var said strings.Builder
@@ -250,7 +252,8 @@ func TestScriptSurvivesEachInterruption(t *testing.T) {
 	})
 }
 
-// drive is a program in Go with a setup and a loop. It calls reached before each of its calls, and in the loop.
+// drive is a program in Go with a setup and a loop. It calls reached before each of its calls, and
+// in the loop.
 func drive(ctx context.Context, c *tasks.Client, name string, reached func(place string)) ([]int, error) {
 	xs, rate := tasks.DeclareVar[[]int]("xs"), tasks.DeclareVar[int]("rate")
 	view := c.View(name+"-a", name+"-b")
@@ -303,7 +306,8 @@ func TestDriverSurvivesEachInterruption(t *testing.T) {
 	})
 }
 
-// interruptDriver ends a driver as a signal would: by its context, or by the loss of its connection.
+// interruptDriver ends a driver as a signal would: by its context, or by the loss of its
+// connection.
 func (f restartFarm) interruptDriver(name, way, place string) {
 	c, err := f.nodes.Dial(f.Context())
 	if err != nil {

@@ -22,7 +22,8 @@ import (
 	"farm/tasks"
 )
 
-// ruledProgram fails for negative inputs. Its fold depends on the order of the results, and on an argument.
+// ruledProgram fails for negative inputs. Its fold depends on the order of the results, and on an
+// argument.
 const ruledProgram = `
 import ("errors"; "farm"; "strconv"; "time")
 
@@ -69,7 +70,8 @@ func (f ruledFarm) run(t *testing.T, stdin, line string) commandResult {
 	return runProcess(t, f.dir, stdin, strings.Fields(line)...)
 }
 
-// start starts a map, and gives it inputs but not their end. It returns when the job is as ready wants it.
+// start starts a map, and gives it inputs but not their end. It returns when the job is as ready
+// wants it.
 func (f ruledFarm) start(t *testing.T, id, stdin, line string, ready func(*tasks.Job) bool) (*exec.Cmd, *bytes.Buffer) {
 	t.Helper()
 	cmd, errs := farmProcess(t.Context(), f.dir, strings.Fields(line)...), &bytes.Buffer{}
@@ -158,7 +160,8 @@ func (f ruledFarm) outcome(t *testing.T, g generatedJob, id string) jobOutcome {
 	return o
 }
 
-// A job has the same outcome whether it is attached or detached, and whenever its client is killed and continued.
+// A job has the same outcome whether it is attached or detached, and whenever its client is killed
+// and continued.
 func (f ruledFarm) testOneOutcome(t *testing.T) {
 	for seed := range seeds.Range(3, 10) {
 		rnd := rand.New(rand.NewPCG(seed, 0))

@@ -108,11 +108,13 @@ func (f commandFarm) testOutFolders(t *testing.T) {
 		tool("needs.sh", "forgotten").has(t, 0, "wrote 1 file ")
 	}
 	tool("creates.sh", "small").has(t, exitFailed, "begun with the folder small")
-	// A tool that skips its work, and a script that goes on after a failed line, succeed but are told the cause.
+	// A tool that skips its work, and a script that goes on after a failed line, succeed but are
+	// told the cause.
 	writeTree(t, f.dir, map[string]string{"skips.sh": `test -d "$2" || sh creates.sh "$@"`})
 	tool("skips.sh", "small").has(t, 0, `begun with the folder "small"`)
 	run("", `touch $HOME/key; cat $TMPDIR/key; true`).has(t, 0, "HOME and TMPDIR are two folders")
-	// A folder can be any word of a script that also reads from it. Two scripts of one shell are two programs.
+	// A folder can be any word of a script that also reads from it. Two scripts of one shell are
+	// two programs.
 	for range 2 {
 		for _, script := range []string{`sh creates.sh {n} plain && ls plain/file`, `touch plain/{n} && ls plain`} {
 			f.run(t, "", "run --grid n=1 --out-dir prepared --file creates.sh -- sh -c", script).has(t, 0, "wrote 1 file ")

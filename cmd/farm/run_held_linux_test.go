@@ -12,7 +12,8 @@ import (
 	"farm/localfarm"
 )
 
-// gatedRun returns the arguments of a job whose runs record their start in the file "started", and end when the file "open" exists.
+// gatedRun returns the arguments of a job whose runs record their start in the file "started", and
+// end when the file "open" exists.
 func gatedRun() []string {
 	const script = "echo {n} >>started; until [ -e open ]; do sleep 0.05; done; echo done {n}"
 	return []string{"run", "--here", "-j", "1", "--id", "killed", "--grid", "n=1,2", "--bash", "--", script}

@@ -251,7 +251,8 @@ func (f hereFarm) testSomeWorkers(t *testing.T) {
 	}
 }
 
-// writeUntilTold lets a child of the first attempt write until the file "enough" exists, or until it is killed.
+// writeUntilTold lets a child of the first attempt write until the file "enough" exists, or until
+// it is killed.
 const writeUntilTold = `trap "" TERM
 if [ $FARM_ATTEMPT = 1 ]; then
 	echo $PPID $(sed -n 's/^PPid://p' /proc/$PPID/status) >guards
@@ -260,7 +261,8 @@ else
 	echo second >>log; sleep 0.2; echo second >>log
 fi`
 
-// testOneAttempt takes the worker from a command that keeps writing. The next attempt must wait for its end.
+// testOneAttempt takes the worker from a command that keeps writing. The next attempt must wait for
+// its end.
 func (f hereFarm) testOneAttempt(t *testing.T, fate string) {
 	u := f.user(t)
 	lost := f.worker(t, fate, fate)

@@ -24,9 +24,9 @@ var (
 	historyFarm   = flag.String("history-farm", "", "absolute path of a command that TestHistories uses instead of this version")
 )
 
-// historyScript is the program of all histories. Its arguments are an option, an input, and perhaps a file or folder for the output.
-// With "-" it chooses the file itself. While the gate exists, it stops at the second input with half an output.
-// It also reads lib/table, which no line names.
+// historyScript is the program of all histories. Its arguments are an option, an input, and perhaps
+// a file or folder for the output. With "-" it chooses the file itself. While the gate exists, it
+// stops at the second input with half an output. It also reads lib/table, which no line names.
 const historyScript = `#!/bin/sh
 out=${3-}
 if [ "$out" = - ]; then out=$2.side; elif [ -d "$out" ]; then out=$out/${2##*/}; fi
@@ -40,7 +40,8 @@ cat "$2"
 if [ -e lib/table ]; then cat lib/table; fi
 `
 
-// historyLines are the ways to call that program. OPT stands for the option, and BIN for a folder in PATH.
+// historyLines are the ways to call that program. OPT stands for the option, and BIN for a folder
+// in PATH.
 var historyLines = []string{
 	"./step OPT {}",
 	"sh step OPT {} >out/{/}",
@@ -51,7 +52,8 @@ var historyLines = []string{
 	"sh BIN/tool OPT {} | tee out/{/}",
 }
 
-// history is a folder in which a user works with farm, and its twin in which a shell loop does the same.
+// history is a folder in which a user works with farm, and its twin in which a shell loop does the
+// same.
 type history struct {
 	t          *testing.T
 	random     *rand.Rand
@@ -67,8 +69,9 @@ type history struct {
 	steps      []string
 }
 
-// After each successful job of a generated history, the output and the folder equal those of a shell loop, or the job stops
-// and names the changed file. A preview agrees with its job, and an unchanged pipeline says only that it has computed nothing.
+// After each successful job of a generated history, the output and the folder equal those of a
+// shell loop, or the job stops and names the changed file. A preview agrees with its job, and an
+// unchanged pipeline says only that it has computed nothing.
 func TestHistories(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()
@@ -192,7 +195,8 @@ func (h *history) shell(folder, script string, args ...string) string {
 	return string(out)
 }
 
-// edit runs a script in both folders. A program that this process had written could be busy when it starts.
+// edit runs a script in both folders. A program that this process had written could be busy when it
+// starts.
 func (h *history) edit(step, script string, args ...string) {
 	h.steps, h.changed = append(h.steps, step), true
 	h.edits++
@@ -286,7 +290,8 @@ func (h *history) resume() {
 	}
 }
 
-// stop starts a job, and sends a signal to its client while an input runs. It reports whether the job has got that far.
+// stop starts a job, and sends a signal to its client while an input runs. It reports whether the
+// job has got that far.
 func (h *history) stop(step string, signal os.Signal) bool {
 	h.steps = append(h.steps, step)
 	writeTree(h.t, h.dir, map[string]string{"gate": ""})
@@ -315,7 +320,8 @@ func (h *history) interrupt() {
 	}
 }
 
-// cancel ends the last job, unless its client has done that, and waits until no input runs any more.
+// cancel ends the last job, unless its client has done that, and waits until no input runs any
+// more.
 func (h *history) cancel() {
 	h.farm("job", "cancel", h.jobID())
 	h.farm("job", "wait", h.jobID())

@@ -52,7 +52,8 @@ var usesOfTheFolder = []parallelUse{
 	{"in\nout\n", `ls {}`, `-- ls {}`},
 }
 
-// testLikeParallel runs each use with both programs in equal folders, and compares their output and the folders.
+// testLikeParallel runs each use with both programs in equal folders, and compares their output and
+// the folders.
 func (f commandFarm) testLikeParallel(t *testing.T) {
 	needTools(t, "parallel", "awk", "gzip", "sed")
 	for i, use := range append(readingUses, usesOfTheFolder...) {
@@ -70,7 +71,8 @@ func (f commandFarm) testLikeParallel(t *testing.T) {
 	}
 }
 
-// runInNewFolder runs a line of the shell among some files. It returns the output, and the folder afterwards.
+// runInNewFolder runs a line of the shell among some files. It returns the output, and the folder
+// afterwards.
 func (f commandFarm) runInNewFolder(t *testing.T, stdin, line string) (string, map[string]string) {
 	t.Helper()
 	parent, err := os.MkdirTemp(f.dir, "use") // commands find the farm above it

@@ -55,7 +55,8 @@ func writeScript(t *testing.T, dir, name, text string) {
 	}
 }
 
-// After each random edit, a job with --reuse has the outcome of a fresh one, and computes exactly the unknown inputs.
+// After each random edit, a job with --reuse has the outcome of a fresh one, and computes exactly
+// the unknown inputs.
 func (f commandFarm) testReuseAfterEdits(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(42, 3))
 	data, index, known := map[string]string{"a": "0", "b": "fail", "c": "0"}, map[string]string{}, map[string]bool{}
@@ -100,14 +101,16 @@ func (f commandFarm) testReuseAfterEdits(t *testing.T) {
 	}
 }
 
-// One input writes a file that all inputs name. The other input reads it, and has got its earlier result by then.
+// One input writes a file that all inputs name. The other input reads it, and has got its earlier
+// result by then.
 func (f commandFarm) testReuseWithChangedCommonFile(t *testing.T) {
 	f.dir = filepath.Join(f.dir, "changed-common") // the files of other tests would count as outputs
 	const warning = `all inputs name "common/db"`
 	writeTree(t, f.dir, map[string]string{"common/build": "echo 1 >$1", "common/report": "cat $1", "common/db": ""})
 	run := func(id string, warns bool) {
 		t.Helper()
-		// Without the pause, the first input could change the file before the command has looked at the second, which would then run again.
+		// Without the pause, the first input could change the file before the command has looked at
+		// the second, which would then run again.
 		f.run(t, "", "queue pause changed-common").has(t, 0)
 		f.run(t, "common/build\ncommon/report\n", "run --here --reuse --detach --queue changed-common -j 1 --id "+id+" -- sh {} common/db").has(t, 0)
 		f.run(t, "", "queue resume changed-common").has(t, 0)
@@ -213,7 +216,8 @@ func (f commandFarm) testReuseHere(t *testing.T) {
 	f.run(t, "", "run --here --files local/*.in --attach {}.none -- echo").has(t, exitUsage, "there is no file")
 }
 
-// An unchanged pipeline computes nothing the second time, and an edit runs only its own input again.
+// An unchanged pipeline computes nothing the second time, and an edit runs only its own input
+// again.
 func (f commandFarm) testReuseInPipeline(t *testing.T) {
 	writeTree(t, f.dir, map[string]string{"pipe/in/a": "a", "pipe/in/b": "b", "pipe/lib/module": "", "pipe/three/.keep": ""})
 	user := commandFarm{filepath.Join(f.dir, "pipe")}

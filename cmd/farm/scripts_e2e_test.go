@@ -12,8 +12,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// growthScript has a collector, a parameter without an ID, a loop from standard input, and a last step. "@"
-// begins its names. It prints 2 * (100 + 3 * rate).
+// growthScript has a collector, a parameter without an ID, a loop from standard input, and a last
+// step. "@" begins its names. It prints 2 * (100 + 3 * rate).
 const growthScript = `
 farm exec --id @sum-setup @sum 'total := 0; func Add(n int) { total += n }'
 farm exec --id @setup '@{0..1}' 'import "farm"; money := 100'
@@ -26,7 +26,8 @@ farm exec --id @report '@{0..1}' '_ = farm.Send("@sum", "Add", money)'
 farm get @sum total
 `
 
-// shell runs a script that ends at its first failure. It has the date of the farm, whose certificates last only for weeks.
+// shell runs a script that ends at its first failure. It has the date of the farm, whose
+// certificates last only for weeks.
 func (f restartFarm) shell(script string) commandResult {
 	farm := farmProcess(f.Context(), f.dir)
 	cmd := exec.CommandContext(f.Context(), "sh", "-ec", `farm() { "$0" "$@"; }; `+script, farm.Path)

@@ -29,7 +29,8 @@ func newUser(t *testing.T, env ...string) user {
 	return user{t, t.TempDir(), append(env, credential.ConfigVariable+"="+t.TempDir())}
 }
 
-// want runs a command, checks its exit code and a part of its text, and returns its standard output.
+// want runs a command, checks its exit code and a part of its text, and returns its standard
+// output.
 func (u user) want(code int, text string, args ...string) string {
 	u.t.Helper()
 	ctx, cancel := context.WithTimeout(u.t.Context(), time.Minute)
@@ -177,7 +178,8 @@ func TestOpenFarmAdmitsThatItIsOpen(t *testing.T) {
 	u.want(exitRefused, "farm secure", "token", "create")
 	u.want(exitRefused, "open farm", "login", ports[0], "--token", credential.NewFounder().Text())
 
-	// 0.0.0.0 reaches this machine, but gRPC would use the proxy for it. Nothing listens at the proxy.
+	// 0.0.0.0 reaches this machine, but gRPC would use the proxy for it. Nothing listens at the
+	// proxy.
 	_, port, _ := net.SplitHostPort(ports[0])
 	newUser(t, "HTTPS_PROXY=http://"+ports[2], "NO_PROXY=", "no_proxy=").want(0, "", "ns", "list", "--addr", "0.0.0.0:"+port)
 }

@@ -28,8 +28,8 @@ func family(pid int) []int {
 	return all
 }
 
-// solver stops early on the first two attempts, when it has been signalled and its named pipe has a line. It fails on
-// the third attempt, and succeeds on the fourth.
+// solver stops early on the first two attempts, when it has been signalled and its named pipe has a
+// line. It fails on the third attempt, and succeeds on the fourth.
 const solver = `exec 3<>"$0/gate"; echo >>"$0/attempts"
 case $(wc -l <"$0/attempts") in
 1 | 2) trap 'read line <&3; echo partial; exit 0' TERM; : >"$0/$FARM_WORKER"; read line <&3 ;;
@@ -37,7 +37,8 @@ case $(wc -l <"$0/attempts") in
 *) echo whole ;;
 esac`
 
-// A task with one retry meets a node and a worker whose machines signal all processes, and then needs its retry.
+// A task with one retry meets a node and a worker whose machines signal all processes, and then
+// needs its retry.
 func TestSignalledMachinesUseNoRetry(t *testing.T) {
 	tier.Nightly(t)
 	t.Parallel()

@@ -7,8 +7,9 @@ import (
 	"farm/internal/work/resources/offer"
 )
 
-// A node that a test starts with GOMEMLIMIT takes its machine to be just large enough for that heap. So tests of refusals need
-// only small values. A real limit of that size would also end the processes of the node's worker.
+// A node that a test starts with GOMEMLIMIT takes its machine to be just large enough for that
+// heap. So tests of refusals need only small values. A real limit of that size would also end the
+// processes of the node's worker.
 func init() {
 	if os.Getenv(farmEnv) == "" || os.Getenv("GOMEMLIMIT") == "" {
 		return

@@ -11,7 +11,8 @@ import (
 	"farm/tasks"
 )
 
-// sources lets a task of each source fail, with and without a client that waits, and follows the advice.
+// sources lets a task of each source fail, with and without a client that waits, and follows the
+// advice.
 func (s tillShop) sources() {
 	s.sourcesOfCells()
 	s.sourcesOfRepetitions()
@@ -19,8 +20,8 @@ func (s tillShop) sources() {
 	s.sourcesOfMethods(true)
 }
 
-// wantHearings compares the failed tasks since a time with a map from their IDs to "SOURCE HEARING". It
-// polls, because Wait would hear them.
+// wantHearings compares the failed tasks since a time with a map from their IDs to
+// "SOURCE HEARING". It polls, because Wait would hear them.
 func (s tillShop) wantHearings(since time.Time, want map[string]string) {
 	s.Helper()
 	list := func(state tasks.State) []*tasks.Info {

@@ -162,8 +162,8 @@ func (c sourceCell) reply() string {
 	return c.watched(c.replyID())
 }
 
-// tableOfSources walks every cell of the table, through the command and through the library. A test in
-// package source compares that table with the reference.
+// tableOfSources walks every cell of the table, through the command and through the library. A test
+// in package source compares that table with the reference.
 func (s tillShop) tableOfSources() {
 	for _, from := range source.All() {
 		if c := sourceCases[from]; c.fail == nil || (from.KeepsStart() && c.sleep == nil) {

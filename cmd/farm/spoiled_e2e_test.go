@@ -13,8 +13,8 @@ import (
 	"farm/tasks"
 )
 
-// serveSpoiled starts a broken and a healthy worker for a handler that doubles numbers. No call returns before
-// each worker has had one, so both take part in a job.
+// serveSpoiled starts a broken and a healthy worker for a handler that doubles numbers. No call
+// returns before each worker has had one, so both take part in a job.
 func serveSpoiled(t *testing.T, c *tasks.Client, handler string) {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())

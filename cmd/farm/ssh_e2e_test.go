@@ -17,8 +17,8 @@ import (
 	"farm/tasks"
 )
 
-// standInSSH runs the command on this machine. Package chaos/sshd uses the real one. The file HOST.pid names the newest
-// login, and the file HOST.down makes a host unreachable.
+// standInSSH runs the command on this machine. Package chaos/sshd uses the real one. The file
+// HOST.pid names the newest login, and the file HOST.down makes a host unreachable.
 const standInSSH = `#!/bin/sh
 here=${0%/*}
 while [ "$1" != -- ]; do [ "$1" = -G ] && exit; shift; done
@@ -122,7 +122,8 @@ func (f sshFarm) tokens() (found []*tasks.TokenInfo) {
 	return found
 }
 
-// startHeld starts a job whose command writes its process ID to the file "starts", and then waits for the file "go".
+// startHeld starts a job whose command writes its process ID to the file "starts", and then waits
+// for the file "go".
 func (f sshFarm) startHeld(flags string) (job sshCommand, dir string) {
 	dir = f.TempDir()
 	job = f.start("run "+flags+" -- sh -c", `echo $$ >>"$0/starts"; until [ -e "$0/go" ]; do sleep 0.1; done; wc -l <"$0/starts"`, dir)

@@ -122,7 +122,8 @@ func (n *surroundedNode) children() (pids []string) {
 	return pids
 }
 
-// fillSegment returns a cell whose variables need another file of the log. Each is too small for a file of its own.
+// fillSegment returns a cell whose variables need another file of the log. Each is too small for a
+// file of its own.
 func fillSegment() string {
 	var cell strings.Builder
 	cell.WriteString("import \"math/rand\"\nfunc noise() []byte { b := make([]byte, 100<<10); rand.Read(b); return b }\n")

@@ -63,7 +63,8 @@ func Show(r Row) string {
 }
 `
 
-// Other programs read the types and values that farm wrote, and farm reads theirs. The script has their side.
+// Other programs read the types and values that farm wrote, and farm reads theirs. The script has
+// their side.
 func TestTablesWithPython(t *testing.T) {
 	tier.Nightly(t)
 	tier.Need(t, "Python's libraries for tables", exec.Command("python3", "-c", "import pyarrow, pandas, duckdb, openpyxl").Run())

@@ -28,7 +28,8 @@ func versionText() string {
 	return "(devel)"
 }
 
-// printVersion prints one line. Scripts take its words by their positions, so new words go to the end.
+// printVersion prints one line. Scripts take its words by their positions, so new words go to the
+// end.
 func (a *app) printVersion() {
 	fmt.Fprintf(a.io.Out, "farm %s %s %s/%s %s feature level %d\n",
 		versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe(), api.NewestLevel)

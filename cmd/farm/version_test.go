@@ -10,7 +10,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// Scripts take words of the line by their positions, so the level follows all words of the releases.
+// Scripts take words of the line by their positions, so the level follows all words of the
+// releases.
 func TestVersionEndsWithTheLevel(t *testing.T) {
 	tier.Nightly(t)
 	released := fmt.Sprintf("farm %s %s %s/%s %s", versionText(), runtime.Version(), runtime.GOOS, runtime.GOARCH, zones.Describe())

@@ -93,7 +93,8 @@ func (w *wayBack) start() {
 	w.farm, w.client = farm, client
 }
 
-// crashUnderLoad calls trigger while several clients write, and waits until the farm has lost its majority.
+// crashUnderLoad calls trigger while several clients write, and waits until the farm has lost its
+// majority.
 func (w *wayBack) crashUnderLoad(position string, trigger func(context.Context)) {
 	ctx, stop := context.WithCancel(w.Context())
 	var load sync.WaitGroup

@@ -23,7 +23,8 @@ type runningWorker struct {
 	name string
 }
 
-// startWorker starts a worker with one more environment variable, and waits until the leader has accepted it.
+// startWorker starts a worker with one more environment variable, and waits until the leader has
+// accepted it.
 func startWorker(t *testing.T, variable string, args ...string) *runningWorker {
 	t.Helper()
 	w := &runningWorker{runningNode: &runningNode{Cmd: farmProcess(t.Context(), t.TempDir(), append([]string{"worker"}, args...)...)}}

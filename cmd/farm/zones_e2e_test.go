@@ -11,8 +11,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// The node has a database in which Vancouver has the rules of Tokyo. Its cells and schedules must use
-// that, and a replay of its log with another database must give the same state.
+// The node has a database in which Vancouver has the rules of Tokyo. Its cells and schedules must
+// use that, and a replay of its log with another database must give the same state.
 func TestTimeZonesOfTheSystem(t *testing.T) {
 	tier.Nightly(t)
 	builtIn, err := zip.OpenReader("../../internal/base/zones/zoneinfo.zip")

@@ -39,7 +39,8 @@ func (o *Overlay) reportChunkFile(key string) {
 	}
 }
 
-// ReadChunkFile lets the scheduler's queries join values whose chunks are in files. It returns nil for a missing or damaged file.
+// ReadChunkFile lets the scheduler's queries join values whose chunks are in files. It returns nil
+// for a missing or damaged file.
 func (o *Overlay) ReadChunkFile(h chunk.Hash) []byte { return o.Files.Read(h) }
 
 // InChunkFile reports whether a chunk that the state has, or that a pin keeps, is stored in a file.

@@ -9,9 +9,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// A scan reads a group of any size at one log index, for which it holds a pin. That pin ends as soon as its last
-// scan releases it, and it outlasts the other pins when memory is short. It also knows the namespaces that were
-// removed since, so that the node can match a pattern at the index.
+// A scan reads a group of any size at one log index, for which it holds a pin. That pin ends as
+// soon as its last scan releases it, and it outlasts the other pins when memory is short. It also
+// knows the namespaces that were removed since, so that the node can match a pattern at the index.
 
 // MaxHold is the longest time for which a scan can hold a log index.
 const MaxHold = time.Hour
@@ -31,7 +31,8 @@ func (x *pin) moment() *record.ScanMoment {
 	return x.hold.moment
 }
 
-// Hold is Pin for a scan, which identifies itself by a random number. current is the state at the index.
+// Hold is Pin for a scan, which identifies itself by a random number. current is the state at the
+// index.
 func (o *Overlay) Hold(scan, index uint64, current *scheduler.State, lock sync.Locker, settle func()) {
 	x := o.pin(index, lock, settle)
 	if x.hold == nil {

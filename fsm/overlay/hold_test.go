@@ -68,7 +68,8 @@ func TestEndedPinsLeaveTheOthersWhole(t *testing.T) {
 	}
 }
 
-// Handlers that run again pin one index after the other, and each of these pins keeps a copy of the same record.
+// Handlers that run again pin one index after the other, and each of these pins keeps a copy of the
+// same record.
 func TestScanOutlastsOtherPins(t *testing.T) {
 	const limit = 64 << 10
 	h := newHoldTest(t, limit)

@@ -206,8 +206,8 @@ func (o *Overlay) Put(key string, value []byte) {
 	o.Current.Put(key, value)
 }
 
-// PutJoined is Put for a value in two pieces. The scheduler uses it for chunks, whose bytes then stay in their log
-// entry until the flush.
+// PutJoined is Put for a value in two pieces. The scheduler uses it for chunks, whose bytes then
+// stay in their log entry until the flush.
 func (o *Overlay) PutJoined(key string, first byte, rest []byte) {
 	o.Put(key, rest)
 	o.Current.Heads[key] = []byte{first}

@@ -15,19 +15,21 @@ import (
 	"farm/scheduler/record"
 )
 
-// A reader can pin the current log index. From then on the overlay remembers the values that it replaces
-// in the records of namespaces, so that the reader sees one version however long it takes. No writer waits
-// for it. Pins are in the memory of one node, and no part of the state.
+// A reader can pin the current log index. From then on the overlay remembers the values that it
+// replaces in the records of namespaces, so that the reader sees one version however long it takes.
+// No writer waits for it. Pins are in the memory of one node, and no part of the state.
 //
 // A scan holds its pin, see hold.go.
 
 const (
-	// pinIdle is the time after which a pin ends if nobody uses it. It can take up to twice as long.
+	// pinIdle is the time after which a pin ends if nobody uses it. It can take up to twice as
+	// long.
 	pinIdle = 30 * time.Second
-	// MaxPastBytes limits the memory for replaced values. Beyond it, the oldest pins end, and those of scans end last.
+	// MaxPastBytes limits the memory for replaced values. Beyond it, the oldest pins end, and those
+	// of scans end last.
 	MaxPastBytes = 256 << 20
-	// On a small node, the limit is the memory divided by pastParts. Any handler that runs again pins an index, so a busy
-	// leader often reaches the limit.
+	// On a small node, the limit is the memory divided by pastParts. Any handler that runs again
+	// pins an index, so a busy leader often reaches the limit.
 	pastParts = 8
 	// pastEntryBytes is the memory for a pin or a replaced value, without key and value.
 	pastEntryBytes = 128
@@ -142,8 +144,8 @@ func (p *past) tidy() {
 	p.startTidying()
 }
 
-// forgetOne takes one value away from the first ended pin. The pin before it inherits that value if it has none
-// for the record, because the record has then not changed between the two.
+// forgetOne takes one value away from the first ended pin. The pin before it inherits that value if
+// it has none for the record, because the record has then not changed between the two.
 func (p *past) forgetOne() {
 	x := p.ended[0]
 	if len(x.keys) == 0 {
@@ -174,7 +176,8 @@ func (p *past) forgetOne() {
 	}
 }
 
-// find returns the position of the first pin whose index is at least the given one, and whether the two are equal.
+// find returns the position of the first pin whose index is at least the given one, and whether the
+// two are equal.
 func (p *past) find(index uint64) (at int, found bool) {
 	if p == nil {
 		return 0, false
@@ -182,7 +185,8 @@ func (p *past) find(index uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(p.pins, index, func(x *pin, index uint64) int { return cmp.Compare(x.index, index) })
 }
 
-// use returns the pin of an index, or nil if it has ended. The next sweep then leaves that pin alone.
+// use returns the pin of an index, or nil if it has ended. The next sweep then leaves that pin
+// alone.
 func (p *past) use(index uint64) *pin {
 	at, found := p.find(index)
 	if !found {
@@ -192,8 +196,9 @@ func (p *past) use(index uint64) *pin {
 	return p.pins[at]
 }
 
-// Pin keeps the namespaces of the current log index readable with Pinned. It calls settle before a new pin begins, which
-// must write the changes that the state has only in memory. The caller must hold lock, under which the pins later end.
+// Pin keeps the namespaces of the current log index readable with Pinned. It calls settle before a
+// new pin begins, which must write the changes that the state has only in memory. The caller must
+// hold lock, under which the pins later end.
 func (o *Overlay) Pin(index uint64, lock sync.Locker, settle func()) {
 	o.pin(index, lock, settle).isShared = true
 }
@@ -212,8 +217,8 @@ func (o *Overlay) pin(index uint64, lock sync.Locker, settle func()) *pin {
 	return p.use(index)
 }
 
-// SweepPins ends the pins that nobody has used since the last sweep, and those that were held for too long. A timer calls
-// it while there are pins.
+// SweepPins ends the pins that nobody has used since the last sweep, and those that were held for
+// too long. A timer calls it while there are pins.
 func (o *Overlay) SweepPins(lock sync.Locker) {
 	lock.Lock()
 	defer lock.Unlock()
@@ -248,8 +253,8 @@ func (o *Overlay) PastBytes() int {
 	return o.past.bytes
 }
 
-// Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if the pin has ended.
-// An error means that a record is damaged.
+// Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if
+// the pin has ended. An error means that a record is damaged.
 func (o *Overlay) Pinned(index uint64, names []string) (*scheduler.State, error) {
 	x := o.past.use(index)
 	if x == nil {
@@ -258,8 +263,8 @@ func (o *Overlay) Pinned(index uint64, names []string) (*scheduler.State, error)
 	return scheduler.LoadNamespaces(pinnedRecords{o, x}, names)
 }
 
-// Part returns a chunk that the current state has or that a pin keeps. It returns nil for other chunks, and for those in
-// files: see InChunkFile.
+// Part returns a chunk that the current state has or that a pin keeps. It returns nil for other
+// chunks, and for those in files: see InChunkFile.
 func (o *Overlay) Part(current *scheduler.State, h chunk.Hash) []byte {
 	if b := current.Part(h); b != nil || o.past == nil {
 		return b

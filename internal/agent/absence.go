@@ -6,7 +6,8 @@ import (
 )
 
 const (
-	// quietAbsence is the time without a leader that is not worth a warning, because an election can take as long.
+	// quietAbsence is the time without a leader that is not worth a warning, because an election
+	// can take as long.
 	quietAbsence = 2 * time.Second
 	// absenceReminder is the time between two warnings about one absence.
 	absenceReminder = time.Minute
@@ -26,7 +27,8 @@ func (g *Agent) recordFailure(err error) {
 	g.absence.since, g.absence.cause = cmp.Or(g.absence.since, time.Now()), err
 }
 
-// warnOfAbsence logs that the agent has no leader, if a warning is due. The caller must hold the lock.
+// warnOfAbsence logs that the agent has no leader, if a warning is due. The caller must hold the
+// lock.
 func (g *Agent) warnOfAbsence(now time.Time) {
 	a := &g.absence
 	if !g.cfg.LogAbsence || a.since.IsZero() || now.Sub(a.since) < quietAbsence || now.Sub(a.warned) < absenceReminder {

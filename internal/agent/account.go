@@ -23,15 +23,18 @@ import (
 // The account never ends the process of a working copy. It asks the tracker for a store instead.
 
 const (
-	// watchInterval is the time between two measurements while a large namespace is loaded or stored.
+	// watchInterval is the time between two measurements while a large namespace is loaded or
+	// stored.
 	watchInterval = 10 * time.Millisecond
 	// deathGracePeriod is the longest wait for the end of an evicted process.
 	deathGracePeriod = 2 * time.Second
 	// staleTime is the idle time after which a process is evicted before larger ones.
 	staleTime = 10 * time.Second
-	// volatileBytes is the size from which an idle process can return enough garbage to be measured again.
+	// volatileBytes is the size from which an idle process can return enough garbage to be measured
+	// again.
 	volatileBytes = 16 << 20
-	// cachePart divides the limit to give the size down to which the cache gives way before processes do.
+	// cachePart divides the limit to give the size down to which the cache gives way before
+	// processes do.
 	cachePart = 3
 	// ownBytes is the memory of the worker's own process beside the namespaces, with some garbage.
 	ownBytes = 24 << 20
@@ -48,7 +51,8 @@ const (
 	Irreplaceable                  // it keeps a working copy, or does other work
 )
 
-// Process is a process of an executor that can hold a namespace. The agent holds the lock when it calls a method.
+// Process is a process of an executor that can hold a namespace. The agent holds the lock when it
+// calls a method.
 type Process interface {
 	// Private measures the memory that the process shares with no other one, in bytes.
 	Private() int64
@@ -168,8 +172,8 @@ func (g *Agent) usedBytes() int64 {
 	return g.account.processBytes + g.tracker.TakenFromOffer() + g.transitBytes()
 }
 
-// evict frees memory until the account is within its limit, or has nothing left that could go. While
-// a namespace is loaded or stored, it leaves room for the growth until the next measurement.
+// evict frees memory until the account is within its limit, or has nothing left that could go.
+// While a namespace is loaded or stored, it leaves room for the growth until the next measurement.
 func (g *Agent) evict() {
 	t, c := g.tracker, &g.account
 	if t.Limits.Offered == 0 {
@@ -208,8 +212,9 @@ func (g *Agent) evict() {
 
 func hasEnded(p Process) bool { return p.Private() == 0 }
 
-// makeRoom is evict, and waits for the end of the processes. They have a low priority, so on a busy machine they
-// can outlast the load of their successor. The caller must hold the lock, which is released meanwhile.
+// makeRoom is evict, and waits for the end of the processes. They have a low priority, so on a busy
+// machine they can outlast the load of their successor. The caller must hold the lock, which is
+// released meanwhile.
 func (g *Agent) makeRoom() {
 	g.evict()
 	c := &g.account
@@ -225,9 +230,10 @@ func (g *Agent) makeRoom() {
 	c.dying = nil
 }
 
-// chooseVictim returns the next process to evict, or nil. It compares the worth of the processes first,
-// then prefers one that has been idle for staleTime, and then the largest. It does not evict the least
-// recently used one, because a step visits its namespaces in turn, and needs exactly that process next.
+// chooseVictim returns the next process to evict, or nil. It compares the worth of the processes
+// first, then prefers one that has been idle for staleTime, and then the largest. It does not evict
+// the least recently used one, because a step visits its namespaces in turn, and needs exactly that
+// process next.
 func (c *account) chooseVictim(now time.Time) (victim *Entry) {
 	staleSize := func(e *Entry) int64 {
 		if now.Sub(e.idleSince) > staleTime {
@@ -250,7 +256,8 @@ func (c *account) chooseVictim(now time.Time) (victim *Entry) {
 	return victim
 }
 
-// review measures the processes with a claim, and restores the limit. The caller must hold the lock.
+// review measures the processes with a claim, and restores the limit. The caller must hold the
+// lock.
 func (g *Agent) review() {
 	for _, e := range g.account.busy {
 		e.measure()
@@ -261,7 +268,8 @@ func (g *Agent) review() {
 	g.evict()
 }
 
-// watchSoon repeats review for as long as a namespace is loaded or stored. The caller must hold the lock.
+// watchSoon repeats review for as long as a namespace is loaded or stored. The caller must hold the
+// lock.
 func (g *Agent) watchSoon() {
 	c := &g.account
 	isNeeded := len(c.reports) > 0 || slices.ContainsFunc(c.busy, (*Entry).isConverting)

@@ -11,12 +11,13 @@ import (
 )
 
 // An executor tells the account what the process of an attempt does. While the code of a task runs,
-// the limit of that task applies: it may ask for the whole offer. While farm loads or stores variables,
-// all new memory belongs to the namespace. If the namespace alone then exceeds a stated --memory, the
-// attempt is refused like any other whose values do not fit, so a larger worker can take it.
+// the limit of that task applies: it may ask for the whole offer. While farm loads or stores
+// variables, all new memory belongs to the namespace. If the namespace alone then exceeds a stated
+// --memory, the attempt is refused like any other whose values do not fit, so a larger worker can
+// take it.
 //
-// The methods in this file take the agent's lock, except for Claim. Those with a parameter stop can wait
-// for a turn, until that function reports true.
+// The methods in this file take the agent's lock, except for Claim. Those with a parameter stop can
+// wait for a turn, until that function reports true.
 
 const (
 	// engineBytes is the heap of a process beside its namespace, with some garbage.
@@ -46,8 +47,8 @@ type claim struct {
 	refusal error
 }
 
-// Claim gives the process to an attempt until Release. held is the memory that the process has measured for the
-// attempt's namespace. The caller must hold the lock.
+// Claim gives the process to an attempt until Release. held is the memory that the process has
+// measured for the attempt's namespace. The caller must hold the lock.
 func (e *Entry) Claim(a *attempts.Attempt, held int64) {
 	if e == nil || e.isClosed || a.Namespace == nil || e.agent.cfg.WorkingCopies.Offered == 0 {
 		return
@@ -62,8 +63,8 @@ func (e *Entry) Claim(a *attempts.Attempt, held int64) {
 // hasClaim is safe without the lock for the goroutine of the attempt.
 func (e *Entry) hasClaim() bool { return e != nil && e.attempt != nil }
 
-// Begin precedes a request to the process. It lets attempts pass that wait for their turn. Like Enter, it
-// returns the heap goal.
+// Begin precedes a request to the process. It lets attempts pass that wait for their turn. Like
+// Enter, it returns the heap goal.
 func (e *Entry) Begin(stop func() bool) (goal int64) {
 	if !e.hasClaim() || !e.isLarge() {
 		return math.MaxInt64
@@ -78,8 +79,8 @@ func (e *Entry) Begin(stop func() bool) (goal int64) {
 	return e.heapGoal()
 }
 
-// Enter follows the announcement of a phase, with the memory that the process holds. It returns the size below
-// which the process should keep its heap. The error is a *headroom.Error.
+// Enter follows the announcement of a phase, with the memory that the process holds. It returns the
+// size below which the process should keep its heap. The error is a *headroom.Error.
 func (e *Entry) Enter(phase gcpace.Phase, held int64, stop func() bool) (goal int64, err error) {
 	if !e.hasClaim() {
 		return math.MaxInt64, nil
@@ -112,13 +113,14 @@ func (e *Entry) Enter(phase gcpace.Phase, held int64, stop func() bool) (goal in
 	return e.heapGoal(), e.refuseIfTooLarge()
 }
 
-// planStore assumes that all values in the process have changed. They are the part of its memory that is not encoded.
+// planStore assumes that all values in the process have changed. They are the part of its memory
+// that is not encoded.
 func (e *Entry) planStore(inUse int64) {
 	e.changing = inUse - min(e.attempt.Namespace.ItemBytes, e.held/2)
 }
 
-// beginStore waits for the turn to store. If the namespace then needs all memory, the worker drops its own
-// copy of the old variables, and fetches them again only for a patch.
+// beginStore waits for the turn to store. If the namespace then needs all memory, the worker drops
+// its own copy of the old variables, and fetches them again only for a patch.
 func (e *Entry) beginStore(stop func() bool) {
 	if e.stores || !e.isLarge() {
 		return
@@ -131,8 +133,9 @@ func (e *Entry) beginStore(stop func() bool) {
 	}
 }
 
-// Receive makes room for changes that the worker is about to take from the process. It will keep the first number of
-// bytes, and needs the second only for a moment. The error is a *headroom.Error.
+// Receive makes room for changes that the worker is about to take from the process. It will keep
+// the first number of bytes, and needs the second only for a moment. The error is a
+// *headroom.Error.
 func (e *Entry) Receive(kept, passing int64) error {
 	if !e.hasClaim() || !e.stores {
 		return nil
@@ -151,7 +154,8 @@ func (e *Entry) Receive(kept, passing int64) error {
 	return err
 }
 
-// beforeFetch makes room for large variables that the process will load, or that the worker needs for a patch.
+// beforeFetch makes room for large variables that the process will load, or that the worker needs
+// for a patch.
 func (g *Agent) beforeFetch(a *attempts.Attempt, items map[string]*attempts.LargeItem, stop func() bool) (*Entry, error) {
 	defer g.trim()
 	g.mu.Lock()
@@ -201,7 +205,8 @@ func (g *Agent) entryOf(a *attempts.Attempt) *Entry {
 	return nil
 }
 
-// heapGoal leaves the process half of the memory that nobody has planned, and at least what its work needs.
+// heapGoal leaves the process half of the memory that nobody has planned, and at least what its
+// work needs.
 func (e *Entry) heapGoal() int64 {
 	g := e.agent
 	if !g.cfg.WorkingCopies.IsStated {
@@ -244,7 +249,8 @@ func (o oversized) Error() string { return o.cause.Reason }
 
 func (o oversized) Unwrap() error { return o.cause }
 
-// Refusal returns the *headroom.Error with which the account has refused the present attempt, or nil.
+// Refusal returns the *headroom.Error with which the account has refused the present attempt, or
+// nil.
 func (e *Entry) Refusal() error {
 	if !e.hasClaim() {
 		return nil

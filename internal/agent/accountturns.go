@@ -9,15 +9,17 @@ import (
 )
 
 // A namespace of numbers takes three times its size while it is loaded: the worker has the encoded
-// variables, and the process has them encoded and decoded. Storing adds two more copies of the changed
-// ones. So an attempt waits in its slot before it loads, and again before it stores, unless that memory
-// is free or can be evicted. For example, a worker with 256 MiB runs two namespaces at once if each has
-// 20 MiB, but only one if each has 40 MiB.
+// variables, and the process has them encoded and decoded. Storing adds two more copies of the
+// changed ones. So an attempt waits in its slot before it loads, and again before it stores, unless
+// that memory is free or can be evicted. For example, a worker with 256 MiB runs two namespaces at
+// once if each has 20 MiB, but only one if each has 40 MiB.
 //
 // The waits cannot form a cycle:
 //
-//   - An attempt that will store waits only for those that are storing, until the leader has their reports.
-//   - Any other attempt also waits for those that run, and for those that have begun to wait earlier.
+//   - An attempt that will store waits only for those that are storing, until the leader has their
+//     reports.
+//   - Any other attempt also waits for those that run, and for those that have begun to wait
+//     earlier.
 //   - An attempt outside a store interval also waits for the store of the working copies that are
 //     in its way. It leaves their loops a slot, and gives up after workingCopyTimeout. No attempt
 //     in an interval waits for it meanwhile.
@@ -25,14 +27,16 @@ import (
 const (
 	// turnInterval is the time between two checks of an attempt that waits for its turn.
 	turnInterval = 2 * time.Millisecond
-	// largeChange is the size in bytes of the variables from which their load or store needs a turn.
+	// largeChange is the size in bytes of the variables from which their load or store needs a
+	// turn.
 	largeChange = 1 << 20
 	// workingCopyTimeout is the longest wait for the store of a loop, which can be paused.
 	workingCopyTimeout = time.Minute
 )
 
 // awaitTurn waits until the claim of the entry fits, or until nobody is left who could free memory.
-// It returns early if stop reports true. The caller must hold the lock, which is released meanwhile.
+// It returns early if stop reports true. The caller must hold the lock, which is released
+// meanwhile.
 func (e *Entry) awaitTurn(stop func() bool) {
 	g := e.agent
 	g.account.lastTicket++
@@ -58,7 +62,8 @@ func (e *Entry) awaitTurn(stop func() bool) {
 
 func (e *Entry) waits() bool { return e.ticket != 0 }
 
-// mustLetPass reports whether a waiting attempt comes after another one. isShort means that its claim does not fit.
+// mustLetPass reports whether a waiting attempt comes after another one. isShort means that its
+// claim does not fit.
 func (e *Entry) mustLetPass(isShort bool) bool {
 	c := &e.agent.account
 	isReported := func(t transit) bool { return t.attempt.State == attempts.Reported }
@@ -104,8 +109,8 @@ func (g *Agent) askForStores() {
 	}
 }
 
-// plannedBytes estimates the memory that no eviction can free, if the given attempt goes on beside those
-// that do not wait. It includes room for the largest store that is yet to begin.
+// plannedBytes estimates the memory that no eviction can free, if the given attempt goes on beside
+// those that do not wait. It includes room for the largest store that is yet to begin.
 func (g *Agent) plannedBytes(next *Entry) int64 {
 	c := &g.account
 	bytes := g.tracker.PinnedShare() + g.transitBytes()
@@ -145,10 +150,12 @@ func (e *Entry) storeBytes() int64 { return e.changing + e.agent.ownShare(e.chan
 // peakBytes estimates the most memory that the attempt will take.
 func (e *Entry) peakBytes() int64 { return max(e.bytes, e.planned) + e.ownBytes() + e.storeBytes() }
 
-// isLarge reports whether the attempt takes turns, and is watched. The memory of the others counts after their end.
+// isLarge reports whether the attempt takes turns, and is watched. The memory of the others counts
+// after their end.
 func (e *Entry) isLarge() bool {
 	return e.changing >= largeChange || e.held/2 >= attempts.LargeWorkingCopyBytes
 }
 
-// isConverting reports whether the process decodes or encodes variables, so that it runs no code of the task.
+// isConverting reports whether the process decodes or encodes variables, so that it runs no code of
+// the task.
 func (e *Entry) isConverting() bool { return e.phase != gcpace.Running && !e.waits() }

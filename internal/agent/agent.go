@@ -36,19 +36,20 @@ type Config struct {
 	Fatal func(error) bool
 	// LogAbsence makes the agent warn while it has no leader. It is for a Dial that does not.
 	LogAbsence bool
-	// AwayLeases is the number of leases without a leader after which the agent gives up its waiting
-	// attempts and interrupts the running ones. 0 means never.
+	// AwayLeases is the number of leases without a leader after which the agent gives up its
+	// waiting attempts and interrupts the running ones. 0 means never.
 	AwayLeases int
-	// Patience is the longest time for which the farm should wait for an attempt while the worker is
-	// silent, as in api.Hello. See Awaited.
+	// Patience is the longest time for which the farm should wait for an attempt while the worker
+	// is silent, as in api.Hello. See Awaited.
 	Patience time.Duration
 
-	// Ends is the time at which draining is over at the latest. The agent takes no attempt whose stated
-	// duration reaches beyond it. The context of Run must end before. Zero means never.
+	// Ends is the time at which draining is over at the latest. The agent takes no attempt whose
+	// stated duration reaches beyond it. The context of Run must end before. Zero means never.
 	Ends time.Time
 
-	// IsLast reports whether the agent must start no further attempt after this one. That attempt has all the time
-	// that it needs, and Run returns after its end. It can be nil, and otherwise Slots must be 1.
+	// IsLast reports whether the agent must start no further attempt after this one. That attempt
+	// has all the time that it needs, and Run returns after its end. It can be nil, and otherwise
+	// Slots must be 1.
 	IsLast func(*api.Assign) bool
 
 	ReturnAfter  time.Duration   // time that an attempt waits for a slot before the agent returns it
@@ -56,8 +57,8 @@ type Config struct {
 	Grace        time.Duration   // time that Run waits for attempts after it has interrupted them
 	Quit         <-chan struct{} // closing it ends Run without a DrainTimeout; can be nil
 
-	// Chunks transfers large values. If it is nil, reports must not have chunks, and the agent returns
-	// attempts in namespaces with large values.
+	// Chunks transfers large values. If it is nil, reports must not have chunks, and the agent
+	// returns attempts in namespaces with large values.
 	Chunks        ChunkStore
 	GetChunks     transfer.Get // lets Download work without Chunks; can be nil
 	ItemBytes     uint64       // greatest size of one large value of a namespace
@@ -162,18 +163,20 @@ func (g *Agent) Unlock() { g.mu.Unlock() }
 
 // Times of an agent.
 const (
-	// TickInterval is the time between two checks of the timeouts while attempts run in a farm with few workers.
+	// TickInterval is the time between two checks of the timeouts while attempts run in a farm with
+	// few workers.
 	TickInterval = 50 * time.Millisecond
-	// settleTimeout limits the time that Run waits for the leader's answers to the last reports. With
-	// these answers, the leader does not have to ask anybody about the attempts.
+	// settleTimeout limits the time that Run waits for the leader's answers to the last reports.
+	// With these answers, the leader does not have to ask anybody about the attempts.
 	settleTimeout = time.Second
-	// finalSendTimeout limits the time for sending the last messages, after all attempts have ended.
+	// finalSendTimeout limits the time for sending the last messages, after all attempts have
+	// ended.
 	finalSendTimeout = time.Second
 )
 
-// Run receives and runs attempts until ctx ends. Then it drains, gives up the attempts that still run,
-// stops the services and returns nil. If a stream fails with a fatal error before, Run interrupts the
-// attempts at once and returns that error. Call it only once.
+// Run receives and runs attempts until ctx ends. Then it drains, gives up the attempts that still
+// run, stops the services and returns nil. If a stream fails with a fatal error before, Run
+// interrupts the attempts at once and returns that error. Call it only once.
 func (g *Agent) Run(ctx context.Context) error {
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer g.loops.Wait()

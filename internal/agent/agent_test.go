@@ -47,8 +47,8 @@ func withWork(t *testing.T, i *api.Instruction, w *api.Work) *api.Instruction {
 	return i
 }
 
-// TestExecutorsShareOneAgent checks that the agent announces all capabilities, passes each attempt to
-// the executor of its kind, and counts the slots for all of them together.
+// TestExecutorsShareOneAgent checks that the agent announces all capabilities, passes each attempt
+// to the executor of its kind, and counts the slots for all of them together.
 func TestExecutorsShareOneAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.Slots, c.Has = 2, []string{"label:a=b"} })
@@ -68,8 +68,8 @@ func TestExecutorsShareOneAgent(t *testing.T) {
 	})
 }
 
-// TestAttemptWithoutExecutorFails checks that such an attempt never runs as a cell, and needs no slot
-// afterwards.
+// TestAttemptWithoutExecutorFails checks that such an attempt never runs as a cell, and needs no
+// slot afterwards.
 func TestAttemptWithoutExecutorFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -158,8 +158,8 @@ func TestNewStreamRepeatsState(t *testing.T) {
 	})
 }
 
-// TestReturnDuringHello checks that the leader learns of an attempt that the agent returns between its
-// Hello and the leader's answer.
+// TestReturnDuringHello checks that the leader learns of an attempt that the agent returns between
+// its Hello and the leader's answer.
 func TestReturnDuringHello(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -219,8 +219,8 @@ func TestLeaderAway(t *testing.T) {
 	})
 }
 
-// TestDrain checks that a draining agent at once returns attempts that have not started, and those that
-// arrive later. It waits for the running ones, and tells each leader that it drains.
+// TestDrain checks that a draining agent at once returns attempts that have not started, and those
+// that arrive later. It waits for the running ones, and tells each leader that it drains.
 func TestDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.DrainTimeout = testTimeout })
@@ -328,8 +328,8 @@ func (s slowStore) Put(ctx context.Context, _ string, _ []chunk.Chunk) error {
 	}
 }
 
-// TestReportFollowsChunks checks that a report waits for its chunks without a slot, also after a failed
-// upload and while the agent drains.
+// TestReportFollowsChunks checks that a report waits for its chunks without a slot, also after a
+// failed upload and while the agent drains.
 func TestReportFollowsChunks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := slowStore{results: make(chan error, 2)}

@@ -15,7 +15,8 @@ import (
 // Arguments has the products for the calls of a function.
 type Arguments struct {
 	arguments.Stage
-	// Inputs has the packed results for each input. It ends early if they are large: the batch then yields.
+	// Inputs has the packed results for each input. It ends early if they are large: the batch then
+	// yields.
 	Inputs  [][]byte
 	Refused map[int]*api.TaskError // the errors of the inputs that must not run, by index
 
@@ -28,8 +29,8 @@ type Arguments struct {
 // errEnough ends the reading of a feed.
 var errEnough = errors.New("the attempt takes no further product")
 
-// ReadArguments collects the products of all feeds. A mapjob.InputError means that the task fails as a whole. It is
-// otherwise like EachProduct.
+// ReadArguments collects the products of all feeds. A mapjob.InputError means that the task fails
+// as a whole. It is otherwise like EachProduct.
 func (g *Agent) ReadArguments(ctx context.Context, a *attempts.Attempt, want Wanted) (*Arguments, error) {
 	count := max(len(a.Work.Inputs), 1)
 	list := &Arguments{Inputs: make([][]byte, count), Refused: map[int]*api.TaskError{}, Files: map[int][]mapjob.Files{}}
@@ -112,7 +113,8 @@ func (list *Arguments) addCommon(feed *api.Feed, p Product) (err error) {
 	return err
 }
 
-// refuse records the first reason why an input cannot run. A skipped input counts as such in any case.
+// refuse records the first reason why an input cannot run. A skipped input counts as such in any
+// case.
 func (list *Arguments) refuse(index int, e *api.TaskError) {
 	if list.Refused[index] == nil || (e.Kind == mapjob.Skipped && list.Refused[index].Kind != mapjob.Skipped) {
 		list.Refused[index] = e
@@ -125,10 +127,12 @@ func tooLarge(feed *api.Feed) *api.TaskError {
 	return mapjob.InputErrorf(mapjob.TooLarge, text, feed.Job, resources.FormatSize(mapjob.MaxArgumentBytes)).TaskError
 }
 
-// checkedBytes is the size from which a growing argument asks whether the process has the memory for it.
+// checkedBytes is the size from which a growing argument asks whether the process has the memory
+// for it.
 const checkedBytes = 1 << 20
 
-// appendResult is like arguments.AppendResult, but returns a *headroom.Error instead of exhausting the memory.
+// appendResult is like arguments.AppendResult, but returns a *headroom.Error instead of exhausting
+// the memory.
 func appendResult(b []byte, p Product) ([]byte, error) {
 	if size := len(b) + len(p.JSON) + len(p.Exact); size > max(cap(b), checkedBytes) {
 		if err := headroom.Check(int64(size)); err != nil {

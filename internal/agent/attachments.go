@@ -11,13 +11,14 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// Download opens a value of the farm, such as an attachment. While the farm is unreachable, Read waits for
-// it until ctx ends. The caller must close the reader, and must not hold the lock.
+// Download opens a value of the farm, such as an attachment. While the farm is unreachable, Read
+// waits for it until ctx ends. The caller must close the reader, and must not hold the lock.
 func (g *Agent) Download(ctx context.Context, m *api.Manifest) io.ReadCloser {
 	return transfer.NewReader(ctx, g.getPatiently, m)
 }
 
-// DownloadAll is like Download for values that the caller reads one after the other. Small values share their requests.
+// DownloadAll is like Download for values that the caller reads one after the other. Small values
+// share their requests.
 func (g *Agent) DownloadAll(ctx context.Context, values []*api.Manifest) *transfer.Reader {
 	return transfer.NewReader(ctx, g.getPatiently, values...)
 }

@@ -11,11 +11,13 @@ import (
 	"farm/internal/work/resources/offer"
 )
 
-// ResourceWait is the time that an attempt waits for resources before the agent returns it. The leader assigns
-// only what fits, so the attempt waits for a revoked one to end. Returning it sooner would only bring it back.
+// ResourceWait is the time that an attempt waits for resources before the agent returns it. The
+// leader assigns only what fits, so the attempt waits for a revoked one to end. Returning it sooner
+// would only bring it back.
 const ResourceWait = 10 * time.Second
 
-// Grant is what a running attempt has got of the worker's offer. It is empty if the task asks for nothing.
+// Grant is what a running attempt has got of the worker's offer. It is empty if the task asks for
+// nothing.
 type Grant struct {
 	resources.Amounts
 	Units map[string][]string // units of counted resources; no other attempt has them at the same time
@@ -102,15 +104,16 @@ func (b *bookings) free(g Grant) {
 	}
 }
 
-// Granted returns the grant of an attempt from Execution.Start until its end. The caller must hold the lock, and
-// must not change the grant.
+// Granted returns the grant of an attempt from Execution.Start until its end. The caller must hold
+// the lock, and must not change the grant.
 func (g *Agent) Granted(a *attempts.Attempt) Grant { return g.bookings.grants[a] }
 
-// FreeMemory returns the bytes of the offer that no running attempt has booked. The caller must hold the lock.
+// FreeMemory returns the bytes of the offer that no running attempt has booked. The caller must
+// hold the lock.
 func (g *Agent) FreeMemory() int64 { return g.bookings.sum.Free(g.bookings.offer, g.cfg.Slots).Memory }
 
-// Retain keeps the resources of an attempt booked beyond its end, because something still uses them. The caller
-// must hold the lock, also when it calls release, and then call Dispatch.
+// Retain keeps the resources of an attempt booked beyond its end, because something still uses
+// them. The caller must hold the lock, also when it calls release, and then call Dispatch.
 func (g *Agent) Retain(a *attempts.Attempt) (release func()) {
 	b, grant := g.bookings, g.Granted(a)
 	delete(b.grants, a)

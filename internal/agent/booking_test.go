@@ -49,7 +49,8 @@ func TestAttemptWaitsForARevokedOne(t *testing.T) {
 		s.say(asking("old", 0, 0, 2))
 		r.expect("start old as cell")
 		r.wantGPUs("old", "7", "2")
-		// The small task with a GPU would delay the large one, but the task without resources cannot.
+		// The small task with a GPU would delay the large one, but the task without resources
+		// cannot.
 		s.say(void("old"), asking("large", 0, 0, 3), assign("plain", ""), asking("small", 0, 0, 1))
 		r.expect("discard old", "start plain as cell")
 		r.tick(time.Now().Add(time.Second))
@@ -81,7 +82,8 @@ func TestRetainedResourcesStayBooked(t *testing.T) {
 	})
 }
 
-// TestBookingsNeverExceedTheOffer uses a leader that assigns too much, and revokes attempts at random.
+// TestBookingsNeverExceedTheOffer uses a leader that assigns too much, and revokes attempts at
+// random.
 func TestBookingsNeverExceedTheOffer(t *testing.T) {
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 0))

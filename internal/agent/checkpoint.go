@@ -21,15 +21,17 @@ type CheckpointError struct {
 // Error implements error.
 func (e *CheckpointError) Error() string { return e.Message }
 
-// SaveCheckpoint replaces the checkpoint of an input of a running attempt, and returns when the new one is
-// durable. data must not be empty, and must not change afterwards. Without a leader, SaveCheckpoint waits
-// for one. The error is a *CheckpointError or ctx.Err(). The caller must not hold the lock.
+// SaveCheckpoint replaces the checkpoint of an input of a running attempt, and returns when the new
+// one is durable. data must not be empty, and must not change afterwards. Without a leader,
+// SaveCheckpoint waits for one. The error is a *CheckpointError or ctx.Err(). The caller must not
+// hold the lock.
 func (g *Agent) SaveCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte) error {
 	_, err := g.checkpoint(ctx, a, input, data, nil)
 	return err
 }
 
-// SaveCheckpointFiles is like SaveCheckpoint, and saves a bundle together with data. It can also fail to read the bundle.
+// SaveCheckpointFiles is like SaveCheckpoint, and saves a bundle together with data. It can also
+// fail to read the bundle.
 func (g *Agent) SaveCheckpointFiles(ctx context.Context, a *attempts.Attempt, input uint32, data []byte, files *io.SectionReader) error {
 	for delay := TransferDelayMin; ; {
 		var r *api.CheckpointReply
@@ -56,20 +58,22 @@ func (g *Agent) uploadCheckpoint(ctx context.Context, a *attempts.Attempt, input
 	return g.checkpoint(ctx, a, input, data, manifest)
 }
 
-// LoadCheckpoint returns the newest checkpoint of an input, or nil if the attempt has none. It is otherwise
-// like SaveCheckpoint.
+// LoadCheckpoint returns the newest checkpoint of an input, or nil if the attempt has none. It is
+// otherwise like SaveCheckpoint.
 func (g *Agent) LoadCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32) ([]byte, error) {
 	data, _, err := g.LoadCheckpointFiles(ctx, a, input)
 	return data, err
 }
 
-// LoadCheckpointFiles is like LoadCheckpoint, and also returns the bundle of the checkpoint, or nil.
+// LoadCheckpointFiles is like LoadCheckpoint, and also returns the bundle of the checkpoint, or
+// nil.
 func (g *Agent) LoadCheckpointFiles(ctx context.Context, a *attempts.Attempt, input uint32) ([]byte, *api.Manifest, error) {
 	r, err := g.checkpoint(ctx, a, input, nil, nil)
 	return r.GetData(), r.GetFiles(), err
 }
 
-// checkpoint asks the leader until it gives a final reply. It returns that reply also with a *CheckpointError.
+// checkpoint asks the leader until it gives a final reply. It returns that reply also with a
+// *CheckpointError.
 func (g *Agent) checkpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte, files *api.Manifest) (*api.CheckpointReply, error) {
 	for ctx.Err() == nil {
 		switch r := g.askCheckpoint(ctx, a, input, data, files); {

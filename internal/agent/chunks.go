@@ -14,8 +14,8 @@ import (
 	"farm/internal/work/warning/advice"
 )
 
-// ChunkStore transfers the chunks of large values between a worker and the cluster. The methods must be
-// safe for concurrent use.
+// ChunkStore transfers the chunks of large values between a worker and the cluster. The methods
+// must be safe for concurrent use.
 type ChunkStore interface {
 	// Put uploads the chunks that the cluster does not have. It can be repeated.
 	Put(ctx context.Context, worker string, chunks []chunk.Chunk) error
@@ -29,8 +29,8 @@ const (
 	transferDelayMax = time.Second
 )
 
-// WaitAndDouble waits for the delay before a failed transfer is repeated, and then doubles it up to a
-// limit. It returns false if ctx ended.
+// WaitAndDouble waits for the delay before a failed transfer is repeated, and then doubles it up to
+// a limit. It returns false if ctx ended.
 func WaitAndDouble(ctx context.Context, delay *time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -41,13 +41,15 @@ func WaitAndDouble(ctx context.Context, delay *time.Duration) bool {
 	return true
 }
 
-// checkStep is the growth of a loading namespace after which the worker checks its memory again, in bytes.
+// checkStep is the growth of a loading namespace after which the worker checks its memory again, in
+// bytes.
 const checkStep = 16 << 20
 
 // ShortageAdvice is the remedy for the error of DescribeShortage.
 const ShortageAdvice = "divide the values, or add a worker with more memory"
 
-// DescribeShortage returns the error of a task for a *headroom.Error in its worker. For other errors it returns "".
+// DescribeShortage returns the error of a task for a *headroom.Error in its worker. For other
+// errors it returns "".
 func DescribeShortage(err error) string {
 	if e, ok := errors.AsType[*headroom.Error](err); ok {
 		return "too little memory for the values of the task (" + e.Reason + ")"
@@ -109,7 +111,8 @@ func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespac
 	}
 }
 
-// refuseWaiting fails the attempts that wait for a value that is lost or does not fit, and reports whether there were any.
+// refuseWaiting fails the attempts that wait for a value that is lost or does not fit, and reports
+// whether there were any.
 func (g *Agent) refuseWaiting(ns *attempts.CachedNamespace, key string, m *chunk.Manifest, err error) (refused bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// leaderTimeout limits the time that an agent with attempts waits for held attempts, a leader and uploads, after the time
-// for draining is over. It covers an election.
+// leaderTimeout limits the time that an agent with attempts waits for held attempts, a leader and
+// uploads, after the time for draining is over. It covers an election.
 const leaderTimeout = 2 * time.Second
 
 // HandOverTime is the longest time that Run needs after Config.DrainTimeout and Config.Grace.
@@ -36,16 +36,17 @@ func (g *Agent) drain(timeout time.Duration) {
 	g.waitUntil(settleTimeout, func() bool { return g.tracker.Count(attempts.Reported) == 0 || !g.connected })
 }
 
-// Stopping returns a channel that is closed when the agent begins to drain. The leader hears of that before any
-// later return.
+// Stopping returns a channel that is closed when the agent begins to drain. The leader hears of
+// that before any later return.
 func (g *Agent) Stopping() <-chan struct{} { return g.stopping }
 
-// Hold counts n more running attempts whose code has ended, and whose reports follow within about a second. The end of
-// a drain waits for them. A negative n is the opposite. The caller must hold the lock, and after a negative n call Dispatch.
+// Hold counts n more running attempts whose code has ended, and whose reports follow within about a
+// second. The end of a drain waits for them. A negative n is the opposite. The caller must hold the
+// lock, and after a negative n call Dispatch.
 func (g *Agent) Hold(n int) { g.held += n }
 
-// canHandOver reports whether a leader can hear all that the agent has to say. Without that, the attempts of the
-// agent count as lost. The caller must hold the lock.
+// canHandOver reports whether a leader can hear all that the agent has to say. Without that, the
+// attempts of the agent count as lost. The caller must hold the lock.
 func (g *Agent) canHandOver() bool {
 	if g.connected && g.awaySince.IsZero() {
 		return g.tracker.CountUploads() == 0
@@ -53,8 +54,9 @@ func (g *Agent) canHandOver() bool {
 	return g.tracker.Count(attempts.Running)+g.tracker.Count(attempts.Reported) == 0
 }
 
-// returnUnfinished ends the running attempts and gives them back, which counts as neither a failure nor a loss. It
-// skips the attempts of an Interrupter: they have ignored the interruption, and may still have effects.
+// returnUnfinished ends the running attempts and gives them back, which counts as neither a failure
+// nor a loss. It skips the attempts of an Interrupter: they have ignored the interruption, and may
+// still have effects.
 func (g *Agent) returnUnfinished() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -97,7 +99,8 @@ func (g *Agent) interrupt(why Reason) {
 	g.waitUntil(g.cfg.Grace, g.idle)
 }
 
-// giveUp returns the waiting attempts and interrupts the running ones. The caller must hold the lock.
+// giveUp returns the waiting attempts and interrupts the running ones. The caller must hold the
+// lock.
 func (g *Agent) giveUp(why Reason) {
 	g.ReturnWaiting()
 	for _, e := range g.interrupters {

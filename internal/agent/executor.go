@@ -8,24 +8,25 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// Executor runs the attempts of one kind of work. It can also implement Service, Interrupter and Attacher.
+// Executor runs the attempts of one kind of work. It can also implement Service, Interrupter and
+// Attacher.
 type Executor interface {
 	// Kind returns the kind of its attempts.
 	Kind() kinds.Name
 	// Capabilities returns what the worker announces for it, as in api.Hello.Has.
 	Capabilities() []string
 	// Prepare returns the execution of an attempt for which a slot and its resources are free. It
-	// returns nil if the executor cannot start attempts now; each later Dispatch asks again. The agent
-	// holds the lock.
+	// returns nil if the executor cannot start attempts now; each later Dispatch asks again. The
+	// agent holds the lock.
 	Prepare(*attempts.Attempt) Execution
 }
 
-// Execution is one attempt in an executor. The agent holds the lock when it calls a method, so none of
-// them may wait.
+// Execution is one attempt in an executor. The agent holds the lock when it calls a method, so none
+// of them may wait.
 type Execution interface {
-	// Start begins the attempt, directly after Prepare. The attempt occupies a slot until the executor
-	// calls Finish, Return or Unstart, also after Cancel and Discard. It must not do so within a method
-	// of the execution.
+	// Start begins the attempt, directly after Prepare. The attempt occupies a slot until the
+	// executor calls Finish, Return or Unstart, also after Cancel and Discard. It must not do so
+	// within a method of the execution.
 	Start(*attempts.Attempt)
 	attempts.Execution
 }

@@ -2,7 +2,8 @@ package agent
 
 import "farm/internal/agent/attempts"
 
-// This file lets an agent end after its last attempts. The caller of each function must hold the lock.
+// This file lets an agent end after its last attempts. The caller of each function must hold the
+// lock.
 
 // refuseAfterLast refuses all further attempts if the one that starts is the last.
 func (g *Agent) refuseAfterLast(a *attempts.Attempt) {
@@ -11,7 +12,8 @@ func (g *Agent) refuseAfterLast(a *attempts.Attempt) {
 	}
 }
 
-// StartNoMore makes the running attempts the last ones. They have all the time that they need, and Run returns after their end.
+// StartNoMore makes the running attempts the last ones. They have all the time that they need, and
+// Run returns after their end.
 func (g *Agent) StartNoMore() {
 	g.lastBegun, g.tracker.Draining = true, true
 	g.sendDraining()
@@ -19,8 +21,8 @@ func (g *Agent) StartNoMore() {
 	g.followLast()
 }
 
-// followLast ends Run when the leader has answered the report of the last attempt. A drain would give a large upload or an
-// election only a limited time.
+// followLast ends Run when the leader has answered the report of the last attempt. A drain would
+// give a large upload or an election only a limited time.
 func (g *Agent) followLast() {
 	if g.lastBegun && g.idle() && g.tracker.Count(attempts.Reported) == 0 {
 		signal(g.lastEnded)

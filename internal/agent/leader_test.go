@@ -21,8 +21,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// testTimeout is the time after which a test gives up waiting. Tests that run an agent use the clock of
-// package synctest.
+// testTimeout is the time after which a test gives up waiting. Tests that run an agent use the
+// clock of package synctest.
 const testTimeout = 30 * time.Second
 
 // stream is a connection to a fake leader.

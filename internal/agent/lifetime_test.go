@@ -40,7 +40,8 @@ func TestEachHelloHasTheLifetime(t *testing.T) {
 	})
 }
 
-// TestLongAttemptIsReturned checks that an attempt must fit when it starts, and not only when it arrives.
+// TestLongAttemptIsReturned checks that an attempt must fit when it starts, and not only when it
+// arrives.
 func TestLongAttemptIsReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.Ends = time.Now().Add(3*time.Hour - 1) })
@@ -57,7 +58,8 @@ func TestLongAttemptIsReturned(t *testing.T) {
 	})
 }
 
-// TestDrainReturnsRunningAttempts checks that the attempts of an Interrupter are not returned while they run.
+// TestDrainReturnsRunningAttempts checks that the attempts of an Interrupter are not returned while
+// they run.
 func TestDrainReturnsRunningAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.Slots, c.DrainTimeout = 3, time.Hour })

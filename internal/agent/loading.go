@@ -16,8 +16,8 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// An attempt is crowded if it lacks only memory that other attempts will free. Its task then tries again without a
-// limit. Three rules keep such tasks from waiting for each other for ever:
+// An attempt is crowded if it lacks only memory that other attempts will free. Its task then tries
+// again without a limit. Three rules keep such tasks from waiting for each other for ever:
 //
 //   - An attempt loads all variables that it asks for, or none.
 //   - After a refusal it loads alone, so of several attempts that each fit, one succeeds.
@@ -37,8 +37,8 @@ type loadError struct {
 
 func (e loadError) Unwrap() error { return e.error }
 
-// IsCrowded reports whether err is a lack of memory that ends with the attempts of other namespaces. own can be nil.
-// The caller must not hold the lock.
+// IsCrowded reports whether err is a lack of memory that ends with the attempts of other
+// namespaces. own can be nil. The caller must not hold the lock.
 func (g *Agent) IsCrowded(own *attempts.CachedNamespace, err error) bool {
 	if refused, ok := errors.AsType[loadError](err); ok {
 		return refused.crowded
@@ -52,17 +52,18 @@ func (g *Agent) IsCrowded(own *attempts.CachedNamespace, err error) bool {
 	return g.loads.arriving.Load()+g.tracker.BusyBytes(own) > e.Missing
 }
 
-// SetLacksMemory records whether an attempt has been refused memory. The caller must not hold the lock.
+// SetLacksMemory records whether an attempt has been refused memory. The caller must not hold the
+// lock.
 func (g *Agent) SetLacksMemory(a *attempts.Attempt, lacks bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	a.LacksMemory = lacks
 }
 
-// FetchItems fetches the rest of large variables for a running attempt. It repeats failed transfers until ctx ends or
-// stop returns true. It returns an error only then, or at once for a lost chunk or a lack of memory.
-// A read repeats no transfer, and gets ErrReadAgain.
-// The caller must not hold the lock.
+// FetchItems fetches the rest of large variables for a running attempt. It repeats failed transfers
+// until ctx ends or stop returns true. It returns an error only then, or at once for a lost chunk
+// or a lack of memory. A read repeats no transfer, and gets ErrReadAgain. The caller must not hold
+// the lock.
 func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[string]*attempts.LargeItem, stop func() bool) error {
 	entry, err := g.beforeFetch(a, items, stop)
 	defer entry.afterFetch()
@@ -180,7 +181,8 @@ func (l load) fetch(ctx context.Context) error {
 	return nil
 }
 
-// fetchBatch is the number of chunks after which a load asks whether to stop, and checks the memory again.
+// fetchBatch is the number of chunks after which a load asks whether to stop, and checks the memory
+// again.
 const fetchBatch = 64
 
 var errStopped = errors.New("the attempt has ended")

@@ -7,8 +7,8 @@ import (
 	"farm/internal/api"
 )
 
-// hear records that a message of the leader has arrived, and how long the farm will wait for attempts.
-// The caller must hold the lock.
+// hear records that a message of the leader has arrived, and how long the farm will wait for
+// attempts. The caller must hold the lock.
 func (g *Agent) hear(m *api.ToWorker, now time.Time) {
 	g.heardAt = now
 	for _, i := range m.Instructions {
@@ -21,8 +21,9 @@ func (g *Agent) hear(m *api.ToWorker, now time.Time) {
 	}
 }
 
-// warnUnanswered tells the leader if its echoes are missing. The agent closes the connection after half a
-// lease, and the leader must not conclude that the worker is dead. The caller must hold the lock.
+// warnUnanswered tells the leader if its echoes are missing. The agent closes the connection after
+// half a lease, and the leader must not conclude that the worker is dead. The caller must hold the
+// lock.
 func (g *Agent) warnUnanswered(now time.Time) {
 	if g.cfg.Echo && g.connected && min(now.Sub(g.heardAt), now.Sub(g.warnedAt)) > g.lease/3 {
 		g.warnedAt = now
@@ -30,9 +31,9 @@ func (g *Agent) warnUnanswered(now time.Time) {
 	}
 }
 
-// Awaited reports whether the farm still waits for a running attempt, although the agent has lost the
-// leader. It waits as long as the attempt had run until then, up to Config.Patience. The caller must hold
-// the lock.
+// Awaited reports whether the farm still waits for a running attempt, although the agent has lost
+// the leader. It waits as long as the attempt had run until then, up to Config.Patience. The caller
+// must hold the lock.
 func (g *Agent) Awaited(a *attempts.Attempt) bool {
 	return !g.awaySince.IsZero() && time.Since(g.awaySince) < min(g.awaySince.Sub(a.Started), g.patience)
 }

@@ -6,8 +6,9 @@ import (
 	"farm/internal/agent/attempts"
 )
 
-// The calls of a deployment with slots of its own are in an attempts.Pool. They take no ordinary slot, and book nothing of the
-// offer. Their executor decides how many of these slots the machine can fill. The caller of each function must hold the lock.
+// The calls of a deployment with slots of its own are in an attempts.Pool. They take no ordinary
+// slot, and book nothing of the offer. Their executor decides how many of these slots the machine
+// can fill. The caller of each function must hold the lock.
 
 // startPooled fills the free slots of a pool, until the executor is not ready.
 func (g *Agent) startPooled(p *attempts.Pool) {
@@ -23,8 +24,8 @@ func (g *Agent) startPooled(p *attempts.Pool) {
 	}
 }
 
-// returnPooled returns the calls that have waited too long. The leader would only send a call back for which it sees a
-// free slot, so such a call waits as long as for resources.
+// returnPooled returns the calls that have waited too long. The leader would only send a call back
+// for which it sees a free slot, so such a call waits as long as for resources.
 func (g *Agent) returnPooled(now time.Time) {
 	for _, p := range g.tracker.Pools() {
 		wait := g.cfg.ReturnAfter
@@ -35,8 +36,9 @@ func (g *Agent) returnPooled(now time.Time) {
 	}
 }
 
-// PoolMemory returns the bytes of the offer that the attempts in ordinary slots leave to pools. These attempts count with
-// their requirements or their measured use, whichever is more. pooled is the part of that use which belongs to pools.
+// PoolMemory returns the bytes of the offer that the attempts in ordinary slots leave to pools.
+// These attempts count with their requirements or their measured use, whichever is more. pooled is
+// the part of that use which belongs to pools.
 func (g *Agent) PoolMemory(offered, pooled int64) int64 {
 	return offered - max(g.bookings.sum.Asked().Memory, g.use.GetMemory()-pooled)
 }

@@ -13,15 +13,18 @@ import (
 )
 
 const (
-	// productCacheBytes limits the kept products. It holds the largest results of two jobs, for a join.
+	// productCacheBytes limits the kept products. It holds the largest results of two jobs, for a
+	// join.
 	productCacheBytes = 512 << 20
-	// productUseBytes limits the large results that attempts read at the same time. A larger one is read alone.
+	// productUseBytes limits the large results that attempts read at the same time. A larger one is
+	// read alone.
 	productUseBytes = 256 << 20
 	// productLifetime is the time for which an unused entry stays.
 	productLifetime = 30 * time.Second
 )
 
-// productCache keeps the pages and the large results that many attempts need. It is safe for concurrent use.
+// productCache keeps the pages and the large results that many attempts need. It is safe for
+// concurrent use.
 type productCache struct {
 	inUse *semaphore.Weighted // see productUseBytes
 	asked *semaphore.Weighted // see mapjob.MaxPageRequests
@@ -44,8 +47,8 @@ func newProductCache() *productCache {
 	return &productCache{inUse: semaphore.NewWeighted(productUseBytes), asked: semaphore.NewWeighted(mapjob.MaxPageRequests), entries: map[any]*productEntry{}}
 }
 
-// cached returns the value with a key. If the cache lacks it, one of the concurrent callers loads it. load also
-// returns the size of the value.
+// cached returns the value with a key. If the cache lacks it, one of the concurrent callers loads
+// it. load also returns the size of the value.
 func cached[V any](ctx context.Context, c *productCache, key any, load func() (V, int64, error)) (value V, err error) {
 	e := c.entry(key)
 	select {
@@ -77,7 +80,8 @@ func (c *productCache) entry(key any) *productEntry {
 	return e
 }
 
-// count records the size of a loaded entry, and removes the least recently used ones that no longer fit.
+// count records the size of a loaded entry, and removes the least recently used ones that no longer
+// fit.
 func (c *productCache) count(key any, e *productEntry, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -34,16 +34,17 @@ type Product struct {
 	Files    *api.Manifest // nil if there are none
 }
 
-// WantsFiles reports whether an attempt takes the files of a feed. They would clash with themselves if several
-// feeds had the same job, so only the last of these has them. If one has all products, that is the last.
+// WantsFiles reports whether an attempt takes the files of a feed. They would clash with themselves
+// if several feeds had the same job, so only the last of these has them. If one has all products,
+// that is the last.
 func WantsFiles(a *attempts.Attempt, feed int) bool {
 	feeds := a.Assign.Feeds
 	return !slices.ContainsFunc(feeds[feed+1:], func(later *api.Feed) bool { return later.Job == feeds[feed].Job })
 }
 
-// EachProduct calls visit with the products of one of the attempt's feeds, in their order, until it returns an error.
-// visit must copy what it keeps of a result. Without a leader, EachProduct waits for one until ctx ends. The caller
-// must not hold the lock.
+// EachProduct calls visit with the products of one of the attempt's feeds, in their order, until it
+// returns an error. visit must copy what it keeps of a result. Without a leader, EachProduct waits
+// for one until ctx ends. The caller must not hold the lock.
 func (g *Agent) EachProduct(ctx context.Context, a *attempts.Attempt, index int, want Wanted, visit func(Product) error) (err error) {
 	feed := a.Assign.Feeds[index]
 	next, page := feed.First, feed.Products
@@ -146,15 +147,17 @@ func (g *Agent) downloadResults(ctx context.Context, m *api.Manifest) (*api.Outc
 	return o, cmp.Or(shortage, err)
 }
 
-// pageKey identifies a page in the cache. It has the stage too, because the leader has checked only its rights.
+// pageKey identifies a page in the cache. It has the stage too, because the leader has checked only
+// its rights.
 type pageKey struct {
 	stage, job string
 	created    int64
 	first      uint64
 }
 
-// awaitPage returns the products of a feed from a position on, and at least one. An attempt that the leader has given up
-// keeps asking. The leader will revoke it or take it back, and then a failure would count.
+// awaitPage returns the products of a feed from a position on, and at least one. An attempt that
+// the leader has given up keeps asking. The leader will revoke it or take it back, and then a
+// failure would count.
 func (g *Agent) awaitPage(ctx context.Context, a *attempts.Attempt, index int, first uint64) ([]*api.ProductRange, error) {
 	for delay := TransferDelayMin; ; {
 		page, err := g.productPage(ctx, a, index, first)

@@ -10,16 +10,16 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// Reads of deployed objects take no ordinary slot, so a busy worker still answers them. For the same
-// reason, the processors and the memory of their deployment limit them, but are not booked. A unit
-// such as a GPU cannot be shared, so a read that needs one waits, and lets attempts go first.
+// Reads of deployed objects take no ordinary slot, so a busy worker still answers them. For the
+// same reason, the processors and the memory of their deployment limit them, but are not booked. A
+// unit such as a GPU cannot be shared, so a read that needs one waits, and lets attempts go first.
 
 // copiesPart divides Config.CacheBytes to give the further memory for the copies that reads use.
 const copiesPart = 4
 
-// ErrReadAgain reports that the leader must send a read again, with the present version of its object.
-// Calls go on beside a read, and the farm keeps only the chunks of the last versions. So a read that
-// has had to wait can ask for chunks that will never come.
+// ErrReadAgain reports that the leader must send a read again, with the present version of its
+// object. Calls go on beside a read, and the farm keeps only the chunks of the last versions. So a
+// read that has had to wait can ask for chunks that will never come.
 var ErrReadAgain = errors.New("the worker cannot get this version of the object")
 
 // readSlots returns api.Hello.ReadSlots. The caller must hold the lock.
@@ -85,8 +85,8 @@ func (g *Agent) finishRead(a *attempts.Attempt, r attempts.Report) {
 	g.tracker.FinishRead(a, r)
 }
 
-// fetchForReads is fetchLargeItems for a copy. After an error the leader sends the reads again, with
-// the present version of the namespace.
+// fetchForReads is fetchLargeItems for a copy. After an error the leader sends the reads again,
+// with the present version of the namespace.
 func (g *Agent) fetchForReads(ctx context.Context, ns *attempts.CachedNamespace) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -110,8 +110,8 @@ func (g *Agent) setPace(w *api.Welcome) {
 	g.lease, g.ticker.slowness = time.Duration(w.Lease), leaderstream.Slowness(time.Duration(w.Beat))
 }
 
-// SetIsolation tells this leader and all later ones how well the processes of attempts are confined.
-// The caller must hold the lock.
+// SetIsolation tells this leader and all later ones how well the processes of attempts are
+// confined. The caller must hold the lock.
 func (g *Agent) SetIsolation(level string) {
 	g.isolation = level
 	g.outbox.Add(func(m *api.FromWorker) { m.Isolation = level })

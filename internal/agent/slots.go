@@ -12,8 +12,8 @@ import (
 )
 
 // Dispatch does what has become possible since the last call. Above all, it starts attempts while
-// there are free slots. An executor calls it when it has freed a slot or can start attempts again. The
-// caller must hold the lock.
+// there are free slots. An executor calls it when it has freed a slot or can start attempts again.
+// The caller must hold the lock.
 func (g *Agent) Dispatch() {
 	g.tracker.Evict(g.cfg.CacheBytes)
 	g.followLoan()
@@ -35,9 +35,9 @@ func (g *Agent) full() bool { return g.freeSlots() <= 0 }
 
 func (g *Agent) freeSlots() int { return g.cfg.Slots - g.withheld - (g.running - g.pooled) }
 
-// startAttempts fills the free slots. The attempts of an executor that is not ready keep their places,
-// and do not delay those of other executors. An attempt whose resources are not free claims them and a
-// slot, so that later attempts pass it only if they cannot delay it.
+// startAttempts fills the free slots. The attempts of an executor that is not ready keep their
+// places, and do not delay those of other executors. An attempt whose resources are not free claims
+// them and a slot, so that later attempts pass it only if they cannot delay it.
 func (g *Agent) startAttempts() {
 	passed, unready := make([]*attempts.Attempt, 0, 4), make([]kinds.Name, 0, 4) // small enough for the stack
 	claims := make([]*attempts.Attempt, 0, 4)
@@ -70,8 +70,8 @@ func (g *Agent) startAttempts() {
 	}
 }
 
-// executorFor returns the executor of an attempt whose turn it is. If the worker cannot run the attempt, it returns or
-// ends it, and the result is nil.
+// executorFor returns the executor of an attempt whose turn it is. If the worker cannot run the
+// attempt, it returns or ends it, and the result is nil.
 func (g *Agent) executorFor(a *attempts.Attempt) Executor {
 	kind := kinds.Of(a.Assign.Kind, a.Work.GetHandler()).Name
 	switch e := g.executors[kind]; {
@@ -133,8 +133,8 @@ func (g *Agent) endUnstarted(a *attempts.Attempt, ending api.Ending, cause, why 
 		Ending: ending, Cause: cause + ": " + why, Outcome: &api.Outcome{Error: text.TaskError(cause, why, nil)}}}, now)
 }
 
-// Finish frees the slot and the resources of an attempt, and reports its end unless it was discarded. The
-// caller must hold the lock, and then call Dispatch.
+// Finish frees the slot and the resources of an attempt, and reports its end unless it was
+// discarded. The caller must hold the lock, and then call Dispatch.
 func (g *Agent) Finish(a *attempts.Attempt, r attempts.Report) {
 	if a.IsRead() {
 		g.finishRead(a, r)
@@ -165,8 +165,8 @@ func (g *Agent) Encoded(a *attempts.Attempt, process attempts.Process, changes a
 	g.tracker.Encoded(a, process, changes, time.Now())
 }
 
-// ReturnWaiting gives all attempts that have not started back to the leader. The caller must hold the
-// lock.
+// ReturnWaiting gives all attempts that have not started back to the leader. The caller must hold
+// the lock.
 func (g *Agent) ReturnWaiting() {
 	g.tracker.ReturnWaiting(time.Time{})
 	for _, p := range g.tracker.Pools() {

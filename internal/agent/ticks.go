@@ -32,8 +32,8 @@ func (g *Agent) runTicks(ctx context.Context) {
 	}
 }
 
-// tickPause returns the time between two ticks. Ticks send output and progress, so in a farm with many
-// workers they slow down like heartbeats. The caller must hold the lock.
+// tickPause returns the time between two ticks. Ticks send output and progress, so in a farm with
+// many workers they slow down like heartbeats. The caller must hold the lock.
 func (g *Agent) tickPause() time.Duration {
 	pause := min(TickInterval, g.cfg.ReturnAfter/2+1)
 	switch held := g.tracker.Len(); {

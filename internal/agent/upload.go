@@ -12,8 +12,9 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// uploaders has the lane of each goroutine that uploads. The cluster limits the unused chunks of a worker, so
-// two large uploads could fill this limit and then wait for each other. One fits beside the small ones.
+// uploaders has the lane of each goroutine that uploads. The cluster limits the unused chunks of a
+// worker, so two large uploads could fill this limit and then wait for each other. One fits beside
+// the small ones.
 var uploaders = []attempts.Lane{attempts.Small, attempts.Small, attempts.Large}
 
 // errUnwanted ends an upload whose reports the leader does not expect any more.
@@ -28,7 +29,8 @@ func (g *Agent) signalUploads() {
 	}
 }
 
-// runUploads makes the uploads of a lane until ctx ends. Small ones that have waited share their requests.
+// runUploads makes the uploads of a lane until ctx ends. Small ones that have waited share their
+// requests.
 func (g *Agent) runUploads(ctx context.Context, lane attempts.Lane) {
 	for ctx.Err() == nil {
 		g.mu.Lock()
@@ -95,8 +97,8 @@ func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
 	g.signalDrain()
 }
 
-// carry puts a bundle of one chunk into the report of its attempt, and returns its manifest. That saves two
-// requests and a log entry.
+// carry puts a bundle of one chunk into the report of its attempt, and returns its manifest. That
+// saves two requests and a log entry.
 func (g *Agent) carry(a *attempts.Attempt, files *io.SectionReader) (*api.Manifest, error) {
 	bundle := make([]byte, files.Size())
 	if n, err := files.ReadAt(bundle, 0); n < len(bundle) {
@@ -109,7 +111,8 @@ func (g *Agent) carry(a *attempts.Attempt, files *io.SectionReader) (*api.Manife
 	return transfer.EncodeManifest(&m), nil
 }
 
-// putPatiently uploads chunks for a group of attempts, as long as one of them has the state. It fails only if ctx ends, or with errUnwanted.
+// putPatiently uploads chunks for a group of attempts, as long as one of them has the state. It
+// fails only if ctx ends, or with errUnwanted.
 func (g *Agent) putPatiently(ctx context.Context, group []*attempts.Attempt, state attempts.Phase, chunks []chunk.Chunk) error {
 	for delay := TransferDelayMin; ; {
 		g.mu.Lock()

@@ -9,7 +9,8 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// The leader learns of a change of use that exceeds a tenth of the last figure, and also these amounts.
+// The leader learns of a change of use that exceeds a tenth of the last figure, and also these
+// amounts.
 const (
 	noticeableMillicpus = 50
 	noticeableMemory    = 16 << 20
@@ -21,8 +22,8 @@ type kindUse struct {
 	memory    int64
 }
 
-// SetUseOf records what the running attempts of a kind use at present. If the sum of all kinds has changed
-// noticeably, the next heartbeat tells the leader. The caller must hold the lock.
+// SetUseOf records what the running attempts of a kind use at present. If the sum of all kinds has
+// changed noticeably, the next heartbeat tells the leader. The caller must hold the lock.
 func (g *Agent) SetUseOf(kind kinds.Name, millicpus uint32, memory int64) {
 	g.uses[kind] = kindUse{millicpus, memory}
 	millicpus, memory = 0, 0

@@ -13,8 +13,8 @@ const ClusterKey = "farm-cluster"
 // leader, its value is the address of the leader. A call of Relay has that address in its metadata.
 const LeaderKey = "farm-leader"
 
-// WorkerKey is a key in the metadata of a call for chunks. Its value is the name of the worker machine
-// that calls.
+// WorkerKey is a key in the metadata of a call for chunks. Its value is the name of the worker
+// machine that calls.
 const WorkerKey = "farm-worker"
 
 // MaxMessage is the size of the largest message that a receiver accepts, in bytes. Senders split

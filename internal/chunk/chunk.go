@@ -15,15 +15,16 @@ import (
 	"farm/internal/base/wire"
 )
 
-// Sizes of the chunks of Cut, in bytes. The content determines the end of a chunk: on average 128 KiB
-// after MinBytes. The last chunk of a value can be shorter than MinBytes. Variables can have other sizes, see Cutting.
+// Sizes of the chunks of Cut, in bytes. The content determines the end of a chunk: on average 128
+// KiB after MinBytes. The last chunk of a value can be shorter than MinBytes. Variables can have
+// other sizes, see Cutting.
 const (
 	MinBytes = 128 << 10
 	MaxBytes = 512 << 10
 )
 
-// Chunks that begin after FineBytes of a value are longer: on average 32 KiB more than coarseMinBytes. So the manifest of
-// the largest bundle fits into a log entry and a message.
+// Chunks that begin after FineBytes of a value are longer: on average 32 KiB more than
+// coarseMinBytes. So the manifest of the largest bundle fits into a log entry and a message.
 const (
 	FineBytes      = 1<<30 + 32<<20
 	coarseMinBytes = 384 << 10
@@ -136,7 +137,8 @@ func SelectChunked(sizes []int, whole uint64) []bool {
 // windowBytes is the number of bytes on which the rolling hash depends.
 const windowBytes = 64
 
-// rule determines the length of a chunk. The chunk ends after least bytes as soon as the rolling hash is below a number.
+// rule determines the length of a chunk. The chunk ends after least bytes as soon as the rolling
+// hash is below a number.
 type rule struct {
 	least, most int
 	below       uint64
@@ -162,7 +164,8 @@ func (r rule) length(b []byte) int {
 	return r.least + findEnd(b[r.least:min(len(b), r.most)], sum, r.below)
 }
 
-// findEnd continues the rolling hash until it is below a number, and returns how many bytes it has added.
+// findEnd continues the rolling hash until it is below a number, and returns how many bytes it has
+// added.
 func findEnd(b []byte, sum, below uint64) int {
 	i := 0
 	for ; i+4 <= len(b); i += 4 { // four bytes at a time, whose sums do not wait for each other

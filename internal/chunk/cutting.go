@@ -2,13 +2,16 @@ package chunk
 
 import "iter"
 
-// Cutting is a way to cut the item of a variable. Readers take chunks of any size, so they need not know it.
+// Cutting is a way to cut the item of a variable. Readers take chunks of any size, so they need not
+// know it.
 //
-// Each chunk costs a file, a sync and some links, so a new variable should have few. Each change stores the chunks that it
-// touches, so a variable that changes in small steps should have short ones. Long gives a new variable long chunks, and a
-// worker divides a chunk when a small change first touches it.
+// Each chunk costs a file, a sync and some links, so a new variable should have few. Each change
+// stores the chunks that it touches, so a variable that changes in small steps should have short
+// ones. Long gives a new variable long chunks, and a worker divides a chunk when a small change
+// first touches it.
 //
-// Other values always get the chunks of Cut. Their manifests identify them, for example when a job reuses results.
+// Other values always get the chunks of Cut. Their manifests identify them, for example when a job
+// reuses results.
 type Cutting uint8
 
 const (
@@ -23,8 +26,8 @@ const LongLevel = 12
 
 // Sizes of the chunks of Long, in bytes. The content determines their ends.
 const (
-	// The first chunk of a variable passes through the log, and is rewritten whenever a length at the start of the item
-	// changes. It ends on average 4 KiB after MinFirstBytes.
+	// The first chunk of a variable passes through the log, and is rewritten whenever a length at
+	// the start of the item changes. It ends on average 4 KiB after MinFirstBytes.
 	MinFirstBytes = 64 << 10
 	MaxFirstBytes = 96 << 10
 

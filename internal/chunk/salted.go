@@ -2,8 +2,9 @@ package chunk
 
 import "slices"
 
-// Salt begins each chunk of a value that no other value may share. The farm removes a chunk with its last
-// reference, so a short use of equal chunks would take them from a client that has just uploaded them.
+// Salt begins each chunk of a value that no other value may share. The farm removes a chunk with
+// its last reference, so a short use of equal chunks would take them from a client that has just
+// uploaded them.
 type Salt [16]byte
 
 // saltedBytes is the size of all salted chunks but the last. It is small enough for the log.

@@ -8,7 +8,8 @@ type Cutter struct {
 	offset uint64 // of rest in the value
 }
 
-// NewCutter returns a Cutter that calls emit with the bytes of each chunk. They are valid only during that call.
+// NewCutter returns a Cutter that calls emit with the bytes of each chunk. They are valid only
+// during that call.
 func NewCutter(emit func([]byte) error) *Cutter { return &Cutter{emit: emit} }
 
 // Write adds bytes to the value. Its errors are those of emit.

@@ -44,7 +44,8 @@ func TestCutterStopsAtAnError(t *testing.T) {
 	}
 }
 
-// documentedLengths cuts a value as docs/develop/format.md says. It begins at an offset in a longer value.
+// documentedLengths cuts a value as docs/develop/format.md says. It begins at an offset in a longer
+// value.
 func documentedLengths(value []byte, offset uint64) (lengths []int) {
 	for len(value) > 0 {
 		least, lowestBit := 128<<10, 47

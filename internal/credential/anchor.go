@@ -10,9 +10,10 @@ import (
 // trustAnchor returns a PEM certificate with which standard clients trust an authority and its
 // successors, but not its predecessors, whose keys may have leaked.
 //
-// OpenSSL accepts only a chain that ends in a certificate whose issuer is its subject, and a rotated
-// authority has its predecessor as issuer. So trustAnchor issues the same name and key again. Clients
-// use only these two from an anchor, not its signature (RFC 5280, section 6.1.1), so any key can sign it.
+// OpenSSL accepts only a chain that ends in a certificate whose issuer is its subject, and a
+// rotated authority has its predecessor as issuer. So trustAnchor issues the same name and key
+// again. Clients use only these two from an anchor, not its signature (RFC 5280, section 6.1.1), so
+// any key can sign it.
 func trustAnchor(authority *x509.Certificate) ([]byte, error) {
 	der := authority.Raw
 	if !bytes.Equal(authority.RawIssuer, authority.RawSubject) {

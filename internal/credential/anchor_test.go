@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// The anchor of each generation must verify the nodes of that and of later generations, and no others.
+// The anchor of each generation must verify the nodes of that and of later generations, and no
+// others.
 func TestAnchorsAfterRotations(t *testing.T) {
 	generations := []*Authority{must(NewAuthority(NewSecret(), nil))}
 	for i := range 2 {

@@ -98,7 +98,8 @@ type HandshakeFunc func(ctx context.Context, raw net.Conn) (net.Conn, error)
 type Channel struct {
 	*grpc.ClientConn
 
-	// An atomic.Pointer would do, but Go compiles its methods again in each package that can reach a Channel.
+	// An atomic.Pointer would do, but Go compiles its methods again in each package that can reach
+	// a Channel.
 	mu           sync.Mutex
 	handshakeErr error // result of the newest handshake
 }

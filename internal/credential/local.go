@@ -14,9 +14,9 @@ const TrustFile = "trust.key"
 // SecretPath returns the path of the secret of the local farm in dir.
 func SecretPath(dir string) string { return filepath.Join(dir, "secret") }
 
-// LocalSecret returns the token of the local farm whose nodes have their folders in dir. If the farm
-// is new or open, LocalSecret creates a secret, with which the nodes secure the farm. With open, it
-// returns nil instead.
+// LocalSecret returns the token of the local farm whose nodes have their folders in dir. If the
+// farm is new or open, LocalSecret creates a secret, with which the nodes secure the farm. With
+// open, it returns nil instead.
 func LocalSecret(dir string, open bool) (*Token, error) {
 	path := SecretPath(dir)
 	t, err := ReadFile(path)

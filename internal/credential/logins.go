@@ -101,8 +101,8 @@ func Announced(dir string, addrs []string) *Token {
 	return nil
 }
 
-// LocalFolder returns the folder of this user's local farm that runs at one of the addresses. It returns "" unless that
-// farm belongs to the working directory or to a folder above it.
+// LocalFolder returns the folder of this user's local farm that runs at one of the addresses. It
+// returns "" unless that farm belongs to the working directory or to a folder above it.
 func LocalFolder(addrs []string) string {
 	for _, dir := range runningFolders() {
 		if datafolder.OfLocalFarm(dir) && Announced(dir, addrs) != nil {
@@ -132,10 +132,12 @@ func FromEnvironment() (*Token, error) {
 	return nil, nil
 }
 
-// runningFolders returns the folders in which local farms may have announced themselves, the nearest first.
+// runningFolders returns the folders in which local farms may have announced themselves, the
+// nearest first.
 //
-// If machines share a home, their farms can announce the same addresses. The token of another folder's farm would
-// silently connect to that farm, while the right token makes the connection fail. So the configuration folder comes last.
+// If machines share a home, their farms can announce the same addresses. The token of another
+// folder's farm would silently connect to that farm, while the right token makes the connection
+// fail. So the configuration folder comes last.
 func runningFolders() (out []string) {
 	dir, _ := os.Getwd()
 	for last := ""; dir != last; last, dir = dir, filepath.Dir(dir) {
@@ -271,8 +273,8 @@ func RemoveLogin(addrs []string) error {
 	return err
 }
 
-// OrLogin returns addr. If it is empty and there is no local farm, OrLogin returns the addresses of the newest login, with
-// commas. So an empty result stands for the local farm.
+// OrLogin returns addr. If it is empty and there is no local farm, OrLogin returns the addresses of
+// the newest login, with commas. So an empty result stands for the local farm.
 func OrLogin(addr string) string {
 	if _, local := datafolder.FindLocal(); addr != "" || local {
 		return addr

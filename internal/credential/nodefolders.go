@@ -17,15 +17,17 @@ import (
 	"farm/internal/base/disk/datafolder"
 )
 
-// A node records where it keeps its data and keys, in the file ~/.config/farm/nodes/HASH. The workers of the same user read
-// these memos, also on other hosts with the same home folder, and hide those paths from commands. A memo stays when its
-// node stops, because the keys stay too.
+// A node records where it keeps its data and keys, in the file ~/.config/farm/nodes/HASH. The
+// workers of the same user read these memos, also on other hosts with the same home folder, and
+// hide those paths from commands. A memo stays when its node stops, because the keys stay too.
 const memosFolder = "nodes"
 
 const (
-	// MaxOtherNodes is the number of nodes of other farms whose data a worker hides. It takes the newest memos.
+	// MaxOtherNodes is the number of nodes of other farms whose data a worker hides. It takes the
+	// newest memos.
 	MaxOtherNodes = 200
-	// memosAge is the time after which a worker reads the memos again, even if their folder seems unchanged.
+	// memosAge is the time after which a worker reads the memos again, even if their folder seems
+	// unchanged.
 	memosAge = 5 * time.Second
 )
 
@@ -40,7 +42,8 @@ type nodeMemo struct {
 	written time.Time
 }
 
-// RegisterNode tells this user's workers about the data folder of a node, and about the other files and folders with its keys.
+// RegisterNode tells this user's workers about the data folder of a node, and about the other files
+// and folders with its keys.
 func RegisterNode(cluster, data string, secrets []string) error {
 	config, err := ConfigFolder()
 	if err != nil {
@@ -72,8 +75,8 @@ func RegisterNode(cluster, data string, secrets []string) error {
 	return writeMemo(file, content)
 }
 
-// mayCreate reports whether a path, or the nearest folder above it that exists, belongs to this user. Under sudo, the
-// home folder can be that of another user, who could then no longer log in.
+// mayCreate reports whether a path, or the nearest folder above it that exists, belongs to this
+// user. Under sudo, the home folder can be that of another user, who could then no longer log in.
 func mayCreate(path string) bool {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) && filepath.Dir(path) != path {
@@ -86,7 +89,8 @@ func mayCreate(path string) bool {
 	return disk.OwnerIsCaller(f)
 }
 
-// StoredPath returns the real path of a regular file or a folder, and otherwise "". A token can come from a pipe.
+// StoredPath returns the real path of a regular file or a folder, and otherwise "". A token can
+// come from a pipe.
 func StoredPath(path string) string {
 	if info, err := os.Stat(path); err != nil || !isStored(info) {
 		return ""
@@ -98,7 +102,8 @@ func StoredPath(path string) string {
 
 func isStored(info fs.FileInfo) bool { return info.IsDir() || info.Mode().IsRegular() }
 
-// writeMemo replaces a memo as a whole. It does not wait for the disk, because the next start writes a lost memo again.
+// writeMemo replaces a memo as a whole. It does not wait for the disk, because the next start
+// writes a lost memo again.
 func writeMemo(file string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
@@ -106,7 +111,8 @@ func writeMemo(file string, content []byte) error {
 	return disk.ReplaceFile(file, content)
 }
 
-// removeOutdated removes the memos of a host whose data folders are gone. Those of other hosts can be on their own disks.
+// removeOutdated removes the memos of a host whose data folders are gone. Those of other hosts can
+// be on their own disks.
 func removeOutdated(dir, host string) {
 	for _, n := range readMemos(dir) {
 		if n.Host != host {
@@ -135,14 +141,15 @@ func readMemos(dir string) (memos []nodeMemo) {
 	return memos
 }
 
-// NodePaths are the files and folders with the data and the keys of this user's nodes, as far as this host has them.
-// Both lists are sorted, and must not be changed.
+// NodePaths are the files and folders with the data and the keys of this user's nodes, as far as
+// this host has them. Both lists are sorted, and must not be changed.
 type NodePaths struct {
 	Own    []string // of one farm
 	Others []string // of the other farms
 }
 
-// NodeMemos reads the memos of this user's nodes when they have changed. The zero value is ready, and safe for concurrent use.
+// NodeMemos reads the memos of this user's nodes when they have changed. The zero value is ready,
+// and safe for concurrent use.
 type NodeMemos struct {
 	mu      sync.Mutex
 	dir     string
@@ -191,7 +198,8 @@ func pathsIn(memos []nodeMemo, cluster string) (p NodePaths) {
 	return NodePaths{slices.Compact(p.Own), slices.Compact(p.Others)}
 }
 
-// keys returns the paths of a memo without the folder of a local farm that may have the user's own files too.
+// keys returns the paths of a memo without the folder of a local farm that may have the user's own
+// files too.
 func (n nodeMemo) keys() []string {
 	paths := []string{n.Data}
 	for _, path := range n.Secrets {

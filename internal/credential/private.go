@@ -9,7 +9,8 @@ import (
 // packagedFolders contain the secrets and the data of the packaged services.
 var packagedFolders = []string{"/etc/farm", "/var/lib/farm"}
 
-// PossiblePlaces returns the files and folders in which this user can keep tokens of any farm. They need not exist.
+// PossiblePlaces returns the files and folders in which this user can keep tokens of any farm. They
+// need not exist.
 func PossiblePlaces() []string {
 	places := slices.Concat(runningFolders(), packagedFolders)
 	if file := os.Getenv(FileVariable); file != "" {
@@ -21,8 +22,8 @@ func PossiblePlaces() []string {
 	return places
 }
 
-// Places returns the files and folders in which this user keeps tokens of any farm, as far as they exist. It creates the
-// folder for logins, so that the result also covers later ones.
+// Places returns the files and folders in which this user keeps tokens of any farm, as far as they
+// exist. It creates the folder for logins, so that the result also covers later ones.
 func Places() []string {
 	if dir, err := ConfigFolder(); err == nil {
 		_ = os.MkdirAll(dir, 0o700) // a user who cannot create it has no logins

@@ -9,19 +9,19 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// successorTime is how long only another farm must answer before a worker gives up its own. A shorter time
-// could be an outage in which another farm has the port of one node.
+// successorTime is how long only another farm must answer before a worker gives up its own. A
+// shorter time could be an outage in which another farm has the port of one node.
 const successorTime = 30 * time.Second
 
-// Successor notices that another farm has taken the place of a worker's farm, as after a restore from a backup.
-// Replace it by the zero value whenever the worker's own farm answers.
+// Successor notices that another farm has taken the place of a worker's farm, as after a restore
+// from a backup. Replace it by the zero value whenever the worker's own farm answers.
 type Successor struct {
 	since time.Time // first answer of another farm
 	err   error
 }
 
-// Record keeps the error of a call that has named the worker's farm. addr must be an address that the user has
-// given, and err must come from Channel.Explain.
+// Record keeps the error of a call that has named the worker's farm. addr must be an address that
+// the user has given, and err must come from Channel.Explain.
 func (s *Successor) Record(addr string, err error) {
 	if status.Code(err) != codes.FailedPrecondition && !errors.Is(err, ErrOtherFarm) && !errors.Is(err, ErrOpenFarm) {
 		return

@@ -14,8 +14,8 @@ import (
 // process that may fail.
 func Check(items Items, src string) error { return CheckForEngine(items, "", src) }
 
-// CheckForEngine is Check for a run that requests an engine. An empty engine leaves the choice to the
-// namespace.
+// CheckForEngine is Check for a run that requests an engine. An empty engine leaves the choice to
+// the namespace.
 func CheckForEngine(items Items, engine, src string) error {
 	_, err := Imports(nil).Compile(items, engine, src)
 	return err

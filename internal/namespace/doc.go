@@ -42,6 +42,6 @@
 // the namespace: its package qualifiers are the local names of the i/ items.
 //
 // Variables that share memory, such as a pointer to another variable or two slices of one array,
-// form one unit. The first of their names in sorted order owns it. Equal namespaces have equal items,
-// except for the numbers of the objects in large variables.
+// form one unit. The first of their names in sorted order owns it. Equal namespaces have equal
+// items, except for the numbers of the objects in large variables.
 package namespace

@@ -8,8 +8,9 @@ import (
 	"farm/internal/value"
 )
 
-// exactPrefix begins each unit of one variable: the version of the format, and the number of roots. No JSON begins so.
-// Nodes that do not know such values therefore refuse them, while they would convert a Given.Unit through JSON.
+// exactPrefix begins each unit of one variable: the version of the format, and the number of roots.
+// No JSON begins so. Nodes that do not know such values therefore refuse them, while they would
+// convert a Given.Unit through JSON.
 const exactPrefix = "\x01\x01"
 
 // isExact reports whether the value is the stored form of a variable.

@@ -31,7 +31,8 @@ const (
 	exportVersion = 2
 )
 
-// ReceiptsItem is the key under which an export has the receipts of the named work in its namespace.
+// ReceiptsItem is the key under which an export has the receipts of the named work in its
+// namespace.
 const ReceiptsItem = item.ReceiptsKey
 
 // Limits of an exported file.

@@ -8,9 +8,9 @@ import (
 	"farm/internal/engine/cell"
 )
 
-// FunctionSignature returns the signature of a function that program src declares. Callers use it to
-// prepare the arguments. It returns the errors of CheckForEngine, and ErrNoVariable if src declares no
-// such function.
+// FunctionSignature returns the signature of a function that program src declares. Callers use it
+// to prepare the arguments. It returns the errors of CheckForEngine, and ErrNoVariable if src
+// declares no such function.
 func FunctionSignature(engine, src, name string) (*types.Signature, error) {
 	var pkg *types.Package
 	unit, err := Imports(nil).Compile(nil, engine, src)

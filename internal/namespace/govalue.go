@@ -51,7 +51,8 @@ func (x Given) first(items Items, name string) (a assignment, err error) {
 	return a, err
 }
 
-// next returns the value for an existing variable. Its type changes only if it cannot hold the value.
+// next returns the value for an existing variable. Its type changes only if it cannot hold the
+// value.
 func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	if x.isExact() {
 		return assignment{typ: v.Type, data: x.Value}, checkExact(v.Data, x.Value)
@@ -96,7 +97,8 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	return a, err
 }
 
-// keepsType reports whether the value is an array of numbers, for which a variable never changes its type.
+// keepsType reports whether the value is an array of numbers, for which a variable never changes
+// its type.
 func (x Given) keepsType() bool { return x.Unit && x.Strict && x.Mode == value.Exact }
 
 // withCause adds to a mismatch why the namespace's type cannot grow, if ownErr says so.
@@ -116,7 +118,8 @@ func (x Given) afterRefusal(refusal error, items Items, name, oldType string) (a
 	return a, err
 }
 
-// withoutFurtherFields returns an undeclared value without the fields that the variable's type lacks, or else the refusal.
+// withoutFurtherFields returns an undeclared value without the fields that the variable's type
+// lacks, or else the refusal.
 func (x Given) withoutFurtherFields(items Items, v item.Var, refusal error) (assignment, error) {
 	if x.Warn == nil || !x.Unit || x.Strict || x.Mode == value.Exact {
 		return assignment{}, refusal
@@ -131,7 +134,8 @@ func (x Given) withoutFurtherFields(items Items, v item.Var, refusal error) (ass
 	return assignment{typ: v.Type, data: data}, err
 }
 
-// widen returns a struct for a variable with the type of an earlier value's JSON, or else the refusal err.
+// widen returns a struct for a variable with the type of an earlier value's JSON, or else the
+// refusal err.
 func (x Given) widen(items Items, v item.Var, err error) (a assignment, _ error) {
 	data, wider, widenErr := x.Mode.Widen(v.Type, x.Value)
 	if headroom.IsRefusal(widenErr) {

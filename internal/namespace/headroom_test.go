@@ -8,7 +8,8 @@ import (
 	"farm/internal/value"
 )
 
-// Whichever allocation of a set is refused, the refusal is the result. It never leads to another type or error.
+// Whichever allocation of a set is refused, the refusal is the result. It never leads to another
+// type or error.
 func TestSetPassesOnEachRefusal(t *testing.T) {
 	defer headroom.SetCheck(nil)
 	unit, err := value.FromGo(struct {

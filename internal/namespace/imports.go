@@ -8,8 +8,8 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// Imports holds the namespaces that a run can use besides its own, by name. A namespace that does not
-// exist has no items.
+// Imports holds the namespaces that a run can use besides its own, by name. A namespace that does
+// not exist has no items.
 type Imports map[string]Items
 
 // MissingImportsError is returned when code uses namespaces that are not among the Imports. No code

@@ -51,8 +51,8 @@ type ValueLocation struct {
 	Root int    // index of this variable in the unit
 }
 
-// LocateValue finds the encoded value of a variable. items needs only the item of the variable and the
-// item of the variable that owns its memory. Both may be shortened by VariableHead. It returns
+// LocateValue finds the encoded value of a variable. items needs only the item of the variable and
+// the item of the variable that owns its memory. Both may be shortened by VariableHead. It returns
 // ErrNoVariable and ErrCorrupt.
 func LocateValue(items Items, name string) (ValueLocation, error) {
 	v, root, err := lookupVariable(items, name)
@@ -102,13 +102,13 @@ func lookupVariable(items Items, name string) (item.Var, int, error) {
 
 // SetJSON returns the delta that sets a variable to a JSON value.
 //
-// An existing variable keeps its type, and keys can fill its unexported fields. SetJSON refuses to clear data about which the
-// JSON says nothing. The type of a new variable follows from the value: int for
-// integers, float64 for other numbers, string, bool, a slice or a map from string of one of these
-// if all elements agree, otherwise []any or map[string]any.
+// An existing variable keeps its type, and keys can fill its unexported fields. SetJSON refuses to
+// clear data about which the JSON says nothing. The type of a new variable follows from the value:
+// int for integers, float64 for other numbers, string, bool, a slice or a map from string of one of
+// these if all elements agree, otherwise []any or map[string]any.
 //
-// items must include all declarations and the variable. If the variable holds functions, items
-// must also include the VariableHead of every variable that holds functions, because SetJSON deletes
+// items must include all declarations and the variable. If the variable holds functions, items must
+// also include the VariableHead of every variable that holds functions, because SetJSON deletes
 // function literals that nobody needs any more.
 //
 // It returns ErrBadName, ErrBadValue, ErrNeedsEngine, *LimitError or ErrCorrupt.
@@ -122,8 +122,8 @@ func SetJSONStrict(items Items, name string, j []byte, strict bool) (Delta, erro
 	return Given{Value: j, Strict: strict}.Set(items, name)
 }
 
-// Given is the new value for a variable. If Value is an encoded variable of the same type and Unit is false, the
-// variable gets exactly that value.
+// Given is the new value for a variable. If Value is an encoded variable of the same type and Unit
+// is false, the variable gets exactly that value.
 type Given struct {
 	Value  []byte // JSON, or an encoded Go value
 	Unit   bool   // Value is a unit that value.FromGo returned
@@ -131,17 +131,20 @@ type Given struct {
 
 	Mode    value.Mode // rules for a unit
 	Example []byte     // if it is not empty: JSON from which a new variable gets its type
-	// HasVariable reports whether the namespace has a variable that is not among the items. It can be nil.
+	// HasVariable reports whether the namespace has a variable that is not among the items. It can
+	// be nil.
 	HasVariable func(name string) bool
-	// Variables returns all variables of the namespace, of which large ones need only their VariableHead. It is nil if the
-	// items have them all.
+	// Variables returns all variables of the namespace, of which large ones need only their
+	// VariableHead. It is nil if the items have them all.
 	Variables func() Items
-	// Warn gets a notice about the fields of a unit that an existing variable lacks. If it is nil, such fields are an error.
-	// Only clients of release 0.11 ask for the notice.
+	// Warn gets a notice about the fields of a unit that an existing variable lacks. If it is nil,
+	// such fields are an error. Only clients of release 0.11 ask for the notice.
 	Warn func(notice string)
-	// Engine becomes the engine of the namespace, unless it is "". Set it only if the namespace is empty.
+	// Engine becomes the engine of the namespace, unless it is "". Set it only if the namespace is
+	// empty.
 	Engine string
-	// Prepared, unless it is nil, is the item that the client has made from the value. Value then has only what Form needs.
+	// Prepared, unless it is nil, is the item that the client has made from the value. Value then
+	// has only what Form needs.
 	Prepared *Prepared
 }
 
@@ -156,8 +159,8 @@ func (x Given) JSON() ([]byte, error) {
 	return value.Marshal(x.Value, 0, value.MarshalOptions{})
 }
 
-// Set returns the delta that sets a variable to the value. It has the rules and errors of SetJSON. For a unit,
-// the delta can also declare the types of the value.
+// Set returns the delta that sets a variable to the value. It has the rules and errors of SetJSON.
+// For a unit, the delta can also declare the types of the value.
 func (x Given) Set(items Items, name string) (Delta, error) {
 	if x.Engine == "" {
 		return x.set(items, name)
@@ -230,7 +233,8 @@ func (x Given) set(items Items, name string) (Delta, error) {
 	return deleteUnusedLiterals(items, d)
 }
 
-// adviseFloats adds a remedy to the refusal of fractions, if the variable has a type that whole numbers give to a new variable.
+// adviseFloats adds a remedy to the refusal of fractions, if the variable has a type that whole
+// numbers give to a new variable.
 func (x Given) adviseFloats(refusal error, items Items, name, typ string) error {
 	_, isMisfit := errors.AsType[*value.JSONError](refusal)
 	holdsInts := typ == "int" || typ == "[]int" || typ == "map[string]int"
@@ -256,8 +260,8 @@ func deleteUnusedLiterals(items Items, d Delta) (Delta, error) {
 	return d, nil
 }
 
-// declaredMethods returns a function that reports whether a type of the namespace has a method.
-// On yaegi it reports only the mark value.InGoForm, because encoding/json does not find the methods of
+// declaredMethods returns a function that reports whether a type of the namespace has a method. On
+// yaegi it reports only the mark value.InGoForm, because encoding/json does not find the methods of
 // interpreted types.
 func declaredMethods(items Items) func(name, method string) bool {
 	engine, _ := EngineOf(items) // an unknown engine has no methods either

@@ -7,8 +7,9 @@ import (
 	"farm/internal/value"
 )
 
-// checkReplacement returns an error if JSON would clear data in a variable, or misread a value of a type whose JSON methods
-// exist only in its program. The assignment has no data if a worker has yet to read the JSON.
+// checkReplacement returns an error if JSON would clear data in a variable, or misread a value of a
+// type whose JSON methods exist only in its program. The assignment has no data if a worker has yet
+// to read the JSON.
 func (x Given) checkReplacement(items Items, name string, v item.Var, a assignment) error {
 	if x.Unit || x.isExact() {
 		return nil
@@ -28,8 +29,8 @@ func hasMarks(items Items) bool {
 	return false
 }
 
-// MayHaveGaps reports whether JSON can lack a part of a variable. Given.Set then needs its whole item, of which
-// MayHaveGaps needs only the beginning.
+// MayHaveGaps reports whether JSON can lack a part of a variable. Given.Set then needs its whole
+// item, of which MayHaveGaps needs only the beginning.
 func MayHaveGaps(variable []byte) bool {
 	return value.MayHaveGaps(variable[len(VariableHead(variable)):])
 }

@@ -131,8 +131,8 @@ type TaskInfo struct {
 	Files     map[string][]byte `json:"files,omitempty"` // content by file name
 	// Results has the results of the tasks that this task depends on, by task ID.
 	Results map[string]TaskResult `json:"results,omitempty"`
-	// CPUs and Memory, in bytes, are what the task has asked for. Resources has the attempt's units of
-	// each counted resource.
+	// CPUs and Memory, in bytes, are what the task has asked for. Resources has the attempt's units
+	// of each counted resource.
 	CPUs      int                 `json:"cpus,omitempty"`
 	Memory    int64               `json:"memory,omitempty"`
 	Resources map[string][]string `json:"resources,omitempty"`
@@ -140,7 +140,8 @@ type TaskInfo struct {
 	SubtaskBase string `json:"subtask_base,omitempty"`
 	// RunAt is the Unix time in nanoseconds at which a user has run the task's schedule, or 0.
 	RunAt int64 `json:"run_at,omitempty"`
-	// Round, Group and Position are the results of farm.Round and farm.Group. Round is 0 outside a step.
+	// Round, Group and Position are the results of farm.Round and farm.Group. Round is 0 outside a
+	// step.
 	Round    int      `json:"round,omitempty"`
 	Group    []string `json:"group,omitempty"`
 	Position int      `json:"position,omitempty"`
@@ -169,15 +170,17 @@ type Run struct {
 	// run. An element is empty if the JSON is exact. InputType is the Go type of these results.
 	Encoded   [][]byte `json:"encoded,omitempty"`
 	InputType string   `json:"inputType,omitempty"`
-	// Stage, unless it is nil, means that Inputs are no JSON, but the packed products of earlier jobs.
+	// Stage, unless it is nil, means that Inputs are no JSON, but the packed products of earlier
+	// jobs.
 	Stage *arguments.Stage `json:"-"`
 	// Message makes one call, whose arguments are Inputs and Encoded.
 	Message bool `json:"message,omitempty"`
 	// Strict refuses inputs with unknown fields or with arrays of another length than the
 	// parameter's type.
 	Strict bool `json:"strict,omitempty"`
-	// Fit converts the inputs for the parameters of the function: the key unit_price fills the field UnitPrice. With Last,
-	// it converts only keys, and fails the run if a field stays unfilled beside a key that fills no field.
+	// Fit converts the inputs for the parameters of the function: the key unit_price fills the
+	// field UnitPrice. With Last, it converts only keys, and fails the run if a field stays
+	// unfilled beside a key that fills no field.
 	Fit bool `json:"fit,omitempty"`
 	// Fold also encodes results whose JSON is not exact, because they become inputs of another
 	// run.

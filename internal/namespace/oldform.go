@@ -39,8 +39,8 @@ func hasConstantOrAlias(items Items) bool {
 	return false
 }
 
-// convertWhole converts JSON that fits the stored value without a loss. For other JSON it returns an
-// error if the stored value does not fit its own type, and otherwise an empty assignment.
+// convertWhole converts JSON that fits the stored value without a loss. For other JSON it returns
+// an error if the stored value does not fit its own type, and otherwise an empty assignment.
 func (x Given) convertWhole(items Items, name string, v item.Var) (assignment, error) {
 	x.Strict = true
 	if a, err := x.convert(items, v); err == nil {

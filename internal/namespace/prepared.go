@@ -10,8 +10,8 @@ import (
 	"farm/internal/value"
 )
 
-// Prepared is an item that a client has made for a form. Given.Set checks only its types, and puts Beginning into its delta.
-// The caller must check the rest with CheckItem.
+// Prepared is an item that a client has made for a form. Given.Set checks only its types, and puts
+// Beginning into its delta. The caller must check the rest with CheckItem.
 type Prepared struct {
 	Form      form.Form
 	Beginning []byte // of the item, at least up to the end of its types
@@ -20,8 +20,9 @@ type Prepared struct {
 // ErrOtherForm is returned for a prepared item if the variable needs another form by now.
 var ErrOtherForm = errors.New("the value was made for another form of the variable")
 
-// Form returns the form in which a client can make the variable's item, so that the result is that of Set. Of a unit in the mode
-// Exact it needs only value.Types, and of other values nothing. It leaves all errors to Set.
+// Form returns the form in which a client can make the variable's item, so that the result is that
+// of Set. Of a unit in the mode Exact it needs only value.Types, and of other values nothing. It
+// leaves all errors to Set.
 func (x Given) Form(items Items, name string) form.Form {
 	if x.Engine != "" {
 		items = x.engineItems()
@@ -109,8 +110,9 @@ func (x Given) prepared(items Items, name string) (assignment, error) {
 	return a, nil
 }
 
-// CheckItem returns ErrBadValue unless an engine can load the data of a prepared item that has the right types. The item has the
-// given size, and consists of first and the pieces that next returns. CheckItem also returns the errors of next, and a *headroom.Error.
+// CheckItem returns ErrBadValue unless an engine can load the data of a prepared item that has the
+// right types. The item has the given size, and consists of first and the pieces that next returns.
+// CheckItem also returns the errors of next, and a *headroom.Error.
 func CheckItem(size int, first []byte, next func() ([]byte, error)) error {
 	head := len(VariableHead(first))
 	err := checkPieces(size-head, first[head:], next)
@@ -120,7 +122,8 @@ func CheckItem(size int, first []byte, next func() ([]byte, error)) error {
 	return err
 }
 
-// errDamaged replaces the *value.CorruptError of a value from a client, which would stand for a damaged namespace.
+// errDamaged replaces the *value.CorruptError of a value from a client, which would stand for a
+// damaged namespace.
 var errDamaged = errors.New("the encoded value is damaged")
 
 // checkUnit is like CheckItem for a whole unit.

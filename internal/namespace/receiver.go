@@ -16,10 +16,11 @@ import (
 	"farm/internal/value/schema"
 )
 
-// Bind returns the changes that declare the fields of a program's struct as variables, as a cell with the same
-// declarations would. It serves farm's worker. Large variables need only their beginning, up to the end of their types.
-// The program itself checks that the values fit its fields. An interface or generic type of the namespace stays if the
-// values of the program fit it, so that cells can still call its methods.
+// Bind returns the changes that declare the fields of a program's struct as variables, as a cell
+// with the same declarations would. It serves farm's worker. Large variables need only their
+// beginning, up to the end of their types. The program itself checks that the values fit its
+// fields. An interface or generic type of the namespace stays if the values of the program fit it,
+// so that cells can still call its methods.
 //
 // The declarations may be hostile, so call Bind in a process that may fail.
 func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
@@ -33,15 +34,16 @@ func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
 	if err == nil || !slices.ContainsFunc(keepables, isInstance) {
 		return binding, err
 	}
-	// A cell may be unable to name an instance, for example because its generic type has a narrower constraint.
+	// A cell may be unable to name an instance, for example because its generic type has a narrower
+	// constraint.
 	if plain, plainErr := bindFitting(items, r, slices.DeleteFunc(keepables, isInstance)); plainErr == nil {
 		return plain, nil
 	}
 	return binding, err
 }
 
-// bindFitting is like Bind, but tries to keep the namespace's own declarations of the types in kept. It
-// replaces each declaration that the values of the program do not fit.
+// bindFitting is like Bind, but tries to keep the namespace's own declarations of the types in
+// kept. It replaces each declaration that the values of the program do not fit.
 func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Binding, error) {
 	binding, err := bindKeeping(items, r, kept, kept)
 	if err == nil || len(kept) == 0 {
@@ -58,8 +60,8 @@ func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Bindin
 	return bindKeeping(items, r, fitting, fitting)
 }
 
-// bindKeeping is like Bind, but keeps the namespace's own declarations of all types in kept. It fails
-// if the values of the program do not fit one of the declarations in checked.
+// bindKeeping is like Bind, but keeps the namespace's own declarations of all types in kept. It
+// fails if the values of the program do not fit one of the declarations in checked.
 func bindKeeping(items Items, r schema.Receiver, kept, checked []keepable) (_ schema.Binding, err error) {
 	b := binder{Binding: schema.Binding{Types: map[string]string{}}}
 	isOwnName := func(name string) bool {
@@ -203,7 +205,8 @@ func sameTypeAndTags(a, b ast.Expr) bool {
 	return typeText(a) == typeText(b) && slices.Equal(tags(a), tags(b))
 }
 
-// checkOtherVariables refuses a new form of a type that would lose data of a variable that is no field.
+// checkOtherVariables refuses a new form of a type that would lose data of a variable that is no
+// field.
 func (b *binder) checkOtherVariables(existing *ast.TypeSpec, given ast.Expr) error {
 	before, now := fieldTexts(existing.Type), fieldTexts(given)
 	maps.DeleteFunc(before, func(name, text string) bool { return now[name] == text })
@@ -223,7 +226,8 @@ func (b *binder) checkOtherVariables(existing *ast.TypeSpec, given ast.Expr) err
 	return nil
 }
 
-// fieldTexts returns the fields of a struct by their names. The empty name has the word struct, or the text of another type.
+// fieldTexts returns the fields of a struct by their names. The empty name has the word struct, or
+// the text of another type.
 func fieldTexts(x ast.Expr) map[string]string {
 	s, isStruct := x.(*ast.StructType)
 	if !isStruct {
@@ -238,7 +242,8 @@ func fieldTexts(x ast.Expr) map[string]string {
 	return texts
 }
 
-// compareFields finds the new and the gone fields. The declaration of the struct has the fields of its last call.
+// compareFields finds the new and the gone fields. The declaration of the struct has the fields of
+// its last call.
 func (b *binder) compareFields(receiver string) {
 	var before map[string]string
 	if d := b.scope.find(receiver); d != nil {
@@ -264,7 +269,8 @@ func hasData(items Items, name string) bool {
 	return !errors.Is(err, ErrNoVariable) && !value.IsZero(u.Data, u.Root)
 }
 
-// compile checks the collected declarations together with the code of the namespace, and stores the changed types.
+// compile checks the collected declarations together with the code of the namespace, and stores the
+// changed types.
 func (b *binder) compile() error {
 	if len(b.cell) == 0 {
 		return nil

@@ -13,9 +13,10 @@ import (
 	"farm/internal/value/schema"
 )
 
-// A program declares its interfaces as any, and Series[float32] as a plain type Series_float32, because a namespace
-// lacks the code of their methods. But a cell may have declared these types with methods of its own. Bind then
-// keeps the cell's declarations, if the compiler confirms that the values of the program fit them.
+// A program declares its interfaces as any, and Series[float32] as a plain type Series_float32,
+// because a namespace lacks the code of their methods. But a cell may have declared these types
+// with methods of its own. Bind then keeps the cell's declarations, if the compiler confirms that
+// the values of the program fit them.
 
 // maxKeepable is the number of types that Bind tries to keep. Each one can cost a compilation.
 const maxKeepable = 32
@@ -31,7 +32,8 @@ type keepable struct {
 func findKeepable(s *typeScope, r schema.Receiver) (list []keepable) {
 	for _, d := range r.Types {
 		if i := slices.IndexFunc(r.Interfaces, func(x schema.Interface) bool { return x.Name == d.Name }); i >= 0 {
-			// The interface can also hold a type of a library, which has only the methods that the program demands.
+			// The interface can also hold a type of a library, which has only the methods that the
+			// program demands.
 			methods, known := s.methodsOf(d.Name, map[string]bool{})
 			isFurther := func(method string) bool { return !slices.Contains(r.Interfaces[i].Methods, method) }
 			if known && len(methods) > 0 && !slices.ContainsFunc(methods, isFurther) {
@@ -48,7 +50,8 @@ func findKeepable(s *typeScope, r schema.Receiver) (list []keepable) {
 // methodsOfCommonInterfaces has the interfaces of libraries that methodsOf knows.
 var methodsOfCommonInterfaces = map[string]string{"error": "Error", "fmt.Stringer": "String"}
 
-// methodsOf returns the names of the methods of an interface. known is false for other types, and if the syntax does not show the methods.
+// methodsOf returns the names of the methods of an interface. known is false for other types, and
+// if the syntax does not show the methods.
 func (s *typeScope) methodsOf(name string, seen map[string]bool) (methods []string, known bool) {
 	if method := methodsOfCommonInterfaces[name]; method != "" {
 		return []string{method}, true
@@ -89,8 +92,9 @@ func (s *typeScope) typeSpec(name string) *ast.TypeSpec {
 	return spec
 }
 
-// instanceFor returns the spelling of a program's type in a cell, if it is an instance of a generic type of the
-// namespace. It returns "" if an earlier call has replaced the instance, because stored values then have the new name.
+// instanceFor returns the spelling of a program's type in a cell, if it is an instance of a generic
+// type of the namespace. It returns "" if an earlier call has replaced the instance, because stored
+// values then have the new name.
 func (s *typeScope) instanceFor(r schema.Receiver, name string) string {
 	i := slices.IndexFunc(r.Instances, func(x schema.Instance) bool { return x.Name == name })
 	if i < 0 || s.find(name) != nil {
@@ -108,7 +112,8 @@ var ownQualifier = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`([][,*])main\.`)
 })
 
-// keep records the declarations that stay, and describes the interfaces and generic types that do not.
+// keep records the declarations that stay, and describes the interfaces and generic types that do
+// not.
 func (b *binder) keep(r schema.Receiver, kept []keepable) {
 	b.kept, b.spelled = map[string]bool{}, map[string]string{}
 	for _, k := range kept {
@@ -125,7 +130,8 @@ func (b *binder) keep(r schema.Receiver, kept []keepable) {
 	}
 }
 
-// describeReplacement returns the sentence for a type of the program that would take methods away from cells, or "".
+// describeReplacement returns the sentence for a type of the program that would take methods away
+// from cells, or "".
 func (b *binder) describeReplacement(r schema.Receiver, d schema.Decl) string {
 	if instance := b.scope.instanceFor(r, d.Name); instance != "" {
 		const text = "the fields of %s get the type %s, which has no methods, because the namespace's %s cannot hold the values of the program; " +

@@ -8,8 +8,9 @@ import (
 	"farm/internal/namespace/internal/item"
 )
 
-// WatchFields records the fields that some receivers have in a namespace before a cell. It serves farm's worker. The function
-// that it returns takes the items after the cell, and describes each variable that would let the methods fail.
+// WatchFields records the fields that some receivers have in a namespace before a cell. It serves
+// farm's worker. The function that it returns takes the items after the cell, and describes each
+// variable that would let the methods fail.
 func WatchFields(before Items, receivers []string) (warnings func(after Items) []string) {
 	var objects []watchedObject
 	for _, name := range receivers {
@@ -30,8 +31,8 @@ type watchedObject struct {
 	types    map[string]string // of the variables of its fields
 }
 
-// fieldTypesOf returns the types of the variables that Bind has declared for a struct. It returns nil if no method of
-// that struct has run in the namespace.
+// fieldTypesOf returns the types of the variables that Bind has declared for a struct. It returns
+// nil if no method of that struct has run in the namespace.
 func fieldTypesOf(items Items, receiver string) map[string]string {
 	key := item.DeclPrefix + receiver
 	d, err := item.ParseDecl(key, items[key])

@@ -16,14 +16,15 @@ import (
 	"farm/internal/value"
 )
 
-// A declared variable takes a new version of its program's type when the old version cannot hold a value. A declaration
-// changes only if nothing else uses it, because the other variables keep their bytes. Otherwise the new version gets a
-// name of its own, such as Order_2.
+// A declared variable takes a new version of its program's type when the old version cannot hold a
+// value. A declaration changes only if nothing else uses it, because the other variables keep their
+// bytes. Otherwise the new version gets a name of its own, such as Order_2.
 
 // errMoved marks a struct that cannot grow, because cells would read a field at its old place.
 var errMoved = fmt.Errorf("it has moved into or out of an embedded struct: %w", errRedeclare)
 
-// errOldType follows the name of a function or constant that keeps a variable from changing its type.
+// errOldType follows the name of a function or constant that keeps a variable from changing its
+// type.
 var errOldType = errors.New("depends on the old type, so remove it or change both in one cell")
 
 // retyper is a typeScope that gives a variable the present types of its program.
@@ -36,7 +37,8 @@ type retyper struct {
 // errAvoid ends a declaration after retyper.avoided has grown.
 var errAvoid = errors.New("the type needs another name")
 
-// withNewType is withOwnType for types that disagree with the namespace. oldType is empty for a new variable.
+// withNewType is withOwnType for types that disagree with the namespace. oldType is empty for a new
+// variable.
 func (x Given) withNewType(items Items, name, oldType string) (a assignment, err error) {
 	r := retyper{avoided: map[string]bool{}}
 	if r.typeScope, err = x.scope(items, name); err != nil {
@@ -118,7 +120,8 @@ func (s *typeScope) onlyUsedBy(own map[string]bool, others Items) map[string]boo
 	return only
 }
 
-// mayHoldAnyType reports whether the values of a type can have interfaces or functions, whose content only their data shows.
+// mayHoldAnyType reports whether the values of a type can have interfaces or functions, whose
+// content only their data shows.
 func (s *typeScope) mayHoldAnyType(typ string) bool {
 	source := typ
 	for name := range s.typesBehind(identifiers(typ)) {
@@ -134,7 +137,8 @@ func (s *typeScope) mayHoldAnyType(typ string) bool {
 	return slices.ContainsFunc(identifiers(source), isOpen)
 }
 
-// typesBehind returns the declared types among some words, and the types that their declarations mention.
+// typesBehind returns the declared types among some words, and the types that their declarations
+// mention.
 func (s *typeScope) typesBehind(words []string) map[string]bool {
 	found := map[string]bool{}
 	words = slices.Compact(slices.Sorted(slices.Values(words)))
@@ -185,7 +189,8 @@ func (r retyper) Declare(name, underlying string) error {
 	return nil
 }
 
-// movedField returns a field that has moved into or out of an embedded struct between two versions of a type, or "".
+// movedField returns a field that has moved into or out of an embedded struct between two versions
+// of a type, or "".
 func (s *typeScope) movedField(existing, given ast.Expr) string {
 	before, now := fieldTexts(existing), fieldTexts(given)
 	asGiven := func(typ string) ast.Expr {

@@ -7,8 +7,9 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// NeedsStores reports whether a cell, or a message to the namespace, could end with ErrWait or a *MissingImportsError,
-// or with forCheckpoints could save a checkpoint. It reads only tokens, and skips damaged items, for which each run fails.
+// NeedsStores reports whether a cell, or a message to the namespace, could end with ErrWait or a
+// *MissingImportsError, or with forCheckpoints could save a checkpoint. It reads only tokens, and
+// skips damaged items, for which each run fails.
 func NeedsStores(items Items, src string, forCheckpoints bool) bool {
 	imports := map[string]string{}
 	for key, b := range items {

@@ -11,8 +11,9 @@ import (
 	"farm/internal/engine/cell"
 )
 
-// A node compiles nothing, so it decides from the syntax whether the functions of a namespace stay valid when a struct
-// gains a field. In doubt it refuses the field, and a cell must declare the type again.
+// A node compiles nothing, so it decides from the syntax whether the functions of a namespace stay
+// valid when a struct gains a field. In doubt it refuses the field, and a cell must declare the
+// type again.
 
 // obstacleToField returns the reason why a new field of a struct could break a function, or "".
 func (s *typeScope) obstacleToField(spec *ast.TypeSpec, f *ast.Field) string {

@@ -21,11 +21,12 @@ import (
 	"farm/internal/value"
 )
 
-// errRedeclare is the remedy if a type of a client disagrees with the namespace's type of the same name.
+// errRedeclare is the remedy if a type of a client disagrees with the namespace's type of the same
+// name.
 var errRedeclare = errors.New("declare the type again in a cell")
 
-// typeScope declares the types of a client in a namespace. It implements value.TypeScope. A node runs it, so it only
-// parses declarations, and never compiles them.
+// typeScope declares the types of a client in a namespace. It implements value.TypeScope. A node
+// runs it, so it only parses declarations, and never compiles them.
 type typeScope struct {
 	parsedItems
 	items       Items
@@ -129,8 +130,8 @@ func (s *typeScope) Name(name string) string {
 	return name
 }
 
-// Declare implements value.TypeScope. An existing struct can have further fields. It gains the missing fields
-// unless that could break a function.
+// Declare implements value.TypeScope. An existing struct can have further fields. It gains the
+// missing fields unless that could break a function.
 func (s *typeScope) Declare(name, underlying string) error {
 	source := "type " + name + " " + underlying
 	d := s.find(name)
@@ -174,7 +175,8 @@ func (s *typeScope) Declare(name, underlying string) error {
 	return nil
 }
 
-// MarkGoForm implements value.TypeScope. The mark is a constant, so it stays when a cell declares the type again.
+// MarkGoForm implements value.TypeScope. The mark is a constant, so it stays when a cell declares
+// the type again.
 func (s *typeScope) MarkGoForm(name string) error {
 	name += value.InGoForm
 	if s.isTaken(name) {
@@ -222,8 +224,8 @@ func parseTypeSpec(source, name string) (*ast.TypeSpec, error) {
 	return nil, fmt.Errorf("%s is not a type", name)
 }
 
-// missingFields returns the fields that an existing type lacks. It returns an error for any other difference, except
-// further fields and tags.
+// missingFields returns the fields that an existing type lacks. It returns an error for any other
+// difference, except further fields and tags.
 func missingFields(existing, given *ast.TypeSpec) (missing []*ast.Field, err error) {
 	differs := func(what string, is, want ast.Expr) error {
 		return fmt.Errorf("%s is %s in the namespace, not %s: %w", what, types.ExprString(is), types.ExprString(want), errRedeclare)

@@ -6,10 +6,10 @@ import (
 	"farm/internal/namespace/internal/item"
 )
 
-// UnsharedHead returns the bytes of a variable's item before its data. All values of the same type that
-// share no memory have this header, so a change made by SetJSON stays valid as long as the header
-// is the same. It returns nil if the variable shares memory or if the bytes are not a variable's
-// item.
+// UnsharedHead returns the bytes of a variable's item before its data. All values of the same type
+// that share no memory have this header, so a change made by SetJSON stays valid as long as the
+// header is the same. It returns nil if the variable shares memory or if the bytes are not a
+// variable's item.
 func UnsharedHead(variable []byte) []byte {
 	v, err := item.ParseVar("", variable)
 	if err != nil || v.Owner != "" || len(v.Shares) > 0 {
@@ -31,8 +31,8 @@ func KeysOfName(key string) []string {
 	return []string{item.DeclPrefix + name, item.ImportPrefix + name, item.VarPrefix + name}
 }
 
-// VariableHead returns a variable's item without its data. Functions of this package that do not look at
-// values accept it in place of the item. It returns the bytes unchanged if they are not a
+// VariableHead returns a variable's item without its data. Functions of this package that do not
+// look at values accept it in place of the item. It returns the bytes unchanged if they are not a
 // complete head of a variable.
 func VariableHead(variable []byte) []byte {
 	v, err := item.ParseVar("", variable)
@@ -52,8 +52,9 @@ func Owner(variable []byte) string {
 	return v.Owner
 }
 
-// UnitNames returns the variables whose values are in the item of a variable, beginning with its own name. It returns nil
-// if another variable owns the value, or if the bytes are not the head of a variable.
+// UnitNames returns the variables whose values are in the item of a variable, beginning with its
+// own name. It returns nil if another variable owns the value, or if the bytes are not the head of
+// a variable.
 func UnitNames(name string, variable []byte) []string {
 	v, err := item.ParseVar("", variable)
 	if err != nil || v.Owner != "" {
@@ -62,7 +63,8 @@ func UnitNames(name string, variable []byte) []string {
 	return append([]string{name}, v.Shares...)
 }
 
-// UnitHeads returns the VariableHead of each variable of a unit without functions. The data belongs after the first head.
+// UnitHeads returns the VariableHead of each variable of a unit without functions. The data belongs
+// after the first head.
 func UnitHeads(names []string, types map[string]string) [][]byte {
 	heads := [][]byte{item.Var{Type: types[names[0]], Shares: names[1:]}.Encode()}
 	for _, name := range names[1:] {

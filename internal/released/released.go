@@ -1,5 +1,5 @@
-// Package released builds the last release of farm from the Git history, and unpacks the stored data
-// of releases, for tests with two versions.
+// Package released builds the last release of farm from the Git history, and unpacks the stored
+// data of releases, for tests with two versions.
 package released
 
 import (
@@ -25,7 +25,8 @@ type Release struct {
 	commit string
 }
 
-// Last is the newest release, and the only one whose nodes, workers and clients work with this version.
+// Last is the newest release, and the only one whose nodes, workers and clients work with this
+// version.
 var Last = Release{Version: "0.11", Level: 11, commit: "1fb10ffb8b2ba7e539463b8282ed2b26eba651a6"}
 
 // buildSettings lists the settings of the go command that change an executable.
@@ -40,7 +41,8 @@ const lockInterval = 100 * time.Millisecond
 var ErrNoHistory = errors.New("a release can only be built with git, in a clone of farm with its whole history (git fetch --unshallow)")
 
 // Binary returns the path of the farm command of the release. The first call builds it from the
-// repository of the current folder, and stores it in the user's cache. Other processes wait for that build.
+// repository of the current folder, and stores it in the user's cache. Other processes wait for
+// that build.
 func (r Release) Binary(ctx context.Context) (string, error) {
 	cache, err := cacheFolder()
 	if err != nil {
@@ -80,8 +82,8 @@ func (r Release) binaryName(ctx context.Context) (string, error) {
 	return fmt.Sprintf("farm-%s-%.8x", r.Version, sha256.Sum256(inputs)), nil
 }
 
-// BuildProgram compiles the package in dir with the library of the release. out is the absolute path of
-// the executable. dir can be a module of its own, which needs no requirements.
+// BuildProgram compiles the package in dir with the library of the release. out is the absolute
+// path of the executable. dir can be a module of its own, which needs no requirements.
 func (r Release) BuildProgram(ctx context.Context, dir, out string) error {
 	cache, err := cacheFolder()
 	if err != nil {
@@ -116,8 +118,8 @@ func (r Release) runGo(ctx context.Context, source string, args ...string) error
 	return nil
 }
 
-// withSource calls use with a folder that contains the source of the release. The folder is always the
-// same, because without -trimpath Go's cache finds a package only under the same path. So one
+// withSource calls use with a folder that contains the source of the release. The folder is always
+// the same, because without -trimpath Go's cache finds a package only under the same path. So one
 // process uses it at a time.
 func (r Release) withSource(ctx context.Context, cache string, use func(source string) error) error {
 	held, err := lock(ctx, filepath.Join(cache, "lock"))

@@ -11,8 +11,9 @@ type CommandRules struct {
 	Hidden []string // files and folders that commands can neither read nor change; they need not exist
 	// Work contains the folders of tasks. It is like Hidden, except for Command.Folders.
 	Work []string
-	// Conceal also hides the names and sockets in Hidden, where the system permits mounts. It matters only for a member
-	// of a project's group, who otherwise gets no mounts, because commands in a user namespace know only the first group.
+	// Conceal also hides the names and sockets in Hidden, where the system permits mounts. It
+	// matters only for a member of a project's group, who otherwise gets no mounts, because
+	// commands in a user namespace know only the first group.
 	Conceal bool
 	Grants  Grants // all that the worker offers; no command can change the folders for reading
 	// Plain runs the commands without the sandbox. The other fields then have no effect.
@@ -21,16 +22,18 @@ type CommandRules struct {
 
 // Command describes one run of a command.
 type Command struct {
-	// Argv is the command line. A name without a slash is searched in the PATH of Env, and a relative
-	// path begins at the working directory.
+	// Argv is the command line. A name without a slash is searched in the PATH of Env, and a
+	// relative path begins at the working directory.
 	Argv, Env []string
-	// Folders are the command's own. The first one is its working directory, unless Dir names another one.
+	// Folders are the command's own. The first one is its working directory, unless Dir names
+	// another one.
 	Folders []string
 	Dir     string
-	// MustCreate makes Start return a *ClosedError if the command could not create files directly in Dir.
+	// MustCreate makes Start return a *ClosedError if the command could not create files directly
+	// in Dir.
 	MustCreate bool
-	// Lock, unless it is nil, stays open until the last process has ended. The command inherits it as descriptor 3,
-	// unless the file is read-only for commands.
+	// Lock, unless it is nil, stays open until the last process has ended. The command inherits it
+	// as descriptor 3, unless the file is read-only for commands.
 	Lock *os.File
 	// Umask, unless it is nil, replaces that of this process.
 	Umask *uint32
@@ -43,13 +46,14 @@ type Command struct {
 	Linger         Linger
 }
 
-// Linger is the time that the other processes of a command get when the first one has ended. They can still be writing its
-// output, as a compressor does. The zero value stops them at once.
+// Linger is the time that the other processes of a command get when the first one has ended. They
+// can still be writing its output, as a compressor does. The zero value stops them at once.
 type Linger struct {
 	Idle time.Duration // they are stopped after this time without much use of the processor, without a write, and outside a "sleep" of a script
 	Most time.Duration // and at the latest after this one
 
-	// If the first process has died of the signal Warning, the others may be saving their state. They then get at least Warned.
+	// If the first process has died of the signal Warning, the others may be saving their state.
+	// They then get at least Warned.
 	Warning syscall.Signal
 	Warned  time.Duration
 }
@@ -62,7 +66,8 @@ func (l Linger) first(status syscall.WaitStatus) time.Duration {
 	return l.Idle
 }
 
-// Binding describes the CPUs to which a process has bound itself. The zero value means that it can use all CPUs of the worker.
+// Binding describes the CPUs to which a process has bound itself. The zero value means that it can
+// use all CPUs of the worker.
 type Binding struct {
 	First int // the lowest number
 	CPUs  int // how many they are

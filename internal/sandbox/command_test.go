@@ -16,7 +16,8 @@ import (
 	"farm/internal/sandbox/procfs"
 )
 
-// commands returns a runner for the machine. Without mounts, it is that of a system which refuses namespaces.
+// commands returns a runner for the machine. Without mounts, it is that of a system which refuses
+// namespaces.
 func (m machine) commands(t testing.TB, mounts bool) *Commands {
 	need(t, CheckCommands())
 	c := NewCommands(CommandRules{Hidden: []string{m.path("node/data"), m.path("token")}, Work: []string{m.path("work")}})
@@ -83,7 +84,8 @@ func TestGroupMemberGetsMountsOnlyToCreateANamedFile(t *testing.T) {
 	}
 }
 
-// TestMountsLeaveTheSurroundingsUsable also shows that mounts protect by themselves: no folder of tasks is near.
+// TestMountsLeaveTheSurroundingsUsable also shows that mounts protect by themselves: no folder of
+// tasks is near.
 func TestMountsLeaveTheSurroundingsUsable(t *testing.T) {
 	m := newMachine(t)
 	work := realPath(t.TempDir())
@@ -151,7 +153,8 @@ func TestEndOfACommand(t *testing.T) {
 	}
 }
 
-// TestNoProcessIsLeft ends a command whose grandchild has a session of its own and survives SIGTERM.
+// TestNoProcessIsLeft ends a command whose grandchild has a session of its own and survives
+// SIGTERM.
 func TestNoProcessIsLeft(t *testing.T) {
 	for _, way := range []string{"stop", "kill", "own end", "supervisor dies", "guard dies", "worker dies"} {
 		t.Run(way, func(t *testing.T) {
@@ -209,7 +212,8 @@ func TestNoProcessIsLeft(t *testing.T) {
 	}
 }
 
-// The ancestors of a process can end while the guard checks that the process belongs to the command.
+// The ancestors of a process can end while the guard checks that the process belongs to the
+// command.
 func TestSIGTERMReachesEachGeneration(t *testing.T) {
 	const generations = 60
 	m, out := newMachine(t), newOutput(t)

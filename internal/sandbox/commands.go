@@ -43,7 +43,8 @@ type Commands struct {
 	idle []*pair
 }
 
-// NewCommands returns a runner that starts its processes when it needs them. Its commands cannot change this binary.
+// NewCommands returns a runner that starts its processes when it needs them. Its commands cannot
+// change this binary.
 func NewCommands(rules CommandRules) *Commands {
 	c := &Commands{hidden: rules.Hidden, work: rules.Work, plain: rules.Plain, grants: rules.Grants}
 	c.keepsGroups = os.Geteuid() != 0 && !rules.Conceal && hasProjectGroup()
@@ -98,7 +99,8 @@ func disks() (paths []string) {
 	return paths
 }
 
-// inodes returns the files that the protected paths name now. A supervisor protects only those that it knows.
+// inodes returns the files that the protected paths name now. A supervisor protects only those that
+// it knows.
 func (c *Commands) inodes() (found []uint64) {
 	for _, path := range slices.Concat(c.hidden, c.readOnly, c.foundHidden(!c.noMounts.Load())) {
 		found = append(found, inodeOf(path))
@@ -156,7 +158,8 @@ func (p *pair) close() {
 	_ = p.guard.Wait() // its status does not matter
 }
 
-// abandon gives up a pair whose command has a survivor. A guard in the sandbox stays, and keeps killing it.
+// abandon gives up a pair whose command has a survivor. A guard in the sandbox stays, and keeps
+// killing it.
 func (p *pair) abandon() {
 	if p.protected.Plain {
 		_ = p.guard.Process.Kill()
@@ -226,8 +229,8 @@ func (c *Commands) putIdle(p *pair) {
 	c.idle = append(c.idle, p)
 }
 
-// Start starts a command with a low priority. The caller can close its copies of the files afterwards, and
-// must call Wait once.
+// Start starts a command with a low priority. The caller can close its copies of the files
+// afterwards, and must call Wait once.
 func (c *Commands) Start(cmd Command) (*Tree, error) {
 	if len(cmd.Argv) == 0 || len(cmd.Folders) == 0 {
 		return nil, errors.New("a command needs a name and a folder")
@@ -292,7 +295,8 @@ func (c *Commands) Close() {
 	}
 }
 
-// Tree is a command with its descendants. Its methods are safe for concurrent use, and only Wait waits.
+// Tree is a command with its descendants. Its methods are safe for concurrent use, and only Wait
+// waits.
 type Tree struct {
 	sandbox confinement
 	done    chan struct{}
@@ -379,7 +383,8 @@ func (t *Tree) Lingers() bool {
 	return t.last.Lingers
 }
 
-// HiddenBytes returns the size of the deleted files in its folders that the command keeps open, as last measured.
+// HiddenBytes returns the size of the deleted files in its folders that the command keeps open, as
+// last measured.
 func (t *Tree) HiddenBytes() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -389,8 +394,9 @@ func (t *Tree) HiddenBytes() int64 {
 // Done returns a channel that is closed when Wait would return at once.
 func (t *Tree) Done() <-chan struct{} { return t.done }
 
-// Wait waits until the first process has ended, stops the others like Stop after Command.Linger, and returns when none is left.
-// The error is a *StartError, ErrSupervisor, or another fault of the worker.
+// Wait waits until the first process has ended, stops the others like Stop after Command.Linger,
+// and returns when none is left. The error is a *StartError, ErrSupervisor, or another fault of the
+// worker.
 func (t *Tree) Wait() (Exit, error) {
 	<-t.done
 	return t.exit, t.err

@@ -31,8 +31,8 @@ func (d deletedFiles) addOpen(pid int, folders []string) {
 	}
 }
 
-// addMapped adds the deleted files of the folders that a process has only mapped. Without privileges their size is
-// unknown, so each one counts with at least the assumed size.
+// addMapped adds the deleted files of the folders that a process has only mapped. Without
+// privileges their size is unknown, so each one counts with at least the assumed size.
 func (d deletedFiles) addMapped(pid int, folders []string, assumed int64) {
 	maps, _ := os.ReadFile(procfs.Path(pid, "maps"))
 	for line := range strings.Lines(string(maps)) {

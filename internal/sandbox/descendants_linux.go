@@ -15,11 +15,11 @@ import (
 	"farm/internal/sandbox/procfs"
 )
 
-// descendants is the family of all descendants of a guard or supervisor. As a subreaper, that process inherits all
-// orphans among them, so none is left when it has no child.
+// descendants is the family of all descendants of a guard or supervisor. As a subreaper, that
+// process inherits all orphans among them, so none is left when it has no child.
 //
-// In the sandbox, its methods run on a thread that confine.EnterSupervision has confined. A recent kernel then refuses every signal
-// to a stranger, which also makes the search fast.
+// In the sandbox, its methods run on a thread that confine.EnterSupervision has confined. A recent
+// kernel then refuses every signal to a stranger, which also makes the search fast.
 type descendants struct{ head int }
 
 func newDescendants() (descendants, error) {
@@ -42,7 +42,8 @@ func (f descendants) has(pid int) bool {
 	return false
 }
 
-// climb follows the parents of a process. It returns whether they lead to the head, and otherwise the last one.
+// climb follows the parents of a process. It returns whether they lead to the head, and otherwise
+// the last one.
 func (f descendants) climb(pid int) (found bool, last int) {
 	for range MaxProcesses {
 		// This test also works for a child that /proc hides.
@@ -61,8 +62,8 @@ func (f descendants) climb(pid int) (found bool, last int) {
 	return false, pid
 }
 
-// reaches is like has, but a negative number stands for a process group. A group lies within one session, so one
-// with a descendant has no strangers.
+// reaches is like has, but a negative number stands for a process group. A group lies within one
+// session, so one with a descendant has no strangers.
 func (f descendants) reaches(pid int) bool {
 	if pid >= 0 {
 		return f.has(pid)
@@ -81,8 +82,8 @@ func (f descendants) processes() (pids []int) {
 	return pids
 }
 
-// signal sends a signal to a process if it is a descendant. From Linux 5.3, that holds even if another process gets
-// its ID meanwhile. It returns the group of the process, or 0.
+// signal sends a signal to a process if it is a descendant. From Linux 5.3, that holds even if
+// another process gets its ID meanwhile. It returns the group of the process, or 0.
 func (f descendants) signal(pid int, s unix.Signal) int {
 	if pid <= 1 || unix.Kill(pid, 0) != nil {
 		return 0
@@ -189,7 +190,8 @@ func (f descendants) sample(folders []string, exactAbove int64) sample {
 		cpu, memory = cpu+used, memory+each[i]
 		deleted.addOpen(pid, folders)
 	}
-	// The sum counts the pages that processes share several times. The exact figure costs much more.
+	// The sum counts the pages that processes share several times. The exact figure costs much
+	// more.
 	if len(processes) > 1 && memory > exactAbove {
 		for i, pid := range processes {
 			if share, ok := procfs.ShareOf(pid); ok {
@@ -202,7 +204,8 @@ func (f descendants) sample(folders []string, exactAbove int64) sample {
 	return sample{cpu: cpu, memory: memory, hiddenBytes: deleted.total(), processes: len(processes), binding: firstBinding(processes)}
 }
 
-// firstBinding returns the binding of the first process whose main thread can use fewer CPUs than this process.
+// firstBinding returns the binding of the first process whose main thread can use fewer CPUs than
+// this process.
 func firstBinding(pids []int) Binding {
 	var all, own unix.CPUSet
 	_ = unix.SchedGetaffinity(0, &all) // after an error, no process has fewer

@@ -33,7 +33,8 @@ var (
 // ErrSurvivor reports that a command has a process that SIGKILL has not ended for KillTimeout.
 var ErrSurvivor = errors.New("the command has left a process that farm cannot end, such as one that sudo has started or that waits for a file server")
 
-// ErrSupervisor reports that the process which watched a command has died. The command is not to blame.
+// ErrSupervisor reports that the process which watched a command has died. The command is not to
+// blame.
 var ErrSupervisor = errors.New("the supervisor of the command has died")
 
 // Usage has the resources that a program, or all processes of a command, have used.
@@ -47,9 +48,11 @@ type Usage struct {
 type Exit struct {
 	Code   int            // exit code; -1 after a signal
 	Signal syscall.Signal // 0 if the process has ended by itself
-	// Exceeded is ErrMemory, ErrThreads, ErrProcesses or ErrSurvivor if a limit has caused the end, and otherwise nil.
+	// Exceeded is ErrMemory, ErrThreads, ErrProcesses or ErrSurvivor if a limit has caused the end,
+	// and otherwise nil.
 	Exceeded error
-	// CutShort reports that other processes of a command had not ended by themselves after the first one, and were stopped.
+	// CutShort reports that other processes of a command had not ended by themselves after the
+	// first one, and were stopped.
 	CutShort bool
 	// Unfinished reports that some of these processes were not idle, as Linger defines it.
 	Unfinished bool
@@ -69,7 +72,8 @@ func (e Exit) String() string {
 	return e.Signal.String()
 }
 
-// StartError reports that the system cannot run an executable. Err is ENOENT if there is none with this name.
+// StartError reports that the system cannot run an executable. Err is ENOENT if there is none with
+// this name.
 type StartError struct {
 	Name string
 	Err  syscall.Errno

@@ -14,8 +14,9 @@ import (
 	"farm/internal/sandbox/confine"
 )
 
-// This file tells users where the sandbox has changed what a command does. The broker knows its own answers. But the
-// kernel reports a denial of Landlock only to the command, so the only trace of that is the command's message.
+// This file tells users where the sandbox has changed what a command does. The broker knows its own
+// answers. But the kernel reports a denial of Landlock only to the command, so the only trace of
+// that is the command's message.
 
 // deviationTexts describes the bits of confine.Deviations that always matter.
 var deviationTexts = []struct {
@@ -52,8 +53,9 @@ type confinement struct {
 	dir    string // working directory
 }
 
-// Explain returns a sentence for each way in which the sandbox has, or may have, changed what the command does.
-// messages is the end of its standard error. Wait must have returned, and the command's folders must still exist.
+// Explain returns a sentence for each way in which the sandbox has, or may have, changed what the
+// command does. messages is the end of its standard error. Wait must have returned, and the
+// command's folders must still exist.
 func (t *Tree) Explain(messages string) (notes []string) {
 	if t.sandbox.Plain {
 		return nil
@@ -84,8 +86,9 @@ func (t *Tree) Explain(messages string) (notes []string) {
 	return []string{mayBeCause + generalRules()}
 }
 
-// Outdated returns an error if a mount has taken a folder from the command, and the command seems to have missed
-// it. The next command can reach that folder. The arguments and conditions are those of Explain.
+// Outdated returns an error if a mount has taken a folder from the command, and the command seems
+// to have missed it. The next command can reach that folder. The arguments and conditions are those
+// of Explain.
 func (t *Tree) Outdated(messages string) error {
 	if t.last.Remounted == "" || t.exit.Code == 0 && lastDenial(messages) == "" {
 		return nil
@@ -103,7 +106,8 @@ func lastDenial(messages string) string {
 	return ""
 }
 
-// containsAny reports whether the output of a tool contains one of the texts, which are in lower case.
+// containsAny reports whether the output of a tool contains one of the texts, which are in lower
+// case.
 func containsAny(output string, texts []string) bool {
 	lower := strings.ToLower(output)
 	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(lower, text) })

@@ -14,7 +14,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// try runs an attempt with the grants that it asks for. It returns the end, the output and the notes about the sandbox.
+// try runs an attempt with the grants that it asks for. It returns the end, the output and the
+// notes about the sandbox.
 func (m machine) try(t *testing.T, c *Commands, attempt string, asked ...string) (exit Exit, output, notes string) {
 	t.Helper()
 	out := newOutput(t)

@@ -10,7 +10,8 @@ import (
 type family interface {
 	// terminate asks each process once to end.
 	terminate()
-	// warn sends a signal to an audience other than FirstProcess, and reports whether that has any process.
+	// warn sends a signal to an audience other than FirstProcess, and reports whether that has any
+	// process.
 	warn(s syscall.Signal, to Audience) bool
 	// killAll sends SIGKILL to the processes that it finds. round counts the earlier calls.
 	killAll(round int)
@@ -20,7 +21,8 @@ type family interface {
 	empty(count counter) bool
 	// awaitEmpty waits until no process is left.
 	awaitEmpty(count counter)
-	// sample measures the processes. A memory up to exactAbove may count shared pages several times.
+	// sample measures the processes. A memory up to exactAbove may count shared pages several
+	// times.
 	sample(folders []string, exactAbove int64) sample
 }
 
@@ -39,7 +41,8 @@ type sample struct {
 // killTimeout lets tests shorten KillTimeout.
 var killTimeout = KillTimeout
 
-// killUntil kills the family until gone is closed. It returns false if patience has passed before; 0 means no limit.
+// killUntil kills the family until gone is closed. It returns false if patience has passed before;
+// 0 means no limit.
 func killUntil(f family, gone <-chan struct{}, patience time.Duration) bool {
 	const longestPause = time.Second
 	began := time.Now()

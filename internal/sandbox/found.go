@@ -13,8 +13,9 @@ type foundPaths struct {
 	required, ifCovered []string
 }
 
-// HideFound replaces the real paths that later commands cannot reach besides CommandRules.Hidden. Paths that do not exist
-// have no effect. The others are hidden only where mounts cover them, because no folder above them loses a right then.
+// HideFound replaces the real paths that later commands cannot reach besides CommandRules.Hidden.
+// Paths that do not exist have no effect. The others are hidden only where mounts cover them,
+// because no folder above them loses a right then.
 func (c *Commands) HideFound(own, others []string) {
 	if old := c.found.Load(); old != nil && slices.Equal(old.own, own) && slices.Equal(old.others, others) {
 		return
@@ -23,7 +24,8 @@ func (c *Commands) HideFound(own, others []string) {
 	c.found.Store(&foundPaths{own, others, required, outermost(others, slices.Concat(c.realHidden(), required))})
 }
 
-// outermost returns those of some sorted paths that lie neither in another one, nor in a hidden one.
+// outermost returns those of some sorted paths that lie neither in another one, nor in a hidden
+// one.
 func outermost(paths, hidden []string) (left []string) {
 	for _, path := range paths {
 		if !withinAny(path, hidden) && !withinAny(path, left) {
@@ -33,7 +35,8 @@ func outermost(paths, hidden []string) (left []string) {
 	return left
 }
 
-// foundHidden returns the found paths that a pair with or without mounts hides. Some of them may not exist.
+// foundHidden returns the found paths that a pair with or without mounts hides. Some of them may
+// not exist.
 func (c *Commands) foundHidden(mounts bool) []string {
 	f := c.found.Load()
 	switch {

@@ -14,12 +14,12 @@ import (
 // MaxGrants is the greatest number of grants of a worker.
 const MaxGrants = 32
 
-// Grants has the access beyond private folders that a worker offers, or that a task has asked for. The
-// values are the real paths of the folders, and empty for the network.
+// Grants has the access beyond private folders that a worker offers, or that a task has asked for.
+// The values are the real paths of the folders, and empty for the network.
 type Grants map[kinds.Grant]string
 
-// ParseGrants reads the values of the flag --grant: "network", "read:NAME=DIR" and "write:NAME=DIR". The
-// folders must exist.
+// ParseGrants reads the values of the flag --grant: "network", "read:NAME=DIR" and
+// "write:NAME=DIR". The folders must exist.
 func ParseGrants(texts []string) (Grants, error) {
 	if len(texts) > MaxGrants {
 		return nil, fmt.Errorf("the worker has %d grants; the limit is %d", len(texts), MaxGrants)
@@ -103,8 +103,9 @@ func (gs Grants) folders(access kinds.Access) (paths []string) {
 	return paths
 }
 
-// access returns the access of a command that has asked for some of these grants. It cannot change a folder that the
-// worker offers for reading, or that it has asked for in this way, except in a folder that it has asked to write.
+// access returns the access of a command that has asked for some of these grants. It cannot change
+// a folder that the worker offers for reading, or that it has asked for in this way, except in a
+// folder that it has asked to write.
 func (gs Grants) access(own []string, asked Grants) confine.Access {
 	read, write := asked.folders(kinds.Read), asked.folders(kinds.Write)
 	a := confine.Access{Own: own, Granted: slices.Concat(read, write), Writable: write}
@@ -117,8 +118,8 @@ func (gs Grants) access(own []string, asked Grants) confine.Access {
 	return a
 }
 
-// CheckNesting returns an error if a folder for reading lies in one for writing. The sandbox of commands cannot
-// provide both.
+// CheckNesting returns an error if a folder for reading lies in one for writing. The sandbox of
+// commands cannot provide both.
 func (gs Grants) CheckNesting() error {
 	for _, read := range gs.folders(kinds.Read) {
 		for _, write := range gs.folders(kinds.Write) {
@@ -140,8 +141,8 @@ func (gs Grants) CheckPlain() error {
 	return nil
 }
 
-// CheckApart returns an error if a granted folder contains one of the paths, or lies in it. A folder for
-// writing must not contain this binary either.
+// CheckApart returns an error if a granted folder contains one of the paths, or lies in it. A
+// folder for writing must not contain this binary either.
 func (gs Grants) CheckApart(private []string) error {
 	links := gs.Links()
 	for _, name := range slices.Sorted(maps.Keys(links)) {

@@ -31,23 +31,23 @@ func (p protection) contains(path string) bool {
 }
 
 const (
-	// guardEnded is the signal that tells a supervisor about the death of its guard. Batch systems send SIGUSR1 and
-	// SIGUSR2 to all processes, but not this signal.
+	// guardEnded is the signal that tells a supervisor about the death of its guard. Batch systems
+	// send SIGUSR1 and SIGUSR2 to all processes, but not this signal.
 	guardEnded = unix.SIGVTALRM
-	// orphanGrace is the longest time between SIGTERM and SIGKILL after the death of the worker, the guard or the
-	// supervisor. Another attempt of the task may start soon.
+	// orphanGrace is the longest time between SIGTERM and SIGKILL after the death of the worker,
+	// the guard or the supervisor. Another attempt of the task may start soon.
 	orphanGrace = time.Second
 )
 
-// outlastSignals lets this process survive the signals that systemd and Slurm send to all processes of a worker.
-// Children would inherit signal.Ignore.
+// outlastSignals lets this process survive the signals that systemd and Slurm send to all processes
+// of a worker. Children would inherit signal.Ignore.
 func outlastSignals() {
 	signal.Notify(make(chan os.Signal, 1), unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
 }
 
-// guard starts a supervisor, and ends its command if it dies. It answers the worker's
-// first message, and then leaves the link to the supervisor. It keeps the link open, so that the worker sees its end only
-// when no process is left.
+// guard starts a supervisor, and ends its command if it dies. It answers the worker's first
+// message, and then leaves the link to the supervisor. It keeps the link open, so that the worker
+// sees its end only when no process is left.
 func guard(fd int) {
 	outlastSignals()
 	l := openLink(fd)
@@ -93,7 +93,8 @@ func guard(fd int) {
 	runtime.KeepAlive(l)
 }
 
-// startSupervisor confines the calling thread unless the commands are plain, and starts the supervisor from it.
+// startSupervisor confines the calling thread unless the commands are plain, and starts the
+// supervisor from it.
 func startSupervisor(protected protection, link *os.File) (f family, pid int, err error) {
 	if !protected.Plain {
 		if err := confineGuard(protected); err != nil {

@@ -23,7 +23,8 @@ func (c *Commands) Hides(path string) string {
 	return ""
 }
 
-// ClosedError reports that a command with MustCreate has not started, because it could not create files in its Dir.
+// ClosedError reports that a command with MustCreate has not started, because it could not create
+// files in its Dir.
 type ClosedError struct{ Dir, Protected string }
 
 // Error implements error.

@@ -17,7 +17,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// lackVariable contains the number of a system call. The test binary then prints what a kernel without it lacks.
+// lackVariable contains the number of a system call. The test binary then prints what a kernel
+// without it lacks.
 const lackVariable = "SANDBOX_TEST_LACK"
 
 func checkWithout(call uint32) {
@@ -71,7 +72,8 @@ func TestMissingMechanismIsNamed(t *testing.T) {
 	}
 }
 
-// TestKernelOfRHEL9 repeats the tests of the rules in a process whose kernel lacks a flag of seccomp.
+// TestKernelOfRHEL9 repeats the tests of the rules in a process whose kernel lacks a flag of
+// seccomp.
 func TestKernelOfRHEL9(t *testing.T) {
 	tier.Nightly(t)
 	need(t, errors.Join(CheckPrograms(), CheckCommands()))

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// link carries values and descriptors between two of farm's own processes. One goroutine can receive.
+// link carries values and descriptors between two of farm's own processes. One goroutine can
+// receive.
 type link struct {
 	file     *os.File
 	raw      syscall.RawConn

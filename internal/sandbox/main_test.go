@@ -21,7 +21,8 @@ import (
 // probe is the executable of testdata/probe.
 var probe string
 
-// workerVariable makes the test binary a worker that a test can kill. It contains a kind and the arguments of the probe.
+// workerVariable makes the test binary a worker that a test can kill. It contains a kind and the
+// arguments of the probe.
 const workerVariable = "SANDBOX_TEST_WORKER"
 
 func TestMain(m *testing.M) {
@@ -113,7 +114,8 @@ func (m machine) env() []string {
 	return []string{"TMPDIR=" + m.path("work/temp"), "PATH=/usr/bin:/bin"}
 }
 
-// argv returns the command line of an attempt. A target that begins with @ is a file of the machine.
+// argv returns the command line of an attempt. A target that begins with @ is a file of the
+// machine.
 func (m machine) argv(attempt string) []string {
 	name, target, _ := strings.Cut(attempt, " ")
 	if file, ok := strings.CutPrefix(target, "@"); ok {

@@ -9,23 +9,27 @@ import (
 	"farm/internal/sandbox/confine"
 )
 
-// Mounts leave the folders above protected paths usable, but unless the user is root they need a user namespace, in which files
-// lose their groups. So the member of a project's group gets them only for a command that would be denied without them.
+// Mounts leave the folders above protected paths usable, but unless the user is root they need a
+// user namespace, in which files lose their groups. So the member of a project's group gets them
+// only for a command that would be denied without them.
 
 const (
-	// firstProjectGroup is the lowest ID that Linux distributions give to a group of people. Those below, such as sudo, grant rights.
+	// firstProjectGroup is the lowest ID that Linux distributions give to a group of people. Those
+	// below, such as sudo, grant rights.
 	firstProjectGroup = 1000
 	// maxNamedPaths is the greatest number of paths of a command that are examined.
 	maxNamedPaths = 64
 )
 
-// hasProjectGroup reports whether the user shares files through a further group, which a user namespace would take from them.
+// hasProjectGroup reports whether the user shares files through a further group, which a user
+// namespace would take from them.
 func hasProjectGroup() bool {
 	groups, err := os.Getgroups()
 	return err != nil || slices.ContainsFunc(groups, func(id int) bool { return id >= firstProjectGroup && id != os.Getegid() })
 }
 
-// wantsMounts reports whether mounts are better for a command. A wrong no ends in a denial, which Explain describes.
+// wantsMounts reports whether mounts are better for a command. A wrong no ends in a denial, which
+// Explain describes.
 func (c *Commands) wantsMounts(cmd Command) bool {
 	switch {
 	case c.plain || c.noMounts.Load():
@@ -38,7 +42,8 @@ func (c *Commands) wantsMounts(cmd Command) bool {
 	return slices.ContainsFunc(namedPaths(slices.Concat(cmd.Argv, cmd.Env)), c.needsMountsToCreate)
 }
 
-// namedPaths returns the absolute paths in arguments, scripts and variables. The search paths of variables do not count.
+// namedPaths returns the absolute paths in arguments, scripts and variables. The search paths of
+// variables do not count.
 func namedPaths(texts []string) (paths []string) {
 	for _, text := range texts {
 		for _, word := range wordsOf(text) {
@@ -55,7 +60,8 @@ func wordsOf(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\n'\"`;&|<>()=,", r) })
 }
 
-// needsMountsToCreate reports whether a path is missing, and a command can create it only with mounts.
+// needsMountsToCreate reports whether a path is missing, and a command can create it only with
+// mounts.
 func (c *Commands) needsMountsToCreate(path string) bool {
 	if _, err := os.Lstat(path); err == nil {
 		return false

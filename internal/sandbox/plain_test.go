@@ -20,13 +20,15 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// plainVariable names one of the plainSystems. The test binary then runs its tests there, without the sandbox.
+// plainVariable names one of the plainSystems. The test binary then runs its tests there, without
+// the sandbox.
 const plainVariable = "SANDBOX_TEST_PLAIN"
 
 // plain makes the programs and commands of all tests run without the sandbox.
 var plain = os.Getenv(plainVariable) != ""
 
-// plainSystems has the system calls that each imitated system refuses. All of them also lack Landlock and seccomp.
+// plainSystems has the system calls that each imitated system refuses. All of them also lack
+// Landlock and seccomp.
 var plainSystems = map[string][]uint32{
 	"old kernel":   {unix.SYS_PIDFD_OPEN, unix.SYS_PIDFD_SEND_SIGNAL, unix.SYS_CLOSE_RANGE, unix.SYS_CLONE3, unix.SYS_UNSHARE},
 	"no subreaper": {unix.SYS_PRCTL},
@@ -71,7 +73,8 @@ func repeatOn(t *testing.T, system string, tests ...string) {
 	}
 }
 
-// TestOldKernelWithoutTheSandbox repeats the tests of limits and ends without the calls that Linux 4.18 lacks.
+// TestOldKernelWithoutTheSandbox repeats the tests of limits and ends without the calls that Linux
+// 4.18 lacks.
 func TestOldKernelWithoutTheSandbox(t *testing.T) {
 	tier.Nightly(t)
 	tier.NoRace(t, "it ends a process without memory by itself")

@@ -53,8 +53,9 @@ type Process struct {
 	exit     Exit // valid after done
 }
 
-// StartProgram starts a program with a low priority. The kernel kills it when this process ends. The caller
-// can close its copies of the files afterwards. An executable that cannot run causes a *StartError.
+// StartProgram starts a program with a low priority. The kernel kills it when this process ends.
+// The caller can close its copies of the files afterwards. An executable that cannot run causes a
+// *StartError.
 func StartProgram(spec Program) (*Process, error) {
 	rules := confine.ProgramRules{Executable: spec.Path, Read: slices.Clone(spec.Read), Write: slices.Clone(spec.Folders), MaxLandlock: maxLandlock}
 	for g, dir := range spec.Grants {
@@ -100,7 +101,8 @@ func StartProgram(spec Program) (*Process, error) {
 	return p, nil
 }
 
-// live starts the launcher, and reaps it or the program. The kernel kills the process when this thread ends.
+// live starts the launcher, and reaps it or the program. The kernel kills the process when this
+// thread ends.
 func (p *Process) live(started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -148,7 +150,8 @@ func (p *Process) end(exit Exit) {
 	p.ended, p.exit = true, exit
 }
 
-// awaitKill lets a process count as ended if it survives SIGKILL. Such a process waits in the kernel, and never runs its code again.
+// awaitKill lets a process count as ended if it survives SIGKILL. Such a process waits in the
+// kernel, and never runs its code again.
 func (p *Process) awaitKill(patience time.Duration) {
 	select {
 	case <-p.done:
@@ -205,7 +208,8 @@ func (p *Process) startBroker(l *link) error {
 	if listener < 0 {
 		return errors.New("the worker has too many open files: raise ulimit -n")
 	}
-	// Only the launcher may execute a file. A program that did so in a second thread would outlive the worker.
+	// Only the launcher may execute a file. A program that did so in a second thread would outlive
+	// the worker.
 	mayExecute := func(thread int) bool { return thread == p.Pid() && l.connected() && p.setFirstLimits() == nil }
 	go confine.Broker{MayStartThread: p.mayStartThread, MayExecute: mayExecute,
 		MayChange: func(path string) bool { return withinAny(path, p.writable) }}.Serve(listener)
@@ -237,7 +241,8 @@ func setLimits(pid int, limits []launcher.Limit) error {
 	return nil
 }
 
-// setFirstLimits applies the limits when the launcher needs no more memory. The filter keeps the program from raising them.
+// setFirstLimits applies the limits when the launcher needs no more memory. The filter keeps the
+// program from raising them.
 func (p *Process) setFirstLimits() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -295,7 +300,8 @@ func (p *Process) watch(isOneOfMany bool) {
 // Pid returns the ID of the process.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// HasGrants reports whether the paths of its grants still lead to the folders that the process can reach.
+// HasGrants reports whether the paths of its grants still lead to the folders that the process can
+// reach.
 func (p *Process) HasGrants() bool {
 	for dir, then := range p.granted {
 		if now, err := os.Stat(dir); err != nil || !os.SameFile(then, now) {
@@ -305,10 +311,12 @@ func (p *Process) HasGrants() bool {
 	return true
 }
 
-// Reader returns the reader with which the sandbox measures the process. It closes at the end of the process.
+// Reader returns the reader with which the sandbox measures the process. It closes at the end of
+// the process.
 func (p *Process) Reader() *procfs.Reader { return p.reader }
 
-// Usage measures the process, and kills it if it exceeds Limits.Memory. After its end, the result is that of Wait.
+// Usage measures the process, and kills it if it exceeds Limits.Memory. After its end, the result
+// is that of Wait.
 func (p *Process) Usage() Usage {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -330,8 +338,8 @@ func (p *Process) Usage() Usage {
 	return u
 }
 
-// HiddenBytes returns the size of the deleted files in its own folders that the process keeps. A file that it has
-// mapped and closed counts with Program.FileBytes.
+// HiddenBytes returns the size of the deleted files in its own folders that the process keeps. A
+// file that it has mapped and closed counts with Program.FileBytes.
 func (p *Process) HiddenBytes() int64 {
 	deleted := deletedFiles{}
 	deleted.addOpen(p.Pid(), p.folders)
@@ -339,7 +347,8 @@ func (p *Process) HiddenBytes() int64 {
 	return deleted.total()
 }
 
-// Caught returns the StopRequests for which the process has a handler, or had one at a measurement or at its end.
+// Caught returns the StopRequests for which the process has a handler, or had one at a measurement
+// or at its end.
 func (p *Process) Caught() Signals {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -347,14 +356,16 @@ func (p *Process) Caught() Signals {
 	return p.caught & StopRequests
 }
 
-// CaughtEarlier is like Caught, but has only the handlers that earlier looks at the process have seen.
+// CaughtEarlier is like Caught, but has only the handlers that earlier looks at the process have
+// seen.
 func (p *Process) CaughtEarlier() Signals {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.caught & StopRequests
 }
 
-// ForgetCaught makes Caught skip the handlers that a living process has removed, such as those with which Go starts.
+// ForgetCaught makes Caught skip the handlers that a living process has removed, such as those with
+// which Go starts.
 func (p *Process) ForgetCaught() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

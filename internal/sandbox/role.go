@@ -12,8 +12,8 @@ import (
 	"farm/internal/sandbox/role"
 )
 
-// The roles in which the sandbox starts this binary. Each is also the name of its process. The names lack
-// the word farm, so that whoever kills farm by its name leaves those that clean up.
+// The roles in which the sandbox starts this binary. Each is also the name of its process. The
+// names lack the word farm, so that whoever kills farm by its name leaves those that clean up.
 const (
 	guardRole      = "task-guard"
 	supervisorRole = "task-supervisor"
@@ -77,7 +77,8 @@ func (e systemError) Error() string { return e.text }
 
 func (e systemError) Unwrap() error { return e.cause }
 
-// awaitReady sends its first message to a process in a role, and returns the error with which it answers.
+// awaitReady sends its first message to a process in a role, and returns the error with which it
+// answers.
 func (l *link) awaitReady(name string, first any) error {
 	_ = l.file.SetDeadline(time.Now().Add(startTimeout))
 	defer func() { _ = l.file.SetDeadline(time.Time{}) }()

@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// session is the family for systems without a subreaper. It has the processes in the session of the guard, and their
-// descendants. So it loses a process that has started a session of its own, once the parent of that has ended.
+// session is the family for systems without a subreaper. It has the processes in the session of the
+// guard, and their descendants. So it loses a process that has started a session of its own, once
+// the parent of that has ended.
 //
 // It needs only the calls of POSIX and the program ps.
 type session struct{ id int }
@@ -60,7 +61,8 @@ func (f session) terminate() {
 // warn implements family. ps does not show the handlers on all systems.
 func (session) warn(syscall.Signal, Audience) bool { return false }
 
-// killAll implements family. It also kills the process groups, in which no fork can overtake the signal.
+// killAll implements family. It also kills the process groups, in which no fork can overtake the
+// signal.
 func (f session) killAll(int) {
 	processes, _ := f.processes() // the next round tries again
 	for _, p := range processes {
@@ -90,7 +92,8 @@ func (f session) awaitEmpty(count counter) {
 	}
 }
 
-// sample implements family. The memory is the sum of the resident sizes, and deleted files are unknown.
+// sample implements family. The memory is the sum of the resident sizes, and deleted files are
+// unknown.
 func (f session) sample([]string, int64) sample {
 	processes, _ := f.processes() // the next sample tries again
 	s := sample{processes: len(processes)}

@@ -9,9 +9,11 @@ import (
 type Signals uint64
 
 const (
-	// StopRequests are the signals that ask a process to end. Cells ignore them, and so do programs without a handler of their own.
+	// StopRequests are the signals that ask a process to end. Cells ignore them, and so do programs
+	// without a handler of their own.
 	StopRequests Signals = 1<<(syscall.SIGHUP-1) | 1<<(syscall.SIGINT-1) | 1<<(syscall.SIGTERM-1)
-	// EndingSignals are those with which shutdowns and batch systems end processes, or announce that.
+	// EndingSignals are those with which shutdowns and batch systems end processes, or announce
+	// that.
 	EndingSignals = StopRequests | 1<<(syscall.SIGKILL-1) | 1<<(syscall.SIGQUIT-1) | 1<<(syscall.SIGUSR1-1) | 1<<(syscall.SIGUSR2-1) | 1<<(syscall.SIGXCPU-1)
 )
 
@@ -29,8 +31,9 @@ func (set Signals) All() iter.Seq[syscall.Signal] {
 	}
 }
 
-// expects reports whether a process with this set of handlers is prepared for a signal. A bash with a trap for EXIT catches
-// each deadly signal, but only to clean up before it dies. It catches SIGVTALRM, and unlike the runtime of Go not SIGURG.
+// expects reports whether a process with this set of handlers is prepared for a signal. A bash with
+// a trap for EXIT catches each deadly signal, but only to clean up before it dies. It catches
+// SIGVTALRM, and unlike the runtime of Go not SIGURG.
 func (set Signals) expects(s syscall.Signal) bool {
 	onlyCleansUp := set.Has(syscall.SIGVTALRM) && !set.Has(syscall.SIGURG)
 	return set.Has(s) && !onlyCleansUp

@@ -12,8 +12,9 @@ import (
 	"syscall"
 )
 
-// ssh, and with it scp, rsync and git, refuses an included file of settings unless that belongs to root or to the user. In a user
-// namespace, root's files belong to nobody. So commands there see copies of these files, which belong to the user.
+// ssh, and with it scp, rsync and git, refuses an included file of settings unless that belongs to
+// root or to the user. In a user namespace, root's files belong to nobody. So commands there see
+// copies of these files, which belong to the user.
 
 const (
 	systemSSHFolder = "/etc/ssh"
@@ -38,7 +39,8 @@ type settingsSearch struct {
 	found   []settingsFile // the files of owner that ssh would check and accept
 }
 
-// rootsSSHSettings returns the files of root whose owner ssh checks: with the usual settings, and with those of an option -F in the command.
+// rootsSSHSettings returns the files of root whose owner ssh checks: with the usual settings, and
+// with those of an option -F in the command.
 func (c *Commands) rootsSSHSettings(cmd Command) []settingsFile {
 	s := settingsSearch{home: os.Getenv("HOME"), isShown: func(path string) bool { return c.Hides(path) == "" }}
 	userFolder := filepath.Join(s.home, ".ssh")
@@ -79,7 +81,8 @@ func (s *settingsSearch) absolute(path, folder string) string {
 	return filepath.Join(folder, path)
 }
 
-// follow examines a file and those that it includes, whose relative paths begin at folder. isChecked reports whether ssh checks its owner.
+// follow examines a file and those that it includes, whose relative paths begin at folder.
+// isChecked reports whether ssh checks its owner.
 func (s *settingsSearch) follow(path, folder string, isChecked bool) {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxSettingsBytes || len(s.seen) == maxSettingsFiles {

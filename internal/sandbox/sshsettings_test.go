@@ -33,7 +33,8 @@ func TestSettingsSearchFollowsIncludes(t *testing.T) {
 	}
 }
 
-// The command must see an included file of root as one of root or of its own user, which is the rule of ssh.
+// The command must see an included file of root as one of root or of its own user, which is the
+// rule of ssh.
 func TestIncludedSettingsOfRootHaveAGoodOwner(t *testing.T) {
 	const included = "/etc/passwd"
 	if info, err := os.Stat(included); err != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {

@@ -73,7 +73,8 @@ const (
 
 var limitErrors = [...]error{memoryLimit: ErrMemory, processLimit: ErrProcesses, killLimit: ErrSurvivor}
 
-// keepStarter is the time for which an idle supervisor keeps its starter, whose rules keep deleted files on the disk.
+// keepStarter is the time for which an idle supervisor keeps its starter, whose rules keep deleted
+// files on the disk.
 const keepStarter = time.Second
 
 // starter starts the commands of a supervisor.
@@ -283,7 +284,8 @@ type remainder struct {
 	worked  bool          // in the last period
 }
 
-// group describes the process group of a command, which has the background jobs of a script. A daemon leaves it.
+// group describes the process group of a command, which has the background jobs of a script. A
+// daemon leaves it.
 type group struct {
 	written int64 // bytes that its present members have written
 	pauses  bool  // a member waits for its sleep, and then goes on
@@ -304,7 +306,8 @@ func groupOf(leader int) (g group) {
 	return g
 }
 
-// extend returns the end of a further period for processes that have computed, written or paused in the last one, and otherwise nil.
+// extend returns the end of a further period for processes that have computed, written or paused in
+// the last one, and otherwise nil.
 func (m *remainder) extend(cpu time.Duration, g group) <-chan time.Time {
 	const workShare = 20 // a server that only polls uses less than this part of the time
 	left := m.Most - time.Since(m.since)
@@ -316,8 +319,8 @@ func (m *remainder) extend(cpu time.Duration, g group) <-chan time.Time {
 	return time.After(min(m.Idle, left))
 }
 
-// beyondOwnPeak returns the peak memory that the kernel reports for a child. A child inherits the peak of this process,
-// so the result is 0 unless the child has exceeded it.
+// beyondOwnPeak returns the peak memory that the kernel reports for a child. A child inherits the
+// peak of this process, so the result is 0 unless the child has exceeded it.
 func (s *supervisor) beyondOwnPeak(peak int64) int64 {
 	const margin = 1 << 20 // the kernel counts pages only approximately
 	if peak > s.ownPeak+margin {
@@ -433,8 +436,9 @@ func (r *running) candidates() (paths []string) {
 	return paths
 }
 
-// emptyLater returns a function that frees the disk of the folders of a dead worker. It leaves alone any folders that a new
-// worker has created under the same names. That worker also removes what remains.
+// emptyLater returns a function that frees the disk of the folders of a dead worker. It leaves
+// alone any folders that a new worker has created under the same names. That worker also removes
+// what remains.
 func emptyLater(folders []string) func() {
 	var roots []*os.Root
 	for _, folder := range folders {

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A killed process stays until its tracer has seen its end. So a tracer stands in for a file server that hangs.
+// A killed process stays until its tracer has seen its end. So a tracer stands in for a file server
+// that hangs.
 func TestSurvivorInTheSandbox(t *testing.T) {
 	killTimeout = time.Millisecond
 	defer func() { killTimeout = KillTimeout }()
@@ -50,7 +51,8 @@ func TestProgramThatSurvivesSIGKILL(t *testing.T) {
 	out := newOutput(t)
 	p := start(t, newMachine(t).program(out, "wait"))
 	out.pid(t)
-	// This process is the parent, and would see the end of a traced first thread. So it traces another thread.
+	// This process is the parent, and would see the end of a traced first thread. So it traces
+	// another thread.
 	thread := 0
 	for _, entry := range must(os.ReadDir("/proc/" + strconv.Itoa(p.Pid()) + "/task")) {
 		if id := must(strconv.Atoi(entry.Name())); id != p.Pid() {

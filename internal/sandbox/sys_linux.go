@@ -28,7 +28,8 @@ func socketPair() ([2]int, error) {
 	return unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 }
 
-// childAttr returns the attributes of a child that gets a signal when the thread ends that has started it.
+// childAttr returns the attributes of a child that gets a signal when the thread ends that has
+// started it.
 func childAttr(s syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: s} }
 
 // notifyOrphaned makes the channel of a supervisor receive guardEnded.

@@ -12,12 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file has the functions of sys_linux.go with the calls of POSIX. The build tag "portable" selects it on Linux too.
+// This file has the functions of sys_linux.go with the calls of POSIX. The build tag "portable"
+// selects it on Linux too.
 
 // self is the file of this binary.
 var self, _ = os.Executable() // after an error, no process starts
 
-// Flags for the socket of a link. Go ignores SIGPIPE, and the receiver keeps descriptors from its children.
+// Flags for the socket of a link. Go ignores SIGPIPE, and the receiver keeps descriptors from its
+// children.
 const (
 	hangUpEvent  = unix.POLLHUP
 	sendFlags    = 0

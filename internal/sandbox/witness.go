@@ -13,9 +13,10 @@ import (
 	"farm/internal/sandbox/procfs"
 )
 
-// Witness is a child of this process that does nothing, and dies of the first of the EndingSignals that it gets. It has
-// its own session and is no relative of a task, so it gets only the signals that go to all processes of the worker.
-// It needs no confinement. Its methods are safe for concurrent use.
+// Witness is a child of this process that does nothing, and dies of the first of the EndingSignals
+// that it gets. It has its own session and is no relative of a task, so it gets only the signals
+// that go to all processes of the worker. It needs no confinement. Its methods are safe for
+// concurrent use.
 type Witness struct {
 	cmd       *exec.Cmd
 	proc      *procfs.Reader
@@ -25,7 +26,8 @@ type Witness struct {
 	continued atomic.Pointer[time.Time]
 }
 
-// signalledCode plus the number of a signal is the exit code of a witness on a system where it must catch the signal.
+// signalledCode plus the number of a signal is the exit code of a witness on a system where it must
+// catch the signal.
 const signalledCode = 128
 
 // StartWitness starts a witness. It ends with this process at the latest.
@@ -96,8 +98,8 @@ func (w *Witness) reap(l *link) {
 // Pid returns the ID of the process.
 func (w *Witness) Pid() int { return w.cmd.Process.Pid }
 
-// Signalled reports whether the witness has been sent a signal. Linux shows that from the moment of sending, so
-// the answer there does not depend on when the witness runs.
+// Signalled reports whether the witness has been sent a signal. Linux shows that from the moment of
+// sending, so the answer there does not depend on when the witness runs.
 func (w *Witness) Signalled() bool {
 	pending := Signals(w.proc.Status().Pending)
 	select {
@@ -122,7 +124,8 @@ func (w *Witness) Signal() syscall.Signal {
 	}
 }
 
-// Continued returns the time of the last SIGCONT to this process in the life of the witness, or the zero time.
+// Continued returns the time of the last SIGCONT to this process in the life of the witness, or the
+// zero time.
 func (w *Witness) Continued() time.Time {
 	if at := w.continued.Load(); at != nil {
 		return *at

@@ -16,8 +16,9 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// CheckedVariable lists the kinds, as in "programs,commands", that the parent of this process has just checked.
-// Check starts no processes for them. If the list is wrong, their tasks fail to start; none runs unconfined.
+// CheckedVariable lists the kinds, as in "programs,commands", that the parent of this process has
+// just checked. Check starts no processes for them. If the list is wrong, their tasks fail to
+// start; none runs unconfined.
 const CheckedVariable = "FARM_SANDBOX_CHECKED"
 
 // Check returns an error that names what this system lacks for a kind of work, or nil.
@@ -44,8 +45,9 @@ var (
 	checkPlainPrograms = sync.OnceValue(func() error { return tryLauncher(true) })
 )
 
-// Missing returns the reason why this system has no sandbox for one of the kinds, or nil. A check that fails for lack of
-// time, memory, processes or descriptors proves nothing, so it is no such reason.
+// Missing returns the reason why this system has no sandbox for one of the kinds, or nil. A check
+// that fails for lack of time, memory, processes or descriptors proves nothing, so it is no such
+// reason.
 func Missing(names []kinds.Name) error {
 	shortages := []error{os.ErrDeadlineExceeded, unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE}
 	for _, kind := range names {
@@ -58,12 +60,12 @@ func Missing(names []kinds.Name) error {
 	return nil
 }
 
-// DefaultWorkDir is on a disk. It is also outside /tmp and the home folder, because commands cannot create entries in
-// the folders above their own.
+// DefaultWorkDir is on a disk. It is also outside /tmp and the home folder, because commands cannot
+// create entries in the folders above their own.
 const DefaultWorkDir = "/var/tmp"
 
-// WorkRoot returns the real path of the folder in which all workers of this user keep the files of tasks. If dir is
-// empty, that is in DefaultWorkDir, or else in the temporary folder.
+// WorkRoot returns the real path of the folder in which all workers of this user keep the files of
+// tasks. If dir is empty, that is in DefaultWorkDir, or else in the temporary folder.
 func WorkRoot(dir string) string {
 	if dir == "" {
 		dir = DefaultWorkDir

@@ -9,16 +9,17 @@ import (
 
 // This file saves the encoding of large slices of numbers that a task sends again and again.
 //
-// The encoding of a slice of bytes or floats is a header and then its memory. The header depends only on the type
-// and the length. So a comparison with the last encoding decides exactly whether a slice is part of a
-// broadcast, and otherwise one copy makes the new encoding.
+// The encoding of a slice of bytes or floats is a header and then its memory. The header depends
+// only on the type and the length. So a comparison with the last encoding decides exactly whether a
+// slice is part of a broadcast, and otherwise one copy makes the new encoding.
 
 // minBytes is the size from which a slice is worth this package.
 const minBytes = 1 << 10
 
 var isLittleEndian = binary.NativeEndian.Uint16([]byte{1, 0}) == 1
 
-// NumbersMemory returns the memory of a large slice whose encoding ends with that memory. It returns nil for any other value.
+// NumbersMemory returns the memory of a large slice whose encoding ends with that memory. It
+// returns nil for any other value.
 func NumbersMemory(v any) (memory []byte) {
 	switch list := v.(type) {
 	case []byte:

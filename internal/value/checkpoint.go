@@ -8,11 +8,12 @@ import (
 
 // This file encodes the values that handlers and cells save as checkpoints.
 //
-// It uses the encoding of namespaces instead of JSON, because an attempt must continue with exactly the
-// value that was saved: with private fields, NaN, large integers in interfaces and shared pointers. It
-// refuses a value that it could not restore, and a variable of another type.
+// It uses the encoding of namespaces instead of JSON, because an attempt must continue with exactly
+// the value that was saved: with private fields, NaN, large integers in interfaces and shared
+// pointers. It refuses a value that it could not restore, and a variable of another type.
 
-// MaxCheckpointBytes is the greatest size of an encoded checkpoint. It equals scheduler.MaxCheckpointBytes.
+// MaxCheckpointBytes is the greatest size of an encoded checkpoint. It equals
+// scheduler.MaxCheckpointBytes.
 const MaxCheckpointBytes = 1 << 20
 
 // ErrCheckpointTooLarge is the error for a value above MaxCheckpointBytes.
@@ -46,8 +47,8 @@ func CheckCheckpointTarget(v any) error {
 	return nil
 }
 
-// DecodeCheckpoint replaces the variable to which v points. After an error the variable is unchanged. v must have
-// passed CheckCheckpointTarget.
+// DecodeCheckpoint replaces the variable to which v points. After an error the variable is
+// unchanged. v must have passed CheckCheckpointTarget.
 func DecodeCheckpoint(data []byte, v any) error {
 	at := reflect.ValueOf(v)
 	if err := Decode(data, root(at), CodecLimits{MaxBytes: MaxCheckpointBytes}); err != nil {

@@ -41,13 +41,15 @@ type (
 	UnserializableError = codec.UnserializableError
 	// CorruptError is returned for bytes that are damaged, or have other types than requested.
 	CorruptError = codec.CorruptError
-	// ChangedError is returned if a type has changed since its value was encoded, other than by new fields.
+	// ChangedError is returned if a type has changed since its value was encoded, other than by new
+	// fields.
 	ChangedError = codec.ChangedError
 	// LimitError is returned for a value that exceeds a limit.
 	LimitError = codec.LimitError
 	// JSONError is returned for JSON that does not fit a type.
 	JSONError = codec.JSONError
-	// CycleError is returned for a value that has no JSON, because it contains itself or is nested too deeply.
+	// CycleError is returned for a value that has no JSON, because it contains itself or is nested
+	// too deeply.
 	CycleError = codec.CycleError
 	// MethodError is returned if the JSON of a value needs a method that only an engine can call.
 	MethodError = codec.MethodError
@@ -68,18 +70,19 @@ const RemedyUnlock = codec.RemedyUnlock
 // Encode encodes variables with a Codec that has no engine.
 func Encode(roots []Root, lim CodecLimits) ([]Unit, error) { return codec.Encode(roots, lim) }
 
-// EncodeInPlace returns the unit of a slice in two parts, of which the second is the slice's own memory. Both are nil unless
-// the elements are stored as they are in memory.
+// EncodeInPlace returns the unit of a slice in two parts, of which the second is the slice's own
+// memory. Both are nil unless the elements are stored as they are in memory.
 func EncodeInPlace(v reflect.Value) (beginning, elements []byte) { return codec.EncodeInPlace(v) }
 
 // Decode decodes a unit with a Codec that has no engine.
 func Decode(data []byte, roots []Root, lim CodecLimits) error { return codec.Decode(data, roots, lim) }
 
-// Check returns a *CorruptError unless Decode accepts a unit that a client has made. next returns its pieces in order.
+// Check returns a *CorruptError unless Decode accepts a unit that a client has made. next returns
+// its pieces in order.
 func Check(size int, next func() ([]byte, error)) error { return codec.Check(size, next) }
 
-// HasOnlyData reports whether the types of a unit exclude interfaces, functions and channels. Check accepts such a
-// unit also if an engine has made it.
+// HasOnlyData reports whether the types of a unit exclude interfaces, functions and channels. Check
+// accepts such a unit also if an engine has made it.
 func HasOnlyData(unit []byte) bool { return codec.HasOnlyData(unit) }
 
 // Types returns the beginning of a unit that describes its types. It serves as a sample of them.
@@ -96,10 +99,12 @@ func TypeString(data []byte, index int) (s string, err error) { return codec.Typ
 // DeclaredTypes returns the types of the namespace that a unit mentions.
 func DeclaredTypes(data []byte) (names []string, err error) { return codec.DeclaredTypes(data) }
 
-// ChangedLength returns an error if an array in the type t has another length than in an encoded value.
+// ChangedLength returns an error if an array in the type t has another length than in an encoded
+// value.
 func ChangedLength(data []byte, t types.Type) *ChangedError { return codec.ChangedLength(data, t) }
 
-// HeldTypes returns the types of the values in the interfaces of a unit, except for those that need an engine.
+// HeldTypes returns the types of the values in the interfaces of a unit, except for those that need
+// an engine.
 func HeldTypes(data []byte) ([]reflect.Type, error) { return codec.HeldTypes(data) }
 
 // FindsType reports whether Decode finds a named type of the standard library without an engine.
@@ -108,7 +113,8 @@ func FindsType(pkg, name string) bool { return codec.FindsType(pkg, name) }
 // UnstorableReason returns the reason why a variable of a type can only hold nil, or "".
 func UnstorableReason(t types.Type) string { return codec.UnstorableReason(t) }
 
-// CheckGoVersion returns an error if this version of Go has changed a standard type whose private fields are stored.
+// CheckGoVersion returns an error if this version of Go has changed a standard type whose private
+// fields are stored.
 func CheckGoVersion() error { return codec.CheckGoVersion() }
 
 // ClearCache frees the cached descriptions of types.
@@ -117,5 +123,6 @@ func ClearCache() { codec.ClearCache() }
 // IsStandIn reports whether yaegi uses a struct type to represent an interface.
 func IsStandIn(rt reflect.Type) bool { return codec.IsStandIn(rt) }
 
-// IsWrapper reports whether yaegi uses a type to give its values the methods of a standard interface.
+// IsWrapper reports whether yaegi uses a type to give its values the methods of a standard
+// interface.
 func IsWrapper(rt reflect.Type) bool { return codec.IsWrapper(rt) }

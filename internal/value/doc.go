@@ -1,5 +1,5 @@
-// Package value stores the variables of a namespace as canonical, self-describing bytes, and converts these bytes to and
-// from JSON and other Go types. It is not meant for users.
+// Package value stores the variables of a namespace as canonical, self-describing bytes, and
+// converts these bytes to and from JSON and other Go types. It is not meant for users.
 //
 // Four internal packages do the work, and their documentation has the rules:
 //

@@ -22,8 +22,8 @@ type (
 // InGoForm is the mark of a type that a namespace holds without its JSON methods.
 const InGoForm = gotypes.InGoForm
 
-// Mode selects the rules by which a Go value travels to another type. The numbers are part of farm's API.
-// The type is no alias, because its methods take the ReadOptions of this package.
+// Mode selects the rules by which a Go value travels to another type. The numbers are part of
+// farm's API. The type is no alias, because its methods take the ReadOptions of this package.
 type Mode gotypes.Mode
 
 // The modes. [gotypes.Mode] has their rules.
@@ -47,12 +47,14 @@ func (m Mode) Decode(c Codec, unit []byte, index int, to Root) error {
 	return gotypes.Mode(m).Decode(c, unit, index, to)
 }
 
-// DecodeAndWarn is Decode for a client. It calls warn, which can be nil, if the conversion may surprise its user.
+// DecodeAndWarn is Decode for a client. It calls warn, which can be nil, if the conversion may
+// surprise its user.
 func (m Mode) DecodeAndWarn(c Codec, unit []byte, index int, to Root, warn func(message string)) (err error) {
 	return gotypes.Mode(m).DecodeAndWarn(c, unit, index, to, warn)
 }
 
-// Elements lets a caller decode a slice into memory of its choice. The function is nil if the root needs ToGo or Decode.
+// Elements lets a caller decode a slice into memory of its choice. The function is nil if the root
+// needs ToGo or Decode.
 func (m Mode) Elements(unit []byte, index int, slice reflect.Type, opt MarshalOptions) (n int, fill func(reflect.Value) error) {
 	return gotypes.Mode(m).Elements(unit, index, slice, opt)
 }
@@ -62,17 +64,20 @@ func (m Mode) Convert(sample, unit []byte, opt ReadOptions) ([]byte, error) {
 	return gotypes.Mode(m).Convert(sample, unit, valuejson.ReadOptions(opt))
 }
 
-// ConvertKnownFields is Convert that ignores the fields for which the type has no place, and names the first of them.
+// ConvertKnownFields is Convert that ignores the fields for which the type has no place, and names
+// the first of them.
 func (m Mode) ConvertKnownFields(sample, unit []byte, opt ReadOptions) (data []byte, ignored []string, err error) {
 	return gotypes.Mode(m).ConvertKnownFields(sample, unit, valuejson.ReadOptions(opt))
 }
 
-// Declare declares the types of a unit's first root in a scope, and returns the value with these types.
+// Declare declares the types of a unit's first root in a scope, and returns the value with these
+// types.
 func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, err error) {
 	return gotypes.Mode(m).Declare(unit, scope)
 }
 
-// DeclareTypes is Declare for the beginning of a unit. It returns the static header of the converted value.
+// DeclareTypes is Declare for the beginning of a unit. It returns the static header of the
+// converted value.
 func DeclareTypes(unit []byte, scope TypeScope) (header []byte, typ string, err error) {
 	return gotypes.DeclareTypes(unit, scope)
 }
@@ -82,7 +87,8 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 	return gotypes.Mode(m).Infer(unit)
 }
 
-// Widen converts a struct that no longer fits the map type which Infer has chosen. It returns no data for other values.
+// Widen converts a struct that no longer fits the map type which Infer has chosen. It returns no
+// data for other values.
 func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, err error) {
 	return gotypes.Mode(m).Widen(typ, unit)
 }
@@ -93,41 +99,50 @@ func InferUnit(unit []byte) (data []byte, typ string, err error) { return gotype
 // FromGo is Encode of the mode Argument.
 func FromGo(v any) (data []byte, err error) { return gotypes.FromGo(v) }
 
-// ToGo sets the variable that v points to from a root. It follows json.Unmarshal, and also sets all that JSON lacks.
+// ToGo sets the variable that v points to from a root. It follows json.Unmarshal, and also sets all
+// that JSON lacks.
 func ToGo(data []byte, index int, v any, opt MarshalOptions) error {
 	return gotypes.ToGo(data, index, v, opt)
 }
 
-// Numbers returns a root as a Go value whose types have no names, or a *MismatchError if it has more than numbers in lists.
+// Numbers returns a root as a Go value whose types have no names, or a *MismatchError if it has
+// more than numbers in lists.
 func Numbers(unit []byte, index int) (reflect.Value, error) { return gotypes.Numbers(unit, index) }
 
 // IsVersionOf reports whether the type of a unit is another version of the type of the sample.
 func IsVersionOf(sample, unit []byte) (is bool) { return gotypes.IsVersionOf(sample, unit) }
 
-// IsZero reports whether a root of a unit has the zero value. It reports false for an incomplete unit.
+// IsZero reports whether a root of a unit has the zero value. It reports false for an incomplete
+// unit.
 func IsZero(unit []byte, root int) bool { return gotypes.IsZero(unit, root) }
 
 // Caches has the values that Receiver.TakeCaches has removed.
 type Caches = gotypes.Caches
 
-// HasStructure reports whether a variable has the structure of a unit's only root, perhaps with further fields.
+// HasStructure reports whether a variable has the structure of a unit's only root, perhaps with
+// further fields.
 func HasStructure(unit []byte, v Root) (has bool) { return gotypes.HasStructure(unit, v) }
 
-// SharesUnexported reports whether the root of a unit and a variable have an unexported field at the same place.
+// SharesUnexported reports whether the root of a unit and a variable have an unexported field at
+// the same place.
 func SharesUnexported(unit []byte, v Root) (shares bool) { return gotypes.SharesUnexported(unit, v) }
 
-// ReadsJSON reports whether encoding/json would call a method outside the standard library for a value.
+// ReadsJSON reports whether encoding/json would call a method outside the standard library for a
+// value.
 func ReadsJSON(v any) bool { return gotypes.ReadsJSON(v) }
 
-// CheckJSON returns a *MismatchError if the JSON of a root would lack an unexported field, or would change a text.
+// CheckJSON returns a *MismatchError if the JSON of a root would lack an unexported field, or would
+// change a text.
 func CheckJSON(unit []byte, index int) (err error) { return gotypes.CheckJSON(unit, index) }
 
-// ForeignJSON returns a warning if the JSON of a root differs from what the methods of its types would write, or "".
+// ForeignJSON returns a warning if the JSON of a root differs from what the methods of its types
+// would write, or "".
 func ForeignJSON(unit []byte, index int, methods func(name, method string) bool) string {
 	return gotypes.ForeignJSON(unit, index, methods)
 }
 
-// CheckShown returns a warning if the JSON of a root lacks data, and a *MismatchError if it has only {} for that data.
+// CheckShown returns a warning if the JSON of a root lacks data, and a *MismatchError if it has
+// only {} for that data.
 func CheckShown(unit []byte, index int, j []byte, opt MarshalOptions) (warning string, err error) {
 	return gotypes.CheckShown(unit, index, j, opt)
 }
@@ -137,15 +152,18 @@ func CompleteJSON(unit, j []byte, opt MarshalOptions) []byte {
 	return gotypes.CompleteJSON(unit, j, opt)
 }
 
-// MayHaveGaps reports whether JSON can lack a part of a unit. It needs only the beginning of the unit.
+// MayHaveGaps reports whether JSON can lack a part of a unit. It needs only the beginning of the
+// unit.
 func MayHaveGaps(unit []byte) bool { return gotypes.MayHaveGaps(unit) }
 
-// NewReceiver returns a zero struct of the given type, or an *UnserializableError for a field that no namespace can keep.
+// NewReceiver returns a zero struct of the given type, or an *UnserializableError for a field that
+// no namespace can keep.
 func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, lim CodecLimits) (*Receiver, error) {
 	return gotypes.NewReceiver(rt, others, importable, lim)
 }
 
-// DescribeParameters adds the types of parameters to a description, and returns them by their Go types.
+// DescribeParameters adds the types of parameters to a description, and returns them by their Go
+// types.
 func DescribeParameters(to *schema.Description, list []reflect.Type) map[reflect.Type]schema.Ref {
 	return gotypes.DescribeParameters(to, list)
 }

@@ -6,10 +6,12 @@ import (
 	"sync"
 )
 
-// This file finds data that an argument or a result of a method leaves behind, because its field has the tag `farm:"-"`.
-// Clients and programs warn of it, since the author may have meant the tag only for the stored state.
+// This file finds data that an argument or a result of a method leaves behind, because its field
+// has the tag `farm:"-"`. Clients and programs warn of it, since the author may have meant the tag
+// only for the stored state.
 
-// UnsentWarning returns a text that names a tagged field which is not zero, or "". what describes the value, as in "an argument".
+// UnsentWarning returns a text that names a tagged field which is not zero, or "". what describes
+// the value, as in "an argument".
 func UnsentWarning(what string, v reflect.Value) string {
 	s := search{seen: map[reference]bool{}}
 	s.push(v)
@@ -77,7 +79,8 @@ func (s *search) isNew(v reflect.Value, length int) bool {
 
 func isTagged(f reflect.StructField) bool { return f.Tag.Get("farm") == "-" }
 
-// isData reports whether a type is more than a lock, a function, a channel or the mark of a removed field.
+// isData reports whether a type is more than a lock, a function, a channel or the mark of a removed
+// field.
 func isData(t reflect.Type) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -88,7 +91,8 @@ func isData(t reflect.Type) bool {
 // suspects has the results of isSuspect by their types.
 var suspects sync.Map
 
-// isSuspect reports whether the values of a type can have tagged data. It saves most values the search.
+// isSuspect reports whether the values of a type can have tagged data. It saves most values the
+// search.
 func isSuspect(t reflect.Type) bool {
 	is, known := suspects.Load(t)
 	if !known {
@@ -125,7 +129,8 @@ func hasTaggedData(t reflect.Type, seen map[reflect.Type]bool) (has bool) {
 	return has
 }
 
-// storesItself reports whether a struct asks for its method MarshalBinary, which then decides what travels.
+// storesItself reports whether a struct asks for its method MarshalBinary, which then decides what
+// travels.
 func storesItself(t reflect.Type) bool {
 	for f := range t.Fields() {
 		if f.Tag.Get("farm") == "binary" {

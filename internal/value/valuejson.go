@@ -59,12 +59,14 @@ func MarshalExact(data []byte, index int, opt MarshalOptions) (j json.RawMessage
 	return valuejson.MarshalExact(data, index, opt)
 }
 
-// MarshalBasic is a short way to the exact JSON of a variable of a predeclared type. It reports false for other variables.
+// MarshalBasic is a short way to the exact JSON of a variable of a predeclared type. It reports
+// false for other variables.
 func MarshalBasic(typ types.Type, v reflect.Value, maxBytes int) (j json.RawMessage, ok bool) {
 	return valuejson.MarshalBasic(typ, v, maxBytes)
 }
 
-// MarshalWithMethods returns the JSON of a value in memory, and calls the JSON methods of its types.
+// MarshalWithMethods returns the JSON of a value in memory, and calls the JSON methods of its
+// types.
 func MarshalWithMethods(v any, maxBytes int) (json.RawMessage, error) {
 	return valuejson.MarshalWithMethods(v, maxBytes)
 }
@@ -84,7 +86,8 @@ func Display(data []byte, index int, plain []byte, maxBytes int) []byte {
 	return valuejson.Display(data, index, plain, maxBytes)
 }
 
-// DisplayWithMethods is like Display for a value in memory, and calls the methods String of its types.
+// DisplayWithMethods is like Display for a value in memory, and calls the methods String of its
+// types.
 func DisplayWithMethods(v reflect.Value, maxBytes int) []byte {
 	return valuejson.DisplayWithMethods(v, maxBytes)
 }
@@ -97,10 +100,12 @@ func Export(data []byte, index int, opt ExportOptions) (Exported, error) {
 	return valuejson.Export(data, index, opt)
 }
 
-// HasUnmarshaler reports whether a type or one of its parts has the method UnmarshalJSON or UnmarshalText.
+// HasUnmarshaler reports whether a type or one of its parts has the method UnmarshalJSON or
+// UnmarshalText.
 func HasUnmarshaler(t reflect.Type) bool { return valuejson.HasUnmarshaler(t) }
 
-// InferJSON encodes JSON as a value whose type follows from the JSON, and returns that type as Go source.
+// InferJSON encodes JSON as a value whose type follows from the JSON, and returns that type as Go
+// source.
 func InferJSON(j []byte) (data []byte, typ string, err error) { return valuejson.InferJSON(j) }
 
 // FromJSON encodes JSON as a unit with the type of a root of the sample.
@@ -113,7 +118,8 @@ func DecodeJSON(typ types.Type, v reflect.Value, j []byte) error {
 	return valuejson.DecodeJSON(typ, v, j)
 }
 
-// ReadOptions are the options for reading JSON. The type is no alias, because its method FromUnit needs package gotypes.
+// ReadOptions are the options for reading JSON. The type is no alias, because its method FromUnit
+// needs package gotypes.
 type ReadOptions valuejson.ReadOptions
 
 // FromJSON is the function FromJSON with options.
@@ -131,7 +137,8 @@ func (opt ReadOptions) DecodeWithMethods(v reflect.Value, j []byte) (err error) 
 	return valuejson.ReadOptions(opt).DecodeWithMethods(v, j)
 }
 
-// Header returns the static header of the units that FromJSON and Convert make for a sample, or their *MethodError.
+// Header returns the static header of the units that FromJSON and Convert make for a sample, or
+// their *MethodError.
 func (opt ReadOptions) Header(sample []byte) (header []byte, err error) {
 	defer codec.RecoverError(&err)
 	pl, err := valuejson.PlanOfSample(valuejson.ReadOptions(opt), sample, 0)

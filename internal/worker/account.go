@@ -34,7 +34,8 @@ func (c *child) Evict() {
 // Abort implements agent.Process.
 func (c *child) Abort() { _ = c.process.cmd.Process.Kill() } // it fails only if the child has ended
 
-// followRefusal replaces the result of an attempt that the account has refused, and may have killed.
+// followRefusal replaces the result of an attempt that the account has refused, and may have
+// killed.
 func (c *child) followRefusal(cr *childRequest, res result) result {
 	err := c.process.entry.Refusal()
 	if err == nil || res.shortage != nil {

@@ -20,39 +20,47 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// Allowance states what a worker runs besides cells, and what that work can reach. The zero value allows only cells.
+// Allowance states what a worker runs besides cells, and what that work can reach. The zero value
+// allows only cells.
 type Allowance struct {
 	Kinds  []string // "programs" and "commands"
 	Grants []string // "network", "read:NAME=FOLDER" and "write:NAME=FOLDER"
-	// Hidden lists files and folders that no task may reach. The places where this user keeps farm's tokens are
-	// always hidden. Where the system permits it, commands cannot list these folders or use their sockets either. Unless
-	// the user is root, they then see all other users and groups as nobody.
+	// Hidden lists files and folders that no task may reach. The places where this user keeps
+	// farm's tokens are always hidden. Where the system permits it, commands cannot list these
+	// folders or use their sockets either. Unless the user is root, they then see all other users
+	// and groups as nobody.
 	Hidden []string
-	// Secrets lists the files and folders with farm's own data and tokens. They are like Hidden, but if the user belongs to
-	// the group of a project, commands keep that group and may see the names in them.
+	// Secrets lists the files and folders with farm's own data and tokens. They are like Hidden,
+	// but if the user belongs to the group of a project, commands keep that group and may see the
+	// names in them.
 	Secrets []string
-	// PassEnv names the variables of this process that commands inherit besides the usual search paths.
+	// PassEnv names the variables of this process that commands inherit besides the usual search
+	// paths.
 	PassEnv []string
-	// WorkDir is the folder in which the worker creates one for its cache and for the private folders of tasks. Several
-	// workers can have the same. Default: /var/tmp.
+	// WorkDir is the folder in which the worker creates one for its cache and for the private
+	// folders of tasks. Several workers can have the same. Default: /var/tmp.
 	WorkDir     string
 	CacheBytes  int64 // for executables and shared files; default: 4 GiB
 	FolderBytes int64 // that one input can write into its private folder; default: 16 GiB
 
-	// NoSandbox runs programs and commands as plain children, which reach all that this process can. Hidden then has no
-	// effect, and Grants cannot be read-only.
+	// NoSandbox runs programs and commands as plain children, which reach all that this process
+	// can. Hidden then has no effect, and Grants cannot be read-only.
 	NoSandbox bool
-	// SandboxOptionalFor is the name or the ID of a token. If this system has no sandbox, the worker runs the programs and
-	// commands of that token as with NoSandbox, and refuses all others. It also does without the sandbox for a command of that
-	// token that could otherwise create no files in the folder of its client, unless there are Hidden paths or read-only Grants.
+	// SandboxOptionalFor is the name or the ID of a token. If this system has no sandbox, the
+	// worker runs the programs and commands of that token as with NoSandbox, and refuses all
+	// others. It also does without the sandbox for a command of that token that could otherwise
+	// create no files in the folder of its client, unless there are Hidden paths or read-only
+	// Grants.
 	SandboxOptionalFor string
-	// NoSandboxFor is the name or the ID of a token. The worker runs the programs and commands of that token as with NoSandbox,
-	// and refuses all others.
+	// NoSandboxFor is the name or the ID of a token. The worker runs the programs and commands of
+	// that token as with NoSandbox, and refuses all others.
 	NoSandboxFor string
-	// SlurmJob is the ID of a job for which this process runs in an allocation of Slurm. The commands of that job get the
-	// variables of the allocation, and in the folder of their client all variables of this process except farm's own.
+	// SlurmJob is the ID of a job for which this process runs in an allocation of Slurm. The
+	// commands of that job get the variables of the allocation, and in the folder of their client
+	// all variables of this process except farm's own.
 	SlurmJob string
-	// OneAttempt gives the whole allocation to one attempt of SlurmJob, after which Worker.Run returns. The worker must have one slot.
+	// OneAttempt gives the whole allocation to one attempt of SlurmJob, after which Worker.Run
+	// returns. The worker must have one slot.
 	OneAttempt bool
 }
 
@@ -67,8 +75,8 @@ type allowance struct {
 	missing error         // the reason for plain, unless the operator has asked for it
 }
 
-// Check returns an error if the allowance is invalid, or if this system lacks a mechanism for one of its kinds.
-// secured reports whether the farm demands tokens.
+// Check returns an error if the allowance is invalid, or if this system lacks a mechanism for one
+// of its kinds. secured reports whether the farm demands tokens.
 func (a Allowance) Check(secured bool) error {
 	c, err := a.parse()
 	if err != nil || secured {
@@ -137,7 +145,8 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 	dirConfig := workdir.Config{CacheBytes: cfg.Allow.CacheBytes, FolderBytes: cfg.Allow.FolderBytes, Slots: cfg.Slots, Log: log, Download: w.agent.Download,
 		DownloadAll: w.agent.DownloadAll}
 	dirConfig.MakeParent = func() error { return sandbox.MakeWorkRoot(allowed.root) }
-	// The worker takes the first directory that is free, and with it the cache and the remains of an earlier one.
+	// The worker takes the first directory that is free, and with it the cache and the remains of
+	// an earlier one.
 	for n, err := 1, workdir.ErrInUse; err != nil; n++ {
 		dirConfig.Path = filepath.Join(allowed.root, strconv.Itoa(n))
 		if w.dir, err = workdir.Open(dirConfig); err != nil && !errors.Is(err, workdir.ErrInUse) {

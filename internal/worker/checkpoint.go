@@ -8,7 +8,8 @@ import (
 	"farm/internal/base/wire"
 )
 
-// While it runs a request, a child can save or load one checkpoint at a time. subprocess.Relay describes the frames.
+// While it runs a request, a child can save or load one checkpoint at a time. subprocess.Relay
+// describes the frames.
 
 // checkpointCalls is the child's side.
 type checkpointCalls struct {
@@ -37,8 +38,8 @@ func (c *connection) checkpoint(ctx context.Context, input int, data []byte) ([]
 	}
 }
 
-// sendCheckpoint sends a frame unless the request has ended. After the response, the worker would take
-// the frame for one of its next attempt.
+// sendCheckpoint sends a frame unless the request has ended. After the response, the worker would
+// take the frame for one of its next attempt.
 func (c *connection) sendCheckpoint(ctx context.Context, input int, data []byte) error {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"farm/internal/api"
 )
 
-// A cell that waits for the leader's reply still ends with its timeout, its cancellation and its revocation.
+// A cell that waits for the leader's reply still ends with its timeout, its cancellation and its
+// revocation.
 func TestSavingWaitsForTheLeader(t *testing.T) {
 	l := start(t, func(s *Setup) { withRealChildren(s); s.Slots = 1 })
 	var requests []*api.CheckpointRequest

@@ -73,7 +73,8 @@ type host struct {
 	gauge             *gcpace.Gauge         // can be nil
 	limits            childLimits
 
-	// checkpoint saves data as the checkpoint of an input, or loads that checkpoint if data is empty.
+	// checkpoint saves data as the checkpoint of an input, or loads that checkpoint if data is
+	// empty.
 	checkpoint func(ctx context.Context, input int, data []byte) ([]byte, error)
 }
 
@@ -311,8 +312,9 @@ func (c *connection) requestEnded() {
 	c.cancel = nil
 }
 
-// watch reads frames while a request runs, cancels the request on demand, and receives checkpoints. It passes
-// any other frame to nextFrame, and then returns. If the worker has ended, it ends this process.
+// watch reads frames while a request runs, cancels the request on demand, and receives checkpoints.
+// It passes any other frame to nextFrame, and then returns. If the worker has ended, it ends this
+// process.
 func (c *connection) watch() {
 	c.mu.Lock()
 	if c.cancel == nil || c.watching {

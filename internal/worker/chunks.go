@@ -91,7 +91,8 @@ func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, re
 	return res, true
 }
 
-// fetchProducts is fetchInputs for the products of earlier jobs, which replace the inputs of a stage.
+// fetchProducts is fetchInputs for the products of earlier jobs, which replace the inputs of a
+// stage.
 func (e *cellExecutor) fetchProducts(p *process, cr *childRequest) (res result, ready bool) {
 	a, req := cr.attempt, cr.request
 	list, err := e.Agent.ReadArguments(cr.wanted, a.Attempt, agent.Wanted{Results: true})

@@ -11,8 +11,8 @@ import (
 	"farm/internal/namespace/jobcode"
 )
 
-// This file checks the code of jobs for the clients of a node. Like the source of a subtask (sourcecheck.go), that code can be
-// hostile, so the check runs in a child.
+// This file checks the code of jobs for the clients of a node. Like the source of a subtask
+// (sourcecheck.go), that code can be hostile, so the check runs in a child.
 
 // checkerChildren is the number of children of a worker from NewChecker.
 const checkerChildren = 2
@@ -20,8 +20,9 @@ const checkerChildren = 2
 // callsChild is set if this program calls Child, so that it can be the child of a worker.
 var callsChild atomic.Bool
 
-// NewChecker returns a worker that only serves CheckCode. It never connects to a leader, and so runs no task. Run it
-// like any other worker. NewChecker fails unless this program has called Child.
+// NewChecker returns a worker that only serves CheckCode. It never connects to a leader, and so
+// runs no task. Run it like any other worker. NewChecker fails unless this program has called
+// Child.
 func NewChecker() (*Worker, error) {
 	if !callsChild.Load() {
 		return nil, fmt.Errorf("%w: the program does not call Child", ErrConfig)
@@ -33,8 +34,9 @@ func NewChecker() (*Worker, error) {
 	return New(Setup{ID: "checker", Slots: 1, MaxChildren: checkerChildren, Dial: never})
 }
 
-// CheckCode returns the mistakes in the cell of a job, without running it. An error means that the check itself has failed, for
-// example because the compiler has run out of memory. The check uses no slot, and ends with the context.
+// CheckCode returns the mistakes in the cell of a job, without running it. An error means that the
+// check itself has failed, for example because the compiler has run out of memory. The check uses
+// no slot, and ends with the context.
 func (w *Worker) CheckCode(ctx context.Context, q *api.CheckCode) (*api.Findings, error) {
 	if w.cells.cfg.MaxChildren == w.cells.cfg.Slots { // the check could wait for a cell
 		return nil, errNoChild

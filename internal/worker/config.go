@@ -30,8 +30,9 @@ const (
 	DefaultStartTimeout   = 30 * time.Second
 )
 
-// memoryPerCachedByte raises the default of Limits.CacheBytes on a worker with much memory. A warm namespace has its
-// items in the worker, and its items and values in a child, and garbage can double all three.
+// memoryPerCachedByte raises the default of Limits.CacheBytes on a worker with much memory. A warm
+// namespace has its items in the worker, and its items and values in a child, and garbage can
+// double all three.
 const memoryPerCachedByte = 6
 
 // These numbers divide the memory limit of the Go runtime to give the greatest defaults of
@@ -50,8 +51,9 @@ const workingCopiesPartOfMachine = 3
 
 // Limits limits the resources of attempts. A field that is zero has its default value.
 type Limits struct {
-	// MemoryBytes is the memory of a child process while it runs a task that does not ask for memory, in
-	// bytes. The child gets more for its namespace, and a little for the threads of each processor.
+	// MemoryBytes is the memory of a child process while it runs a task that does not ask for
+	// memory, in bytes. The child gets more for its namespace, and a little for the threads of each
+	// processor.
 	MemoryBytes  int64
 	StackBytes   int           // stack of one goroutine in a child, in bytes
 	Timeout      time.Duration // running time of an attempt without its own timeout
@@ -114,16 +116,18 @@ type Setup struct {
 	Slots       int      // attempts that run at the same time; default: the number of CPUs
 	Has         []string // labels and other properties that tasks can require, sorted, as in api.Hello
 	Dial        Dialer
-	// CPUs, Memory in bytes, and the units of counted Resources are what the worker offers to tasks that
-	// ask for them. Default: nothing.
+	// CPUs, Memory in bytes, and the units of counted Resources are what the worker offers to tasks
+	// that ask for them. Default: nothing.
 	CPUs      int
 	Memory    int64
 	Resources map[string][]string
-	// LimitsMemory means that the operator has stated Memory. The worker then refuses a namespace that does not fit
-	// into it. Without a Node, the worker also keeps the garbage of this process within that memory.
+	// LimitsMemory means that the operator has stated Memory. The worker then refuses a namespace
+	// that does not fit into it. Without a Node, the worker also keeps the garbage of this process
+	// within that memory.
 	LimitsMemory bool
-	// Fatal is for a worker outside the nodes. It reports whether an error of Dial or of a stream makes further
-	// streams pointless, and Run then returns that error. Such a worker also leaves a leader that is silent.
+	// Fatal is for a worker outside the nodes. It reports whether an error of Dial or of a stream
+	// makes further streams pointless, and Run then returns that error. Such a worker also leaves a
+	// leader that is silent.
 	Fatal func(error) bool
 	// Parts transfers large values to and from the cluster. Without it, an attempt can
 	// change at most 1 MiB, and the worker returns attempts in namespaces with large

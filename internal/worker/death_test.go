@@ -113,7 +113,8 @@ func TestKilledChild(t *testing.T) {
 	}
 }
 
-// TestChildKilledWithItsWorker checks both orders, and that the attempt behind it in the namespace does not start.
+// TestChildKilledWithItsWorker checks both orders, and that the attempt behind it in the namespace
+// does not start.
 func TestChildKilledWithItsWorker(t *testing.T) {
 	for _, workerFirst := range []bool{false, true} {
 		l := start(t, func(c *Setup) { c.Limits.DrainTimeout, c.Limits.slowSender = time.Hour, time.Hour })

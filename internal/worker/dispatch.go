@@ -15,7 +15,8 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// Prepare implements agent.Executor. It returns an idle child, or an execution that reports why none can start.
+// Prepare implements agent.Executor. It returns an idle child, or an execution that reports why
+// none can start.
 func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	if a.MustCheckCode() {
 		a.NeedsStores = namespace.NeedsStores(a.Namespace.Items, a.Work.GetSource(), a.KeepsCheckpoints())
@@ -62,8 +63,8 @@ const (
 	noChild                            // is worse than the rank of every child
 )
 
-// chooseChild returns the idle child with the best rank. It returns nil if all children are busy, or
-// too large for the attempt.
+// chooseChild returns the idle child with the best rank. It returns nil if all children are busy,
+// or too large for the attempt.
 func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	var best *child
 	bestRank := noChild
@@ -85,9 +86,9 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	return best
 }
 
-// precedes decides between two children of one rank. Usually the one that was unused for longer gives
-// up what it holds. If neither would lose anything, the other one is faster, because the processor's
-// caches still have its memory.
+// precedes decides between two children of one rank. Usually the one that was unused for longer
+// gives up what it holds. If neither would lose anything, the other one is faster, because the
+// processor's caches still have its memory.
 func (c *child) precedes(other *child, rank childRank) bool {
 	if rank == sameDeclarations || rank == freeSwitch {
 		return c.lastUse > other.lastUse
@@ -95,9 +96,10 @@ func (c *child) precedes(other *child, rank childRank) bool {
 	return c.lastUse < other.lastUse
 }
 
-// isRare reports whether more attempts have run since the last one of a namespace than the worker has
-// children. If a step visits 100 namespaces with 16 children, each child loses its namespace before
-// the next step. Using all 16 in turn would save no load, and each cell would start with cold caches.
+// isRare reports whether more attempts have run since the last one of a namespace than the worker
+// has children. If a step visits 100 namespaces with 16 children, each child loses its namespace
+// before the next step. Using all 16 in turn would save no load, and each cell would start with
+// cold caches.
 func (e *cellExecutor) isRare(ns *attempts.CachedNamespace) bool {
 	return ns.LastUse != 0 && e.lastUse-ns.LastUse > uint64(len(e.children))
 }
@@ -183,7 +185,8 @@ func (c *child) Start(a *attempts.Attempt) {
 	c.requests <- cr
 }
 
-// hasChunks reports whether the worker has one of the items. Otherwise a patch would cost the download of its base.
+// hasChunks reports whether the worker has one of the items. Otherwise a patch would cost the
+// download of its base.
 func hasChunks(items map[string]*attempts.LargeItem) bool {
 	for _, x := range items {
 		if x.Chunks() != nil {

@@ -1,5 +1,5 @@
-// Package worker runs the cells that the leader assigns to it. It receives them over a
-// [Stream], runs their code in child processes, and reports the outcomes. It is not meant for users.
+// Package worker runs the cells that the leader assigns to it. It receives them over a [Stream],
+// runs their code in child processes, and reports the outcomes. It is not meant for users.
 //
 // # Worker and leader
 //
@@ -8,9 +8,9 @@
 // with those for programs and commands. The executor has one duty: a report must
 // name the version of the namespace on which the attempt really ran.
 //
-// allow.go adds the executors of programs and commands if the operator allows them, and plain.go decides whether they
-// run without the sandbox. Such a worker returns the tasks that need the sandbox as unfit, so the scheduler knows
-// nothing of it.
+// allow.go adds the executors of programs and commands if the operator allows them, and plain.go
+// decides whether they run without the sandbox. Such a worker returns the tasks that need the
+// sandbox as unfit, so the scheduler knows nothing of it.
 //
 // # Limits of the package
 //
@@ -33,8 +33,8 @@
 // In a store interval of a loop, a child can keep its changes without encoding them. It then serves
 // only the next task of that working copy (workingcopy.go).
 //
-// The memory limit and the number of processors belong to the attempt, not to its child (memory.go). Each
-// report has the processor time and the peak memory of its attempt (usage.go).
+// The memory limit and the number of processors belong to the attempt, not to its child
+// (memory.go). Each report has the processor time and the peak memory of its attempt (usage.go).
 //
 // # Confinement
 //

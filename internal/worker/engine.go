@@ -183,7 +183,8 @@ func (e *liveEngine) engineFor(req *request) string {
 	return taskopts.ChooseEngine(req.engine, req.defaultEngine, items)
 }
 
-// runAndWarn runs a cell, and warns if it leaves a variable that stops the deployed methods of its namespace.
+// runAndWarn runs a cell, and warns if it leaves a variable that stops the deployed methods of its
+// namespace.
 func (e *liveEngine) runAndWarn(ctx context.Context, r namespace.Run, req *request) (namespace.RunResult, error) {
 	if req.mayKeep {
 		return e.namespace.RunKeeping(ctx, r)
@@ -378,7 +379,8 @@ func failureResponse(ctx context.Context, req *request, err error) *response {
 	return resp
 }
 
-// oversized reports whether the source or the inputs of a request exceed their limits, as they will in each attempt.
+// oversized reports whether the source or the inputs of a request exceed their limits, as they will
+// in each attempt.
 func (req *request) oversized() bool {
 	return len(req.source) > namespace.DefaultMaxSource || len(req.inputs) > namespace.DefaultMaxInputs
 }

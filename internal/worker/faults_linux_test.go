@@ -18,7 +18,8 @@ func (m commandMachine) assignWithGrants(task string, w *api.Work, grants ...str
 	m.send(assign(&api.Assign{Task: task, Attempt: 1, Kind: string(kinds.Command), Order: m.nextOrder(), Work: encode(w), Grants: grants}))
 }
 
-// pauseWithFiles is like assignWithGrants, for a script that keeps its files. It waits until the script pauses.
+// pauseWithFiles is like assignWithGrants, for a script that keeps its files. It waits until the
+// script pauses.
 func (m commandMachine) pauseWithFiles(task, script string) {
 	m.t.Helper()
 	gate := m.gates + "/" + task

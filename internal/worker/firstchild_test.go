@@ -24,7 +24,8 @@ func TestChildThatIsNotReady(t *testing.T) {
 	l.end()
 }
 
-// If the program ends before it becomes a child, the error names its initialization and has its output.
+// If the program ends before it becomes a child, the error names its initialization and has its
+// output.
 func TestProgramEndsBeforeItIsAChild(t *testing.T) {
 	limits := Limits{}.withDefaults()
 	for _, script := range []string{"echo DATABASE_URL is not set >&2; exit 1", "echo panic: DATABASE_URL is not set >&2; exit 2"} {

@@ -81,7 +81,8 @@ func runBombs(t *testing.T, engine string) {
 		c.Limits.OutputBytes = 1000
 	})
 	l.onReport = settleReport
-	// A stack that grows to its limit needs half of this memory, so either limit can end a recursion.
+	// A stack that grows to its limit needs half of this memory, so either limit can end a
+	// recursion.
 	bombs := map[string]struct{ source, kinds string }{
 		"goroutines":     {"for {\n\tgo func() { select {} }()\n}", outcome.Timeout + " " + outcome.Memory},
 		"busy ones":      {"for range 1000 {\n\tgo func() { for {} }()\n}\nselect {}", outcome.Timeout},

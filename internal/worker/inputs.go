@@ -21,7 +21,8 @@ func (c *connection) nextInput() {
 	_ = c.send(frameNextInput, func(b []byte) []byte { return b }) // if this fails, sending the response fails too
 }
 
-// timeLimit returns the time for a request whose task has the given timeout, and how often that time can begin again.
+// timeLimit returns the time for a request whose task has the given timeout, and how often that
+// time can begin again.
 func (req *request) timeLimit(timeout time.Duration) (limit time.Duration, restarts int) {
 	switch {
 	case req.trial && req.yieldAfter == 0:

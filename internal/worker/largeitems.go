@@ -15,9 +15,9 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// Large items precede their request one by one, each as a frameItem with the key and the size, and then its bytes.
-// So the worker copies nothing, and the child can free each item by itself. A response lists the sizes of its large
-// items, and their bytes follow its frame.
+// Large items precede their request one by one, each as a frameItem with the key and the size, and
+// then its bytes. So the worker copies nothing, and the child can free each item by itself. A
+// response lists the sizes of its large items, and their bytes follow its frame.
 
 // largeItems returns the items that travel outside the frame of a response.
 func largeItems(items map[string][]byte) (large map[string][]byte) {
@@ -29,7 +29,8 @@ func largeItems(items map[string][]byte) (large map[string][]byte) {
 	return large
 }
 
-// writeRequest sends large items and then the frame of their request. It returns the number of written bytes.
+// writeRequest sends large items and then the frame of their request. It returns the number of
+// written bytes.
 func (p *process) writeRequest(large map[string]*attempts.LargeItem, request [][]byte) (written int, err error) {
 	write := func(parts ...[]byte) {
 		if err == nil {

@@ -51,17 +51,19 @@ type allotment struct {
 const (
 	// engineHeap is about the heap of a child before its first attempt, in bytes.
 	engineHeap = 24 << 20
-	// idleBytes is the resident memory that an idle child can hold for free, beyond that of an unused one.
+	// idleBytes is the resident memory that an idle child can hold for free, beyond that of an
+	// unused one.
 	idleBytes = 48 << 20
 )
 
-// memoryCeiling returns a number of bytes that no limit of a child exceeds, on a worker with this offer.
-// Half of it is for the remains of earlier attempts.
+// memoryCeiling returns a number of bytes that no limit of a child exceeds, on a worker with this
+// offer. Half of it is for the remains of earlier attempts.
 func memoryCeiling(offered int64) int64 {
 	return 2 * (subprocess.Mappable(offered) + DefaultMemoryBytes)
 }
 
-// processors returns the number of threads that run Go code in a child. usual applies if the task does not say.
+// processors returns the number of threads that run Go code in a child. usual applies if the task
+// does not say.
 func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime.NumCPU()), usual) }
 
 // useProcessors sets the number of threads that run Go code in this child.
@@ -84,7 +86,8 @@ func (e *cellExecutor) maxOverhead(stored int64) int64 {
 	return subprocess.MaxOverhead(stored, e.cfg.Memory)
 }
 
-// maxRemains returns the most mapped memory that loading and storing such a namespace can leave behind.
+// maxRemains returns the most mapped memory that loading and storing such a namespace can leave
+// behind.
 func (e *cellExecutor) maxRemains(stored int64) int64 {
 	return subprocess.MaxOverhead(2*stored, memoryCeiling(e.cfg.Memory)/2)
 }
@@ -241,14 +244,16 @@ func (e *cellExecutor) returnCacheMemory() {
 	}
 }
 
-// recordLossForMemory records why the namespace of a child must be loaded again. The caller must hold the lock.
+// recordLossForMemory records why the namespace of a child must be loaded again. The caller must
+// hold the lock.
 func (c *child) recordLossForMemory() {
 	if c.namespace != nil {
 		c.namespace.Unload(warning.SlowMemory)
 	}
 }
 
-// retireIdleIfFull ends an idle child if the pool is full, so that an unused one can start. The caller must hold the lock.
+// retireIdleIfFull ends an idle child if the pool is full, so that an unused one can start. The
+// caller must hold the lock.
 func (e *cellExecutor) retireIdleIfFull() {
 	if len(e.children) >= e.maxChildren() {
 		e.retireIdle()

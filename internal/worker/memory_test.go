@@ -52,7 +52,8 @@ func (n *notebook) mustRun(memory int64, source string) {
 	}
 }
 
-// move removes the namespace, and waits until its child has ended. The next cell loads the stored items.
+// move removes the namespace, and waits until its child has ended. The next cell loads the stored
+// items.
 func (n *notebook) move() {
 	n.t.Helper()
 	died := n.w.Stats().Died
@@ -116,7 +117,8 @@ func TestCellHasItsMemoryBesideTheVariablesOfEarlierCells(t *testing.T) {
 	n.wantLoads(2)
 }
 
-// The last release has added 256 MiB and three times the size of the namespace to the default limit.
+// The last release has added 256 MiB and three times the size of the namespace to the default
+// limit.
 func TestCellKeepsTheMemoryOfTheRelease(t *testing.T) {
 	tier.Gate(t)
 	n := startNotebook(t)
@@ -161,7 +163,8 @@ func TestChildOfAShrunkNamespaceEnds(t *testing.T) {
 	n.awaitStats("the end of the child", func(s Stats) bool { return s.Died == 1 })
 }
 
-// Each namespace takes at least 48 MiB in its child, so four of them are beyond the offer and the account's reserve.
+// Each namespace takes at least 48 MiB in its child, so four of them are beyond the offer and the
+// account's reserve.
 func TestIdleNamespacesFitIntoTheOffer(t *testing.T) {
 	tier.Gate(t)
 	const offered = 100 * mib

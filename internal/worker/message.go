@@ -17,8 +17,9 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// The report of an attempt is one entry of the log, so it has little space for messages. The arguments that do not fit travel
-// in chunks, as the attached input of their task. Only workers that know this get such a task.
+// The report of an attempt is one entry of the log, so it has little space for messages. The
+// arguments that do not fit travel in chunks, as the attached input of their task. Only workers
+// that know this get such a task.
 
 // argumentBytes returns the size of the arguments of a message, and 0 for other tasks.
 func argumentBytes(s *api.Submit) (size int) {
@@ -38,16 +39,18 @@ func lacksJSON(w *api.Work) bool {
 	return w.IsMessage && slices.ContainsFunc(w.Inputs, func(j []byte) bool { return len(j) == 0 })
 }
 
-// maxMessageBytes is the greatest size of the arguments of all messages of a cell, as in package live.
+// maxMessageBytes is the greatest size of the arguments of all messages of a cell, as in package
+// live.
 const maxMessageBytes = 256 << 20
 
-// repeatsArguments reports whether a message in a child's response has the encoded arguments of the subtask
-// before it. So a broadcast crosses the pipe once, and its messages share that memory.
+// repeatsArguments reports whether a message in a child's response has the encoded arguments of the
+// subtask before it. So a broadcast crosses the pipe once, and its messages share that memory.
 func repeatsArguments(w *api.Work) bool {
 	return w.IsMessage && len(w.Inputs) > 0 && len(w.Encoded) == 0
 }
 
-// attachArguments moves the arguments of the largest messages into chunks, until the subtasks fit into a report.
+// attachArguments moves the arguments of the largest messages into chunks, until the subtasks fit
+// into a report.
 func (e *cellExecutor) attachArguments(subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
 	return e.attachBeyond(subtasks, namespace.MaxSubmissionBytes)
 }

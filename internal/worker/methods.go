@@ -18,7 +18,8 @@ import (
 // forMethods lends steps of cells to the methods of programs. It implements program.Namespaces.
 type forMethods struct{ cells *cellExecutor }
 
-// Bind implements program.Namespaces. Like a check of source, it leaves the namespace of its child alone.
+// Bind implements program.Namespaces. Like a check of source, it leaves the namespace of its child
+// alone.
 func (m forMethods) Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error) {
 	answer, err := m.cells.check(ctx, &request{kind: bindFields, value: description, items: items})
 	var r bindRefusal
@@ -29,9 +30,9 @@ func (m forMethods) Bind(ctx context.Context, items map[string][]byte, descripti
 	return nil, runner.TaskError{Failure: f}
 }
 
-// bindRefusal is the child's answer in place of a schema.Binding if the refusal has its own advice. An
-// ordinary failure would not do: it has only one text, to which the caller would add the general advice
-// for old code.
+// bindRefusal is the child's answer in place of a schema.Binding if the refusal has its own advice.
+// An ordinary failure would not do: it has only one text, to which the caller would add the general
+// advice for old code.
 type bindRefusal struct{ Refusal, Advice string }
 
 // maxRefusal limits each text of a bindRefusal, in bytes.

@@ -12,9 +12,10 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// Of a large variable, a child first gets only the beginning, which has the types. Before it runs any code, it
-// asks for the values that the code can reach, and the worker repeats the request with them. The worker itself
-// fetches a value from the farm only then. The child remembers which values it still lacks.
+// Of a large variable, a child first gets only the beginning, which has the types. Before it runs
+// any code, it asks for the values that the code can reach, and the worker repeats the request with
+// them. The worker itself fetches a value from the farm only then. The child remembers which values
+// it still lacks.
 
 // listOmitted names the large variables among the items that a request loads.
 func (req *request) listOmitted(large map[string]*attempts.LargeItem) {
@@ -25,7 +26,8 @@ func (req *request) listOmitted(large map[string]*attempts.LargeItem) {
 	}
 }
 
-// supplyValues calls exchange until the child lacks no values. Fetching does not count towards the task's timeout.
+// supplyValues calls exchange until the child lacks no values. Fetching does not count towards the
+// task's timeout.
 func (e *cellExecutor) supplyValues(p *process, cr *childRequest, exchange func() result) result {
 	req := cr.request
 	interrupted := func() bool { return p.link.End() != subprocess.NotInterrupted }

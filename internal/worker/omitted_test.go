@@ -65,7 +65,8 @@ func TestOmittedVariablesArrive(t *testing.T) {
 	}
 }
 
-// The farm does not deliver the end of one variable. Only a cell that can reach that variable waits, and it can be stopped.
+// The farm does not deliver the end of one variable. Only a cell that can reach that variable
+// waits, and it can be stopped.
 func TestOnlyReachableVariablesAreFetched(t *testing.T) {
 	s := newMemoryParts()
 	load := storedBy(t, s, "kept, lost := make([]byte, 1<<20), make([]byte, 1<<20); lost[len(lost)-1] = 9")
@@ -119,7 +120,8 @@ func TestLostVariableFailsOnlyItsCells(t *testing.T) {
 	}
 }
 
-// The first attempt in a namespace ends while the worker fetches its input. Its child still has another namespace.
+// The first attempt in a namespace ends while the worker fetches its input. Its child still has
+// another namespace.
 func TestUnsentRequestLoadsNoNamespace(t *testing.T) {
 	for _, ending := range []string{"stopped", "lost"} {
 		t.Run(ending, func(t *testing.T) {

@@ -9,7 +9,8 @@ import (
 	"farm/internal/worker/internal/outcome"
 )
 
-// The worker would not kill the child in time, so the child itself must notice the end of the attempt.
+// The worker would not kill the child in time, so the child itself must notice the end of the
+// attempt.
 func TestTightLoopEndsWithOneProcessor(t *testing.T) {
 	for _, engine := range namespace.Engines() {
 		t.Run(engine, func(t *testing.T) {

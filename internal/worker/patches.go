@@ -14,8 +14,9 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// A child sends a patch in place of a large item that it has changed in part. The worker applies the patch to its
-// list of chunks, and hashes only the chunks that differ. Package track explains where patches come from.
+// A child sends a patch in place of a large item that it has changed in part. The worker applies
+// the patch to its list of chunks, and hashes only the chunks that differ. Package track explains
+// where patches come from.
 
 // itemPatch is the change of a large item.
 type itemPatch struct {
@@ -44,7 +45,8 @@ func readItemPatches(r *wire.Reader) map[string]itemPatch {
 	})
 }
 
-// usePatches replaces large items of the delta by their patches, unless a patch has most of the item.
+// usePatches replaces large items of the delta by their patches, unless a patch has most of the
+// item.
 func (resp *response) usePatches(patches map[string]changes.Patch) {
 	for key, edits := range patches {
 		size := len(resp.delta.Put[key])
@@ -72,8 +74,8 @@ func (e *cellExecutor) fetchBases(p *process, cr *childRequest, resp *response) 
 	return e.Agent.FetchItems(e.runContext, cr.attempt.Attempt, bases, interrupted)
 }
 
-// applyPatches sets the patched items of a response. If a patch is invalid, the response gets a failure.
-// The error is a *headroom.Error.
+// applyPatches sets the patched items of a response. If a patch is invalid, the response gets a
+// failure. The error is a *headroom.Error.
 func (e *cellExecutor) applyPatches(p *process, resp *response, cr *childRequest) error {
 	bases := cr.bases
 	var newChunks, newBytes int64 // estimated bytes

@@ -24,7 +24,8 @@ func TestChildSendsPatches(t *testing.T) {
 	}
 }
 
-// A new list is copied into a unit, an item and, in this test, a frame. Further garbage would exhaust the child's memory.
+// A new list is copied into a unit, an item and, in this test, a frame. Further garbage would
+// exhaust the child's memory.
 func TestNewListsLeaveLittleGarbage(t *testing.T) {
 	const size = 3 * 9e6
 	e := newLiveEngine(host{})
@@ -41,7 +42,8 @@ func TestNewListsLeaveLittleGarbage(t *testing.T) {
 	}
 }
 
-// TestPatchesReachTheFarm compares the uploaded values with those of a namespace that is restored for each cell.
+// TestPatchesReachTheFarm compares the uploaded values with those of a namespace that is restored
+// for each cell.
 func TestPatchesReachTheFarm(t *testing.T) {
 	s := newMemoryParts()
 	l := startLarge(t, s, withRealChildren)

@@ -12,7 +12,8 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// chooseSandbox decides whether the allowed kinds run in the sandbox, and checks that they can run that way.
+// chooseSandbox decides whether the allowed kinds run in the sandbox, and checks that they can run
+// that way.
 func (c *allowance) chooseSandbox(a Allowance) error {
 	switch {
 	case a.NoSandbox || a.NoSandboxFor != "":
@@ -37,8 +38,9 @@ func (c *allowance) chooseSandbox(a Allowance) error {
 	return c.grants.CheckPlain()
 }
 
-// hereOwner returns the token whose commands may leave the sandbox if they could not create files in the folder of their
-// client, or nil. There is none if the operator has asked for protection that only the sandbox gives.
+// hereOwner returns the token whose commands may leave the sandbox if they could not create files
+// in the folder of their client, or nil. There is none if the operator has asked for protection
+// that only the sandbox gives.
 func (c *allowance) hereOwner(a Allowance) *runner.Plain {
 	if a.SandboxOptionalFor == "" || c.plain != nil || a.conceals() || c.grants.CheckPlain() != nil {
 		return nil

@@ -140,9 +140,9 @@ func (e *cellExecutor) setIsolation(denied []string) {
 	e.Agent.SetIsolation(e.isolation)
 }
 
-// startFailed delays the next start of a child. If a start after that delay fails too and no children are
-// left, it reports the fault for the cells that get a slot, and returns the other waiting attempts. One killed child
-// is not worth moving a namespace.
+// startFailed delays the next start of a child. If a start after that delay fails too and no
+// children are left, it reports the fault for the cells that get a slot, and returns the other
+// waiting attempts. One killed child is not worth moving a namespace.
 func (e *cellExecutor) startFailed(err error) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
@@ -186,8 +186,8 @@ func (e *cellExecutor) serveRequests(c *child) {
 	p.close()
 }
 
-// inspect returns the usage of the request that has just ended. It records in res whether the child has exceeded its
-// memory, or has become too large for further requests.
+// inspect returns the usage of the request that has just ended. It records in res whether the child
+// has exceeded its memory, or has become too large for further requests.
 func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usage {
 	p := c.process
 	usage := p.measure(cr)
@@ -277,7 +277,8 @@ func (e *cellExecutor) retire(c *child) {
 	close(c.requests)
 }
 
-// retireAll ends all children, the busy ones after their discarded attempts. The caller must hold the lock.
+// retireAll ends all children, the busy ones after their discarded attempts. The caller must hold
+// the lock.
 func (e *cellExecutor) retireAll() {
 	for _, c := range slices.Clone(e.children) {
 		e.retire(c)

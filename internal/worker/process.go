@@ -131,10 +131,12 @@ func (p *process) awaitReady(l Limits) error {
 	return err
 }
 
-// maxInitializationOutput is the greatest size of a child's output in an initializationError, in bytes.
+// maxInitializationOutput is the greatest size of a child's output in an initializationError, in
+// bytes.
 const maxInitializationOutput = 1 << 10
 
-// initializationError describes a child that the program's own code has ended before Child could take it over.
+// initializationError describes a child that the program's own code has ended before Child could
+// take it over.
 func initializationError(status int, stderr []byte) error {
 	printed := text.Clip(strings.TrimSpace(string(stderr)), maxInitializationOutput)
 	err := fmt.Errorf("worker: the process is not ready: the program has ended with exit status %d during its initialization, and printed %q", status, printed)
@@ -171,7 +173,8 @@ type result struct {
 	ran               bool  // the code had begun before the shortage
 }
 
-// lackMemory ends the child, because the worker has no memory for the values that the child needs or sends.
+// lackMemory ends the child, because the worker has no memory for the values that the child needs
+// or sends.
 func (p *process) lackMemory(err error, ran bool) result {
 	p.kill()
 	resp := &response{failure: runner.Blame(err), retireChild: true}
@@ -312,8 +315,8 @@ func (p *process) cutTrace() {
 	_ = p.cmd.Process.Kill() // it may have ended
 }
 
-// reaped returns the death of the child, without its crash message. err is the result of waiting for it. peak is its
-// peak before the worker killed it, or 0 if it had already died.
+// reaped returns the death of the child, without its crash message. err is the result of waiting
+// for it. peak is its peak before the worker killed it, or 0 if it had already died.
 func (p *process) reaped(err error, peak int64) *subprocess.Death {
 	d, state := &subprocess.Death{}, p.cmd.ProcessState
 	if state == nil {

@@ -16,12 +16,13 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// The worker and a child exchange the frames of package frame. The worker sends a request and waits for its
-// response. Before the response, the child can report progress and use its checkpoints, and the worker can cancel
-// the request. Both sides are the same program, so the protocol has no version.
+// The worker and a child exchange the frames of package frame. The worker sends a request and waits
+// for its response. Before the response, the child can report progress and use its checkpoints, and
+// the worker can cancel the request. Both sides are the same program, so the protocol has no
+// version.
 
-// maxResponse is the maximum size of a frame from a child, in bytes. Limits.DeltaBytes is added to it for the
-// changes to the namespace.
+// maxResponse is the maximum size of a frame from a child, in bytes. Limits.DeltaBytes is added to
+// it for the changes to the namespace.
 const maxResponse = outcome.MaxLargeResults + 16<<20
 
 // Types of frames to a child.

@@ -91,7 +91,8 @@ func (e *cellExecutor) reportOf(cr *childRequest, res result) attempts.Report {
 	return e.buildReport(cr, res)
 }
 
-// checkSignals returns runner.ErrSignalled if somebody has killed the child of an attempt, and the worker stops.
+// checkSignals returns runner.ErrSignalled if somebody has killed the child of an attempt, and the
+// worker stops.
 func (e *cellExecutor) checkSignals(a *runner.Attempt, res result) error {
 	if res.death == nil || !res.death.Killed() || res.unsent || res.exceeded || res.interruption != subprocess.NotInterrupted {
 		return nil
@@ -225,13 +226,13 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *res
 	return nil
 }
 
-// maxSubmits is the maximum size of the tasks that an attempt submits, encoded and without the arguments of messages. A
-// child that keeps the limits of package namespace stays below it.
+// maxSubmits is the maximum size of the tasks that an attempt submits, encoded and without the
+// arguments of messages. A child that keeps the limits of package namespace stays below it.
 const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 
-// decodeSubtasks decodes the tasks that a child has submitted in one exchange. cells is the number of
-// cells in that exchange, each of which has its own limits. It checks these limits again, because the
-// worker does not trust the child.
+// decodeSubtasks decodes the tasks that a child has submitted in one exchange. cells is the number
+// of cells in that exchange, each of which has its own limits. It checks these limits again,
+// because the worker does not trust the child.
 func decodeSubtasks(submits [][]byte, cells int) (subtasks []*api.Submit, f *outcome.Failure) {
 	size, arguments := 0, 0
 	for i, b := range submits[:min(len(submits), cells*taskopts.MaxMessages)] {

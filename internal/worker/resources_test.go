@@ -19,7 +19,8 @@ import (
 
 const mib = resources.MiB
 
-// startOffering starts a worker with resources. It skips the test if children cannot have a memory limit.
+// startOffering starts a worker with resources. It skips the test if children cannot have a memory
+// limit.
 func startOffering(t *testing.T, change func(*Setup)) *leader {
 	if tier.IsRace {
 		t.Skip("the race detector needs more memory than a child can have")
@@ -93,14 +94,16 @@ func TestMemoryLimitInANamespace(t *testing.T) {
 	}
 	wantLimit(t, l.ask(memoryOf(2048*mib), "x := len(make([]byte, 1500<<20)) >> 20", in(loadOf(0, 0))), "")
 	wantLimit(t, l.ask(nil, "x += len(make([]byte, x<<20))", in(nil)), "1GiB")
-	// No collection can free this array, so the child always asks for memory to store its variables.
+	// No collection can free this array, so the child always asks for memory to store its
+	// variables.
 	wantLimit(t, l.ask(nil, "kept := make([]byte, x<<20)[:1:1]", in(nil)), "1GiB")
 	if c := l.ask(memoryOf(2048*mib), "len(make([]byte, x<<20)) >> 20", in(nil)); string(c.Outcome.Value) != "1500" {
 		t.Errorf("%v", c)
 	}
 }
 
-// The buffer of one step must not count against the next step. A larger buffer never fits into the gap that it has left.
+// The buffer of one step must not count against the next step. A larger buffer never fits into the
+// gap that it has left.
 func TestStepsReuseTheirMemory(t *testing.T) {
 	const step = `func step(mib int) int {
 	b := make([]byte, mib<<20)
@@ -288,7 +291,8 @@ func BenchmarkMeasure(b *testing.B) {
 	}
 }
 
-// The child can hold a namespace beyond its usual memory. It stays for that namespace, and serves nobody else.
+// The child can hold a namespace beyond its usual memory. It stays for that namespace, and serves
+// nobody else.
 func TestLargeNamespaceKeepsItsChild(t *testing.T) {
 	s := newMemoryParts()
 	l := startOffering(t, func(c *Setup) {

@@ -22,9 +22,9 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// A transaction gets the items of all its namespaces from the leader or its predecessor, and the worker keeps none of
-// them. Of a large variable, the child first gets only the beginning, which has the types. It asks for
-// the values that its code can reach before it runs anything.
+// A transaction gets the items of all its namespaces from the leader or its predecessor, and the
+// worker keeps none of them. Of a large variable, the child first gets only the beginning, which
+// has the types. It asks for the values that its code can reach before it runs anything.
 
 // headBytes is the size of the beginning of a large value, after the header of its item.
 const headBytes = 16 << 10
@@ -118,9 +118,9 @@ func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName
 	return nil
 }
 
-// fetchSharedItem returns a large item, or only its beginning. It repeats failed transfers until the
-// attempt ends. The error is chunk.ErrMismatch if the farm no longer has the value, which can happen
-// in a namespace that the transaction only reads.
+// fetchSharedItem returns a large item, or only its beginning. It repeats failed transfers until
+// the attempt ends. The error is chunk.ErrMismatch if the farm no longer has the value, which can
+// happen in a namespace that the transaction only reads.
 func (e *cellExecutor) fetchSharedItem(p *process, deadline time.Time, parts *api.Manifest, whole bool) (b []byte, err error) {
 	m, err := transfer.DecodeManifest(parts)
 	if err != nil || e.cfg.Parts == nil || len(m.Chunks) == 0 {

@@ -19,14 +19,16 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// commandMachine is a worker for commands. It runs in the process of the test, so a drain stands for its own signal.
+// commandMachine is a worker for commands. It runs in the process of the test, so a drain stands
+// for its own signal.
 type commandMachine struct {
 	*leader
 	gates string // folder with a named pipe for each task
 	work  string // its --work-dir
 }
 
-// startCommands returns a worker with an endless drain. Workers for commands use the folder that all farms share.
+// startCommands returns a worker with an endless drain. Workers for commands use the folder that
+// all farms share.
 func startCommands(t *testing.T, slowSender time.Duration) commandMachine {
 	if err := sandbox.CheckCommands(); err != nil && os.Getenv("FARM_TEST_TOOLS") == "required" {
 		t.Fatal(err)
@@ -40,7 +42,8 @@ func startCommands(t *testing.T, slowSender time.Duration) commandMachine {
 	})}
 }
 
-// prelude defines "pause", which tells the test that the script is ready, and waits for open or for a signal.
+// prelude defines "pause", which tells the test that the script is ready, and waits for open or for
+// a signal.
 const prelude = `exec 3<>"$0"; pause() { echo ready >&2; read line <&3; }; `
 
 // run assigns a script, and waits until it pauses.
@@ -102,7 +105,8 @@ func descendants(pid int) (all []int) {
 	return all
 }
 
-// handles returns handles of the worker's processes. Unlike an ID, a handle never reaches a later process.
+// handles returns handles of the worker's processes. Unlike an ID, a handle never reaches a later
+// process.
 func handles(t *testing.T) (all []*os.Process) {
 	for _, pid := range descendants(os.Getpid()) {
 		p, _ := os.FindProcess(pid) // it never fails on Linux
@@ -153,7 +157,8 @@ func TestSignalsToAllProcessesInAnyOrder(t *testing.T) {
 	}
 }
 
-// The worker keeps running after SIGHUP, so no drain ends a command that can have no result any more.
+// The worker keeps running after SIGHUP, so no drain ends a command that can have no result any
+// more.
 func TestWorkerGoesOnAfterSIGHUP(t *testing.T) {
 	tier.Gate(t)
 	m := startCommands(t, 0)

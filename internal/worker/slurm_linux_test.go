@@ -52,7 +52,8 @@ func TestWarningSignalReachesTheScript(t *testing.T) {
 	m.wantReturns("without-trap")
 }
 
-// The signal kills the script. The solver then needs longer than the processes that a command has left usually get.
+// The signal kills the script. The solver then needs longer than the processes that a command has
+// left usually get.
 func TestWarningSignalToAllProcessesLeavesTime(t *testing.T) {
 	tier.Gate(t)
 	m := startWarned(t, syscall.SIGUSR1, false)

@@ -12,10 +12,12 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// This file checks the source of the tasks that programs submit. Hostile source can make the compiler crash, or use
-// any amount of time and memory. So the check runs in a child, with the limits of a cell, and leaves its namespace alone.
+// This file checks the source of the tasks that programs submit. Hostile source can make the
+// compiler crash, or use any amount of time and memory. So the check runs in a child, with the
+// limits of a cell, and leaves its namespace alone.
 //
-// The program occupies a slot, and the pool has space for a child for each slot. So a check never waits for a cell.
+// The program occupies a slot, and the pool has space for a child for each slot. So a check never
+// waits for a cell.
 
 // childPollInterval is the time between two searches for an idle child.
 const childPollInterval = 2 * time.Millisecond
@@ -38,7 +40,8 @@ func (e *cellExecutor) checkSource(ctx context.Context, s *namespace.Submission)
 	return err
 }
 
-// check lets a child answer a request that only checks source, and returns the value of the response.
+// check lets a child answer a request that only checks source, and returns the value of the
+// response.
 func (e *cellExecutor) check(ctx context.Context, req *request) ([]byte, error) {
 	check := &sourceCheck{ctx: ctx, done: make(chan result, 1)}
 	for ctx.Err() == nil {
@@ -85,8 +88,8 @@ func (e *cellExecutor) startCheck(req *request, check *sourceCheck) (started boo
 	return true, nil
 }
 
-// chooseChecker returns an idle child, preferably one without a namespace, or nil. It takes the oldest one, which
-// probably has the results of earlier checks.
+// chooseChecker returns an idle child, preferably one without a namespace, or nil. It takes the
+// oldest one, which probably has the results of earlier checks.
 func (e *cellExecutor) chooseChecker() (best *child) {
 	for _, c := range e.children {
 		if c.busy || c.keeps { // a check can end its child
@@ -140,7 +143,8 @@ func (e *cellExecutor) errorOfCheck(res result) error {
 	return runner.TaskError{Failure: f}
 }
 
-// checkSource is the child's side of a check. Its failure has the kind that a cell with this subtask would get.
+// checkSource is the child's side of a check. Its failure has the kind that a cell with this
+// subtask would get.
 func (e *liveEngine) checkSource(ctx context.Context, req *request) *response {
 	err := e.sources.Check(&namespace.Submission{Namespace: req.namespace, Source: req.source, Call: req.call, Engine: req.engine})
 	if err == nil {

@@ -13,7 +13,8 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// check checks the source of a subtask. A script child runs it instead, and so behaves like a compiler in trouble.
+// check checks the source of a subtask. A script child runs it instead, and so behaves like a
+// compiler in trouble.
 func (l *leader) check(ctx context.Context, source string) error {
 	return l.w.cells.checkSource(ctx, &namespace.Submission{Source: source})
 }

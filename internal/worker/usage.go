@@ -6,7 +6,8 @@ import (
 	"farm/internal/api"
 )
 
-// measure returns the usage of the attempt that has just ended in the child, and records whether it has exceeded its limit.
+// measure returns the usage of the attempt that has just ended in the child, and records whether it
+// has exceeded its limit.
 func (p *process) measure(cr *childRequest) *api.Usage {
 	return p.meter.Measure(p.death, cr.cpuBefore, cr.held, cr.widest)
 }

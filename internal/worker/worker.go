@@ -32,15 +32,15 @@ type Worker struct {
 	ownCommands *sandbox.Commands // see command.Config; can be nil
 }
 
-// The worker of a node announces these levels, because tasks have needs such as level:6. If it runs programs or
-// commands, it also announces the levels of their bundles.
+// The worker of a node announces these levels, because tasks have needs such as level:6. If it runs
+// programs or commands, it also announces the levels of their bundles.
 const (
 	firstAnnouncedLevel = 6
 	lastAnnouncedLevel  = 10
 )
 
-// New checks the configuration and returns a worker that runs nothing before Run. If it allows programs
-// or commands, it holds a folder until Run returns. Errors wrap ErrConfig.
+// New checks the configuration and returns a worker that runs nothing before Run. If it allows
+// programs or commands, it holds a folder until Run returns. Errors wrap ErrConfig.
 func New(cfg Setup) (*Worker, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -82,8 +82,9 @@ func New(cfg Setup) (*Worker, error) {
 }
 
 // Run receives and runs attempts until ctx ends. Then it returns the attempts that have not
-// started, waits up to Limits.DrainTimeout for the running ones and the stores of loops, returns the rest,
-// kills the children and returns nil. It ends earlier with an error that Setup.Fatal reports. Call it only once.
+// started, waits up to Limits.DrainTimeout for the running ones and the stores of loops, returns
+// the rest, kills the children and returns nil. It ends earlier with an error that Setup.Fatal
+// reports. Call it only once.
 func (w *Worker) Run(ctx context.Context) error {
 	defer w.closeAllowed()
 	return w.agent.Run(ctx)

@@ -16,7 +16,8 @@ import (
 // userID is the account of the ordinary user, which exists only in the namespaces of the test.
 const userID = 23456
 
-// user runs commands without privileges, in a project folder. The variable JOB has a name for the allocations of the test.
+// user runs commands without privileges, in a project folder. The variable JOB has a name for the
+// allocations of the test.
 type user struct {
 	cluster
 	name, folder string

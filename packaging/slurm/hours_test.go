@@ -72,7 +72,8 @@ func testRestartFile(u user) {
 	u.fails(`rm restart; FARM_WORKER_LIFETIME=12s farm run --slurm "-J $JOB -c 1" --here -- sh -c '`+restarting+`'`, "--fail-after-losses")
 }
 
-// The long input has needed most of its allocation when Slurm cancels that. An older allocation is idle, but ends too soon.
+// The long input has needed most of its allocation when Slurm cancels that. An older allocation is
+// idle, but ends too soon.
 func testStaggered(u user) {
 	u.dev()
 	u.start(`exec farm worker --slurm "-J $JOB -c 1" --lifetime 90s --allow commands --log-level warn`)
@@ -124,8 +125,8 @@ func testWorkerOnBrokenMachine(u user) {
 	u.awaitText(p.errs, "sick3: job night")
 }
 
-// Each machine has capacity for one allocation. Two more wait in the queue from before the exclusion, so they get the
-// broken machine when farm releases it.
+// Each machine has capacity for one allocation. Two more wait in the queue from before the
+// exclusion, so they get the broken machine when farm releases it.
 func testQueuedForBrokenMachine(u user) {
 	u.dev()
 	p := u.start(`exec farm worker --slurm "-J $JOB -p full -c 1" --allocations 4 --allow commands --log-level warn`)
@@ -155,7 +156,8 @@ func testQueuedForBrokenMachine(u user) {
 	}
 }
 
-// Each worker ends early, and the administrator shortens the first three allocations, as the backfill scheduler would.
+// Each worker ends early, and the administrator shortens the first three allocations, as the
+// backfill scheduler would.
 func testBackfill(u user) {
 	u.dev()
 	p := u.start(`FARM_WORKER_LIFETIME=12s exec farm run --slurm "-J $JOB -p spare --hold --time-min=1 -t 10" --allocations 1 -- sleep 600`)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// patient is a solver that runs until the test ends it. It records the job and the time limit of each start.
+// patient is a solver that runs until the test ends it. It records the job and the time limit of
+// each start.
 const patient = `echo $SLURM_JOB_ID $SLURM_JOB_END_TIME >>starts; until [ -e go ]; do sleep 1; done; echo solved`
 
 // endOf returns Slurm's end of an allocation.
@@ -18,8 +19,9 @@ func (u user) endOf(job string) time.Time {
 	return time.Unix(seconds, 0)
 }
 
-// outlive starts the solver in an allocation of two minutes, and lets change move the end of that allocation. The solver must then
-// run beyond the old end, and must not start again. outlive returns the lines of the starts.
+// outlive starts the solver in an allocation of two minutes, and lets change move the end of that
+// allocation. The solver must then run beyond the old end, and must not start again. outlive
+// returns the lines of the starts.
 func (u user) outlive(line string, inputs int, change func(job string, end time.Time)) []string {
 	u.script("solver", patient)
 	run := u.start(line)
@@ -57,7 +59,8 @@ func testUnlimited(u user) {
 	})
 }
 
-// The worker wakes up after the old end. The farm must wait for it, although it drains from the start of its attempt.
+// The worker wakes up after the old end. The farm must wait for it, although it drains from the
+// start of its attempt.
 func testSuspended(u user) {
 	u.dev()
 	u.outlive(`exec farm run --slurm "-J $JOB -p spare -t 2" --own-allocation --here -- ./solver`, 1, func(job string, end time.Time) {
@@ -84,7 +87,8 @@ func testExtendedLate(u user) {
 	u.awaitEmptyQueue()
 }
 
-// Slurm ends the allocation before the worker asks again. The input has no retry, and still runs in the next allocation.
+// Slurm ends the allocation before the worker asks again. The input has no retry, and still runs in
+// the next allocation.
 func testShortened(u user) {
 	u.dev()
 	u.script("solver", patient)

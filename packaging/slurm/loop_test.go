@@ -30,7 +30,8 @@ func testLoopThroughAllocations(u user) {
 	}
 }
 
-// The rounds of this loop are no tasks, so nothing waits in a queue. But it has three namespaces without a slot.
+// The rounds of this loop are no tasks, so nothing waits in a queue. But it has three namespaces
+// without a slot.
 func testLoopGetsAllocations(u user) {
 	u.dev()
 	u.start("exec farm worker --slots 1")

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// surroundings prints the environment without the names that differ by design, and with a word for the ID of the job.
+// surroundings prints the environment without the names that differ by design, and with a word for
+// the ID of the job.
 const surroundings = `mkdir ids/$SLURM_JOB_ID || exit
 env | grep -vE '^(FARM_|PYTHONUNBUFFERED|SLURM_(JOB_END_TIME|TASK_PID)=|SHLVL=|_=)' | sed -E "/JOB_?ID=|local/s/$SLURM_JOB_ID(\.d|$)/ID/" | sort
 srun printenv SLURM_PROCID | sort; ls $FAST`
@@ -26,7 +27,8 @@ func testOwnLikeSbatch(u user) {
 	}
 }
 
-// A job keeps its mode after Ctrl-C and in a retry, and takes neither the workers nor the results of shared allocations.
+// A job keeps its mode after Ctrl-C and in a retry, and takes neither the workers nor the results
+// of shared allocations.
 func testOwnAcrossCommands(u user) {
 	u.dev()
 	u.start(`exec farm worker --slurm "-J $JOB -p spare -c 2" --allow commands --allocations 1 --log-level warn`)

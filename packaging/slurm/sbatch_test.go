@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// site prepares the software of a cluster in the current folder: two versions of a tool, an MPI program and an image.
+// site prepares the software of a cluster in the current folder: two versions of a tool, an MPI
+// program and an image.
 const site = `set -e
 for v in 1 2; do
 	mkdir -p tool-$v modules/tool
@@ -111,7 +112,8 @@ func (u user) bash(lines string) *process {
 	return u.start("exec bash " + path)
 }
 
-// software returns a line that sets CONDA to the environment with Apptainer, and puts micromamba on the PATH.
+// software returns a line that sets CONDA to the environment with Apptainer, and puts micromamba on
+// the PATH.
 func software(c cluster) string {
 	apptainer, err := exec.LookPath("apptainer")
 	c.must(err)
@@ -185,7 +187,8 @@ func testSharing(u user) {
 	}
 }
 
-// farm stores no variable of the user, and no command sees a token. A private folder adds only the variables of Slurm.
+// farm stores no variable of the user, and no command sees a token. A private folder adds only the
+// variables of Slurm.
 func testSecrets(u user) {
 	u.dev()
 	const secrets = `token=$(farm token create --role read); export FARM_TOKEN_COPY=$token MINE=$token LICENSE_KEY=hunter$((1 + 1))
@@ -203,7 +206,8 @@ func testSecrets(u user) {
 	}
 }
 
-// "farm worker --slurm" with the same options serves a retry, in its sandbox and its small environment.
+// "farm worker --slurm" with the same options serves a retry, in its sandbox and its small
+// environment.
 func testRetryOnSharedWorker(u user) {
 	u.dev()
 	u.fails(`KEY=mine farm run --id again --slurm "-J $JOB -c 1" --here -- sh -c 'test -e go && echo "[${KEY-}$SLURM_JOB_ID]"'`, "exit")

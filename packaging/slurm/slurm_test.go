@@ -19,12 +19,13 @@ import (
 
 var inside = flag.String("inside", "", "the folder of the test, once it runs in its namespaces")
 
-// workFolder is where the workers of the user keep their files. The test mounts a folder of its own there.
-// It cannot cover all of /var/tmp, which may contain the checkout.
+// workFolder is where the workers of the user keep their files. The test mounts a folder of its own
+// there. It cannot cover all of /var/tmp, which may contain the checkout.
 var workFolder = fmt.Sprint("/var/tmp/farm-", userID)
 
-// enter prepares the namespaces. Slurm resolves names only if the machine has an address besides 127.0.0.1, and Open MPI
-// needs a device besides lo. The shell stays as process 1, whose end is the end of all other processes.
+// enter prepares the namespaces. Slurm resolves names only if the machine has an address besides
+// 127.0.0.1, and Open MPI needs a device besides lo. The shell stays as process 1, whose end is the
+// end of all other processes.
 const enter = `hostname localhost && ip link set lo up && ip address add 127.0.0.2/8 dev lo &&
 	ip link add unwired up type bridge && ip address add 10.0.0.1/24 dev unwired && "$@"; exit $?`
 
@@ -74,7 +75,8 @@ PartitionName=one Nodes=one
 PartitionName=whole Nodes=whole
 `
 
-// prolog gives each job the variables of its site, and a folder on a local disk. SITE_KIND adds the folders of other sites.
+// prolog gives each job the variables of its site, and a folder on a local disk. SITE_KIND adds the
+// folders of other sites.
 const prolog = `#!/bin/sh
 mkdir -p DIR/local/$SLURM_JOB_ID
 echo export SLURM_TMPDIR=DIR/local/$SLURM_JOB_ID
@@ -107,7 +109,8 @@ func Add(n int) int { total += n; return total }`
 
 const inputs = 28
 
-// solver stops early at SIGTERM, prints its partial result, and succeeds. It finishes only on the worker "last".
+// solver stops early at SIGTERM, prints its partial result, and succeeds. It finishes only on the
+// worker "last".
 const solver = `trap 'echo partial; exit 0' TERM
 touch "$0/$1"
 while [ $FARM_WORKER != last ]; do sleep 1; done
@@ -340,7 +343,8 @@ func (s *solvers) sbatch(limit string, args ...string) string {
 	return s.run("sbatch", slices.Concat([]string{"--parsable", "--cpus-per-task=2", limit}, s.worker, args)...)
 }
 
-// finish starts the last worker, and checks that both tasks have their whole result after one returned attempt.
+// finish starts the last worker, and checks that both tasks have their whole result after one
+// returned attempt.
 func (s *solvers) finish() {
 	last := s.sbatch("--time=10", "--name", "last", "--label", "cancelled=yes", "--label", "limited=yes")
 	for name, job := range map[string]string{"cancelled": s.cancelled, "limited": s.limited} {
@@ -352,7 +356,8 @@ func (s *solvers) finish() {
 		if !strings.Contains(string(i.Value), "whole") || i.Attempt != 2 || !returned {
 			s.Errorf("solver %s has the result %s after %+v", name, i.Value, list.Attempts)
 		}
-		// Without this line, the end of the drain has returned a command that Slurm has not signalled.
+		// Without this line, the end of the drain has returned a command that Slurm has not
+		// signalled.
 		if log, _ := os.ReadFile(s.dir + "/farm-worker-" + job + ".log"); !strings.Contains(string(log), "a signal from outside has disturbed a command") {
 			s.Errorf("no signal has disturbed solver %s", name)
 		}

@@ -116,8 +116,9 @@ func otherAttachments(a, b *record.Attachments) []string {
 		difference{"input files", !sameValue(x.Input, y.Input)})
 }
 
-// samePrograms reports whether two programs have a common architecture, and are equal for all common ones.
-// Clients build for the workers that are present, so the same program can come for other architectures.
+// samePrograms reports whether two programs have a common architecture, and are equal for all
+// common ones. Clients build for the workers that are present, so the same program can come for
+// other architectures.
 func samePrograms(a, b []record.Executable) bool {
 	common := false
 	for _, x := range a {

@@ -20,9 +20,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// An ID stands for content. A request with the ID of an existing task, job or schedule returns
-// that one, but only if both describe the same work. The work of a task is its namespace, code,
-// handler, program, command line, inputs, arguments and files. Other options, such as the queue, do not count.
+// An ID stands for content. A request with the ID of an existing task, job or schedule returns that
+// one, but only if both describe the same work. The work of a task is its namespace, code, handler,
+// program, command line, inputs, arguments and files. Other options, such as the queue, do not
+// count.
 
 // OtherTask compares a submission with the existing task of the same ID. It returns an error
 // message if they describe different work, and "" otherwise.
@@ -49,8 +50,8 @@ func taskDifferences(t *record.Task, c *record.Submit) []string {
 	return append(otherWork(t.ReadBody(), c.Body), otherAttachments(had, asked)...)
 }
 
-// OtherKeyHolder returns an error message if a submission cannot take the result of the task that holds its unique key,
-// and "" otherwise. owner is nil if the farm no longer keeps that task.
+// OtherKeyHolder returns an error message if a submission cannot take the result of the task that
+// holds its unique key, and "" otherwise. owner is nil if the farm no longer keeps that task.
 func OtherKeyHolder(owner *record.Task, c *record.Submit) string {
 	if owner == nil {
 		return ""
@@ -80,8 +81,8 @@ func otherJob(j *record.Job, c *record.OpenJob) string {
 		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)}), attached...))
 }
 
-// keptSettings returns a sentence for each setting of an existing job that a request would change. These are no conflicts,
-// because the results are often the same.
+// keptSettings returns a sentence for each setting of an existing job that a request would change.
+// These are no conflicts, because the results are often the same.
 func keptSettings(j *record.Job, c *record.OpenJob) (sentences []string) {
 	var old, asked api.JobSpec
 	if bytes.Equal(j.Body, c.Body) || proto.Unmarshal(j.Body, &old) != nil || proto.Unmarshal(c.Body, &asked) != nil {
@@ -99,8 +100,9 @@ func keptSettings(j *record.Job, c *record.OpenJob) (sentences []string) {
 	return sentences
 }
 
-// otherSchedule returns an error message that names the differences between a request and the existing
-// schedule, or "". Options count here, because all future tasks would otherwise ignore the change.
+// otherSchedule returns an error message that names the differences between a request and the
+// existing schedule, or "". Options count here, because all future tasks would otherwise ignore the
+// change.
 func otherSchedule(old *record.Schedule, c *record.PutSchedule) string {
 	what := differing(
 		difference{"times", old.Spec != c.Spec},
@@ -195,7 +197,8 @@ func contentError(kind, id, state string, what []string) string {
 }
 
 // sameInputs reports whether a request b has the inputs of an existing task a. A divided task has
-// kept only the first inputs of its request. An input can agree in its fitted or in its original form.
+// kept only the first inputs of its request. An input can agree in its fitted or in its original
+// form.
 func sameInputs(a, b *api.Work) bool {
 	isDivided := a.DividedAfter > 0 || a.Yielded
 	lacksInputs := len(a.Inputs) < len(b.Inputs) && !isDivided

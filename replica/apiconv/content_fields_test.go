@@ -13,7 +13,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// notCompared has the fields in which a request with an existing ID may differ, each with the reason.
+// notCompared has the fields in which a request with an existing ID may differ, each with the
+// reason.
 var notCompared = map[string]string{
 	"Work.engine":          "a namespace keeps its own engine, so this is an option",
 	"Work.default_engine":  "a script can run again with another FARM_ENGINE",
@@ -46,7 +47,8 @@ var notCompared = map[string]string{
 	"JobSpec.signature":         "it follows from the code, and a job of release 0.11 continues without it",
 }
 
-// A new field of Work or JobSpec must make a repeated ID a conflict or a warning, or have a reason not to.
+// A new field of Work or JobSpec must make a repeated ID a conflict or a warning, or have a reason
+// not to.
 func TestEachFieldIsComparedForARepeatedID(t *testing.T) {
 	unused := maps.Clone(notCompared)
 	for where, c := range map[string]struct {
@@ -78,7 +80,8 @@ func TestEachFieldIsComparedForARepeatedID(t *testing.T) {
 	}
 }
 
-// withOnly returns the bytes of a message that has only one field, with the first or the second sample.
+// withOnly returns the bytes of a message that has only one field, with the first or the second
+// sample.
 func withOnly(t *testing.T, empty proto.Message, field protoreflect.FieldDescriptor, sample int) []byte {
 	m := empty.ProtoReflect().New()
 	setSample(m, field, sample)

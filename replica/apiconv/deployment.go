@@ -93,8 +93,8 @@ func deploymentReply(v *api.Deployment) *api.Reply {
 	return &api.Reply{Result: &api.Reply_Deployment{Deployment: v}}
 }
 
-// seesDeployment reports whether the token by applies to a whole pattern. The right for one namespace is not enough, because
-// the arguments and files of a deployment can be secrets.
+// seesDeployment reports whether the token by applies to a whole pattern. The right for one
+// namespace is not enough, because the arguments and files of a deployment can be secrets.
 func seesDeployment(s *scheduler.State, by, pattern string) bool {
 	reader := viewer(s, by)
 	return reader == nil || reader.CoversNamespace(pattern).Code == record.OK
@@ -141,7 +141,8 @@ func listDeployments(by string) View {
 	}
 }
 
-// deployment describes a version for clients, without its description. show converts its attachments.
+// deployment describes a version for clients, without its description. show converts its
+// attachments.
 func deployment(d *record.Deployment, show func(*record.Attachments) *api.Attachments) *api.Deployment {
 	p := &api.Submit{Kind: string(kinds.Program), Needs: d.Needs, Attached: show(d.Attached), Work: workOf(d)}
 	showRequirements(p, d.Requires)
@@ -149,7 +150,8 @@ func deployment(d *record.Deployment, show func(*record.Attachments) *api.Attach
 		Program: p, Methods: d.Methods, Type: d.Type, Together: d.Together, Commit: d.Commit, Slots: d.Slots}
 }
 
-// workOf returns the settings that a deployment adds to each call, or nil if this build cannot read them.
+// workOf returns the settings that a deployment adds to each call, or nil if this build cannot read
+// them.
 func workOf(d *record.Deployment) *api.Work {
 	w := &api.Work{}
 	if proto.Unmarshal(d.Body, w) != nil {
@@ -163,8 +165,8 @@ func callsMethod(s *api.Submit) bool {
 	return kinds.CallsMethod(kinds.Target{Kind: kinds.Name(s.Kind), Call: s.Work.Call, HasOtherCode: hasOtherCode, InNamespace: s.Namespace != "", InJob: s.Job != ""})
 }
 
-// asDeployedCall returns the submission of a program if s has only the names of a namespace and of a method. So cells,
-// handlers and clients can call a deployed method.
+// asDeployedCall returns the submission of a program if s has only the names of a namespace and of
+// a method. So cells, handlers and clients can call a deployed method.
 func asDeployedCall(s *api.Submit) *api.Submit {
 	if !callsMethod(s) || len(s.Attached.GetProgram()) > 0 {
 		return s
@@ -178,8 +180,9 @@ func asDeployedCall(s *api.Submit) *api.Submit {
 	return call
 }
 
-// CheckArguments returns an error if a new call has another value for an argument than the deployment of its namespace,
-// whose value it would get. If the token by cannot read the deployment, any value counts as another, so that it cannot try guesses.
+// CheckArguments returns an error if a new call has another value for an argument than the
+// deployment of its namespace, whose value it would get. If the token by cannot read the
+// deployment, any value counts as another, so that it cannot try guesses.
 func CheckArguments(s *scheduler.State, c *record.Submit, asked map[string]string, by string) error {
 	d := s.DeploymentOf(c.Namespace)
 	if d == nil || kindOf(c.Options).Name != kinds.Program || s.HolderOf(c.ID) != nil {

@@ -22,8 +22,8 @@ func MayDivide(c *record.Complete) bool {
 	return c.Yield != nil || mayFail(c)
 }
 
-// mayFail reports whether a report can end its attempt with a failure that divides the task. A success
-// can if the scheduler refuses its effects.
+// mayFail reports whether a report can end its attempt with a failure that divides the task. A
+// success can if the scheduler refuses its effects.
 func mayFail(c *record.Complete) bool {
 	switch c.Status {
 	case record.Failure, record.Permanent, record.Blocked:
@@ -35,10 +35,10 @@ func mayFail(c *record.Complete) bool {
 	return false
 }
 
-// AddParts adds the parts to a report into which the scheduler divides a task of a map or of its fold. It adds none
-// if the report has the final outcome of each input. A failed trial becomes a report that puts the task off, so
-// that no input fails even if the scheduler cannot divide the task now. AddParts also adds the failed inputs, and
-// the parts of a batch that has yielded.
+// AddParts adds the parts to a report into which the scheduler divides a task of a map or of its
+// fold. It adds none if the report has the final outcome of each input. A failed trial becomes a
+// report that puts the task off, so that no input fails even if the scheduler cannot divide the
+// task now. AddParts also adds the failed inputs, and the parts of a batch that has yielded.
 func AddParts(s *scheduler.State, c *record.Complete) {
 	t := s.Task(c.Task)
 	if t == nil || t.Job == "" || t.State != record.Running {
@@ -117,8 +117,9 @@ func addFailedInputs(c *record.Complete) {
 	}
 }
 
-// mayStopWithin reports whether the fold of a job may have to end before a result of a batch with n inputs, because
-// an earlier one has failed. A fold takes all results of a task, so that task must be divided.
+// mayStopWithin reports whether the fold of a job may have to end before a result of a batch with n
+// inputs, because an earlier one has failed. A fold takes all results of a task, so that task must
+// be divided.
 func mayStopWithin(j *record.Job, o *api.Outcome, n int) bool {
 	return j != nil && j.Ordered && j.Stop.After > 0 && int(o.Failed[0].GetIndex())+len(o.Failed) < n
 }

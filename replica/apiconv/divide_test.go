@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// newTrial returns a job without retries whose only task is a large batch, and a function that lets its attempt fail.
+// newTrial returns a job without retries whose only task is a large batch, and a function that lets
+// its attempt fail.
 func newTrial(t *testing.T, inputs int) (w *jobWorld, fail func(record.Status, *api.Outcome)) {
 	w = newJobWorld(t, 1)
 	work := &api.Work{Divisible: true}

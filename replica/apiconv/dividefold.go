@@ -32,8 +32,8 @@ func addFoldFailure(s *scheduler.State, j *record.Job, t *record.Task, c *record
 	}
 }
 
-// partsOfFold returns the parts of a fold task that has failed, or nil if it has only one result. The first
-// element is the task itself, with the last results.
+// partsOfFold returns the parts of a fold task that has failed, or nil if it has only one result.
+// The first element is the task itself, with the last results.
 func partsOfFold(s *scheduler.State, j *record.Job, t *record.Task) (parts []record.Part) {
 	from := s.Task(t.FoldOf)
 	if j == nil || from == nil || s.FoldIsGivenUp(t) {
@@ -73,7 +73,8 @@ func nameFoldedInput(s *scheduler.State, t *record.Task, f *api.Failure) {
 	}
 }
 
-// foldedInputs returns the position of the first input of task from, and the indexes of those whose results t folds.
+// foldedInputs returns the position of the first input of task from, and the indexes of those whose
+// results t folds.
 func foldedInputs(t, from *record.Task) (first uint64, indexes []uint64) {
 	batch, err := Work(from)
 	if err != nil {

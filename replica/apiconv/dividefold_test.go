@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// A fold skips only the results for which it fails, and keeps the order of the others. A retry folds the rest, each once.
+// A fold skips only the results for which it fails, and keeps the order of the others. A retry
+// folds the rest, each once.
 func TestFailedFoldCostsOnlyItsResult(t *testing.T) {
 	for seed := range seeds.Range(40, 400) {
 		w := newJobWorld(t, seed)
@@ -44,7 +45,8 @@ func TestFailedFoldCostsOnlyItsResult(t *testing.T) {
 	}
 }
 
-// A broken fold costs a limited number of tasks. The retry of its job still finds the results that it can fold.
+// A broken fold costs a limited number of tasks. The retry of its job still finds the results that
+// it can fold.
 func TestBrokenFoldGivesUp(t *testing.T) {
 	tier.Nightly(t)
 	t.Run("ordered", func(t *testing.T) { testBrokenFold(t, true) })

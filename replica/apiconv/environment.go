@@ -9,13 +9,14 @@ import (
 	"farm/scheduler/record"
 )
 
-// hiddenValue replaces the value of an environment variable for a reader who must not learn it. It is
-// not empty, so that the node recognises it if a client of any release submits what it has read.
+// hiddenValue replaces the value of an environment variable for a reader who must not learn it. It
+// is not empty, so that the node recognises it if a client of any release submits what it has read.
 const hiddenValue = "[hidden by farm]"
 
-// hideEnvironment removes the values of the environment variables from the work of a task or schedule,
-// unless the reader may see them. The reader is nil in an open farm. owner is the token of the work, and
-// o has its options. Each answer with the variables or the named files of a command must pass here.
+// hideEnvironment removes the values of the environment variables from the work of a task or
+// schedule, unless the reader may see them. The reader is nil in an open farm. owner is the token
+// of the work, and o has its options. Each answer with the variables or the named files of a
+// command must pass here.
 func hideEnvironment(w *api.Work, reader *record.Token, owner string, o *record.TaskOptions) {
 	if len(w.GetEnv()) == 0 || reader == nil || reader.MayReadEnvironment(owner, o) {
 		return

@@ -13,8 +13,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// AddFingerprint lets later tasks reuse the result of a program or command of a map, and lets it ask for an earlier one.
-// It returns an error if the request asks for that, but the task cannot have a fingerprint.
+// AddFingerprint lets later tasks reuse the result of a program or command of a map, and lets it
+// ask for an earlier one. It returns an error if the request asks for that, but the task cannot
+// have a fingerprint.
 func AddFingerprint(s *scheduler.State, c *record.Submit, q *api.Submit) error {
 	if !q.Reuse && !c.CanReuse() {
 		return nil
@@ -72,7 +73,8 @@ func reuseTerms(q *api.Submit) record.ReuseTerms {
 	return record.ReuseTerms{Named: hashOfStates(states), Repeat: q.Work.GetRepeat(), Job: q.ReuseJob}
 }
 
-// NamedFilesLeft returns the state in which an attempt has left its named files. It is zero if no later task may rely on it.
+// NamedFilesLeft returns the state in which an attempt has left its named files. It is zero if no
+// later task may rely on it.
 func NamedFilesLeft(c *api.Complete) chunk.Hash {
 	left := c.Outcome.GetLeft()
 	if left.GetUnsteady() != "" {
@@ -81,7 +83,8 @@ func NamedFilesLeft(c *api.Complete) chunk.Hash {
 	return hashOfStates(left.GetStates())
 }
 
-// showNamedFiles adds to the description of a task what a client with the token by needs to continue its job.
+// showNamedFiles adds to the description of a task what a client with the token by needs to
+// continue its job.
 func showNamedFiles(v *api.Task, s *scheduler.State, t *record.Task, w *api.Work, by string) {
 	v.Superseded = len(w.Purpose) > 0 && s.Superseded(t)
 	hideEnvironment(w, viewer(s, by), t.By, t.Options)
@@ -96,9 +99,9 @@ func hashOfStates(states []uint64) chunk.Hash {
 	return chunk.HashOf(fmt.Appendf(nil, "%x", states))
 }
 
-// comparedWork returns the work of a task without the fields that may differ in one with the same result. A further
-// field of Work therefore counts until it is named here. The input counts even if a command line uses only a part of it,
-// because the rest can tell replicates apart.
+// comparedWork returns the work of a task without the fields that may differ in one with the same
+// result. A further field of Work therefore counts until it is named here. The input counts even if
+// a command line uses only a part of it, because the rest can tell replicates apart.
 func comparedWork(w *api.Work) *api.Work {
 	w = proto.CloneOf(w)
 	w.First, w.KeepFiles, w.Declared, w.Originals = 0, false, nil, nil

@@ -74,7 +74,8 @@ func (l *Jobs) Newest() []*api.Job {
 // maxListedArgv is the number of bytes of a command line in a list of jobs.
 const maxListedArgv = 256
 
-// AddWork adds the further fields of InspectedJob to an element of a list, unless the farm no longer has that job.
+// AddWork adds the further fields of InspectedJob to an element of a list, unless the farm no
+// longer has that job.
 func AddWork(s *scheduler.State, v *api.Job) {
 	j := s.Job(v.Id)
 	if j == nil || j.Created != v.Created || j.By != v.By {
@@ -211,7 +212,8 @@ const (
 	replaceBytes = 256 << 10
 )
 
-// ReplaceCommands returns the commands that replace a failed task by tasks that try its inputs again.
+// ReplaceCommands returns the commands that replace a failed task by tasks that try its inputs
+// again.
 func ReplaceCommands(q *api.RetryJob, t *record.Task) (out []*record.Replace, err error) {
 	items, err := retryTasks(t, q.Round)
 	if err != nil {
@@ -260,7 +262,8 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, over boo
 	for _, t := range list {
 		// A task with dependencies is replaced, because it cannot always wait for them again.
 		asItIs := j.Resuming && t.State == record.Cancelled && (t.Options == nil || len(t.Options.After) == 0) && !resizes(q, t)
-		// A skipped batch stays one, unless a fold has passed it: that knows only the positions of replacements.
+		// A skipped batch stays one, unless a fold has passed it: that knows only the positions of
+		// replacements.
 		staysBatch := t.WasSkipped() && j.Fold == "" && !resizes(q, t)
 		if asItIs || staysBatch || s.OnlyUnfolded(t) {
 			steps = append(steps, raiseTimeout(q, t, withoutItems(q, t)))
@@ -311,8 +314,8 @@ func withoutItems(q *api.RetryJob, t *record.Task) *record.Replace {
 // maxFailureBytes is the approximate size of the inputs and reasons in one list of failures.
 const maxFailureBytes = 2 << 20
 
-// jobFailures returns the failed inputs of a job, up to about maxFailureBytes. It returns nil if the
-// job does not exist.
+// jobFailures returns the failed inputs of a job, up to about maxFailureBytes. It returns nil if
+// the job does not exist.
 func jobFailures(s *scheduler.State, q *api.ListFailures) *api.FailureList {
 	if s.Job(q.Job) == nil {
 		return nil

@@ -82,7 +82,8 @@ func newJobWorldAt(t *testing.T, seed, level uint64) *jobWorld {
 	return w
 }
 
-// isOld reports whether the world plays release 0.2, which neither counts the inputs of a job nor divides tasks.
+// isOld reports whether the world plays release 0.2, which neither counts the inputs of a job nor
+// divides tasks.
 func (w *jobWorld) isOld() bool { return w.Level < record.FloorLevel }
 
 func (w *jobWorld) load() {
@@ -278,8 +279,8 @@ func (w *jobWorld) play(steps int) {
 	}
 }
 
-// A job succeeds only if each input has a result, whatever is cancelled, retried and divided, also if
-// release 0.2 began it. It can always be continued, and it folds each result once and in order.
+// A job succeeds only if each input has a result, whatever is cancelled, retried and divided, also
+// if release 0.2 began it. It can always be continued, and it folds each result once and in order.
 func TestJobSucceedsOnlyWithAllResults(t *testing.T) {
 	for seed := range seeds.Range(40, 400) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// raiseTimeout adds the least timeout of a request to a step that retries t, if t has a lower one. It returns the step.
+// raiseTimeout adds the least timeout of a request to a step that retries t, if t has a lower one.
+// It returns the step.
 func raiseTimeout(q *api.RetryJob, t *record.Task, step *record.Replace) *record.Replace {
 	if t.Kind != record.Run {
 		return step

@@ -13,7 +13,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// showRules adds the limit of failed inputs to the description of a job, and the reason why the farm has stopped it.
+// showRules adds the limit of failed inputs to the description of a job, and the reason why the
+// farm has stopped it.
 func showRules(v *api.Job, j *record.Job) {
 	v.StopAfter, v.KnowsInputs = j.Stop.After, j.Inputs > 0 && j.KnowsInputs()
 	switch {
@@ -32,7 +33,8 @@ func JobStopped(r record.Result) *api.Error {
 // maxCheckedTasks is the number of tasks that one call of checkMapTasks reads.
 const maxCheckedTasks = 2_000
 
-// checkMapTasks returns a view of the inputs that a map has received. It is an error if the task of one is gone.
+// checkMapTasks returns a view of the inputs that a map has received. It is an error if the task of
+// one is gone.
 func checkMapTasks(q *api.ListMapTasks) View {
 	return func(s *scheduler.State) *api.Reply {
 		j := s.Job(q.Job)
@@ -66,8 +68,8 @@ const (
 	workFirstField = 5
 )
 
-// WithFirstResult adds the position of the first result of task from to the encoded Work that folds all its results.
-// The worker names that input if the fold fails. o is the outcome of from.
+// WithFirstResult adds the position of the first result of task from to the encoded Work that folds
+// all its results. The worker names that input if the fold fails. o is the outcome of from.
 func WithFirstResult(work []byte, from *record.Task, o *api.Outcome) []byte {
 	index := uint32(0)
 	for _, f := range o.Failed {
@@ -79,8 +81,8 @@ func WithFirstResult(work []byte, from *record.Task, o *api.Outcome) []byte {
 	return protowire.AppendVarint(work, from.InputSpan().First+uint64(index))
 }
 
-// FoldWork returns the encoded Work of a fold task, with the arguments of its job. It copies them from the job's
-// body, because decoding that would also copy the code and the files for each task.
+// FoldWork returns the encoded Work of a fold task, with the arguments of its job. It copies them
+// from the job's body, because decoding that would also copy the code and the files for each task.
 func FoldWork(s *scheduler.State, t *record.Task) (work []byte) {
 	j := s.Job(t.Job)
 	if j == nil {

@@ -121,7 +121,8 @@ func checkJobKind(spec *api.JobSpec) error {
 	return k.Check(parts)
 }
 
-// mapInputs returns the inputs of a task of a job. A task of a map has one if its kind has no batches.
+// mapInputs returns the inputs of a task of a job. A task of a map has one if its kind has no
+// batches.
 func mapInputs(w *api.Work) [][]byte {
 	if w.Divisible && len(w.Input) > 0 {
 		return [][]byte{w.Input}

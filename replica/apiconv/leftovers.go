@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// sameFileChoice reports whether two requests agree about the created files. The default suits both other choices.
+// sameFileChoice reports whether two requests agree about the created files. The default suits both
+// other choices.
 func sameFileChoice(a, b *api.Work) bool {
 	if a.KeepFailedFiles != b.KeepFailedFiles {
 		return false
@@ -19,7 +20,8 @@ func sameFileChoice(a, b *api.Work) bool {
 	return a.KeepFiles == b.KeepFiles || (a.KeepsFiles() && b.KeepsFiles())
 }
 
-// differsOnlyInDefault reports whether two encoded Work messages are equal, except that one has the default for files.
+// differsOnlyInDefault reports whether two encoded Work messages are equal, except that one has the
+// default for files.
 func differsOnlyInDefault(old, asked []byte) bool {
 	var a, b api.Work
 	if proto.Unmarshal(old, &a) != nil || proto.Unmarshal(asked, &b) != nil || !sameFileChoice(&a, &b) {
@@ -29,7 +31,8 @@ func differsOnlyInDefault(old, asked []byte) bool {
 	return proto.Equal(&a, &b)
 }
 
-// MarkDefaultFiles sets the DefaultSpace of a report with files, unless its task has asked for them.
+// MarkDefaultFiles sets the DefaultSpace of a report with files, unless its task has asked for
+// them.
 func MarkDefaultFiles(s *scheduler.State, c *record.Complete, space uint64) {
 	t := s.Task(c.Task)
 	if t == nil || t.State != record.Running || s.Level < since.DefaultFiles {
@@ -41,7 +44,8 @@ func MarkDefaultFiles(s *scheduler.State, c *record.Complete, space uint64) {
 	}
 }
 
-// AskForDefaultFiles returns the body of a task for a worker of release 0.11, which keeps files only on request.
+// AskForDefaultFiles returns the body of a task for a worker of release 0.11, which keeps files
+// only on request.
 func AskForDefaultFiles(s *scheduler.State, t *record.Task, body []byte) []byte {
 	var work api.Work
 	if t.Namespace != "" || proto.Unmarshal(body, &work) != nil || len(work.Inputs) > 1 {

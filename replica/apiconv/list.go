@@ -134,8 +134,8 @@ func (l *lister) add(s *scheduler.State, t *record.Task) {
 	l.list.Tasks, l.size = append(l.list.Tasks, v), l.size+size
 }
 
-// ListedTask returns the description of a task for a list, and its size in bytes. A brief one has no
-// results and no output.
+// ListedTask returns the description of a task for a list, and its size in bytes. A brief one has
+// no results and no output.
 func ListedTask(t *record.Task, brief bool) (v *api.Task, size int) {
 	v = Task(t)
 	if brief {

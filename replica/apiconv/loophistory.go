@@ -84,7 +84,8 @@ func loopsBySpace(s *scheduler.State, token *record.Token, onlyFinished bool, li
 	return list
 }
 
-// LargestLoops returns some loops that a token sees, and that keep the most files. The token can be nil.
+// LargestLoops returns some loops that a token sees, and that keep the most files. The token can be
+// nil.
 func LargestLoops(s *scheduler.State, token *record.Token, limit int) []*api.Step {
 	return loopsBySpace(s, token, false, limit)
 }

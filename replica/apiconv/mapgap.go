@@ -8,7 +8,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxGapProbes is the number of positions that one request examines, because log entries wait meanwhile.
+// maxGapProbes is the number of positions that one request examines, because log entries wait
+// meanwhile.
 const maxGapProbes = 4096
 
 // skipGap returns a view of the first task that a map still has from a position on. See

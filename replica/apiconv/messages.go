@@ -14,7 +14,8 @@ const (
 	maxMessageError   = 4 << 10 // bytes of the text of each error
 )
 
-// listMessages returns a view of the messages that are due or have failed, for the token with the given ID.
+// listMessages returns a view of the messages that are due or have failed, for the token with the
+// given ID.
 func listMessages(q *api.ListMessages, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if len(q.GetOrigins())+len(q.GetNamespaces()) > MaxListed {
@@ -53,7 +54,8 @@ func listMessages(q *api.ListMessages, by string) View {
 	}
 }
 
-// addMessagesWithFiles adds the messages with files for which a request asks, as far as the token sees them.
+// addMessagesWithFiles adds the messages with files for which a request asks, as far as the token
+// sees them.
 func addMessagesWithFiles(list *api.MessageList, q *api.ListMessages, queries scheduler.MessageQueries, token *record.Token) {
 	var found []*record.Task
 	var next string
@@ -78,7 +80,8 @@ func addMessagesWithFiles(list *api.MessageList, q *api.ListMessages, queries sc
 	}
 }
 
-// addFailedMessages adds what a token may know about failed messages. The token is nil in an open farm.
+// addFailedMessages adds what a token may know about failed messages. The token is nil in an open
+// farm.
 func addFailedMessages(list *api.MessageList, failed []*record.Task, token *record.Token) {
 	for _, t := range failed {
 		if token != nil && !token.Sees(t.Scope()) { // a deployed method sends with the rights of its deployment

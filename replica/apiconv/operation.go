@@ -20,7 +20,8 @@ import (
 // then reads the answer.
 type Operation struct {
 	// Command returns the command. now is the calendar time. An error describes a mistake in the
-	// request, unless it is a *transfer.RefusedError with another code. Command is nil if the operation only reads.
+	// request, unless it is a *transfer.RefusedError with another code. Command is nil if the
+	// operation only reads.
 	Command func(s *scheduler.State, now int64) (record.Command, error)
 	// Removes reports whether the command removes something. If that does not exist, an earlier
 	// attempt of the same call has removed it.
@@ -51,9 +52,9 @@ func (o *Operation) Explain(r record.Result) record.Result {
 	return r
 }
 
-// OperationOf returns the operation of a call. Nodes and package taskstest serve each call that has a
-// case here. OperationOf returns nil if a call needs more than the state, for example because it waits
-// for a task or reads a large value.
+// OperationOf returns the operation of a call. Nodes and package taskstest serve each call that has
+// a case here. OperationOf returns nil if a call needs more than the state, for example because it
+// waits for a task or reads a large value.
 func OperationOf(c *api.Call) *Operation {
 	switch op := c.Op.(type) {
 	case *api.Call_GetTask:
@@ -172,8 +173,8 @@ func getTask(q *api.GetTask, by string) View {
 	}
 }
 
-// ShowKeyHolder returns a view of the task that holds a unique key. A task can hold a key for longer
-// than the farm keeps the task.
+// ShowKeyHolder returns a view of the task that holds a unique key. A task can hold a key for
+// longer than the farm keeps the task.
 func ShowKeyHolder(id string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if s.Task(id) == nil {
@@ -292,7 +293,8 @@ func limitJob(q *api.LimitJob) *Operation {
 	}}
 }
 
-// RemoveJob returns the operation that begins the removal of a job. Its reply is due when State.BeingRemoved is false.
+// RemoveJob returns the operation that begins the removal of a job. Its reply is due when
+// State.BeingRemoved is false.
 func RemoveJob(id string) *Operation {
 	reply := func(*scheduler.State) *api.Reply { return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: id}}} }
 	return Change(&record.RemoveJob{ID: id}, reply)
@@ -346,7 +348,8 @@ func changedSchedule(q *api.ChangeSchedule, by string) View {
 	return showSchedule(q.Name, by)
 }
 
-// showRun returns a view of the task that a schedule has submitted on request, or of the reason why there is none.
+// showRun returns a view of the task that a schedule has submitted on request, or of the reason why
+// there is none.
 func showRun(name, id string) View {
 	return func(s *scheduler.State) *api.Reply {
 		x := s.Schedule(name)

@@ -49,7 +49,8 @@ func seenBy(limited *record.Token) func(*record.Job) bool {
 	return func(j *record.Job) bool { return limited == nil || limited.SeesJob(j.By) }
 }
 
-// ExplainJobAsDependency returns the refusal of a submission, with a better text if the task would wait for a job.
+// ExplainJobAsDependency returns the refusal of a submission, with a better text if the task would
+// wait for a job.
 func ExplainJobAsDependency(s *scheduler.State, q *api.Submit, limited *record.Token, r record.Result) record.Result {
 	for _, id := range q.GetAfter() {
 		if j := s.Job(id); j != nil && seenBy(limited)(j) && s.Task(id) == nil {
@@ -85,11 +86,12 @@ func ShowJobWithStages(id string, limited *record.Token) View {
 	}
 }
 
-// PipelineRetries returns a request for each job that the retry of one includes, the earliest first. New limits apply to that job and
-// the earlier ones. A client that only continues its own job gets no further requests.
+// PipelineRetries returns a request for each job that the retry of one includes, the earliest
+// first. New limits apply to that job and the earlier ones. A client that only continues its own
+// job gets no further requests.
 //
-// Only the round of the named job is known to the client. So a call that a new leader repeats can give the failed inputs
-// of the others one further attempt.
+// Only the round of the named job is known to the client. So a call that a new leader repeats can
+// give the failed inputs of the others one further attempt.
 func PipelineRetries(s *scheduler.State, q *api.RetryJob, limited *record.Token) (requests []*api.RetryJob) {
 	j := s.Job(q.Id)
 	if j == nil || q.Resume {

@@ -19,7 +19,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// testStage is a job of a pipelineWorld. Its result for an input is a checksum of its version, the input and all its products.
+// testStage is a job of a pipelineWorld. Its result for an input is a checksum of its version, the
+// input and all its products.
 type testStage struct {
 	name       string
 	spec       *api.JobSpec // names the earlier stages
@@ -35,7 +36,8 @@ func (x *testStage) result(input uint64, products []string) string {
 	return fmt.Sprint(crc32.ChecksumIEEE(fmt.Append(nil, x.name, x.version, input, products)))
 }
 
-// pipelineWorld plays the clients, the leader and a worker. A twin loads its state before each command, and must have the same records.
+// pipelineWorld plays the clients, the leader and a worker. A twin loads its state before each
+// command, and must have the same records.
 type pipelineWorld struct {
 	*testing.T
 	state         *scheduler.State
@@ -435,7 +437,8 @@ func TestPipelinesEqualAPlainLoop(t *testing.T) {
 	}
 }
 
-// checkReuse checks that a command has run exactly if an edit has reached it. After a job that runs again, each one does.
+// checkReuse checks that a command has run exactly if an edit has reached it. After a job that runs
+// again, each one does.
 func (w *pipelineWorld) checkReuse(edited *testStage) {
 	differs := map[string]bool{edited.name: true}
 	for _, x := range w.stages {
@@ -481,7 +484,8 @@ func TestSkipsNameTheFirstCauseAndAreNoFailures(t *testing.T) {
 	}
 }
 
-// The retry of a cell has no options, and its result is not in a batch. Neither may count as a change.
+// The retry of a cell has no options, and its result is not in a batch. Neither may count as a
+// change.
 func TestReuseAfterARetriedCell(t *testing.T) {
 	w := newChain(t, 8)
 	a := w.stage("a")
@@ -612,7 +616,8 @@ func TestStagesMustFitTheirEarlierJobs(t *testing.T) {
 	w.want(record.Invalid, &record.Submit{ID: "other", Job: "c1", Kind: record.Run})
 }
 
-// The digest of a large job, and the end of a job for which many tasks wait, both take several log entries.
+// The digest of a large job, and the end of a job for which many tasks wait, both take several log
+// entries.
 func TestLargeStagesOverAllItems(t *testing.T) {
 	w := newPipelineWorld(t, 1)
 	w.twin = nil // loading it for each command would take too long

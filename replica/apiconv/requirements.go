@@ -23,7 +23,8 @@ func showRequirements(s *api.Submit, r *record.Requirements) {
 	}
 }
 
-// Required returns Assign.Resources and Assign.Duration for a task with these requirements, which can be nil.
+// Required returns Assign.Resources and Assign.Duration for a task with these requirements, which
+// can be nil.
 func Required(r *record.Requirements) (*api.Resources, int64) {
 	if r == nil {
 		return nil, 0
@@ -39,7 +40,8 @@ func amounts(a resources.Amounts) *api.Resources {
 	return &api.Resources{Cpus: a.CPUs, Memory: a.Memory, Counted: a.Counted}
 }
 
-// maxLifetime is the longest lifetime that the state records, in nanoseconds. It exceeds every duration.
+// maxLifetime is the longest lifetime that the state records, in nanoseconds. It exceeds every
+// duration.
 const maxLifetime = 10 * record.MaxAhead
 
 // Offer returns the offer in a Hello that has arrived at logTime.

@@ -11,10 +11,11 @@ import (
 
 // The state lists the unfinished tasks of a job by their age, and the parts of a batch are younger
 // than the later batches. If j.0 has yielded j.10 before its job was cancelled, that list has j.100
-// before j.10. But a job with a concurrency of 1 must continue with j.10. So a retry first reads the
-// whole list, and then takes the tasks in the order of their inputs.
+// before j.10. But a job with a concurrency of 1 must continue with j.10. So a retry first reads
+// the whole list, and then takes the tasks in the order of their inputs.
 
-// listedPerRead is the number of unfinished tasks that a retry examines before it unlocks the state.
+// listedPerRead is the number of unfinished tasks that a retry examines before it unlocks the
+// state.
 const listedPerRead = 1_024
 
 // Retry is the progress of a request to retry a job. The next leader can begin with a new Retry,

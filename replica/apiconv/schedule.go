@@ -25,7 +25,8 @@ const missedAfter = time.Minute
 // catchUpNames contains the names of the policies in the API.
 var catchUpNames = []string{record.CatchUpNone: "none", record.CatchUpOne: "one", record.CatchUpAll: "all"}
 
-// catchUpOf returns the policy of a request. Without a name, an existing schedule keeps its own. old can be nil.
+// catchUpOf returns the policy of a request. Without a name, an existing schedule keeps its own.
+// old can be nil.
 func catchUpOf(name string, old *record.Schedule) (record.CatchUp, error) {
 	if name == "" && old != nil {
 		return old.CatchUp, nil
@@ -115,8 +116,8 @@ func (p schedulePlan) lastFrom(t, now int64) (last int64) {
 // maxFiredBytes limits the bodies of the tasks with which a schedule catches up in one command.
 const maxFiredBytes = 4 * record.MaxBodyBytes
 
-// FireSchedule returns the command that fires a schedule for its due times. It returns an error if this
-// build cannot read the schedule.
+// FireSchedule returns the command that fires a schedule for its due times. It returns an error if
+// this build cannot read the schedule.
 func FireSchedule(x *record.Schedule, now int64, level uint64) (*record.FireSchedule, error) {
 	p, err := newPlan(x.Spec, x.Zone)
 	if err != nil {
@@ -149,8 +150,8 @@ func SkipSchedule(x *record.Schedule, after int64) (next int64, missed uint64, e
 	return next, p.count(x.Next, next), nil
 }
 
-// RewindSchedule returns the command that gives a schedule an earlier next time, after the calendar was
-// set back to now. It returns nil if the next time is right. The schedule does not fire again
+// RewindSchedule returns the command that gives a schedule an earlier next time, after the calendar
+// was set back to now. It returns nil if the next time is right. The schedule does not fire again
 // for times for which it has already fired. The error is the same as for Tick.
 func RewindSchedule(x *record.Schedule, now int64) (*record.FireSchedule, error) {
 	p, err := newPlan(x.Spec, x.Zone)
@@ -265,7 +266,8 @@ func schedule(x *record.Schedule) *api.Schedule {
 		Skipped: x.Skipped, LastSkip: x.LastSkip}
 }
 
-// ownedSchedule is schedule with the expiry of the token. The end of that token is a problem at once, and not only at the next time.
+// ownedSchedule is schedule with the expiry of the token. The end of that token is a problem at
+// once, and not only at the next time.
 func ownedSchedule(s *scheduler.State, x *record.Schedule) *api.Schedule {
 	v := schedule(x)
 	if owner := s.Token(x.By); owner != nil {
@@ -277,8 +279,8 @@ func ownedSchedule(s *scheduler.State, x *record.Schedule) *api.Schedule {
 	return v
 }
 
-// schedules describes the schedules that the token by sees. It omits the work and the attachments of their
-// tasks, which can be large.
+// schedules describes the schedules that the token by sees. It omits the work and the attachments
+// of their tasks, which can be large.
 func schedules(s *scheduler.State, by string) (list []*api.Schedule) {
 	reader := viewer(s, by)
 	for _, x := range s.Schedules() {

@@ -66,7 +66,8 @@ func TestLargeScheduleCatchesUpInPortions(t *testing.T) {
 	}
 }
 
-// After an outage from before 5:00 until 8:30, each of the four hours gets a task or counts as missed.
+// After an outage from before 5:00 until 8:30, each of the four hours gets a task or counts as
+// missed.
 func TestMissedTimesAreCounted(t *testing.T) {
 	const hour = int64(time.Hour)
 	for policy, want := range map[record.CatchUp]uint64{record.CatchUpNone: 4, record.CatchUpOne: 3, record.CatchUpAll: 0} {

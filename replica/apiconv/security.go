@@ -12,7 +12,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// securityOperation returns the operation of a call about tokens, keys, backups or the audit log, or nil.
+// securityOperation returns the operation of a call about tokens, keys, backups or the audit log,
+// or nil.
 func securityOperation(c *api.Call) *Operation {
 	nothing := func(*scheduler.State) *api.Reply { return &api.Reply{} }
 	switch op := c.Op.(type) {
@@ -41,7 +42,8 @@ func securityOperation(c *api.Call) *Operation {
 	return nil
 }
 
-// viewer returns the token of a request, or nil if it has none. A token that has just ended applies to nothing.
+// viewer returns the token of a request, or nil if it has none. A token that has just ended applies
+// to nothing.
 func viewer(s *scheduler.State, by string) *record.Token {
 	if by == "" {
 		return nil

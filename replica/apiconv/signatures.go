@@ -7,7 +7,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// listMethods shows what a caller must know about a deployment. The settings and the fields stay hidden from it.
+// listMethods shows what a caller must know about a deployment. The settings and the fields stay
+// hidden from it.
 func listMethods(namespace, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if !seesDeployment(s, by, namespace) {
@@ -23,7 +24,8 @@ func listMethods(namespace, by string) View {
 	}
 }
 
-// signatures describes the methods of a version. It returns nil if this build cannot read the description.
+// signatures describes the methods of a version. It returns nil if this build cannot read the
+// description.
 func signatures(d *record.Deployment) (list []*api.Signature) {
 	description, err := deploycheck.Decode(d.Description)
 	if err != nil {

@@ -20,7 +20,8 @@ func speculateJob(s *scheduler.State, id string, on bool) (record.Command, error
 	return &record.SpeculateJob{ID: id, Mode: record.SpeculateAlways}, nil
 }
 
-// runsHere reports whether the commands of a job, which can be nil, run in the folder of its client.
+// runsHere reports whether the commands of a job, which can be nil, run in the folder of its
+// client.
 func runsHere(j *record.Job) bool {
 	var spec api.JobSpec
 	return j != nil && proto.Unmarshal(j.Body, &spec) == nil && spec.Here != nil

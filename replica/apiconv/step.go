@@ -208,8 +208,8 @@ func listLoops(by string) View {
 	}
 }
 
-// addSteps adds the unfinished steps of a namespace to a list. It reports whether its readers see no effect
-// of unfinished tasks.
+// addSteps adds the unfinished steps of a namespace to a list. It reports whether its readers see
+// no effect of unfinished tasks.
 func addSteps(list *api.MessageList, s *scheduler.State, namespace string) (hidesTasks bool) {
 	hasPart, loops := s.StepsIn(namespace)
 	m := s.Membership(namespace)

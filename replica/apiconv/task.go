@@ -100,8 +100,9 @@ func forbidsRetry(t *record.Task) bool {
 	return o.Permanent && o.Error.GetKind() != "limit"
 }
 
-// Outcome returns the stored form of a report's outcome, with further fields if there is space. A batch gets
-// its duration, because a map chooses the size of its next batches by it. A failure gets its ending, for forbidsRetry.
+// Outcome returns the stored form of a report's outcome, with further fields if there is space. A
+// batch gets its duration, because a map chooses the size of its next batches by it. A failure gets
+// its ending, for forbidsRetry.
 func Outcome(c *api.Complete) ([]byte, error) {
 	const fieldBytes = 16 // bytes for the fields
 	isPermanent, took := c.Ending == api.Ending_PERMANENT && c.Outcome != nil, int64(0)
@@ -181,7 +182,8 @@ func earlier(t *record.Task) (out []*api.AttemptLog) {
 	return out
 }
 
-// withEnd joins the beginning and the end of a stream with total bytes. A line stands for the bytes between them.
+// withEnd joins the beginning and the end of a stream with total bytes. A line stands for the bytes
+// between them.
 func withEnd(beginning, end []byte, total uint64) []byte {
 	if kept := uint64(len(beginning) + len(end)); len(end) > 0 && total > kept {
 		beginning = fmt.Appendf(beginning, "\nfarm: %d bytes are missing here\n", total-kept)
@@ -275,14 +277,16 @@ func JobWithWork(j *record.Job) *api.Job {
 	return v
 }
 
-// InspectedJob is like Job, but adds what its tasks run, and the bytes that the job itself stores. The index of tasks adds the rest.
+// InspectedJob is like Job, but adds what its tasks run, and the bytes that the job itself stores.
+// The index of tasks adds the rest.
 func InspectedJob(j *record.Job) *api.Job {
 	v, _ := jobWithSpec(j)
 	v.StoredBytes = j.StoredBytes()
 	return v
 }
 
-// jobWithSpec describes a job with the parts of its spec that clients get. It also returns the whole spec.
+// jobWithSpec describes a job with the parts of its spec that clients get. It also returns the
+// whole spec.
 func jobWithSpec(j *record.Job) (*api.Job, *api.JobSpec) {
 	v, spec := Job(j), &api.JobSpec{}
 	if proto.Unmarshal(j.Body, spec) == nil {

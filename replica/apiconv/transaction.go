@@ -51,7 +51,8 @@ func ContentVersions(list []*api.Stamp) []record.ContentVersion {
 	return out
 }
 
-// Access converts the reads and writes of a transaction. A node must have turned its sets into writes.
+// Access converts the reads and writes of a transaction. A node must have turned its sets into
+// writes.
 func Access(a *api.Access) (*record.Access, error) {
 	if len(a.Sets) > 0 {
 		return nil, errors.New("this farm has no namespaces")
@@ -89,7 +90,8 @@ func Condition(c *api.Condition) record.Condition {
 const readAtField = 262
 
 // ReadAt returns the pinned log index at which a task reads its imports, or 0. The task can be nil.
-// The leader asks twice for each transaction while it locks the state, so ReadAt skips the other fields.
+// The leader asks twice for each transaction while it locks the state, so ReadAt skips the other
+// fields.
 func ReadAt(t *record.Task) (index uint64) {
 	if t == nil || t.Kind != record.Run || !t.IsTransaction() {
 		return 0

@@ -8,8 +8,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// ReportedUsage converts the usage in a report, which can be nil. It rounds up, so that a small figure
-// does not count as unknown, and ignores negative figures.
+// ReportedUsage converts the usage in a report, which can be nil. It rounds up, so that a small
+// figure does not count as unknown, and ignores negative figures.
 func ReportedUsage(u *api.Usage) record.AttemptUsage {
 	inUnits := func(n int64, unit uint64) uint64 { return (uint64(max(n, 0)) + unit - 1) / unit }
 	return record.AttemptUsage{CPUMicros: inUnits(u.GetCpu(), uint64(time.Microsecond)), PeakKiB: inUnits(u.GetPeakMemory(), resources.KiB)}

@@ -7,7 +7,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// showVerdict adds the state of a job to its description, and what is wrong with its fold. Every interface shows this state.
+// showVerdict adds the state of a job to its description, and what is wrong with its fold. Every
+// interface shows this state.
 func showVerdict(v *api.Job, j *record.Job) {
 	v.FoldNamespace, v.FoldGuarded = j.Fold, j.Guard != nil
 	if j.Disturbed() {
@@ -32,7 +33,8 @@ func jobState(j *record.Job) string {
 	return "succeeded"
 }
 
-// ForeseeDisturbance tells in the description of an interrupted job that its fold cannot be continued.
+// ForeseeDisturbance tells in the description of an interrupted job that its fold cannot be
+// continued.
 func ForeseeDisturbance(s *scheduler.State, j *record.Job, v *api.Job) {
 	if j.Sealed && !j.Cancelled {
 		return

@@ -13,7 +13,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// runToItsEnd submits and runs the inputs of the job in a random order of events, until the job has ended.
+// runToItsEnd submits and runs the inputs of the job in a random order of events, until the job has
+// ended.
 func (w *jobWorld) runToItsEnd() {
 	for w.pending != nil {
 		w.retry(true)
@@ -31,7 +32,8 @@ func (w *jobWorld) runToItsEnd() {
 	}
 }
 
-// The oracle is a loop over the inputs without a folded result, which ends at the limit of failures. It has no batches.
+// The oracle is a loop over the inputs without a folded result, which ends at the limit of
+// failures. It has no batches.
 func TestContinuedFoldFollowsALoop(t *testing.T) {
 	for seed := range seeds.Range(60, 600) {
 		w := newJobWorld(t, seed)
@@ -97,7 +99,8 @@ func (w *jobWorld) loop(folded []uint64, limit int) []uint64 {
 	return folded
 }
 
-// A job says that its fold is out of order exactly if it is, whatever is cancelled, retried and divided.
+// A job says that its fold is out of order exactly if it is, whatever is cancelled, retried and
+// divided.
 func TestJobKnowsTheOrderOfItsFold(t *testing.T) {
 	for seed := range seeds.Range(60, 600) {
 		w := newJobWorld(t, seed)
@@ -187,14 +190,16 @@ type sum struct {
 	sound        bool   // after its last fold, the variable had all its results, and if fresh no others
 }
 
-// sharedWorld runs sums in one namespace. The oracle keeps a mark for each result that a variable contains.
+// sharedWorld runs sums in one namespace. The oracle keeps a mark for each result that a variable
+// contains.
 type sharedWorld struct {
 	*jobWorld
 	marks map[string][]int
 	next  int
 }
 
-// commit lets a running task of the namespace give a variable its present marks. Like a worker, it reports only a change.
+// commit lets a running task of the namespace give a variable its present marks. Like a worker, it
+// reports only a change.
 func (w *sharedWorld) commit(id, variable string, changed bool) {
 	x, n := w.Task(id), w.Namespace("shared")
 	c := &record.Complete{Task: id, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: record.Success, Epoch: n.Epoch, BaseVersion: n.Version, InputsDone: 1}
@@ -234,7 +239,8 @@ func (w *sharedWorld) step(s *sum) {
 	}
 }
 
-// A job whose total is wrong never succeeds. One that has its variable for itself, or only shares it on purpose, always does.
+// A job whose total is wrong never succeeds. One that has its variable for itself, or only shares
+// it on purpose, always does.
 func TestFoldsInOneNamespace(t *testing.T) {
 	for seed := range seeds.Range(60, 600) {
 		w := &sharedWorld{jobWorld: newJobWorld(t, seed), marks: map[string][]int{}}

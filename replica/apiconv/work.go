@@ -14,7 +14,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// kindNames has the values of api.TaskWork.Kind that differ from "change", for tasks without a worker.
+// kindNames has the values of api.TaskWork.Kind that differ from "change", for tasks without a
+// worker.
 var kindNames = map[record.Kind]string{record.Drop: "remove", record.Restore: "restore", record.Fork: "fork"}
 
 // getWork returns a view of the code and data of a task. by is the ID of the caller's token, or
@@ -91,8 +92,8 @@ func workView(t *record.Task, job *record.Job) (*api.TaskWork, error) {
 	return v, nil
 }
 
-// listMapTasks returns a view of consecutive tasks of a map. The ID of each task contains the position
-// of its first input, so the number of its inputs leads to the next one.
+// listMapTasks returns a view of consecutive tasks of a map. The ID of each task contains the
+// position of its first input, so the number of its inputs leads to the next one.
 func listMapTasks(q *api.ListMapTasks, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		job := s.Job(q.Job)

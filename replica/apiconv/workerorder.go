@@ -6,7 +6,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// DrainWorker returns the operation that drains a worker or ends its drain. show describes a worker that is in the state.
+// DrainWorker returns the operation that drains a worker or ends its drain. show describes a worker
+// that is in the state.
 func DrainWorker(q *api.DrainWorker, show View) *Operation {
 	command := &record.OrderWorker{Worker: q.GetWorker(), Order: record.OrderDrain}
 	if q.GetUndo() {

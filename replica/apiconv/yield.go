@@ -15,8 +15,9 @@ const (
 	leastYielded = 4
 )
 
-// maxYieldingAttempts is the number of attempts after which a batch runs all its inputs. A batch whose
-// yields the scheduler has to discard, for example because of a taken ID, would otherwise never end.
+// maxYieldingAttempts is the number of attempts after which a batch runs all its inputs. A batch
+// whose yields the scheduler has to discard, for example because of a taken ID, would otherwise
+// never end.
 const maxYieldingAttempts = 20
 
 // MayYield returns api.Assign.MayYield for an attempt.
@@ -70,8 +71,8 @@ func missingTasks(s *scheduler.State, j *record.Job) int {
 
 // yieldBounds is like partBounds for a batch that has yielded, and gets at most so many new tasks.
 //
-// Slow inputs tend to be neighbours, and the last started one was probably slow. So the first half of
-// the new tasks get one input each, and the others share the remaining inputs evenly.
+// Slow inputs tend to be neighbours, and the last started one was probably slow. So the first half
+// of the new tasks get one input each, and the others share the remaining inputs evenly.
 func yieldBounds(started, inputs, tasks int) []int {
 	tasks = min(tasks, inputs-started)
 	singles := tasks / 2

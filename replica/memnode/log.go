@@ -54,7 +54,8 @@ func (l *memoryLog) ProposeWeighted(cmd []byte, _ int, done func(logtypes.Result
 	return nil
 }
 
-// run applies the commands in their order, until ctx ends. It answers each command that the log has accepted.
+// run applies the commands in their order, until ctx ends. It answers each command that the log has
+// accepted.
 func (l *memoryLog) run(ctx context.Context) {
 	for closed := false; !closed; {
 		select {

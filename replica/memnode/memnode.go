@@ -1,9 +1,10 @@
-// Package memnode runs a node in memory. It exists for package farm/tasks/taskstest, which tests should use instead.
-// It is not meant for users.
+// Package memnode runs a node in memory. It exists for package farm/tasks/taskstest, which tests
+// should use instead. It is not meant for users.
 //
-// The node has the router, the service, the dispatcher and the scheduler of a real node. It has no raft, no files,
-// no keys and no worker of its own, and its clock can be set forward. It links none of the libraries for these, because
-// they would become dependencies of each service that tests its handlers.
+// The node has the router, the service, the dispatcher and the scheduler of a real node. It has no
+// raft, no files, no keys and no worker of its own, and its clock can be set forward. It links none
+// of the libraries for these, because they would become dependencies of each service that tests its
+// handlers.
 package memnode
 
 import (
@@ -33,7 +34,8 @@ import (
 const (
 	// nodeID is the ID of the node and of its cluster.
 	nodeID = "memory"
-	// tickEvery is the time by which a delayed task can start too late. Tests often have very short delays.
+	// tickEvery is the time by which a delayed task can start too late. Tests often have very short
+	// delays.
 	tickEvery = 5 * time.Millisecond
 )
 

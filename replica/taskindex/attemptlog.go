@@ -55,11 +55,12 @@ func (a *span) findCause(t *record.Task) {
 	}
 }
 
-// dropped is the kind of a cause that names subtasks or writes without an effect. Its attempt has not failed.
+// dropped is the kind of a cause that names subtasks or writes without an effect. Its attempt has
+// not failed.
 const dropped = "dropped"
 
-// attemptLog has the attempts that ended recently. Notable ones have their own ring, so that a flood
-// of quick tasks does not displace them.
+// attemptLog has the attempts that ended recently. Notable ones have their own ring, so that a
+// flood of quick tasks does not displace them.
 type attemptLog struct {
 	notable, quick spanRing
 	complete       int64 // the log has all attempts that ended after this time

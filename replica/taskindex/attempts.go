@@ -61,8 +61,8 @@ func (r *reader) eachSpan(fn func(*span)) {
 	eachInSteps(r, &r.data.attempts.quick.spans, fn)
 }
 
-// compare puts running attempts first, then those with a cause, then the longest. Of the attempts of
-// one task, it puts the newest first.
+// compare puts running attempts first, then those with a cause, then the longest. Of the attempts
+// of one task, it puts the newest first.
 func (p *spanPicker) compare(a, b *span) int {
 	if p.request.Task != "" {
 		return cmp.Compare(b.number, a.number)

@@ -12,7 +12,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// The figures of deployed methods cover this many periods of this length. Each period counts at most maxCountedMethods.
+// The figures of deployed methods cover this many periods of this length. Each period counts at
+// most maxCountedMethods.
 const (
 	callPeriods       = 12
 	callPeriodTime    = int64(5 * time.Minute)

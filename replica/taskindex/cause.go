@@ -14,8 +14,8 @@ import (
 // maxGeneralBytes is the greatest length of the cause of a group.
 const maxGeneralBytes = 120
 
-// splitCause splits an element of TaskRecord.Causes into the number of the attempt and the text. The
-// scheduler may have cut the text in the middle of a character.
+// splitCause splits an element of TaskRecord.Causes into the number of the attempt and the text.
+// The scheduler may have cut the text in the middle of a character.
 func splitCause(stored string) (attempt uint32, cause string) {
 	attempt, cause = warning.SplitCause(stored)
 	return attempt, strings.ToValidUTF8(cause, "")
@@ -31,7 +31,8 @@ func lastCause(t *record.Task) string {
 		return "lost: " + cause
 	}
 	if t.State == record.Failed && warning.HasStandardError(cause) {
-		// The stored cause has only the beginning of standard error, and the last line usually tells more.
+		// The stored cause has only the beginning of standard error, and the last line usually
+		// tells more.
 		if _, last := warning.SplitStandardError(apiconv.Task(t).Error.GetMessage()); last != "" {
 			return firstLine(cause) + " " + text.Clip(last, record.MaxCauseBytes)
 		}
@@ -75,7 +76,8 @@ func matchesCause(pattern, cause string) bool {
 	return pattern == cause
 }
 
-// nextPart is like nextWord, but joins details that have a dot between them, as in 1.5s or 10.0.0.1.
+// nextPart is like nextWord, but joins details that have a dot between them, as in 1.5s or
+// 10.0.0.1.
 func nextPart(s string) (part string, detail bool) {
 	part, detail = nextWord(s)
 	for detail && len(part)+1 < len(s) && s[len(part)] == '.' {

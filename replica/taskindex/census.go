@@ -12,8 +12,9 @@ const (
 	// far longer than counting a task takes, so counting needs a fixed, small part of a processor,
 	// however many tasks and queries there are.
 	censusAgePerTask = int64(50 * time.Microsecond)
-	// censusGrace is the multiple of that time up to which a query still uses the census, and leaves
-	// the new count to Run. A page that repeats its query therefore does not wait for a count.
+	// censusGrace is the multiple of that time up to which a query still uses the census, and
+	// leaves the new count to Run. A page that repeats its query therefore does not wait for a
+	// count.
 	censusGrace = 2
 	// censusKept is the time after which the memory of a census is released.
 	censusKept = int64(time.Minute)
@@ -59,7 +60,8 @@ func (r *reader) census() *census {
 	return c
 }
 
-// lastCensus returns the census that queries can share, or nil, and the age at which the next is due.
+// lastCensus returns the census that queries can share, or nil, and the age at which the next is
+// due.
 func (r *reader) lastCensus() (c *census, lifetime int64) {
 	r.step(func(s *scheduler.State) {
 		if old := r.data.census.Load(); old != nil && (r.skipsTimers || !old.partial) {

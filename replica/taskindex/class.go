@@ -31,9 +31,9 @@ type traits struct {
 // anyNamespace is a name that only a pattern for all namespaces matches.
 var anyNamespace = []string{"*"}
 
-// scopeOf returns the scope of a task. For a private cell it leaves out the names of the imports, which
-// would give almost each transaction its own class. They make no difference, because only the cell's own
-// token and tokens for all namespaces see it.
+// scopeOf returns the scope of a task. For a private cell it leaves out the names of the imports,
+// which would give almost each transaction its own class. They make no difference, because only the
+// cell's own token and tokens for all namespaces see it.
 func scopeOf(t *record.Task) record.Scope {
 	x := t.Scope()
 	if t.IsTransaction() && x.PrivateCell() {

@@ -16,12 +16,13 @@ type cursor struct {
 	ended    endedTasks
 }
 
-// endedTasks is the progress of a search among the tasks that have ended since its first page. See ended.go.
-// All times are log times, and 0 before the first page.
+// endedTasks is the progress of a search among the tasks that have ended since its first page. See
+// ended.go. All times are log times, and 0 before the first page.
 type endedTasks struct {
 	begun  int64 // time of the first page
 	passed int64 // the search has passed the tasks that had ended by this time
-	// If a page has ended among the later ones, the search has also passed those from the place at up to the time until.
+	// If a page has ended among the later ones, the search has also passed those from the place at
+	// up to the time until.
 	until int64
 	at    place
 }

@@ -9,12 +9,13 @@ import (
 	"farm/scheduler"
 )
 
-// A list of all states has the unfinished tasks first, and then the finished ones. A task that ends between two
-// pages moves from one part to the other, but must appear once. So the time of the first page decides: the second
-// part has the tasks that had ended by then. Each page of the first part begins with the tasks that have ended since
-// the previous page without having had their turn.
+// A list of all states has the unfinished tasks first, and then the finished ones. A task that ends
+// between two pages moves from one part to the other, but must appear once. So the time of the
+// first page decides: the second part has the tasks that had ended by then. Each page of the first
+// part begins with the tasks that have ended since the previous page without having had their turn.
 
-// searchLiveAndEnded searches the first part, and moves the cursor to the second one if the page has space.
+// searchLiveAndEnded searches the first part, and moves the cursor to the second one if the page
+// has space.
 func (q *searcher) searchLiveAndEnded() {
 	e := &q.cursor.ended
 	if e.at.id != "" {
@@ -38,7 +39,8 @@ func (q *searcher) searchLiveAndEnded() {
 	q.cursor.finished.finished = e.begun + 1
 }
 
-// eachEnded visits the tasks that have ended after cursor.ended.passed and before a place, the newest first.
+// eachEnded visits the tasks that have ended after cursor.ended.passed and before a place, the
+// newest first.
 func (q *searcher) eachEnded(below place, visit func(*scheduler.State, place) (work int, more bool)) {
 	f := *q.filter
 	f.since = max(f.since, q.cursor.ended.passed+1)
@@ -48,7 +50,8 @@ func (q *searcher) eachEnded(below place, visit func(*scheduler.State, place) (w
 	}
 }
 
-// passEnded lists the tasks that have ended since the previous page, unless the cursor had passed them before.
+// passEnded lists the tasks that have ended since the previous page, unless the cursor had passed
+// them before.
 func (q *searcher) passEnded() {
 	e := &q.cursor.ended
 	q.eachEnded(e.at, func(s *scheduler.State, p place) (work int, more bool) {
@@ -71,8 +74,9 @@ func (q *searcher) passEnded() {
 	}
 }
 
-// addMissed adds the tasks that have ended during searchLive before it reached them. That search has begun behind
-// an Order, and at the position first of the page. If the page gets too long, the next one has the rest.
+// addMissed adds the tasks that have ended during searchLive before it reached them. That search
+// has begun behind an Order, and at the position first of the page. If the page gets too long, the
+// next one has the rest.
 func (q *searcher) addMissed(after uint64, first int) {
 	last := q.cursor.order
 	if q.open() {

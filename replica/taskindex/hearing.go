@@ -9,14 +9,15 @@ import (
 // hearings has the parts of the failed tasks that a search takes as its state.
 var hearings = map[string]source.Hearing{"unheard": source.Unheard, "unconfirmed": source.Unconfirmed}
 
-// Heard moves a finished task to the class of its new hearing, handling or caveat. The scheduler calls it.
+// Heard moves a finished task to the class of its new hearing, handling or caveat. The scheduler
+// calls it.
 func (d *contents) Heard(t *record.Task) {
 	d.Removed(t.ID, t.Finished)
 	d.insert(t)
 }
 
-// addHearings describes the parts of the failed tasks, given the numbers of unconfirmed calls and of
-// other unconfirmed tasks.
+// addHearings describes the parts of the failed tasks, given the numbers of unconfirmed calls and
+// of other unconfirmed tasks.
 func (o *overviewer) addHearings(calls, awaited uint64) {
 	describe := func(tasks uint64, part source.Hearing, hasSource func(source.Source) bool) *api.FailureGroup {
 		g := &api.FailureGroup{Count: tasks}

@@ -1,5 +1,6 @@
 // Package taskindex searches, counts and summarises the tasks of a node's state. The index is in
-// memory and is not replicated. It never changes the state and never reads a clock. It is not meant for users.
+// memory and is not replicated. It never changes the state and never reads a clock. It is not meant
+// for users.
 //
 // Finished tasks are on disk and do not change. The index observes the scheduler, and keeps a small
 // row for each of them in a table. Tasks with the same scope, state and cause share a class, which
@@ -186,8 +187,9 @@ func (r *reader) load(ids []string) {
 	}
 }
 
-// Answer answers a call of SearchTasks, GetOverview, ListAttempts, GetActivity or CountCalls with the tasks that the token
-// sees; a nil token sees all. now is the log time, or 0 if only the state knows it.
+// Answer answers a call of SearchTasks, GetOverview, ListAttempts, GetActivity or CountCalls with
+// the tasks that the token sees; a nil token sees all. now is the log time, or 0 if only the state
+// knows it.
 func (x *Index) Answer(ctx context.Context, c *api.Call, token *record.Token, now int64) *api.Reply {
 	r := x.newReader(ctx, token, now)
 	var reply *api.Reply
@@ -210,8 +212,8 @@ func (x *Index) Answer(ctx context.Context, c *api.Call, token *record.Token, no
 	return reply
 }
 
-// OverviewOfProblems is like Answer for GetOverview, but can leave out the tasks that wait for their start time. They are
-// no problem, and the leader searches for problems every few seconds.
+// OverviewOfProblems is like Answer for GetOverview, but can leave out the tasks that wait for
+// their start time. They are no problem, and the leader searches for problems every few seconds.
 func (x *Index) OverviewOfProblems(ctx context.Context, token *record.Token, now int64) (*api.Overview, error) {
 	r := x.newReader(ctx, token, now)
 	if r.err != nil {

@@ -29,7 +29,8 @@ type queuedGroup struct {
 	first string // ID of the first one
 }
 
-// maxQueuedGroups is the number of groups of a job that are not stuck. A job can have a class for each task.
+// maxQueuedGroups is the number of groups of a job that are not stuck. A job can have a class for
+// each task.
 const maxQueuedGroups = 16
 
 func (j *liveJob) add(t *record.Task, c *class) {
@@ -48,8 +49,8 @@ func (j *liveJob) add(t *record.Task, c *class) {
 	}
 }
 
-// Describe adds to jobs what only their tasks show: the stored bytes, the running tasks, the stragglers, and the reason why they wait.
-// token and now are as in Answer.
+// Describe adds to jobs what only their tasks show: the stored bytes, the running tasks, the
+// stragglers, and the reason why they wait. token and now are as in Answer.
 func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *record.Token, now int64) error {
 	r := x.newReader(ctx, token, now)
 	begins := map[string][]queuedGroup{}
@@ -97,12 +98,12 @@ func nameWorkAhead(w *api.JobWait, s *scheduler.State, token *record.Token) {
 	}
 }
 
-// recentRate returns the inputs per second of a running job, given its pace and the typical time of its
-// latest inputs.
+// recentRate returns the inputs per second of a running job, given its pace and the typical time of
+// its latest inputs.
 //
-// The pace covers five minutes or more. After 10,000 quick inputs, it would promise that 100 slow ones
-// take three seconds. So the latest inputs decide if they are much slower. They never raise the rate,
-// because their median ignores the few long inputs that can dominate a job.
+// The pace covers five minutes or more. After 10,000 quick inputs, it would promise that 100 slow
+// ones take three seconds. So the latest inputs decide if they are much slower. They never raise
+// the rate, because their median ignores the few long inputs that can dominate a job.
 func recentRate(pace float64, running uint64, typical time.Duration) float64 {
 	const slowdown = 2 // below this, the steadier pace is better
 	if running == 0 || typical == 0 {
@@ -114,7 +115,8 @@ func recentRate(pace float64, running uint64, typical time.Duration) float64 {
 	return pace
 }
 
-// queuedBegin returns a group for the task that begins the fold of a job, if the job waits for it. That task is not in the job.
+// queuedBegin returns a group for the task that begins the fold of a job, if the job waits for it.
+// That task is not in the job.
 func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) []queuedGroup {
 	if j := s.Job(job); j == nil || j.Begin != record.BeginLive {
 		return nil
@@ -126,9 +128,9 @@ func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) 
 	return []queuedGroup{{&class{traits: traitsOf(t, reasons.Of(t))}, true, 1, t.ID}}
 }
 
-// whyWaits returns the reason why a job waits, or nil. It is the one answer to that question, which all commands and pages
-// show. Tasks that are stuck always count, and so do those that wait for an earlier job, which then sets the pace. Other
-// reasons count only while nothing of the job runs.
+// whyWaits returns the reason why a job waits, or nil. It is the one answer to that question, which
+// all commands and pages show. Tasks that are stuck always count, and so do those that wait for an
+// earlier job, which then sets the pace. Other reasons count only while nothing of the job runs.
 func (r *reader) whyWaits(j *api.Job, live *liveJob, begin []queuedGroup) *api.JobWait {
 	groups := slices.DeleteFunc(slices.Concat(live.queued, begin), func(g queuedGroup) bool { return !r.sees(&g.class.scope) })
 	slices.SortStableFunc(groups, func(a, b queuedGroup) int {

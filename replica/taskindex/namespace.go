@@ -20,7 +20,8 @@ const (
 	activityErrorBytes = 4 << 10 // of the error of each
 )
 
-// appendConcerns appends the concernNames of a task. An object is often stuck because its message to another one has not arrived.
+// appendConcerns appends the concernNames of a task. An object is often stuck because its message
+// to another one has not arrived.
 func appendConcerns(names []name, t *record.Task) []name {
 	if !t.State.Final() {
 		return appendName(names, concernName, t.SentFrom())

@@ -14,7 +14,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// newBank returns a state in which acct-1 has declined a call, set a timer, and sent two messages of which one has failed.
+// newBank returns a state in which acct-1 has declined a call, set a timer, and sent two messages
+// of which one has failed.
 func newBank(t *testing.T) *indexedState {
 	program := []byte("program")
 	hash := chunk.HashOf(program)

@@ -105,7 +105,8 @@ func (o *overviewer) addLive(live *census) {
 	})[:min(len(groups), MaxGroups)]
 }
 
-// isPaused reports whether a queue is paused. Such queues must not push other stuck tasks out of the overview.
+// isPaused reports whether a queue is paused. Such queues must not push other stuck tasks out of
+// the overview.
 func (o *overviewer) isPaused(name string) bool { return o.queues[name].GetPaused() }
 
 func (o *overviewer) addRetrying(live *census) {

@@ -7,9 +7,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// With a namespace for each order, each finished task would have a class of its own, which needs ten times the memory of a row.
-// So only a limited number of classes name namespaces. Further tasks share pooled classes, and their rows have the names.
-// A query for a namespace, or by a token with patterns, must then check each of these rows.
+// With a namespace for each order, each finished task would have a class of its own, which needs
+// ten times the memory of a row. So only a limited number of classes name namespaces. Further tasks
+// share pooled classes, and their rows have the names. A query for a namespace, or by a token with
+// patterns, must then check each of these rows.
 
 // maxNamedClasses is the number of classes of finished tasks that name namespaces.
 const maxNamedClasses = 10_000
@@ -23,7 +24,8 @@ func (x *traits) namesNamespaces() bool {
 	return hasNames && !x.pooled && !x.scope.PrivateCell()
 }
 
-// pool replaces the names of the namespaces, and returns them for a row. A token that sees the new scope sees all tasks of its class.
+// pool replaces the names of the namespaces, and returns them for a row. A token that sees the new
+// scope sees all tasks of its class.
 func (x *traits) pool() (namespaces string) {
 	namespaces = strings.Join(append([]string{x.scope.Namespace}, x.scope.Imports...), " ")
 	x.pooled = true
@@ -43,7 +45,8 @@ func unpooled(scope record.Scope, namespaces []byte) record.Scope {
 	return scope
 }
 
-// addFinished counts a finished task. It returns its class, and the namespaces that its row must have.
+// addFinished counts a finished task. It returns its class, and the namespaces that its row must
+// have.
 func (d *contents) addFinished(x *traits) (c *class, namespaces string) {
 	if x.namesNamespaces() && d.classes.named >= d.maxNamed && d.classes.find(x) == nil {
 		namespaces = x.pool()
@@ -51,7 +54,8 @@ func (d *contents) addFinished(x *traits) (c *class, namespaces string) {
 	return d.classes.add(x), namespaces
 }
 
-// eachVisible calls fn with numbers of finished tasks that the reader sees, and their class. A class can occur several times.
+// eachVisible calls fn with numbers of finished tasks that the reader sees, and their class. A
+// class can occur several times.
 func (r *reader) eachVisible(fn func(c *class, tasks uint64)) {
 	doubtful := &selection{byRow: true}
 	r.eachClass(func(c *class) {

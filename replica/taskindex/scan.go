@@ -36,15 +36,16 @@ func (r *reader) selectClasses(f *filter) *selection {
 	return sel
 }
 
-// scan visits the rows of the selected classes that have the names and times of a filter, the newest
-// first.
+// scan visits the rows of the selected classes that have the names and times of a filter, the
+// newest first.
 type scan struct {
 	filter    *filter
 	selection *selection
 	below     place // the scan continues before this place
 	// visit returns its work in rows, and whether the scan continues. nil: only count the rows.
 	visit func(*scheduler.State, place) (work int, more bool)
-	// counted receives the class of each counted row if the selection is checked by row. It can be nil.
+	// counted receives the class of each counted row if the selection is checked by row. It can be
+	// nil.
 	counted func(*class)
 
 	count  uint64

@@ -11,20 +11,21 @@ import (
 	"farm/scheduler/record"
 )
 
-// A search returns one page of tasks for each request: first the unfinished tasks, and then the finished
-// ones. A page ends at the client's limit, or when it has cost too much work. Its cursor tells the
-// next request where to continue.
+// A search returns one page of tasks for each request: first the unfinished tasks, and then the
+// finished ones. A page ends at the client's limit, or when it has cost too much work. Its cursor
+// tells the next request where to continue.
 //
-// For example, a client looks for the text "disk full" in the errors of 5,000 failed tasks. The index
-// knows which tasks have failed, but only their records have the whole errors. So the first request
-// reads at most 2,000 records. If none has the text, the page is empty but has a cursor, and the client
-// must ask again. A count of all failed tasks needs no record, so one request answers it.
+// For example, a client looks for the text "disk full" in the errors of 5,000 failed tasks. The
+// index knows which tasks have failed, but only their records have the whole errors. So the first
+// request reads at most 2,000 records. If none has the text, the page is empty but has a cursor,
+// and the client must ask again. A count of all failed tasks needs no record, so one request
+// answers it.
 
 // MaxExamined is the number of tasks in which one request looks for a text.
 const MaxExamined = 2000
 
-// maxPageWork limits the records that one request reads, see recordWork. It ends pages of very large
-// tasks early.
+// maxPageWork limits the records that one request reads, see recordWork. It ends pages of very
+// large tasks early.
 const maxPageWork = 64 * stepWork
 
 // searcher creates one page of a search, or counts its tasks.
@@ -72,8 +73,8 @@ func (q *searcher) open() bool { return q.err == nil && q.list.Next == "" }
 // needsTasks reports whether the index alone cannot answer the request.
 func (q *searcher) needsTasks() bool { return !q.request.Count || q.filter.readsErrors() }
 
-// fitsOnPage reports whether the page has space for a task that the search has found. If not, it ends
-// the page.
+// fitsOnPage reports whether the page has space for a task that the search has found. If not, it
+// ends the page.
 func (q *searcher) fitsOnPage() bool {
 	if len(q.list.Tasks) == q.limit || q.list.Examined == MaxExamined || q.bytes >= apiconv.MaxListBytes || q.work >= maxPageWork {
 		q.list.Next = q.cursor.String()
@@ -163,7 +164,8 @@ func (q *searcher) countLive() {
 	}
 }
 
-// visitCensus visits the promising tasks of the census, and returns the Order up to which it reaches.
+// visitCensus visits the promising tasks of the census, and returns the Order up to which it
+// reaches.
 func (q *searcher) visitCensus(after uint64) uint64 {
 	c, f := q.census(), *q.filter
 	f.state, f.waiting, f.text, f.retrying, f.cause = 0, "", "", false, "" // these may have changed since

@@ -13,13 +13,14 @@ import (
 	"farm/scheduler/record"
 )
 
-// A straggler is a running attempt that takes many times as long as its job's typical input. farm only names it.
+// A straggler is a running attempt that takes many times as long as its job's typical input. farm
+// only names it.
 const (
 	stragglerFactor = 5
 	// leastStraggle is the age below which no attempt is a straggler.
 	leastStraggle = int64(10 * time.Second)
-	// enoughResults is the number of successful attempts from which a job has a typical duration. A job that runs fewer
-	// attempts at once needs only as many.
+	// enoughResults is the number of successful attempts from which a job has a typical duration. A
+	// job that runs fewer attempts at once needs only as many.
 	enoughResults = 5
 
 	maxStragglers     = 10  // that a job names

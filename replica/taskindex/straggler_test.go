@@ -71,7 +71,8 @@ func TestStragglers(t *testing.T) {
 	}
 }
 
-// One long input does not hide a straggler, and a job of handlers learns that it can ask for second attempts.
+// One long input does not hide a straggler, and a job of handlers learns that it can ask for second
+// attempts.
 func TestStragglerOfHandlers(t *testing.T) {
 	f := newIndexedState(t, record.NewestLevel)
 	needs := []string{"handler:h"}

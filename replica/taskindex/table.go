@@ -50,7 +50,8 @@ const sizeUnit = 4
 func sizeOf(bytes uint64) rowSize { return rowSize((bytes + sizeUnit - 1) / sizeUnit) }
 func (s rowSize) bytes() int64    { return int64(s) * sizeUnit }
 
-// summary is a Bloom filter of the classes and names in a block. A search skips most blocks with it.
+// summary is a Bloom filter of the classes and names in a block. A search skips most blocks with
+// it.
 type summary struct {
 	classes classBits
 	names   [64]uint64
@@ -164,7 +165,8 @@ func (t *table) insert(p place, class uint32, size rowSize, names []name, namesp
 	return true
 }
 
-// remove removes the row at a place, and returns it. job is the name of its job if the row has a size.
+// remove removes the row at a place, and returns it. job is the name of its job if the row has a
+// size.
 func (t *table) remove(p place) (r row, job name, found bool) {
 	if len(t.blocks) == 0 {
 		return r, 0, false

@@ -1,9 +1,9 @@
-// Package validate refuses mistaken requests before they reach the log. Each refusal names the value
-// and the rule or limit. It is not meant for users.
+// Package validate refuses mistaken requests before they reach the log. Each refusal names the
+// value and the rule or limit. It is not meant for users.
 //
-// The scheduler has the same rules, because it cannot trust the log. Its texts are part of the replicated
-// state and can never change, so this package has the texts that users read. A generated test keeps
-// the two in agreement.
+// The scheduler has the same rules, because it cannot trust the log. Its texts are part of the
+// replicated state and can never change, so this package has the texts that users read. A generated
+// test keeps the two in agreement.
 package validate
 
 import (
@@ -26,7 +26,8 @@ type Refusal struct {
 // Result returns the refusal as an answer of the scheduler.
 func (r *Refusal) Result() record.Result { return record.Result{Code: r.Code, Detail: r.Message} }
 
-// Clock returns the calendar time in Unix nanoseconds. Only few requests need a call, so it may take a lock.
+// Clock returns the calendar time in Unix nanoseconds. Only few requests need a call, so it may
+// take a lock.
 type Clock func() int64
 
 // Command returns the first mistake in a command, or nil.
@@ -67,7 +68,8 @@ func Command(c record.Command, now Clock) *Refusal {
 	return changeOfExisting(c)
 }
 
-// changeOfExisting continues Command with the commands that name an existing task, job, worker or token.
+// changeOfExisting continues Command with the commands that name an existing task, job, worker or
+// token.
 func changeOfExisting(c record.Command) *Refusal {
 	switch c := c.(type) {
 	case *record.Retry:
@@ -122,8 +124,8 @@ func changeOfExisting(c record.Command) *Refusal {
 	return nil
 }
 
-// Reports returns the commands for a message of a worker. An attempt fails if it submits a task that
-// Command would refuse.
+// Reports returns the commands for a message of a worker. An attempt fails if it submits a task
+// that Command would refuse.
 func Reports(x *leases.Session, m *api.FromWorker, now Clock) ([]record.Command, error) {
 	cmds, err := x.Commands(m)
 	if err != nil {

@@ -111,8 +111,8 @@ func (g *generator) command() record.Command {
 		Role: record.Role(g.name("run")), Queues: []string{g.name("*")}, Handlers: g.list("h", record.MaxPatterns)}}
 }
 
-// Command refuses exactly the commands that the scheduler finds invalid, with the same code, and its
-// message has the value and the rule.
+// Command refuses exactly the commands that the scheduler finds invalid, with the same code, and
+// its message has the value and the rule.
 func TestAgreesWithScheduler(t *testing.T) {
 	refused := 0
 	for seed := range seeds.Range(2_000, 20_000) {

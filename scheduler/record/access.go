@@ -48,8 +48,8 @@ func readAs(r *wire.Reader) (Command, error) {
 	return &As{token, c}, nil
 }
 
-// Owns checks that a token has created a task or schedule. Only then may a token with patterns start
-// it, because it runs with the rights of the token by.
+// Owns checks that a token has created a task or schedule. Only then may a token with patterns
+// start it, because it runs with the rights of the token by.
 func (t *Token) Owns(kind, name, by string) Result {
 	if by != t.ID {
 		return Refuse(Denied, "token %s is limited by patterns, so it cannot start %s %s of another token", t.ID, kind, name)
@@ -66,7 +66,8 @@ func (t *Token) CoversWork(kind Kind, namespace string, o *TaskOptions) Result {
 	return t.coversNames(scope)
 }
 
-// CoversFold checks that the token could run the folds of a job. The namespace is empty if the job has none.
+// CoversFold checks that the token could run the folds of a job. The namespace is empty if the job
+// has none.
 func (t *Token) CoversFold(namespace string) Result {
 	if namespace == "" {
 		return Result{Code: OK}
@@ -149,7 +150,8 @@ func (t *Token) May(rights Right) Result {
 	return Result{Code: OK}
 }
 
-// Unrestricted reports whether the patterns match all names. The role call is always restricted to its own tasks.
+// Unrestricted reports whether the patterns match all names. The role call is always restricted to
+// its own tasks.
 func (g *Grant) Unrestricted() bool {
 	return g.Role != RoleCall && MatchesAll(g.Namespaces) && MatchesAll(g.Queues) && MatchesAll(g.Handlers)
 }
@@ -195,9 +197,9 @@ func (t *Token) CoversNamespace(name string) Result { return t.covers("namespace
 // CoversQueue checks that the token applies to a queue.
 func (t *Token) CoversQueue(name string) Result { return t.covers("queue", t.Queues, name) }
 
-// OwnsQueue checks that the token may change the settings of a queue, which affect all tasks in it. The token
-// must apply to all of these tasks, or have a pattern that sets the queue aside for it. Everybody shares the
-// default queue.
+// OwnsQueue checks that the token may change the settings of a queue, which affect all tasks in it.
+// The token must apply to all of these tasks, or have a pattern that sets the queue aside for it.
+// Everybody shares the default queue.
 func (t *Token) OwnsQueue(name string) Result {
 	if r := t.CoversQueue(name); r.Code != OK || MatchesAll(t.Namespaces) && MatchesAll(t.Handlers) {
 		return r
@@ -209,8 +211,8 @@ func (t *Token) OwnsQueue(name string) Result {
 		"use a token for all namespaces and handlers, or one whose --queue names a queue of its own", t.ID, name)
 }
 
-// SeesWorker returns the labels of a worker with those handlers to which the token applies, and reports
-// whether there is such a handler.
+// SeesWorker returns the labels of a worker with those handlers to which the token applies, and
+// reports whether there is such a handler.
 func (t *Token) SeesWorker(has []string) (visible []string, sees bool) {
 	for i := range has {
 		if t.CoversHandlers(has[i:i+1]).Code == OK {
@@ -324,8 +326,8 @@ func (t *Token) CoversSchedule(x *Schedule) Result {
 	return Result{Code: OK}
 }
 
-// A token with the role call changes an object only through the deployed methods. Its only commands are Submit and Detach, and it
-// sees only its own tasks.
+// A token with the role call changes an object only through the deployed methods. Its only commands
+// are Submit and Detach, and it sees only its own tasks.
 //
 // Most options would give it more power than that. A unique key can suppress a timer. A label, a
 // resource or a backoff can stop the queue of an object. A delay or a dependency lets a call start
@@ -338,12 +340,14 @@ func (t *Token) OnlyCalls() Result {
 	return Refuse(Denied, "token %s has the role call, so it can only call deployed methods", t.ID)
 }
 
-// CoversCallBody checks that a token with the role call applies to the method in the body of a task.
+// CoversCallBody checks that a token with the role call applies to the method in the body of a
+// task.
 func (t *Token) CoversCallBody(body []byte) Result {
 	return t.CoversMethod(kinds.CallIn(body))
 }
 
-// HasOnlyOptionsOfCallers reports whether the role call may use all options of the call of a method.
+// HasOnlyOptionsOfCallers reports whether the role call may use all options of the call of a
+// method.
 func (c *Submit) HasOnlyOptionsOfCallers() bool {
 	rest := *c.Options
 	rest.Work, rest.Queue, rest.Key, rest.Trace = "", "", "", ""
@@ -365,7 +369,8 @@ func isMetByAllMethodWorkers(need string) bool {
 	return need == ProgramNeed
 }
 
-// CouldOwn checks that a live task is a call of one of the token's methods, if the token has the role call.
+// CouldOwn checks that a live task is a call of one of the token's methods, if the token has the
+// role call.
 func (t *Token) CouldOwn(x *Task) Result {
 	switch {
 	case t.Role != RoleCall:
@@ -376,7 +381,8 @@ func (t *Token) CouldOwn(x *Task) Result {
 	return t.CoversCallBody(x.ReadBody())
 }
 
-// inheritsCall reports whether a task is a call in the token's namespaces that one of its predecessors has made.
+// inheritsCall reports whether a task is a call in the token's namespaces that one of its
+// predecessors has made.
 func (t *Token) inheritsCall(x Scope) bool {
 	isCall := x.Namespace != "" && slices.Contains(x.Needs, ProgramNeed)
 	return isCall && t.Inherits(x.By) && t.coversNames(x).Code == OK
@@ -421,7 +427,8 @@ func (t *Token) MayStart(k *kinds.Kind) Result {
 	return Result{Code: OK}
 }
 
-// LackedGrant returns the first grant among the needs asked that the needs had do not include, or "".
+// LackedGrant returns the first grant among the needs asked that the needs had do not include, or
+// "".
 func LackedGrant(had, asked []string) string {
 	for _, need := range kinds.GrantsIn(asked) {
 		includes := func(has string) bool {
@@ -435,10 +442,11 @@ func LackedGrant(had, asked []string) string {
 	return ""
 }
 
-// MayReadEnvironment reports whether the token may read the values of the environment variables of a task
-// or schedule that belongs to the token by. These values are often secrets, so only administrators and the
-// token that has chosen them may. A token that has adopted the work by a retry, or has received it by a
-// hand-over, has not chosen them. No rule of Step depends on the answer.
+// MayReadEnvironment reports whether the token may read the values of the environment variables of
+// a task or schedule that belongs to the token by. These values are often secrets, so only
+// administrators and the token that has chosen them may. A token that has adopted the work by a
+// retry, or has received it by a hand-over, has not chosen them. No rule of Step depends on the
+// answer.
 func (t *Token) MayReadEnvironment(by string, o *TaskOptions) bool {
 	hasChosen := by == t.ID && o.OutsiderParts()&OutsiderChose == 0
 	return hasChosen || t.May(MayManage).Code == OK

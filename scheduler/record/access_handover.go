@@ -7,8 +7,8 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// HandOverToken revokes the token From if it still exists, and gives its tasks and all other lasting work to the
-// token To. It needs the level InheritedWork.
+// HandOverToken revokes the token From if it still exists, and gives its tasks and all other
+// lasting work to the token To. It needs the level InheritedWork.
 type HandOverToken struct{ From, To string }
 
 // AppendTo implements Command.
@@ -19,8 +19,8 @@ func (c *HandOverToken) AppendTo(b []byte) []byte {
 // Inherits reports whether the token has received the work of the token by.
 func (t *Token) Inherits(by string) bool { return slices.Contains(t.Predecessors, by) }
 
-// Replaces reports whether the token is newer than another one, has the same rights and lasts at least as long. A
-// schedule then loses nothing with it, and never returns to the other one.
+// Replaces reports whether the token is newer than another one, has the same rights and lasts at
+// least as long. A schedule then loses nothing with it, and never returns to the other one.
 func (t *Token) Replaces(old *Token) bool {
 	expiresLater := old.Expires != 0 && t.Expires >= old.Expires
 	lasts := t.Expires == 0 || expiresLater
@@ -34,12 +34,14 @@ func (g *Grant) sameRights(o *Grant) bool {
 	return g.Role == o.Role && same(g.Allow, o.Allow) && same(g.Namespaces, o.Namespaces) && same(g.Queues, o.Queues) && same(g.Handlers, o.Handlers)
 }
 
-// A subtask has the token of its parent, but the worker of a handler chooses its work. So if the token of that worker has
-// the role work and patterns of namespaces, the subtask and all its descendants are confined to these patterns.
+// A subtask has the token of its parent, but the worker of a handler chooses its work. So if the
+// token of that worker has the role work and patterns of namespaces, the subtask and all its
+// descendants are confined to these patterns.
 //
-// A task stores the patterns and not the token, because a timer outlives the tokens of its workers. When a service needs a
-// further namespace, its operator creates a token with the same name. A worker with that token replaces the old patterns
-// by its own, for the tasks that it runs and for their subtasks. Tasks that other workers run get the new patterns with a retry.
+// A task stores the patterns and not the token, because a timer outlives the tokens of its workers.
+// When a service needs a further namespace, its operator creates a token with the same name. A
+// worker with that token replaces the old patterns by its own, for the tasks that it runs and for
+// their subtasks. Tasks that other workers run get the new patterns with a retry.
 
 // MaxConfiners limits the tokens with different names and patterns that confine one task.
 const MaxConfiners = 16
@@ -50,8 +52,8 @@ type confiner struct {
 	Namespaces []string
 }
 
-// Confinement has the tokens that must all apply to the namespaces of a task. Tasks share it, so it never changes. nil
-// limits nothing.
+// Confinement has the tokens that must all apply to the namespaces of a task. Tasks share it, so it
+// never changes. nil limits nothing.
 type Confinement struct{ Tokens []confiner }
 
 func (k *Confinement) append(b []byte) []byte {
@@ -78,7 +80,8 @@ func (o *TaskOptions) Confinement() *Confinement {
 	return o.Confined
 }
 
-// With returns the confinement of the work that a worker with a token chooses. k and the token can be nil.
+// With returns the confinement of the work that a worker with a token chooses. k and the token can
+// be nil.
 func (k *Confinement) With(worker *Token) *Confinement {
 	if worker == nil || worker.Role != RoleWork || len(worker.Namespaces) == 0 {
 		return k
@@ -122,8 +125,8 @@ func (k *Confinement) Covers(namespaces ...string) Result {
 	return Result{Code: OK}
 }
 
-// IsExtendedBy reports whether a token has the name and all patterns of x, and further ones. The name is not enough, because
-// the workers of different tenants can share it.
+// IsExtendedBy reports whether a token has the name and all patterns of x, and further ones. The
+// name is not enough, because the workers of different tenants can share it.
 func (x confiner) IsExtendedBy(t *Token) bool {
 	if t.Role != RoleWork || t.Name != x.name || len(t.Namespaces) <= len(x.Namespaces) {
 		return false
@@ -152,8 +155,8 @@ const optOutsiders = 190
 type Outsiders uint8
 
 const (
-	// OutsiderStarted means that another token has retried the task, or has run or resumed its schedule. It ends
-	// when the token of the task does so itself.
+	// OutsiderStarted means that another token has retried the task, or has run or resumed its
+	// schedule. It ends when the token of the task does so itself.
 	OutsiderStarted Outsiders = 1 << iota
 	// OutsiderChose means that another token has chosen the work. A retry does not change that.
 	OutsiderChose
@@ -166,8 +169,9 @@ func (o *TaskOptions) OutsiderParts() Outsiders {
 	return o.Outsiders
 }
 
-// Requester returns the token by which a worker decides about the sandbox. If another token has had a part in the
-// task, the result is the ID of no token. A deployment offers its methods to all callers, so they are no outsiders.
+// Requester returns the token by which a worker decides about the sandbox. If another token has had
+// a part in the task, the result is the ID of no token. A deployment offers its methods to all
+// callers, so they are no outsiders.
 func (t *Task) Requester() string {
 	if d := t.Deployment(); d != nil {
 		return d.By
@@ -178,7 +182,8 @@ func (t *Task) Requester() string {
 	return t.By
 }
 
-// LeadsToMachineCode reports whether a task is a program or command, or can submit one. A cell cannot.
+// LeadsToMachineCode reports whether a task is a program or command, or can submit one. A cell
+// cannot.
 func LeadsToMachineCode(o *TaskOptions) bool { return o.WorkKind().Name != kinds.Cell }
 
 // WithOutsiders returns the task of a schedule with other parts of outsiders.

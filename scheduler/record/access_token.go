@@ -50,8 +50,8 @@ type Grant struct {
 	// for any text. With RoleCall, Handlers has the patterns of methods.
 	Namespaces, Queues, Handlers []string
 	Once                         bool // only one node can join with it
-	// Allow has the sorted names of the kinds of work that the token may start although they need an
-	// allowance. It needs the level StatedKinds.
+	// Allow has the sorted names of the kinds of work that the token may start although they need
+	// an allowance. It needs the level StatedKinds.
 	Allow []string
 }
 
@@ -143,8 +143,8 @@ func (g *Grant) Describe() string {
 // Expired reports whether the token has expired at a log time.
 func (t *Token) Expired(now int64) bool { return t.Expires != 0 && now >= t.Expires }
 
-// NodePrefix begins the token ID of a client call that was made with the key of a node. The ID of the
-// node follows. Such a client call has all rights.
+// NodePrefix begins the token ID of a client call that was made with the key of a node. The ID of
+// the node follows. Such a client call has all rights.
 const NodePrefix = "node:"
 
 // ownedVersion is the format of a task, job, schedule or queue that a token has requested. The ID

@@ -41,12 +41,15 @@ type Result struct {
 	Detail string // explanation for people, if Code is neither OK nor Duplicate
 	Order  uint64 // Task.Order of the task
 	Full   bool   // with Limit: the submission or upload can succeed after others have ended
-	// Passing is set with Limit if the state is the reason, and not the command itself. Full implies it.
-	// With Missing it means that a report lacks no chunk, but must come again in a later log entry.
+	// Passing is set with Limit if the state is the reason, and not the command itself. Full
+	// implies it. With Missing it means that a report lacks no chunk, but must come again in a
+	// later log entry.
 	Passing bool
-	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed or its fold could not begin.
+	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed
+	// or its fold could not begin.
 	JobStopped bool
-	// Leftover is set with Conflict if only a failed loop whose namespaces were removed keeps an OpenStep from beginning anew.
+	// Leftover is set with Conflict if only a failed loop whose namespaces were removed keeps an
+	// OpenStep from beginning anew.
 	Leftover bool
 	// Anew is set with Conflict if a step or loop does not fit its receipts.
 	Anew *Anew
@@ -91,7 +94,8 @@ func NoRoom(format string, args ...any) Result {
 	return r
 }
 
-// Crowded refuses a command because of a limit that other work has reached. Unlike with NoRoom, no node waits for a change.
+// Crowded refuses a command because of a limit that other work has reached. Unlike with NoRoom, no
+// node waits for a change.
 func Crowded(format string, args ...any) Result {
 	r := Refuse(Limit, format, args...)
 	r.Passing = true
@@ -114,8 +118,8 @@ func ValidID(id string, level uint64) bool {
 	return names.ID.Valid(id)
 }
 
-// KeepReceipt stores a receipt. If the token already has one with this key, the code is Duplicate. KeepReceipt needs
-// the level Receipts.
+// KeepReceipt stores a receipt. If the token already has one with this key, the code is Duplicate.
+// KeepReceipt needs the level Receipts.
 type KeepReceipt struct{ Key, Note string }
 
 // AppendTo implements Command.

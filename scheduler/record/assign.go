@@ -105,15 +105,16 @@ func (t *Task) BehindIn() *Namespace {
 	return nil
 }
 
-// Requirements are what each attempt of a task needs of its worker. They need the level Resources. Tasks
-// share them, so they never change.
+// Requirements are what each attempt of a task needs of its worker. They need the level Resources.
+// Tasks share them, so they never change.
 type Requirements struct {
 	resources.Amounts
 	Duration int64  // nanoseconds that an attempt is expected to take for each input; 0: not stated
 	Inputs   uint64 // number of inputs if there are several and Duration is stated, and otherwise 0
 }
 
-// TotalDuration returns the nanoseconds for which the worker must still live when an attempt starts.
+// TotalDuration returns the nanoseconds for which the worker must still live when an attempt
+// starts.
 func (r *Requirements) TotalDuration() int64 {
 	if r.Duration > 0 && r.Inputs > uint64(MaxAhead/r.Duration) {
 		return MaxAhead
@@ -168,7 +169,8 @@ func (t *Task) SetInputs(n uint64, p *placement.Placement) {
 	}
 }
 
-// UpdateRequirement tells the placement of a change in the requirement of a task that is not running.
+// UpdateRequirement tells the placement of a change in the requirement of a task that is not
+// running.
 func (t *Task) UpdateRequirement(p *placement.Placement) {
 	if t.Placing.Joined() {
 		p.SetRequirement(&t.Placing, t.Requirement())
@@ -213,7 +215,8 @@ func ReadAmounts(r *wire.Reader) resources.Amounts {
 }
 
 const (
-	// neededBits is the precision of the needed time. Each different time costs the placement a requirement.
+	// neededBits is the precision of the needed time. Each different time costs the placement a
+	// requirement.
 	neededBits = 5
 	// FreshTime is the longest time after its start in which a worker counts as new.
 	FreshTime = 30 * Second

@@ -11,8 +11,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// Attachments are the stored values that a program or a command needs on its worker. They need the level
-// StatedKinds. Tasks share them, so they never change.
+// Attachments are the stored values that a program or a command needs on its worker. They need the
+// level StatedKinds. Tasks share them, so they never change.
 type Attachments struct {
 	Program []Executable    // sorted by architecture
 	Shared  *chunk.Manifest // bundle that all inputs of a job can read
@@ -79,8 +79,8 @@ func SameAttachments(a, b *Attachments) bool {
 	return a == b || bytes.Equal(a.withoutPlain().append(nil), b.withoutPlain().append(nil))
 }
 
-// Inherit returns the attachments with the program and the shared bundle of others, as far as they lack
-// these and their kind of work can have them. a and from can be nil.
+// Inherit returns the attachments with the program and the shared bundle of others, as far as they
+// lack these and their kind of work can have them. a and from can be nil.
 func (a *Attachments) Inherit(from *Attachments, k *kinds.Kind) *Attachments {
 	if from == nil || !k.Has(kinds.Bundles) {
 		return a
@@ -117,7 +117,8 @@ func (c *Submit) AttachmentsIn(j *Job) *Attachments {
 	return c.Options.Attached.Inherit(j.Attached, c.Options.WorkKind())
 }
 
-// ProgramAllowed checks that a submission has a program if its kind needs one. j is its open job, or nil.
+// ProgramAllowed checks that a submission has a program if its kind needs one. j is its open job,
+// or nil.
 func (c *Submit) ProgramAllowed(j *Job) Result {
 	if c.Options == nil || c.Options.Work == "" {
 		return Result{Code: OK}
@@ -131,7 +132,8 @@ func (c *Submit) ProgramAllowed(j *Job) Result {
 // Options returns options with the kind of the job's tasks.
 func (c *OpenJob) Options() *TaskOptions { return &TaskOptions{Work: c.Work} }
 
-// AreArguments reports whether the attachments of work of a kind are the arguments of a message. a can be nil.
+// AreArguments reports whether the attachments of work of a kind are the arguments of a message. a
+// can be nil.
 func (a *Attachments) AreArguments(k *kinds.Kind, level uint64) bool {
 	return level >= since.LargeMessages && k.Name == kinds.Cell && len(a.Manifests()) == 1 && a.Input != nil
 }
@@ -145,7 +147,8 @@ func (c *Submit) HasMethodArguments(level uint64) bool {
 // Holds reports whether a task holds attachments.
 func (t *Task) Holds() bool { return t.Options.AttachedOrNil() != nil && !t.Options.Released }
 
-// LacksAttachments reports whether a task has released its attachments, so that it cannot run again.
+// LacksAttachments reports whether a task has released its attachments, so that it cannot run
+// again.
 func (t *Task) LacksAttachments() bool { return t.Options != nil && t.Options.Released }
 
 // size returns the bytes of all values. a can be nil.
@@ -164,7 +167,8 @@ func (j *Job) StoredBytes() uint64 {
 	return uint64(len(j.Body)) + j.Attached.size()
 }
 
-// StoredBytes returns the size of the task's body, outcomes, result and files. Tasks can share the chunks of the last two.
+// StoredBytes returns the size of the task's body, outcomes, result and files. Tasks can share the
+// chunks of the last two.
 func (t *Task) StoredBytes() uint64 {
 	bytes := t.RetainedBytes(len(t.Body) + len(t.Outcome))
 	for i := range t.Earlier {
@@ -189,7 +193,8 @@ func (t *Task) OutputFiles() *chunk.Manifest {
 	return t.Options.Files
 }
 
-// decodeJobWork decodes the kind and the attachments of a job, and the OpenJob to which they belong.
+// decodeJobWork decodes the kind and the attachments of a job, and the OpenJob to which they
+// belong.
 func decodeJobWork(r *wire.Reader) (Command, error) {
 	work, attached, t := r.String(), ReadAttachments(r), r.Byte()
 	if work == "" && attached == nil || t != cmdOpenJob && t != cmdOpenOrdered {
@@ -200,8 +205,9 @@ func decodeJobWork(r *wire.Reader) (Command, error) {
 	return c, r.Err()
 }
 
-// A bundle with attributes can have a plain twin, which has the same files without their attributes, and shares most chunks with it.
-// Clients up to release 0.11 have sent twins for workers of release 0.3. No worker reads them, but logs and records have them.
+// A bundle with attributes can have a plain twin, which has the same files without their
+// attributes, and shares most chunks with it. Clients up to release 0.11 have sent twins for
+// workers of release 0.3. No worker reads them, but logs and records have them.
 
 // ErrPlainBundles is the error for a plain twin below the level PlainBundles.
 var ErrPlainBundles = errors.New("files for workers of several releases need feature level 5: upgrade all nodes")
@@ -330,7 +336,8 @@ const (
 	MaxTransactionBytes = 256 << 20
 	// EarlyValueBytes replaces MaxValueBytes and MaxDeltaBytes below the level LargeVariables.
 	EarlyValueBytes = 256 << 20
-	// EarlyVariableBytes is the size of the largest variable that a worker without that level decodes.
+	// EarlyVariableBytes is the size of the largest variable that a worker without that level
+	// decodes.
 	EarlyVariableBytes = 64 << 20
 )
 
@@ -341,8 +348,9 @@ func maxValueAt(level uint64) uint64 {
 	return MaxValueBytes
 }
 
-// From the level ChunkFiles on, the bytes of a large chunk are in a file on each node, and the state has only its size.
-// References and leases are the same as for other chunks. Step never reads such a file, because a node can lack it.
+// From the level ChunkFiles on, the bytes of a large chunk are in a file on each node, and the
+// state has only its size. References and leases are the same as for other chunks. Step never reads
+// such a file, because a node can lack it.
 //
 //	pf/<hash>   the size of a chunk in a file; it replaces the record p/<hash>
 //	pf          the low-water mark
@@ -390,16 +398,17 @@ type EndUploads struct{}
 // AppendTo implements Command.
 func (*EndUploads) AppendTo(b []byte) []byte { return append(b, cmdEndUploads) }
 
-// Limits of programs, attached files and output files. The limits of finished tasks do not count them,
-// and the farm never removes them early to make space.
+// Limits of programs, attached files and output files. The limits of finished tasks do not count
+// them, and the farm never removes them early to make space.
 const (
 	MaxFileBytes     = 64 << 30       // bytes of all values, each counted once
 	MaxAttachedBytes = 1<<30 + 32<<20 // bytes of one value: an executable, or a bundle with its index
-	// MaxLargeBundle replaces MaxAttachedBytes from the level LargeFiles on, for the bundles of tasks and jobs.
+	// MaxLargeBundle replaces MaxAttachedBytes from the level LargeFiles on, for the bundles of
+	// tasks and jobs.
 	MaxLargeBundle = 16<<30 + 32<<20
 
-	// A program or shared bundle that nothing needs any longer becomes a spare, so that a client need not
-	// send it again. Beyond these limits the oldest spares are removed.
+	// A program or shared bundle that nothing needs any longer becomes a spare, so that a client
+	// need not send it again. Beyond these limits the oldest spares are removed.
 	MaxSpares     = 256
 	MaxSpareBytes = 2 << 30
 	SpareTime     = 24 * 3600 * Second
@@ -426,16 +435,16 @@ type CheckpointAccess struct {
 	Basis       []byte // empty, or a hash of what the attempt has received besides its body and its own namespace
 }
 
-// SaveCheckpoint replaces a checkpoint. It needs the level Checkpoints. The code is Stale if the attempt is
-// not the current one, and Conflict while earlier tasks of its namespace have not ended.
+// SaveCheckpoint replaces a checkpoint. It needs the level Checkpoints. The code is Stale if the
+// attempt is not the current one, and Conflict while earlier tasks of its namespace have not ended.
 type SaveCheckpoint struct {
 	CheckpointAccess
-	// Number orders the commands of an attempt. If the attempt has saved the checkpoint with this number or a
-	// higher one, the code is Duplicate.
+	// Number orders the commands of an attempt. If the attempt has saved the checkpoint with this
+	// number or a higher one, the code is Duplicate.
 	Number uint64
 	Data   []byte
-	// Files is the bundle that a program saves with Data, or nil. It needs the level CheckpointFiles. The code is
-	// Missing if the state lacks one of its chunks.
+	// Files is the bundle that a program saves with Data, or nil. It needs the level
+	// CheckpointFiles. The code is Missing if the state lacks one of its chunks.
 	Files *chunk.Manifest
 }
 

@@ -134,15 +134,19 @@ type Submit struct {
 	// Inputs is the number of the job's inputs that the task has. It is 0 if the job does not
 	// count its inputs. Either all tasks of a job have it or none.
 	Inputs uint64
-	// Follows is the ID of a task that must exist before this one, see scheduler/submit.go. It needs feature level 8, unless it is empty.
+	// Follows is the ID of a task that must exist before this one, see scheduler/submit.go. It
+	// needs feature level 8, unless it is empty.
 	Follows string
 	// Awaited means that the client waits for the outcome. It needs feature level 9.
 	Awaited bool
-	// Unreported means that the client may wait without saying so. Awaited overrides it. It needs feature level 9.
+	// Unreported means that the client may wait without saying so. Awaited overrides it. It needs
+	// feature level 9.
 	Unreported bool
-	// Step is the ID of the plain step whose part the task is. It needs feature level 9, unless it is empty.
+	// Step is the ID of the plain step whose part the task is. It needs feature level 9, unless it
+	// is empty.
 	Step string
-	// Timers begin together with the namespace that a Patch creates. They need the level RestoredTimers.
+	// Timers begin together with the namespace that a Patch creates. They need the level
+	// RestoredTimers.
 	Timers []RestoredTimer
 	// Naming needs the level NamespaceReceipts, unless it is zero.
 	Naming Naming
@@ -175,11 +179,13 @@ const (
 	// Incomplete means that the code could not start. Access.Reads names a namespace that the
 	// task must import too, or one whose large values have been replaced.
 	Incomplete Status = 32
-	// Unfit means that the worker cannot start or store the task, and Disturbed that a passing trouble of the
-	// worker has ended the attempt. Both need the level SickWorkers, see scheduler/task_fault.go.
+	// Unfit means that the worker cannot start or store the task, and Disturbed that a passing
+	// trouble of the worker has ended the attempt. Both need the level SickWorkers, see
+	// scheduler/task_fault.go.
 	Unfit     Status = 33
 	Disturbed Status = 34
-	// Elsewhere means that the worker does not see the folder that the task needs, see workers/cooldown.go.
+	// Elsewhere means that the worker does not see the folder that the task needs, see
+	// workers/cooldown.go.
 	Elsewhere Status = 35
 	// WorkingCopyLost means that the worker lacks the working copy on which the task must run. It
 	// needs feature level 10, see scheduler/loop_interval.go.
@@ -219,7 +225,8 @@ type Complete struct {
 	// too. They count, and are folded, if the task does not run again.
 	// For a fold task it is 1 if the task had results to fold.
 	InputsDone uint64
-	// FailedInputs has the indexes of the task's inputs that have failed while others have a result. It needs the level JobRules.
+	// FailedInputs has the indexes of the task's inputs that have failed while others have a
+	// result. It needs the level JobRules.
 	FailedInputs []uint32
 	// LargeResult is the manifest of the result if the result is too large for Outcome. It
 	// needs the level LargeResults.
@@ -228,31 +235,37 @@ type Complete struct {
 	Access *Access
 	// Parts divide the task if the attempt does not succeed, see scheduler/job_batch.go.
 	Parts []Part
-	// Yield is nil unless the attempt has left inputs unstarted. It needs feature level 9, see scheduler/job_batch.go.
+	// Yield is nil unless the attempt has left inputs unstarted. It needs feature level 9, see
+	// scheduler/job_batch.go.
 	Yield *Yield
 	// Condition needs the level Conditions, unless it is zero.
 	Condition Condition
 	// Usage needs the level RecordedUsage, unless it is zero.
 	Usage AttemptUsage
-	// Files is the bundle of the files that the attempt has created. It needs the level StatedKinds. It counts
-	// with Success, and from the level AccountedFiles also with a failure that ends the task.
+	// Files is the bundle of the files that the attempt has created. It needs the level
+	// StatedKinds. It counts with Success, and from the level AccountedFiles also with a failure
+	// that ends the task.
 	Files *chunk.Manifest
-	// DefaultSpace is not 0 if Files are kept only by default. It is the space for all such files, in bytes. See blobs/files.go.
+	// DefaultSpace is not 0 if Files are kept only by default. It is the space for all such files,
+	// in bytes. See blobs/files.go.
 	DefaultSpace uint64
 	// Discarded needs the level AccountedFiles, unless it is zero.
 	Discarded DiscardedFiles
-	// Named is as in ReuseTerms, for the end of the attempt. It needs the level NamedFiles, unless it is zero.
+	// Named is as in ReuseTerms, for the end of the attempt. It needs the level NamedFiles, unless
+	// it is zero.
 	Named chunk.Hash
-	// Until is the calendar time at which a Blocked transaction runs again without a change. It needs the level
-	// WaitingHandlers, unless it is zero.
+	// Until is the calendar time at which a Blocked transaction runs again without a change. It
+	// needs the level WaitingHandlers, unless it is zero.
 	Until int64
-	// Removes lets a method that succeeds remove its namespace. It replaces Delta, and needs the level Deployments.
+	// Removes lets a method that succeeds remove its namespace. It replaces Delta, and needs the
+	// level Deployments.
 	Removes bool
-	// Timers has the changes of a method's named timers, in their order. Replies has the IDs of the Submits that are replies. Both
-	// need feature level 8, see retention/subtask_binding.go.
+	// Timers has the changes of a method's named timers, in their order. Replies has the IDs of the
+	// Submits that are replies. Both need feature level 8, see retention/subtask_binding.go.
 	Timers  []TimerChange
 	Replies []string
-	// VotesToStop asks the loop of a task that succeeds to end after this round. It needs feature level 9.
+	// VotesToStop asks the loop of a task that succeeds to end after this round. It needs feature
+	// level 9.
 	VotesToStop bool
 	// StoreInterval and WorkingCopy name the working copy on which a task has succeeded, as in the
 	// type WorkingCopy. They need feature level 10, unless StoreInterval is 0.
@@ -279,8 +292,8 @@ type AttemptRef struct {
 	Number uint32
 }
 
-// Return gives back attempts that a worker has not started or will not finish, so that other workers can run them.
-// It does not count against the tasks.
+// Return gives back attempts that a worker has not started or will not finish, so that other
+// workers can run them. It does not count against the tasks.
 type Return struct {
 	Worker         string
 	Incarnation    uint64
@@ -297,10 +310,11 @@ type WorkerUp struct {
 	Slots       uint32
 	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
 	Offer       Offer    // needs the level Resources, unless it is zero
-	// Held has the attempts that the worker has begun and still has. Lost ones continue, see scheduler/worker_loss.go. It needs the
-	// level ReturningWorkers, unless it is empty.
+	// Held has the attempts that the worker has begun and still has. Lost ones continue, see
+	// scheduler/worker_loss.go. It needs the level ReturningWorkers, unless it is empty.
 	Held []AttemptRef
-	// Host lets retries avoid the machine from the first assignment on. It needs the level SickMachines, unless it is 0.
+	// Host lets retries avoid the machine from the first assignment on. It needs the level
+	// SickMachines, unless it is 0.
 	Host uint64
 }
 
@@ -330,8 +344,8 @@ func (c *WorkerSlots) AppendTo(b []byte) []byte {
 	return wire.AppendUint(b, uint64(c.Slots))
 }
 
-// DrainWorker drains a worker until it is lost or starts again, or ends the draining. From the level ReturningWorkers on,
-// operators use OrderWorker instead.
+// DrainWorker drains a worker until it is lost or starts again, or ends the draining. From the
+// level ReturningWorkers on, operators use OrderWorker instead.
 type DrainWorker struct {
 	Worker string
 	Drain  bool
@@ -344,11 +358,12 @@ type OpenJob struct {
 	Body    []byte // data that workers need to run the tasks of the job; Step does not read it
 	Fold    string // namespace of the fold function, or empty
 	Ordered bool   // folds results in the order of the inputs, and each task has a Span; needs the level OrderedFolds
-	// Work is the kind of its tasks as in TaskOptions, and Attached has what they inherit. Both need the
-	// level StatedKinds.
+	// Work is the kind of its tasks as in TaskOptions, and Attached has what they inherit. Both
+	// need the level StatedKinds.
 	Work     string
 	Attached *Attachments
-	// Guarded gives the job a FoldGuard. Variables are those that the code of its fold declares. Both need the level GuardedFolds.
+	// Guarded gives the job a FoldGuard. Variables are those that the code of its fold declares.
+	// Both need the level GuardedFolds.
 	Guarded   bool
 	Variables []string
 	// Earlier makes the job a stage of a pipeline. It needs the level StagedJobs.
@@ -935,7 +950,8 @@ func (w *extensionWriter) put(tag uint64, value []byte) {
 	w.out = wire.AppendBytes(wire.AppendUint(w.out, tag), value)
 }
 
-// decodeExtensible is like DecodeCommandOfType, but allows an extension. Only As can come before that.
+// decodeExtensible is like DecodeCommandOfType, but allows an extension. Only As can come before
+// that.
 func decodeExtensible(r *wire.Reader, t byte) (Command, error) {
 	if t != cmdExtended {
 		return DecodeCommandOfType(r, t)

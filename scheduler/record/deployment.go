@@ -10,11 +10,12 @@ import (
 	"farm/scheduler/internal/placement"
 )
 
-// A deployment gives the namespaces of a pattern one program. This file has its versions and the commands that change them.
-// scheduler/deployment.go adds versions, and scheduler/deployment_calls.go has the rules for the calls.
+// A deployment gives the namespaces of a pattern one program. This file has its versions and the
+// commands that change them. scheduler/deployment.go adds versions, and
+// scheduler/deployment_calls.go has the rules for the calls.
 //
-// No name matches two patterns. So a namespace never passes from one deployment to another, and the version with which a
-// client compares a new one is the only code that has run there.
+// No name matches two patterns. So a namespace never passes from one deployment to another, and the
+// version with which a client compares a new one is the only code that has run there.
 
 // Limits of deployments.
 const (
@@ -41,7 +42,8 @@ type Deployment struct {
 	Attached *Attachments // the program and its shared files
 	Body     []byte       // the leader appends it to the Body of each call
 	Methods  []string     // sorted
-	// Description is for clients, which compare the fields of two versions. Only State.Versions returns it.
+	// Description is for clients, which compare the fields of two versions. Only State.Versions
+	// returns it.
 	Description []byte
 
 	// The following fields need the level services.
@@ -54,7 +56,8 @@ type Deployment struct {
 	Pool placement.Pool // of a present version, see NewPool
 }
 
-// Deploy makes a new version the present one. Step sets its Version, Created, By and Together. It needs the level Deployments.
+// Deploy makes a new version the present one. Step sets its Version, Created, By and Together. It
+// needs the level Deployments.
 type Deploy struct {
 	Deployment Deployment
 	Base       uint64   // present version according to the client, or 0
@@ -66,7 +69,8 @@ type Deploy struct {
 	Others []Deploy // further patterns, whose own Force and Others have no meaning
 }
 
-// RemoveDeployment removes all versions of a deployment, and keeps its namespaces. It needs the level Deployments.
+// RemoveDeployment removes all versions of a deployment, and keeps its namespaces. It needs the
+// level Deployments.
 type RemoveDeployment struct {
 	Pattern string
 	Force   bool // cancel the waiting calls, and ignore the loops and schedules
@@ -195,16 +199,19 @@ func (d *Deployment) HasMethod(name string) bool {
 	return found
 }
 
-// Excludes reports whether a method belongs to another type than the one that the deployment serves.
+// Excludes reports whether a method belongs to another type than the one that the deployment
+// serves.
 func (d *Deployment) Excludes(method string) bool {
 	return d.Type != "" && kinds.ReceiverOf(method) != d.Type
 }
 
-// A service is a set of deployments that have got their present versions from one command. Each pattern stays a deployment,
-// with its own methods, description and earlier versions. This file has the encoding of all that the level services adds.
+// A service is a set of deployments that have got their present versions from one command. Each
+// pattern stays a deployment, with its own methods, description and earlier versions. This file has
+// the encoding of all that the level services adds.
 
-// SwitchesWith reports whether two present versions belong to one service. Equal lists come from the same command, because a
-// later command with that list would have replaced both. other can be nil.
+// SwitchesWith reports whether two present versions belong to one service. Equal lists come from
+// the same command, because a later command with that list would have replaced both. other can be
+// nil.
 func (d *Deployment) SwitchesWith(other *Deployment) bool {
 	return other != nil && len(d.Together) > 0 && slices.Equal(d.Together, other.Together)
 }
@@ -212,8 +219,9 @@ func (d *Deployment) SwitchesWith(other *Deployment) bool {
 // Parts returns one command for each pattern.
 func (c *Deploy) Parts() []Deploy { return append([]Deploy{*c}, c.Others...) }
 
-// CoversDeploy checks the patterns of a token. Only a star in one of them matches a star of a deployment, so the token also
-// covers a pattern that is widened. The messages of a deployment use the default queue.
+// CoversDeploy checks the patterns of a token. Only a star in one of them matches a star of a
+// deployment, so the token also covers a pattern that is widened. The messages of a deployment use
+// the default queue.
 func (t *Token) CoversDeploy(c *Deploy) Result {
 	for _, part := range c.Parts() {
 		if r := t.CoversNamespace(part.Deployment.Pattern); r.Code != OK {

@@ -12,7 +12,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// CallsMethod reports whether a task or submission with these fields runs a program in its namespace. o can be nil.
+// CallsMethod reports whether a task or submission with these fields runs a program in its
+// namespace. o can be nil.
 func CallsMethod(namespace, job string, o *TaskOptions) bool {
 	if o == nil || o.Work == "" { // a cell or a handler
 		return false
@@ -40,7 +41,8 @@ func BelongsToCode(need string) bool {
 	return isArch || kinds.IsGrant(need)
 }
 
-// Needs returns the labels, handlers and grants that the worker of a live task must have. The caller must not change them.
+// Needs returns the labels, handlers and grants that the worker of a live task must have. The
+// caller must not change them.
 func (t *Task) Needs() []string {
 	d := t.Deployment()
 	switch {
@@ -58,7 +60,8 @@ func (t *Task) Needs() []string {
 	return needs
 }
 
-// DifferenceTo names what a call brings that the version does not have. It returns "" if there is nothing.
+// DifferenceTo names what a call brings that the version does not have. It returns "" if there is
+// nothing.
 func (d *Deployment) DifferenceTo(o *TaskOptions) string {
 	switch own := o.Attached; {
 	case o.HasProgram() && !IsSameProgram(own.Program, d.Attached.Program):
@@ -71,7 +74,8 @@ func (d *Deployment) DifferenceTo(o *TaskOptions) string {
 	return ""
 }
 
-// IsSameProgram reports whether two programs have a common architecture, and are equal for all common ones.
+// IsSameProgram reports whether two programs have a common architecture, and are equal for all
+// common ones.
 func IsSameProgram(a, b []Executable) (common bool) {
 	for i := range a {
 		j := slices.IndexFunc(b, func(x Executable) bool { return x.Arch == a[i].Arch })
@@ -102,7 +106,8 @@ func (t *Task) SubtaskToken() string {
 	return t.By
 }
 
-// RemainingRights stands for the deploying token after its revocation, so that the messages and timers within its service go on.
+// RemainingRights stands for the deploying token after its revocation, so that the messages and
+// timers within its service go on.
 func (d *Deployment) RemainingRights() *Token {
 	return &Token{ID: d.By, Grant: Grant{Role: RoleRun, Namespaces: []string{d.Pattern}, Queues: []string{"*"}}}
 }
@@ -112,10 +117,12 @@ func (t *Token) CoversMethod(method string) Result {
 	return t.covers("method", t.Handlers, method)
 }
 
-// A deployment with Slots has a pool in the placement, so its calls neither take the ordinary slots of a worker nor wait for them.
+// A deployment with Slots has a pool in the placement, so its calls neither take the ordinary slots
+// of a worker nor wait for them.
 //
-// A worker has an average duration for each pool. With a common average, calls that wait for a server would end the work in
-// advance for all other tasks, and quick tasks would let those calls pile up on one worker.
+// A worker has an average duration for each pool. With a common average, calls that wait for a
+// server would end the work in advance for all other tasks, and quick tasks would let those calls
+// pile up on one worker.
 
 // PoolAverage is like Worker.Average for the calls of a deployment with slots.
 type PoolAverage struct {
@@ -126,9 +133,10 @@ type PoolAverage struct {
 // PooledVersion precedes the format of a worker's record, and is followed by its averages.
 const PooledVersion = 191
 
-// NewPool returns the slots for the calls of a version. The patterns of a service share them. The name has the number of the
-// version, because the first pattern can leave its service. It has the number of slots, because a rollback can
-// give the patterns different numbers. In a shared pool, the calls with the higher number could take all slots.
+// NewPool returns the slots for the calls of a version. The patterns of a service share them. The
+// name has the number of the version, because the first pattern can leave its service. It has the
+// number of slots, because a rollback can give the patterns different numbers. In a shared pool,
+// the calls with the higher number could take all slots.
 func (d *Deployment) NewPool() placement.Pool {
 	if d.Slots == 0 {
 		return placement.Pool{}
@@ -148,7 +156,8 @@ func (t *Task) DeployedPool() placement.Pool {
 	return placement.Pool{}
 }
 
-// OwnSlots returns the name and the number of its deployment's slots if a live task uses one of them, and otherwise zeros.
+// OwnSlots returns the name and the number of its deployment's slots if a live task uses one of
+// them, and otherwise zeros.
 func (t *Task) OwnSlots() (pool string, slots uint32) {
 	o := t.Placing.Pool()
 	return o.Name, o.Slots
@@ -158,7 +167,8 @@ func (w *Worker) FindAverage(pool string) (int, bool) {
 	return slices.BinarySearchFunc(w.Averages, pool, func(a PoolAverage, pool string) int { return strings.Compare(a.Pool, pool) })
 }
 
-// AverageIn returns the smoothed duration of an attempt in a pool. Before the first report, it allows no work in advance.
+// AverageIn returns the smoothed duration of an attempt in a pool. Before the first report, it
+// allows no work in advance.
 func (w *Worker) AverageIn(o placement.Pool) int64 {
 	if o.IsOrdinary() {
 		return w.Average
@@ -191,8 +201,8 @@ const (
 	LongWait = 2 * Second // a worker reports its use of processors only once a second
 )
 
-// SlotHolders returns one running call of each deployment whose slow calls have slots of the worker for which other calls
-// have waited for some time. now is a log time.
+// SlotHolders returns one running call of each deployment whose slow calls have slots of the worker
+// for which other calls have waited for some time. now is a log time.
 func (w *Worker) SlotHolders(now int64) (occupants []*Task) {
 	hasWaited := func(candidate *placement.Task) bool {
 		t := candidate.Owner.(*Task)

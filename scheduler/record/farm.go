@@ -10,7 +10,8 @@ func (c *SetShift) AppendTo(b []byte) []byte {
 	return wire.AppendInt(append(b, cmdSetShift), c.Shift)
 }
 
-// RedatingRange has the live tasks that a correction of the calendar has not reached yet. The zero value has none.
+// RedatingRange has the live tasks that a correction of the calendar has not reached yet. The zero
+// value has none.
 type RedatingRange struct {
 	By           int64  // nanoseconds by which their dates must move
 	Behind, UpTo uint64 // their Orders
@@ -111,7 +112,8 @@ func (j *Job) CancelsInPortions(level uint64) bool {
 }
 
 const (
-	// BackupKey is the key of the record with the date of the backup from which the farm was created.
+	// BackupKey is the key of the record with the date of the backup from which the farm was
+	// created.
 	BackupKey = "B"
 	// EpochGap is added to the epoch of a restored farm, because the original farm has used further
 	// epochs since the backup.
@@ -126,8 +128,8 @@ type FarmRestore struct {
 	Taken, Now  int64 // calendar times of the backup and of the restore
 	FailRunning bool  // running tasks fail, instead of being queued again
 	Paused      bool  // the new farm begins paused, see scheduler/farm.go; that of a paused farm always does
-	// Skip returns the first time of a schedule after a calendar time, and the number of its times from
-	// Schedule.Next until then.
+	// Skip returns the first time of a schedule after a calendar time, and the number of its times
+	// from Schedule.Next until then.
 	Skip func(x *Schedule, after int64) (next int64, missed uint64, err error)
 
 	Member Member // the only node

@@ -8,8 +8,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// An outcome is the message Outcome of internal/api/farm.proto. Only steps look into it. The scheduler
-// reads the few fields itself, so that the result can never depend on the version of a library.
+// An outcome is the message Outcome of internal/api/farm.proto. Only steps look into it. The
+// scheduler reads the few fields itself, so that the result can never depend on the version of a
+// library.
 
 // Numbers of the fields of an outcome.
 const (
@@ -61,7 +62,8 @@ func ReadOutcome(b []byte) (o OutcomeParts) {
 	return o
 }
 
-// ReadFields passes the fields of a protocol buffer to a function, and reports whether all were valid.
+// ReadFields passes the fields of a protocol buffer to a function, and reports whether all were
+// valid.
 func ReadFields(b []byte, use func(field uint64, content []byte, isSet bool)) bool {
 	r := wire.NewReader(b)
 	for len(r.Rest()) > 0 && r.Err() == nil {
@@ -168,7 +170,8 @@ func (e *LoopHistoryEntry) Append(b []byte) []byte {
 	return e.Scope.AppendKey(b)
 }
 
-// Repeats reports whether a warning adds nothing to an earlier one. One discarded file stands for all.
+// Repeats reports whether a warning adds nothing to an earlier one. One discarded file stands for
+// all.
 func (e *LoopHistoryEntry) Repeats(earlier LoopHistoryEntry) bool {
 	namesExample := e.Kind == entryDiscarded || e.Kind == entryDiscardedByMessage
 	return e.Kind == earlier.Kind && (namesExample || e.Text == earlier.Text)
@@ -216,8 +219,8 @@ type LoopHistory struct {
 	Space LoopHistorySpace
 }
 
-// HidesEntry reports whether an entry stems from a task beyond the patterns of a token, which can be
-// nil. The messages of a loop can leave its group.
+// HidesEntry reports whether an entry stems from a task beyond the patterns of a token, which can
+// be nil. The messages of a loop can leave its group.
 func (t *Token) HidesEntry(e LoopHistoryEntry) bool {
 	isNote := e.Kind == EntryDropped || e.Kind == EntryMoreWarnings || e.Kind == EntryChanged
 	return t.HasPatterns() && !isNote && !t.Sees(e.Scope)

@@ -31,8 +31,8 @@ type Job struct {
 	Created    int64
 	Finished   int64 // unix nanoseconds; 0 while the job is open
 
-	// CancelledTasks counts the cancelled tasks among Failed, and CancelledFolds the same for FoldFailed. Both
-	// leave out tasks that ended below the level WholeJobs.
+	// CancelledTasks counts the cancelled tasks among Failed, and CancelledFolds the same for
+	// FoldFailed. Both leave out tasks that ended below the level WholeJobs.
 	CancelledTasks, CancelledFolds uint64
 
 	// Inputs is the number of inputs with which its tasks were submitted. Done is the number of
@@ -41,22 +41,24 @@ type Job struct {
 	Round        uint64 // number of retries of the job
 	Mark         uint64 // order of the newest task that the current retry can replace
 
-	// An ordered job folds results in the order of its inputs, see scheduler/job_fold.go. FoldAt is the
-	// position of the input whose result is next. Waiting is the number of results that have no
+	// An ordered job folds results in the order of its inputs, see scheduler/job_fold.go. FoldAt is
+	// the position of the input whose result is next. Waiting is the number of results that have no
 	// fold task yet.
 	Ordered         bool
 	FoldAt, Waiting uint64
 
 	// AtCancel tells whether a cancelled job had received the end of its input.
 	AtCancel InputEnd
-	// Resuming is set while a retry brings back the tasks of a cancelled job, see scheduler/job_retry.go.
+	// Resuming is set while a retry brings back the tasks of a cancelled job, see
+	// scheduler/job_retry.go.
 	Resuming bool
 
-	// CPUMicros is the processor time of all reported attempts, in microseconds. PeakKiB is their greatest
-	// peak memory, see RecordUsage.
+	// CPUMicros is the processor time of all reported attempts, in microseconds. PeakKiB is their
+	// greatest peak memory, see RecordUsage.
 	CPUMicros, PeakKiB uint64
 
-	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number. See LimitJob.
+	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number.
+	// See LimitJob.
 	Concurrency uint32
 	// Attendance needs the level HeldJobs, see scheduler/job.go.
 	Attendance Attendance
@@ -123,7 +125,8 @@ const OrderedVersion = 6
 // OrderedVersion.
 const CancelledVersion = 7
 
-// CancelledTasksVersion is the mark before the format of a job's record that counts cancelled tasks.
+// CancelledTasksVersion is the mark before the format of a job's record that counts cancelled
+// tasks.
 const CancelledTasksVersion = 35
 
 // RuledVersion is the mark before the rest of the record of a job with Received, Stop or Begin.
@@ -235,17 +238,20 @@ func (j *Job) CancelledCount(t *Task) *uint64 {
 	return &j.CancelledTasks
 }
 
-// UncountCancelled removes a task that a retry handles from the job's cancelled tasks, if it is one.
+// UncountCancelled removes a task that a retry handles from the job's cancelled tasks, if it is
+// one.
 func (j *Job) UncountCancelled(t *Task) {
 	if n := j.CancelledCount(t); t.State == Cancelled && *n > 0 {
 		*n--
 	}
 }
 
-// From the level JobRules, a map remembers which inputs it has received. It therefore refuses an input whose task has
-// expired, instead of counting and folding it twice. Submissions can overtake each other, so there can be gaps for a while.
+// From the level JobRules, a map remembers which inputs it has received. It therefore refuses an
+// input whose task has expired, instead of counting and folding it twice. Submissions can overtake
+// each other, so there can be gaps for a while.
 
-// MaxReceivedSpans is the number of separate ranges of inputs that a job remembers. With more, it no longer knows its inputs.
+// MaxReceivedSpans is the number of separate ranges of inputs that a job remembers. With more, it
+// no longer knows its inputs.
 const MaxReceivedSpans = 1024
 
 // End returns the position behind the last input.
@@ -259,7 +265,8 @@ func (l Spans) from(position uint64) int {
 	return sort.Search(len(l), func(i int) bool { return l[i].End() > position })
 }
 
-// Next returns the first position in the ranges that is not below the given one. ok is false if there is none.
+// Next returns the first position in the ranges that is not below the given one. ok is false if
+// there is none.
 func (l Spans) Next(position uint64) (next uint64, ok bool) {
 	i := l.from(position)
 	if i == len(l) {
@@ -307,8 +314,8 @@ func ReadSpans(r *wire.Reader) (l Spans) {
 	return l
 }
 
-// KnowsInputs reports whether Received has all inputs of the job. It does not if the job is not a map, or has got
-// inputs below the level JobRules.
+// KnowsInputs reports whether Received has all inputs of the job. It does not if the job is not a
+// map, or has got inputs below the level JobRules.
 func (j *Job) KnowsInputs() bool {
 	n := uint64(0)
 	for _, p := range j.Received {
@@ -322,7 +329,8 @@ func (j *Job) HasReceivedUpTo(position uint64) bool {
 	return !j.KnowsInputs() || len(j.Received) > 0 && j.Received[0].First == 0 && j.Received[0].Count > position
 }
 
-// MapSpan returns the inputs of a submission if it is a task of a map, whose ID is JOB.POSITION. Otherwise the result is empty.
+// MapSpan returns the inputs of a submission if it is a task of a map, whose ID is JOB.POSITION.
+// Otherwise the result is empty.
 func (c *Submit) MapSpan() Span {
 	if c.Options == nil || c.Options.Span.Count != c.Inputs {
 		return Span{}
@@ -351,7 +359,8 @@ func (j *Job) Receive(c *Submit, level uint64) {
 	}
 }
 
-// InputsAllowed checks that a job wants the inputs of a client's submission. j can be nil or finished.
+// InputsAllowed checks that a job wants the inputs of a client's submission. j can be nil or
+// finished.
 func (j *Job) InputsAllowed(c *Submit) Result {
 	p := c.MapSpan()
 	switch {
@@ -366,8 +375,8 @@ func (j *Job) InputsAllowed(c *Submit) Result {
 	return Result{Code: OK}
 }
 
-// InputSpan returns the positions of the task's inputs in its map. It is empty for folds and for tasks that other
-// tasks have submitted.
+// InputSpan returns the positions of the task's inputs in its map. It is empty for folds and for
+// tasks that other tasks have submitted.
 func (t *Task) InputSpan() Span {
 	if t.FoldOf != "" || t.Parent != "" {
 		return Span{}
@@ -378,7 +387,8 @@ func (t *Task) InputSpan() Span {
 	return t.RetriedInput()
 }
 
-// RetriedInput returns the input of a task with the ID JOB.POSITION/rROUND or JOB.POSITION/INDEX/rROUND, see Replacement.
+// RetriedInput returns the input of a task with the ID JOB.POSITION/rROUND or
+// JOB.POSITION/INDEX/rROUND, see Replacement.
 func (t *Task) RetriedInput() Span {
 	if !strings.Contains(t.ID, "/") || t.FoldOf != "" || t.Parent != "" {
 		return Span{}
@@ -390,7 +400,8 @@ func (t *Task) RetriedInput() Span {
 	return Span{first, 1}
 }
 
-// FirstInputOf returns the position of the first input of a map's task, or of a task that replaces one.
+// FirstInputOf returns the position of the first input of a map's task, or of a task that replaces
+// one.
 func FirstInputOf(id, job string) (first uint64, ok bool) {
 	batch, rest, _ := strings.Cut(id, "/")
 	first, ok = positionIn(batch, job)
@@ -414,8 +425,9 @@ const (
 	Held                           // only the tasks of its fold can start
 )
 
-// AttendJob sets the Attendance of a job. Attempts that have begun continue. A finished job keeps it for its retries,
-// but neither it nor a cancelled one can be held. AttendJob needs the level HeldJobs.
+// AttendJob sets the Attendance of a job. Attempts that have begun continue. A finished job keeps
+// it for its retries, but neither it nor a cancelled one can be held. AttendJob needs the level
+// HeldJobs.
 type AttendJob struct {
 	ID         string
 	Attendance Attendance
@@ -439,9 +451,9 @@ const MaxJobConcurrency = MaxLive
 // LimitedVersion is the mark before the rest of the record of a job with a limit.
 const LimitedVersion = 36
 
-// LimitJob sets the number of a job's attempts that can run at the same time, or removes the limit if that is 0. The
-// tasks of the fold do not count. Attempts beyond a new limit continue. A finished job keeps the limit for its retries.
-// LimitJob needs the level JobLimits.
+// LimitJob sets the number of a job's attempts that can run at the same time, or removes the limit
+// if that is 0. The tasks of the fold do not count. Attempts beyond a new limit continue. A
+// finished job keeps the limit for its retries. LimitJob needs the level JobLimits.
 type LimitJob struct {
 	ID          string
 	Concurrency uint32
@@ -460,10 +472,10 @@ func (j *Job) LimitOf(t *Task) placement.JobLimit {
 	return placement.JobLimit{Job: j.ID, Concurrency: j.Concurrency, Held: j.Attendance == Held}
 }
 
-// A subtask gets its ID from its parent, so those of the job "sim" have IDs such as sim.1/0, and the
-// removal of the job takes them along. But a user can also give the ID sim.1 to a loop, to a task,
-// or to the part of a step. Their parts, messages and subtasks are namesakes: they have IDs of the
-// same form, and nothing to do with the job.
+// A subtask gets its ID from its parent, so those of the job "sim" have IDs such as sim.1/0, and
+// the removal of the job takes them along. But a user can also give the ID sim.1 to a loop, to a
+// task, or to the part of a step. Their parts, messages and subtasks are namesakes: they have IDs
+// of the same form, and nothing to do with the job.
 //
 // The parent may have expired before the removal, so a namesake gets a mark when it is created. The
 // mark is on the namesakes because tasks from below the level RecordedDescent have none, and must
@@ -483,7 +495,8 @@ func jobInID(id string) string {
 	return job
 }
 
-// MarkNamesake marks a new task if its ID names a job from which it does not come. parent can be nil.
+// MarkNamesake marks a new task if its ID names a job from which it does not come. parent can be
+// nil.
 func (t *Task) MarkNamesake(parent *Task, level uint64) {
 	job := jobInID(t.ID)
 	if level < since.RecordedDescent || job == "" || job == t.Job {

@@ -69,8 +69,8 @@ type Yield struct {
 	Unstarted uint32
 	// Parts begins with the task itself, which keeps the started inputs.
 	Parts []Part
-	// Hurries raises the priority of the new tasks below the level KeptPlaces. It is false when such
-	// a task yields again, or a slow job would climb above all other work.
+	// Hurries raises the priority of the new tasks below the level KeptPlaces. It is false when
+	// such a task yields again, or a slow job would climb above all other work.
 	Hurries bool
 }
 
@@ -169,8 +169,8 @@ const MaxTallies = 256
 // TalliedVersion is the mark before the rest of the record of a job with Tallies.
 const TalliedVersion = 69
 
-// Tally is what one worker has done for a job, in all its retries. Folds and the tasks that other tasks have
-// submitted do not count.
+// Tally is what one worker has done for a job, in all its retries. Folds and the tasks that other
+// tasks have submitted do not count.
 type Tally struct {
 	Worker   string
 	Done     uint64 // inputs that have got their results there
@@ -185,7 +185,8 @@ func (x Tally) Mean() int64 {
 	return int64(min(x.Micros, exact) * 1000 / max(x.Done, 1))
 }
 
-// Tallies has a Tally for each worker that has got a task of a job from the level RestingWorkers on, by name.
+// Tallies has a Tally for each worker that has got a task of a job from the level RestingWorkers
+// on, by name.
 type Tallies []Tally
 
 func (l Tallies) Index(worker string) (int, bool) {
@@ -235,8 +236,8 @@ func (l Tallies) append(b []byte) []byte {
 	return b
 }
 
-// Pace is the recent speed of a job. It counts only the time in which an attempt of the job ran, so a wait
-// for workers does not lower it. The zero value means that the speed is not known.
+// Pace is the recent speed of a job. It counts only the time in which an attempt of the job ran, so
+// a wait for workers does not lower it. The zero value means that the speed is not known.
 type Pace struct {
 	Inputs uint64 // that have ended within Time
 	Time   int64  // nanoseconds
@@ -279,7 +280,8 @@ const TimedVersion = 72
 // TimedTasks is the number of successful tasks from which a job takes its typical duration.
 const TimedTasks = 15
 
-// RecentDurations has the time for one input in each of the last successful tasks of a job, in nanoseconds.
+// RecentDurations has the time for one input in each of the last successful tasks of a job, in
+// nanoseconds.
 type RecentDurations struct {
 	List  [TimedTasks]int64 // the oldest first
 	Count int
@@ -305,14 +307,15 @@ func (d *RecentDurations) append(b []byte) []byte {
 	return b
 }
 
-// HasInputsOfJob reports whether a client has submitted the task to a job. The other tasks of a job run other code.
+// HasInputsOfJob reports whether a client has submitted the task to a job. The other tasks of a job
+// run other code.
 func (t *Task) HasInputsOfJob() bool { return t.Job != "" && t.FoldOf == "" && t.Parent == "" }
 
 // inputCount returns the number of inputs in a task of a job.
 func (t *Task) inputCount() int64 { return int64(max(t.InputSpan().Count, 1)) }
 
-// TypicalInput returns the median time for one input in the job's last successful tasks, in nanoseconds. It returns 0
-// until a task has succeeded at the level Speculation.
+// TypicalInput returns the median time for one input in the job's last successful tasks, in
+// nanoseconds. It returns 0 until a task has succeeded at the level Speculation.
 func (j *Job) TypicalInput() int64 {
 	if j.Durations.Count == 0 {
 		return 0
@@ -322,8 +325,8 @@ func (j *Job) TypicalInput() int64 {
 	return list[(j.Durations.Count-1)/2]
 }
 
-// TypicalTask returns the time that TypicalInput predicts for all inputs of a task, up to MaxAhead. It returns 0 if that is
-// unknown, as for folds and subtasks.
+// TypicalTask returns the time that TypicalInput predicts for all inputs of a task, up to MaxAhead.
+// It returns 0 if that is unknown, as for folds and subtasks.
 func (j *Job) TypicalTask(t *Task) int64 {
 	if !t.HasInputsOfJob() {
 		return 0

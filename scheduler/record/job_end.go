@@ -26,8 +26,9 @@ func (p *Stop) append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, p.At), p.SweepFrom), p.Retried)
 }
 
-// LimitFailures sets Stop.After of a job. A job that had no limit counts from now on. One that has reached its limit stays
-// stopped, and a finished one keeps the limit for its retries. LimitFailures needs the level JobRules.
+// LimitFailures sets Stop.After of a job. A job that had no limit counts from now on. One that has
+// reached its limit stays stopped, and a finished one keeps the limit for its retries.
+// LimitFailures needs the level JobRules.
 type LimitFailures struct {
 	ID        string
 	StopAfter uint32
@@ -59,15 +60,16 @@ func (j *Job) UncountFailedTask(t *Task, rec Records) {
 	}
 }
 
-// RecordRetried records that a task of the job has become live. Until the tasks that replace failed inputs have ended, it is
-// unknown where the job stops, so its fold waits for them.
+// RecordRetried records that a task of the job has become live. Until the tasks that replace failed
+// inputs have ended, it is unknown where the job stops, so its fold waits for them.
 func (j *Job) RecordRetried(t *Task, level uint64) {
 	if level >= since.JobRules && t.RetriedInput().Count > 0 {
 		j.Stop.Retried++
 	}
 }
 
-// CutsOff reports whether a job gives up a task. One that has reached its limit keeps its earlier inputs and its folds.
+// CutsOff reports whether a job gives up a task. One that has reached its limit keeps its earlier
+// inputs and its folds.
 func (j *Job) CutsOff(t *Task) bool {
 	if j.Cancelled {
 		return true
@@ -151,8 +153,8 @@ func (x Handling) ListedFor(hasJob, hasState bool) bool {
 	return x != Dismissed || (hasJob && !hasState)
 }
 
-// RemoveJob removes a finished job with its tasks and everything that they hold. If the removal has begun already, the
-// code is Duplicate. RemoveJob needs the level RemovedJobs.
+// RemoveJob removes a finished job with its tasks and everything that they hold. If the removal has
+// begun already, the code is Duplicate. RemoveJob needs the level RemovedJobs.
 type RemoveJob struct{ ID string }
 
 // AppendTo implements Command.

@@ -30,7 +30,8 @@ func FoldID(id string) string { return id + "/fold" }
 
 func IsFoldID(id string) bool { return strings.HasSuffix(id, FoldID("")) }
 
-// maxLearnedVariables is the number of variables up to which a job adds those that its fold changes to FoldGuard.Variables.
+// maxLearnedVariables is the number of variables up to which a job adds those that its fold changes
+// to FoldGuard.Variables.
 const maxLearnedVariables = 256
 
 // GuardedVersion is the mark before the rest of the record of a job with a FoldGuard.
@@ -39,7 +40,8 @@ const GuardedVersion = 61
 // VariablePrefix begins the key of an item that is a variable.
 const VariablePrefix = "v/"
 
-// Disturbance is the reason why the total of a fold is wrong. The zero value means that there is none.
+// Disturbance is the reason why the total of a fold is wrong. The zero value means that there is
+// none.
 type Disturbance struct {
 	Job     string // other job that has changed the variables
 	Removed bool   // the namespace was removed
@@ -129,7 +131,8 @@ const LastPosition = 1 << 63
 // Span is a range of inputs of a job.
 type Span struct{ First, Count uint64 }
 
-// Span returns the inputs of a task in an ordered job, or from the level JobRules in any map. It is empty for other tasks.
+// Span returns the inputs of a task in an ordered job, or from the level JobRules in any map. It is
+// empty for other tasks.
 func (t *Task) Span() Span {
 	if t.Options == nil {
 		return Span{}
@@ -143,8 +146,8 @@ func OrderKey(job string, position uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(OrderPrefix(job)), position))
 }
 
-// FoldsInTurn reports whether results wait in records before they get fold tasks. In a job that is not ordered they wait
-// only for the task that begins the fold.
+// FoldsInTurn reports whether results wait in records before they get fold tasks. In a job that is
+// not ordered they wait only for the task that begins the fold.
 func (j *Job) FoldsInTurn() bool { return j.Ordered || j.Begin != BeginDone || j.Waiting > 0 }
 
 // NextFinished returns the record of the next task in the order of inputs, or nil if that task
@@ -170,8 +173,8 @@ func (j *Job) NextFinished(rec Records, level uint64) (key string, b []byte) {
 	return firstFinished(rec, j)
 }
 
-// holdsFold reports whether the job must not fold its next result: the fold has not begun, or retried inputs still run
-// that may come before that result, or may stop the job there.
+// holdsFold reports whether the job must not fold its next result: the fold has not begun, or
+// retried inputs still run that may come before that result, or may stop the job there.
 func (j *Job) holdsFold(level uint64) bool {
 	mayStop := j.Ordered && j.Stop.After > 0
 	awaitsRetried := j.Stop.Retried > 0 && (mayStop || j.KeepsPositions(level))
@@ -186,23 +189,26 @@ func (j *Job) DropsResults(level uint64) bool {
 // FoldTasks returns the number of fold tasks that are not final.
 func (j *Job) FoldTasks() uint64 { return j.Folds - j.Waiting - j.Folded - j.FoldFailed }
 
-// After a retry, an ordered job goes on with the first input whose result it has not folded. A task that replaces a failed
-// input stores its result at the position of that input, which can be behind Job.FoldAt. The fold waits until all such
-// tasks have ended, and then takes the records behind FoldAt first.
+// After a retry, an ordered job goes on with the first input whose result it has not folded. A task
+// that replaces a failed input stores its result at the position of that input, which can be behind
+// Job.FoldAt. The fold waits until all such tasks have ended, and then takes the records behind
+// FoldAt first.
 //
-// So a job that has stopped at a failure folds in the order of its inputs. If the fold had already taken results beyond a
-// failed input, that order is lost, and the job records the fact.
+// So a job that has stopped at a failure folds in the order of its inputs. If the fold had already
+// taken results beyond a failed input, that order is lost, and the job records the fact.
 
 // FoldProgressVersion is the mark before the rest of the record of a job with a FoldProgress.
 const FoldProgressVersion = 62
 
 // FoldProgress is what an ordered job knows about the order of its fold, besides Job.FoldAt.
 type FoldProgress struct {
-	// OutOfOrder is set if the fold has taken a result before an earlier one, or will have when all inputs have results.
+	// OutOfOrder is set if the fold has taken a result before an earlier one, or will have when all
+	// inputs have results.
 	OutOfOrder bool
 
 	RetriedEnd uint64 // position behind the waiting records of retried inputs; 0 if there are none
-	// The furthest fold task that has succeeded belongs to the batch that begins at this position. part is its LastFolded.
+	// The furthest fold task that has succeeded belongs to the batch that begins at this position.
+	// part is its LastFolded.
 	Batch, Part uint64
 }
 
@@ -217,7 +223,8 @@ func (p FoldProgress) append(b []byte) []byte {
 // KeepsPositions reports whether the retried inputs of the job keep their turn in its fold.
 func (j *Job) KeepsPositions(level uint64) bool { return j.Ordered && level >= since.ResumedFolds }
 
-// TurnOf returns the inputs at whose position the fold of an ordered job takes the results of a task. It is empty if the task has no turn.
+// TurnOf returns the inputs at whose position the fold of an ordered job takes the results of a
+// task. It is empty if the task has no turn.
 func (j *Job) TurnOf(t *Task, level uint64) Span {
 	if j.KeepsPositions(level) && t.Span().Count == 0 {
 		return t.RetriedInput()
@@ -237,7 +244,8 @@ func firstFinished(rec Records, j *Job) (key string, b []byte) {
 	return key, b
 }
 
-// passedRecord returns the first waiting record if the fold has already passed its position, and otherwise nil.
+// passedRecord returns the first waiting record if the fold has already passed its position, and
+// otherwise nil.
 func passedRecord(rec Records, j *Job) (key string, b []byte) {
 	if j.Progress.RetriedEnd == 0 {
 		return "", nil
@@ -266,8 +274,8 @@ func (j *Job) RecordFolded(t *Task, level uint64) {
 	p.Batch, p.Part = batch, part
 }
 
-// RecordFailedInputs records a batch of n inputs that ends with results and failures. A fold takes all results of a task
-// together, so an input that has failed before one of them loses its turn.
+// RecordFailedInputs records a batch of n inputs that ends with results and failures. A fold takes
+// all results of a task together, so an input that has failed before one of them loses its turn.
 func (j *Job) RecordFailedInputs(indexes []uint32, n, level uint64) {
 	if len(indexes) == 0 || !j.KeepsPositions(level) {
 		return
@@ -280,8 +288,9 @@ func (j *Job) RecordFailedInputs(indexes []uint32, n, level uint64) {
 // MaxVainFolds is the number of results for which a fold can fail before its first success.
 const MaxVainFolds = 1000
 
-// LastFolded orders the fold tasks of one batch. The ID of a part ends with "/FIRST-LAST/fold", which are indexes in the
-// batch, and LAST stays true if the part is divided again. The original task comes after all parts.
+// LastFolded orders the fold tasks of one batch. The ID of a part ends with "/FIRST-LAST/fold",
+// which are indexes in the batch, and LAST stays true if the part is divided again. The original
+// task comes after all parts.
 func LastFolded(t *Task) uint64 {
 	_, last, _ := strings.Cut(strings.TrimPrefix(t.ID, t.FoldOf), "-")
 	last, _, _ = strings.Cut(last, "/")

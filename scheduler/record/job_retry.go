@@ -23,13 +23,14 @@ type Replace struct {
 	Task  string
 	Items []Replacement
 	Last  bool
-	// CPUs and Memory, unless they are 0, replace the requirements of the task in its Items. They need the
-	// level Resources.
+	// CPUs and Memory, unless they are 0, replace the requirements of the task in its Items. They
+	// need the level Resources.
 	CPUs   uint32
 	Memory int64
-	// Timeout, unless it is 0, replaces the timeout of the task in its Items. Checkpoints is empty, or has for each item
-	// the index of the task's input whose checkpoint it takes over. Both need the level ContinuedRetries. From the level
-	// RaisedLimits on, Timeout also applies to a cancelled task that runs again as it is.
+	// Timeout, unless it is 0, replaces the timeout of the task in its Items. Checkpoints is empty,
+	// or has for each item the index of the task's input whose checkpoint it takes over. Both need
+	// the level ContinuedRetries. From the level RaisedLimits on, Timeout also applies to a
+	// cancelled task that runs again as it is.
 	Timeout     int64
 	Checkpoints []uint32
 }
@@ -111,8 +112,8 @@ type Unfinished struct {
 
 func (u Unfinished) HasResults() bool { return u.Part || u.Owed }
 
-// Replaces reports whether a task with the ID of a replacement comes from a retry of old, so that the
-// command is a repetition.
+// Replaces reports whether a task with the ID of a replacement comes from a retry of old, so that
+// the command is a repetition.
 func (t *Task) Replaces(old *Task) bool { return t.Job == old.Job && t.Order > old.Order }
 
 // InputEnd tells whether a job has received the end of its input.
@@ -142,7 +143,8 @@ func (j *Job) BeginRound(round, mark, level uint64) {
 	j.Round, j.Mark, j.Cancelled, j.AtCancel = round, mark, false, EndUnknown
 }
 
-// The retry of a job can give its tasks another timeout, and lets them continue from the checkpoints of their inputs.
+// The retry of a job can give its tasks another timeout, and lets them continue from the
+// checkpoints of their inputs.
 
 // continues reports whether the command has fields of the level ContinuedRetries.
 func (c *Replace) continues() bool { return c.Timeout != 0 || len(c.Checkpoints) > 0 }
@@ -195,8 +197,9 @@ func (c *Replace) ContinuedAllowed(level uint64) Result {
 // RaisedVersion is the mark before the rest of the record of a job with LeastRetries.
 const RaisedVersion = 70
 
-// RaiseRetries raises Job.LeastRetries. A retry goes to another worker, so a job that a broken machine has spoiled can
-// then be finished. A finished job keeps the number for RetryJob. RaiseRetries needs the level RaisedRetries.
+// RaiseRetries raises Job.LeastRetries. A retry goes to another worker, so a job that a broken
+// machine has spoiled can then be finished. A finished job keeps the number for RetryJob.
+// RaiseRetries needs the level RaisedRetries.
 type RaiseRetries struct {
 	ID      string
 	Retries uint32
@@ -220,13 +223,15 @@ func decodeResized(r *wire.Reader) (Command, error) {
 	return c, nil
 }
 
-// A retry can give the inputs of a job more time, also those whose cancelled task runs again as it is. The job records the
-// limits that its retries have changed, because its first tasks still have the old ones.
+// A retry can give the inputs of a job more time, also those whose cancelled task runs again as it
+// is. The job records the limits that its retries have changed, because its first tasks still have
+// the old ones.
 
 // ChangedLimitsVersion is the mark before the rest of the record of a job with ChangedLimits.
 const ChangedLimitsVersion = 63
 
-// ChangedLimits has the newest values that retries have given to the inputs of a job. A field is 0 if none has changed it.
+// ChangedLimits has the newest values that retries have given to the inputs of a job. A field is 0
+// if none has changed it.
 type ChangedLimits struct {
 	Timeout int64
 	CPUs    uint32
@@ -241,7 +246,8 @@ func (l ChangedLimits) append(b []byte) []byte {
 	return wire.AppendInt(wire.AppendUint(b, uint64(l.CPUs)), l.Memory)
 }
 
-// ApplyLimits gives a task that runs for a retry of the job the timeout of the command, and records the command's limits.
+// ApplyLimits gives a task that runs for a retry of the job the timeout of the command, and records
+// the command's limits.
 func (j *Job) ApplyLimits(c *Replace, t *Task, level uint64) {
 	t.Timeout = cmp.Or(c.Timeout, t.Timeout)
 	if level >= since.RaisedLimits && t.FoldOf == "" {

@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/internal/ledger"
 )
 
-// Naming tells how the task of a client relates to receipts. The zero value suits all cells and calls.
+// Naming tells how the task of a client relates to receipts. The zero value suits all cells and
+// calls.
 type Naming struct {
 	NoReceipt bool   // its ID is only an idempotency key
 	Variable  string // the variable of a set
@@ -34,7 +35,8 @@ type LedgerFacts struct {
 	Revival
 }
 
-// Revival describes a finished task that stands for a receipt, because the original task has expired.
+// Revival describes a finished task that stands for a receipt, because the original task has
+// expired.
 type Revival struct {
 	RanAt       int64 // log time at which the original has succeeded; 0 in all other tasks
 	LacksResult bool  // its value and output were too large for the receipt
@@ -156,15 +158,17 @@ func DecodeReceipts(exported []byte) (*ledger.Copy, Result) {
 	return c, Result{Code: OK}
 }
 
-// CancelsTimers reports whether the removal of the namespaces must cancel timers that others have set there.
+// CancelsTimers reports whether the removal of the namespaces must cancel timers that others have
+// set there.
 func (a *Anew) CancelsTimers(timersIn func(namespace string) []*Task) bool {
 	return slices.ContainsFunc(a.Remove, func(name string) bool {
 		return slices.ContainsFunc(timersIn(name), func(t *Task) bool { return !t.IsOwnMessage() })
 	})
 }
 
-// AdoptWork lets all new work leave receipts, and gives them to a portion of the named tasks and loops that
-// the farm still has. The leader proposes it from the level NamespaceReceipts on, until all have them.
+// AdoptWork lets all new work leave receipts, and gives them to a portion of the named tasks and
+// loops that the farm still has. The leader proposes it from the level NamespaceReceipts on, until
+// all have them.
 //
 // The marks of loops and the retention class of setups serve until then, and go afterwards. Nobody
 // knows which names an earlier task has changed. So other work on any name that its namespace has
@@ -227,7 +231,8 @@ func (t *Task) SetEscaped() {
 type StepTrace struct {
 	HasSent bool
 	Escaped bool // see markEscape
-	// RevivesOnly means that the present resumption concerns only the messages that have missed their parts.
+	// RevivesOnly means that the present resumption concerns only the messages that have missed
+	// their parts.
 	RevivesOnly bool
 	IsRestored  bool // the record was made from receipts, so the undo logs of its namespaces lack it
 }
@@ -240,10 +245,11 @@ func (f *StepTrace) Append(b []byte) []byte {
 type Anew struct {
 	Stop   []string // loops that run in the namespaces
 	Remove []string // namespaces
-	// KeepsID means that the refused command has had an effect that no removal of namespaces takes back. A
-	// loop must then be removed too, and a step needs a new ID.
+	// KeepsID means that the refused command has had an effect that no removal of namespaces takes
+	// back. A loop must then be removed too, and a step needs a new ID.
 	KeepsID bool
-	// NeedsNewIDs means that the same can hold for any command of the script, or that other namespaces can have its IDs.
+	// NeedsNewIDs means that the same can hold for any command of the script, or that other
+	// namespaces can have its IDs.
 	NeedsNewIDs bool
 	Missing     []string // members in which the part of a plain step must still run, if the user goes on instead
 }

@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// DefaultDrainTimeout is the time that a stopping node waits for stores, and a worker unless it names another.
+// DefaultDrainTimeout is the time that a stopping node waits for stores, and a worker unless it
+// names another.
 const DefaultDrainTimeout = 10 * Second
 
 // DrainingVersion is the mark before the rest of the record of a worker with a DrainTimeout.
@@ -22,17 +23,21 @@ const (
 	// EarlyEndMargin replaces EndMargin for a worker that drops its working copies when it begins
 	// to drain.
 	EarlyEndMargin = 30 * Second
-	// PaceFactor is the factor by which the next round and the store may be slower than the last ones.
+	// PaceFactor is the factor by which the next round and the store may be slower than the last
+	// ones.
 	PaceFactor = 2
 	// paceMemory is the number of measurements after which about a third of an outlier remains.
 	paceMemory = 8
-	// RoundSpread divides the time of a round to give the time by which the next one is often longer.
+	// RoundSpread divides the time of a round to give the time by which the next one is often
+	// longer.
 	RoundSpread = 8
-	// CheapStore divides the time of a round to give the longest store that may follow each round as a precaution.
+	// CheapStore divides the time of a round to give the longest store that may follow each round
+	// as a precaution.
 	CheapStore = 4
 )
 
-// LoopPace has the durations of a loop's recent rounds and stores. It is zero below the level PlannedEnds.
+// LoopPace has the durations of a loop's recent rounds and stores. It is zero below the level
+// PlannedEnds.
 type LoopPace struct {
 	Since        int64 // log time at which the present round or store has begun; 0 if it is not measured
 	Round, Store int64 // see RecentPeak
@@ -73,8 +78,8 @@ func (w *Worker) WaitsForStores(level uint64) bool {
 
 func (w *Worker) EndsBefore(at int64) bool { return w.Offer.Ends != 0 && w.Offer.Ends < at }
 
-// StoreHold is the time for which a StoreLoops keeps the rounds of its loops ordinary. A longer wait
-// needs further commands.
+// StoreHold is the time for which a StoreLoops keeps the rounds of its loops ordinary. A longer
+// wait needs further commands.
 const StoreHold = 3 * Second
 
 // StoreLoops asks loops for a store. It needs the level RequestedStores.

@@ -190,10 +190,12 @@ const (
 	// maxStoreEveryGrowth limits the factor between two default intervals, because an outage can
 	// delay a store for hours.
 	maxStoreEveryGrowth = 8
-	// ShortestRound is the least time that a round counts with. So a tiny interval stores each round.
+	// ShortestRound is the least time that a round counts with. So a tiny interval stores each
+	// round.
 	ShortestRound = Second / 1000
 
-	// Changed variables are stored at about UsualStoreRate bytes a second, and at no less than WorstStoreRate.
+	// Changed variables are stored at about UsualStoreRate bytes a second, and at no less than
+	// WorstStoreRate.
 	UsualStoreRate = 70 << 20
 	WorstStoreRate = 10 << 20
 
@@ -271,7 +273,8 @@ func (h *StoreIntervals) Want(cause StoreCause) {
 // TimeToStore returns the time for the changes of the present round at a rate in bytes a second.
 func (c *Cadence) TimeToStore(rate uint64) int64 { return int64(c.Changed*1000/rate) * (Second / 1000) }
 
-// KnowsFallbacks reports whether the release of a worker sets Complete.Undraftable, if the farm's level does.
+// KnowsFallbacks reports whether the release of a worker sets Complete.Undraftable, if the farm's
+// level does.
 func (w *Worker) KnowsFallbacks() bool {
 	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.DefaultStoreIntervals))
 }
@@ -311,7 +314,8 @@ type Recovery struct {
 	FailedAttempts uint64 // each store takes one back
 	OrdinaryUntil  uint64 // no later round up to this one is in a store interval
 
-	// The repeated round has new tasks. These fields let one of them continue the task that has failed.
+	// The repeated round has new tasks. These fields let one of them continue the task that has
+	// failed.
 	Round, Position uint64
 	InPart          bool // otherwise a message has failed
 	UsesRetry       bool // the next failure there counts twice

@@ -9,8 +9,9 @@ import (
 	"farm/internal/work/group"
 )
 
-// From the level RestartedScripts until AdoptWork, a loop leaves a mark in each namespace of its group. So these
-// rules serve only the replay of logs, and farms with a node of release 0.11. The mark is for a script that starts again:
+// From the level RestartedScripts until AdoptWork, a loop leaves a mark in each namespace of its
+// group. So these rules serve only the replay of logs, and farms with a node of release 0.11. The
+// mark is for a script that starts again:
 //
 //	scheduler/loop.go   it shows whether other work has overwritten the loop's variables
 //	namespaces/loop_markers.go      it tells a repeated setup from other work
@@ -90,7 +91,8 @@ func (m *LoopMark) ReadSetups(r *wire.Reader) {
 	}
 }
 
-// OutcomeOf reports whether a delta changes an item, and returns the new item, or nil for a removal.
+// OutcomeOf reports whether a delta changes an item, and returns the new item, or nil for a
+// removal.
 func (c *Delta) OutcomeOf(key string) (it *Item, changes bool) {
 	at, isPut := slices.BinarySearchFunc(c.Put, key, func(it Item, key string) int { return strings.Compare(it.Key, key) })
 	if isPut {
@@ -127,9 +129,9 @@ type OtherVariable struct {
 // IsNew reports whether the variable did not exist, so that the earlier rounds cannot have read it.
 func (v OtherVariable) IsNew() bool { return v.Left == 0 }
 
-// SetupSum identifies the work by which a task changes a variable. For a cell or method, it is the hash
-// of the code and the arguments. For a set, it is the hash of the variable's key. The body of a set
-// would not do, because it includes the version of the namespace, which differs in each run.
+// SetupSum identifies the work by which a task changes a variable. For a cell or method, it is the
+// hash of the code and the arguments. For a set, it is the hash of the variable's key. The body of
+// a set would not do, because it includes the version of the namespace, which differs in each run.
 func SetupSum(t *Task, key string) ContentSum {
 	if t.Kind == Run {
 		return SumOfBytes(t.ReadBody())
@@ -138,8 +140,8 @@ func SetupSum(t *Task, key string) ContentSum {
 }
 
 // WasEmptiedBy reports whether a version has done nothing but empty the variables of a loop. Many
-// scripts end with such a step. If the script then begins anew in the same namespace, that step must
-// not count as the setup of the new loop.
+// scripts end with such a step. If the script then begins anew in the same namespace, that step
+// must not count as the setup of the new loop.
 //
 // A task without an ID is different, because it can be the reset between two loops. It counts as a
 // setup, unless the first loop has already continued after an earlier reset of that variable.
@@ -155,9 +157,10 @@ func (m *LoopMark) WasEmptiedBy(version Version) bool {
 	return m.KnowsSetups && emptied == version.Changed
 }
 
-// RepeatsSetup reports whether a task that changes a variable repeats the work from before round 1. sum
-// identifies the new content of the variable. The removal of a namespace always counts as such a
-// repetition. Many scripts begin with a removal, and it leaves no history in which to look for it.
+// RepeatsSetup reports whether a task that changes a variable repeats the work from before round 1.
+// sum identifies the new content of the variable. The removal of a namespace always counts as such
+// a repetition. Many scripts begin with a removal, and it leaves no history in which to look for
+// it.
 func (m *LoopMark) RepeatsSetup(t *Task, v *MarkedVariable, sum ContentSum) bool {
 	switch k := t.Link(); {
 	case !m.KnowsSetups, k != nil && k.InLoop:

@@ -28,8 +28,9 @@ func (t *Task) MustKeepOrder() bool {
 	return t.Namespace != "" || slices.ContainsFunc(t.Options.Imports(), t.isOrderedIn)
 }
 
-// HurrySubtasks returns the subtasks of a report with the priority that they get. While the memory is full, several subtasks
-// start before the siblings of their parent. Otherwise a backlog of such parents would multiply before any subtask ends.
+// HurrySubtasks returns the subtasks of a report with the priority that they get. While the memory
+// is full, several subtasks start before the siblings of their parent. Otherwise a backlog of such
+// parents would multiply before any subtask ends.
 func (t *Task) HurrySubtasks(children []*Submit, isMemoryFull bool) []*Submit {
 	if len(children) < 2 || !isMemoryFull || t.Priority == math.MaxInt32 {
 		return children
@@ -80,7 +81,8 @@ func (t *Task) Footprint() int {
 	return n
 }
 
-// CauseFootprint returns the part of the footprint that explains earlier attempts, see memoryOfWork.
+// CauseFootprint returns the part of the footprint that explains earlier attempts, see
+// memoryOfWork.
 func (t *Task) CauseFootprint() int {
 	if t.HasMemoryWait() {
 		return ListMemory(t.Causes) + ElementMemory
@@ -137,7 +139,8 @@ func (o *TaskOptions) Footprint() int {
 	return n
 }
 
-// Allocated returns the memory for a number of bytes. Go rounds an allocation up by at most an eighth.
+// Allocated returns the memory for a number of bytes. Go rounds an allocation up by at most an
+// eighth.
 func Allocated(bytes int) int { return bytes + bytes/8 }
 
 func TextMemory(texts ...string) (n int) {

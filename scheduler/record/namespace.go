@@ -117,8 +117,9 @@ type ContentVersion struct {
 	Changed   int64 // Namespace.Changed
 }
 
-// Fullest follows the greatest use that a namespace makes of one limit, so that no query visits all namespaces. It needs no
-// memory for most of them, because it only counts the namespaces with each amount.
+// Fullest follows the greatest use that a namespace makes of one limit, so that no query visits all
+// namespaces. It needs no memory for most of them, because it only counts the namespaces with each
+// amount.
 type Fullest struct {
 	Limit   uint64
 	amounts sorted.Map[uint64, int] // number of namespaces by their amount, without 0
@@ -148,7 +149,8 @@ func (f *Fullest) Move(name string, from, to uint64) {
 	f.crowded[name] = to
 }
 
-// Usage returns the usage of the limit as a token with patterns sees it, or the whole usage if the token is nil.
+// Usage returns the usage of the limit as a token with patterns sees it, or the whole usage if the
+// token is nil.
 func (f *Fullest) Usage(limitName string, t *Token) LimitUsage {
 	l := Usage(limitName, 0, f.Limit)
 	for name, used := range f.crowded { // only maxima
@@ -177,8 +179,8 @@ type HomeWorkerKey struct {
 
 func (w *Worker) HomeWorkerKey() HomeWorkerKey { return HomeWorkerKey{w.ID, w.Incarnation} }
 
-// EarlyWorkers is an entry of Sharing.Barred that no token has as its ID. It keeps the task from the workers
-// of releases without the level LargeVariables.
+// EarlyWorkers is an entry of Sharing.Barred that no token has as its ID. It keeps the task from
+// the workers of releases without the level LargeVariables.
 const EarlyWorkers = "(early workers)"
 
 // ShownPrefix, a namespace and "/" make the key of the copy of its Namespace. The key of an item

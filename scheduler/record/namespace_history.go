@@ -191,8 +191,8 @@ const (
 	MaxForkBytes    = 32 << 20 // bytes of a namespace that can be forked, without values in chunks
 )
 
-// RestoreBody returns the Body of a Restore task that restores a version. From the level GuardedRestores on, a second result
-// can follow, for the version that the namespace must have.
+// RestoreBody returns the Body of a Restore task that restores a version. From the level
+// GuardedRestores on, a second result can follow, for the version that the namespace must have.
 func RestoreBody(version uint64) []byte { return wire.AppendUint(nil, version) }
 
 // ForkBody returns the Body of a Fork task that copies the namespace from.
@@ -221,10 +221,11 @@ func IsNamespaceRecord(key string) bool {
 	return len(key) > 2 && key[1] == '/' && strings.IndexByte("nip", key[0]) >= 0
 }
 
-// ScanMoment has what a scan needs to know about a log index, and what the records of namespaces do not tell.
+// ScanMoment has what a scan needs to know about a log index, and what the records of namespaces do
+// not tell.
 type ScanMoment struct {
-	// Removed has namespaces that the readers of the moment may see, although the state has lost them. The owner of the
-	// Moment adds those of later removals, see removalWatcher.
+	// Removed has namespaces that the readers of the moment may see, although the state has lost
+	// them. The owner of the Moment adds those of later removals, see removalWatcher.
 	Removed []string
 
 	Clock   int64

@@ -30,13 +30,14 @@ type EarlierJob struct {
 // JobStage is the part of a job's record that only stages have.
 type JobStage struct {
 	Earlier []EarlierJob // in the order of their uses
-	// Skipped counts the inputs that have not run because an earlier job lacks a result. SkippedTasks counts the
-	// tasks among Job.Failed that have no other failure.
+	// Skipped counts the inputs that have not run because an earlier job lacks a result.
+	// SkippedTasks counts the tasks among Job.Failed that have no other failure.
 	Skipped, SkippedTasks uint64
 
 	Cause  string // if the job has ended with skipped inputs and no failure: the first job that has not succeeded
 	Digest digest
-	// LastBatch has for each earlier job the task that the last search has found. It only saves time, so no record has it.
+	// LastBatch has for each earlier job the task that the last search has found. It only saves
+	// time, so no record has it.
 	LastBatch [MaxEarlierJobs]Span
 }
 
@@ -97,8 +98,9 @@ func (j *Job) FirstCause() string {
 	return cmp.Or(j.Stage.Cause, j.ID)
 }
 
-// digest is a hash of the jobs that all inputs of a stage share: those of FromAll and AfterAll. It becomes a part of each
-// fingerprint. The stage computes it once, when these jobs have succeeded and a task needs it. That can take several log entries.
+// digest is a hash of the jobs that all inputs of a stage share: those of FromAll and AfterAll. It
+// becomes a part of each fingerprint. The stage computes it once, when these jobs have succeeded
+// and a task needs it. That can take several log entries.
 type digest struct {
 	State    digestState
 	Job      int    // index in Stage.Earlier of the job that comes next
@@ -118,7 +120,8 @@ const (
 // WantsDigest reports whether later log entries must continue the digest of an open job.
 func (j *Job) WantsDigest() bool { return j.Stage != nil && j.Stage.Digest.State == DigestWanted }
 
-// EndJob ends the part of one earlier job. If its inputs do not tell all that it has done, the job itself counts as a change.
+// EndJob ends the part of one earlier job. If its inputs do not tell all that it has done, the job
+// itself counts as a change.
 func (d *digest) EndJob(e EarlierJob, earlier *Job) {
 	b := append(d.Sum[:len(d.Sum):len(d.Sum)], byte(e.Use))
 	foldCounts := e.Use == AfterAll && earlier.Fold != ""

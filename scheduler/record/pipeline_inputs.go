@@ -17,7 +17,8 @@ type StageFacts struct {
 	// covers tells that the fingerprint covers the products. plain is the hash that it had before.
 	covers bool
 	plain  chunk.Hash
-	// skipped is the number of skipped inputs in a task that has failed. onlySkipped tells that no other input has failed.
+	// skipped is the number of skipped inputs in a task that has failed. onlySkipped tells that no
+	// other input has failed.
 	skipped     uint64
 	onlySkipped bool
 }
@@ -58,13 +59,16 @@ func (t *Task) IsOfStage() bool {
 	return t.Options != nil && t.Options.Remarks.Get().stage != nil
 }
 
-// OnlySkipped reports whether a task has failed only because earlier jobs lack results. That is no failure of its own.
+// OnlySkipped reports whether a task has failed only because earlier jobs lack results. That is no
+// failure of its own.
 func (t *Task) OnlySkipped() bool { return t.State == Failed && t.StageFacts().onlySkipped }
 
-// WasSkipped reports whether a task has failed without an attempt at any of its inputs, because earlier jobs lack results.
+// WasSkipped reports whether a task has failed without an attempt at any of its inputs, because
+// earlier jobs lack results.
 func (t *Task) WasSkipped() bool { return t.verdict() == source.Skipped }
 
-// Finding is the result of a look at the earlier jobs. If skip and awaits are empty, the task has all that it can get.
+// Finding is the result of a look at the earlier jobs. If skip and awaits are empty, the task has
+// all that it can get.
 type Finding struct {
 	Skip, Awaits string
 	Sum          chunk.Hash // of the products, if the task has a fingerprint
@@ -72,8 +76,9 @@ type Finding struct {
 	Cost         uint64 // for the work budget of the log entry
 }
 
-// EnterWith lets the first input of a task keep its place in the queue from stage to stage. So it passes all stages before
-// later inputs begin, and a broken stage shows early. A job that had ended before gives no such advantage.
+// EnterWith lets the first input of a task keep its place in the queue from stage to stage. So it
+// passes all stages before later inputs begin, and a broken stage shows early. A job that had ended
+// before gives no such advantage.
 func (f *Finding) EnterWith(x *Product, earlier, j *Job) {
 	overlaps := earlier.Finished == 0 || earlier.Finished >= j.Created
 	if overlaps && earlier.By == j.By {
@@ -109,8 +114,9 @@ func (t *Task) ForgetProducts() {
 	o.setStageFacts(StageFacts{})
 }
 
-// hashForProducts returns the field of the task's fingerprint that covers products. In the folder of a client, a run with other
-// products replaces the outputs of the earlier runs, so it must end their reuse.
+// hashForProducts returns the field of the task's fingerprint that covers products. In the folder
+// of a client, a run with other products replaces the outputs of the earlier runs, so it must end
+// their reuse.
 func (t *Task) hashForProducts(f *WorkFingerprint) *chunk.Hash {
 	if t.Options.Folder() != "" {
 		return &f.Declared
@@ -132,7 +138,8 @@ func (t *Task) CountSkipped(j *Job) {
 	}
 }
 
-// skippedIn returns the number of skipped inputs in the outcome of a failed task, and whether all others have results.
+// skippedIn returns the number of skipped inputs in the outcome of a failed task, and whether all
+// others have results.
 func skippedIn(o *outcome.Outcome, inputs uint64) (skipped uint64, only bool) {
 	word := FailureWords[source.Skipped]
 	if len(o.Failed) == 0 && o.Error.Kind == word {
@@ -190,7 +197,8 @@ func (s *StoredOutcome) get() *outcome.Outcome {
 	return s.read
 }
 
-// Lack reports whether an input of the task is without a result. If it was skipped, reason says why.
+// Lack reports whether an input of the task is without a result. If it was skipped, reason says
+// why.
 func (s *StoredOutcome) Lack(index int) (isLacking bool, reason string) {
 	t := s.Task
 	switch {
@@ -217,8 +225,8 @@ func (s *StoredOutcome) Lack(index int) (isLacking bool, reason string) {
 	return true, ""
 }
 
-// HashAfter returns a hash of sum and of all that a later stage can see of a product. It leaves out the position and the
-// task, so that equal products of different jobs have the same hash.
+// HashAfter returns a hash of sum and of all that a later stage can see of a product. It leaves out
+// the position and the task, so that equal products of different jobs have the same hash.
 func (x *Product) HashAfter(sum chunk.Hash) chunk.Hash {
 	t, o := x.Task, x.Stored.get()
 	b := wire.AppendBool(sum[:], o.Discarded)
@@ -240,7 +248,8 @@ func (x *Product) HashAfter(sum chunk.Hash) chunk.Hash {
 	return sum
 }
 
-// HashRunAfter returns a hash of sum and of the run that has given a task its outcome. Tasks that reuse this run have the same one.
+// HashRunAfter returns a hash of sum and of the run that has given a task its outcome. Tasks that
+// reuse this run have the same one.
 func (t *Task) HashRunAfter(sum chunk.Hash) chunk.Hash {
 	id, ranAt := t.ID, t.Finished // a removed job can return with the same IDs
 	if t.ReusedFrom() != "" {

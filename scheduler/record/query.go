@@ -62,8 +62,9 @@ func (l *LimitUsage) Add(object string, used uint64) {
 // ServesHandlers reports whether the worker runs handlers instead of cells.
 func (w *Worker) ServesHandlers() bool { return w.Place.HasHandlers() }
 
-// RealRetention tells how long finished tasks without their own retention period really stay. Each time is in
-// nanoseconds and at most Retention. No limit has displaced a task of the class that has ended within that time.
+// RealRetention tells how long finished tasks without their own retention period really stay. Each
+// time is in nanoseconds and at most Retention. No limit has displaced a task of the class that has
+// ended within that time.
 type RealRetention struct {
 	Tasks  int64 // succeeded and cancelled tasks that belong to no job
 	Jobs   int64 // jobs, and their succeeded and cancelled tasks
@@ -118,8 +119,8 @@ type WaitReason struct {
 func (t *Task) hasTurnsOfLoop() bool { return t.Placing.Turns().Role == placement.OfLoop }
 func (t *Task) IsSingle() bool       { return t.Job == "" && !t.hasTurnsOfLoop() }
 
-// EarlierJobOfItsToken returns the first of the given tasks that belongs to another job of the task's
-// token, and that the task must follow. It returns nil if there is none.
+// EarlierJobOfItsToken returns the first of the given tasks that belongs to another job of the
+// task's token, and that the task must follow. It returns nil if there is none.
 func (t *Task) EarlierJobOfItsToken(earlier []*Task) *Task {
 	for _, other := range earlier {
 		isOfOtherJob := other.Job != "" && other.Job != t.Job && other.By == t.By

@@ -23,8 +23,8 @@ const (
 	MaxKeyBytes = 256     // bytes of a key or a unique key
 	MaxBusiest  = 20      // keys that QueueInfo lists
 
-	// MaxKeysTotal is the number of keys of all queues. Below the level QueueLimits, MaxKeys applies
-	// to all queues together.
+	// MaxKeysTotal is the number of keys of all queues. Below the level QueueLimits, MaxKeys
+	// applies to all queues together.
 	MaxKeysTotal = 125_000
 )
 
@@ -153,7 +153,8 @@ func (r *Rate) Allowed() Result {
 	return Result{Code: OK}
 }
 
-// LimiterSettings are the limits of a queue, or of each key of a queue. The zero value has no limits.
+// LimiterSettings are the limits of a queue, or of each key of a queue. The zero value has no
+// limits.
 type LimiterSettings struct {
 	Concurrency uint32 // attempts that can be assigned at the same time; 0: no limit
 	Rate        Rate

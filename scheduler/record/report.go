@@ -20,8 +20,8 @@ type Verdict struct {
 // Succeeds reports whether the changes, files and submissions of the attempt take effect.
 func (v Verdict) Succeeds() bool { return v.Report.Status == Success && !v.Rerun }
 
-// AttemptUsage is what an attempt has used, as its worker has measured it. A field is 0 if it is not
-// known. The units are coarse, so that a small task needs few bytes.
+// AttemptUsage is what an attempt has used, as its worker has measured it. A field is 0 if it is
+// not known. The units are coarse, so that a small task needs few bytes.
 type AttemptUsage struct {
 	CPUMicros uint64 // processor time in microseconds
 	PeakKiB   uint64 // peak memory
@@ -36,8 +36,8 @@ const (
 // usedVersion is the mark before the format of a task or job record that has a usage.
 const usedVersion = 33
 
-// Plausible returns the usage without the figures that are beyond their limits. They count as unknown,
-// because the attempt itself may be correct.
+// Plausible returns the usage without the figures that are beyond their limits. They count as
+// unknown, because the attempt itself may be correct.
 func (u AttemptUsage) Plausible() AttemptUsage {
 	if u.CPUMicros > MaxCPUMicros {
 		u.CPUMicros = 0
@@ -77,12 +77,13 @@ func (t *Task) hasUsage() bool {
 	return t.Usage.Known()
 }
 
-// An error that a deployed method returns to a waiting client is the answer to that client. The task
-// fails, but nobody has to repair anything: it is not parked, and its worker is not to blame. The table
-// of package source decides which failures are answers, and which others a client may know. This file has
-// the facts about the caller that the table needs.
+// An error that a deployed method returns to a waiting client is the answer to that client. The
+// task fails, but nobody has to repair anything: it is not parked, and its worker is not to blame.
+// The table of package source decides which failures are answers, and which others a client may
+// know. This file has the facts about the caller that the table needs.
 
-// callerTraits is the set of the facts about the caller of a deployed method. The call stores them, because it outlasts its token.
+// callerTraits is the set of the facts about the caller of a deployed method. The call stores them,
+// because it outlasts its token.
 type callerTraits uint8
 
 const (
@@ -96,8 +97,9 @@ func (t *Task) CallerIs(trait callerTraits) bool {
 	return t.Options != nil && t.Options.Caller&trait != 0
 }
 
-// AnswerIsFinal reports whether no selection of tasks may repeat a failed or cancelled task. The cause makes no
-// difference: after a panic or a timeout, too, the caller has been told that the call had no effect.
+// AnswerIsFinal reports whether no selection of tasks may repeat a failed or cancelled task. The
+// cause makes no difference: after a panic or a timeout, too, the caller has been told that the
+// call had no effect.
 func (t *Task) AnswerIsFinal() bool {
 	return t.CallerIs(CallerOnlyCalls) || t.Binding().Replied || t.Binding().Ended
 }
@@ -129,7 +131,8 @@ func (t *Task) hearingOf(kind source.Failure) source.Hearing {
 	return t.Source().Hearing(kind, t.isAwaited())
 }
 
-// Answered reports whether the newest failure of a task is an answer for which its caller has waited.
+// Answered reports whether the newest failure of a task is an answer for which its caller has
+// waited.
 func (t *Task) Answered() bool { return t.hearingOf(t.Failure().Kind) == source.Answer }
 
 // Heard reports whether a task has failed or is cancelled and its client may know that, and whether
@@ -146,8 +149,8 @@ func (t *Task) Heard() (heard, final bool) {
 	return final || hearing != source.Unheard, final
 }
 
-// MarkLateStart marks a new call of a client if it has a delay or a start time. Backoffs and retries
-// overwrite NotBefore, so that cannot tell it later.
+// MarkLateStart marks a new call of a client if it has a delay or a start time. Backoffs and
+// retries overwrite NotBefore, so that cannot tell it later.
 func (t *Task) MarkLateStart(now int64) {
 	if t.NotBefore > now && t.isClientCall() {
 		t.Options.StartsLate = true

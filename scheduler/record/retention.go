@@ -10,16 +10,18 @@ import (
 	"farm/internal/work/source"
 )
 
-// HasValues reports whether a finished task has a large result, attachments, output files or a reusable result.
+// HasValues reports whether a finished task has a large result, attachments, output files or a
+// reusable result.
 func (t *Task) HasValues() bool {
 	return t.LargeResult != nil || t.Holds() || t.OutputFiles() != nil || t.Reusable()
 }
 
-// HasOnlyFurtherRecords reports whether a task is listed as large only because of its body or history. Limits displace it like an ordinary task.
+// HasOnlyFurtherRecords reports whether a task is listed as large only because of its body or
+// history. Limits displace it like an ordinary task.
 func (t *Task) HasOnlyFurtherRecords() bool { return t.HasFurtherRecords() && !t.HasValues() }
 
-// RetentionAfterJob is the time for which the tasks of a job remain after its end, even if their Retention
-// is over. It does not apply to tasks with a retention period of their own.
+// RetentionAfterJob is the time for which the tasks of a job remain after its end, even if their
+// Retention is over. It does not apply to tasks with a retention period of their own.
 const RetentionAfterJob = 3 * 24 * 3600 * Second
 
 // MayBeSetup rules out most tasks without reading them. No script submits a generated ID again.
@@ -29,8 +31,8 @@ func (l *Listed) MayBeSetup() bool {
 }
 
 // IsSetup reports whether a finished task must stay, so that its script does not run it again. That
-// includes a set that has failed as outdated: a repeated request needs it to find the later try that
-// has succeeded. A task with a short --keep is no setup, because its user wants it to expire.
+// includes a set that has failed as outdated: a repeated request needs it to find the later try
+// that has succeeded. A task with a short --keep is no setup, because its user wants it to expire.
 func (t *Task) IsSetup() bool {
 	hasRun := t.State == Succeeded || t.Outdated()
 	isOfClient := t.Source() == source.Client || t.Source() == source.Call
@@ -72,7 +74,8 @@ const (
 	ListedParked  = 'p' // parked, see retention/kept.go; can have a large result
 	ListedLarge   = 'T' // has a large body or result, attachments, output files or a fingerprint, and is not parked
 	ListedJob     = 'h'
-	// From the level RetentionByOutcome on, the tasks of jobs have these kinds instead of ListedTask and ListedLarge.
+	// From the level RetentionByOutcome on, the tasks of jobs have these kinds instead of
+	// ListedTask and ListedLarge.
 	ListedResult      = 'r'
 	ListedLargeResult = 'R'
 )
@@ -94,7 +97,8 @@ func (l *Listed) Append(b []byte) []byte {
 	return wire.AppendString(b, l.ID)
 }
 
-// LastingBytes adds the files that belong only to the task to its RetainedBytes. Large arguments are such files.
+// LastingBytes adds the files that belong only to the task to its RetainedBytes. Large arguments
+// are such files.
 func (t *Task) LastingBytes(retained uint64) uint64 {
 	if a := t.Options.AttachedOrNil(); a != nil && a.Input != nil {
 		retained += a.Input.Size

@@ -14,7 +14,8 @@ const (
 	MinStraggler = Second
 	// An attempt is a straggler from stragglerHalves/2 times the typical duration on.
 	stragglerHalves = 3
-	// That age grows by its first value with each needlessPerStep needless attempts for one that has won, at most maxPatienceSteps times.
+	// That age grows by its first value with each needlessPerStep needless attempts for one that
+	// has won, at most maxPatienceSteps times.
 	needlessPerStep  = 4
 	maxPatienceSteps = 15
 
@@ -82,7 +83,8 @@ func (t *Task) WritesGrantedFolder() bool {
 	return t.Options != nil && kinds.MayWrite(t.Options.Needs)
 }
 
-// Straggles reports whether an attempt of the job is a straggler that may deserve a second attempt at the log time now. j can be nil.
+// Straggles reports whether an attempt of the job is a straggler that may deserve a second attempt
+// at the log time now. j can be nil.
 func (j *Job) Straggles(t *Task, now int64, level uint64) bool {
 	if j == nil || !j.Speculation.Covers(t, level) {
 		return false
@@ -93,14 +95,15 @@ func (j *Job) Straggles(t *Task, now int64, level uint64) bool {
 	return typical > 0 && now-t.Began() >= max(typical*stragglerHalves/2, MinStraggler)*patience
 }
 
-// SpeculateJob sets the SpeculationMode of a job. A finished job keeps it for its retries. SpeculateJob needs the level Speculation.
+// SpeculateJob sets the SpeculationMode of a job. A finished job keeps it for its retries.
+// SpeculateJob needs the level Speculation.
 type SpeculateJob struct {
 	ID   string
 	Mode SpeculationMode
 }
 
-// Speculate revokes the second attempts that keep other work waiting, and then starts those that are due. It needs the level
-// Speculation.
+// Speculate revokes the second attempts that keep other work waiting, and then starts those that
+// are due. It needs the level Speculation.
 type Speculate struct{}
 
 // AppendTo implements Command.
@@ -147,7 +150,8 @@ func readRace(r *wire.Reader) *Race {
 
 var NoRace Race // never changed
 
-// Race returns the race of a task, which can be nil. The caller must not change it unless the task has had a second attempt.
+// Race returns the race of a task, which can be nil. The caller must not change it unless the task
+// has had a second attempt.
 func (t *Task) Race() *Race {
 	if t == nil || t.Options == nil || t.Options.Race == nil {
 		return &NoRace
@@ -155,10 +159,12 @@ func (t *Task) Race() *Race {
 	return t.Options.Race
 }
 
-// SecondAttempt returns a copy of the task with the number, worker and start of its second attempt, or nil. t can be nil.
+// SecondAttempt returns a copy of the task with the number, worker and start of its second attempt,
+// or nil. t can be nil.
 func (t *Task) SecondAttempt() *Task { return t.Race().Second }
 
-// FailedBeside returns the last worker on which an attempt of a running task has failed while another one ran, or "".
+// FailedBeside returns the last worker on which an attempt of a running task has failed while
+// another one ran, or "".
 func (t *Task) FailedBeside() string {
 	if list := t.Race().FailedOn; len(list) > 0 {
 		return list[len(list)-1]
@@ -166,7 +172,8 @@ func (t *Task) FailedBeside() string {
 	return ""
 }
 
-// LiveAttempt returns the task or its SecondAttempt, whichever is running with this number. Otherwise it returns nil. t can be nil.
+// LiveAttempt returns the task or its SecondAttempt, whichever is running with this number.
+// Otherwise it returns nil. t can be nil.
 func (t *Task) LiveAttempt(number uint32) *Task {
 	if a := t.SecondAttempt(); a != nil && a.Attempt == number {
 		return a

@@ -66,7 +66,8 @@ type Counters struct {
 	Cancelled uint64
 }
 
-// Moment is the part of the state that the methods of its parts and records read besides their own data.
+// Moment is the part of the state that the methods of its parts and records read besides their own
+// data.
 type Moment struct {
 	Level   uint64
 	Now     int64 // log time

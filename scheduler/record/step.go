@@ -28,8 +28,8 @@ func (c *ReceiveFiles) AppendTo(b []byte) []byte {
 	return wire.AppendUint(b, c.NextBundle)
 }
 
-// FreeFiles lets received files of loops give way, until they have so many bytes or fill the log entry.
-// It needs feature level 11.
+// FreeFiles lets received files of loops give way, until they have so many bytes or fill the log
+// entry. It needs feature level 11.
 type FreeFiles struct{ Bytes uint64 }
 
 // AppendTo implements Command.
@@ -37,7 +37,8 @@ func (c *FreeFiles) AppendTo(b []byte) []byte {
 	return wire.AppendUint(append(b, cmdFreeFiles), c.Bytes)
 }
 
-// HasValueOrOutput reports whether a command prints something on standard output for a succeeded task.
+// HasValueOrOutput reports whether a command prints something on standard output for a succeeded
+// task.
 func (t *Task) HasValueOrOutput() bool {
 	o := ReadOutcome(t.Outcome)
 	return t.LargeResult != nil || len(o.Value) > 0 || len(o.Stdout) > 0
@@ -134,7 +135,8 @@ func (t *Task) hasFailedInStep() bool {
 // StallsLoop reports whether a loop waits for the repair of a finished task. Such a task stays.
 func (t *Task) StallsLoop() bool { return t.hasFailedInStep() && t.Link().InLoop }
 
-// FailuresOfStep begins the keys of the records with the IDs of a step's failed and cancelled tasks.
+// FailuresOfStep begins the keys of the records with the IDs of a step's failed and cancelled
+// tasks.
 func FailuresOfStep(serial uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte("gs/"), serial))
 }
@@ -144,7 +146,8 @@ func StepFailureKey(serial, sent uint64) string {
 }
 
 // SentUnordered reports whether a client's task outside a recorded step has sent a message to
-// another namespace. If the task is a part of a step without a record, that message can overtake a part.
+// another namespace. If the task is a part of a step without a record, that message can overtake a
+// part.
 func (t *Task) SentUnordered() bool { return t.Options != nil && t.Options.SentUnordered }
 
 func AddToCount[K comparable](counts map[K]int, key K, by int) {
@@ -164,7 +167,8 @@ func (t *Task) IsSpentMessage() bool {
 	return t.Job == "" && strings.Contains(t.ID, "/") && t.Timing().Keep <= MinKeep
 }
 
-// MarkCreatedFiles decides whether a record lists a message within the group of a plain step, which has just succeeded.
+// MarkCreatedFiles decides whether a record lists a message within the group of a plain step, which
+// has just succeeded.
 func (t *Task) MarkCreatedFiles(level uint64) {
 	if level >= since.LentToMessages {
 		t.Link().createdFiles = t.OutputFiles() != nil || len(ReadOutcome(t.Outcome).discarded) > 0
@@ -221,8 +225,8 @@ type OpenStep struct {
 	Watched bool   // the client waits for the messages of a plain step
 	Resume  bool   // failed parts run again
 	Rounds  uint64 // 0 for a plain step
-	// Task is the part of a loop, without ID and namespace. With Resume, the failed messages run again
-	// with its program and options. A plain step has it only for that purpose.
+	// Task is the part of a loop, without ID and namespace. With Resume, the failed messages run
+	// again with its program and options. A plain step has it only for that purpose.
 	Task *Submit
 	// StoreEvery is the time in nanoseconds after which a loop stores its variables, see
 	// scheduler/loop_interval.go. It needs feature level 10, unless it is 0. That means the
@@ -305,9 +309,10 @@ func (t *Token) CoversGroup(names []string) Result {
 	return Result{Code: OK}
 }
 
-// ResumedRequirements returns the requirements of a task that runs again with those of a resumption,
-// which can be nil. A message keeps what its sender has asked for, such as the only licence. But it
-// loses what the loop or an earlier resumption has lent it, which may be more than any worker has.
+// ResumedRequirements returns the requirements of a task that runs again with those of a
+// resumption, which can be nil. A message keeps what its sender has asked for, such as the only
+// licence. But it loses what the loop or an earlier resumption has lent it, which may be more than
+// any worker has.
 func (t *Task) ResumedRequirements(given *Requirements, level uint64) *Requirements {
 	own := t.Sending().Requires
 	if !t.Sending().KnowsSender() && !t.Link().InLoop { // only a loop can have lent them
@@ -366,7 +371,8 @@ type StepInfo struct {
 	StoreIntervalInfo
 }
 
-// StepDetails adds the facts about single namespaces and tasks. The numbers are positions in the group.
+// StepDetails adds the facts about single namespaces and tasks. The numbers are positions in the
+// group.
 type StepDetails struct {
 	StepInfo
 	CellIDs   []string // of the parts; in a loop, of the newest round
@@ -427,7 +433,8 @@ type FastPathInfo struct {
 // for the repair, as after any failure.
 func (t *Task) IsCutOff() bool { return !t.IsBuffered() && !t.Cancelling }
 
-// RefuseReplacement returns the answer to a command that would take a member of a running loop to another time.
+// RefuseReplacement returns the answer to a command that would take a member of a running loop to
+// another time.
 func RefuseReplacement(loop, name string) Result {
 	return Refuse(Conflict, `loop %s runs in namespace %s, which would no longer fit its rounds: `+
 		`first stop the loop with "farm task cancel %[1]s", and wait for it with "farm task wait %[1]s"`, loop, name)
@@ -435,8 +442,9 @@ func RefuseReplacement(loop, name string) Result {
 
 func (t *Task) IsSet() bool { return t.Kind == Patch || t.Kind == PatchChunks }
 
-// Rendezvous returns the submission of a reservation that holds no namespace. Other tasks can depend on it.
-// They all get their turn when its client commits it, and fail if that client is gone.
+// Rendezvous returns the submission of a reservation that holds no namespace. Other tasks can
+// depend on it. They all get their turn when its client commits it, and fail if that client is
+// gone.
 func Rendezvous(id, namespace string) *Submit {
 	var t Task
 	t.AddImports(&Access{Reads: []ContentVersion{{Namespace: namespace}}})
@@ -449,7 +457,8 @@ func (c *Submit) FollowRendezvous(id string) {
 	c.Options = &TaskOptions{Timing: Timing{After: []string{id}, AfterWhen: AllSucceeded}}
 }
 
-// Rendezvous returns the argument of FollowRendezvous, or "". The task must be one that sets or removes a variable.
+// Rendezvous returns the argument of FollowRendezvous, or "". The task must be one that sets or
+// removes a variable.
 func (t *Task) Rendezvous() string {
 	if after := t.Timing().After; len(after) > 0 {
 		return after[0]
@@ -457,7 +466,8 @@ func (t *Task) Rendezvous() string {
 	return ""
 }
 
-// EntryChanged is the kind of these entries. Their Round is the last complete one, so no loss drops them.
+// EntryChanged is the kind of these entries. Their Round is the last complete one, so no loss drops
+// them.
 const EntryChanged = "changed"
 
 // Tenant returns the loop of a task, which can be nil.

@@ -17,8 +17,8 @@ const (
 	SealStep StepChange = iota + 1
 	// StopStep lets a loop begin no further round until the next OpenStep.
 	StopStep
-	// UndoStep checks that all namespaces can be restored, and removes the waiting and failed tasks.
-	// The client then restores each changed namespace with UndoBody.
+	// UndoStep checks that all namespaces can be restored, and removes the waiting and failed
+	// tasks. The client then restores each changed namespace with UndoBody.
 	UndoStep
 	// RemoveStep forgets a loop that does not run, with its waiting and failed tasks.
 	RemoveStep
@@ -28,7 +28,8 @@ const (
 	// SkipMessage lets a loop continue without a failed message, whose ID the command has. Unlike a
 	// removal, it cannot come from a selection of tasks. It needs the level SkippedMessages.
 	SkipMessage
-	// CutRound is like StopStep, but also ends the present round. It needs the level CutRounds, see loops/loop.go.
+	// CutRound is like StopStep, but also ends the present round. It needs the level CutRounds, see
+	// loops/loop.go.
 	CutRound
 )
 

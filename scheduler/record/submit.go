@@ -53,12 +53,12 @@ func decodeSubmitOf(r *wire.Reader, types ...byte) (*Submit, error) {
 
 // A submission says whether its client waits. Two commands correct that later.
 
-// Detach records that the client of a deployed method has stopped waiting, so that an operator sees a later error. It changes
-// no other task, and no finished call. It needs the level FinalAnswers.
+// Detach records that the client of a deployed method has stopped waiting, so that an operator sees
+// a later error. It changes no other task, and no finished call. It needs the level FinalAnswers.
 type Detach struct{ ID string }
 
-// Hear records that a client has waited for an unheard task after all, and has got its failure. It needs
-// the level RecordedSources.
+// Hear records that a client has waited for an unheard task after all, and has got its failure. It
+// needs the level RecordedSources.
 type Hear struct {
 	ID    string
 	Order uint64 // of the failed task; a retry or a new task with the ID has another one
@@ -78,17 +78,20 @@ func (t *Task) Unreported() bool {
 	return t.Hearing() == source.Unheard && t.mayLackWait()
 }
 
-// mayLackWait reports whether a client may have waited for a task although its record shows no wait.
+// mayLackWait reports whether a client may have waited for a task although its record shows no
+// wait.
 func (t *Task) mayLackWait() bool {
 	isUnknown := t.Facts.Source == 0 || t.Facts.unreported
 	return isUnknown && t.Source().NeedsHearing()
 }
 
-// A job of "farm run --slurm" requires a label that only the workers in its allocations have. The user has not chosen this label,
-// so two rules differ from other labels: the subtasks in the job inherit it, and the reuse of results ignores it.
+// A job of "farm run --slurm" requires a label that only the workers in its allocations have. The
+// user has not chosen this label, so two rules differ from other labels: the subtasks in the job
+// inherit it, and the reuse of results ignores it.
 const AllocationNeed = NeedLabel + "slurm-options="
 
-// OwnAllocationNeed is the label of --own-allocation. Each of its workers runs one attempt, and drains from the start of it.
+// OwnAllocationNeed is the label of --own-allocation. Each of its workers runs one attempt, and
+// drains from the start of it.
 const OwnAllocationNeed = NeedLabel + "slurm-allocation=own"
 
 // RunsOneAttempt reports whether a worker would return each attempt that it gets in advance.
@@ -107,12 +110,14 @@ func IsAllocationLabel(need string, level uint64) bool {
 	return level >= since.AllocationLabels && strings.HasPrefix(need, AllocationNeed)
 }
 
-// IsAllocation reports whether --slurm has started the worker, and so starts another one for a task that waits.
+// IsAllocation reports whether --slurm has started the worker, and so starts another one for a task
+// that waits.
 func (w *Worker) IsAllocation() bool {
 	return slices.ContainsFunc(w.Has, func(has string) bool { return strings.HasPrefix(has, AllocationNeed) })
 }
 
-// WithAllocationLabel keeps a subtask of a job in the allocations of its parent, unless it asks for labels or a handler itself.
+// WithAllocationLabel keeps a subtask of a job in the allocations of its parent, unless it asks for
+// labels or a handler itself.
 func (c *Submit) WithAllocationLabel(parent *Task, level uint64) *Submit {
 	if c.Job == "" || parent.Options == nil {
 		return c

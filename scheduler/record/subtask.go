@@ -89,8 +89,9 @@ func ReadSubmits(r *wire.Reader) ([]*Submit, error) {
 // In a chain, each task submits the next one. These tasks are the links of the chain.
 // Task.Depth counts them, and its limit stops a runaway recursion.
 //
-// A chain with delays is a timer, and has no end. Once the count has reached MaxDepth, a delayed link
-// therefore resets it. That link also begins a new trace, so nothing grows with the age of a timer.
+// A chain with delays is a timer, and has no end. Once the count has reached MaxDepth, a delayed
+// link therefore resets it. That link also begins a new trace, so nothing grows with the age of a
+// timer.
 
 // Limits of chains.
 const (
@@ -123,8 +124,9 @@ func maxDepth(level uint64, submits []*Submit) uint32 {
 	return MaxMessageDepth
 }
 
-// IsTimerLink reports whether a subtask has a delay, or a start time after the submission of its parent. That time may
-// have passed already, because a link can take longer than the period of its timer.
+// IsTimerLink reports whether a subtask has a delay, or a start time after the submission of its
+// parent. That time may have passed already, because a link can take longer than the period of its
+// timer.
 func (c *Submit) IsTimerLink(parent *Task, at Moment) bool {
 	startsLater := c.Options != nil && c.Options.At > 0 && at.LogTime(c.Options.At) > parent.Submitted
 	return c.Delay > 0 || startsLater
@@ -135,7 +137,8 @@ func (c *Submit) restartsChain(parent *Task, at Moment) bool {
 	return at.Level >= since.EndlessTimers && parent.Depth >= MaxDepth && c.IsTimerLink(parent, at)
 }
 
-// DepthOf returns the Depth of a new subtask. It is never 0, which means that a client has submitted the task.
+// DepthOf returns the Depth of a new subtask. It is never 0, which means that a client has
+// submitted the task.
 func (c *Submit) DepthOf(parent *Task, at Moment) uint32 {
 	if c.restartsChain(parent, at) {
 		return 1
@@ -187,8 +190,9 @@ func (t *Task) IsFailedMessage() bool {
 func FailuresFrom(origin string) string  { return "go/" + origin + " " }
 func FailuresIn(namespace string) string { return "gn/" + namespace + " " }
 
-// ListingKeys returns the keys of the records that list a finished task as a message with files, as a
-// failed input, as a failure of its step, and as a failed message. The newest failed message sorts first.
+// ListingKeys returns the keys of the records that list a finished task as a message with files, as
+// a failed input, as a failure of its step, and as a failed message. The newest failed message
+// sorts first.
 func (t *Task) ListingKeys() (keys []string) {
 	if k := t.Link(); k != nil && k.createdFiles {
 		keys = append(keys, t.createdFilesKey())
@@ -206,15 +210,16 @@ func (t *Task) ListingKeys() (keys []string) {
 	return append(keys, FailuresFrom(t.Origin())+order, FailuresIn(t.Namespace)+order)
 }
 
-// StartsInOrder reports whether a client has submitted a task to run at once, so that no later task of its namespace
-// has run before it. No rule depends on it.
+// StartsInOrder reports whether a client has submitted a task to run at once, so that no later task
+// of its namespace has run before it. No rule depends on it.
 func (t *Task) StartsInOrder() bool {
 	return t.Source() == source.Client && len(t.Timing().After) == 0 && t.Timing().RetryID == nil
 }
 
-// Sending records how a message was sent. From the level OrderedMessages on, the messages of steps have
-// it, and so do the tasks that may have to follow them (loops/step_order.go). It keeps the facts that are
-// gone when the sender's task expires, or when a loop lends the message its own options.
+// Sending records how a message was sent. From the level OrderedMessages on, the messages of steps
+// have it, and so do the tasks that may have to follow them (loops/step_order.go). It keeps the
+// facts that are gone when the sender's task expires, or when a loop lends the message its own
+// options.
 //
 // For example, a loop has the group shop0 and shop1. Its part in shop0 sends "pay" to the namespace
 // bank, which sends "credit" to a supplier and asks for one licence. The sending of "credit" says:
@@ -222,7 +227,8 @@ func (t *Task) StartsInOrder() bool {
 //   - from is "bank". While the loop buffers "credit", a later message from the bank to that
 //     supplier waits too.
 //   - stays is true. An undo of the loop does not restore the bank, so it must keep "credit".
-//   - requires has the licence, so "credit" still asks for it after a resumption with other resources.
+//   - requires has the licence, so "credit" still asks for it after a resumption with other
+//     resources.
 type Sending struct {
 	From        string        // namespace of the sender; empty if there is none
 	Requires    *Requirements // as the sender has stated them, without those of a loop or a resumption

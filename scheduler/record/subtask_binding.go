@@ -107,7 +107,8 @@ func readBoundComplete(r *wire.Reader) (*Complete, error) {
 	return c, nil
 }
 
-// NeedsRepair reports whether a request has failed without an answer of its method, and although it is still wanted.
+// NeedsRepair reports whether a request has failed without an answer of its method, and although it
+// is still wanted.
 func (t *Task) NeedsRepair() bool {
 	verdict := t.verdict()
 	isGivenUp := t.Cancelling || verdict == source.Expired || verdict == source.Dependency
@@ -127,11 +128,11 @@ func (t *Task) BorrowRetries(retries uint32, level uint64) {
 
 // RetriesAfter returns the number of retries that apply to a kind of failure.
 //
-// The retries of a step are meant for crashes, but the error that a request returns is an answer, such
-// as "the card was declined". Only its sender knows whether asking again is safe. So in a loop with four
-// retries, a request that panics has five attempts, and a declined one has one, unless the sender has
-// asked for more. Retries that were lent below the level SingleAnswers count as the sender's, because
-// no record tells them apart.
+// The retries of a step are meant for crashes, but the error that a request returns is an answer,
+// such as "the card was declined". Only its sender knows whether asking again is safe. So in a loop
+// with four retries, a request that panics has five attempts, and a declined one has one, unless
+// the sender has asked for more. Retries that were lent below the level SingleAnswers count as the
+// sender's, because no record tells them apart.
 func (t *Task) RetriesAfter(kind source.Failure) uint32 {
 	if kind == source.Returned {
 		return t.Retries - t.Binding().lent

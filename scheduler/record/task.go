@@ -13,8 +13,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// TaskState is the state of a task. This comment explains the state machine of tasks. The methods in
-// its file, scheduler/task.go, are the transitions, and the other files decide when to use them.
+// TaskState is the state of a task. This comment explains the state machine of tasks. The methods
+// in its file, scheduler/task.go, are the transitions, and the other files decide when to use them.
 //
 // # States
 //
@@ -37,13 +37,14 @@ import (
 //	         └───────────────▶ │ Cancelled │ ◀── of a task being cancelled
 //	                           └───────────┘
 //
-// A task is live until it is Succeeded, Failed or Cancelled. These states are final. A task also fails at
-// its deadline, and when a task on which it depends ends in a way that rules out its start. Only a Retry
-// makes a failed or cancelled task live again.
+// A task is live until it is Succeeded, Failed or Cancelled. These states are final. A task also
+// fails at its deadline, and when a task on which it depends ends in a way that rules out its
+// start. Only a Retry makes a failed or cancelled task live again.
 //
-// Running means assigned: the worker may not have received the task yet, or may hold it behind others.
-// A Cancel therefore only marks a running task as Cancelling and asks its worker to stop. The attempt
-// can still succeed or fail. If it ends in a way that would let the task wait again, endIfCancelling ends the task.
+// Running means assigned: the worker may not have received the task yet, or may hold it behind
+// others. A Cancel therefore only marks a running task as Cancelling and asks its worker to stop.
+// The attempt can still succeed or fail. If it ends in a way that would let the task wait again,
+// endIfCancelling ends the task.
 //
 // A queued task waits for one thing after the other, and each wait has its own place:
 //
@@ -84,14 +85,16 @@ import (
 //
 // These statements hold between two commands:
 //
-//  1. A task is live exactly if it is in State.tasks and State.live. Settle writes its record only if
-//     touch has marked it, so each change of a live task needs a touch. A final task is only a record.
-//  2. A running task has one current attempt, which is booked on one incarnation of one worker. assign
-//     gives each attempt a new number, and complete refuses the reports of all other attempts. So a task
-//     can run several times, but succeeds at most once. A straggler can have a second attempt beside the
-//     current one, but only one of them is left when a report takes effect (scheduler/speculation.go).
-//  3. The changes, submissions and files of an attempt take effect in the command that makes its task
-//     Succeeded, or never. complete checks all of them before it applies the first.
+//  1. A task is live exactly if it is in State.tasks and State.live. Settle writes its record only
+//     if touch has marked it, so each change of a live task needs a touch. A final task is only a
+//     record.
+//  2. A running task has one current attempt, which is booked on one incarnation of one worker.
+//     assign gives each attempt a new number, and complete refuses the reports of all other
+//     attempts. So a task can run several times, but succeeds at most once. A straggler can have a
+//     second attempt beside the current one, but only one of them is left when a report takes
+//     effect (scheduler/speculation.go).
+//  3. The changes, submissions and files of an attempt take effect in the command that makes its
+//     task Succeeded, or never. complete checks all of them before it applies the first.
 //  4. A namespace queue has the running tasks first, and then the others by Order
 //     (scheduler/assign.go). No task changes a namespace while another one is first in its
 //     namespace queue. A running task builds on the changes of those before it, so revoking a task
@@ -100,10 +103,11 @@ import (
 //     release any number of others, so finish only records that work. assignReady does it in a
 //     loop, at the end of Step and Advance. Beyond a work budget, later entries continue, and the
 //     affected tasks wait (scheduler/budget.go).
-//  6. The place of a task follows from the records. loadTask finds it again, so a replica that has just
-//     loaded its state decides like one that has applied the whole log.
+//  6. The place of a task follows from the records. loadTask finds it again, so a replica that has
+//     just loaded its state decides like one that has applied the whole log.
 //
-// TestGeneratedHistories, TestInvariants and package replica/internal/sim check this machine with random histories.
+// TestGeneratedHistories, TestInvariants and package replica/internal/sim check this machine with
+// random histories.
 type TaskState uint8
 
 // The states of a task. Succeeded, Failed and Cancelled are final.
@@ -173,8 +177,8 @@ type Task struct {
 	Started     int64  // unix nanoseconds at which that attempt was assigned
 	Finished    int64  // unix nanoseconds
 	Cancelling  bool   // must stop: it was cancelled while it ran
-	// SentNothing means that the task has succeeded without a message, so that its client need not ask
-	// for any. No record has this fact, so only the task of the effect TaskEnded knows it.
+	// SentNothing means that the task has succeeded without a message, so that its client need not
+	// ask for any. No record has this fact, so only the task of the effect TaskEnded knows it.
 	SentNothing bool
 	CauseBytes  uint16   // the part of counted that is for Causes
 	Counted     uint32   // its bytes in the memory budget; these three fields fill a gap here
@@ -357,8 +361,8 @@ func DecodeTask(b []byte) (*Task, error) {
 	return t, r.Done()
 }
 
-// LeaveRecord copies the bytes of a decoded task that becomes live. They would keep its whole record in memory, and often the
-// records beside it.
+// LeaveRecord copies the bytes of a decoded task that becomes live. They would keep its whole
+// record in memory, and often the records beside it.
 func (t *Task) LeaveRecord() {
 	t.Body = bytes.Clone(t.Body)
 	for i := range t.Earlier {
@@ -366,16 +370,19 @@ func (t *Task) LeaveRecord() {
 	}
 }
 
-// All live tasks are in memory, and each change of a task writes its whole record. So from the level SeparateBodies on, a
-// large body of the kind Run has a record of its own, which Load leaves on disk:
+// All live tasks are in memory, and each change of a task writes its whole record. So from the
+// level SeparateBodies on, a large body of the kind Run has a record of its own, which Load leaves
+// on disk:
 //
 //	z/<number>   the body
 //
-// The number is the first Order of the task, so new bodies go to the end of the records. The record stays while the task
-// waits, runs, ends and is retried, and goes when the finished task is removed. Cancelling a job touches none of its bodies.
+// The number is the first Order of the task, so new bodies go to the end of the records. The record
+// stays while the task waits, runs, ends and is retried, and goes when the finished task is
+// removed. Cancelling a job touches none of its bodies.
 const (
 	BodyPrefix = "z/"
-	// SeparateBodyBytes is the least size of such a body. A smaller one needs about as much memory as the rest of its task.
+	// SeparateBodyBytes is the least size of such a body. A smaller one needs about as much memory
+	// as the rest of its task.
 	SeparateBodyBytes = 1 << 10
 	// separateBodyVersion is the mark before the record of a task with such a body.
 	separateBodyVersion = 98
@@ -417,8 +424,8 @@ func (x *SeparateBody) Bytes() uint64 {
 	return x.Size
 }
 
-// ReadBody returns the body of a task, from its own record if it is large. It is a read of the state, and needs the same lock. The
-// large body of a task that the state has removed is nil.
+// ReadBody returns the body of a task, from its own record if it is large. It is a read of the
+// state, and needs the same lock. The large body of a task that the state has removed is nil.
 func (t *Task) ReadBody() []byte {
 	if t.Separate == nil {
 		return t.Body
@@ -460,7 +467,8 @@ func (t *Task) DeleteFurtherRecords(rec Records) {
 
 // This file has what people need to know about the call of a method. No rule depends on it.
 
-// Method returns the method that a task calls, or "". Unlike ReadBody, it needs no lock for a finished task.
+// Method returns the method that a task calls, or "". Unlike ReadBody, it needs no lock for a
+// finished task.
 func (t *Task) Method() string { return string(t.methodBytes()) } // inlined, so most callers allocate nothing
 
 func (t *Task) methodBytes() []byte {
@@ -499,7 +507,8 @@ func (t *Task) RecordRanVersion(level uint64) {
 	}
 }
 
-// SentFrom returns the namespace whose method has submitted a task. It returns "" if that is the task's own namespace.
+// SentFrom returns the namespace whose method has submitted a task. It returns "" if that is the
+// task's own namespace.
 func (t *Task) SentFrom() string {
 	if t.Options == nil {
 		return ""

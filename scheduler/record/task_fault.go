@@ -10,10 +10,11 @@ import (
 )
 
 const (
-	// MaxUnfit is the number of unfit workers at which an attempt fails although further workers are suitable.
+	// MaxUnfit is the number of unfit workers at which an attempt fails although further workers
+	// are suitable.
 	MaxUnfit = 100
-	// MaxAvoidingSets limits placement.AvoidingSets. Beyond half of it, a held task avoids only the marks of its work,
-	// as all tasks of that work can do in one set.
+	// MaxAvoidingSets limits placement.AvoidingSets. Beyond half of it, a held task avoids only the
+	// marks of its work, as all tasks of that work can do in one set.
 	MaxAvoidingSets = 128
 	// RefaultPause is the wait of a task after a worker has been unfit for it a second time.
 	RefaultPause = Second
@@ -171,8 +172,8 @@ func (t *Task) WorkJob() string {
 	return t.Job
 }
 
-// Work returns the same for the tasks with the same job, token, needs and resources. The needs contain the handler or
-// the kind of work.
+// Work returns the same for the tasks with the same job, token, needs and resources. The needs
+// contain the handler or the kind of work.
 func (t *Task) Work() WorkID {
 	h := hashText(hashText(hashBasis, t.WorkJob()), t.By)
 	if t.Options == nil {
@@ -256,11 +257,11 @@ func (t *Task) ToleratesLosses() bool { return t.LossLimit() > DefaultLossLimit 
 // LostTooOften reports whether the task has lost so many workers that it fails.
 func (t *Task) LostTooOften() bool { return t.Losses >= t.LossLimit() }
 
-// SettleLoss applies the loss limit to a task that has been taken from a lost worker, together with the
-// tasks in lost. It reports whether the task fails.
+// SettleLoss applies the loss limit to a task that has been taken from a lost worker, together with
+// the tasks in lost. It reports whether the task fails.
 //
-// The limit 1 promises that a loss never repeats the task. A worker can begin a task without a report, so
-// the loss counts against such a task even if it was not blamed.
+// The limit 1 promises that a loss never repeats the task. A worker can begin a task without a
+// report, so the loss counts against such a task even if it was not blamed.
 func (t *Task) SettleLoss(lost []*Task) (fails bool) {
 	switch {
 	case t.LossLimit() == 1 && t.Losses == 0:
@@ -278,14 +279,16 @@ const (
 	CirclingAtAll  = 100 // in all, because a checkpoint is no proof of progress
 )
 
-// CutShort counts the attempts of a task that stopping workers have returned, or that ended as Disturbed. Both numbers end at CirclingAtAll.
+// CutShort counts the attempts of a task that stopping workers have returned, or that ended as
+// Disturbed. Both numbers end at CirclingAtAll.
 type CutShort struct {
 	All     uint8
 	InVain  uint8 // those since the last one that saved a checkpoint
 	Insists bool  // the task waits for a worker with the time in Timing.Needed
 }
 
-// Circling reports whether so many workers have stopped during the attempts of the task that it may never finish.
+// Circling reports whether so many workers have stopped during the attempts of the task that it may
+// never finish.
 func (t *Task) Circling() bool {
 	c := t.Timing().CutShort
 	return c.InVain >= CirclingInVain || c.All >= CirclingAtAll

@@ -26,7 +26,8 @@ type TaskOptions struct {
 	// none.
 	Unique *UniqueKey
 	Timing
-	// Span is the range of inputs of a task in an ordered job, or from the level JobRules in any map.
+	// Span is the range of inputs of a task in an ordered job, or from the level JobRules in any
+	// map.
 	Span Span
 	// Sharing is nil unless the task imports namespaces or has waited for a condition.
 	Sharing *Sharing
@@ -39,7 +40,8 @@ type TaskOptions struct {
 	Requires *Requirements
 	// Attached is nil unless the task has attachments of its own, see scheduler/blob.go.
 	Attached *Attachments
-	// Fingerprint is nil unless the task can reuse a result, or give its own to others. See active/task_reuse.go.
+	// Fingerprint is nil unless the task can reuse a result, or give its own to others. See
+	// active/task_reuse.go.
 	Fingerprint *WorkFingerprint
 	// FailAfterLosses is the number of lost workers that fails the task, see task_fault.go. 0 means
 	// MaxLosses + 1, and -1 that no number does.
@@ -386,8 +388,8 @@ func ReadStrings(r *wire.Reader) (list []string) {
 	return list
 }
 
-// RunState is what the scheduler has learnt about a task, as opposed to what its client has asked for.
-// Most tasks have neither, so it shares the allocation and the tagged encoding of TaskOptions.
+// RunState is what the scheduler has learnt about a task, as opposed to what its client has asked
+// for. Most tasks have neither, so it shares the allocation and the tagged encoding of TaskOptions.
 type RunState struct {
 	SingledOut     bool            // the task runs alone until it loses a worker again, see SettleLoss
 	Released       bool            // the task no longer holds Attached
@@ -459,7 +461,8 @@ func (o *RunState) setStageFacts(f StageFacts) {
 	o.Remarks = &c
 }
 
-// OnlyStage returns the remarks for a task that takes over inputs, which are nil unless it belongs to a stage.
+// OnlyStage returns the remarks for a task that takes over inputs, which are nil unless it belongs
+// to a stage.
 func (r *Remarks) OnlyStage() *Remarks {
 	if r.Get().stage == nil {
 		return nil

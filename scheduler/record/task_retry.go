@@ -16,12 +16,14 @@ import (
 // number of its attempts. Its failures and losses start again at zero, and it is queued behind all
 // others. Its job, if any, is open again until the task ends.
 //
-// From the level EndedBackoffs on, Retry also ends the wait of a task for its next attempt, and changes nothing else.
-// From the level RetriedWaits on, that includes the wait for a change of a namespace.
+// From the level EndedBackoffs on, Retry also ends the wait of a task for its next attempt, and
+// changes nothing else. From the level RetriedWaits on, that includes the wait for a change of a
+// namespace.
 type Retry struct {
 	ID      string
 	Request string // ID of the client call; repeating the last one of a task changes nothing
-	// Selected means that a filter has chosen the task, so that a final answer stays. It needs the level FinalAnswers.
+	// Selected means that a filter has chosen the task, so that a final answer stays. It needs the
+	// level FinalAnswers.
 	Selected bool
 }
 
@@ -29,7 +31,8 @@ type Retry struct {
 // of its failed and cancelled tasks, see job_end.go.
 type RemoveTask struct{ ID string }
 
-// PurgeTask is like RemoveTask, but also removes a task that has succeeded. It needs the level RetentionByOutcome.
+// PurgeTask is like RemoveTask, but also removes a task that has succeeded. It needs the level
+// RetentionByOutcome.
 type PurgeTask struct{ ID string }
 
 // AppendTo implements Command.
@@ -145,7 +148,8 @@ func withoutLabel(text string) string {
 	return rest
 }
 
-// verdict returns the kind of a failure that no worker has reported, and source.Other for all others.
+// verdict returns the kind of a failure that no worker has reported, and source.Other for all
+// others.
 func (t *Task) verdict() source.Failure {
 	kind := t.Failure().Kind
 	if t.State != Failed || len(t.Outcome) > 0 || kind == source.Returned || kind == source.Refused {
@@ -155,7 +159,8 @@ func (t *Task) verdict() source.Failure {
 }
 
 // Verdict returns the reason why Step failed a task without a report of a worker. kind is
-// "expired", "dependency", "skipped" or "interrupted", and detail is for people. For other tasks, kind is empty.
+// "expired", "dependency", "skipped" or "interrupted", and detail is for people. For other tasks,
+// kind is empty.
 func (t *Task) Verdict() (kind, detail string) {
 	verdict := t.verdict()
 	if verdict == source.Other {
@@ -183,14 +188,15 @@ func (t *Task) Outdated() bool {
 	return code == Conflict && isPlanned
 }
 
-// During an outage, many tasks wait for their next attempt, and each has the errors of the earlier ones. So from the level
-// StoredHistory on, they move to records that Load leaves on disk:
+// During an outage, many tasks wait for their next attempt, and each has the errors of the earlier
+// ones. So from the level StoredHistory on, they move to records that Load leaves on disk:
 //
 //	y/<task>:<number>   an EarlierAttempt; the numbers count up, so that an attempt writes only its own outcome
 //	yc/<task>           the causes before the newest one, if they are long
 //
-// The rules still append to Task.Earlier and Task.Causes, and StoreHistory moves the data when the command ends.
-// The outcomes stay where they are until the finished task is removed. The causes return into the record of a finished task.
+// The rules still append to Task.Earlier and Task.Causes, and StoreHistory moves the data when the
+// command ends. The outcomes stay where they are until the finished task is removed. The causes
+// return into the record of a finished task.
 const (
 	EarlierPrefix = "y/"
 	CausesPrefix  = "yc/"
@@ -267,7 +273,8 @@ func (h *taskHistory) add(task string, e EarlierAttempt) {
 	}
 }
 
-// ReadEarlier returns the earlier attempts that have an outcome, oldest first. It is a read of the state, and needs the same lock.
+// ReadEarlier returns the earlier attempts that have an outcome, oldest first. It is a read of the
+// state, and needs the same lock.
 func (t *Task) ReadEarlier() []EarlierAttempt {
 	var list []EarlierAttempt
 	for i := range uint32(t.History.Outcomes()) {
@@ -276,7 +283,8 @@ func (t *Task) ReadEarlier() []EarlierAttempt {
 	return append(list, t.Earlier...)
 }
 
-// ReadCauses returns all causes that the task keeps, oldest first. For a live task it is a read of the state, and needs the same lock.
+// ReadCauses returns all causes that the task keeps, oldest first. For a live task it is a read of
+// the state, and needs the same lock.
 func (t *Task) ReadCauses() []string {
 	if t.History == nil || !t.History.hasCauses {
 		return t.Causes

@@ -9,37 +9,42 @@ import (
 	"farm/scheduler/since"
 )
 
-// WorkFingerprint identifies the work of a task. Tasks share it, so it never changes. It needs the level ReusedResults.
+// WorkFingerprint identifies the work of a task. Tasks share it, so it never changes. It needs the
+// level ReusedResults.
 type WorkFingerprint struct {
-	// Sum is a hash. In a command it covers all that the scheduler cannot read: the bodies of the task and of its job. In a
-	// task it also covers the token, the attachments, and what the task asks of its worker.
+	// Sum is a hash. In a command it covers all that the scheduler cannot read: the bodies of the
+	// task and of its job. In a task it also covers the token, the attachments, and what the task
+	// asks of its worker.
 	Sum chunk.Hash
-	// Declared is a hash of the input, files and variables of a command that runs in the folder of its client, or zero. It is not in Sum, so that
-	// a run with other files ends the reuse of the earlier ones, whose outputs it replaces.
+	// Declared is a hash of the input, files and variables of a command that runs in the folder of
+	// its client, or zero. It is not in Sum, so that a run with other files ends the reuse of the
+	// earlier ones, whose outputs it replaces.
 	Declared chunk.Hash
-	// KeepsFiles and ForFold tell whether the task has asked for its created files, and whether it was made for a fold.
+	// KeepsFiles and ForFold tell whether the task has asked for its created files, and whether it
+	// was made for a fold.
 	KeepsFiles, ForFold bool
 	// Reuse asks for the result of an earlier task.
 	Reuse bool
-	// From is the task that has computed the result, if that is another one. RanAt is the time of its end, unless the
-	// result was first reused below the level StagedJobs.
+	// From is the task that has computed the result, if that is another one. RanAt is the time of
+	// its end, unless the result was first reused below the level StagedJobs.
 	From  string
 	RanAt int64
 	// Discarded counts the files that the result lacks, for the jobs that reuse it.
 	Discarded DiscardedFiles
 	// Terms need the level NamedFiles, unless they are zero.
 	Terms ReuseTerms
-	// Input is equal for the tasks of one token that differ at most in their files and resources. It is zero
-	// below the level RepairedInputs. See retention/retention.go.
+	// Input is equal for the tasks of one token that differ at most in their files and resources.
+	// It is zero below the level RepairedInputs. See retention/retention.go.
 	Input [inputHashBytes]byte
 }
 
 // ReuseTerms are further conditions for the reuse of a result.
 type ReuseTerms struct {
-	// Named is a hash of the states of the files that a command names, or zero if it names none. When the command succeeds,
-	// Complete.Named replaces it.
+	// Named is a hash of the states of the files that a command names, or zero if it names none.
+	// When the command succeeds, Complete.Named replaces it.
 	Named chunk.Hash
-	// Repeat is the number of the job's earlier inputs with the same work. Only tasks with the same number share a result.
+	// Repeat is the number of the job's earlier inputs with the same work. Only tasks with the same
+	// number share a result.
 	Repeat uint64
 	// Job, unless it is empty, is the only job from which the task can get a result.
 	Job string
@@ -93,7 +98,8 @@ func (o *TaskOptions) FingerprintOrNil() *WorkFingerprint {
 	return o.Fingerprint
 }
 
-// ReusedFrom returns the ID of the task that has computed the result of t, or "" if t has not reused one.
+// ReusedFrom returns the ID of the task that has computed the result of t, or "" if t has not
+// reused one.
 func (t *Task) ReusedFrom() string {
 	if f := t.Options.FingerprintOrNil(); f != nil {
 		return f.From
@@ -114,8 +120,8 @@ func (c *Submit) FingerprintAllowed(level uint64) Result {
 	return Result{Code: OK}
 }
 
-// CanReuse reports whether a submission can have a fingerprint. It must be a program or command with one input of a job,
-// which needs nothing but a worker.
+// CanReuse reports whether a submission can have a fingerprint. It must be a program or command
+// with one input of a job, which needs nothing but a worker.
 func (c *Submit) CanReuse() bool {
 	o := c.Options
 	if o == nil || o.Work == "" || c.Job == "" || c.Inputs != 1 || c.Namespace != "" || c.Delay != 0 {
@@ -124,7 +130,8 @@ func (c *Submit) CanReuse() bool {
 	return o.WorkKind().Has(kinds.Bundles) && len(o.After) == 0 && o.At == 0 && o.Deadline == 0 && o.Within == 0
 }
 
-// WithWholeFingerprint returns a submission whose fingerprint covers all of its work. j is its open job, or nil.
+// WithWholeFingerprint returns a submission whose fingerprint covers all of its work. j is its open
+// job, or nil.
 func (c *Submit) WithWholeFingerprint(j *Job, by string, level uint64) *Submit {
 	x, o, f := *c, *c.Options, *c.Options.Fingerprint
 	x.Options, o.Fingerprint = &o, &f
@@ -139,7 +146,8 @@ func (c *Submit) WithWholeFingerprint(j *Job, by string, level uint64) *Submit {
 	return &x
 }
 
-// visible returns the requirements that can change a result: the CPUs and the counted resources. q can be nil.
+// visible returns the requirements that can change a result: the CPUs and the counted resources. q
+// can be nil.
 func (q *Requirements) visible() *Requirements {
 	var v Requirements
 	if q != nil {
@@ -149,7 +157,8 @@ func (q *Requirements) visible() *Requirements {
 	return &v
 }
 
-// SetRequirements replaces the requirements of a new task. Its fingerprint ends if it no longer describes the work.
+// SetRequirements replaces the requirements of a new task. Its fingerprint ends if it no longer
+// describes the work.
 func (o *TaskOptions) SetRequirements(q *Requirements) {
 	if o.Requires.visible().CPUs != q.visible().CPUs {
 		o.Fingerprint = nil
@@ -157,8 +166,8 @@ func (o *TaskOptions) SetRequirements(q *Requirements) {
 	o.Requires = q
 }
 
-// Satisfies reports whether the result of t has all that a task with the same sum needs. The leader can adapt a small
-// result to a fold, but not a large one.
+// Satisfies reports whether the result of t has all that a task with the same sum needs. The leader
+// can adapt a small result to a fold, but not a large one.
 func (t *Task) Satisfies(wanted *WorkFingerprint, level uint64) bool {
 	has := t.Options.Fingerprint
 	sameFiles := has.Declared == wanted.Declared && has.Terms.Named == wanted.Terms.Named
@@ -169,7 +178,8 @@ func (t *Task) Satisfies(wanted *WorkFingerprint, level uint64) bool {
 	return sameFiles && rightJob && keepsEnough && suitsFold
 }
 
-// RecordNamedFiles stores the state in which a successful run has left its named files. Zero matches no later task.
+// RecordNamedFiles stores the state in which a successful run has left its named files. Zero
+// matches no later task.
 func (t *Task) RecordNamedFiles(left chunk.Hash) {
 	if f := t.Options.FingerprintOrNil(); f != nil && f.Terms.Named != (chunk.Hash{}) {
 		own := *f
@@ -178,7 +188,8 @@ func (t *Task) RecordNamedFiles(left chunk.Hash) {
 	}
 }
 
-// EndsReuse reports whether a task ends the reuse of the earlier ones with the same work, even if it does not succeed.
+// EndsReuse reports whether a task ends the reuse of the earlier ones with the same work, even if
+// it does not succeed.
 func (t *Task) EndsReuse(level uint64) bool {
 	return level >= since.NamedFiles || t.Options.Folder() != ""
 }
@@ -248,7 +259,8 @@ func readUnique(r *wire.Reader) *UniqueKey {
 	return &UniqueKey{Key: r.String(), While: While(r.Byte()), Period: r.Int()}
 }
 
-// ExplainSnooze keeps the cause with which a worker reports that a snooze has discarded subtasks or writes.
+// ExplainSnooze keeps the cause with which a worker reports that a snooze has discarded subtasks or
+// writes.
 func (t *Task) ExplainSnooze(cause string, level uint64) {
 	if level >= since.RecordedDrops && cause != "" && t.Options.WorkKind().Name == kinds.Handler {
 		t.AddCause(cause)
@@ -259,8 +271,8 @@ func (o *TaskOptions) AddDuplicate(subtask, owner string) {
 	o.Remarks = o.Remarks.withDuplicates(append(o.Remarks.Get().Duplicates, subtask, owner))
 }
 
-// DuplicateSubtasks returns the task's submissions that created no task because of their unique key. It maps the ID
-// of each to the ID of the task that held the key.
+// DuplicateSubtasks returns the task's submissions that created no task because of their unique
+// key. It maps the ID of each to the ID of the task that held the key.
 func (t *Task) DuplicateSubtasks() map[string]string {
 	if t.Options == nil || t.Options.Remarks.Get().Duplicates == nil {
 		return nil

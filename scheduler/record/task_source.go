@@ -16,7 +16,8 @@ import (
 // source. A task from an earlier level never gets such a record, also after the level has risen:
 // InferredFacts works them out as those levels did.
 
-// TaskFacts has the keys to the table of package source. The zero value means that a task has none recorded.
+// TaskFacts has the keys to the table of package source. The zero value means that a task has none
+// recorded.
 type TaskFacts struct {
 	Source     source.Source
 	Awaited    bool // a client has waited; calls and requests have their own marks, see isAwaited
@@ -98,7 +99,8 @@ func (t *Task) Failure() LastFailure {
 	return t.Facts.failure
 }
 
-// RecordSource gives a new task its facts, once it has its times. parent is nil for a client or schedule.
+// RecordSource gives a new task its facts, once it has its times. parent is nil for a client or
+// schedule.
 func (t *Task) RecordSource(c *Submit, parent *Task, at Moment) {
 	if at.Level < since.RecordedSources {
 		return
@@ -158,8 +160,8 @@ var FailureWords = [...]string{
 // KindMark separates the kind from the detail in a cause.
 const KindMark = ": "
 
-// DecodeFailure reads the format "KIND: DETAIL", in which a Complete and the records of earlier levels
-// carry a failure.
+// DecodeFailure reads the format "KIND: DETAIL", in which a Complete and the records of earlier
+// levels carry a failure.
 func DecodeFailure(cause string) LastFailure {
 	if cause == "" { // as for most tasks
 		return LastFailure{}
@@ -190,8 +192,9 @@ func (t *Task) MayBeSeen() bool {
 }
 
 // Some cautions depend on what has happened after a failure. A rental tells its bike "taken", and
-// that message fails. It then says "parked", which succeeds. A retry of the first message would leave
-// the bike taken for ever, but the history of the bike forgets the second one after ten versions.
+// that message fails. It then says "parked", which succeeds. A retry of the first message would
+// leave the bike taken for ever, but the history of the bike forgets the second one after ten
+// versions.
 //
 // So from the level RecordedLaterEvents on, a task that fails or is cancelled watches a few
 // subjects. Each subject has a record for as long as it is watched, with the newest event:
@@ -254,8 +257,8 @@ func (t *Task) subjectOf(x LaterEventSet) string {
 
 func removalSubject(namespace string) string { return LaterEventPrefix + "n " + namespace }
 
-// sender returns the namespace that has sent a message, or "" for any other task. A sender without a
-// namespace is known by its task.
+// sender returns the namespace that has sent a message, or "" for any other task. A sender without
+// a namespace is known by its task.
 func (t *Task) sender() string {
 	if t.Source() != source.Message && t.Source() != source.Request {
 		return ""
@@ -273,7 +276,8 @@ func (t *Task) SendingNamespace() string {
 	return cmp.Or(t.SentFrom(), t.Sending().From, t.LaterEvents().sender)
 }
 
-// RecordSender marks a new message of a cell outside all steps. Other messages know their sender already.
+// RecordSender marks a new message of a cell outside all steps. Other messages know their sender
+// already.
 func (t *Task) RecordSender(parent *Task, level uint64) {
 	lacksSender := level >= since.RecordedLaterEvents && t.Source() == source.Message && t.SendingNamespace() == ""
 	if lacksSender && parent.Namespace != "" {
@@ -341,8 +345,8 @@ func (l LaterEventList) NoteRemoval(namespace string, at Moment) {
 	}
 }
 
-// NoteSuccess records that a task has succeeded. A message counts even if it has changed no variable:
-// the bike above was still parked when the second message said so.
+// NoteSuccess records that a task has succeeded. A message counts even if it has changed no
+// variable: the bike above was still parked when the second message said so.
 func (l LaterEventList) NoteSuccess(t *Task, level uint64) {
 	if level < since.RecordedLaterEvents {
 		return
@@ -355,8 +359,8 @@ func (l LaterEventList) NoteSuccess(t *Task, level uint64) {
 	}
 }
 
-// Watch lets a task that has just failed or was cancelled watch its subjects. n is its namespace, which
-// need not exist.
+// Watch lets a task that has just failed or was cancelled watch its subjects. n is its namespace,
+// which need not exist.
 func (l LaterEventList) Watch(t *Task, n *Namespace) {
 	if t.Job != "" { // it always has a caution
 		return
@@ -368,9 +372,9 @@ func (l LaterEventList) Watch(t *Task, n *Namespace) {
 	if t.Options.UniqueOrNil() != nil {
 		x.Watched |= KeySuccess
 	}
-	// Two kinds of tasks do not watch for the removal of their namespace. Answers and replaced timers are
-	// frequent, and have another caution that lasts. A message to an object that does not exist yet needs
-	// its caution only until that object exists.
+	// Two kinds of tasks do not watch for the removal of their namespace. Answers and replaced
+	// timers are frequent, and have another caution that lasts. A message to an object that does
+	// not exist yet needs its caution only until that object exists.
 	hasLastingCaution := t.MayBeSeen() || t.Source().Bound()
 	if n.Exists() && t.Kind != Drop && !hasLastingCaution {
 		x.Watched |= NamespaceRemoval

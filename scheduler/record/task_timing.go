@@ -180,7 +180,8 @@ func (t *Task) Timing() *Timing {
 
 var noTiming Timing // never changed
 
-// AskedStart returns the time of a delayed task. That is before NotBefore if the calendar has jumped over it, see moveDates.
+// AskedStart returns the time of a delayed task. That is before NotBefore if the calendar has
+// jumped over it, see moveDates.
 func (t *Task) AskedStart() int64 {
 	if at := t.Timing().At; at != 0 && t.Attempt == 0 {
 		return at

@@ -8,18 +8,20 @@ import (
 	"farm/internal/work/source"
 )
 
-// IsTimerOfNamespace reports whether a live task is a timer of its namespace. The tasks of jobs are not, because they end with their job.
+// IsTimerOfNamespace reports whether a live task is a timer of its namespace. The tasks of jobs are
+// not, because they end with their job.
 func (t *Task) IsTimerOfNamespace() bool {
 	return t.Namespace != "" && t.Job == "" && t.Kind == Run && t.StartsLate()
 }
 
 func (t *Task) IsOwnMessage() bool { return t.Options != nil && t.Options.OwnMessage }
 
-// EndsWithTimers reports whether a Drop that cancels the timers of a task's namespace cancels the task. A message of an object to
-// itself could set the next timer.
+// EndsWithTimers reports whether a Drop that cancels the timers of a task's namespace cancels the
+// task. A message of an object to itself could set the next timer.
 func (t *Task) EndsWithTimers() bool { return t.IsTimerOfNamespace() || t.IsOwnMessage() }
 
-// TimerRemark returns what a task that has removed, restored or forked a namespace says about timers and open requests, or "".
+// TimerRemark returns what a task that has removed, restored or forked a namespace says about
+// timers and open requests, or "".
 func (t *Task) TimerRemark() string {
 	if t.Options == nil || t.Options.Remarks.Get().timers == nil {
 		return ""
@@ -54,9 +56,10 @@ type RestoredTimer struct {
 	By      string  // its token; counts only for an administrator
 }
 
-// ForRestore returns a task as a timer of a backup, or false if a restore of its namespace does not bring it back.
-// A failed message of the namespace to itself counts as due, because only its retry continues its series.
-// Requests and replies need their other half, and the messages of a step need that step. shift is State.Shift.
+// ForRestore returns a task as a timer of a backup, or false if a restore of its namespace does not
+// bring it back. A failed message of the namespace to itself counts as due, because only its retry
+// continues its series. Requests and replies need their other half, and the messages of a step need
+// that step. shift is State.Shift.
 func (t *Task) ForRestore(shift int64) (RestoredTimer, bool) {
 	needsOthers := t.Source() == source.Request || t.Source() == source.Reply || t.Link() != nil
 	isOpen := !t.State.Final() || (t.Parked() && t.IsOwnMessage())
@@ -117,7 +120,8 @@ func (x *RestoredTimer) IsValid(namespace string, level uint64) bool {
 	return hasValidID && isCode && (x.Name == "" || canHaveName)
 }
 
-// ParentIn returns what createTask needs to know about the sender of a timer, or nil. The import takes the place of that task.
+// ParentIn returns what createTask needs to know about the sender of a timer, or nil. The import
+// takes the place of that task.
 func (x *RestoredTimer) ParentIn(imported *Task) *Task {
 	if !x.Subtask {
 		return nil

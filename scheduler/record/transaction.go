@@ -150,7 +150,8 @@ func (t *Task) AddImports(a *Access) {
 type Write struct {
 	Namespace string
 	Delta     Delta // without conditions
-	// Drop removes the namespace first, so a Delta that is not empty begins a new one. It needs the level RemovingCommits.
+	// Drop removes the namespace first, so a Delta that is not empty begins a new one. It needs the
+	// level RemovingCommits.
 	Drop bool
 }
 
@@ -267,7 +268,8 @@ func (t *Task) Granted() bool {
 	return t.Kind == Commit && t.IsTransaction() && t.Options.Sharing.Granted
 }
 
-// InAdvance reports whether a running transaction was assigned while an earlier one of its series ran.
+// InAdvance reports whether a running transaction was assigned while an earlier one of its series
+// ran.
 func (t *Task) InAdvance() bool {
 	return t.IsTransaction() && t.Options.Sharing.InAdvance
 }
@@ -291,7 +293,8 @@ func (t *Task) Series() []*Task {
 	return line[:sort.Search(len(line), func(i int) bool { return line[i].State != Running })]
 }
 
-// SuitsSeries reports whether a task is a cell that has a place in all of its namespaces, and asks for no resources.
+// SuitsSeries reports whether a task is a cell that has a place in all of its namespaces, and asks
+// for no resources.
 func (t *Task) SuitsSeries() bool {
 	used := len(t.Options.Imports())
 	if t.Namespace != "" {
@@ -300,14 +303,14 @@ func (t *Task) SuitsSeries() bool {
 	return t.IsTransaction() && len(t.Places) == used && t.Kind == Run && t.Options.Work == "" && t.Requirements() == nil
 }
 
-// RunsSeries reports whether a worker understands series. A node supports the level of the farm, and a worker
-// machine states its levels. Handlers read the committed state.
+// RunsSeries reports whether a worker understands series. A node supports the level of the farm,
+// and a worker machine states its levels. Handlers read the committed state.
 func (w *Worker) RunsSeries() bool {
 	return !w.ServesHandlers() && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.TransactionSeries)))
 }
 
-// ContinuesSeries reports whether an attempt that was assigned in advance has its turn, and has begun from the
-// current versions of its namespaces.
+// ContinuesSeries reports whether an attempt that was assigned in advance has its turn, and has
+// begun from the current versions of its namespaces.
 func (t *Task) ContinuesSeries(base uint64) bool {
 	sum := uint64(0)
 	for _, n := range t.Places {

@@ -38,8 +38,8 @@ func SomeOf(names []string, last string) string {
 type Condition struct {
 	// Guard is equal for attempts that wait under the same circumstances. 0 means unknown.
 	Guard uint64
-	// GuardIn is the only namespace on which the guard depends, and which the task changes after its
-	// wait. If it is empty, the guard depends on all namespaces of the task.
+	// GuardIn is the only namespace on which the guard depends, and which the task changes after
+	// its wait. If it is empty, the guard depends on all namespaces of the task.
 	GuardIn string
 	Channel bool // the attempt has sent to a channel or closed one
 	Closes  bool // it has closed a full channel
@@ -77,7 +77,8 @@ func decodeConditioned(r *wire.Reader) (Command, error) {
 	return report, nil
 }
 
-// Condition returns the condition for which a task waits, or for which it has waited until it was woken.
+// Condition returns the condition for which a task waits, or for which it has waited until it was
+// woken.
 func (t *Task) Condition() Condition {
 	if t.Options == nil || t.Options.Sharing == nil {
 		return Condition{}
@@ -133,7 +134,8 @@ func (t *Task) Standing() Standing {
 	return t.Options.Standing
 }
 
-// isOrderedIn reports whether a task keeps the order of submission in an import. A handler has no such order.
+// isOrderedIn reports whether a task keeps the order of submission in an import. A handler has no
+// such order.
 func (t *Task) isOrderedIn(im Import) bool { return im.Written && !t.IsHandler() }
 
 func (t *Task) IsHandler() bool { return t.Options.WorkKind().Name == kinds.Handler }

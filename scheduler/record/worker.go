@@ -20,12 +20,13 @@ type Worker struct {
 	Average     int64    // smoothed duration of an attempt in nanoseconds
 	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
 	By          string   // token of a worker machine; empty for other workers
-	// Patience is the longest wait for an attempt while the worker is silent, in nanoseconds. 0 means
-	// DefaultPatience, or no wait if the worker runs handlers.
+	// Patience is the longest wait for an attempt while the worker is silent, in nanoseconds. 0
+	// means DefaultPatience, or no wait if the worker runs handlers.
 	Patience int64
 	Offer    Offer
 	Host     uint64 // equal for the workers of one machine; 0 if it is unknown
-	// DrainTimeout is the time that its attempts and stores have after SIGTERM. 0 means DefaultDrainTimeout.
+	// DrainTimeout is the time that its attempts and stores have after SIGTERM. 0 means
+	// DefaultDrainTimeout.
 	DrainTimeout int64
 
 	Awaited []AwaitedAttempt // see Silent; can have attempts that have ended
@@ -81,8 +82,8 @@ func (w *Worker) Capacity() placement.Capacity {
 	return placement.Capacity{Slots: w.Slots, Ahead: w.Ahead(), Drain: w.Drain || w.Silent(), Away: w.Silent() && !w.Drain, Divides: w.divides}
 }
 
-// Begun returns the tasks of a worker that had started: those in began or, if guess is set, the first
-// assigned ones that fill its slots. Only they can be the cause of its loss.
+// Begun returns the tasks of a worker that had started: those in began or, if guess is set, the
+// first assigned ones that fill its slots. Only they can be the cause of its loss.
 func (w *Worker) Begun(tasks []*Task, began []AttemptRef, guess bool) (begun []*Task) {
 	named := make(map[AttemptRef]bool, len(began)) // a map, because both lists can have tens of thousands of entries
 	for _, a := range began {
@@ -135,8 +136,8 @@ type Offer struct {
 	Ends int64 // log time at which the worker ends; 0: never
 }
 
-// WorkerOffers replaces the offer of a worker, for example of one that registered at a lower feature level.
-// The command needs the level Resources.
+// WorkerOffers replaces the offer of a worker, for example of one that registered at a lower
+// feature level. The command needs the level Resources.
 type WorkerOffers struct {
 	Worker      string
 	Incarnation uint64
@@ -224,8 +225,8 @@ const (
 	InitialAverage = int64(1e6)  // assumed duration of an attempt on a new worker, in nanoseconds
 )
 
-// commandLookahead replaces lookahead for commands. Even the shortest take milliseconds, so that lookahead would
-// leave only two or three reports for each log entry.
+// commandLookahead replaces lookahead for commands. Even the shortest take milliseconds, so that
+// lookahead would leave only two or three reports for each log entry.
 const commandLookahead = int64(80e6)
 
 // WeightOf returns the duration with which an attempt counts in the average of its worker.
@@ -246,9 +247,9 @@ func AheadAt(average int64) int {
 	return int(min(max(Lookahead/max(average, 1)-1, 0), MaxPrefetch))
 }
 
-// Beside the slots that loops keep, the other tasks have an average of their own, which is stored like that
-// of a pool. Otherwise each long part of a loop would end their advance, and short parts would begin one
-// for tasks that take hours.
+// Beside the slots that loops keep, the other tasks have an average of their own, which is stored
+// like that of a pool. Otherwise each long part of a loop would end their advance, and short parts
+// would begin one for tasks that take hours.
 
 // NonLoopPool stands for that average.
 var NonLoopPool = placement.Pool{Name: placement.NonLoopPool, Slots: 1}
@@ -266,8 +267,8 @@ func (w *Worker) aheadAsNonLoopTask(t *Task) int {
 	return AheadAt(w.AverageIn(NonLoopPool))
 }
 
-// The leader and the worker hold each assigned attempt in memory, and one entry can assign or revoke all of them. So the work
-// in advance has limits besides its time.
+// The leader and the worker hold each assigned attempt in memory, and one entry can assign or
+// revoke all of them. So the work in advance has limits besides its time.
 const (
 	MaxWorkerBytes  = 16 << 20 // of the attempts of a worker that gets more in advance
 	AttemptOverhead = 2 << 10  // bytes that an attempt counts without its body
@@ -277,7 +278,8 @@ const (
 // AttemptBytes returns the size of an attempt. Only a yield changes it while the task runs.
 func (t *Task) AttemptBytes() int { return AttemptOverhead + t.BodyBytes() }
 
-// CanActOutside reports whether an attempt on the worker could reach the network, or change files that outlast it.
+// CanActOutside reports whether an attempt on the worker could reach the network, or change files
+// that outlast it.
 func (t *Task) CanActOutside(w *Worker) bool {
 	if t.Options.WorkKind().Name == kinds.Cell { // cells are isolated on each worker
 		return false
@@ -292,9 +294,10 @@ func (t *Task) CanActOutside(w *Worker) bool {
 // LimitsWorkers reports whether the workers of the token get only some of the tasks.
 func (g *Grant) LimitsWorkers() bool { return g.Role == RoleWorker && !g.Unrestricted() }
 
-// Admits reports whether the workers of a limited token may receive the data of a task. A cell without any
-// namespace has only its queue, so the token needs a pattern for that, or must apply to all namespaces.
-// Unlike coversNames, it formats no refusal, because it runs for each task and token.
+// Admits reports whether the workers of a limited token may receive the data of a task. A cell
+// without any namespace has only its queue, so the token needs a pattern for that, or must apply to
+// all namespaces. Unlike coversNames, it formats no refusal, because it runs for each task and
+// token.
 func (t *Token) Admits(x *Task) bool {
 	if x.Kind == Run && !MatchesAny(t.Queues, x.Options.QueueName()) || x.Namespace != "" && !MatchesAny(t.Namespaces, x.Namespace) {
 		return false
@@ -322,11 +325,13 @@ type WorkerOrder uint8
 
 // The orders for workers.
 const (
-	// OrderDrain gives the worker no new tasks until OrderUse, or until its node restarts. It also ends the wait for a worker that is silent.
+	// OrderDrain gives the worker no new tasks until OrderUse, or until its node restarts. It also
+	// ends the wait for a worker that is silent.
 	OrderDrain WorkerOrder = iota + 1
 	// OrderUse ends a drain, also that of an absent worker.
 	OrderUse
-	// OrderStop removes the worker, and queues its tasks again without blame. Its WorkerUp gets the code Conflict from then on.
+	// OrderStop removes the worker, and queues its tasks again without blame. Its WorkerUp gets the
+	// code Conflict from then on.
 	OrderStop
 )
 
@@ -350,9 +355,10 @@ type StandingOrder struct {
 	Number   uint64 // of the stopped incarnation, or of the drained one of a node
 }
 
-// EndsWait reports whether a drain rules out a wait for the worker while it is silent. That is so if the worker is about
-// to end, or if an operator has drained it during its silence. A worker of --own-allocation drains from the start of its
-// attempt, which can take days, so that drain says nothing about its end.
+// EndsWait reports whether a drain rules out a wait for the worker while it is silent. That is so
+// if the worker is about to end, or if an operator has drained it during its silence. A worker of
+// --own-allocation drains from the start of its attempt, which can take days, so that drain says
+// nothing about its end.
 func (w *Worker) EndsWait() bool {
 	isAboutToEnd := !w.Order.Drained && !slices.Contains(w.Has, OwnAllocationNeed)
 	return w.Drain && (isAboutToEnd || (w.Silent() && w.Order.EndsWait))
@@ -370,7 +376,8 @@ const (
 	markGrades   = 8
 )
 
-// WorkID is a hash that is equal for tasks that are expected to fail on the same workers, see Task.Work.
+// WorkID is a hash that is equal for tasks that are expected to fail on the same workers, see
+// Task.Work.
 type WorkID uint64
 
 func (id WorkID) Mark(grade uint64) placement.Mark {
@@ -436,7 +443,8 @@ func (o *TaskOptions) Folder() string {
 	return kinds.FolderIn(o.Needs)
 }
 
-// CanSeekFolders reports whether a worker knows the needs for folders. An older one would use a private folder instead.
+// CanSeekFolders reports whether a worker knows the needs for folders. An older one would use a
+// private folder instead.
 func (w *Worker) CanSeekFolders(level uint64) bool {
 	return level >= since.ClientFolders && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.ClientFolders)))
 }

@@ -22,15 +22,15 @@ type AwaitedAttempt struct {
 }
 
 // WorkerSilent is like WorkerLost, but the worker keeps the attempts in Awaited. It cannot keep an
-// attempt that is being cancelled, or that is behind another one in its namespace or series. If it keeps none,
-// Step removes the worker. The command needs the level Patience.
+// attempt that is being cancelled, or that is behind another one in its namespace or series. If it
+// keeps none, Step removes the worker. The command needs the level Patience.
 type WorkerSilent struct {
 	WorkerLost
 	Awaited []AwaitedAttempt
 }
 
-// WorkerHeard records that a worker is connected, which ends its silence. The command needs the level
-// Patience.
+// WorkerHeard records that a worker is connected, which ends its silence. The command needs the
+// level Patience.
 type WorkerHeard struct {
 	Worker      string
 	Incarnation uint64
@@ -64,7 +64,8 @@ func readAwaited(r *wire.Reader) (list []AwaitedAttempt) {
 	return list
 }
 
-// appendPatience adds the part of a worker's record that is only present if it or the offer after it has content.
+// appendPatience adds the part of a worker's record that is only present if it or the offer after
+// it has content.
 func (w *Worker) appendPatience(b []byte) []byte {
 	if w.Patience == 0 && !w.Silent() && w.Offer.none() {
 		return b
@@ -97,7 +98,8 @@ func (t *Task) SetStarted(now int64) {
 	}
 }
 
-// Resumable describes the last attempt of a queued task, which has ended only because its worker was lost.
+// Resumable describes the last attempt of a queued task, which has ended only because its worker
+// was lost.
 type Resumable struct {
 	Seq             uint64 // Counters.Seq at the loss
 	ContentVersions string // hash of the content versions of the task's namespaces at the loss; empty if it has none
@@ -126,7 +128,8 @@ func decodeHeld(r *wire.Reader) (Command, error) {
 	return c, err
 }
 
-// Resumable reports whether an attempt of the task was lost, and may continue if its worker returns. t can be nil.
+// Resumable reports whether an attempt of the task was lost, and may continue if its worker
+// returns. t can be nil.
 func (t *Task) Resumable(worker string, incarnation uint64, attempt uint32) bool {
 	return t != nil && t.Options != nil && t.Options.Resumable != nil && t.Attempt == attempt && t.Worker == worker && t.Incarnation == incarnation
 }
@@ -151,19 +154,20 @@ func (t *Task) DropResumable() {
 // gets no others until the suspect has ended.
 const SuspectLosses = 3
 
-// A task with a raised loss limit expects losses, so it becomes a suspect only SuspectLosses before that
-// limit. Until then it could make a neighbour with a lower limit fail. Two rules prevent that:
+// A task with a raised loss limit expects losses, so it becomes a suspect only SuspectLosses before
+// that limit. Until then it could make a neighbour with a lower limit fail. Two rules prevent that:
 //
-//   - If it has lost SuspectLosses workers and runs beside a suspect, it is blamed instead (see blamed).
-//   - If it is lost together with an endangered task, it runs alone until its next loss (see SettleLoss).
-//     It can then finish if that task is the cause.
+//   - If it has lost SuspectLosses workers and runs beside a suspect, it is blamed instead (see
+//     blamed).
+//   - If it is lost together with an endangered task, it runs alone until its next loss (see
+//     SettleLoss). It can then finish if that task is the cause.
 
 func (t *Task) Suspect(level uint64) bool {
 	return level >= since.LoneSuspects && t.Losses > 0 && (t.Losses >= t.aloneFrom() || t.Options != nil && t.Options.SingledOut)
 }
 
-// aloneFrom returns the number of losses from which the task is a suspect. Under a low limit, at least its
-// last attempt runs alone.
+// aloneFrom returns the number of losses from which the task is a suspect. Under a low limit, at
+// least its last attempt runs alone.
 func (t *Task) aloneFrom() uint32 {
 	if t.ToleratesLosses() {
 		return t.LossLimit() - SuspectLosses

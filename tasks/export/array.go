@@ -14,7 +14,8 @@ import (
 	"farm/tasks"
 )
 
-// writeArray writes a .npy file. Its header comes last, so a pipe or a compressor gets a copy of the finished file.
+// writeArray writes a .npy file. Its header comes last, so a pipe or a compressor gets a copy of
+// the finished file.
 func (r *Request) writeArray(ctx context.Context, out *tablefile.Output, inPlace bool) error {
 	if inPlace {
 		return r.buildArray(ctx, out.File)
@@ -31,7 +32,8 @@ func (r *Request) writeArray(ctx context.Context, out *tablefile.Output, inPlace
 	return err
 }
 
-// buildArray writes the array into an empty file, and leaves the offset of the file at its beginning.
+// buildArray writes the array into an empty file, and leaves the offset of the file at its
+// beginning.
 func (r *Request) buildArray(ctx context.Context, file *os.File) error {
 	var w *npy.Writer
 	begin := func() error {
@@ -68,7 +70,8 @@ func (r *Request) addToArray(w *npy.Writer, v reflect.Value) error {
 	return w.Append(v)
 }
 
-// limitedFile applies MaxBytes to an array. That can be far larger than its stored values, whose rows can share their memory.
+// limitedFile applies MaxBytes to an array. That can be far larger than its stored values, whose
+// rows can share their memory.
 type limitedFile struct {
 	*os.File
 	request *Request

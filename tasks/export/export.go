@@ -1,14 +1,16 @@
-// Package export writes the variables of namespaces to a table or an array. "farm get --out", "farm gather --out", the
-// notebook and the HTTP API all use it. It is not a part of package tasks, because its libraries are large.
+// Package export writes the variables of namespaces to a table or an array. "farm get --out",
+// "farm gather --out", the notebook and the HTTP API all use it. It is not a part of package tasks,
+// because its libraries are large.
 //
 //	accounts, err := c.Select(ctx, "acct-*")
 //	notes, err := export.Get(accounts, "Money", "Owner").Save(ctx, "accounts.parquet")
 //
-// The name of the file chooses the format: .parquet, .csv, .tsv, .xlsx, .json, or .npy for an array of NumPy. Other names
-// get JSON Lines, and a further .gz or .zst compresses the file.
+// The name of the file chooses the format: .parquet, .csv, .tsv, .xlsx, .json, or .npy for an array
+// of NumPy. Other names get JSON Lines, and a further .gz or .zst compresses the file.
 //
-// All values belong to one moment. They come from their stored form, so NaN, negative zero, bytes, times and 64-bit
-// integers arrive exactly. The process holds about one namespace in memory, and the others in temporary files.
+// All values belong to one moment. They come from their stored form, so NaN, negative zero, bytes,
+// times and 64-bit integers arrive exactly. The process holds about one namespace in memory, and
+// the others in temporary files.
 package export
 
 import (
@@ -39,35 +41,39 @@ type Request struct {
 
 // Options are the options of a Request. The zero value is valid.
 type Options struct {
-	// Pages accepts values from several moments, if the farm cannot keep one. See tasks.ScanOptions.
+	// Pages accepts values from several moments, if the farm cannot keep one. See
+	// tasks.ScanOptions.
 	Pages bool
-	// RawCSV writes the texts in CSV and TSV unchanged. Otherwise those that a spreadsheet would evaluate get an apostrophe.
+	// RawCSV writes the texts in CSV and TSV unchanged. Otherwise those that a spreadsheet would
+	// evaluate get an apostrophe.
 	RawCSV bool
-	// Single means that the view of Get is one namespace, and no group. An array is then its value, without a first
-	// dimension for the namespaces.
+	// Single means that the view of Get is one namespace, and no group. An array is then its value,
+	// without a first dimension for the namespaces.
 	Single bool
 	// MaxBytes limits the size of the stored values, and also that of their rows. 0 means no limit.
 	MaxBytes int64
 }
 
-// Get returns the request for one row for each namespace of a view. A table has the column "namespace" with its name, and
-// a column for each variable. A cell is empty if its namespace lacks the variable.
+// Get returns the request for one row for each namespace of a view. A table has the column
+// "namespace" with its name, and a column for each variable. A cell is empty if its namespace lacks
+// the variable.
 func Get(v *tasks.View, variables ...string) *Request {
 	return &Request{view: v, variables: slices.Clone(variables)}
 }
 
-// Gather returns the request for one row for each element of a list that is distributed over a view. A variable that is no
-// list gives one row.
+// Gather returns the request for one row for each element of a list that is distributed over a
+// view. A variable that is no list gives one row.
 func Gather(v *tasks.View, variable string) *Request {
 	return &Request{view: v, variables: []string{variable}, elements: true}
 }
 
-// Save writes the file. It replaces an old file only when the new one is complete. The notes are for people, and name the
-// values that the format stores in another form.
+// Save writes the file. It replaces an old file only when the new one is complete. The notes are
+// for people, and name the values that the format stores in another form.
 //
-// The error is tasks.ErrNotFound if a namespace does not exist, if none has a variable, or if one lacks the variable of Gather
-// or of an array. It is tasks.ErrInvalid if the values fit no column or array, or if the file would lack a part of them. Other
-// errors include tasks.ErrLimit, and tasks.ErrConflict if the farm cannot keep one moment.
+// The error is tasks.ErrNotFound if a namespace does not exist, if none has a variable, or if one
+// lacks the variable of Gather or of an array. It is tasks.ErrInvalid if the values fit no column
+// or array, or if the file would lack a part of them. Other errors include tasks.ErrLimit, and
+// tasks.ErrConflict if the farm cannot keep one moment.
 func (r *Request) Save(ctx context.Context, path string) (notes []string, err error) {
 	content, err := r.contentOf(path)
 	if err != nil {
@@ -84,8 +90,9 @@ func (r *Request) Save(ctx context.Context, path string) (notes []string, err er
 	return notes, out.Commit()
 }
 
-// Open is like Save, but returns a temporary file with the content that a name promises. The file vanishes when the caller
-// closes it. So a server knows all errors and the size before it begins its answer.
+// Open is like Save, but returns a temporary file with the content that a name promises. The file
+// vanishes when the caller closes it. So a server knows all errors and the size before it begins
+// its answer.
 func (r *Request) Open(ctx context.Context, name string) (file *os.File, notes []string, err error) {
 	content, err := r.contentOf(name)
 	if err != nil {
@@ -108,7 +115,8 @@ func (r *Request) Open(ctx context.Context, name string) (file *os.File, notes [
 	return file, notes, nil
 }
 
-// Check returns the error that Save would return for the name of the file and those of the variables. It asks no farm.
+// Check returns the error that Save would return for the name of the file and those of the
+// variables. It asks no farm.
 func (r *Request) Check(name string) error {
 	_, err := r.contentOf(name)
 	return err
@@ -131,7 +139,8 @@ func (r *Request) contentOf(name string) (records.Output, error) {
 	return content, nil
 }
 
-// write writes the whole content. isSeekable means that the output is an empty file of its own, and no pipe.
+// write writes the whole content. isSeekable means that the output is an empty file of its own, and
+// no pipe.
 func (r *Request) write(ctx context.Context, out *tablefile.Output, content records.Output, isSeekable bool) (notes []string, err error) {
 	if content.Format == records.NPY {
 		err = r.writeArray(ctx, out, isSeekable && content.Compression == "")
@@ -144,8 +153,9 @@ func (r *Request) write(ctx context.Context, out *tablefile.Output, content reco
 	return notes, out.Finish()
 }
 
-// scan calls add for each namespace, whose values either exist or have tasks.ErrNotFound. It calls begin before the first one,
-// and again whenever the farm has lost the moment. mayLack means that a namespace need not have each variable.
+// scan calls add for each namespace, whose values either exist or have tasks.ErrNotFound. It calls
+// begin before the first one, and again whenever the farm has lost the moment. mayLack means that a
+// namespace need not have each variable.
 func (r *Request) scan(ctx context.Context, mayLack bool, begin func() error, add func(*tasks.Row) error) error {
 	return r.view.Scan(ctx, tasks.ScanOptions{Variables: r.variables, Pages: r.Pages, Repeatable: true}, func(s *tasks.Scan) error {
 		if err := begin(); err != nil {

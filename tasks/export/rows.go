@@ -55,7 +55,8 @@ func (f *rowFile) begin() error {
 	return f.stored.reset()
 }
 
-// add keeps the values of a namespace. In a table it also checks that they share their columns with the earlier ones.
+// add keeps the values of a namespace. In a table it also checks that they share their columns with
+// the earlier ones.
 func (f *rowFile) add(row *tasks.Row) error {
 	for i, x := range row.Values {
 		if x.Err != nil {
@@ -182,8 +183,8 @@ func (f *rowFile) writeValue(row *tasks.Row, variable int, each func([]byte) err
 	return inVariable(err, f.variables[variable], row.Namespace)
 }
 
-// nameColumn returns the name of the column with the namespaces. It differs from each variable also for DuckDB, which
-// ignores the case.
+// nameColumn returns the name of the column with the namespaces. It differs from each variable also
+// for DuckDB, which ignores the case.
 func (f *rowFile) nameColumn() string {
 	name := "namespace"
 	for slices.ContainsFunc(f.variables, func(variable string) bool { return strings.EqualFold(variable, name) }) {

@@ -21,8 +21,8 @@ func (f *rowFile) rowSchema() *records.Schema {
 	return withUntypedColumns(row)
 }
 
-// withUntypedColumns lets the values choose the type of each column that can hold any JSON. A big.Int then becomes a number
-// if it fits.
+// withUntypedColumns lets the values choose the type of each column that can hold any JSON. A
+// big.Int then becomes a number if it fits.
 func withUntypedColumns(row *records.Schema) *records.Schema {
 	for i, column := range row.Fields {
 		if column.Schema.Kind == records.Any {

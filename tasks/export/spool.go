@@ -12,10 +12,12 @@ import (
 	"farm/tasks"
 )
 
-// spool keeps the stored values of a scan in a temporary file. The types of the columns are known only after the last
-// namespace, and the farm can release its moment before the slow work on the rows begins.
+// spool keeps the stored values of a scan in a temporary file. The types of the columns are known
+// only after the last namespace, and the farm can release its moment before the slow work on the
+// rows begins.
 //
-// The file has the name of each namespace, and then the root and the unit of each variable. Roots and lengths are varints.
+// The file has the name of each namespace, and then the root and the unit of each variable. Roots
+// and lengths are varints.
 type spool struct {
 	file       *os.File
 	out        *bufio.Writer // keeps an error for the next call
@@ -52,7 +54,8 @@ func (s *spool) addNumber(n int) {
 	_, _ = s.out.Write(binary.AppendUvarint(s.out.AvailableBuffer(), uint64(n)))
 }
 
-// each calls f with each namespace, whose values have only Unit and Root. They are valid until f returns.
+// each calls f with each namespace, whose values have only Unit and Root. They are valid until f
+// returns.
 func (s *spool) each(variables int, f func(*tasks.Row) error) error {
 	if err := s.out.Flush(); err != nil {
 		return err

@@ -13,8 +13,8 @@ import (
 const (
 	// quiescencePoll is the time between two looks at workers that are not quiescent.
 	quiescencePoll = time.Millisecond
-	// maxBusyTime is the longest real time for which advance waits at one time of the clock. Tasks that repeat without
-	// a pause never let the workers become quiescent.
+	// maxBusyTime is the longest real time for which advance waits at one time of the clock. Tasks
+	// that repeat without a pause never let the workers become quiescent.
 	maxBusyTime = 30 * time.Second
 )
 
@@ -31,8 +31,8 @@ func newClock(node *memnode.Node) *clock {
 	return &clock{node: node, advancing: make(chan struct{}, 1), remoteSince: map[timeskip.Attempt]time.Time{}}
 }
 
-// advance sets the clock forward by d. It stops at each time at which the farm or a worker has something to do, and
-// lets the workers become quiescent there.
+// advance sets the clock forward by d. It stops at each time at which the farm or a worker has
+// something to do, and lets the workers become quiescent there.
 func (c *clock) advance(d time.Duration) {
 	c.advancing <- struct{}{}
 	defer func() { <-c.advancing }()
@@ -85,7 +85,8 @@ func localWorker(w *record.Worker) timeskip.Worker {
 	return timeskip.Find(timeskip.ID{Name: w.ID, Incarnation: w.Incarnation})
 }
 
-// whenQuiescent calls fn with a state in which all workers are quiescent, or with any state once staysBusy is set.
+// whenQuiescent calls fn with a state in which all workers are quiescent, or with any state once
+// staysBusy is set.
 func (c *clock) whenQuiescent(fn func(*scheduler.State)) {
 	for began := time.Now(); ; c.staysBusy = time.Since(began) > maxBusyTime {
 		called := false
@@ -105,8 +106,8 @@ func (c *clock) whenQuiescent(fn func(*scheduler.State)) {
 	}
 }
 
-// isQuiescent reports whether all workers are quiescent. A worker in another process is quiescent when it has had each of
-// its attempts for timeskip.Wait.
+// isQuiescent reports whether all workers are quiescent. A worker in another process is quiescent
+// when it has had each of its attempts for timeskip.Wait.
 func (c *clock) isQuiescent(s *scheduler.State) bool {
 	quiescent := true
 	remote := map[timeskip.Attempt]bool{}

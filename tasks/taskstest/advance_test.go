@@ -20,7 +20,8 @@ import (
 	"farm/tasks/taskstest"
 )
 
-// script tells a handler what to do. It snoozes in the first attempts, fails in the next ones, and then does Then.
+// script tells a handler what to do. It snoozes in the first attempts, fails in the next ones, and
+// then does Then.
 type script struct {
 	Snoozes, Failures int
 	Then              string
@@ -31,7 +32,8 @@ var (
 	watched  = tasks.Declare[script, int]("watched", tasks.Task{})
 )
 
-// scriptedHandlers returns the handlers that follow a script. Those that ignore their context return when over is closed.
+// scriptedHandlers returns the handlers that follow a script. Those that ignore their context
+// return when over is closed.
 func scriptedHandlers(over <-chan struct{}) *tasks.Mux {
 	run := func(ctx context.Context, s script) (int, error) {
 		a := tasks.FromContext(ctx)
@@ -83,7 +85,8 @@ func randomTask(r *rand.Rand, earlier []string) tasks.Task {
 	return h.With(options).Task(script{Snoozes: r.IntN(2), Failures: r.IntN(2), Then: then})
 }
 
-// history submits the work of a seed, and describes all tasks at some later times. passTo lets the time pass.
+// history submits the work of a seed, and describes all tasks at some later times. passTo lets the
+// time pass.
 func history(t *testing.T, seed uint64, c *tasks.Client, passTo func(time.Time)) (lines []string) {
 	r, ctx := rand.New(rand.NewPCG(seed, 0)), t.Context()
 	check := func(_ any, err error) {
@@ -219,7 +222,8 @@ func TestAdvanceByOneBackoff(t *testing.T) {
 	})
 }
 
-// A handler that computes for long, as it does on a loaded machine, does not reach its timeout in the skipped time.
+// A handler that computes for long, as it does on a loaded machine, does not reach its timeout in
+// the skipped time.
 func TestAdvanceWaitsForHandlerThatComputes(t *testing.T) {
 	farm, mux := taskstest.New(t), tasks.NewMux()
 	scripted.Handle(mux, func(ctx context.Context, _ script) (rounds int, _ error) {
@@ -239,7 +243,8 @@ func TestAdvanceWaitsForHandlerThatComputes(t *testing.T) {
 	}
 }
 
-// The same holds for a handler that computes after the end of its context. Its slot is then free for the next task.
+// The same holds for a handler that computes after the end of its context. Its slot is then free
+// for the next task.
 func TestAdvanceWaitsForHandlerThatComputesAtItsEnd(t *testing.T) {
 	farm, mux := taskstest.New(t), tasks.NewMux()
 	scripted.Handle(mux, func(ctx context.Context, s script) (rounds int, _ error) {

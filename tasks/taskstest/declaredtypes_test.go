@@ -19,7 +19,8 @@ import (
 	"farm/tasks/taskstest"
 )
 
-// setAndGet sets a declared variable twice, because a variable that exists takes another path, and reads it.
+// setAndGet sets a declared variable twice, because a variable that exists takes another path, and
+// reads it.
 func setAndGet[T any](t *testing.T, ns *tasks.Namespace, name string, v T) T {
 	t.Helper()
 	variable := tasks.DeclareVar[T](name)

@@ -11,7 +11,8 @@
 //		…
 //	}
 //
-// The farm in memory runs the code of a real node, so handlers have everything there: queues, retries,
-// schedules, namespaces, transactions and waiting. But it has only one node, no disk, no tokens, and no
-// worker for cells: a submitted cell waits for ever. It refuses programs, commands and folds.
+// The farm in memory runs the code of a real node, so handlers have everything there: queues,
+// retries, schedules, namespaces, transactions and waiting. But it has only one node, no disk, no
+// tokens, and no worker for cells: a submitted cell waits for ever. It refuses programs, commands
+// and folds.
 package taskstest

@@ -107,7 +107,8 @@ func TestExpiryOfTheGuide(t *testing.T) {
 // variable names a variable in a model of the namespaces.
 type variable struct{ namespace, key string }
 
-// Random transactions of clients and handlers read, write and remove. Each read must agree with a map.
+// Random transactions of clients and handlers read, write and remove. Each read must agree with a
+// map.
 func TestDropAgainstAModel(t *testing.T) {
 	namespaces, keys := []string{"a", "b", "c"}, []string{"x", "y"}
 	committed, errAbort := map[variable]int{}, errors.New("abort")

@@ -139,16 +139,17 @@ func (f *Farm) Settled(ctx context.Context, id string) (*tasks.Info, error) {
 	}
 }
 
-// Advance sets the farm's clock forward, and does in order what a real farm would do in that time. It starts delayed
-// tasks, retries, handlers whose wait is over and the tasks of schedules,
-// and keeps to the rates of queues. It ends attempts at their timeouts,
-// deadlines and StuckAfter, and removes expired tasks. It returns when the handlers that are due have run.
-// A retry waits for its whole backoff, which a real farm shortens by up to a quarter.
+// Advance sets the farm's clock forward, and does in order what a real farm would do in that time.
+// It starts delayed tasks, retries, handlers whose wait is over and the tasks of schedules, and
+// keeps to the rates of queues. It ends attempts at their timeouts, deadlines and StuckAfter, and
+// removes expired tasks. It returns when the handlers that are due have run. A retry waits for its
+// whole backoff, which a real farm shortens by up to a quarter.
 //
-// Advance waits for a handler for up to one real second, and for another one after the handler's context has ended. While
-// the process computes or waits for a processor, each of these waits lasts up to ten seconds. A handler that has not
-// returned by then counts as running throughout the skipped time. If tasks follow each other without a pause for 30 real
-// seconds, Advance stops waiting for handlers.
+// Advance waits for a handler for up to one real second, and for another one after the handler's
+// context has ended. While the process computes or waits for a processor, each of these waits lasts
+// up to ten seconds. A handler that has not returned by then counts as running throughout the
+// skipped time. If tasks follow each other without a pause for 30 real seconds, Advance stops
+// waiting for handlers.
 //
 // Advance changes tasks.Attempt.Now, but not time.Now or the timers of a handler.
 // It ends attempts only for workers in this process.

@@ -9,8 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// The write of a client causes a conflict in the first attempt. The second attempt holds the namespace, so the same call
-// must fail at once.
+// The write of a client causes a conflict in the first attempt. The second attempt holds the
+// namespace, so the same call must fail at once.
 func TestHandlerDoesNotWaitForItself(t *testing.T) {
 	for name, write := range map[string]func(context.Context, *tasks.Client, string) error{
 		"Set": func(ctx context.Context, c *tasks.Client, namespace string) error {

@@ -62,7 +62,8 @@ func TestMapComputesBehindASlowInput(t *testing.T) {
 	}
 }
 
-// The job has all its inputs before the first one ends, so the death of its client would not matter.
+// The job has all its inputs before the first one ends, so the death of its client would not
+// matter.
 func TestMapSubmitsSlowInputsWithoutResults(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const inputs = 300

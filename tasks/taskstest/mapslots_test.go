@@ -14,7 +14,8 @@ import (
 	"farm/tasks/taskstest"
 )
 
-// startWorker returns a client of a new farm, and a function that starts a worker with the handler "h".
+// startWorker returns a client of a new farm, and a function that starts a worker with the handler
+// "h".
 func startWorker(t *testing.T, o tasks.WorkerOptions, h func(context.Context, int) (int, error)) (context.Context, *tasks.Client, func()) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)

@@ -31,7 +31,8 @@ func runNumbers(t *testing.T, h func(context.Context, int) (int, error)) (contex
 	return ctx, c
 }
 
-// Each reader returns the values of job j, and the error that ends them. A value counts only at its own position.
+// Each reader returns the values of job j, and the error that ends them. A value counts only at its
+// own position.
 var jobReaders = map[string]func(context.Context, *tasks.Client) (string, error){
 	"values": func(ctx context.Context, c *tasks.Client) (values string, end error) {
 		for value, err := range c.JobHandle("j").Results(ctx) {

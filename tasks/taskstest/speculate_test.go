@@ -14,8 +14,8 @@ import (
 	"farm/tasks/taskstest"
 )
 
-// A job of handlers waits for a hung worker until a map asks for second attempts. These continue from the checkpoints,
-// use no retry, and end the hung calls.
+// A job of handlers waits for a hung worker until a map asks for second attempts. These continue
+// from the checkpoints, use no retry, and end the hung calls.
 func TestSpeculateRescuesHungHandlers(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		const inputs, slots, saved = 8, 2, 100

@@ -65,7 +65,8 @@ func (s *shop) after(d time.Duration, task tasks.Task) *tasks.Info {
 	return i
 }
 
-// A counter grows once an hour. Each task must end when the counter reaches its goal or at its own time, whichever is first.
+// A counter grows once an hour. Each task must end when the counter reaches its goal or at its own
+// time, whichever is first.
 func TestWaitsEndWithTheirFirstEvent(t *testing.T) {
 	const hours = 10
 	rnd, start := rand.New(rand.NewPCG(1, 2)), time.Now()

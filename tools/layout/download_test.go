@@ -47,7 +47,8 @@ func TestDownloadLacksTheDataOfReleases(t *testing.T) {
 	}
 }
 
-// isOutsideTheModule reports whether a folder is another module, or has only files that Git ignores.
+// isOutsideTheModule reports whether a folder is another module, or has only files that Git
+// ignores.
 func isOutsideTheModule(root, dir string) bool {
 	if strings.HasPrefix(filepath.Base(dir), ".") || dir == filepath.Join(root, "dist") {
 		return true

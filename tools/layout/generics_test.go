@@ -11,13 +11,14 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// maxRepetitions limits the functions that farm's packages compile although an earlier package has compiled them.
-// Go compiles the methods of a generic type again in each package that can reach the type, also in the programs of users.
-// A type argument that embeds another type adds the methods of that type.
+// maxRepetitions limits the functions that farm's packages compile although an earlier package has
+// compiled them. Go compiles the methods of a generic type again in each package that can reach the
+// type, also in the programs of users. A type argument that embeds another type adds the methods of
+// that type.
 const maxRepetitions = 34500
 
-// countedBuild has the compiler flags of the gate. They replace the flags of GOFLAGS, because the count depends on them:
-// with the data for debuggers it is up to 2,000 higher.
+// countedBuild has the compiler flags of the gate. They replace the flags of GOFLAGS, because the
+// count depends on them: with the data for debuggers it is up to 2,000 higher.
 const countedBuild = "-gcflags=all=-dwarf=false"
 
 func TestGenericCodeIsSeldomRepeated(t *testing.T) {

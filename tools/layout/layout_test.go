@@ -112,7 +112,8 @@ func checkFiles(pkg string, files map[string]string, isTest bool) []string {
 	return out
 }
 
-// layerRefusal returns the reason why a package must not import another one of farm, or "" if it can.
+// layerRefusal returns the reason why a package must not import another one of farm, or "" if it
+// can.
 func layerRefusal(pkg, imported string) string {
 	from, fromLayer := placeOf(pkg)
 	to, toLayer := placeOf(imported)
@@ -122,7 +123,8 @@ func layerRefusal(pkg, imported string) string {
 	return fmt.Sprintf("%s is not in a layer below %s", to, from)
 }
 
-// moduleRefusal returns the reason why a package must not import one of another module, or "" if it can.
+// moduleRefusal returns the reason why a package must not import one of another module, or "" if it
+// can.
 func moduleRefusal(pkg, imp string, isTest bool) string {
 	within := func(mod string) bool { return fits(mod+"/...", imp) }
 	if (isTest || fitsAny(testers, pkg)) && slices.ContainsFunc(testOnly, within) {

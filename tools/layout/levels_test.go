@@ -32,7 +32,8 @@ func TestClientsKnowTheLevelsOfTheScheduler(t *testing.T) {
 	}
 }
 
-// Every farm that serves has the rules up to the floor. Only the replay of a log meets lower levels.
+// Every farm that serves has the rules up to the floor. Only the replay of a log meets lower
+// levels.
 func TestOnlyTheReplayAsksForClosedRules(t *testing.T) {
 	rules := levelsIn(t, "scheduler/since/since.go")
 	floor := levelsIn(t, "scheduler/record/state.go")["FloorLevel"]

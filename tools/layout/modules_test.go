@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A service must be able to update its modules, and the newest dependencies of a node do not always fit together.
+// A service must be able to update its modules, and the newest dependencies of a node do not always
+// fit together.
 func TestServicesLinkFewModules(t *testing.T) {
 	for pkg, want := range map[string][]string{
 		"tasks":           modulesOfTasks,

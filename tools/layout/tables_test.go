@@ -1,7 +1,8 @@
 package layout
 
-// layers is the layout of farm, from the top to the bottom. Code imports only from its own folder and
-// from lower layers, so the folders of one layer do not know each other. Tests can import everything.
+// layers is the layout of farm, from the top to the bottom. Code imports only from its own folder
+// and from lower layers, so the folders of one layer do not know each other. Tests can import
+// everything.
 //
 // A package belongs to the longest folder in the table that contains it. The folder "." is package
 // farm alone.
@@ -45,8 +46,8 @@ var layers = [][]string{
 	{"internal/api", "coord"},
 }
 
-// outside lists the packages that can import each external module. Every module in the
-// source code must have an entry. docs/develop/why/dependencies.md explains why farm uses the module.
+// outside lists the packages that can import each external module. Every module in the source code
+// must have an entry. docs/develop/why/dependencies.md explains why farm uses the module.
 var outside = map[string][]string{
 	"github.com/hashicorp/raft":           {"fsm", "replica/...", "cmd/farm/internal/bench/budget", "scheduler"},
 	"github.com/hashicorp/go-hclog":       {"fsm", "replica/internal/consensus"},
@@ -92,8 +93,8 @@ var testers = []string{"chaos/...", "replica/internal/sim", "internal/testutil/.
 var testOnly = []string{"pgregory.net/rapid", "go.uber.org/goleak", "github.com/anishathalye/porcupine", "github.com/hashicorp/raft-boltdb",
 	"go.opentelemetry.io/proto/otlp", "github.com/getkin/kin-openapi", "github.com/chromedp/chromedp", "github.com/chromedp/cdproto"}
 
-// pure lists the foreign packages that the scheduler and the packages that it links can use. None of
-// them gives access to clocks, random numbers, files, the network or goroutines.
+// pure lists the foreign packages that the scheduler and the packages that it links can use. None
+// of them gives access to clocks, random numbers, files, the network or goroutines.
 var pure = []string{
 	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding/binary", "errors", "fmt", "go/token", "hash/crc32", "io",
 	"iter", "maps", "math", "math/bits", "path", "slices", "sort", "strconv", "strings", "unicode", "unicode/utf8",
@@ -104,14 +105,16 @@ var pure = []string{
 // engine, not even indirectly.
 var engineFree = []string{"tasks", "tasks/taskstest", "internal/api", "internal/namespace", "internal/engine/cell", "internal/value", "internal/engine/typeinfo", "scheduler", "fsm"}
 
-// notInTasks lists what package tasks must not link: the code for cells, the sandbox, and the large libraries for data files.
+// notInTasks lists what package tasks must not link: the code for cells, the sandbox, and the large
+// libraries for data files.
 var notInTasks = []string{"farm/internal/engine/...", "farm/internal/namespace", "farm/internal/namespace/live", "farm/internal/worker/...", "farm/internal/sandbox/...",
 	"github.com/parquet-go/...", "github.com/klauspost/...", "golang.org/x/text/encoding/htmlindex"}
 
 const engineModule = "github.com/traefik/yaegi"
 
-// modulesOfTasks lists the modules that package tasks links, also through other modules. They become dependencies of each
-// service that uses farm. Of OpenTelemetry it has only the API, with which a task continues the trace of its context.
+// modulesOfTasks lists the modules that package tasks links, also through other modules. They
+// become dependencies of each service that uses farm. Of OpenTelemetry it has only the API, with
+// which a task continues the trace of its context.
 var modulesOfTasks = []string{
 	"github.com/cespare/xxhash/v2",
 	"go.opentelemetry.io/otel",

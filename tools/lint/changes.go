@@ -20,8 +20,8 @@ type changes struct {
 	removed map[string]bool           // of all files
 }
 
-// hasNewLine reports whether a range of lines has a new or changed one. A line that has only moved is not new, even
-// if it comes from another file.
+// hasNewLine reports whether a range of lines has a new or changed one. A line that has only moved
+// is not new, even if it comes from another file.
 func (c changes) hasNewLine(path string, first, last int) bool {
 	for line := first; line <= last; line++ {
 		if text := c.added[path][line]; text != "" && !c.removed[text] {
@@ -31,7 +31,8 @@ func (c changes) hasNewLine(path string, first, last int) bool {
 	return false
 }
 
-// changesSince compares the Go files below root with a commit. It includes uncommitted changes and untracked files.
+// changesSince compares the Go files below root with a commit. It includes uncommitted changes and
+// untracked files.
 func changesSince(root, commit string) (changes, error) {
 	c := changes{added: map[string]map[int]string{}, removed: map[string]bool{}}
 	diff, err := git(root, "diff-index", "--patch", "--unified=0", "--relative", commit, "--", "*.go")

@@ -16,7 +16,8 @@ const wordingFiles = "internal/work/warning/wording"
 // testSupport lists the folders whose code checks farm. Like tests, it may expect certain messages.
 var testSupport = []string{"chaos", "replica/internal/sim", "internal/testutil", "internal/released", "internal/namespace/gotest", "tools"}
 
-// textExceptions lists the functions that may match the text of errors, as FOLDER.NAME, each with its reason.
+// textExceptions lists the functions that may match the text of errors, as FOLDER.NAME, each with
+// its reason.
 var textExceptions = map[string]string{
 	// These errors of other libraries and programs have nothing but text.
 	"cmd/farm/internal/cli/cmdline.FlagError":   "package flag",
@@ -97,8 +98,8 @@ type textMatch struct {
 	function string // empty outside functions
 }
 
-// textMatches returns the places in a file that match the text of an error. It knows no types, so it
-// recognises such a text by the name of its field or method. It follows the text through local
+// textMatches returns the places in a file that match the text of an error. It knows no types, so
+// it recognises such a text by the name of its field or method. It follows the text through local
 // variables, and into the functions of the same file.
 func textMatches(file *ast.File) []textMatch {
 	flow := &textFlow{functions: map[string][]*scope{}}
@@ -218,9 +219,11 @@ var (
 	messageName = regexp.MustCompile(`^(messages?|msg|cause|failure|reason|problem)$`)
 	// errorName matches the usual names of variables and fields that have an error.
 	errorName = regexp.MustCompile(`^err$|Err$`)
-	// passingName matches the functions of strings and bytes whose result has a part of their first argument.
+	// passingName matches the functions of strings and bytes whose result has a part of their first
+	// argument.
 	passingName = regexp.MustCompile(`^(Trim|To|Cut|Split|Fields|Lines|Replace|Join|Clone)`)
-	// searchName matches the functions of strings, bytes and slices that look for their second argument.
+	// searchName matches the functions of strings, bytes and slices that look for their second
+	// argument.
 	searchName = regexp.MustCompile(`^(Contains|Has|Cut|Index|LastIndex|Equal|Compare|Count|Split|Replace|TrimPrefix|TrimSuffix)`)
 	// regexpName matches the functions and methods of regexp that search a text.
 	regexpName = regexp.MustCompile(`^(Match(String)?|Find(All)?(String)?(Submatch)?(Index)?|ReplaceAll(Literal)?String(Func)?)$`)
@@ -285,15 +288,16 @@ func (s *scope) matches(node ast.Node) bool {
 	return false
 }
 
-// compares reports whether one expression is the text of an error, and the other one can have words.
+// compares reports whether one expression is the text of an error, and the other one can have
+// words.
 func (s *scope) compares(a, b ast.Expr) bool {
 	_, name := nameOf(a)
 	_, literal := b.(*ast.BasicLit)
 	return (s.isText(a) || literal && messageName.MatchString(name)) && !wordless(b) || s.isText(b) && !wordless(a)
 }
 
-// wordless reports whether an expression is nil, a number or white space. Code may ask whether there
-// is a message, and may divide it into lines.
+// wordless reports whether an expression is nil, a number or white space. Code may ask whether
+// there is a message, and may divide it into lines.
 func wordless(e ast.Expr) bool {
 	switch e := e.(type) {
 	case *ast.Ident:

@@ -20,7 +20,8 @@ func writeFiles(t *testing.T, root string, files map[string]string) {
 	}
 }
 
-// checkFiles writes files into a new folder, and returns what check says about it if all lines are new.
+// checkFiles writes files into a new folder, and returns what check says about it if all lines are
+// new.
 func checkFiles(t *testing.T, files map[string]string) []string {
 	t.Helper()
 	root := t.TempDir()

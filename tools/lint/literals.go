@@ -10,8 +10,9 @@ import (
 // maxUnnamedFields is the number of values that a struct literal may have without field names.
 const maxUnnamedFields = 3
 
-// namedFields is the rule that long struct literals name their fields. The rows of a table in a test need no names.
-// The rule knows only the types of the file's own package, because go vet demands names for all others.
+// namedFields is the rule that long struct literals name their fields. The rows of a table in a
+// test need no names. The rule knows only the types of the file's own package, because go vet
+// demands names for all others.
 func namedFields(file sourceFile) []finding {
 	var found []finding
 	isTest := strings.HasSuffix(file.path, "_test.go")
@@ -79,7 +80,8 @@ func (table typeTable) add(file *ast.File) {
 	})
 }
 
-// underlying follows names, pointers and instances of generic types to a definition. It returns nil for unknown names.
+// underlying follows names, pointers and instances of generic types to a definition. It returns nil
+// for unknown names.
 func (table typeTable) underlying(typ ast.Expr) ast.Expr {
 	seen := map[ast.Expr]bool{}
 	for !seen[typ] {

@@ -3,8 +3,8 @@
 //
 //	go run ./tools/lint [FOLDER]
 //
-// It reads all Go files below the folder, except generated ones and those in testdata. The rules for
-// conditions and struct literals apply only to new and changed lines, which it finds with git.
+// It reads all Go files below the folder, except generated ones and those in testdata. The rules
+// for conditions and struct literals apply only to new and changed lines, which it finds with git.
 package main
 
 import (

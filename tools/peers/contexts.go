@@ -10,7 +10,8 @@ import (
 	"path/filepath"
 )
 
-// step is a statement or a method that runs repeatedly in some contexts. Statements with the same number of contexts share their variables.
+// step is a statement or a method that runs repeatedly in some contexts. Statements with the same
+// number of contexts share their variables.
 type step struct {
 	title          string
 	Contexts, Runs int
@@ -91,7 +92,8 @@ func (s *settings) compareContexts(ctx context.Context) error {
 	}})
 }
 
-// compareSteps measures each farm and the peer in turn. The command tools/steps gets driverArgs after the farm.
+// compareSteps measures each farm and the peer in turn. The command tools/steps gets driverArgs
+// after the farm.
 func (s *settings) compareSteps(ctx context.Context, steps []step, peer stepper, driverArgs ...string) error {
 	driver := filepath.Join(s.dir, "steps")
 	if _, err := output(command(ctx, "../..", "go", "build", "-o", driver, "./tools/steps")); err != nil {
@@ -133,7 +135,8 @@ func (s *settings) compareSteps(ctx context.Context, steps []step, peer stepper,
 	return nil
 }
 
-// measureSteps runs the command of a contender in a new folder, and returns one figure for each step.
+// measureSteps runs the command of a contender in a new folder, and returns one figure for each
+// step.
 func (s *settings) measureSteps(ctx context.Context, c stepper, steps []step) ([]float64, error) {
 	dir, err := os.MkdirTemp(s.dir, "")
 	if err != nil {

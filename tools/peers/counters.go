@@ -48,7 +48,8 @@ type counters struct {
 	readVerb string
 }
 
-// measure returns the calls per second of each load. A first pass creates the objects, and is not timed.
+// measure returns the calls per second of each load. A first pass creates the objects, and is not
+// timed.
 func (c counters) measure(ctx context.Context, loads []load) (rates []float64, err error) {
 	defer httpClient.CloseIdleConnections()
 	for _, l := range loads {
@@ -105,7 +106,8 @@ func (c counters) pass(ctx context.Context, l load, calls int, sums [][]int) err
 	return cmp.Or(errs...)
 }
 
-// call adds 1 or reads, and returns the sum. Restate answers with that number, and farm with an object.
+// call adds 1 or reads, and returns the sum. Restate answers with that number, and farm with an
+// object.
 func (c counters) call(ctx context.Context, object, method string) (int, error) {
 	verb, input := http.MethodPost, "1"
 	if method == readMethod {

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// job is the same work for farm and for a peer, as scripts for sh. Their output goes to the file "got".
+// job is the same work for farm and for a peer, as scripts for sh. Their output goes to the file
+// "got".
 type job struct {
 	title          string
 	prepare, check string // run before and after each measurement
@@ -189,7 +190,8 @@ func (s *settings) compareJob(ctx context.Context, j job) error {
 // settleTime follows each measurement, so that the figures include the writing of the nodes' state.
 const settleTime = 1500 * time.Millisecond
 
-// measure runs the job once, and adds its figures to the table. They include all processes, also idle nodes.
+// measure runs the job once, and adds its figures to the table. They include all processes, also
+// idle nodes.
 func (c contender) measure(ctx context.Context, j job, t *table) error {
 	if err := c.shell(ctx, j.prepare); err != nil {
 		return err
@@ -209,7 +211,8 @@ func (c contender) measure(ctx context.Context, j job, t *table) error {
 	return nil
 }
 
-// storedMebibytes returns the space that the contender's farm takes. A file with several links counts once.
+// storedMebibytes returns the space that the contender's farm takes. A file with several links
+// counts once.
 func (c contender) storedMebibytes(ctx context.Context, j job) float64 {
 	out, _ := command(ctx, c.dir, "du", "-sk", j.nodes.folder()).Output() // a peer has no farm, and files of running nodes can vanish
 	number, _, _ := strings.Cut(string(out), "\t")

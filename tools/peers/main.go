@@ -1,5 +1,6 @@
-// Command peers measures farm in turn with NATS JetStream, Python, ipyparallel, Ray, Restate and GNU parallel, and optionally with an older farm.
-// It checks all results, and prints medians, ranges and ratios. "make bench-peers" runs it.
+// Command peers measures farm in turn with NATS JetStream, Python, ipyparallel, Ray, Restate and
+// GNU parallel, and optionally with an older farm. It checks all results, and prints medians,
+// ranges and ratios. "make bench-peers" runs it.
 //
 // It is a module of its own, so that farm does not depend on NATS and Restate.
 package main

@@ -7,7 +7,8 @@ import (
 	"path/filepath"
 )
 
-// methodSteps call the methods of cmd/farm/internal/bench/testdata/actor. Each step has contexts of its own.
+// methodSteps call the methods of cmd/farm/internal/bench/testdata/actor. Each step has contexts of
+// its own.
 var methodSteps = []step{
 	{title: "one call", Contexts: 1, Runs: 201, Method: &methodCall{Setup: "FillNothing", Step: "Count", Want: 201}},
 	{title: "change one element of a list of 25 MB", Contexts: 1, Runs: 25, Method: &methodCall{Setup: "FillList", Step: "ChangeList", Want: 25}},
@@ -19,11 +20,13 @@ var methodSteps = []step{
 	{title: "a round over 100 deployed objects", Contexts: 100, Runs: 9, Method: counting(1, 1, 9)},
 }
 
-// methodCall names the method that prepares a context, and the method that is timed. Its last call must return Want.
+// methodCall names the method that prepares a context, and the method that is timed. Its last call
+// must return Want.
 type methodCall struct {
 	Setup, Step string
 	Want        int
-	// With Batches, farm deploys the program. Each run then has so many batches, in which each context gets AtOnce calls.
+	// With Batches, farm deploys the program. Each run then has so many batches, in which each
+	// context gets AtOnce calls.
 	Batches, AtOnce int
 }
 
@@ -115,8 +118,8 @@ func (s *settings) ray(script string) stepper {
 	return stepper{"Ray", func(ctx context.Context, dir string) (*exec.Cmd, error) { return s.rayCommand(ctx, dir, script) }}
 }
 
-// rayCommand keeps Ray on this machine. Ray contacts outside addresses when it starts, so it gets a network namespace with nothing but
-// loopback. That needs root.
+// rayCommand keeps Ray on this machine. Ray contacts outside addresses when it starts, so it gets a
+// network namespace with nothing but loopback. That needs root.
 func (s *settings) rayCommand(ctx context.Context, dir, script string) (*exec.Cmd, error) {
 	// Without this file in its home, Ray waits for the metadata servers of clouds.
 	if err := os.WriteFile(filepath.Join(dir, "ray_bootstrap_config.yaml"), []byte("{}\n"), 0o600); err != nil {

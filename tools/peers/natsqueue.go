@@ -18,11 +18,13 @@ import (
 // natsSlots is the number of tasks that the worker handles at once.
 const natsSlots = 256
 
-// untilStreamAnswers repeats a message that no server has received. A new stream can take some seconds to answer.
+// untilStreamAnswers repeats a message that no server has received. A new stream can take some
+// seconds to answer.
 var untilStreamAnswers = jetstream.WithRetryAttempts(100)
 
-// natsQueue does what a task of farm does. The client stores a task in a work queue. A worker stores the result in
-// another stream and acknowledges the task. The task counts when the client has read the stored result.
+// natsQueue does what a task of farm does. The client stores a task in a work queue. A worker
+// stores the result in another stream and acknowledges the task. The task counts when the client
+// has read the stored result.
 type natsQueue struct {
 	js      jetstream.JetStream
 	fail    context.CancelCauseFunc

@@ -27,7 +27,8 @@ func (k nodeKind) folder() string {
 	return ".farm"
 }
 
-// startNodes starts a farm in the contender's folder. The caller must stop the processes, also after an error.
+// startNodes starts a farm in the contender's folder. The caller must stop the processes, also
+// after an error.
 func (c contender) startNodes(ctx context.Context, kind nodeKind) ([]*exec.Cmd, error) {
 	switch kind {
 	case devNodes:
@@ -61,7 +62,8 @@ func (c contender) startSeparateNodes(ctx context.Context) ([]*exec.Cmd, error) 
 	return nodes, retry(ctx, func() error { return c.shell(ctx, login) })
 }
 
-// serve starts the farm command once for each line of arguments, and waits until each process has printed a text.
+// serve starts the farm command once for each line of arguments, and waits until each process has
+// printed a text.
 func (c contender) serve(ctx context.Context, ready string, lines ...string) (servers []*exec.Cmd, err error) {
 	var logs []string
 	for i, line := range lines {

@@ -10,11 +10,12 @@ import (
 	"strings"
 )
 
-// counterVariable has the path of the compiled command counter. Only the copy of this command that runs in the network
-// namespace has that variable.
+// counterVariable has the path of the compiled command counter. Only the copy of this command that
+// runs in the network namespace has that variable.
 const counterVariable = "PEERS_COUNTER"
 
-// compareObjects measures deployed objects and the virtual objects of Restate, both over HTTP and on three nodes.
+// compareObjects measures deployed objects and the virtual objects of Restate, both over HTTP and
+// on three nodes.
 func (s *settings) compareObjects(ctx context.Context) error {
 	return s.compareCounters(ctx, "objects", "calls of objects per second", loads)
 }
@@ -58,8 +59,8 @@ func (s *settings) compareCounters(ctx context.Context, name, title string, load
 	return t.print()
 }
 
-// repeatOnLoopback runs the case in a network namespace with nothing but loopback, which needs root. No server can then reach
-// the outside, and all ports are free.
+// repeatOnLoopback runs the case in a network namespace with nothing but loopback, which needs
+// root. No server can then reach the outside, and all ports are free.
 func (s *settings) repeatOnLoopback(ctx context.Context, name string) error {
 	counter := filepath.Join(s.dir, "counter")
 	if _, err := output(command(ctx, ".", "go", "build", "-o", counter, "./counter")); err != nil {
@@ -103,8 +104,8 @@ func (c contender) measureObjects(ctx context.Context, loads []load) ([]float64,
 	return server.measure(ctx, loads)
 }
 
-// httpAddress returns the first HTTP address of "farm dev". That command avoids the ports of the user's other farms, also in a
-// network namespace.
+// httpAddress returns the first HTTP address of "farm dev". That command avoids the ports of the
+// user's other farms, also in a network namespace.
 func (c contender) httpAddress() (string, error) {
 	log, err := os.ReadFile(filepath.Join(c.dir, "0.log"))
 	if err != nil {

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// restateSettings takes the number of a node, and whether it founds the cluster. As in farm, each answer is on two disks.
+// restateSettings takes the number of a node, and whether it founds the cluster. As in farm, each
+// answer is on two disks.
 const restateSettings = `node-name = "n%[1]d"
 cluster-name = "bench"
 auto-provision = %[2]t
@@ -37,7 +38,8 @@ const (
 	partitionTime = 5 * time.Second
 )
 
-// measureRestate returns the rates of all loads on a new cluster. counter is the path of that command.
+// measureRestate returns the rates of all loads on a new cluster. counter is the path of that
+// command.
 func (s *settings) measureRestate(ctx context.Context, dir, counter string, loads []load) ([]float64, error) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err

@@ -27,7 +27,8 @@ func (t *table) add(contender string, figures ...float64) {
 	t.rounds[contender] = append(t.rounds[contender], figures)
 }
 
-// print prints the figures of each contender. A further line has the rounds' ratios to the first contender.
+// print prints the figures of each contender. A further line has the rounds' ratios to the first
+// contender.
 func (t *table) print() error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(w, "%s\t%s\n", t.title, strings.Join(t.units, "\t"))

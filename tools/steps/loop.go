@@ -29,7 +29,8 @@ type timedLoop struct {
 	StoresEachTask bool // as with --store-every 1ms
 }
 
-// measureLoop returns the mean milliseconds of a round. The time includes the first round, which is stored, and the final store.
+// measureLoop returns the mean milliseconds of a round. The time includes the first round, which is
+// stored, and the final store.
 func (s step) measureLoop(ctx context.Context, client *tasks.Client, folder string, program *tasks.Program) (float64, error) {
 	l, id := s.Loop, tasks.NewID()
 	view := s.view(client, "loop-"+id)

@@ -1,6 +1,8 @@
-// Command steps is farm's side of the cases "contexts", "methods" and "rounds" of tools/peers. It starts a farm in the current folder with the
-// farm command that its first argument names. Then it reads a list of steps as JSON, and prints the median milliseconds of each step.
-// With the folder of a package as a second argument, the steps call the methods of its type Actor, or run its loops.
+// Command steps is farm's side of the cases "contexts", "methods" and "rounds" of tools/peers. It
+// starts a farm in the current folder with the farm command that its first argument names. Then it
+// reads a list of steps as JSON, and prints the median milliseconds of each step. With the folder
+// of a package as a second argument, the steps call the methods of its type Actor, or run its
+// loops.
 package main
 
 import (
@@ -22,21 +24,22 @@ import (
 	"farm/tasks"
 )
 
-// step is a cell or a method that runs repeatedly in some contexts. Afterwards, the expression Check must be true, or the
-// last call must have returned Want.
+// step is a cell or a method that runs repeatedly in some contexts. Afterwards, the expression
+// Check must be true, or the last call must have returned Want.
 type step struct {
 	Contexts, Runs int
 	Scatter        int // numbers to scatter, instead of a cell
 	Go             struct{ Setup, Step, Check string }
-	// With Rounds, each run repeats the cell with its messages so many times: as a loop of the farm, or with
-	// Driven as a loop of this program.
+	// With Rounds, each run repeats the cell with its messages so many times: as a loop of the
+	// farm, or with Driven as a loop of this program.
 	Rounds int
 	Driven bool
 	Loop   *timedLoop // instead of a cell or a method
 	Method struct {
 		Setup, Step string
 		Want        int
-		// With Batches, the namespaces have a deployment, and each run calls each of them so many times from each of AtOnce callers.
+		// With Batches, the namespaces have a deployment, and each run calls each of them so many
+		// times from each of AtOnce callers.
 		Batches, AtOnce int
 	}
 }

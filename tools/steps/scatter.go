@@ -9,7 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// measureScatter scatters new random numbers in each run, so that the farm has none of their chunks.
+// measureScatter scatters new random numbers in each run, so that the farm has none of their
+// chunks.
 func (s step) measureScatter(ctx context.Context, client *tasks.Client) (milliseconds float64, err error) {
 	lists := make([][]float64, s.Runs)
 	for i := range lists {

@@ -1,6 +1,6 @@
-// Typecheck checks that farm's packages compile for another 64-bit system. It reads the output of "go list -deps -json" for
-// that system. It skips the function bodies of other modules and generates no code, so it takes seconds where a build with
-// an empty cache takes minutes.
+// Typecheck checks that farm's packages compile for another 64-bit system. It reads the output of
+// "go list -deps -json" for that system. It skips the function bodies of other modules and
+// generates no code, so it takes seconds where a build with an empty cache takes minutes.
 package main
 
 import (

@@ -66,7 +66,8 @@ func compareStep(st step, oldRun, otherRun []record) []string {
 		if slices.Equal(old.Files[path], other.Files[path]) {
 			continue
 		}
-		// A difference belongs to the step that causes it, and not to the later ones that leave it as it is.
+		// A difference belongs to the step that causes it, and not to the later ones that leave it
+		// as it is.
 		now := diff(old.file(path), other.file(path))
 		if !slices.Equal(now, diff(oldBefore.file(path), otherBefore.file(path))) {
 			lines = append(lines, now...)

@@ -11,10 +11,12 @@ import (
 	"testing"
 )
 
-// fence matches a block of a page, with its info string. Package examples explains the info strings.
+// fence matches a block of a page, with its info string. Package examples explains the info
+// strings.
 var fence = regexp.MustCompile("(?ms)^```([^\n]*)\n(.*?)^```$")
 
-// servicePort is the address on which a page starts the reader's own service. Each run replaces it by a free one.
+// servicePort is the address on which a page starts the reader's own service. Each run replaces it
+// by a free one.
 const servicePort = "127.0.0.1:8080"
 
 // webOfPages matches the address at which the pages expect the HTTP port of "farm dev".
@@ -23,8 +25,8 @@ var webOfPages = regexp.MustCompile(`127\.0\.0\.1:750\d`)
 // pageOfFaults kills nodes at random moments, so its output depends on timing.
 const pageOfFaults = "docs/faults.md"
 
-// manualScripts returns a case for each page of a release that shows commands with their output, and for
-// each of its notebooks.
+// manualScripts returns a case for each page of a release that shows commands with their output,
+// and for each of its notebooks.
 func manualScripts(t *testing.T, release *version) map[string]script {
 	scripts := map[string]script{}
 	pages := []string{"README.md"}
@@ -48,8 +50,8 @@ func manualScripts(t *testing.T, release *version) map[string]script {
 	return scripts
 }
 
-// pageScript returns the commands and files of a page. It leaves out the blocks that install farm and
-// start "farm dev", because each run has both.
+// pageScript returns the commands and files of a page. It leaves out the blocks that install farm
+// and start "farm dev", because each run has both.
 func pageScript(t *testing.T, text string) script {
 	s := script{Page: true}
 	for _, block := range fence.FindAllStringSubmatch(text, -1) {
@@ -103,7 +105,8 @@ var notRun = regexp.MustCompile(strings.Join([]string{
 	`farm (manual|completion|version)`, // print the version or its flags; see the case flags
 }, "|"))
 
-// ownPlaces replaces the addresses, folders and IDs of the examples by those of the case, and shortens a long job.
+// ownPlaces replaces the addresses, folders and IDs of the examples by those of the case, and
+// shortens a long job.
 var ownPlaces = strings.NewReplacer(
 	"10.0.0.1:7401", "$FARM_ADDR",
 	"/var/lib/farm", "data",
@@ -129,8 +132,8 @@ var sharedCases = map[string][]string{
 	"status":    {"node", "worker", "queue", "jupyter", "example"},
 }
 
-// helpScripts returns the examples of a release's help, from the reference that the release has generated
-// from it. The function prepare of testdata/help.sh runs before each example.
+// helpScripts returns the examples of a release's help, from the reference that the release has
+// generated from it. The function prepare of testdata/help.sh runs before each example.
 func helpScripts(t *testing.T, release *version) map[string]script {
 	text := readFile(t, release.source, "docs/reference/commands.md")
 	sections := commandHeading.Split(text, -1)[1:]

@@ -17,14 +17,16 @@ import (
 	"github.com/xuri/excelize/v2"
 )
 
-// private matches the files and folders whose content belongs to one version or one run: the data of a farm,
-// backups, exported namespaces and the checksums of modules. Package compat tests that farm reads the old formats.
+// private matches the files and folders whose content belongs to one version or one run: the data
+// of a farm, backups, exported namespaces and the checksums of modules. Package compat tests that
+// farm reads the old formats.
 var private = regexp.MustCompile(`(^|/)(\.farm|data|copy|backups|go\.work\.sum|[^/]+\.(backup|farm))$`)
 
 // hereFolder has the marks and locks of "farm run --here", which workers remove in their own time.
 const hereFolder = ".farm-here"
 
-// describeFolder returns lines for each file below a folder: its mode, and its content in a form that people can read.
+// describeFolder returns lines for each file below a folder: its mode, and its content in a form
+// that people can read.
 func describeFolder(dir string, places *strings.Replacer) (map[string][]string, error) {
 	files := map[string][]string{}
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -78,7 +80,8 @@ func describeFile(path string) ([]string, error) {
 // maxText is the size of the largest text that is compared line by line, in bytes.
 const maxText = 64 << 10
 
-// describeContent recognizes a format by its first bytes. A damaged file is a result like any other.
+// describeContent recognizes a format by its first bytes. A damaged file is a result like any
+// other.
 func describeContent(content []byte) []string {
 	var lines []string
 	var err error
@@ -168,7 +171,8 @@ var cellTypes = map[excelize.CellType]string{
 	excelize.CellTypeError: "error", excelize.CellTypeFormula: "formula", excelize.CellTypeInlineString: "text", excelize.CellTypeSharedString: "text",
 }
 
-// describeWorkbook returns a line for each cell, with its type, its stored value and the text that a spreadsheet shows.
+// describeWorkbook returns a line for each cell, with its type, its stored value and the text that
+// a spreadsheet shows.
 func describeWorkbook(content []byte) ([]string, error) {
 	book, err := excelize.OpenReader(bytes.NewReader(content))
 	if err != nil {

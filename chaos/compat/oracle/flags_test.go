@@ -83,8 +83,8 @@ func factsOf(name string, names []string, argument, help string) []string {
 	return facts
 }
 
-// compareFlags returns a difference for each flag that has lost or changed a fact. Commands whose flag
-// has changed in the same way share one difference.
+// compareFlags returns a difference for each flag that has lost or changed a fact. Commands whose
+// flag has changed in the same way share one difference.
 func compareFlags(old, other map[flagOf][]string) []difference {
 	type change struct{ flag, lines string }
 	commands := map[change][]string{}

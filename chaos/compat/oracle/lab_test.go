@@ -33,7 +33,8 @@ type version struct {
 // nodesSuffix follows the name of a release whose nodes have served the command of this version.
 const nodesSuffix = "-nodes"
 
-// onNodesOf returns the command v with the farm of a release, as for a user who upgrades the nodes last.
+// onNodesOf returns the command v with the farm of a release, as for a user who upgrades the nodes
+// last.
 func (v *version) onNodesOf(release *version) *version {
 	mixed := *v
 	mixed.name = v.name + " on nodes of " + release.name
@@ -51,7 +52,8 @@ type lab struct {
 	current *version
 }
 
-// standInSSH takes the place of ssh. It runs the command on this machine, whichever host a script names.
+// standInSSH takes the place of ssh. It runs the command on this machine, whichever host a script
+// names.
 const standInSSH = `#!/bin/sh
 while [ "$1" != -- ]; do shift; done
 exec sh -c "$3"
@@ -64,7 +66,8 @@ func newLab(t *testing.T) *lab {
 	}
 	oldMask := syscall.Umask(0o022)
 	t.Cleanup(func() { syscall.Umask(oldMask) })
-	// Farms of one user share their ports by claims. This one leaves the first choice to the farm of another user.
+	// Farms of one user share their ports by claims. This one leaves the first choice to the farm
+	// of another user.
 	var claim ports.Claim
 	claim.Reserve(firstPortOfFarms)
 	t.Cleanup(claim.Release)
@@ -112,11 +115,12 @@ func digest(content string) string {
 	return fmt.Sprintf("%.12x", sha256.Sum256([]byte(content)))
 }
 
-// personal matches the variables that would lead a script to the user's own farm, folders or devices.
+// personal matches the variables that would lead a script to the user's own farm, folders or
+// devices.
 var personal = regexp.MustCompile(`^(FARM_|XDG_|JUPYTER_|JPY_|SLURM_|BASH_ENV=|LC_|\w+_VISIBLE_DEVICES=)`)
 
-// environment returns the variables of all scripts. The go command keeps its settings and caches, although
-// each script has a home of its own.
+// environment returns the variables of all scripts. The go command keeps its settings and caches,
+// although each script has a home of its own.
 func environment(t *testing.T) []string {
 	out, err := exec.Command("go", "env", "-json", "GOCACHE", "GOMODCACHE", "GOPATH", "GOFLAGS", "GOPROXY", "GONOSUMDB", "GOSUMDB", "GOTOOLCHAIN").Output()
 	check(t, err)

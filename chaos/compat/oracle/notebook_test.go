@@ -23,16 +23,18 @@ import (
 )
 
 const (
-	// notebookCommand is the name under which the scripts call the test binary as a client of Jupyter.
+	// notebookCommand is the name under which the scripts call the test binary as a client of
+	// Jupyter.
 	notebookCommand = "notebook"
 	cellSeparator   = "\n--\n"
 	frameDelimiter  = "<IDS|MSG>"
 	dialInterval    = 10 * time.Millisecond
 )
 
-// runNotebook runs the cells on standard input in a new kernel, as JupyterLab does for the file in args.
-// Without a file, it is like nbconvert. Values, printed text and the status of each cell go to standard output,
-// and the kernel's notes and errors to standard error. A failed cell does not end the run.
+// runNotebook runs the cells on standard input in a new kernel, as JupyterLab does for the file in
+// args. Without a file, it is like nbconvert. Values, printed text and the status of each cell go
+// to standard output, and the kernel's notes and errors to standard error. A failed cell does not
+// end the run.
 func runNotebook(args []string) error {
 	cells, err := io.ReadAll(os.Stdin)
 	if err != nil {

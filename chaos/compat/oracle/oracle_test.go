@@ -67,8 +67,8 @@ func (l *lab) cases(t *testing.T) map[string]script {
 	return all
 }
 
-// minCases is the least number of cases of one origin. Fewer cases mean that a release has changed the
-// format of its pages, and that this package does not find its examples.
+// minCases is the least number of cases of one origin. Fewer cases mean that a release has changed
+// the format of its pages, and that this package does not find its examples.
 const minCases = 10
 
 // testCase compares this version with the release in one case.
@@ -89,7 +89,8 @@ func (l *lab) testCase(t *testing.T, name string, s script, accepted []acceptanc
 	l.judge(t, name, found, accepted)
 }
 
-// judge reports the differences of a case that the list does not accept, and the entries that are not true.
+// judge reports the differences of a case that the list does not accept, and the entries that are
+// not true.
 func (l *lab) judge(t *testing.T, name string, found map[string][]difference, accepted []acceptance) {
 	t.Helper()
 	if complaints := verdict(name, found, accepted); len(complaints) > 0 {

@@ -15,7 +15,8 @@ type mask struct {
 	name    string
 }
 
-// masks apply to all output and files. The data of the cases has no times from 2026 on, so those are times of the run.
+// masks apply to all output and files. The data of the cases has no times from 2026 on, so those
+// are times of the run.
 var masks = []mask{
 	{regexp.MustCompile(`\b127\.0\.0\.1:\d+`), "<address>"},
 	{regexp.MustCompile(`\b20(2[6-9]|[3-9]\d)-\d\d-\d\d([T ])\d\d:\d\d(:\d\d(\.\d+)?)?`), "<date>$2<time>"},
@@ -85,7 +86,8 @@ var reportMasks = []mask{
 	{regexp.MustCompile(`(BEGIN CERTIFICATE-+\n)[^-]+`), "$1"},
 }
 
-// withoutNewColumns cuts each row of a table after as many columns as the same row of the old output has.
+// withoutNewColumns cuts each row of a table after as many columns as the same row of the old
+// output has.
 func withoutNewColumns(output, old string) string {
 	rows, oldRows := strings.Split(output, "\n"), strings.Split(old, "\n")
 	for i := range min(len(rows), len(oldRows)) {
@@ -104,11 +106,12 @@ func reportLines(output string) []string {
 // userData lists the fields of farm's JSON that contain values of the user.
 var userData = []string{"value", "result", "input"}
 
-// measured lists the fields of farm's JSON that differ between two runs, and can be absent after a short task.
+// measured lists the fields of farm's JSON that differ between two runs, and can be absent after a
+// short task.
 var measured = []string{"cpu_seconds", "peak_memory", "stored_bytes", "mean_seconds", "remaining_seconds"}
 
-// jsonLines returns a line for each value in two outputs with JSON in their lines. It leaves out the fields
-// that only the second output has. Other lines stay text.
+// jsonLines returns a line for each value in two outputs with JSON in their lines. It leaves out
+// the fields that only the second output has. Other lines stay text.
 func jsonLines(old, other string) (oldLines, otherLines []string) {
 	var known []any
 	for i, line := range slices.Collect(strings.Lines(old)) {
@@ -143,7 +146,8 @@ func element(list []any, i int) any {
 	return nil
 }
 
-// flatten appends a line for each part of a value. Where known has an object, only its fields count.
+// flatten appends a line for each part of a value. Where known has an object, only its fields
+// count.
 func flatten(lines []string, path string, value, known any) []string {
 	switch v := value.(type) {
 	case map[string]any:

@@ -21,7 +21,8 @@ import (
 
 const (
 	rounds = 2 // runs of a script in the same folder
-	// patience limits all rounds of a script on a busy machine. No script comes near it unless it hangs.
+	// patience limits all rounds of a script on a busy machine. No script comes near it unless it
+	// hangs.
 	patience = 6 * time.Minute
 	// stopTime limits the wait for a process that has got SIGTERM.
 	stopTime = time.Minute
@@ -34,7 +35,8 @@ type record struct {
 	Files          map[string][]string // descriptions of all files after the step, by their paths
 }
 
-// recordsOf returns the records of all rounds of a script, from the folder of -records or from a new run.
+// recordsOf returns the records of all rounds of a script, from the folder of -records or from a
+// new run.
 func (l *lab) recordsOf(t *testing.T, s script, v *version) []record {
 	if *recordsDir == "" {
 		return l.run(t, s, v)
@@ -65,7 +67,8 @@ type session struct {
 	used    time.Duration     // processor time of the processes that have ended
 }
 
-// run runs all rounds of a script with the version v. The script finds the farm command of the release in $RELEASE.
+// run runs all rounds of a script with the version v. The script finds the farm command of the
+// release in $RELEASE.
 func (l *lab) run(t *testing.T, s script, v *version) []record {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -118,7 +121,8 @@ func (n *session) wait(cmd *exec.Cmd) {
 
 var readyLine = regexp.MustCompile(`^farm of \d+ nodes? is ready at (\S+) `)
 
-// startFarm runs "farm dev" until its result is called. The offer of the farm does not depend on the machine.
+// startFarm runs "farm dev" until its result is called. The offer of the farm does not depend on
+// the machine.
 func (n *session) startFarm(ctx context.Context, flags []string) (stop func()) {
 	args := append([]string{"dev", "-n", "1", "--slots", "2", "--cpus", "4", "--memory", "4GiB", "--work-dir", filepath.Join(n.root, "work")}, flags...)
 	cmd := n.command(ctx, n.version.nodes, args...)
@@ -160,7 +164,8 @@ func (n *session) runRound(ctx context.Context, s script, round int) []record {
 
 	var records []record
 	for i, st := range s.Steps {
-		// Each step has files of its own, because a process in the background can still write to earlier ones.
+		// Each step has files of its own, because a process in the background can still write to
+		// earlier ones.
 		base := filepath.Join(n.root, "steps", fmt.Sprint(round, "-", i))
 		writeFile(n.t, base, strings.ReplaceAll(st.Code, servicePort, n.service)+"\n", 0o644)
 		io.WriteString(commands, "source '"+base+"' </dev/null >'"+base+".out' 2>'"+base+".err'; echo $?\n")

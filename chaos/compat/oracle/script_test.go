@@ -30,14 +30,15 @@ type step struct {
 
 var exitsComment = regexp.MustCompile(`^(.*) # exits((?: \d+)+)$`)
 
-// add appends the statements of some shell code. A statement must succeed with the release, unless a comment
-// such as "# exits 1" ends its first line.
+// add appends the statements of some shell code. A statement must succeed with the release, unless
+// a comment such as "# exits 1" ends its first line.
 func (s *script) add(code string) error {
 	file, err := syntax.NewParser(syntax.KeepComments(true)).Parse(strings.NewReader(code), "")
 	if err != nil {
 		return err
 	}
-	// A step lasts until the next line on which a statement begins, so that it includes its here-documents.
+	// A step lasts until the next line on which a statement begins, so that it includes its
+	// here-documents.
 	var starts []int
 	for i, statement := range file.Stmts {
 		sharesLine := i > 0 && file.Stmts[i-1].End().Line() == statement.Pos().Line()
@@ -84,8 +85,8 @@ func (s *script) addFile(name, content string) {
 	s.addStep("save "+name, code)
 }
 
-// whenSteady returns the script with a first step that waits until its farm has started completely. In the
-// second round, that includes a node that the first round has killed.
+// whenSteady returns the script with a first step that waits until its farm has started completely.
+// In the second round, that includes a node that the first round has killed.
 func (s *script) whenSteady() script {
 	const wait = "eventually steady"
 	waiting := *s
@@ -104,8 +105,9 @@ func (s *script) key(v, release *version) string {
 	return digest(fmt.Sprint(s.Steps, s.Farm, s.NoFarm, v.digest, release.digest))
 }
 
-// checkRelease returns an error unless the release has done what the script is for. Two versions that both
-// refuse a command, or both do nothing, would otherwise look like a successful comparison.
+// checkRelease returns an error unless the release has done what the script is for. Two versions
+// that both refuse a command, or both do nothing, would otherwise look like a successful
+// comparison.
 func (s *script) checkRelease(records []record) error {
 	for i, st := range s.Steps {
 		r := records[i]
@@ -125,7 +127,8 @@ var (
 	setting     = regexp.MustCompile(`(?m)^#: (\S+) ?(.*)$`)
 )
 
-// corpusScripts returns the cases of testdata/corpus. Each begins with a line "## NAME", and can have these lines:
+// corpusScripts returns the cases of testdata/corpus. Each begins with a line "## NAME", and can
+// have these lines:
 //
 //	#: farm FLAGS      further flags of "farm dev"
 //	#: no-farm         no farm runs at the start

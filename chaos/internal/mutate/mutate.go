@@ -1,7 +1,8 @@
 // Package mutate builds farm with deliberate faults, without changing the checkout.
 //
 // Compiling farm for each fault would take long. So all faults are compiled together, each behind a
-// switch, and the linker turns one of them on. A fault can therefore change only the bodies of functions.
+// switch, and the linker turns one of them on. A fault can therefore change only the bodies of
+// functions.
 package mutate
 
 import (
@@ -18,7 +19,8 @@ import (
 // switchName is the variable of a package in which the linker puts the number of a fault.
 const switchName = "chosenFault"
 
-// Edit replaces text that occurs exactly once in a file. The name of the file is relative to the checkout.
+// Edit replaces text that occurs exactly once in a file. The name of the file is relative to the
+// checkout.
 type Edit struct{ File, Old, New string }
 
 // Combination is the source of farm with many faults, each behind a switch.
@@ -90,7 +92,8 @@ func (c *Combination) file(name string) (*sourceFile, error) {
 	return c.files[name], err
 }
 
-// Files returns the contents of the files with faults by name. One file of each package declares the switch.
+// Files returns the contents of the files with faults by name. One file of each package declares
+// the switch.
 func (c *Combination) Files() map[string]string {
 	texts, hasSwitch := map[string]string{}, map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(c.files)) {

@@ -1,5 +1,5 @@
-// Package model has the receivers for the tests of methods. The build tag "first" selects its version before an edit.
-// It is not meant for users.
+// Package model has the receivers for the tests of methods. The build tag "first" selects its
+// version before an edit. It is not meant for users.
 package model
 
 import (

@@ -32,7 +32,8 @@ type Line struct {
 	Fax   string
 }
 
-// Ledger moves a field into an embedded struct, widens a number, and loses an index that shares memory.
+// Ledger moves a field into an embedded struct, widens a number, and loses an index that shares
+// memory.
 type Ledger struct {
 	Calls int
 	Lines []*Line

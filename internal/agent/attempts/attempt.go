@@ -90,14 +90,15 @@ type Attempt struct {
 	storeIntervalPlace
 	mayRepeat  bool  // its loop has store intervals, although the attempt can be an ordinary one
 	storeBytes int64 // its part of workingCopyMemory.storeBytes
-	// Lender is the namespace of the calls if they wait for this read, which can then use their decoded fields.
+	// Lender is the namespace of the calls if they wait for this read, which can then use their
+	// decoded fields.
 	Lender *CachedNamespace
 
 	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot
 	follower *Attempt  // transaction that waits for this one, see series.go
 	pinned   bool      // it reads an earlier version of its namespaces, so it is in no series
-	// The report has an upload. The follower waits for the leader's answer, because its report must not
-	// overtake this one, and it gets large values from the farm.
+	// The report has an upload. The follower waits for the leader's answer, because its report must
+	// not overtake this one, and it gets large values from the farm.
 	waitsForCommit bool
 }
 
@@ -114,8 +115,8 @@ type Report struct {
 	*api.Complete
 	Changes ItemDelta     // changes of the namespace, if the attempt succeeded
 	Chunks  []chunk.Chunk // chunks to which the report refers; the worker uploads them before the report
-	// Files is the bundle of the created files, or nil. The worker uploads it before the report, and then
-	// sets Complete.Files. It must stay readable until Release.
+	// Files is the bundle of the created files, or nil. The worker uploads it before the report,
+	// and then sets Complete.Files. It must stay readable until Release.
 	Files   *io.SectionReader
 	Release func() // called when the report is no longer needed; can be nil
 
@@ -126,7 +127,8 @@ type Report struct {
 	Process Process
 	Kept    bool
 	Held    int64 // with Kept: the memory that the process has measured for the namespace, in bytes
-	// Resident, with Kept, is the growth of the process since its start, in bytes. It includes garbage.
+	// Resident, with Kept, is the growth of the process since its start, in bytes. It includes
+	// garbage.
 	Resident int64
 	Fresh    int64 // with Kept: the private memory of that process at its start, in bytes
 

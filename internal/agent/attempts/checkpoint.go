@@ -16,8 +16,9 @@ type CheckpointCall struct {
 	answer  func(*api.CheckpointReply)
 }
 
-// AskCheckpoint saves data and files, which can be nil, as the checkpoint of an input, or loads that checkpoint if data is
-// empty. It calls answer once, at once or in a later step, unless the caller withdraws the call before.
+// AskCheckpoint saves data and files, which can be nil, as the checkpoint of an input, or loads
+// that checkpoint if data is empty. It calls answer once, at once or in a later step, unless the
+// caller withdraws the call before.
 func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *api.Manifest, answer func(*api.CheckpointReply)) *CheckpointCall {
 	c := &CheckpointCall{attempt: a, answer: answer}
 	switch {

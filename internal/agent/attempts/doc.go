@@ -43,6 +43,6 @@
 //
 // A read is an attempt without a task. It must see nothing uncommitted, so it runs on a separate
 // copy of its namespace (readcopies.go). Reads have their own slots (reads.go), and take turns with
-// the calls of a large namespace (readturns.go). A read whose caller has left runs on until it is in
-// the way (readsabandoned.go).
+// the calls of a large namespace (readturns.go). A read whose caller has left runs on until it is
+// in the way (readsabandoned.go).
 package attempts

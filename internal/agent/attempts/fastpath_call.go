@@ -16,7 +16,8 @@ import (
 // maxNamedMethod is the greatest length of a method's name in an error, in characters.
 const maxNamedMethod = 200
 
-// patterns describes the calls of a member. It has only one call at a time, so all of them share these messages.
+// patterns describes the calls of a member. It has only one call at a time, so all of them share
+// these messages.
 type patterns struct {
 	part, message         *api.Assign
 	partWork, messageWork *api.Work

@@ -25,7 +25,8 @@ type sentCounts struct {
 
 func (c *sentCounts) reset() { *c = sentCounts{} }
 
-// refuseFlood counts the subtasks of a successful call, and makes its report a failure if they exceed a limit.
+// refuseFlood counts the subtasks of a successful call, and makes its report a failure if they
+// exceed a limit.
 //
 // That failure drops the round, so the later calls of the superstep fail too if they send anything.
 // The earlier messages go, because a report with so many would lose the store interval, and hide
@@ -44,7 +45,8 @@ func (s *fastPath) refuseFlood(r *Report) {
 	}
 }
 
-// add counts the subtasks of a call, and describes the limit that they exceed. Otherwise it returns "".
+// add counts the subtasks of a call, and describes the limit that they exceed. Otherwise it returns
+// "".
 func (c *sentCounts) add(subtasks []*api.Submit, members []*member) string {
 	c.all += len(subtasks)
 	if c.all <= superstep.MaxReceived {
@@ -81,7 +83,8 @@ func (c *sentCounts) count(subtasks []*api.Submit) (full string) {
 	return full
 }
 
-// failAtLimit replaces the success in the report of a call by a failure without retries. Only its output stays.
+// failAtLimit replaces the success in the report of a call by a failure without retries. Only its
+// output stays.
 func (r *Report) failAtLimit(message string) {
 	r.release()
 	message = text.Clip(text.Valid(message), maxLimitCause)

@@ -59,7 +59,8 @@ func (p *patterns) isDirectMessage(x *api.Submit) bool {
 	return x.Work != nil && !hasOptions(x) && isPlainMessage(x.Work) && p.runsLikePart(x)
 }
 
-// runsLikePart reports whether a message needs the code and the worker of the parts, and no ID of its own.
+// runsLikePart reports whether a message needs the code and the worker of the parts, and no ID of
+// its own.
 func (p *patterns) runsLikePart(x *api.Submit) bool {
 	for _, need := range x.Needs {
 		if !kinds.IsLevel(need) && !slices.Contains(p.part.Grants, need) {

@@ -36,7 +36,8 @@ func (t *Tracker) awaitCalls(a *Attempt) {
 	}
 }
 
-// showCall tells the leader that the reporting task of a member has started, because a call runs for it.
+// showCall tells the leader that the reporting task of a member has started, because a call runs
+// for it.
 func (t *Tracker) showCall(m *member) {
 	if a := m.reporter; a != nil && a.State == Waiting && !a.standsIn {
 		a.standsIn = true
@@ -44,7 +45,8 @@ func (t *Tracker) showCall(m *member) {
 	}
 }
 
-// stopCalls follows the cancellation of a waiting task. It reports whether the task stands for calls.
+// stopCalls follows the cancellation of a waiting task. It reports whether the task stands for
+// calls.
 func (t *Tracker) stopCalls(a *Attempt) bool {
 	if a.reports == 0 {
 		return false
@@ -141,8 +143,8 @@ func (t *Tracker) takeReport(a *Attempt) Report {
 	return r
 }
 
-// AttachFunc moves the arguments of the largest messages into chunks, until the subtasks have at most so
-// many bytes, or no arguments are left.
+// AttachFunc moves the arguments of the largest messages into chunks, until the subtasks have at
+// most so many bytes, or no arguments are left.
 type AttachFunc func(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
 
 // StartReport is Start for an attempt from Next that ReportsFastPath. Its messages are too large

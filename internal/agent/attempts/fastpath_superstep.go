@@ -140,7 +140,8 @@ func (s *fastPath) forgetSuperstep() {
 	}
 }
 
-// emptied returns a list without elements that has the same memory, and keeps no other memory alive.
+// emptied returns a list without elements that has the same memory, and keeps no other memory
+// alive.
 func emptied[T any](list []T) []T {
 	clear(list)
 	return list[:0]

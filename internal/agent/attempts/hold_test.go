@@ -21,7 +21,8 @@ func (m *messages) ReportSoon(*api.Complete) { m.waiting++ }
 
 func (m *messages) Report(*api.Complete) { m.sizes, m.waiting = append(m.sizes, m.waiting+1), 0 }
 
-// A report waits for others while more attempts are queued, unless it is a failure or comes from a handler.
+// A report waits for others while more attempts are queued, unless it is a failure or comes from a
+// handler.
 func TestReportsWaitWhileWorkIsAhead(t *testing.T) {
 	for _, c := range []struct {
 		attempts int
@@ -50,7 +51,8 @@ func TestReportsWaitWhileWorkIsAhead(t *testing.T) {
 	}
 }
 
-// A worker asks for more tasks of a step when half of its queue is done, as long as that brings some.
+// A worker asks for more tasks of a step when half of its queue is done, as long as that brings
+// some.
 func TestReportsOfAStepNeedFewMessages(t *testing.T) {
 	for _, c := range []struct {
 		more int // tasks that the first message brings

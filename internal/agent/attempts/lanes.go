@@ -148,8 +148,8 @@ func (l *lanes) choose(slots int, blocked []*lane) (best *lane) {
 	return best
 }
 
-// Next removes the next attempt from the queues for ordinary slots. It returns nil if no attempt can start.
-// The caller must then call Start or Requeue.
+// Next removes the next attempt from the queues for ordinary slots. It returns nil if no attempt
+// can start. The caller must then call Start or Requeue.
 func (t *Tracker) Next() *Attempt {
 	blocked := make([]*lane, 0, 2)
 	for {

@@ -13,20 +13,23 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// LargeItem is the item of a large variable as a list of chunks. Its content never changes, so its versions share the
-// chunks that a patch does not touch. An item from the farm has only its beginning until an attempt needs more.
+// LargeItem is the item of a large variable as a list of chunks. Its content never changes, so its
+// versions share the chunks that a patch does not touch. An item from the farm has only its
+// beginning until an attempt needs more.
 type LargeItem struct {
 	manifest  chunk.Manifest
 	beginning []byte
 	chunks    atomic.Pointer[[]chunk.Chunk] // nil before SetChunks, and after Tracker.shed
 	inherited []bool                        // for each chunk: whether the base of the patch had it; nil without a patch
 
-	// After SplitItem or SetChunks, chunks share buffers, in which a replaced chunk keeps using memory.
+	// After SplitItem or SetChunks, chunks share buffers, in which a replaced chunk keeps using
+	// memory.
 	separate bool // each chunk has its own memory
 	replaced int  // bytes of all replaced chunks
 }
 
-// beginningBytes is the size of the part of a variable's item that has its header and its types. It lies in the first chunk.
+// beginningBytes is the size of the part of a variable's item that has its header and its types. It
+// lies in the first chunk.
 const beginningBytes = chunk.MinFirstBytes
 
 // Cutting returns the cutting that the farm accepts from an attempt that has not ended.
@@ -83,7 +86,8 @@ func (x *LargeItem) Chunks() []chunk.Chunk {
 // SetChunks keeps the result of Download in the item.
 func (x *LargeItem) SetChunks(chunks []chunk.Chunk) { x.chunks.Store(&chunks) }
 
-// Download returns the chunks of the item from the farm. get is like ChunkStore.Get of package agent.
+// Download returns the chunks of the item from the farm. get is like ChunkStore.Get of package
+// agent.
 func (x *LargeItem) Download(get func([]chunk.Hash, func(chunk.Hash, []byte)) error) ([]chunk.Chunk, error) {
 	found := make(map[chunk.Hash][]byte, len(x.manifest.Chunks))
 	for _, h := range x.manifest.Chunks {
@@ -128,8 +132,8 @@ func (d *ItemDelta) SplitLarge() {
 	d.Bases = nil // a report must not keep them in memory
 }
 
-// SetChanges puts the changes of a namespace into a report, with the chunks of their large items. It modifies the
-// maps of the delta. smallBytes is as in CachedNamespace.
+// SetChanges puts the changes of a namespace into a report, with the chunks of their large items.
+// It modifies the maps of the delta. smallBytes is as in CachedNamespace.
 func (r *Report) SetChanges(d ItemDelta, smallBytes int64) {
 	d.SplitLarge()
 	others := len(r.Chunks)
@@ -163,8 +167,8 @@ func (r *Report) addChunksOf(x *LargeItem) {
 	}
 }
 
-// ChunkItems replaces the values that are too large for a report with manifests, and returns their chunks.
-// smallBytes is as in CachedNamespace.
+// ChunkItems replaces the values that are too large for a report with manifests, and returns their
+// chunks. smallBytes is as in CachedNamespace.
 func ChunkItems(items []*api.Item, smallBytes int64) (chunks []chunk.Chunk) {
 	sizes := make([]int, len(items))
 	for i, it := range items {

@@ -8,11 +8,13 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
-// A process reports the memory that has changed, but not where its bytes come from. For example, slices.Insert overwrites all later
-// elements of a list, with the bytes that the list had one element earlier. This file finds such moves, so that the step stores only
-// the chunks at the two ends of the moved bytes.
+// A process reports the memory that has changed, but not where its bytes come from. For example,
+// slices.Insert overwrites all later elements of a list, with the bytes that the list had one
+// element earlier. This file finds such moves, so that the step stores only the chunks at the two
+// ends of the moved bytes.
 
-// withoutMoves returns a patch with the same effect, in which long series of edits no longer contain bytes that have only moved.
+// withoutMoves returns a patch with the same effect, in which long series of edits no longer
+// contain bytes that have only moved.
 func (x *LargeItem) withoutMoves(edits changes.Patch) (out changes.Patch) {
 	for len(edits) > 0 {
 		n, sampled := 1, 1 // the edits of a series, and those at its beginning
@@ -34,7 +36,8 @@ func (x *LargeItem) withoutMoves(edits changes.Patch) (out changes.Patch) {
 	return out
 }
 
-// narrowSeries is narrow for adjacent edits. It returns them unchanged unless it saves half of their bytes.
+// narrowSeries is narrow for adjacent edits. It returns them unchanged unless it saves half of
+// their bytes.
 func (x *LargeItem) narrowSeries(edits changes.Patch) (_ changes.Patch, isShorter bool) {
 	from, to := edits[0].From, edits[len(edits)-1].To
 	size := to - from + max(edits.Growth(), 0)
@@ -95,7 +98,8 @@ func (x *LargeItem) narrow(e changes.Edit) (edits changes.Patch) {
 const (
 	// comparedBytes is the size of the blocks that narrow looks for.
 	comparedBytes = 16 << 10
-	// searchedBytes is the greatest distance from its expected place at which a search finds a block.
+	// searchedBytes is the greatest distance from its expected place at which a search finds a
+	// block.
 	searchedBytes = 256 << 10
 	// maxVainSearches limits the time that an edit with new bytes costs.
 	maxVainSearches = 8
@@ -111,9 +115,9 @@ type blockFinder struct {
 	vainSearches       int
 }
 
-// find returns the new offset of a block, which is at least earliest. It expects that the block has moved like the one
-// before it, or like the end. It searches only for the 2nd, 8th, 32nd and so on of the blocks that are missing in a row. The first
-// one usually contains the change.
+// find returns the new offset of a block, which is at least earliest. It expects that the block has
+// moved like the one before it, or like the end. It searches only for the 2nd, 8th, 32nd and so on
+// of the blocks that are missing in a row. The first one usually contains the change.
 func (f *blockFinder) find(block []byte, oldOffset, earliest int) (at int, found bool) {
 	for _, shift := range [...]int{f.shift, f.growth} {
 		at = oldOffset + shift

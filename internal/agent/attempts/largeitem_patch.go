@@ -10,13 +10,15 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// A new variable gets long chunks, because each chunk costs a file. A small change divides the chunk that it touches into
-// short pieces, so that the next change there stores only one of them. For example, the first change of one element in a
-// list of 100 MB stores 1.3 MB in six pieces, and the next change of that element stores one piece of 220 KB.
+// A new variable gets long chunks, because each chunk costs a file. A small change divides the
+// chunk that it touches into short pieces, so that the next change there stores only one of them.
+// For example, the first change of one element in a list of 100 MB stores 1.3 MB in six pieces, and
+// the next change of that element stores one piece of 220 KB.
 const (
 	// pieceBytes is the size of the longest piece. Half of it is still enough for a file.
 	pieceBytes = 2 * chunk.MinBytes
-	// wasteShare divides the size of an item to give the most memory that its replaced chunks can keep.
+	// wasteShare divides the size of an item to give the most memory that its replaced chunks can
+	// keep.
 	wasteShare = 4
 )
 
@@ -37,7 +39,8 @@ func (x *LargeItem) PatchBytes(edits changes.Patch) (size int64) {
 	return size
 }
 
-// Patch returns the patched item. It returns nil if the patch does not fit, or if x is nil or needs a Download.
+// Patch returns the patched item. It returns nil if the patch does not fit, or if x is nil or needs
+// a Download.
 func (x *LargeItem) Patch(edits changes.Patch, cutting chunk.Cutting) *LargeItem {
 	if x == nil || x.Chunks() == nil || !edits.Fits(x.Size()) {
 		return nil
@@ -96,7 +99,8 @@ func (c *cutter) write(b []byte) {
 	c.size += len(b)
 }
 
-// reuse adds an old chunk without reading it, unless it must prolong a run that is too short for a chunk.
+// reuse adds an old chunk without reading it, unless it must prolong a run that is too short for a
+// chunk.
 func (c *cutter) reuse(old chunk.Chunk) {
 	isTooShort := c.size > 0 && c.size < chunk.MinBytes
 	if len(c.chunks) == 0 { // also after an edit that has removed the first chunk, because the second can be a long one
@@ -157,9 +161,9 @@ func (c *cutter) finish() {
 	}
 }
 
-// Replace returns the item that follows x, which can be nil. A process sends a whole item if it cannot tell what has
-// changed. If the item nevertheless resembles x, it keeps the chunks of x like a patched one. Otherwise it shares the memory
-// of the given bytes.
+// Replace returns the item that follows x, which can be nil. A process sends a whole item if it
+// cannot tell what has changed. If the item nevertheless resembles x, it keeps the chunks of x like
+// a patched one. Otherwise it shares the memory of the given bytes.
 func (x *LargeItem) Replace(item []byte, cutting chunk.Cutting) *LargeItem {
 	if x == nil || x.Chunks() == nil {
 		return SplitItem(item, cutting)

@@ -134,7 +134,8 @@ func TestAChangeStoresLittleAfterTheFirstTouch(t *testing.T) {
 	}
 }
 
-// A list keeps its capacity when elements move, so the process reports that all bytes between two places are new.
+// A list keeps its capacity when elements move, so the process reports that all bytes between two
+// places are new.
 func TestMovedBytesKeepTheirChunks(t *testing.T) {
 	const from, middle, to = 2 << 20, 6 << 20, 10 << 20
 	for name, move := range map[string]func(b []byte){

@@ -12,8 +12,8 @@ import (
 	"farm/internal/work/warning"
 )
 
-// A process loads a large variable only when code needs it, which can be many tasks after the event that has made the load
-// necessary. So the namespace remembers that event for each variable.
+// A process loads a large variable only when code needs it, which can be many tasks after the event
+// that has made the load necessary. So the namespace remembers that event for each variable.
 
 // variableLoad is what a worker knows about the loads of a large variable.
 type variableLoad struct {
@@ -21,8 +21,8 @@ type variableLoad struct {
 	took  time.Duration // for the last load
 }
 
-// Unload records why no process has the items with these keys, or all large variables if there are no keys. An earlier cause
-// stays until its variable is loaded.
+// Unload records why no process has the items with these keys, or all large variables if there are
+// no keys. An earlier cause stays until its variable is loaded.
 func (ns *CachedNamespace) Unload(cause changes.Cause, keys ...string) {
 	if len(keys) == 0 {
 		keys = slices.Collect(maps.Keys(ns.Large))
@@ -43,8 +43,9 @@ func (ns *CachedNamespace) Loaded(key string, took time.Duration) changes.Cause 
 	return cause
 }
 
-// moveTime estimates the time that another worker needs to load the namespace. Its size tells only the time of the transfer
-// and of plain lists: maps and small objects take up to a hundred times as long. So the measured loads count too.
+// moveTime estimates the time that another worker needs to load the namespace. Its size tells only
+// the time of the transfer and of plain lists: maps and small objects take up to a hundred times as
+// long. So the measured loads count too.
 func (ns *CachedNamespace) moveTime() time.Duration {
 	total := time.Duration(resources.MoveCost(ns.ItemBytes))
 	for key := range ns.Large {
@@ -60,7 +61,8 @@ func (ns *CachedNamespace) putLoad(key string, load variableLoad) {
 	ns.loads[key] = load
 }
 
-// recordArrival records the cause for the large items that the leader has sent with an assignment of the given epoch.
+// recordArrival records the cause for the large items that the leader has sent with an assignment
+// of the given epoch.
 func (ns *CachedNamespace) recordArrival(l *api.Load, epoch uint64) {
 	cause := warning.SlowChanged
 	switch {

@@ -27,9 +27,11 @@ type CachedNamespace struct {
 	Content          uint64  // identifies the current content among all contents of all namespaces
 	LastUpdate       *Update // leads from the previous content to this one; nil if unknown
 	LastUse          uint64  // for an executor that numbers its attempts; 0 before the first one
-	// OnRemove is for an executor that keeps something for the namespace. The tracker calls it after the removal. It can be nil.
+	// OnRemove is for an executor that keeps something for the namespace. The tracker calls it
+	// after the removal. It can be nil.
 	OnRemove func(*CachedNamespace)
-	// ReadsApart is set by the executor if the reads of a small object must not use the fields of its calls.
+	// ReadsApart is set by the executor if the reads of a small object must not use the fields of
+	// its calls.
 	ReadsApart bool
 
 	missing        map[string]*chunk.Manifest // values in chunks that are still being fetched, or their beginnings; attempts wait for them
@@ -259,7 +261,8 @@ func (t *Tracker) undoReported(a *Attempt) {
 	if i < 0 {
 		return // already undone together with an earlier attempt
 	}
-	// A new stream also voids a report that is committed. The leader then still expects the running attempt.
+	// A new stream also voids a report that is committed. The leader then still expects the running
+	// attempt.
 	if next := ns.running; next != nil && next.State == Running {
 		t.discard(next)
 		t.Return(next)
@@ -356,8 +359,8 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 // CountNamespaces returns the number of namespaces in memory.
 func (t *Tracker) CountNamespaces() int { return len(t.namespaces) }
 
-// BusyBytes returns the size of the loaded variables in all namespaces but one, as far as running or unsettled
-// attempts keep them in memory. Attempts that lack memory do not count.
+// BusyBytes returns the size of the loaded variables in all namespaces but one, as far as running
+// or unsettled attempts keep them in memory. Attempts that lack memory do not count.
 func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
 	proceeds := func(a *Attempt) bool { return a != nil && !a.LacksMemory }
 	for _, ns := range t.namespaces {
@@ -438,7 +441,8 @@ func (t *Tracker) NextMissing(ns *CachedNamespace, now time.Time) (key string, m
 	return "", nil
 }
 
-// WaitingFor returns the attempt whose turn it is, if the namespace still lacks a value from NextMissing. Otherwise it returns nil.
+// WaitingFor returns the attempt whose turn it is, if the namespace still lacks a value from
+// NextMissing. Otherwise it returns nil.
 func (ns *CachedNamespace) WaitingFor(key string, m *chunk.Manifest) *Attempt {
 	if ns.missing[key] != m || len(ns.queue) == 0 || ns.running != nil || ns.blockedBy != nil {
 		return nil

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Pool has the calls of a deployment with slots of its own. They have their own queue, so that they neither wait for other
-// attempts nor delay them.
+// Pool has the calls of a deployment with slots of its own. They have their own queue, so that they
+// neither wait for other attempts nor delay them.
 type Pool struct {
 	name    string
 	slots   int // according to the last call that has joined or left the queue

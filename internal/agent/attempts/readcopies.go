@@ -146,8 +146,8 @@ func (t *Tracker) DropCopy(ns *CachedNamespace, cause string) {
 	}
 }
 
-// EvictCopies removes the copies that are old, or that exceed a number of bytes. The newest copy can
-// have any size. The leader learns of the removal with its next read.
+// EvictCopies removes the copies that are old, or that exceed a number of bytes. The newest copy
+// can have any size. The leader learns of the removal with its next read.
 func (t *Tracker) EvictCopies(limit int64, now time.Time) {
 	r := &t.reads
 	for e := r.recent.Back(); e != nil; {

@@ -63,7 +63,8 @@ func (t *Tracker) returnRead(a *Attempt, cause string) {
 	t.out.Report(&api.Complete{Read: a.Assign.Read, Ending: api.Ending_DISTURBED, Cause: cause})
 }
 
-// startRead starts the first read of a copy if it can, and returns it or nil. lender is as in Attempt.
+// startRead starts the first read of a copy if it can, and returns it or nil. lender is as in
+// Attempt.
 func (t *Tracker) startRead(c *readCopy, lender *CachedNamespace, start func(*Attempt) Execution) *Attempt {
 	if len(c.waiting) == 0 || len(c.missing) > 0 {
 		return nil
@@ -137,7 +138,8 @@ func (t *Tracker) endRead(a *Attempt) {
 	delete(t.reads.byNumber, a.Assign.Read)
 }
 
-// EndReads discards all reads after the end of their stream. The next leader can use their numbers again.
+// EndReads discards all reads after the end of their stream. The next leader can use their numbers
+// again.
 func (t *Tracker) EndReads() {
 	for _, a := range t.reads.byNumber { // the order does not matter
 		t.endRead(a)

@@ -229,7 +229,8 @@ func chunkedVersion(padding int) *api.Load {
 	return load
 }
 
-// Each new version would replace the variable that the copy fetches, so its reads must stop the calls.
+// Each new version would replace the variable that the copy fetches, so its reads must stop the
+// calls.
 func TestLargeCopyTakesItsTurnWhileItLacksAVariable(t *testing.T) {
 	r := readerWithCalls(t, 0)
 	call := r.runCall("2")

@@ -10,23 +10,24 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// A running read is abandoned when the leader ends it, because its caller has left or its timeout is
-// over. It may be filling a cache, without which the next caller would leave too. So it runs on until
-// other work needs something that it holds, and at most for the timeout of its assignment.
+// A running read is abandoned when the leader ends it, because its caller has left or its timeout
+// is over. It may be filling a cache, without which the next caller would leave too. So it runs on
+// until other work needs something that it holds, and at most for the timeout of its assignment.
 //
 // Nobody can tell such a read from one that never returns. Two rules let the first kind finish in
 // spite of callers that keep coming back, and keep the second kind from starving them:
 //
-//   - One abandoned read of each object can move to a spare slot, where it delays no other read. The
-//     other abandoned reads end when a read lacks a slot.
+//   - One abandoned read of each object can move to a spare slot, where it delays no other read.
+//     The other abandoned reads end when a read lacks a slot.
 //   - When a read is ended for another one, the next abandoned read of its method and object gets a
-//     leeway of twice its time. During the leeway it keeps its spare slot. If the reads of its object
-//     run one at a time, because the object is large or a counted resource is used up, the reads of
-//     methods with a leeway also wait for it. Calls, other methods and other objects never do.
+//     leeway of twice its time. During the leeway it keeps its spare slot. If the reads of its
+//     object run one at a time, because the object is large or a counted resource is used up, the
+//     reads of methods with a leeway also wait for it. Calls, other methods and other objects never
+//     do.
 //
-// For example, the index of a large object takes five seconds, and callers wait for three. The second
-// caller ends the first read. The third one waits for the second read, which has six seconds, and
-// then gets its answer.
+// For example, the index of a large object takes five seconds, and callers wait for three. The
+// second caller ends the first read. The third one waits for the second read, which has six
+// seconds, and then gets its answer.
 
 // leastLeeway keeps the first leeways from being useless.
 const leastLeeway = time.Second
@@ -78,8 +79,8 @@ func (t *Tracker) fillSpareSlots() {
 	}
 }
 
-// takeOverSpareSlot gives a read the spare slot of one whose leeway is over, and reports whether there
-// was one. Otherwise a few reads that never return would leave no slot for filling a cache.
+// takeOverSpareSlot gives a read the spare slot of one whose leeway is over, and reports whether
+// there was one. Otherwise a few reads that never return would leave no slot for filling a cache.
 func (t *Tracker) takeOverSpareSlot(a *Attempt) bool {
 	for _, old := range t.reads.abandoned {
 		isOtherMethod := old.readOf == a.readOf && old.Work.GetCall() != a.Work.GetCall()
@@ -161,8 +162,8 @@ func (a *Attempt) discardRead() {
 	}
 }
 
-// endOutdatedReads ends the abandoned reads that run other code than a new read of their deployment.
-// No later read could use their caches.
+// endOutdatedReads ends the abandoned reads that run other code than a new read of their
+// deployment. No later read could use their caches.
 func (r *reads) endOutdatedReads(newest *Attempt) {
 	for _, a := range r.abandoned {
 		isOfDeployment := a.Assign.Deployment == newest.Assign.Deployment

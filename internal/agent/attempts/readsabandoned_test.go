@@ -14,7 +14,8 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// callers drives the reads of one deployment on a worker with four slots for reads, and two spare ones.
+// callers drives the reads of one deployment on a worker with four slots for reads, and two spare
+// ones.
 type callers struct {
 	*reader
 	padding int

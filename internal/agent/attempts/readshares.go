@@ -19,9 +19,9 @@ const (
 	overflowFactor = 4
 )
 
-// SlowRead is the time after which a running read lets a further one start. Until then, only as many
-// reads run as the worker has ordinary slots. More quick reads would only compete for the processors,
-// and their objects would keep moving between the processes.
+// SlowRead is the time after which a running read lets a further one start. Until then, only as
+// many reads run as the worker has ordinary slots. More quick reads would only compete for the
+// processors, and their objects would keep moving between the processes.
 const SlowRead = 10 * time.Millisecond
 
 // readLine has the reads of one deployment.
@@ -81,8 +81,8 @@ func (t *Tracker) isBusyWithQuickReads() bool {
 // HasReads reports whether StartReads can have anything to do.
 func (t *Tracker) HasReads() bool { return len(t.reads.lines)+len(t.reads.turns) > 0 }
 
-// StartReads starts the reads that can run. start returns the execution that it has started, or
-// nil if the read must wait. StartReads reports whether the caller must call it again after SlowRead.
+// StartReads starts the reads that can run. start returns the execution that it has started, or nil
+// if the read must wait. StartReads reports whether the caller must call it again after SlowRead.
 func (t *Tracker) StartReads(now time.Time, start func(*Attempt) Execution) (again bool) {
 	t.now = now
 	t.fillSpareSlots()
@@ -110,7 +110,8 @@ func (t *Tracker) startWaitingReads(start func(*Attempt) Execution) (again bool)
 	return r.losesPatience
 }
 
-// startInLine starts a read of the first copy in a line that can run one, and reports whether there was one.
+// startInLine starts a read of the first copy in a line that can run one, and reports whether there
+// was one.
 func (t *Tracker) startInLine(l *readLine, start func(*Attempt) Execution) bool {
 	for range len(l.copies) {
 		c := l.copies[0]

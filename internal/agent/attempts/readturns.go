@@ -8,20 +8,20 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// Reads on fields of their own would decode each new version of an object, and double its memory. So
-// unless the object is tiny, its reads use the decoded fields of the calls, one at a time. While they
-// have the turn, no call starts. They begin when the leader has answered all reports, because the
-// process then has the committed fields.
+// Reads on fields of their own would decode each new version of an object, and double its memory.
+// So unless the object is tiny, its reads use the decoded fields of the calls, one at a time. While
+// they have the turn, no call starts. They begin when the leader has answered all reports, because
+// the process then has the committed fields.
 //
 // Neither side can starve the other. A turn covers only the reads that wait at its beginning, and
 // starts none after turnTime. The next turn waits until the first waiting call has started. For
 // example, with a steady stream of both, an object runs one call, some reads, one call, and so on.
 //
-// The reads and calls of a small object wait for each other only about as long as its decoding would
-// take. That is its patience, such as 50 ms for 500 kB. If a call or a read takes longer, the reads
-// run apart for a while: on fields of their own, beside the calls and beside each other. They also
-// do so if they crowd on a version that has lasted long, because one decoding then serves many.
-// The reads of a small object with a cache always run apart, see CachedNamespace.ReadsApart.
+// The reads and calls of a small object wait for each other only about as long as its decoding
+// would take. That is its patience, such as 50 ms for 500 kB. If a call or a read takes longer, the
+// reads run apart for a while: on fields of their own, beside the calls and beside each other. They
+// also do so if they crowd on a version that has lasted long, because one decoding then serves
+// many. The reads of a small object with a cache always run apart, see CachedNamespace.ReadsApart.
 //
 // Turns only save memory and time. A read on any other process would give the same answer.
 

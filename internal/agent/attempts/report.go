@@ -117,11 +117,13 @@ func (t *Tracker) sendUnsettled(ns *CachedNamespace) {
 // send sends a report, unless this stream already has it. If its chunks are not uploaded, it
 // requests the upload and returns false.
 //
-// A report that travels alone gets a log entry of its own, which costs more than many short cells. So reports
-// wait for each other while more attempts are ahead. These keep the worker busy until the leader answers.
+// A report that travels alone gets a log entry of its own, which costs more than many short cells.
+// So reports wait for each other while more attempts are ahead. These keep the worker busy until
+// the leader answers.
 //
-// A step ends only with its last task, so its early reports merely ask for more work. If the last ones have
-// brought none, the others wait for the end of the queue. 100 cells then need two messages instead of seven.
+// A step ends only with its last task, so its early reports merely ask for more work. If the last
+// ones have brought none, the others wait for the end of the queue. 100 cells then need two
+// messages instead of seven.
 func (t *Tracker) send(a *Attempt) bool {
 	r := &a.report
 	backlog := minBacklog + t.held

@@ -6,13 +6,13 @@ import (
 	"farm/internal/api"
 )
 
-// The transactions of a series use the same namespaces. The leader sends these only with the first one, and each
-// later one names its predecessor. It waits until that has ended here, and starts with the namespaces as the report
-// of the predecessor leaves them. Nothing needs to be undone: the leader voids the later transactions if it does not
-// accept a report as it is.
+// The transactions of a series use the same namespaces. The leader sends these only with the first
+// one, and each later one names its predecessor. It waits until that has ended here, and starts
+// with the namespaces as the report of the predecessor leaves them. Nothing needs to be undone: the
+// leader voids the later transactions if it does not accept a report as it is.
 
-// maxSeriesBytes limits the small items that a transaction passes on. Beyond it the next transaction goes back to
-// the leader, which has its own limit for them.
+// maxSeriesBytes limits the small items that a transaction passes on. Beyond it the next
+// transaction goes back to the leader, which has its own limit for them.
 const maxSeriesBytes = 16 << 20
 
 // itemBytes is the size of an item in a message without its key and value.
@@ -26,7 +26,8 @@ func (a *Attempt) receiveShared(shared *api.Shared) {
 	}
 }
 
-// follow lets a transaction wait for its predecessor. It returns the transaction if that is impossible.
+// follow lets a transaction wait for its predecessor. It returns the transaction if that is
+// impossible.
 func (t *Tracker) follow(a, before *Attempt) {
 	if before == nil || before.pinned || a.pinned {
 		t.Return(a)

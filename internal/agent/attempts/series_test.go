@@ -20,7 +20,8 @@ type series struct {
 	out *outbox
 }
 
-// newSeries assigns transactions over the namespaces a and b, each of which follows the one before it.
+// newSeries assigns transactions over the namespaces a and b, each of which follows the one before
+// it.
 func newSeries(t *testing.T, tasks ...string) series {
 	s := series{t: t, out: &outbox{}}
 	s.Tracker = New(s.out, 4)

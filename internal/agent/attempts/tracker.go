@@ -108,7 +108,8 @@ func (t *Tracker) Resume() {
 	}
 }
 
-// Attempts returns all attempts that the leader knows. Reported ones are in the order of their reports.
+// Attempts returns all attempts that the leader knows. Reported ones are in the order of their
+// reports.
 func (t *Tracker) Attempts() []*Attempt {
 	return slices.SortedFunc(maps.Values(t.attempts), comparePositions)
 }
@@ -142,8 +143,9 @@ func (t *Tracker) Len() int { return len(t.attempts) + t.fastPaths.calls }
 
 // ---- instructions of the leader ----
 
-// Handle carries out an instruction. It returns false if the program of a job is missing, or if a batch
-// is invalid. Then the worker needs a new stream, on which the leader sends the program again.
+// Handle carries out an instruction. It returns false if the program of a job is missing, or if a
+// batch is invalid. Then the worker needs a new stream, on which the leader sends the program
+// again.
 func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 	t.now = now
 	switch do := i.Do.(type) {

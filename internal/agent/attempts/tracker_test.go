@@ -81,9 +81,9 @@ func TestHashIgnoresEngine(t *testing.T) {
 	}
 }
 
-// A new leader voids a report that its predecessor has committed, which undoes the next attempt of the
-// namespace too. If the leader lacks the report of that attempt, it must get the attempt back, or
-// the namespace would wait for ever.
+// A new leader voids a report that its predecessor has committed, which undoes the next attempt of
+// the namespace too. If the leader lacks the report of that attempt, it must get the attempt back,
+// or the namespace would wait for ever.
 func TestUndoneAttemptIsReturned(t *testing.T) {
 	ref := func(task string) *api.AttemptRef { return &api.AttemptRef{Task: task, Attempt: 1} }
 	for name, c := range map[string]struct {
@@ -173,7 +173,8 @@ func TestLoadHasTheCauseOfItsVariable(t *testing.T) {
 	expect("v/x", warning.SlowMoved)
 }
 
-// TestLargeNamespaceWaitsLonger checks that an attempt waits for the time of a move, unless the worker drains.
+// TestLargeNamespaceWaitsLonger checks that an attempt waits for the time of a move, unless the
+// worker drains.
 func TestLargeNamespaceWaitsLonger(t *testing.T) {
 	out, now := &outbox{}, time.Unix(1, 0)
 	tr := New(out, 1)

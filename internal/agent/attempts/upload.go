@@ -7,7 +7,8 @@ import (
 	"farm/internal/chunk"
 )
 
-// SmallUploadBytes is the greatest size of a Small upload, and of all that TakeUploads returns together.
+// SmallUploadBytes is the greatest size of a Small upload, and of all that TakeUploads returns
+// together.
 const SmallUploadBytes = 16 << 20
 
 // Lane is a line of uploads. Small uploads have their own, so that they never wait for a large one.
@@ -44,7 +45,8 @@ func (u Upload) size() (n int64) {
 	return n
 }
 
-// Upload returns what the report of an attempt refers to. It is empty if the report is no longer needed.
+// Upload returns what the report of an attempt refers to. It is empty if the report is no longer
+// needed.
 func (a *Attempt) Upload() Upload { return Upload{a.report.Chunks, a.report.Files} }
 
 func (r *Report) hasUpload() bool { return r.Chunks != nil || r.Files != nil }
@@ -62,8 +64,8 @@ func (t *Tracker) queueUpload(a *Attempt) {
 // HasUploads reports whether TakeUploads would return an attempt.
 func (t *Tracker) HasUploads(l Lane) bool { return len(t.uploads[l]) > 0 }
 
-// TakeUploads returns the next attempts whose uploads the worker must make together. The worker then calls
-// Uploaded for each.
+// TakeUploads returns the next attempts whose uploads the worker must make together. The worker
+// then calls Uploaded for each.
 func (t *Tracker) TakeUploads(l Lane) (taken []*Attempt) {
 	for size := int64(0); t.HasUploads(l); {
 		a := t.uploads[l][0]
@@ -77,8 +79,8 @@ func (t *Tracker) TakeUploads(l Lane) (taken []*Attempt) {
 	return taken
 }
 
-// Uploaded records that the cluster has the chunks of an attempt, and sends the report. files is the manifest of
-// Upload.Files.
+// Uploaded records that the cluster has the chunks of an attempt, and sends the report. files is
+// the manifest of Upload.Files.
 func (t *Tracker) Uploaded(a *Attempt, files *api.Manifest) {
 	a.uploadQueued, a.uploaded = false, true
 	if a.State != Reported {
@@ -90,8 +92,9 @@ func (t *Tracker) Uploaded(a *Attempt, files *api.Manifest) {
 	t.sendReport(a)
 }
 
-// CanCarry reports whether the report can contain its bundle, given the limit of the leader. A report that
-// has been sent cannot: the leader has missed its files, and only an upload waits until the farm has room.
+// CanCarry reports whether the report can contain its bundle, given the limit of the leader. A
+// report that has been sent cannot: the leader has missed its files, and only an upload waits until
+// the farm has room.
 func (a *Attempt) CanCarry(limit int64) bool {
 	return a.report.Files != nil && a.report.Files.Size() <= limit && a.report.Complete.Files == nil
 }
@@ -113,8 +116,8 @@ func (t *Tracker) CountUploads() (n int) {
 	return n
 }
 
-// UploadFailed returns an attempt whose task is being cancelled. Its upload could otherwise keep the task running for as
-// long as the farm has no room.
+// UploadFailed returns an attempt whose task is being cancelled. Its upload could otherwise keep
+// the task running for as long as the farm has no room.
 func (t *Tracker) UploadFailed(a *Attempt) {
 	if a.stopped && a.State == Reported && !a.sent {
 		t.void(a)

@@ -1,11 +1,13 @@
 package attempts
 
-// This file has what the worker's account (package agent) needs to know about the cache, and to free it.
+// This file has what the worker's account (package agent) needs to know about the cache, and to
+// free it.
 
 // LoadedBytes returns the memory of the namespace in the worker's own process.
 func (ns *CachedNamespace) LoadedBytes() int64 { return ns.loadedBytes }
 
-// ChangedBytes returns the most bytes that one task or store of a loop has changed in the namespace.
+// ChangedBytes returns the most bytes that one task or store of a loop has changed in the
+// namespace.
 func (ns *CachedNamespace) ChangedBytes() int64 { return ns.changedBytes }
 
 // absentBytes returns the bytes that the large items lack.
@@ -55,8 +57,8 @@ func (t *Tracker) ShedRunning(a *Attempt) {
 	}
 }
 
-// Shrink tries to free so many bytes, beginning with the namespace that was unused for the longest time. A
-// namespace with large variables only loses their chunks, so its process stays valid.
+// Shrink tries to free so many bytes, beginning with the namespace that was unused for the longest
+// time. A namespace with large variables only loses their chunks, so its process stays valid.
 func (t *Tracker) Shrink(bytes int64) {
 	limit := t.LoadedBytes - bytes
 	for e := t.recent.Back(); e != nil && t.LoadedBytes > limit; {

@@ -10,7 +10,8 @@ package attempts
 // stateful processes collect once they have 50 MiB more than they have measured. Garbage then goes
 // back to the system. Real growth shows in Report.Held, and nameShortage makes the loop store.
 
-// runtimeBytes is about the part of Report.Held that the Go runtime and the engine use for themselves.
+// runtimeBytes is about the part of Report.Held that the Go runtime and the engine use for
+// themselves.
 const runtimeBytes = 2 << 20
 
 // statefulProcessMemory is the memory of the last process of a namespace, in bytes.

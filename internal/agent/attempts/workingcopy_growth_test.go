@@ -43,7 +43,8 @@ func TestStatefulProcessesCollectOnlyIfUnmeasuredMemoryMayNotFit(t *testing.T) {
 	want("b1", false)
 }
 
-// Both loops have 40 % of the offer, but only the one that changes its variables needs much memory to store them.
+// Both loops have 40 % of the offer, but only the one that changes its variables needs much memory
+// to store them.
 func TestWorkingCopiesLeaveRoomForTheirStore(t *testing.T) {
 	for changed, shortage := range map[int]string{mib: "", 39 * mib: "to keep and store 40 MiB of variables, but its --memory is 100 MiB"} {
 		m := newMemoryTest(t)

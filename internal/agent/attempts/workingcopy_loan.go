@@ -11,9 +11,10 @@ package attempts
 // loanStep is the unit of a loan in bytes. Each change stops the process for a moment.
 const loanStep = 16 << 20
 
-// AllowLoan lets the worker's own process borrow from the memory that the worker offers to tasks. Call
-// it only if the process has a memory limit of its own, apart from that offer. most is the greatest
-// number of pinned bytes that the system permits. setting names the source of that limit for messages.
+// AllowLoan lets the worker's own process borrow from the memory that the worker offers to tasks.
+// Call it only if the process has a memory limit of its own, apart from that offer. most is the
+// greatest number of pinned bytes that the system permits. setting names the source of that limit
+// for messages.
 func (l *WorkingCopyLimits) AllowLoan(most int64, setting string) {
 	l.isApart = true
 	if offered := l.Offered * workingCopyPercent / 100; offered <= most {
@@ -32,7 +33,8 @@ func (l *WorkingCopyLimits) pinnedLimit() (bytes int64, setting string) {
 	return l.Own, l.OwnSetting
 }
 
-// Loan returns the bytes by which the worker's own process may exceed its limit. A third is for garbage.
+// Loan returns the bytes by which the worker's own process may exceed its limit. A third is for
+// garbage.
 func (t *Tracker) Loan() int64 { return t.workingCopies.borrowed + t.workingCopies.borrowed/2 }
 
 // updateLoan borrows memory for the pinned bytes, and one step more for the other namespaces. It

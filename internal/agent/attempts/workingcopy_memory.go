@@ -31,9 +31,9 @@ const (
 	// LargeWorkingCopyBytes is the size from which a namespace takes more memory than its process
 	// does. Executors have further places for the processes of such working copies.
 	LargeWorkingCopyBytes = 4 << 20
-	// ReserveBytes is the most memory that a worker takes for its namespaces beyond its --memory. The account
-	// uses half of it. The rest is for the worker's own process, its unused children, and the growth of a
-	// process between two measurements.
+	// ReserveBytes is the most memory that a worker takes for its namespaces beyond its --memory.
+	// The account uses half of it. The rest is for the worker's own process, its unused children,
+	// and the growth of a process between two measurements.
 	ReserveBytes = 128 << 20
 	// statefulProcessBytes is the garbage that the process of a small namespace has before Go
 	// collects it.

@@ -12,7 +12,8 @@ import (
 )
 
 // The model has one namespace with one item, the log. Each attempt appends a word that no other
-// attempt has, and reports the log that it has seen. So the leader notices any run on a wrong state.
+// attempt has, and reports the log that it has seen. So the leader notices any run on a wrong
+// state.
 
 const logKey = "v/log"
 

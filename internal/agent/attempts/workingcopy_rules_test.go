@@ -77,7 +77,8 @@ func (s *storeIntervalTest) wantLoss(t *testing.T, cause string) {
 	}
 }
 
-// wantReturn checks that the task "ordinary" goes back, and that the leader must send all items again.
+// wantReturn checks that the task "ordinary" goes back, and that the leader must send all items
+// again.
 func (s *storeIntervalTest) wantReturn(t *testing.T) {
 	t.Helper()
 	if a := s.Next(); a != nil {
@@ -136,7 +137,8 @@ func TestTaskThatDoesNotSucceedSpoilsTheWorkingCopy(t *testing.T) {
 	}
 }
 
-// A new leader voids a report that its predecessor has accepted, and sends the committed items again.
+// A new leader voids a report that its predecessor has accepted, and sends the committed items
+// again.
 func TestWorkingCopySurvivesANewLeader(t *testing.T) {
 	s := newWorkingCopy()
 	a := s.start()

@@ -2,9 +2,10 @@ package attempts
 
 import "slices"
 
-// Each store passes through the worker's own process, and so does each task of an ordinary round. Large
-// ones take turns, because a worker that lacks memory after the code has run must give up the result.
-// A namespace that must wait leaves the slot queue, and returns to it when one of the others has ended.
+// Each store passes through the worker's own process, and so does each task of an ordinary round.
+// Large ones take turns, because a worker that lacks memory after the code has run must give up the
+// result. A namespace that must wait leaves the slot queue, and returns to it when one of the
+// others has ended.
 
 // mayEncode reports whether a stateful process can begin to encode its working copy for a store.
 // All running stores must fit into the cache together.
@@ -35,8 +36,8 @@ func (t *Tracker) mayRunOrdinary(a *Attempt) bool {
 	return t.beginStore(a, bytes, mustWait)
 }
 
-// beginStore makes room for an attempt that stores so many bytes, or lets it wait. It reports whether
-// the attempt can start.
+// beginStore makes room for an attempt that stores so many bytes, or lets it wait. It reports
+// whether the attempt can start.
 func (t *Tracker) beginStore(a *Attempt, bytes int64, mustWait bool) bool {
 	d := &t.workingCopies
 	switch {
@@ -53,7 +54,8 @@ func (t *Tracker) beginStore(a *Attempt, bytes int64, mustWait bool) bool {
 	return true
 }
 
-// endStore lets the waiting attempts try again, after the end of an attempt that beginStore has admitted.
+// endStore lets the waiting attempts try again, after the end of an attempt that beginStore has
+// admitted.
 func (t *Tracker) endStore(a *Attempt) {
 	d := &t.workingCopies
 	d.stores = slices.DeleteFunc(d.stores, func(other *Attempt) bool { return other == a })

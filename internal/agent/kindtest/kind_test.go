@@ -50,7 +50,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// farm is a farm with one node. Package tasks has no field for the kind, so the test submits through the API.
+// farm is a farm with one node. Package tasks has no field for the kind, so the test submits
+// through the API.
 type farm struct {
 	*tasks.Client
 	t    *testing.T
@@ -84,8 +85,8 @@ func (f *farm) must(err error) {
 	}
 }
 
-// call fails the test unless the farm refuses the call with a message that contains refusal. An empty
-// refusal means that the call must succeed.
+// call fails the test unless the farm refuses the call with a message that contains refusal. An
+// empty refusal means that the call must succeed.
 func (f *farm) call(refusal string, c *api.Call) {
 	f.t.Helper()
 	r, err := api.NewFarmClient(f.conn).One(f.t.Context(), c)

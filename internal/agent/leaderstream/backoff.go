@@ -9,19 +9,23 @@ import (
 // Delays between attempts to reach the leader.
 const (
 	dialDelayMin = 50 * time.Millisecond
-	// dialDelayMax applies in a farm with few workers. A new leader can be without workers for this long.
+	// dialDelayMax applies in a farm with few workers. A new leader can be without workers for this
+	// long.
 	dialDelayMax = 200 * time.Millisecond
-	// outageDelayMax replaces dialDelayMax gradually while no leader answers. It is a third of the shortest lease.
+	// outageDelayMax replaces dialDelayMax gradually while no leader answers. It is a third of the
+	// shortest lease.
 	outageDelayMax = time.Second
 	// usualBeat is the interval of heartbeats in a farm with few workers.
 	usualBeat = 500 * time.Millisecond
 )
 
-// Slowness returns the factor by which an interval of heartbeats is longer than in a farm with few workers.
+// Slowness returns the factor by which an interval of heartbeats is longer than in a farm with few
+// workers.
 func Slowness(beat time.Duration) int { return int(min(max(beat/usualBeat, 1), MaxPace)) }
 
 // backoff chooses the delays between attempts to reach the leader. Each attempt costs a node a
-// handshake. Slow heartbeats mean that many workers try at the same time, so they make the delays longer too.
+// handshake. Slow heartbeats mean that many workers try at the same time, so they make the delays
+// longer too.
 type backoff struct {
 	beat     time.Duration // newest interval of heartbeats; 0 before the first Welcome
 	served   time.Time     // when the current stream got its Welcome; zero without one
@@ -34,8 +38,8 @@ func (b *backoff) welcomed(beat time.Duration, now time.Time) {
 	b.beat, b.served = beat, cmp.Or(b.served, now)
 }
 
-// next returns the delay after a stream has ended or could not be opened. Only a stream that a leader has
-// served for a while resets the delay, because an overloaded node also fails slowly.
+// next returns the delay after a stream has ended or could not be opened. Only a stream that a
+// leader has served for a while resets the delay, because an overloaded node also fails slowly.
 func (b *backoff) next(now time.Time) time.Duration {
 	if b.since.IsZero() || !b.served.IsZero() && now.Sub(b.served) > dialDelayMax {
 		b.since, b.failures = now, 0
@@ -50,5 +54,6 @@ func (b *backoff) next(now time.Time) time.Duration {
 	return jitter(min(time.Duration(factor)*dialDelayMin<<min(b.failures-1, 8), limit))
 }
 
-// jitter returns a random time between d/2 and d, so that workers which failed together do not return together.
+// jitter returns a random time between d/2 and d, so that workers which failed together do not
+// return together.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }

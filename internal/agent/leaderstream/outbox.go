@@ -22,7 +22,8 @@ const (
 	// A message with reports waits for up to maxDelays times sendDelay. That is less than the work
 	// which a worker gets in advance. Otherwise each short command would cost a log entry.
 	maxDelays = 6
-	// Less output than delayedOutputBytes is not urgent. Its message would take the waiting reports along.
+	// Less output than delayedOutputBytes is not urgent. Its message would take the waiting reports
+	// along.
 	delayedOutputBytes = 16 << 10
 )
 

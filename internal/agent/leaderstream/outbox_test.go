@@ -100,7 +100,8 @@ func TestOnlyLittleOutputWaits(t *testing.T) {
 	})
 }
 
-// TestSteadyReportsShareMessages checks the budget for short commands, and that no report waits for long.
+// TestSteadyReportsShareMessages checks the budget for short commands, and that no report waits for
+// long.
 func TestSteadyReportsShareMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := opened()

@@ -11,8 +11,8 @@ const (
 	MaxPace = 16
 )
 
-// Pace returns the number by which heartbeats, leases and similar periods are multiplied. It doubles
-// with the number of workers, so it rarely changes.
+// Pace returns the number by which heartbeats, leases and similar periods are multiplied. It
+// doubles with the number of workers, so it rarely changes.
 func Pace(workers int) int {
 	factor := 1
 	for factor < MaxPace && workers > factor*FewWorkers {
@@ -24,8 +24,8 @@ func Pace(workers int) int {
 // SlowestPace returns the greatest factor that NextPace keeps for a number of workers.
 func SlowestPace(workers int) int { return Pace(workers + workers/3) }
 
-// NextPace returns the factor that follows the current one. It falls later than it rises, so that a worker
-// that comes and goes does not change it each time.
+// NextPace returns the factor that follows the current one. It falls later than it rises, so that a
+// worker that comes and goes does not change it each time.
 func NextPace(current, workers int) int {
 	return min(max(current, Pace(workers)), SlowestPace(workers))
 }

@@ -9,7 +9,8 @@ import (
 	"farm/internal/api"
 )
 
-// StopError returns the error with which the leader ends the stream of a worker that an operator has stopped.
+// StopError returns the error with which the leader ends the stream of a worker that an operator
+// has stopped.
 func StopError(worker string) error {
 	s := status.Newf(codes.PermissionDenied, "an operator has stopped worker %s", worker)
 	if detailed, err := s.WithDetails(&api.StopWorker{Worker: worker}); err == nil {

@@ -224,7 +224,8 @@ func watchSilence(s Stream, first time.Duration, cancel context.CancelCauseFunc)
 	return t
 }
 
-// heard records a whole message. The leader can then be silent for the given time. 0 means as long as before.
+// heard records a whole message. The leader can then be silent for the given time. 0 means as long
+// as before.
 func (t *silenceTimer) heard(limit time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,5 +1,6 @@
-// Package bulk decodes messages that can have the inputs or results of a batch. Package proto allocates each element
-// of such a list, and copies the list many times as it grows. Here a list costs two allocations.
+// Package bulk decodes messages that can have the inputs or results of a batch. Package proto
+// allocates each element of such a list, and copies the list many times as it grows. Here a list
+// costs two allocations.
 package bulk
 
 import (
@@ -20,7 +21,8 @@ const (
 	maxDepth = 5
 )
 
-// Unmarshal is like proto.Unmarshal. The elements of a list share memory with each other, but not with b.
+// Unmarshal is like proto.Unmarshal. The elements of a list share memory with each other, but not
+// with b.
 func Unmarshal(b []byte, m proto.Message) error {
 	if len(b) < minBytes {
 		return proto.Unmarshal(b, m)
@@ -29,7 +31,8 @@ func Unmarshal(b []byte, m proto.Message) error {
 	return merge(b, m.ProtoReflect(), 0)
 }
 
-// merge decodes lists, and large messages that can contain them. It leaves the fields between them to package proto.
+// merge decodes lists, and large messages that can contain them. It leaves the fields between them
+// to package proto.
 func merge(b []byte, m protoreflect.Message, depth int) error {
 	usual := proto.UnmarshalOptions{Merge: true}
 	list, listNumber := listOf(m)
@@ -98,7 +101,8 @@ func nextMessage(m protoreflect.Message, f protoreflect.FieldDescriptor) protore
 	return m.Mutable(f).Message()
 }
 
-// appendElements appends the valid field at the start of b, and the following ones with the same tag. It returns the rest.
+// appendElements appends the valid field at the start of b, and the following ones with the same
+// tag. It returns the rest.
 func appendElements(list *[][]byte, b []byte) []byte {
 	_, _, tagSize := protowire.ConsumeTag(b)
 	count, end := 0, 0
@@ -140,7 +144,8 @@ func beginsWith(b, tag []byte) bool {
 	return true
 }
 
-// shortSize returns the size of a complete element with its length, if that length has one byte. Otherwise it returns 0.
+// shortSize returns the size of a complete element with its length, if that length has one byte.
+// Otherwise it returns 0.
 func shortSize(b []byte) int {
 	if len(b) == 0 || b[0] >= 0x80 || int(b[0]) >= len(b) {
 		return 0

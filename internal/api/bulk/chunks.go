@@ -35,7 +35,8 @@ func chunksOf(m proto.Message) *[][]byte {
 // HasChunks reports whether the type of a message carries chunks of large values.
 func HasChunks(m proto.Message) bool { return chunksOf(m) != nil }
 
-// MarshalChunks returns the encoding of such a message in pieces. They share memory with its chunks.
+// MarshalChunks returns the encoding of such a message in pieces. They share memory with its
+// chunks.
 func MarshalChunks(m proto.Message) ([][]byte, error) {
 	others := m.ProtoReflect().New()
 	m.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {

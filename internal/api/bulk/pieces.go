@@ -30,7 +30,8 @@ var (
 	pathFromWorker = []protowire.Number{pieceNumber}
 )
 
-// firstPiece returns the fields that lead to the pieces of a message, and the first piece. Both can be nil.
+// firstPiece returns the fields that lead to the pieces of a message, and the first piece. Both can
+// be nil.
 func firstPiece(m proto.Message) ([]protowire.Number, *api.WavePiece) {
 	switch x := m.(type) {
 	case *api.ToWorker:
@@ -47,8 +48,8 @@ func firstPiece(m proto.Message) ([]protowire.Number, *api.WavePiece) {
 	return nil, nil
 }
 
-// MarshalPiece encodes a message that consists of one large piece. The encoding is head and then data,
-// which is the memory of the piece. For any other message, both are nil.
+// MarshalPiece encodes a message that consists of one large piece. The encoding is head and then
+// data, which is the memory of the piece. For any other message, both are nil.
 func MarshalPiece(m proto.Message) (head, data []byte) {
 	path, piece := firstPiece(m)
 	if len(piece.GetData()) < minPieceBytes {
@@ -73,10 +74,10 @@ func appendLength(b []byte, number protowire.Number, length int) []byte {
 	return protowire.AppendVarint(b, uint64(length))
 }
 
-// UnmarshalPiece is the opposite of MarshalPiece. It reports whether an encoding consists of one large
-// piece, and if so decodes it into m. It decides that from the first bytes and the size of the
-// encoding. Only then does it call whole for all bytes. The decoded piece shares the memory of these
-// bytes, so nobody may change or reuse them.
+// UnmarshalPiece is the opposite of MarshalPiece. It reports whether an encoding consists of one
+// large piece, and if so decodes it into m. It decides that from the first bytes and the size of
+// the encoding. Only then does it call whole for all bytes. The decoded piece shares the memory of
+// these bytes, so nobody may change or reuse them.
 func UnmarshalPiece(first []byte, size int, whole func() []byte, m proto.Message) bool {
 	path, _ := firstPiece(m)
 	if path == nil || size < minPieceBytes {
@@ -109,7 +110,8 @@ type pieceHead struct {
 	at, size int
 }
 
-// readField reads the tag of a field, and its value or length. It reads nothing if another field follows.
+// readField reads the tag of a field, and its value or length. It reads nothing if another field
+// follows.
 func (h *pieceHead) readField(number protowire.Number, typ protowire.Type) (value uint64, found bool) {
 	gotNumber, gotType, tagSize := protowire.ConsumeTag(h.first[h.at:])
 	if tagSize < 0 || gotNumber != number || gotType != typ {

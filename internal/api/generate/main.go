@@ -1,6 +1,6 @@
-// Command generate generates the Go code for internal/api/farm.proto. It does not need protoc, because the
-// compiler and both plugins are Go modules in go.mod. Run it in the folder of farm.proto, as go
-// generate does.
+// Command generate generates the Go code for internal/api/farm.proto. It does not need protoc,
+// because the compiler and both plugins are Go modules in go.mod. Run it in the folder of
+// farm.proto, as go generate does.
 package main
 
 import (

@@ -3,7 +3,8 @@
 // The clocks are those of the machine, unless the environment variable FARM_CLOCK is set when the
 // process starts. Then it names a file with one or two offsets in Go's notation for durations. The
 // first shifts Now, as if somebody had set the wall clock. The second shifts Elapsed, and must
-// never decrease. So "-1h" is a wrong wall clock, and "24h 24h" is a machine that has slept for a day.
+// never decrease. So "-1h" is a wrong wall clock, and "24h 24h" is a machine that has slept for a
+// day.
 //
 // Each reading of a clock reads the file, so all processes with the same file move at the same
 // moment. Package time is never shifted: use it to measure how long something takes.

@@ -158,8 +158,8 @@ func Zone(name string) (*time.Location, error) {
 	return loc, nil
 }
 
-// CheckNewZone returns ErrZone for a name about which nodes can disagree. Zone accepts such names, because
-// stored schedules can have them.
+// CheckNewZone returns ErrZone for a name about which nodes can disagree. Zone accepts such names,
+// because stored schedules can have them.
 func CheckNewZone(name string) error {
 	if !zones.Portable(name) {
 		return fmt.Errorf("%w: %q depends on the machine; use a name such as Europe/Berlin", ErrZone, name)

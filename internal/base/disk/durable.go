@@ -45,8 +45,8 @@ func WriteSynced(path string, content []byte) error {
 	return SyncFolder(filepath.Dir(path))
 }
 
-// ReplaceFile is WriteSynced for caches and memos, and does not wait for the disk. Other processes read either the old or the
-// new content, but a power failure can cut the file short.
+// ReplaceFile is WriteSynced for caches and memos, and does not wait for the disk. Other processes
+// read either the old or the new content, but a power failure can cut the file short.
 func ReplaceFile(path string, content []byte) error {
 	return replace(path, content, func(*os.File) error { return nil })
 }

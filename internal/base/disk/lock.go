@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// This file locks files between processes, and tells a lock that is held from a file system without locks.
-// Closing a file releases its lock.
+// This file locks files between processes, and tells a lock that is held from a file system without
+// locks. Closing a file releases its lock.
 
 // ErrLocked means that another open file has the lock.
 var ErrLocked = errors.New("another process has the lock")
@@ -32,7 +32,8 @@ func TryLock(f *os.File, mode LockMode) error { return explainLock(f, flock(f, m
 // WaitLock is like TryLock, but waits until no other lock is in the way.
 func WaitLock(f *os.File, mode LockMode) error { return explainLock(f, flock(f, mode, true)) }
 
-// ReleaseLock unlocks and closes f. Closing alone is not enough while a child has not executed its program yet, because it shares the lock.
+// ReleaseLock unlocks and closes f. Closing alone is not enough while a child has not executed its
+// program yet, because it shares the lock.
 func ReleaseLock(f *os.File) error { return errors.Join(unlock(f), f.Close()) }
 
 func explainLock(f *os.File, err error) error {
@@ -48,7 +49,8 @@ func explainLock(f *os.File, err error) error {
 	return fmt.Errorf("cannot lock %s: %w", f.Name(), err)
 }
 
-// AwaitLock is like TryLock for an exclusive lock, but tries again for some time while the lock is held.
+// AwaitLock is like TryLock for an exclusive lock, but tries again for some time while the lock is
+// held.
 func AwaitLock(f *os.File, limit time.Duration) error {
 	end := time.Now().Add(limit)
 	for {
@@ -60,5 +62,6 @@ func AwaitLock(f *os.File, limit time.Duration) error {
 	}
 }
 
-// IsLocked reports whether another open file has the exclusive lock. If not, f may have a shared lock afterwards.
+// IsLocked reports whether another open file has the exclusive lock. If not, f may have a shared
+// lock afterwards.
 func IsLocked(f *os.File) bool { return errors.Is(TryLock(f, SharedLock), ErrLocked) }

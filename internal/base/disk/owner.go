@@ -14,8 +14,8 @@ import (
 // Owner is the owner of a folder. The zero value changes no files.
 type Owner struct{ uid, gid int }
 
-// OwnerOf returns the owner of the first path that exists and does not belong to root. It returns the zero
-// User if there is none, or if this process does not run as root.
+// OwnerOf returns the owner of the first path that exists and does not belong to root. It returns
+// the zero User if there is none, or if this process does not run as root.
 func OwnerOf(paths ...string) Owner {
 	if os.Geteuid() != 0 {
 		return Owner{}

@@ -22,8 +22,8 @@ var (
 	pipes []pipe
 )
 
-// ReadFileOrPipe returns the content of a file, or an error if it has more than limit bytes. It reads a
-// regular file at each call. The caller must not change the result.
+// ReadFileOrPipe returns the content of a file, or an error if it has more than limit bytes. It
+// reads a regular file at each call. The caller must not change the result.
 func ReadFileOrPipe(path string, limit int) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil || info.Mode().IsRegular() || info.IsDir() {

@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// This file keeps small files in the user's cache folder. Their users must work without them, so it reports no errors.
+// This file keeps small files in the user's cache folder. Their users must work without them, so it
+// reports no errors.
 
 // UserCache is a folder of farm in the cache.
 type UserCache struct {

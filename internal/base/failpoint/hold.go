@@ -24,8 +24,9 @@ func At(name, node string) {
 	}
 }
 
-// Hold blocks the goroutines that reach At with this name and node, until release is called. Further calls of
-// release do nothing. Only tests call Hold. It applies to the whole process, so they must not be parallel.
+// Hold blocks the goroutines that reach At with this name and node, until release is called.
+// Further calls of release do nothing. Only tests call Hold. It applies to the whole process, so
+// they must not be parallel.
 func Hold(name, node string) (release func()) {
 	released := make(chan struct{})
 	if _, held := holds.LoadOrStore(place{name, node}, released); held {

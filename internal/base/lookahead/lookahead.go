@@ -1,4 +1,5 @@
-// Package lookahead lets a program look at the start of a sequence that can be read only once. It never reads further than asked.
+// Package lookahead lets a program look at the start of a sequence that can be read only once. It
+// never reads further than asked.
 package lookahead
 
 import (
@@ -66,7 +67,8 @@ func (s *Sequence[T]) read() (more bool, err error) {
 	return true, nil
 }
 
-// All yields all elements. After a Peek, the next call of All takes the kept ones, and a further call reads the source anew.
+// All yields all elements. After a Peek, the next call of All takes the kept ones, and a further
+// call reads the source anew.
 func (s *Sequence[T]) All(yield func(T, error) bool) {
 	peeked := *s
 	*s = Sequence[T]{source: s.source}

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// This file shares an amount of something, such as memory, among the callers of a node. One caller gets at most half,
-// so neither its slow nor its large requests hold up the others.
+// This file shares an amount of something, such as memory, among the callers of a node. One caller
+// gets at most half, so neither its slow nor its large requests hold up the others.
 
 // The reasons why a wait has ended without credit.
 var (
@@ -17,7 +17,8 @@ var (
 	ErrUsed      = errors.New("other requests use the budget")
 )
 
-// Budget is an amount of something. Requests get it in the order of their arrival. K identifies a caller.
+// Budget is an amount of something. Requests get it in the order of their arrival. K identifies a
+// caller.
 type Budget[K comparable] struct {
 	total *semaphore.Weighted
 	half  int64
@@ -31,15 +32,16 @@ func NewBudget[K comparable](size int64) *Budget[K] {
 	return &Budget[K]{total: semaphore.NewWeighted(size), half: size / 2, shares: map[K]*Share{}}
 }
 
-// Share is the part of a budget that one caller can use. Each amount counts at most as the whole share, so a larger
-// request runs alone in it.
+// Share is the part of a budget that one caller can use. Each amount counts at most as the whole
+// share, so a larger request runs alone in it.
 type Share struct {
 	total, own *semaphore.Weighted
 	size       int64
 	users      int // the lock of the budget guards it
 }
 
-// Open returns the share of a caller. Each Open needs one Close, after all that it has taken is given back.
+// Open returns the share of a caller. Each Open needs one Close, after all that it has taken is
+// given back.
 func (b *Budget[K]) Open(caller K) *Share {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -63,7 +65,8 @@ func (b *Budget[K]) Close(caller K) {
 	}
 }
 
-// Take waits until a caller can have an amount, or until ctx ends. release can be called repeatedly.
+// Take waits until a caller can have an amount, or until ctx ends. release can be called
+// repeatedly.
 func (b *Budget[K]) Take(ctx context.Context, caller K, amount int64) (release func(), err error) {
 	s := b.Open(caller)
 	if err := s.take(ctx, amount); err != nil {

@@ -14,15 +14,16 @@ var loan struct {
 	bytes int64
 }
 
-// PartOfLimit returns the memory limit of the Go runtime in bytes, divided by parts. The result is huge if the process has no limit.
-// Borrowed memory does not count.
+// PartOfLimit returns the memory limit of the Go runtime in bytes, divided by parts. The result is
+// huge if the process has no limit. Borrowed memory does not count.
 func PartOfLimit(parts int64) int64 {
 	loan.Lock()
 	defer loan.Unlock()
 	return max(debug.SetMemoryLimit(-1)-loan.bytes, leastMemory) / parts
 }
 
-// Borrow raises the memory limit of the Go runtime, which must have one. A negative number returns memory.
+// Borrow raises the memory limit of the Go runtime, which must have one. A negative number returns
+// memory.
 func Borrow(bytes int64) {
 	loan.Lock()
 	defer loan.Unlock()

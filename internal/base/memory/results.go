@@ -4,8 +4,9 @@ import "context"
 
 type resultsKey struct{}
 
-// ForResults returns a context with which a client calls reserve before it reads the result of a task or a large variable.
-// An error of reserve ends the read. So a server can wait for a task without holding memory for its result.
+// ForResults returns a context with which a client calls reserve before it reads the result of a
+// task or a large variable. An error of reserve ends the read. So a server can wait for a task
+// without holding memory for its result.
 func ForResults(ctx context.Context, reserve func(size int64) error) context.Context {
 	return context.WithValue(ctx, resultsKey{}, reserve)
 }

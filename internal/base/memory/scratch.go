@@ -2,8 +2,9 @@ package memory
 
 import "sync"
 
-// This file lends memory for short-lived copies of large values. A node would otherwise allocate and
-// clear new memory at each step of a file's way to the disk. The garbage collector frees unused blocks.
+// This file lends memory for short-lived copies of large values. A node would otherwise allocate
+// and clear new memory at each step of a file's way to the disk. The garbage collector frees unused
+// blocks.
 
 // Sizes, in bytes.
 const (

@@ -5,8 +5,9 @@ package memory
 // frameBytes is the size of a frame that needs a stack of 16 KiB.
 const frameBytes = 10 << 10
 
-// GrowStack enlarges the stack of the calling goroutine in one step. Call it at the start of the goroutine, where that is
-// cheap. Otherwise the runtime doubles the stack several times in deep calls, and adjusts all their frames each time.
+// GrowStack enlarges the stack of the calling goroutine in one step. Call it at the start of the
+// goroutine, where that is cheap. Otherwise the runtime doubles the stack several times in deep
+// calls, and adjusts all their frames each time.
 //
 //go:noinline
 func GrowStack() {

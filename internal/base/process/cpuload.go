@@ -10,20 +10,23 @@ import (
 // This file reports whether the processors of the machine have time to spare.
 
 const (
-	// interval is the shortest time between two readings. The kernel counts in hundredths of a second.
+	// interval is the shortest time between two readings. The kernel counts in hundredths of a
+	// second.
 	interval = 100 * time.Millisecond
 	// busyPercent is the share of their time from which the processors count as busy.
 	busyPercent = 70
 )
 
-// CPULoad compares readings of the kernel's counters. Its zero value is ready, for use by one goroutine.
+// CPULoad compares readings of the kernel's counters. Its zero value is ready, for use by one
+// goroutine.
 type CPULoad struct {
 	read          time.Time
 	working, idle int64
 	busy          bool
 }
 
-// Busy reports whether the processors were busy between the last two readings. It returns false if the system does not show that.
+// Busy reports whether the processors were busy between the last two readings. It returns false if
+// the system does not show that.
 func (g *CPULoad) Busy() bool {
 	if time.Since(g.read) < interval {
 		return g.busy

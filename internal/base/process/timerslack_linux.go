@@ -51,8 +51,8 @@ func SetTimerSlack(d time.Duration) error {
 	return syscall.Exec(program, os.Args, append(os.Environ(), restartedVariable+"=1"))
 }
 
-// InheritTimerSlack calls start, which starts a process, and gives that process a timer slack of at least d. SetProcess
-// then has nothing to do in it.
+// InheritTimerSlack calls start, which starts a process, and gives that process a timer slack of at
+// least d. SetProcess then has nothing to do in it.
 func InheritTimerSlack(d time.Duration, start func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -62,8 +62,9 @@ func InheritTimerSlack(d time.Duration, start func() error) error {
 	return start()
 }
 
-// WithoutTimerSlack calls start, which starts a process, and keeps NodeTimerSlack from that process. It gets the usual timer slack of
-// Linux instead. Any other slack is the choice of the operator, and stays.
+// WithoutTimerSlack calls start, which starts a process, and keeps NodeTimerSlack from that
+// process. It gets the usual timer slack of Linux instead. Any other slack is the choice of the
+// operator, and stays.
 func WithoutTimerSlack(start func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

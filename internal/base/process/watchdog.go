@@ -30,8 +30,8 @@ func WatchCall(limit time.Duration, stalled func()) (stop func()) {
 	return start(&watcher{step: limit / checks, stalled: stalled})
 }
 
-// AfterGrace is like WatchCall, for goroutines that are about to end. On a busy machine they may only lack a
-// processor, so time counts less while another goroutine is running or ready to run.
+// AfterGrace is like WatchCall, for goroutines that are about to end. On a busy machine they may
+// only lack a processor, so time counts less while another goroutine is running or ready to run.
 func AfterGrace(limit time.Duration, over func()) (stop func()) {
 	return start(&watcher{step: limit / checks, stalled: over, lenient: true})
 }

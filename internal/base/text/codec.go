@@ -11,7 +11,8 @@ import (
 	"farm/internal/api/bulk"
 )
 
-// buffers has more sizes than gRPC's own pool, which clears 1 MiB for each message of more than 32 KiB.
+// buffers has more sizes than gRPC's own pool, which clears 1 MiB for each message of more than 32
+// KiB.
 var buffers = mem.NewTieredBufferPool(4<<10, 16<<10, 32<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20, 2<<20)
 
 // codec encodes messages as gRPC does by default. It repairs a message that cannot be

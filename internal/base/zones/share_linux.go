@@ -49,8 +49,8 @@ var lastPacked struct {
 	zip           []byte
 }
 
-// packedSystem returns the database of the system as a zip file, or nil if the built-in one applies.
-// It reads the zones again after an update.
+// packedSystem returns the database of the system as a zip file, or nil if the built-in one
+// applies. It reads the zones again after an update.
 func packedSystem() ([]byte, error) {
 	d := system()
 	if d == nil {

@@ -4,7 +4,8 @@ package zones
 
 import "os/exec"
 
-// Share does nothing, because only Linux keeps child processes from reading the database themselves.
+// Share does nothing, because only Linux keeps child processes from reading the database
+// themselves.
 func Share(*exec.Cmd) (release func(), err error) { return func() {}, nil }
 
 // Adopt makes time.LoadLocation fall back to the built-in database.

@@ -94,7 +94,8 @@ func system() *database {
 	return nil
 }
 
-// open returns the database in a folder or zip file, or nil if that is missing, empty or unreadable.
+// open returns the database in a folder or zip file, or nil if that is missing, empty or
+// unreadable.
 func open(path string) *database {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -169,9 +170,9 @@ func Load(name string) (*time.Location, error) {
 	return time.LoadLocationFromTZData(name, rules)
 }
 
-// Portable reports whether the name of a zone means the same on all machines that have it. The names localtime and
-// posixrules are settings of a machine. Only some systems have the folders posix and right, or accept a path
-// such as ./UTC.
+// Portable reports whether the name of a zone means the same on all machines that have it. The
+// names localtime and posixrules are settings of a machine. Only some systems have the folders
+// posix and right, or accept a path such as ./UTC.
 func Portable(name string) bool {
 	first, _, _ := strings.Cut(strings.ToLower(name), "/")
 	return name == "" || fs.ValidPath(name) && !slices.Contains([]string{"localtime", "posixrules", "posix", "right"}, first)

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// Attributes are the permissions of a file and its place in the order of the modification times. A bundle never has
-// the times themselves, so touching a file changes the bundle only if it changes that order.
+// Attributes are the permissions of a file and its place in the order of the modification times. A
+// bundle never has the times themselves, so touching a file changes the bundle only if it changes
+// that order.
 //
 // If any entry has attributes, the bundle has the second format.
 type Attributes struct {
@@ -55,8 +56,8 @@ type Dates struct {
 	step   time.Duration
 }
 
-// NewDates returns times within a span that ends at newest. They are a second apart if they fit, because some programs
-// compare only seconds.
+// NewDates returns times within a span that ends at newest. They are a second apart if they fit,
+// because some programs compare only seconds.
 func NewDates(entries []Entry, newest time.Time, span time.Duration) Dates {
 	var last uint32
 	for _, e := range entries {
@@ -66,7 +67,8 @@ func NewDates(entries []Entry, newest time.Time, span time.Duration) Dates {
 	return Dates{newest.Add(-step * time.Duration(last)), step}
 }
 
-// RecentDates returns the times for files that have just been created. They must not look older than their sources.
+// RecentDates returns the times for files that have just been created. They must not look older
+// than their sources.
 func RecentDates(entries []Entry) Dates {
 	return NewDates(entries, time.Now(), time.Duration(len(entries))*time.Microsecond)
 }

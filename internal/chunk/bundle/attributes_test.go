@@ -69,7 +69,8 @@ func TestAttributesSurvive(t *testing.T) {
 	}
 }
 
-// A bundle has the released format unless it needs the second one, so that a set of files has one bundle.
+// A bundle has the released format unless it needs the second one, so that a set of files has one
+// bundle.
 func TestUsualFileHasTheFirstFormat(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(dir+"/a", []byte("x"), 0o600), os.Chmod(dir+"/a", 0o644))
@@ -81,7 +82,8 @@ func TestUsualFileHasTheFirstFormat(t *testing.T) {
 	if first, second := packed(t, Scan, dir), packed(t, ScanWithAttributes, dir); string(first) != "farmfiles1"+entry+"x" || string(second) != "farmfiles2"+entry+"\x01\x80\x00\x00\x00\x00x" {
 		t.Errorf("%q and %q", first, second)
 	}
-	// No attributes, the bit for the user ID, an executable mode, an unreadable one, and too high a rank.
+	// No attributes, the bit for the user ID, an executable mode, an unreadable one, and too high a
+	// rank.
 	for _, attributes := range []string{"\x00\x00\x00\x00\x00\x00", "\x09\x80\x00\x00\x00\x00", "\x01\xc0\x00\x00\x00\x00", "\x00\x80\x00\x00\x00\x00", "\x00\x00\xff\xff\xff\xff"} {
 		if _, err := NewReader(bytes.NewReader([]byte("farmfiles2" + entry + attributes + "x"))); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%q: %v", attributes, err)

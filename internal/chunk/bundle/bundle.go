@@ -1,8 +1,9 @@
-// Package bundle packs files into one value and unpacks them. Equal files always give the same bytes: a
-// bundle has names, contents, permissions and the order of the times, but no times, owners or links.
+// Package bundle packs files into one value and unpacks them. Equal files always give the same
+// bytes: a bundle has names, contents, permissions and the order of the times, but no times, owners
+// or links.
 //
-// The package never holds the content of a bundle in memory, and never trusts one. No name leads outside the
-// folder into which a bundle is unpacked. docs/develop/format.md describes the bytes.
+// The package never holds the content of a bundle in memory, and never trusts one. No name leads
+// outside the folder into which a bundle is unpacked. docs/develop/format.md describes the bytes.
 package bundle
 
 import (
@@ -27,13 +28,15 @@ const (
 	MaxSize       = MaxBytes + MaxIndexBytes // the whole value
 )
 
-// Limits of a small bundle, such as the files of a checkpoint. A task with a larger one has the need level:5.
+// Limits of a small bundle, such as the files of a checkpoint. A task with a larger one has the
+// need level:5.
 const (
 	MaxSmallBytes = 1 << 30
 	MaxSmallSize  = MaxSmallBytes + MaxIndexBytes
 )
 
-// InHome begins the name of a discarded file that a task has written below its private HOME, where no bundle has it.
+// InHome begins the name of a discarded file that a task has written below its private HOME, where
+// no bundle has it.
 const InHome = "$HOME/"
 
 // ErrLimit is in the errors about more files or bytes than a bundle can have.
@@ -76,7 +79,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Compare orders names as a bundle does: part by part, so the content of a folder directly follows its name.
+// Compare orders names as a bundle does: part by part, so the content of a folder directly follows
+// its name.
 func Compare(a, b string) int {
 	switch n := commonPrefix(a, b); {
 	case n == len(a) || n == len(b):
@@ -124,8 +128,8 @@ type Index struct {
 	folders    int
 }
 
-// Add appends an entry. It fails if the entry is invalid, does not follow the last one in the order of
-// Compare, or exceeds a limit.
+// Add appends an entry. It fails if the entry is invalid, does not follow the last one in the order
+// of Compare, or exceeds a limit.
 func (x *Index) Add(e Entry) error {
 	if err := CheckName(e.Name); err != nil {
 		return err
@@ -178,8 +182,8 @@ func (x *Index) Size() int64 {
 	return int64(headBytes+x.indexBytes+attributeBytes(x.attributed)*len(x.entries)) + x.bytes
 }
 
-// CheckApart returns an error if the files of an input and the shared files cannot be in one folder. Both lists
-// are in the order of their bundles. They can have folders in common.
+// CheckApart returns an error if the files of an input and the shared files cannot be in one
+// folder. Both lists are in the order of their bundles. They can have folders in common.
 func CheckApart(input, shared []Entry) error {
 	find := func(name string) (int, bool) {
 		return slices.BinarySearchFunc(shared, name, func(e Entry, name string) int { return Compare(e.Name, name) })

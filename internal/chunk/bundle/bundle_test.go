@@ -21,7 +21,8 @@ import (
 	"time"
 )
 
-// tree has the contents of files by name. A name ends with * for an executable, and with / for an empty folder.
+// tree has the contents of files by name. A name ends with * for an executable, and with / for an
+// empty folder.
 type tree map[string]string
 
 func must(t testing.TB, errs ...error) {
@@ -307,7 +308,8 @@ func TestCheckApart(t *testing.T) {
 	}
 }
 
-// FuzzReader checks that each accepted bundle has only local names, and is the only encoding of its files.
+// FuzzReader checks that each accepted bundle has only local names, and is the only encoding of its
+// files.
 func FuzzReader(f *testing.F) {
 	f.Add(forge("x", Entry{Name: "a/b", Kind: Executable, Size: 2}, Entry{Name: "a.b"}, Entry{Name: "c", Kind: Folder}))
 	for _, b := range faultyBundles() {

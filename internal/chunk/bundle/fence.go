@@ -11,8 +11,9 @@ import (
 	"farm/internal/base/disk/datafolder"
 )
 
-// fence keeps the files of an OutDir out of the data folders of farms, and away from the user's tokens. It judges real
-// paths, so no link leads around it. It judges each folder once, before a job has written into it.
+// fence keeps the files of an OutDir out of the data folders of farms, and away from the user's
+// tokens. It judges real paths, so no link leads around it. It judges each folder once, before a
+// job has written into it.
 type fence struct {
 	out     string            // real path of the OutDir
 	private []string          // real paths of further files and folders
@@ -60,8 +61,8 @@ func within(p, folder string) bool {
 	return strings.HasPrefix(p+separator, strings.TrimSuffix(folder, separator)+separator)
 }
 
-// around returns the protected path that a name in the OutDir leads to or into, or "". The last part of the name is
-// not followed, because a file replaces a link.
+// around returns the protected path that a name in the OutDir leads to or into, or "". The last
+// part of the name is not followed, because a file replaces a link.
 func (f *fence) around(name string) string {
 	parent := path.Dir(name)
 	folder, known := f.real[parent]
@@ -96,7 +97,8 @@ func (f *fence) aroundFolder(folder string) string {
 	return protected
 }
 
-// isProtected judges a folder without those above it. A user can put an OutDir beside the files of a local farm on purpose.
+// isProtected judges a folder without those above it. A user can put an OutDir beside the files of
+// a local farm on purpose.
 func (f *fence) isProtected(folder string) bool {
 	if f.hasProtectedName(folder) || datafolder.OfNode(folder) {
 		return true

@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// projectWithFarms returns a folder with a local farm in .farm, another in data, a node, a login and links to them.
+// projectWithFarms returns a folder with a local farm in .farm, another in data, a node, a login
+// and links to them.
 func projectWithFarms(t *testing.T) (dir string, files []string) {
 	dir = t.TempDir()
 	files = []string{".farm/secret", "data/secret", "data/nodes.json", "data/n1/node.json", "data/n1/LOCK",

@@ -9,9 +9,9 @@ import (
 	"io/fs"
 )
 
-// A bundle is the magic text and the number of entries, then the entries, then the contents in the same order.
-// An entry is its kind, its size, the length of its name and the name. In the second format, its mode and its rank
-// follow the name. Numbers are big-endian.
+// A bundle is the magic text and the number of entries, then the entries, then the contents in the
+// same order. An entry is its kind, its size, the length of its name and the name. In the second
+// format, its mode and its rank follow the name. Numbers are big-endian.
 const (
 	magic          = "farmfiles1"
 	secondMagic    = "farmfiles2"
@@ -30,8 +30,8 @@ func attributeBytes(attributed bool) int {
 // bufferBytes is the greatest size of a buffer for copying.
 const bufferBytes = 128 << 10
 
-// Write writes the bundle. It calls content for each entry that is a file, with its position and a writer for
-// exactly its bytes.
+// Write writes the bundle. It calls content for each entry that is a file, with its position and a
+// writer for exactly its bytes.
 func (x *Index) Write(w io.Writer, content func(i int, w io.Writer) error) (int64, error) {
 	out := &counter{w: w}
 	buffered := bufio.NewWriterSize(out, int(min(x.Size(), bufferBytes)))
@@ -147,8 +147,8 @@ func NewReader(r io.Reader) (*Reader, error) {
 	return &Reader{Entries: x.entries, Offset: x.Size() - x.bytes, r: br}, nil
 }
 
-// tooShort turns the end of the stream into ErrInvalid. It keeps errors that only wrap io.EOF, such as those
-// of a connection.
+// tooShort turns the end of the stream into ErrInvalid. It keeps errors that only wrap io.EOF, such
+// as those of a connection.
 func tooShort(err error) error {
 	if errors.Unwrap(err) == nil && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) {
 		return fmt.Errorf("%w: it ends too early", ErrInvalid)
@@ -156,8 +156,8 @@ func tooShort(err error) error {
 	return err
 }
 
-// Each calls visit for each entry, with its content. It fails if the bundle is too short or too long. Call it
-// only once.
+// Each calls visit for each entry, with its content. It fails if the bundle is too short or too
+// long. Call it only once.
 func (r *Reader) Each(visit func(e Entry, content io.Reader) error) error {
 	for _, e := range r.Entries {
 		r.left = e.Size

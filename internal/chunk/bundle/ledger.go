@@ -11,9 +11,10 @@ import (
 	"farm/internal/base/wire"
 )
 
-// The ledger in the user's cache folder lists the files that an OutDir may replace: those that farm has written, and
-// those that it has sent to a task. It is a set of hashes in two files. When the newer file is full, it replaces the
-// older one. A lost entry only turns a replacement into a conflict, so errors do not matter.
+// The ledger in the user's cache folder lists the files that an OutDir may replace: those that farm
+// has written, and those that it has sent to a task. It is a set of hashes in two files. When the
+// newer file is full, it replaces the older one. A lost entry only turns a replacement into a
+// conflict, so errors do not matter.
 
 const (
 	factBytes = 8
@@ -39,20 +40,23 @@ func factOf(description []byte) fact {
 	return fact(binary.BigEndian.Uint64(sum[:]))
 }
 
-// writtenFact returns the entry of the ledger for "farm wrote this content to this path". The path has no symbolic links.
+// writtenFact returns the entry of the ledger for "farm wrote this content to this path". The path
+// has no symbolic links.
 func writtenFact(path string, content checksum) fact {
 	b := wire.AppendInt(wire.AppendString([]byte("written"), path), content.size)
 	return factOf(wire.AppendUint(wire.AppendUint(b, uint64(content.ieee)), uint64(content.castagnoli)))
 }
 
-// sentFact returns the entry of the ledger for "this task or job got this version of a file under this name".
+// sentFact returns the entry of the ledger for "this task or job got this version of a file under
+// this name".
 func sentFact(receiver, name string, v version) fact {
 	b := wire.AppendString(wire.AppendString([]byte("sent"), receiver), name)
 	b = wire.AppendInt(wire.AppendUint(b, v.inode), v.size)
 	return factOf(wire.AppendInt(wire.AppendInt(b, v.modified), v.changed))
 }
 
-// ownFacts has the recent facts of this process, so that a command also works without a cache folder.
+// ownFacts has the recent facts of this process, so that a command also works without a cache
+// folder.
 var ownFacts struct {
 	sync.Mutex
 	set map[fact]bool
@@ -83,7 +87,8 @@ func record(facts []fact) {
 	folder.Append(newerLedger, added, maxLedgerBytes)
 }
 
-// ledger looks facts up. It reads the files only once, and only for a fact that this process has not recorded.
+// ledger looks facts up. It reads the files only once, and only for a fact that this process has
+// not recorded.
 type ledger struct {
 	stored []fact // sorted; nil before they are read
 }
@@ -108,7 +113,8 @@ func (l *ledger) has(f fact) bool {
 	return found
 }
 
-// Sent collects the files that tasks and jobs have received, so that these can edit them in place. See Origin.Task.
+// Sent collects the files that tasks and jobs have received, so that these can edit them in place.
+// See Origin.Task.
 type Sent struct{ facts []fact }
 
 // Add adds the files on disk of a list, which can be nil. receiver is the ID of a task or job.

@@ -20,15 +20,19 @@ import (
 // maxUnpublished is the number of staged files from which Write waits for the disk.
 const maxUnpublished = 4096
 
-// OutDir writes the bundles of many inputs into one folder, with the names of places.go. It is safe for concurrent use.
+// OutDir writes the bundles of many inputs into one folder, with the names of places.go. It is safe
+// for concurrent use.
 //
-// Write puts files into a hidden staging folder. One goroutine syncs all files that wait there together, and
-// then renames them. So even after a power failure each file is whole, and small files share the wait.
+// Write puts files into a hidden staging folder. One goroutine syncs all files that wait there
+// together, and then renames them. So even after a power failure each file is whole, and small
+// files share the wait.
 //
-// OutDir follows the links to folders that it finds. They are the user's own, because a bundle cannot contain a link.
-// It never writes into the data folder of a farm, and treats such a name as a conflict.
+// OutDir follows the links to folders that it finds. They are the user's own, because a bundle
+// cannot contain a link. It never writes into the data folder of a farm, and treats such a name as
+// a conflict.
 type OutDir struct {
-	// Overwrite lets a bundle replace any file. Products can be nil. Set both before the first Write; see replace.go.
+	// Overwrite lets a bundle replace any file. Products can be nil. Set both before the first
+	// Write; see replace.go.
 	Overwrite bool
 	Products  Products
 
@@ -67,8 +71,9 @@ type staged struct {
 	exists   bool // the folder has an equal file with its name, which can stay
 }
 
-// OpenOutDir creates the folder if necessary, and removes the temporary files of a killed process from it. private
-// lists the files and folders that no bundle may change, besides the data folders of farms.
+// OpenOutDir creates the folder if necessary, and removes the temporary files of a killed process
+// from it. private lists the files and folders that no bundle may change, besides the data folders
+// of farms.
 func OpenOutDir(path string, private ...string) (*OutDir, error) {
 	fence, err := newFence(path, private)
 	if err != nil {
@@ -86,9 +91,9 @@ func OpenOutDir(path string, private ...string) (*OutDir, error) {
 	return d, nil
 }
 
-// Write reads a bundle. Its files appear soon afterwards, each as a whole, and replace the existing files
-// that replace.go permits. Write has no effect if it cannot read the bundle. It also fails if the file of an earlier
-// call could not be put into its place.
+// Write reads a bundle. Its files appear soon afterwards, each as a whole, and replace the existing
+// files that replace.go permits. Write has no effect if it cannot read the bundle. It also fails if
+// the file of an earlier call could not be put into its place.
 func (d *OutDir) Write(o Origin, r *Reader) error {
 	var files []staged
 	err := r.Each(func(e Entry, content io.Reader) error {
@@ -133,9 +138,9 @@ func (d *OutDir) stage(f *staged, content io.Reader) error {
 	return err
 }
 
-// date sets the modification times of the staged files of a bundle. The files keep their order, and are newer than the files of
-// earlier bundles. The clock of a file system advances in steps, so two bundles would otherwise get the same time in one job and
-// different times in the next.
+// date sets the modification times of the staged files of a bundle. The files keep their order, and
+// are newer than the files of earlier bundles. The clock of a file system advances in steps, so two
+// bundles would otherwise get the same time in one job and different times in the next.
 func (d *OutDir) date(files []staged, dates Dates) {
 	d.dating.Lock()
 	defer d.dating.Unlock()
@@ -260,7 +265,8 @@ func (d *OutDir) place(f *staged, done *Delivery) string {
 	return d.places.place(f.origin, f.Entry, f.sum, done)
 }
 
-// inFolder returns the path of a name. filepath.Join would clean the folder, which changes the meaning of "link/..".
+// inFolder returns the path of a name. filepath.Join would clean the folder, which changes the
+// meaning of "link/..".
 func inFolder(folder, name string) string {
 	return folder + string(filepath.Separator) + filepath.FromSlash(name)
 }
@@ -345,7 +351,8 @@ func (d *OutDir) moveFar(from, folder, to string) error {
 	return os.Remove(from)
 }
 
-// Flush returns when all files of earlier calls of Write are in the folder. It describes those since the last Flush.
+// Flush returns when all files of earlier calls of Write are in the folder. It describes those
+// since the last Flush.
 func (d *OutDir) Flush() (Delivery, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -357,7 +364,8 @@ func (d *OutDir) Flush() (Delivery, error) {
 	return done, d.err
 }
 
-// Close flushes, makes the names durable, and removes the temporary files. No other call may be in progress.
+// Close flushes, makes the names durable, and removes the temporary files. No other call may be in
+// progress.
 func (d *OutDir) Close() error {
 	_, err := d.Flush()
 	if d.search.stop != nil {

@@ -106,7 +106,8 @@ func TestOutDirDeliversBothFilesOfAConflict(t *testing.T) {
 	}
 }
 
-// Each file of generated inputs is under its name or in the folder of its input, in a folder and in a stream alike.
+// Each file of generated inputs is under its name or in the folder of its input, in a folder and in
+// a stream alike.
 func TestNoFileIsLostInAConflict(t *testing.T) {
 	random := rand.New(rand.NewPCG(seeds.Chosen(), 0))
 	for range 20 {

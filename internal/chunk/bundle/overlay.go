@@ -16,8 +16,8 @@ type Layer struct {
 	Bundle  *io.SectionReader
 }
 
-// Overlay returns one bundle with the last file of each name in some bundles. It reads and copies nothing, so
-// the layers must stay readable. It fails like Index.Add.
+// Overlay returns one bundle with the last file of each name in some bundles. It reads and copies
+// nothing, so the layers must stay readable. It fails like Index.Add.
 func Overlay(layers []Layer) (Layer, error) {
 	type located struct {
 		Entry

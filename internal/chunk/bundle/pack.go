@@ -22,7 +22,8 @@ type Source struct {
 	Path    string
 	Content []byte // of the file, if Path is empty
 	Name    string // in the bundle; "." puts the content of a folder at the top
-	// Project leaves out .git at the top of a folder, and the data of local farms, which has keys, at any depth.
+	// Project leaves out .git at the top of a folder, and the data of local farms, which has keys,
+	// at any depth.
 	Project bool
 	// Section, if not nil, is the file instead of Path and Content. Executable is its kind.
 	Section    *io.SectionReader
@@ -48,8 +49,9 @@ type scanned struct {
 	section *io.SectionReader // instead of content; can be nil
 }
 
-// Scan lists files and the content of folders, without reading the files. It follows links. It refuses
-// special files, names that clash, and more than the limits allow. The same file twice counts once.
+// Scan lists files and the content of folders, without reading the files. It follows links. It
+// refuses special files, names that clash, and more than the limits allow. The same file twice
+// counts once.
 func Scan(sources ...Source) (*List, error) {
 	l, err := find(sources)
 	if err != nil {
@@ -150,7 +152,8 @@ func (s *scanner) scan(file, name string, above []fs.FileInfo) error {
 	return s.add(scanned{Entry: e, path: file, mode: ModeOf(info.Mode()), version: versionOf(info)})
 }
 
-// belongsToTool reports whether an entry in the folder of a project is farm's or Git's. top is true for the project's own folder.
+// belongsToTool reports whether an entry in the folder of a project is farm's or Git's. top is true
+// for the project's own folder.
 func belongsToTool(folder string, e fs.DirEntry, top bool) bool {
 	switch name := e.Name(); {
 	case name == datafolder.Local, name == ".farm-here", top && name == ".git", datafolder.Uses(folder, name):
@@ -244,9 +247,10 @@ func (l *List) Omitted() []string { return l.omitted }
 // Size returns the number of bytes that WriteTo writes.
 func (l *List) Size() int64 { return l.index.Size() }
 
-// Stamp returns a hash of all that Scan has seen, and the time of the newest change of a file. Lists with the same
-// hash write the same bundle, unless a file has changed twice within the resolution of its file system's clock.
-// The time is the present if the system does not record changes.
+// Stamp returns a hash of all that Scan has seen, and the time of the newest change of a file.
+// Lists with the same hash write the same bundle, unless a file has changed twice within the
+// resolution of its file system's clock. The time is the present if the system does not record
+// changes.
 func (l *List) Stamp() (sum [sha256.Size]byte, changed time.Time) {
 	h := sha256.New()
 	var newest int64

@@ -9,9 +9,10 @@ import (
 	"farm/internal/base/disk/datafolder"
 )
 
-// The bundles of many inputs share one tree of names. The first input that creates a name keeps it, and a later
-// file with the same content is that file. Any other later use of the name is a conflict, and moves below
-// ConflictFolder. The same bundles in the same order therefore always give the same tree.
+// The bundles of many inputs share one tree of names. The first input that creates a name keeps it,
+// and a later file with the same content is that file. Any other later use of the name is a
+// conflict, and moves below ConflictFolder. The same bundles in the same order therefore always
+// give the same tree.
 
 // The folders at the top of the tree that farm fills itself. Each has a folder for each Origin.
 const (
@@ -19,7 +20,8 @@ const (
 	FailedFolder   = "farm-failed"
 )
 
-// Each Origin.Folder begins with one of these texts. Other names in ConflictFolder and FailedFolder are free for inputs.
+// Each Origin.Folder begins with one of these texts. Other names in ConflictFolder and FailedFolder
+// are free for inputs.
 const (
 	InputPrefix = "input-"
 	TaskPrefix  = "task-"
@@ -32,7 +34,8 @@ type Origin struct {
 	Task, Job string // their IDs, for the files that Sent has recorded; can be empty
 	Failed    bool   // its files are no results, and belong below FailedFolder
 	Reused    bool   // it has the result of an earlier task
-	// Replaces lets its files replace earlier files with their names, as a later round of a loop does.
+	// Replaces lets its files replace earlier files with their names, as a later round of a loop
+	// does.
 	Replaces bool
 }
 
@@ -84,7 +87,8 @@ type places map[string]claim
 
 func isOwnFolder(name string) bool { return name == ConflictFolder || name == FailedFolder }
 
-// isReserved reports whether farm uses a name itself. It would take a folder .farm at any depth for that of a local farm.
+// isReserved reports whether farm uses a name itself. It would take a folder .farm at any depth for
+// that of a local farm.
 func isReserved(name string) bool {
 	parts := strings.Split(name, "/")
 	if slices.ContainsFunc(parts, datafolder.HasLocalName) {
@@ -96,7 +100,8 @@ func isReserved(name string) bool {
 	return len(parts) == 1 || strings.HasPrefix(parts[1], InputPrefix) || strings.HasPrefix(parts[1], TaskPrefix)
 }
 
-// owner returns the claim that is in the way of an entry. Unless sameName is set, it is no file with that name.
+// owner returns the claim that is in the way of an entry. Unless sameName is set, it is no file
+// with that name.
 func (p places) owner(e Entry) (c claim, sameName, found bool) {
 	if isReserved(e.Name) {
 		return claim{}, false, true
@@ -125,7 +130,8 @@ func (p places) claim(o Origin, e Entry, sum contentSum) {
 	}
 }
 
-// place returns the name of an entry in the tree, or "" if the tree has that file already. It adds a conflict to d.
+// place returns the name of an entry in the tree, or "" if the tree has that file already. It adds
+// a conflict to d.
 func (p places) place(o Origin, e Entry, sum contentSum, d *Delivery) string {
 	if o.Failed {
 		return path.Join(FailedFolder, o.Folder, e.Name)

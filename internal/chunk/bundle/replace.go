@@ -13,13 +13,13 @@ import (
 	"syscall"
 )
 
-// A run starts in an empty folder, so it cannot know that the name of its file is taken in the user's folder. An OutDir
-// therefore replaces an existing file only if nothing is lost:
+// A run starts in an empty folder, so it cannot know that the name of its file is taken in the
+// user's folder. An OutDir therefore replaces an existing file only if nothing is lost:
 //
 //   - The file has the same content.
 //   - The run has received the file as it is now, and so edits it in place.
-//   - farm has written the file, and nobody has changed it. The ledger knows that, or else the farm still keeps a
-//     created file with the same name and content.
+//   - farm has written the file, and nobody has changed it. The ledger knows that, or else the farm
+//     still keeps a created file with the same name and content.
 //
 // The new file is a conflict in all other cases.
 
@@ -33,7 +33,8 @@ func WithOverwrite(ctx context.Context) context.Context {
 // Overwrites reports whether the user lets created files replace any file.
 func Overwrites(ctx context.Context) bool { return ctx.Value(overwriteKey{}) != nil }
 
-// Products yields the bundles that the farm keeps. It may leave out those whose entries are not wanted.
+// Products yields the bundles that the farm keeps. It may leave out those whose entries are not
+// wanted.
 type Products func(wanted func([]Entry) bool) iter.Seq[*Reader]
 
 // checksum identifies the content of a file in all processes. It detects edits, but no forgery.
@@ -60,7 +61,8 @@ func checksumOfFile(path string) (sum checksum, err error) {
 	return sum, err
 }
 
-// mayTakeName reports whether a staged entry can have its name without a loss. It leaves the errors to move.
+// mayTakeName reports whether a staged entry can have its name without a loss. It leaves the errors
+// to move.
 func (d *OutDir) mayTakeName(f *staged) bool {
 	path := inFolder(d.path, f.Name)
 	old, err := os.Stat(path)
@@ -84,8 +86,8 @@ func (d *OutDir) mayTakeName(f *staged) bool {
 	return err == nil && (content == f.checksum || d.isProduct(d.factOf(f.Name, content)))
 }
 
-// hasReceived reports whether the origin of a staged file has received the old one. A retry or a part gets the files of
-// the task or loop with whose ID its own begins.
+// hasReceived reports whether the origin of a staged file has received the old one. A retry or a
+// part gets the files of the task or loop with whose ID its own begins.
 func (d *OutDir) hasReceived(f *staged, old fs.FileInfo) bool {
 	receivers := append(slices.Collect(Parents(f.origin.Task)), f.origin.Task, f.origin.Job)
 	return slices.ContainsFunc(receivers, func(id string) bool { return d.ledger.has(sentFact(id, f.Name, versionOf(old))) })
@@ -95,8 +97,9 @@ func (d *OutDir) factOf(name string, content checksum) fact {
 	return writtenFact(filepath.Join(d.fence.out, filepath.FromSlash(name)), content)
 }
 
-// isProduct reports whether farm has produced a file, which is given as its writtenFact. It asks the ledger, and then
-// searches the bundles that the farm keeps. All calls together read each bundle at most once.
+// isProduct reports whether farm has produced a file, which is given as its writtenFact. It asks
+// the ledger, and then searches the bundles that the farm keeps. All calls together read each
+// bundle at most once.
 func (d *OutDir) isProduct(wanted fact) bool {
 	if d.ledger.has(wanted) {
 		return true

@@ -21,15 +21,15 @@ import (
 const (
 	stagingPrefix = ".farm-incomplete-"
 	stagingLock   = "/lock"
-	// maxSingleSyncs is the greatest number of files that are synced separately. For more, one sync of the
-	// whole file system is faster, although it also waits for the data of other programs.
+	// maxSingleSyncs is the greatest number of files that are synced separately. For more, one sync
+	// of the whole file system is faster, although it also waits for the data of other programs.
 	maxSingleSyncs = 64
 	// parallelSyncs is the number of separate syncs at a time. They share their waits for the disk.
 	parallelSyncs = 16
 )
 
-// staging is the folder for the incomplete files of one OutDir. Its process holds a lock in it, so others
-// recognise an abandoned one.
+// staging is the folder for the incomplete files of one OutDir. Its process holds a lock in it, so
+// others recognise an abandoned one.
 type staging struct {
 	root  *os.Root
 	name  string
@@ -71,8 +71,8 @@ func newStaging(root *os.Root) (*staging, error) {
 	}
 }
 
-// lockStaging takes the lock of a staging folder. If the file system has no locks, it returns the folder and
-// an error.
+// lockStaging takes the lock of a staging folder. If the file system has no locks, it returns the
+// folder and an error.
 func lockStaging(root *os.Root, name string) (*staging, error) {
 	f, err := root.OpenFile(name+stagingLock, os.O_RDWR|os.O_CREATE, 0o666)
 	if err != nil {
@@ -112,7 +112,8 @@ func removeAbandoned(root *os.Root) {
 
 func (s *staging) newName() string { return s.name + "/" + strconv.FormatInt(s.files.Add(1), 10) }
 
-// copyIn copies a file with its mode and time into the staging folder, syncs the copy, and returns its name.
+// copyIn copies a file with its mode and time into the staging folder, syncs the copy, and returns
+// its name.
 func (s *staging) copyIn(path string) (string, error) {
 	from, err := os.Open(path)
 	if err != nil {

@@ -5,7 +5,8 @@ import (
 	"os"
 )
 
-// Stream passes the bundles of many inputs to a function, with the names that they have in an OutDir.
+// Stream passes the bundles of many inputs to a function, with the names that they have in an
+// OutDir.
 type Stream struct {
 	each      func(e Entry, content io.Reader) error
 	places    places
@@ -38,7 +39,8 @@ func (s *Stream) Write(o Origin, r *Reader) error {
 	})
 }
 
-// passIfDifferent handles a file whose name belongs to another file. It waits in a temporary file until its hash is known.
+// passIfDifferent handles a file whose name belongs to another file. It waits in a temporary file
+// until its hash is known.
 func (s *Stream) passIfDifferent(o Origin, e Entry, content io.Reader) error {
 	spool, err := os.CreateTemp("", "farm-file-")
 	if err != nil {

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// The files of a reused result are usually in their places already. They then keep their times, so that the work which
-// depends on them need not run again either.
+// The files of a reused result are usually in their places already. They then keep their times, so
+// that the work which depends on them need not run again either.
 
-// hasAll reports whether the folder has each staged file of a bundle with its content and mode, and none is older than a file
-// that it must follow.
+// hasAll reports whether the folder has each staged file of a bundle with its content and mode, and
+// none is older than a file that it must follow.
 func (d *OutDir) hasAll(files []staged) bool {
 	type dated struct {
 		rank uint32

@@ -54,7 +54,8 @@ func TestReusedFilesStay(t *testing.T) {
 	}
 }
 
-// The next job of a pipeline compares the order of these times, so it must not depend on the steps of a clock.
+// The next job of a pipeline compares the order of these times, so it must not depend on the steps
+// of a clock.
 func TestLaterBundlesAreNewer(t *testing.T) {
 	const bundles = 50
 	to := t.TempDir()

@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// Create creates the file or folder of an entry below root, with its missing parent folders. It fails if the
-// file exists. The permissions follow the umask, unless the entry has a mode.
+// Create creates the file or folder of an entry below root, with its missing parent folders. It
+// fails if the file exists. The permissions follow the umask, unless the entry has a mode.
 func Create(root *os.Root, e Entry, content io.Reader) error {
 	return create(root, e, content, false)
 }
@@ -19,10 +19,12 @@ func Create(root *os.Root, e Entry, content io.Reader) error {
 // eagerBytes is the amount after which an eager fileWriter starts the disk.
 const eagerBytes = 2 << 20
 
-// fileWriter hides the method ReadFrom of a file, which would allocate a buffer of its own for each tiny file.
+// fileWriter hides the method ReadFrom of a file, which would allocate a buffer of its own for each
+// tiny file.
 type fileWriter struct {
 	file *os.File
-	// eager is for a file that will be synced. One large sync at its end would hold up the syncs of a local farm.
+	// eager is for a file that will be synced. One large sync at its end would hold up the syncs of
+	// a local farm.
 	eager   bool
 	waiting int // bytes since the disk was last started
 }
@@ -62,7 +64,8 @@ func create(root *os.Root, e Entry, content io.Reader, eager bool) error {
 	return errors.Join(err, f.Close())
 }
 
-// withParents calls create. If the folder of name is missing, it creates that and calls create again.
+// withParents calls create. If the folder of name is missing, it creates that and calls create
+// again.
 func withParents(root *os.Root, name string, create func() error) error {
 	if err := create(); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -1,8 +1,9 @@
-// Package chunkdir keeps chunks as plain files in the data folder of a node. The name of a file is the
-// hash of its content, in hexadecimal.
+// Package chunkdir keeps chunks as plain files in the data folder of a node. The name of a file is
+// the hash of its content, in hexadecimal.
 //
-// A file gets its name only after its content is on disk, and nothing writes to it afterwards. So a crash
-// leaves each chunk complete or absent, and several folders can share a file through hard links.
+// A file gets its name only after its content is on disk, and nothing writes to it afterwards. So a
+// crash leaves each chunk complete or absent, and several folders can share a file through hard
+// links.
 //
 // The package does not know which chunks a farm needs.
 package chunkdir
@@ -33,17 +34,20 @@ const Name = "chunks"
 
 const (
 	temporaryPrefix = "new-"
-	// parallelWrites is the number of files that one call writes at a time, so that their syncs share the work of the disk.
+	// parallelWrites is the number of files that one call writes at a time, so that their syncs
+	// share the work of the disk.
 	parallelWrites = 16
 	namesPerRead   = 1024
-	// writeBytes limits one write. Linux gives a longer one huge pages of its cache, which are slow to get in a virtual machine.
+	// writeBytes limits one write. Linux gives a longer one huge pages of its cache, which are slow
+	// to get in a virtual machine.
 	writeBytes = 64 << 10
 )
 
 // ErrDamaged means that the content of a file does not have the hash in its name.
 var ErrDamaged = errors.New("the chunk does not match its hash")
 
-// Dir is the folder with the chunks of one node. It exists from the first chunk on. Its methods are safe for concurrent use.
+// Dir is the folder with the chunks of one node. It exists from the first chunk on. Its methods are
+// safe for concurrent use.
 type Dir struct {
 	data, path string
 
@@ -142,8 +146,8 @@ func (d *Dir) fill(f *os.File, c chunk.Chunk) error {
 	return disk.OwnerOf(d.data).GiveFile(f)
 }
 
-// Link is like Write, but shares the files of another folder on the same file system. The caller must
-// have checked those files.
+// Link is like Write, but shares the files of another folder on the same file system. The caller
+// must have checked those files.
 func (d *Dir) Link(from *Dir, hashes []chunk.Hash) error {
 	if err := d.Create(); err != nil {
 		return err
@@ -230,8 +234,8 @@ func readFile(path string) (c chunk.Chunk, err error) {
 	return c, nil
 }
 
-// Size returns the size of a chunk's file, and whether the file exists. It does not read the content. The size of a file
-// that MarkDamaged has marked is 0.
+// Size returns the size of a chunk's file, and whether the file exists. It does not read the
+// content. The size of a file that MarkDamaged has marked is 0.
 func (d *Dir) Size(h chunk.Hash) (size uint64, exists bool) {
 	info, err := os.Stat(d.Path(h))
 	if err != nil {
@@ -246,8 +250,9 @@ func (d *Dir) Size(h chunk.Hash) (size uint64, exists bool) {
 // damagedMode is the permission that marks a file as damaged.
 const damagedMode = 0o400
 
-// MarkDamaged lets later processes notice a damaged file without reading all files. The mark is only a reason to read the
-// file, because an intact file can have replaced the damaged one just before.
+// MarkDamaged lets later processes notice a damaged file without reading all files. The mark is
+// only a reason to read the file, because an intact file can have replaced the damaged one just
+// before.
 func (d *Dir) MarkDamaged(h chunk.Hash) {
 	_ = os.Chmod(d.Path(h), damagedMode) // without the mark, the next read finds the damage again
 }
@@ -273,7 +278,8 @@ func (d *Dir) List(visit func([]chunk.Hash) error) error {
 	})
 }
 
-// RemoveUnfinished removes the files that a crash has left without their name. The node must not write meanwhile.
+// RemoveUnfinished removes the files that a crash has left without their name. The node must not
+// write meanwhile.
 func (d *Dir) RemoveUnfinished() error {
 	return d.eachName(func(names []string) (err error) {
 		for _, name := range names {

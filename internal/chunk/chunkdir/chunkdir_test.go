@@ -20,7 +20,8 @@ func chunkOf(text string) chunk.Chunk {
 	return chunk.Chunk{Hash: chunk.HashOf(b), Bytes: b}
 }
 
-// After a crash at any moment, a folder has each acknowledged chunk, and no file with wrong content.
+// After a crash at any moment, a folder has each acknowledged chunk, and no file with wrong
+// content.
 func TestChunksSurviveEveryCrash(t *testing.T) {
 	a, b, c, removed := chunkOf("a"), chunkOf("b"), chunkOf("c"), chunkOf("removed")
 	staged := chunkOf("staged")

@@ -14,21 +14,23 @@ import (
 	"farm/internal/chunk"
 )
 
-// A sender on the machine of a node can stage a chunk: it writes the file under a temporary name, and sends only that name.
-// The node looks at the file with FindStaged, and Write then syncs and renames it. Whoever can stage a file could also replace
-// any other file of the node, so the node trusts a staged file like one that it has written itself.
+// A sender on the machine of a node can stage a chunk: it writes the file under a temporary name,
+// and sends only that name. The node looks at the file with FindStaged, and Write then syncs and
+// renames it. Whoever can stage a file could also replace any other file of the node, so the node
+// trusts a staged file like one that it has written itself.
 //
 // Removing a staged file is always safe, because the sender keeps the bytes until it has an answer.
 
-// The name of a staged file consists of stagedPrefix, the hash, "-", and a random text of the characters in randomAlphabet.
+// The name of a staged file consists of stagedPrefix, the hash, "-", and a random text of the
+// characters in randomAlphabet.
 const (
 	stagedPrefix   = "staged-"
 	randomAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 )
 
-// Stage writes a chunk to a new file, and returns the name of the file. The node must have called Create. The caller must
-// call Unstage after the node's answer. The node does not read the file, so Stage returns ErrDamaged for a chunk whose bytes
-// have changed since they were hashed.
+// Stage writes a chunk to a new file, and returns the name of the file. The node must have called
+// Create. The caller must call Unstage after the node's answer. The node does not read the file, so
+// Stage returns ErrDamaged for a chunk whose bytes have changed since they were hashed.
 func (d *Dir) Stage(c chunk.Chunk) (name string, err error) {
 	if !c.Intact() {
 		return "", ErrDamaged
@@ -94,7 +96,8 @@ func (d *Dir) adopt(c chunk.Chunk) error {
 	return os.Rename(staged.Name(), d.Path(c.Hash))
 }
 
-// RemoveStaged removes the staged files that have at least the given age. Killed senders leave such files.
+// RemoveStaged removes the staged files that have at least the given age. Killed senders leave such
+// files.
 func (d *Dir) RemoveStaged(age time.Duration) error {
 	return d.eachName(func(names []string) error {
 		for _, name := range names {

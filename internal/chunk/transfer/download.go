@@ -9,12 +9,12 @@ import (
 	"farm/internal/chunk"
 )
 
-// Get downloads chunks, usually with Download. It checks them against their hashes, and calls have for
-// each one that exists, in any order. It repeats what fails as often as its user wants.
+// Get downloads chunks, usually with Download. It checks them against their hashes, and calls have
+// for each one that exists, in any order. It repeats what fails as often as its user wants.
 type Get func(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error
 
-// Reader downloads values of any size with a few MiB of memory, one after the other. Small values share
-// their requests. It is not safe for concurrent use. Create it with NewReader.
+// Reader downloads values of any size with a few MiB of memory, one after the other. Small values
+// share their requests. It is not safe for concurrent use. Create it with NewReader.
 type Reader struct {
 	// Progress can be nil. It gets the number of further bytes that have arrived, within Read.
 	Progress func(bytes int64)
@@ -54,7 +54,8 @@ func NewReader(ctx context.Context, get Get, values ...*api.Manifest) *Reader {
 	return &Reader{ctx: ctx, cancel: cancel, get: get, values: values}
 }
 
-// Next moves to the start of the next value, also if the current one was not read to its end or has failed.
+// Next moves to the start of the next value, also if the current one was not read to its end or has
+// failed.
 func (r *Reader) Next() {
 	r.at, r.rest, r.size, r.err = place{value: r.at.value + 1}, nil, 0, nil
 }

@@ -16,9 +16,10 @@ type localClient struct {
 	folder farmFolder
 }
 
-// ThroughFolder returns a client with which Upload, Download and DownloadValue pass large chunks through the folder of a
-// local farm. The calls then carry only names, and the nodes still check the caller's rights. If a file cannot be used, its
-// bytes travel in a message. The folder can be empty.
+// ThroughFolder returns a client with which Upload, Download and DownloadValue pass large chunks
+// through the folder of a local farm. The calls then carry only names, and the nodes still check
+// the caller's rights. If a file cannot be used, its bytes travel in a message. The folder can be
+// empty.
 func ThroughFolder(c api.PartsClient, folder string) api.PartsClient {
 	return localClient{c, farmFolder(folder)}
 }
@@ -31,7 +32,8 @@ func folderOf(c api.PartsClient) farmFolder {
 	return local.folder
 }
 
-// chunksOf returns the chunks of the node that an answer names, or nil if this process has no access to them.
+// chunksOf returns the chunks of the node that an answer names, or nil if this process has no
+// access to them.
 func (f farmFolder) chunksOf(node string) *chunkdir.Dir {
 	if f == "" || !filepath.IsLocal(node) {
 		return nil

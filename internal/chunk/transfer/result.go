@@ -13,8 +13,8 @@ import (
 	"farm/internal/work/mapjob"
 )
 
-// CutOutcome returns the manifest and the chunks of an outcome, or of some fields of one. The chunks share memory with its
-// large values.
+// CutOutcome returns the manifest and the chunks of an outcome, or of some fields of one. The
+// chunks share memory with its large values.
 func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
 	var c sharingCutter
 	var head []byte
@@ -49,7 +49,8 @@ func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
 	return EncodeManifest(&m), parts, nil
 }
 
-// FoldInputs gives a fold the results of a task, except for inputs that failed. part is Work.FoldPart.
+// FoldInputs gives a fold the results of a task, except for inputs that failed. part is
+// Work.FoldPart.
 func FoldInputs(a *api.Assign, o *api.Outcome, part *api.InputRange) {
 	missing := map[int]bool{} // results without JSON
 	for _, m := range o.Missing {

@@ -33,12 +33,14 @@ const (
 	maxInFlight  = 3       // messages with chunks in flight
 	MaxChunks    = 64      // chunks in one message
 
-	// MaxMessageBytes limits the bytes of chunks in any message. It leaves room below api.MaxMessage.
+	// MaxMessageBytes limits the bytes of chunks in any message. It leaves room below
+	// api.MaxMessage.
 	MaxMessageBytes = 6 << 20
 )
 
-// Messages divides the chunks of an upload into messages. Each message costs the nodes some syncs, however many chunks
-// it has, so long chunks get larger messages. Release 0.11 refuses those, but it gets no long chunks.
+// Messages divides the chunks of an upload into messages. Each message costs the nodes some syncs,
+// however many chunks it has, so long chunks get larger messages. Release 0.11 refuses those, but
+// it gets no long chunks.
 func Messages(chunks []chunk.Chunk) (messages [][]chunk.Chunk) {
 	enough := MessageBytes
 	if slices.ContainsFunc(chunks, func(c chunk.Chunk) bool { return c.Size() > chunk.MaxBytes }) {
@@ -59,7 +61,8 @@ func Messages(chunks []chunk.Chunk) (messages [][]chunk.Chunk) {
 	return messages
 }
 
-// CarriedBytes is the greatest size of a bundle that travels in the report of its attempt, without an upload.
+// CarriedBytes is the greatest size of a bundle that travels in the report of its attempt, without
+// an upload.
 const CarriedBytes = 32 << 10
 
 // RefusedError is returned if the farm refused a request. The connection still works.
@@ -75,13 +78,14 @@ func refusal(e *api.Error) error {
 	return &RefusedError{e}
 }
 
-// renewInterval is the time after which an upload that makes progress offers its earlier chunks again. The farm
-// removes a chunk that is unused for ten minutes, and an offer in the second half of that time starts it again.
+// renewInterval is the time after which an upload that makes progress offers its earlier chunks
+// again. The farm removes a chunk that is unused for ten minutes, and an offer in the second half
+// of that time starts it again.
 const renewInterval = time.Minute
 
-// Upload uploads the chunks that the farm lacks. A chunk without bytes is only offered, so that the farm
-// keeps it longer. owner is the ID of the worker that sends them, or empty for a client. Errors are
-// *RefusedError or errors of the connection. Repeating the call is safe.
+// Upload uploads the chunks that the farm lacks. A chunk without bytes is only offered, so that the
+// farm keeps it longer. owner is the ID of the worker that sends them, or empty for a client.
+// Errors are *RefusedError or errors of the connection. Repeating the call is safe.
 func Upload(ctx context.Context, c api.PartsClient, owner string, chunks []chunk.Chunk) error {
 	r := &remote{client: c, owner: owner}
 	if slices.ContainsFunc(chunks, isWorthStaging) {
@@ -223,7 +227,8 @@ func download(ctx context.Context, get GetCall, folder farmFolder, hashes []chun
 
 var errUnreadable = errors.New("the file of a chunk is missing or damaged")
 
-// deliver checks the chunks of an answer and passes them to have. It returns the number of answered hashes. dir can be nil.
+// deliver checks the chunks of an answer and passes them to have. It returns the number of answered
+// hashes. dir can be nil.
 func deliver(found *api.PartsFound, dir *chunkdir.Dir, asked []chunk.Hash, have func(chunk.Hash, []byte)) (done int, err error) {
 	sent := hashAll(slices.Values(found.Parts))
 	inFiles := found.InFiles
@@ -262,7 +267,8 @@ func DownloadValue(ctx context.Context, c api.PartsClient, m chunk.Manifest, lim
 	get := func(ctx context.Context, q *api.GetParts, _ ...grpc.CallOption) (*api.PartsFound, error) {
 		return c.Get(ctx, q, codec)
 	}
-	// The chunks arrive in order, so AssembleIfFits has copied each one before the next answer overwrites it.
+	// The chunks arrive in order, so AssembleIfFits has copied each one before the next answer
+	// overwrites it.
 	return AssembleIfFits(m, limit, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return download(ctx, get, folderOf(c), hashes, have)
 	})
@@ -281,7 +287,8 @@ func (c *reusingCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return bulk.UnmarshalChunks(c.buffer, v.(*api.PartsFound))
 }
 
-// AssembleIfFits is like DownloadValue, but get downloads the chunks. In a node or worker, both can return a *headroom.Error.
+// AssembleIfFits is like DownloadValue, but get downloads the chunks. In a node or worker, both can
+// return a *headroom.Error.
 func AssembleIfFits(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error) ([]byte, error) {
 	if m.Size > limit {
 		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d", chunk.ErrMismatch, m.Size, limit)
@@ -298,7 +305,8 @@ func AssembleIfFits(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash
 			distinct = append(distinct, h)
 		}
 	}
-	// Each chunk moves into the value as soon as those before it are there, so that the bytes are in memory only once.
+	// Each chunk moves into the value as soon as those before it are there, so that the bytes are
+	// in memory only once.
 	rest := m.Chunks
 	err := get(distinct, func(h chunk.Hash, b []byte) {
 		held[h] = b

@@ -20,10 +20,11 @@ const (
 type Put func(context.Context, []chunk.Chunk) error
 
 // Uploader uploads values of any size with a few MiB of memory. Small values share their requests.
-// While it makes progress, the farm keeps all its chunks. It is not safe for concurrent use. Create it
-// with NewUploader.
+// While it makes progress, the farm keeps all its chunks. It is not safe for concurrent use. Create
+// it with NewUploader.
 type Uploader struct {
-	// Progress can be nil. It gets the number of further bytes that the farm has, within Add and Flush.
+	// Progress can be nil. It gets the number of further bytes that the farm has, within Add and
+	// Flush.
 	Progress func(bytes int64)
 
 	ctx     context.Context
@@ -38,7 +39,8 @@ type Uploader struct {
 	renewed time.Time     // when earlier was last offered
 }
 
-// NewUploader returns an Uploader that passes ctx to put. After an error of put, all its calls fail.
+// NewUploader returns an Uploader that passes ctx to put. After an error of put, all its calls
+// fail.
 func NewUploader(ctx context.Context, put Put) *Uploader {
 	return &Uploader{ctx: ctx, put: put, sent: make(chan error, 1), renewed: time.Now()}
 }
@@ -93,8 +95,9 @@ func (u *Uploader) send() {
 	u.batch, u.size = nil, 0
 }
 
-// renew offers the earlier chunks again if that is due. They do not join a batch, because put repeats a batch while the farm
-// has no room. Uploads that wait for each other would then keep their chunks for ever.
+// renew offers the earlier chunks again if that is due. They do not join a batch, because put
+// repeats a batch while the farm has no room. Uploads that wait for each other would then keep
+// their chunks for ever.
 func (u *Uploader) renew() {
 	if u.err == nil && len(u.earlier) > 0 && time.Since(u.renewed) >= renewInterval {
 		u.renewed = time.Now()

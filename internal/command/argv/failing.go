@@ -5,8 +5,9 @@ import (
 	"encoding/json"
 )
 
-// A record that does not fit a command can still keep its place in a job, as a failed input. It becomes an object
-// with only the cause, and gets a command line of its own that every worker can run.
+// A record that does not fit a command can still keep its place in a job, as a failed input. It
+// becomes an object with only the cause, and gets a command line of its own that every worker can
+// run.
 
 const failingPrefix = `{"farm_unfit":`
 

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// pathEnds are the characters that separate a path from other text, in a script or in an argument such as --out=a/b.
+// pathEnds are the characters that separate a path from other text, in a script or in an argument
+// such as --out=a/b.
 const pathEnds = "\t\n `;&|<>()=,:"
 
 // MaxFolders is the greatest number of folders that a worker creates for a command.
@@ -30,9 +31,10 @@ type Folder struct {
 	IsParent bool // the line names only paths in it, and never the folder itself
 }
 
-// Folders returns the relative folders that the line for an input names, and expects to exist. These are the part of
-// a path before its last slash, and a fixed word after a folderOption, as in -o reports. Any other word may be something
-// that the command creates, so it only tells that the line names such a folder itself too. A line with mkdir expects no folders.
+// Folders returns the relative folders that the line for an input names, and expects to exist.
+// These are the part of a path before its last slash, and a fixed word after a folderOption, as in
+// -o reports. Any other word may be something that the command creates, so it only tells that the
+// line names such a folder itself too. A line with mkdir expects no folders.
 func (t *Template) Folders(input json.RawMessage, number int64) ([]Folder, error) {
 	if IsFailing(input) {
 		return nil, nil
@@ -99,7 +101,8 @@ var separated = func() *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }()
 
-// IsWithin reports whether the name of a Folder is the folder with a path of this machine, or lies below it.
+// IsWithin reports whether the name of a Folder is the folder with a path of this machine, or lies
+// below it.
 func IsWithin(name, folder string) bool {
 	return strings.HasPrefix(name+"/", filepath.ToSlash(filepath.Clean(folder))+"/")
 }

@@ -53,8 +53,8 @@ func parseInput(raw json.RawMessage) (input, error) {
 	return in, nil
 }
 
-// find returns the indexes of the columns that a pair of braces names. Braces that are also the syntax of
-// another program, such as {print} and %{url}, need the exact name.
+// find returns the indexes of the columns that a pair of braces names. Braces that are also the
+// syntax of another program, such as {print} and %{url}, need the exact name.
 func (in input) find(p piece) []int {
 	name, _ := in.resolve(p.inner())
 	if p.form == doubtful && formOf(p.inner()) != doubtful {
@@ -63,8 +63,9 @@ func (in input) find(p piece) []int {
 	return in.matches(name)
 }
 
-// matches returns the indexes of the columns that fit a name best, by the rules for the fields of a struct.
-// A number also finds the name that package records gives to a column of a table without a header.
+// matches returns the indexes of the columns that fit a name best, by the rules for the fields of a
+// struct. A number also finds the name that package records gives to a column of a table without a
+// header.
 func (in input) matches(name string) []int {
 	if found := in.indexes(name, isEqual); found != nil || name == "" {
 		return found
@@ -122,7 +123,8 @@ func text(value json.RawMessage) (string, error) {
 	return string(value), nil
 }
 
-// hasLoneSurrogate reports whether a valid JSON string has an escape that encoding/json replaces by U+FFFD.
+// hasLoneSurrogate reports whether a valid JSON string has an escape that encoding/json replaces by
+// U+FFFD.
 func hasLoneSurrogate(s string) bool {
 	escaped := func(i int) rune {
 		if !strings.HasPrefix(s[i:], `\u`) {
@@ -204,7 +206,8 @@ func withoutExtensions(path string) string {
 	return path
 }
 
-// folder returns the folder of a path, like the program dirname. Unlike path.Dir, it keeps "." and ".." in the path.
+// folder returns the folder of a path, like the program dirname. Unlike path.Dir, it keeps "." and
+// ".." in the path.
 func folder(path string) string {
 	name := strings.TrimRight(path, "/")
 	if dir := strings.TrimRight(name[:strings.LastIndexByte(name, '/')+1], "/"); dir != "" {

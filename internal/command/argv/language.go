@@ -5,7 +5,8 @@ import "strings"
 // Shell is the program that runs the scripts of --shell.
 const Shell = "/bin/sh"
 
-// Language puts values into the scripts of a shell. A script is texts[0], values[0], texts[1] and so on.
+// Language puts values into the scripts of a shell. A script is texts[0], values[0], texts[1] and
+// so on.
 type Language interface {
 	// Args returns the arguments that run a script.
 	Args(texts []string, values []Value) ([]string, error)

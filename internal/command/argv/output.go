@@ -10,12 +10,12 @@ import (
 // MaxOutput is the largest standard output of a command in bytes.
 const MaxOutput = 64 << 20
 
-// OutputType takes the place of a Go type in the results of commands. A fold or a dependent task then
-// reads the output, and not its JSON.
+// OutputType takes the place of a Go type in the results of commands. A fold or a dependent task
+// then reads the output, and not its JSON.
 const OutputType = "command output"
 
-// maxEscapeBytes is how much longer than base64 the escapes may make a string. Without this limit, a
-// large output of control characters would grow to six times its size.
+// maxEscapeBytes is how much longer than base64 the escapes may make a string. Without this limit,
+// a large output of control characters would grow to six times its size.
 const maxEscapeBytes = 1 << 20
 
 // EncodeOutput returns the result of a command with this standard output: a JSON string for text in

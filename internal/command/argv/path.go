@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Path is a path or a pattern with the placeholders of a Template, except {#}. It is safe for concurrent use.
+// Path is a path or a pattern with the placeholders of a Template, except {#}. It is safe for
+// concurrent use.
 type Path struct{ line Template }
 
 // ParsePath returns the path for a text.
@@ -31,8 +32,8 @@ func (p *Path) NeedsColumns() bool { return p.line.NeedsColumns() }
 // Mentions is like Template.Mentions.
 func (p *Path) Mentions(column string) bool { return p.line.Mentions(column) }
 
-// Expand returns the path for an input. {} alone gives a path for each value of a row. If the text around the
-// values has wildcards, isPattern is true, and each value has passed through escape.
+// Expand returns the path for an input. {} alone gives a path for each value of a row. If the text
+// around the values has wildcards, isPattern is true, and each value has passed through escape.
 func (p *Path) Expand(input json.RawMessage, escape func(string) string) (paths []string, isPattern bool, err error) {
 	f := filler{usesWhole: p.line.has(whole)}
 	if f.input, err = parseInput(input); err != nil {

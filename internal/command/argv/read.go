@@ -19,8 +19,9 @@ func UnmarshalOutput(result []byte, v any) error {
 	return ReadOutput(result, to, func(j []byte) error { return json.Unmarshal(j, v) })
 }
 
-// ReadOutput stores the output of a command in to. A string or a slice of bytes gets it unchanged, and a
-// number gets it without the space around it. For other types, and if to is not valid, it calls fromJSON.
+// ReadOutput stores the output of a command in to. A string or a slice of bytes gets it unchanged,
+// and a number gets it without the space around it. For other types, and if to is not valid, it
+// calls fromJSON.
 func ReadOutput(result json.RawMessage, to reflect.Value, fromJSON func([]byte) error) error {
 	out, err := DecodeOutput(result)
 	switch {

@@ -15,7 +15,8 @@ import (
 var (
 	// wordsOfName matches the braces that are no code, as {first name} and {actor.login}.
 	wordsOfName = lazyRegexp(`^[\pL_][\pL\d_]*([-. ][\pL\d_]+|\[\d+\])*$`)
-	// partOfColumn matches a name with fields, or with a format of Python: actor.login, tags[0], n:03d.
+	// partOfColumn matches a name with fields, or with a format of Python: actor.login, tags[0],
+	// n:03d.
 	partOfColumn = lazyRegexp(`^([\pL_][-\pL\d_]*)((\.[\pL\d_]+|\[\d+\])+|:[<>]?[\d.]*\d[defgs])$`)
 	// pathSigns matches a name, which can be empty, with points and a slash after it.
 	pathSigns = lazyRegexp(`^([-\pL\d_]*)\.*/[./]*$`)

@@ -20,8 +20,9 @@ import (
 //	{NAME} {NAME.} …       a column; those of an array are called 1, 2 and so on, and a single value is 1
 //	{{}} {{NAME}} …        the text {} or {NAME}
 //
-// NAME finds its column as the name of a field does: in any case, and with any signs between its words.
-// Other braces are text, and so is ${NAME}. A line without a placeholder gets {} as its last argument.
+// NAME finds its column as the name of a field does: in any case, and with any signs between its
+// words. Other braces are text, and so is ${NAME}. A line without a placeholder gets {} as its last
+// argument.
 type Template struct {
 	args     [][]piece // for a shell, one element with the whole script
 	language Language  // nil without a shell
@@ -29,7 +30,8 @@ type Template struct {
 	isClosed bool      // see Close
 }
 
-// Close keeps a line without a placeholder from getting the input as its last argument. Call it before any other method.
+// Close keeps a line without a placeholder from getting the input as its last argument. Call it
+// before any other method.
 func (t *Template) Close() { t.isClosed = true }
 
 // piece is text, or a pair of braces that an input may replace.
@@ -42,7 +44,8 @@ type piece struct {
 	inCode  bool // its argument is code for another program; see isCode
 }
 
-// form is the kind of a piece: plain text, a placeholder, or braces whose meaning depends on the input.
+// form is the kind of a piece: plain text, a placeholder, or braces whose meaning depends on the
+// input.
 type form uint8
 
 const (
@@ -65,7 +68,8 @@ func Parse(args []string, quote Quoter) (*Template, error) {
 	return parse(args, &Template{quote: quote})
 }
 
-// ParseScript joins the arguments with spaces to a script, and returns its template. Expand checks the script.
+// ParseScript joins the arguments with spaces to a script, and returns its template. Expand checks
+// the script.
 func ParseScript(args []string, language Language) (*Template, error) {
 	return parse([]string{Script(args)}, &Template{language: language})
 }
@@ -90,8 +94,9 @@ func parse(args []string, t *Template) (*Template, error) {
 	return t, nil
 }
 
-// isCode reports whether an argument does not get the input, and has signs that names and paths lack. Its words in braces
-// then belong to another language, as in print(f"{x}"), $ENV{HOME} and \p{L}.
+// isCode reports whether an argument does not get the input, and has signs that names and paths
+// lack. Its words in braces then belong to another language, as in print(f"{x}"), $ENV{HOME} and
+// \p{L}.
 func isCode(arg string, pieces []piece) bool {
 	return strings.ContainsAny(arg, `($\`) && !slices.ContainsFunc(pieces, func(p piece) bool { return p.form == whole })
 }
@@ -144,8 +149,8 @@ func split(arg string, shell bool) (pieces []piece) {
 	return pieces
 }
 
-// isVariableAt reports whether the braces from open to the end of text belong to a variable, as in ${HOME}. In a script,
-// a backslash makes the dollar sign text.
+// isVariableAt reports whether the braces from open to the end of text belong to a variable, as in
+// ${HOME}. In a script, a backslash makes the dollar sign text.
 func isVariableAt(text string, open int, shell bool) bool {
 	before, dollar := strings.CutSuffix(text[:open], "$")
 	f := formOf(text[open+1 : len(text)-1])
@@ -163,8 +168,8 @@ const pathCharacters = alphanumeric + "./_-"
 // typeName matches a text that ends with the name of a type of Rust or Haskell.
 var typeName = regexp.MustCompile(`(^|[^-/\w])[A-Z]\w*[a-z]\w* ?$`)
 
-// isOtherSyntax reports whether braces that end with two points are code, and no path: ${name/..} of bash, or a
-// pattern such as Point {..}.
+// isOtherSyntax reports whether braces that end with two points are code, and no path: ${name/..}
+// of bash, or a pattern such as Point {..}.
 func isOtherSyntax(before, braces, after string) bool {
 	if strings.HasSuffix(braces, "..}") && strings.HasSuffix(before, "$") {
 		return true
@@ -173,7 +178,8 @@ func isOtherSyntax(before, braces, after string) bool {
 	return braces == "{..}" && !inPath && typeName.MatchString(before)
 }
 
-// formOfNumberAfter returns the form of a number in braces, which can also count repetitions in a regular expression.
+// formOfNumberAfter returns the form of a number in braces, which can also count repetitions in a
+// regular expression.
 func formOfNumberAfter(before string) form {
 	switch n := len(before); {
 	case n == 0:
@@ -247,7 +253,8 @@ func (t *Template) Mentions(column string) bool {
 	})
 }
 
-// Program returns the first word of the line. It is empty if a placeholder or the shell may change that word.
+// Program returns the first word of the line. It is empty if a placeholder or the shell may change
+// that word.
 func (t *Template) Program() string {
 	first := t.args[0]
 	if first[0].form != literal {
@@ -273,8 +280,8 @@ type word struct {
 	values  []string // several for {} and an input with columns
 }
 
-// Expand returns the arguments for an input, which is any JSON value. number is its position, counted
-// from 1. If the line does not need an input, null and an empty input add no argument.
+// Expand returns the arguments for an input, which is any JSON value. number is its position,
+// counted from 1. If the line does not need an input, null and an empty input add no argument.
 func (t *Template) Expand(input json.RawMessage, number int64) ([]string, error) {
 	if args := failingLine(input); args != nil {
 		return args, Check(args)

@@ -1,9 +1,10 @@
-// Package batch computes the environment that sbatch would give a script, for a command that runs in a part of an allocation.
-// It only transforms text, such as lists of NAME=VALUE.
+// Package batch computes the environment that sbatch would give a script, for a command that runs
+// in a part of an allocation. It only transforms text, such as lists of NAME=VALUE.
 //
-// A worker of --slurm is a step that srun has started from outside the job. Its environment differs from a batch script's
-// in three ways: it has the variables of that step, it lacks the variables that salloc sets, and sh has removed the exported
-// functions of bash. So the client wraps the missing variables with Wrap, and Read unwraps them and removes the step.
+// A worker of --slurm is a step that srun has started from outside the job. Its environment differs
+// from a batch script's in three ways: it has the variables of that step, it lacks the variables
+// that salloc sets, and sh has removed the exported functions of bash. So the client wraps the
+// missing variables with Wrap, and Read unwraps them and removes the step.
 package batch
 
 import (
@@ -13,7 +14,8 @@ import (
 	"strings"
 )
 
-// EndVariable has the end of an allocation, in Unix seconds. A worker keeps it up to date in its own environment.
+// EndVariable has the end of an allocation, in Unix seconds. A worker keeps it up to date in its
+// own environment.
 const EndVariable = "SLURM_JOB_END_TIME"
 
 // wrapper begins the name of a variable whose value is another variable.
@@ -27,8 +29,8 @@ func Wrap(env []string) (wrapped []string) {
 	return wrapped
 }
 
-// stepPrefixes begin the names of the variables that describe the worker's own step. With some of them, an MPI program believes
-// that srun has started it. srun reads others as its options.
+// stepPrefixes begin the names of the variables that describe the worker's own step. With some of
+// them, an MPI program believes that srun has started it. srun reads others as its options.
 var stepPrefixes = strings.Fields(`
 	SLURM_STEP SLURM_SRUN_ SLURM_LAUNCH_ SLURM_PTY_ SLURM_TASK_PID SLURM_NTASKS SLURM_NPROCS SLURM_JOB_CPUS_PER_NODE_
 	SLURM_CPU_BIND SLURM_MEM_BIND SLURM_DISTRIBUTION SLURM_MPI_TYPE SLURM_OVERLAP SLURM_UNBUFFEREDIO SLURM_UMASK SLURM_EXPORT_ENV
@@ -43,7 +45,8 @@ type Allocation struct {
 	site      []SitePath
 }
 
-// Read returns the allocation that the environment of a worker describes. It drops all variables of farm, which can have tokens.
+// Read returns the allocation that the environment of a worker describes. It drops all variables of
+// farm, which can have tokens.
 func Read(environ []string) *Allocation {
 	step, wrapped := variables{}, variables{}
 	for _, v := range environ {
@@ -64,7 +67,8 @@ func Read(environ []string) *Allocation {
 	return a
 }
 
-// Others returns the variables of the user and of the site, which are all that Variables omits. They can have secrets.
+// Others returns the variables of the user and of the site, which are all that Variables omits.
+// They can have secrets.
 func (a *Allocation) Others(host string) []string {
 	env := maps.Clone(a.env)
 	maps.DeleteFunc(env, func(name, _ string) bool { return describesJob(name) })

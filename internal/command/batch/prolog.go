@@ -5,14 +5,16 @@ import (
 	"strings"
 )
 
-// srun runs the task prolog of the site again, which sets the site's variables back to the folders of the whole job. It then runs
-// the program in SLURM_TASK_PROLOG, and obeys the lines "export NAME=VALUE" in its output.
+// srun runs the task prolog of the site again, which sets the site's variables back to the folders
+// of the whole job. It then runs the program in SLURM_TASK_PROLOG, and obeys the lines
+// "export NAME=VALUE" in its output.
 
 // PrologVariable names the task prolog of the user.
 const PrologVariable = "SLURM_TASK_PROLOG"
 
-// PrologProgram is the same for all inputs, because a job that a script submits inherits its path, and outlives the input.
-// Slurm passes on a variable whose name begins with SLURM_ even after --export=NONE.
+// PrologProgram is the same for all inputs, because a job that a script submits inherits its path,
+// and outlives the input. Slurm passes on a variable whose name begins with SLURM_ even after
+// --export=NONE.
 const PrologProgram = "#!/bin/sh\neval \"$SLURM_FARM_PROLOG\"\n"
 
 // Prolog describes the work of PrologProgram for one input.

@@ -15,8 +15,9 @@ type Share struct {
 // Whole returns the share of an input that has the allocation to itself.
 func (a *Allocation) Whole() Share { return Share{CPUs: a.cpus} }
 
-// Variables returns the variables of Slurm for an input. Those that state a size describe its share, and so srun in a script
-// takes only that share, and does not wait for the steps of other inputs.
+// Variables returns the variables of Slurm for an input. Those that state a size describe its
+// share, and so srun in a script takes only that share, and does not wait for the steps of other
+// inputs.
 func (a *Allocation) Variables(s Share) []string {
 	env := maps.Clone(a.env)
 	maps.DeleteFunc(env, func(name, _ string) bool { return !describesJob(name) })
@@ -32,7 +33,8 @@ func (a *Allocation) Variables(s Share) []string {
 	return env.list()
 }
 
-// divideCPUs describes the CPUs of a share, and returns how many of the tasks of the allocation fit into it.
+// divideCPUs describes the CPUs of a share, and returns how many of the tasks of the allocation fit
+// into it.
 func divideCPUs(env variables, s Share, tasks int) int {
 	tasks = min(tasks, s.CPUs/max(env.number("SLURM_CPUS_PER_TASK"), 1))
 	if each := env.number("SLURM_GPUS_PER_TASK"); each > 0 && len(s.GPUs) > 0 {
@@ -51,7 +53,8 @@ func divideCPUs(env variables, s Share, tasks int) int {
 	return tasks
 }
 
-// divideMemory describes the memory of a share. srun permits only one of the three variables for memory.
+// divideMemory describes the memory of a share. srun permits only one of the three variables for
+// memory.
 func (a *Allocation) divideMemory(env variables, s Share) {
 	mib := s.Memory >> 20
 	if mib == 0 {

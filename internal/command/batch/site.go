@@ -18,7 +18,8 @@ const ScratchVariable = "SLURM_TMPDIR"
 // knownVariable has a digest of each path in the environment of the user.
 const knownVariable = wrapper + "KNOWN"
 
-// Known returns the variable with which Read tells the paths in the user's environment from the paths that the site sets.
+// Known returns the variable with which Read tells the paths in the user's environment from the
+// paths that the site sets.
 func Known(environ []string) string {
 	var digests []string
 	for _, v := range environ {
@@ -37,7 +38,8 @@ func digest(entry string) string {
 // SitePath is a variable that the site has set to an absolute path for the job.
 type SitePath struct {
 	Name, Value string
-	// OfJob means that the path has the ID of the job. Otherwise nothing shows whether jobs share the path.
+	// OfJob means that the path has the ID of the job. Otherwise nothing shows whether jobs share
+	// the path.
 	OfJob bool
 }
 
@@ -47,7 +49,8 @@ func (a *Allocation) SitePaths() []SitePath { return a.site }
 // ID returns the number of the job.
 func (a *Allocation) ID() string { return a.env["SLURM_JOB_ID"] }
 
-// findSitePaths returns the paths in an environment that come from neither the user nor the shell. The variables of salloc are wrapped.
+// findSitePaths returns the paths in an environment that come from neither the user nor the shell.
+// The variables of salloc are wrapped.
 func findSitePaths(env, wrapped variables, known string) (paths []SitePath) {
 	id := regexp.MustCompile(`\D` + regexp.QuoteMeta(env["SLURM_JOB_ID"]) + `(\D|$)`)
 	for _, name := range slices.Sorted(maps.Keys(env)) {
@@ -62,8 +65,8 @@ func findSitePaths(env, wrapped variables, known string) (paths []SitePath) {
 	return paths
 }
 
-// JobMounts returns the places in the text of /proc/self/mountinfo at which the site has mounted a folder of the job. Slurm's
-// job_container/tmpfs does that for /tmp.
+// JobMounts returns the places in the text of /proc/self/mountinfo at which the site has mounted a
+// folder of the job. Slurm's job_container/tmpfs does that for /tmp.
 func (a *Allocation) JobMounts(mounts string) (places []string) {
 	for m := range disk.ParseMounts(mounts) {
 		if strings.Contains(m.Root+"/", "/"+a.ID()+"/") && a.ID() != "" {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Slurm sends the signal of --signal to all processes in the steps of a job, and spares its batch script. Under farm the
-// script runs in a step too, and would die with all its children. So the client asks Slurm for a harmless signal instead, and
-// the worker then sends the real one.
+// Slurm sends the signal of --signal to all processes in the steps of a job, and spares its batch
+// script. Under farm the script runs in a step too, and would die with all its children. So the
+// client asks Slurm for a harmless signal instead, and the worker then sends the real one.
 
 // CarrierSignal is the number of the harmless signal on Linux: SIGWINCH.
 const CarrierSignal = 28

@@ -14,8 +14,9 @@ import (
 
 // This file is the worker's side: it checks the folder, and locks an input.
 
-// Open returns the open mark if this process sees the same folder as the client, and can share locks with the other
-// workers. Otherwise the error says why not, in words that can follow "worker W cannot use the folder F:".
+// Open returns the open mark if this process sees the same folder as the client, and can share
+// locks with the other workers. Otherwise the error says why not, in words that can follow "worker
+// W cannot use the folder F:".
 func Open(h *api.Here) (*os.File, error) {
 	f, err := open(h)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -60,7 +61,8 @@ func same(a, b *api.FileID) bool {
 	return a.Inode == b.Inode && (a.Created == b.Created || a.Created == 0 || b.Created == 0)
 }
 
-// checkStorage returns an error if the file systems of this machine do not suit a job whose mark it has found.
+// checkStorage returns an error if the file systems of this machine do not suit a job whose mark it
+// has found.
 func checkStorage(h *api.Here) error {
 	if h.Host != "" {
 		if host, _ := os.Hostname(); host != h.Host {
@@ -86,7 +88,8 @@ type Attempt struct {
 }
 
 const (
-	// inputBytes is the size of the part of a mark for one input. It has the Order and the Number of the newest attempt.
+	// inputBytes is the size of the part of a mark for one input. It has the Order and the Number
+	// of the newest attempt.
 	inputBytes = 16
 	// maxInputs keeps the offsets in a mark within the limits of file systems.
 	maxInputs = 1 << 36
@@ -99,7 +102,8 @@ var (
 	ErrPosition   = fmt.Errorf("a job with --here can have at most %d inputs", uint64(maxInputs))
 )
 
-// Claim locks an input in a result of Open, without waiting. The lock lasts until all processes have closed that file.
+// Claim locks an input in a result of Open, without waiting. The lock lasts until all processes
+// have closed that file.
 func Claim(mark *os.File, a Attempt) error {
 	if a.Input >= maxInputs {
 		return ErrPosition

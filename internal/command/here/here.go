@@ -1,22 +1,25 @@
-// Package here lets the commands of a job run in the folder of its client. It never starts a process.
+// Package here lets the commands of a job run in the folder of its client. It never starts a
+// process.
 //
-// An equal path proves nothing, because each machine has its own /tmp, and people copy their folders. So the client creates
-// a new file for each job, its mark:
+// An equal path proves nothing, because each machine has its own /tmp, and people copy their
+// folders. So the client creates a new file for each job, its mark:
 //
 //	FOLDER/.farm-here/.gitignore   keeps git quiet, and has the locks of the command lines (line.go)
 //	FOLDER/.farm-here/NAME         the mark, with a random name
 //
-// A worker sees the same folder if it finds that mark, and if folder and mark have the client's inode numbers and times of
-// creation. An earlier copy lacks the mark, and a later one has other numbers. The mark of a read-only folder lies in the
-// home folder or the temporary folder instead.
+// A worker sees the same folder if it finds that mark, and if folder and mark have the client's
+// inode numbers and times of creation. An earlier copy lacks the mark, and a later one has other
+// numbers. The mark of a read-only folder lies in the home folder or the temporary folder instead.
 //
-// The mark also has a few bytes for each input. An attempt locks them and passes the lock to its processes, so that two
-// attempts never run at the same time. It writes its number there, so that an earlier attempt cannot start after a later one.
+// The mark also has a few bytes for each input. An attempt locks them and passes the lock to its
+// processes, so that two attempts never run at the same time. It writes its number there, so that
+// an earlier attempt cannot start after a later one.
 //
-// Each task gets a need that only its job has. Every worker counts as satisfying it until it ends an attempt as
-// Elsewhere (scheduler/internal/workers/cooldown.go); internal/worker/internal/command/here.go compares folder and mark before each attempt.
-// A command that starts a local farm holds the jobs of earlier commands, and the nodes admit workers only after that
-// (localfarm/gate.go).
+// Each task gets a need that only its job has. Every worker counts as satisfying it until it ends
+// an attempt as Elsewhere (scheduler/internal/workers/cooldown.go);
+// internal/worker/internal/command/here.go compares folder and mark before each attempt. A command
+// that starts a local farm holds the jobs of earlier commands, and the nodes admit workers only
+// after that (localfarm/gate.go).
 package here
 
 import (
@@ -58,8 +61,8 @@ func Check(h *api.Here) error {
 	return argv.CheckEnv(h.Env)
 }
 
-// Need returns the need of the tasks of a job. It differs from that of every other job, so that no job can keep
-// workers from another one.
+// Need returns the need of the tasks of a job. It differs from that of every other job, so that no
+// job can keep workers from another one.
 func Need(job string, h *api.Here) string {
 	sum := sha256.Sum256([]byte(job + "\x00" + h.GetMark().GetPath()))
 	return kinds.FolderNeed(hex.EncodeToString(sum[:10]))
@@ -73,7 +76,8 @@ type Owner struct {
 	Token, Job string // IDs
 }
 
-// title is the first line of the mark at a path. A file of another kind cannot pass for a mark, because it lacks that line.
+// title is the first line of the mark at a path. A file of another kind cannot pass for a mark,
+// because it lacks that line.
 func title(path string) string { return "mark " + filepath.Base(path) + " of farm run --here\n" }
 
 func header(path string, o Owner) string { return title(path) + o.Token + "\n" + o.Job + "\n" }

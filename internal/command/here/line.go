@@ -12,10 +12,12 @@ import (
 	"farm/internal/api"
 )
 
-// Two jobs must not run the same command line in one folder at once, because both would write the same files. The inputs of one job
-// may, as replicates do. All jobs of a folder share the file .gitignore beside their marks, so the locks lie in that file, far
-// behind its end. Each line has a range of bytes, and each job a byte in that range. An attempt takes a shared lock of its byte, and
-// then tests the rest of the range. Of two attempts that do so at the same time, at least one finds the lock of the other.
+// Two jobs must not run the same command line in one folder at once, because both would write the
+// same files. The inputs of one job may, as replicates do. All jobs of a folder share the file
+// .gitignore beside their marks, so the locks lie in that file, far behind its end. Each line has a
+// range of bytes, and each job a byte in that range. An attempt takes a shared lock of its byte,
+// and then tests the rest of the range. Of two attempts that do so at the same time, at least one
+// finds the lock of the other.
 const (
 	lineRanges = 1 << 38
 	rangeBytes = 1 << 24
@@ -24,8 +26,9 @@ const (
 // ErrOtherJob is an error of ClaimLine.
 var ErrOtherJob = errors.New("another job runs the same command line in this folder")
 
-// ClaimLine keeps other jobs from running a command line with the same variables and arguments, until the caller closes the
-// returned file. It does not wait. The file is nil if somebody has removed or hidden it.
+// ClaimLine keeps other jobs from running a command line with the same variables and arguments,
+// until the caller closes the returned file. It does not wait. The file is nil if somebody has
+// removed or hidden it.
 func ClaimLine(h *api.Here, w *api.Work) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(filepath.Dir(h.Mark.Path), ignoreName), os.O_RDONLY|openSafely, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {

@@ -18,11 +18,13 @@ import (
 
 const (
 	ignoreName = ".gitignore"
-	// createTries limits the tries to create a mark while other clients remove the folder of the marks.
+	// createTries limits the tries to create a mark while other clients remove the folder of the
+	// marks.
 	createTries = 3
 )
 
-// Create marks a folder for a job, and returns its description without variables. The folder must be an absolute path.
+// Create marks a folder for a job, and returns its description without variables. The folder must
+// be an absolute path.
 func Create(folder string, o Owner) (*api.Here, error) {
 	mark, err := createMark(folder, o)
 	inside := err == nil
@@ -91,8 +93,9 @@ func createMark(folder string, o Owner) (string, error) {
 	return path, nil
 }
 
-// createMarks creates the folder of the marks unless it exists. The group can add marks if it can write to the folder
-// above. Others cannot list them, so only those who know a job can open its mark.
+// createMarks creates the folder of the marks unless it exists. The group can add marks if it can
+// write to the folder above. Others cannot list them, so only those who know a job can open its
+// mark.
 func createMarks(marks string) error {
 	above, err := os.Stat(filepath.Dir(marks))
 	if err != nil {
@@ -138,7 +141,8 @@ func keepFromGit(marks string) {
 	}
 }
 
-// Remove removes a mark, and with the last one their folder. A mark that stays does no harm, so there is no error.
+// Remove removes a mark, and with the last one their folder. A mark that stays does no harm, so
+// there is no error.
 func Remove(mark string) {
 	_ = os.Remove(mark)
 	marks := filepath.Dir(mark)

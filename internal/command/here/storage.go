@@ -44,8 +44,9 @@ func classify(kind string, options []string) storage {
 	return unsharedLocks
 }
 
-// classifyDevice returns the class of the file system with a device number such as "0:52". mounts has the form of
-// /proc/self/mountinfo. A device without a mount is a subvolume or a layer of a local file system.
+// classifyDevice returns the class of the file system with a device number such as "0:52". mounts
+// has the form of /proc/self/mountinfo. A device without a mount is a subvolume or a layer of a
+// local file system.
 func classifyDevice(mounts, device string) storage {
 	for m := range disk.ParseMounts(mounts) {
 		if m.Device == device {

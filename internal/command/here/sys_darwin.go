@@ -19,7 +19,8 @@ func umask() *uint32 {
 	return new(uint32(mask))
 }
 
-// storageOf returns the class of the file system of a path. If it cannot find out, it assumes the worst.
+// storageOf returns the class of the file system of a path. If it cannot find out, it assumes the
+// worst.
 func storageOf(path string) storage {
 	var st unix.Statfs_t
 	if unix.Statfs(path, &st) != nil || st.Flags&unix.MNT_LOCAL == 0 {

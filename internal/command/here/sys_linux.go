@@ -47,7 +47,8 @@ func umask() *uint32 {
 	return &mask
 }
 
-// keepStorage is the time for which storageOf repeats its last answer. Reading the mounts takes longer than a short command.
+// keepStorage is the time for which storageOf repeats its last answer. Reading the mounts takes
+// longer than a short command.
 const keepStorage = time.Second
 
 var lastStorage struct {
@@ -57,7 +58,8 @@ var lastStorage struct {
 	at     time.Time
 }
 
-// storageOf returns the class of the file system of a path. If it cannot find out, it assumes the worst.
+// storageOf returns the class of the file system of a path. If it cannot find out, it assumes the
+// worst.
 func storageOf(path string) storage {
 	var st unix.Stat_t
 	if unix.Stat(path, &st) != nil {

@@ -25,8 +25,8 @@ func identifyByInode(path string) (*api.FileID, error) {
 	return &api.FileID{Path: path, Inode: info.Sys().(*syscall.Stat_t).Ino}, nil
 }
 
-// tryLock locks some bytes of a file, and reports false if another open file has them. The lock belongs to the open
-// file and not to this process, so children inherit it.
+// tryLock locks some bytes of a file, and reports false if another open file has them. The lock
+// belongs to the open file and not to this process, so children inherit it.
 func tryLock(f *os.File, offset, length int64) (bool, error) {
 	err := error(unix.EINTR)
 	for errors.Is(err, unix.EINTR) {
@@ -42,7 +42,8 @@ func tryLock(f *os.File, offset, length int64) (bool, error) {
 		"mount Lustre with the option flock and NFS with its lock service, or let the files travel without --here", f.Name(), err)
 }
 
-// shareAlone takes a shared lock of one byte, and reports whether no other byte from first to before end has a lock.
+// shareAlone takes a shared lock of one byte, and reports whether no other byte from first to
+// before end has a lock.
 func shareAlone(f *os.File, own, first, end int64) (bool, error) {
 	if err := unix.FcntlFlock(f.Fd(), setLock, &unix.Flock_t{Type: unix.F_RDLCK, Start: own, Len: 1}); err != nil {
 		return false, err

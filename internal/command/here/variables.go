@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// The lists have whole names instead of patterns, because a name such as VAULT_TOKEN_PATH can lead to a secret.
+// The lists have whole names instead of patterns, because a name such as VAULT_TOKEN_PATH can lead
+// to a secret.
 const (
 	searchPaths = `
 	PATH LD_LIBRARY_PATH DYLD_LIBRARY_PATH DYLD_FALLBACK_LIBRARY_PATH MANPATH XDG_DATA_DIRS
@@ -30,12 +31,12 @@ const (
 	threadLimit = "OMP_THREAD_LIMIT"
 )
 
-// SearchPaths returns the names of the variables with which modules and environments tell programs where their libraries
-// and data are. A command in a private folder gets them from its worker.
+// SearchPaths returns the names of the variables with which modules and environments tell programs
+// where their libraries and data are. A command in a private folder gets them from its worker.
 func SearchPaths() []string { return strings.Fields(searchPaths) }
 
-// Variables returns the names of the variables that commands get from their client: the search paths, and those for the
-// user, the locale and the managers of environments.
+// Variables returns the names of the variables that commands get from their client: the search
+// paths, and those for the user, the locale and the managers of environments.
 func Variables() []string { return strings.Fields(searchPaths + personal) }
 
 // Environment returns the Variables of this process as sorted texts NAME=VALUE.
@@ -49,7 +50,8 @@ func Environment() (env []string) {
 	return env
 }
 
-// Changed returns the name of a variable in which this process differs from an earlier result of Environment, or "".
+// Changed returns the name of a variable in which this process differs from an earlier result of
+// Environment, or "".
 func Changed(earlier []string) string {
 	now := Environment()
 	for _, v := range slices.Concat(now, earlier) {

@@ -8,8 +8,8 @@ import (
 
 // This file recognizes the virtual environments of Python and conda on this machine.
 
-// VirtualEnvOf returns the folder of the environment whose interpreter or activation a program is, or "". Such a file would
-// silently use other packages on a worker without that folder.
+// VirtualEnvOf returns the folder of the environment whose interpreter or activation a program is,
+// or "". Such a file would silently use other packages on a worker without that folder.
 func VirtualEnvOf(program string) string {
 	base := path.Base(program)
 	if !strings.HasPrefix(base, "python") && !strings.HasPrefix(base, "pypy") && base != "activate" && base != "R" && base != "Rscript" {

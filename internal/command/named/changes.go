@@ -9,22 +9,26 @@ import (
 	"farm/internal/api"
 )
 
-// A command can read any file that was there when it ran. So a new content in such a file, or its removal, is a change that may
-// have made the result stale, whoever has caused it. Only these files are exceptions:
+// A command can read any file that was there when it ran. So a new content in such a file, or its
+// removal, is a change that may have made the result stale, whoever has caused it. Only these files
+// are exceptions:
 //
 //   - Files that the command line names. Their change makes an input run again.
 //   - The command's own products, and the logs of farm.
 //   - The scripts of other commands.
-//   - In a pipeline, the inputs of the earlier stages and the products of the later ones. A stage is later if it names a product.
-//     pipeline.go has the rule for the jobs that name their earlier jobs.
+//   - In a pipeline, the inputs of the earlier stages and the products of the later ones. A stage
+//     is later if it names a product. pipeline.go has the rule for the jobs that name their earlier
+//     jobs.
 //
-// A new file is no change, unless the line names its folder, and that folder is too large to follow.
+// A new file is no change, unless the line names its folder, and that folder is too large to
+// follow.
 //
-// A job that starts has checked its results, and the user has accepted the changes so far. A later job therefore compares the
-// contents with those at the start of the last job that has the result. An accepted change needs no record of its own.
+// A job that starts has checked its results, and the user has accepted the changes so far. A later
+// job therefore compares the contents with those at the start of the last job that has the result.
+// An accepted change needs no record of its own.
 
-// Changes returns the paths of the files that may have made the results of a job stale, the latest change first. The job
-// with the ID origin has computed these results; it can be the same job.
+// Changes returns the paths of the files that may have made the results of a job stale, the latest
+// change first. The job with the ID origin has computed these results; it can be the same job.
 func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 	if v == nil {
 		return nil
@@ -79,8 +83,9 @@ func (j *judge) isChange(name string, e *entry) bool {
 	return !j.isInputOfEarlierStage(e) && !j.isProductOfLaterStage(e)
 }
 
-// isOwnProduct reports whether the command has written the last change of a file that its programs have created. It also accepts
-// the removal of such a file, and the growth of a log to which several commands append.
+// isOwnProduct reports whether the command has written the last change of a file that its programs
+// have created. It also accepts the removal of such a file, and the growth of a log to which
+// several commands append.
 func (v *Visit) isOwnProduct(e *entry) bool {
 	if e.Handmade || !slices.Contains(e.Owners, v.record.Command) {
 		return false
@@ -91,7 +96,8 @@ func (v *Visit) isOwnProduct(e *entry) bool {
 	return isSharedLog || (hasMadeIt && isOwnOrRemoved)
 }
 
-// isInputOfEarlierStage reports whether an earlier stage has carried a change to its products, which the command names.
+// isInputOfEarlierStage reports whether an earlier stage has carried a change to its products,
+// which the command names.
 func (j *judge) isInputOfEarlierStage(e *entry) bool {
 	return slices.ContainsFunc(e.Readers, func(c commandID) bool { return j.earlierStages[c] && j.ledger.Steps[c].Ended >= e.Changed })
 }
@@ -101,7 +107,8 @@ func (j *judge) isProductOfLaterStage(e *entry) bool {
 	return !e.Handmade && !isEdited && !slices.ContainsFunc(e.Owners, func(c commandID) bool { return !j.laterStages[c] })
 }
 
-// stages returns the commands whose products a command names, and the commands that name its products, also indirectly.
+// stages returns the commands whose products a command names, and the commands that name its
+// products, also indirectly.
 func (l *ledger) stages(own commandID) (earlier, later map[commandID]bool) {
 	forward, backward := map[[2]commandID]bool{}, map[[2]commandID]bool{}
 	for _, e := range l.Files {
@@ -116,7 +123,8 @@ func (l *ledger) stages(own commandID) (earlier, later map[commandID]bool) {
 	return reachable(backward, own), reachable(forward, own)
 }
 
-// reachable returns the commands or jobs to which some links lead from the starts, without the starts.
+// reachable returns the commands or jobs to which some links lead from the starts, without the
+// starts.
 func reachable[T comparable](links map[[2]T]bool, starts ...T) map[T]bool {
 	found := map[T]bool{}
 	for _, start := range starts {
@@ -136,8 +144,9 @@ func reachable[T comparable](links map[[2]T]bool, starts ...T) map[T]bool {
 	return found
 }
 
-// RecordUse tells Changes of a task of the job that the client continues. That job cannot run an input again, so the files that
-// all its inputs name count too, and so do those of a running input. Finder.Changed compares the files of finished inputs.
+// RecordUse tells Changes of a task of the job that the client continues. That job cannot run an
+// input again, so the files that all its inputs name count too, and so do those of a running input.
+// Finder.Changed compares the files of finished inputs.
 func (v *Visit) RecordUse(t *api.Task, isRunning bool) {
 	for _, file := range t.Named {
 		if file.Appended || (!isRunning && !file.Common) {
@@ -153,7 +162,8 @@ func (v *Visit) RecordUse(t *api.Task, isRunning bool) {
 // Knows reports whether the ledger has a visit of a job.
 func (v *Visit) Knows(job *api.Job) bool { return v.ledger.visit(job.Id).Created == job.Created }
 
-// RecordReads is RecordUse for a client without a Finder: each named file counts that a successful task has not written.
+// RecordReads is RecordUse for a client without a Finder: each named file counts that a successful
+// task has not written.
 func (v *Visit) RecordReads(t *api.Task) {
 	read, written := &api.Task{}, t.GetLeft().GetWritten()
 	for i, file := range t.Named {
@@ -164,7 +174,8 @@ func (v *Visit) RecordReads(t *api.Task) {
 	v.RecordUse(read, true)
 }
 
-// accepts reports whether the user accepts the change of a named file for a job that continues, or has done so earlier.
+// accepts reports whether the user accepts the change of a named file for a job that continues, or
+// has done so earlier.
 func (v *Visit) accepts(job, path string) bool {
 	if v == nil {
 		return false
@@ -215,8 +226,9 @@ func (v *Visit) overlaps() map[string]overlap {
 	return found
 }
 
-// Replaced returns a sentence if a later job has replaced the unnamed outputs of the command, and otherwise "". Such a job has
-// written one of these files for each input, and no others. It is the same work with other settings, so no earlier result is valid.
+// Replaced returns a sentence if a later job has replaced the unnamed outputs of the command, and
+// otherwise "". Such a job has written one of these files for each input, and no others. It is the
+// same work with other settings, so no earlier result is valid.
 func (v *Visit) Replaced() string {
 	if v == nil {
 		return ""
@@ -243,7 +255,8 @@ func (v *Visit) covers(name string) bool {
 	return v != nil && v.here && filepath.IsLocal(v.key(name+"/."))
 }
 
-// isTouched reports whether the user has changed or removed an output in a folder since the start of a job.
+// isTouched reports whether the user has changed or removed an output in a folder since the start
+// of a job.
 func (v *Visit) isTouched(folder, job string) bool {
 	if !v.covers(folder) {
 		return false

@@ -10,8 +10,9 @@ import (
 	"farm/internal/api"
 )
 
-// In "cat {} >>all.csv", each input changes the file after the end of the earlier ones. That is no reason to run them again. So
-// while such a file has lost nothing, the client states it for each input as the earlier run of that input has left it.
+// In "cat {} >>all.csv", each input changes the file after the end of the earlier ones. That is no
+// reason to run them again. So while such a file has lost nothing, the client states it for each
+// input as the earlier run of that input has left it.
 
 // appendedByAll returns the files to which all inputs append.
 func (f *Finder) appendedByAll() (paths []string) {
@@ -65,8 +66,8 @@ func (f *Finder) Collectors() (jobs []string) {
 	return jobs
 }
 
-// Restate hides the command's own changes of common files in the work of an input. earlier is the last task with that input,
-// or nil. Call Collectors first.
+// Restate hides the command's own changes of common files in the work of an input. earlier is the
+// last task with that input, or nil. Call Collectors first.
 func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
 	left := earlier.GetLeft()
 	for i, file := range w.Named {
@@ -92,8 +93,8 @@ func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
 	}
 }
 
-// Extended returns the path of a common file that had rows at the call of Collectors, and to which the job adds more, or "".
-// With allowHeader, the first line is no row.
+// Extended returns the path of a common file that had rows at the call of Collectors, and to which
+// the job adds more, or "". With allowHeader, the first line is no row.
 func (f *Finder) Extended(job *api.Job, allowHeader bool) string {
 	isRunning := job.Succeeded+job.Failed < job.Total
 	for _, path := range slices.Sorted(maps.Keys(f.common)) {

@@ -7,8 +7,9 @@ import (
 	"farm/internal/api"
 )
 
-// A job that is continued keeps the results that it has. So their files must be as the runs have left them, except for
-// the changes that the job's other runs have made. A changed output is only named, because users move or compress finished outputs.
+// A job that is continued keeps the results that it has. So their files must be as the runs have
+// left them, except for the changes that the job's other runs have made. A changed output is only
+// named, because users move or compress finished outputs.
 
 // maxUses is the number of paths for which a Finder records whether several inputs name them.
 const maxUses = 1 << 18
@@ -19,7 +20,8 @@ type use struct {
 	written bool // one has written it without reading it first
 }
 
-// RecordUses tells Changed of a task of the job, which need not have ended. Call it at most once for each task.
+// RecordUses tells Changed of a task of the job, which need not have ended. Call it at most once
+// for each task.
 func (f *Finder) RecordUses(t *api.Task) {
 	f.restoreValues(t.Named)
 	left := t.GetLeft()
@@ -32,8 +34,8 @@ func (f *Finder) RecordUses(t *api.Task) {
 	}
 }
 
-// Changed returns the paths of the files that have changed since a task of the job has succeeded. alone means that the job has no
-// other task. The only error is the cause of ctx.
+// Changed returns the paths of the files that have changed since a task of the job has succeeded.
+// alone means that the job has no other task. The only error is the cause of ctx.
 func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []string, err error) {
 	f.restoreValues(t.Named)
 	left := t.GetLeft()
@@ -83,8 +85,8 @@ func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []
 	return paths, nil
 }
 
-// contentChanged reports whether somebody else than the job has changed the content of a common name. A job in private folders
-// seldom writes outside them, so each change counts for it.
+// contentChanged reports whether somebody else than the job has changed the content of a common
+// name. A job in private folders seldom writes outside them, so each change counts for it.
 func (f *Finder) contentChanged(ctx context.Context, file *api.NamedFile) (bool, error) {
 	c := f.common[file.Path]
 	if c == nil || !file.Common || file.Scope != api.NamedFile_ENTRY {

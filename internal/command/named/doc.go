@@ -1,19 +1,23 @@
-// Package named finds the files that a command line names, and reports whether they have changed. It never starts a process.
+// Package named finds the files that a command line names, and reports whether they have changed.
+// It never starts a process.
 //
-// A result can serve again while each of these files is as its run has left it. That rule covers inputs, scripts and outputs
-// without telling them apart:
+// A result can serve again while each of these files is as its run has left it. That rule covers
+// inputs, scripts and outputs without telling them apart:
 //
-//   - The client's Finder lists the names of each line with their present states. A name need not exist.
+//   - The client's Finder lists the names of each line with their present states. A name need not
+//     exist.
 //   - The worker's Run reports their states at the end of the command.
 //   - The scheduler compares the states of an earlier run and of a new submission.
 //
-// A state is a hash of sizes, times and inode numbers, so large files cost no more than small ones. It contains the time of
-// the last change of the inode, which no program can set back.
+// A state is a hash of sizes, times and inode numbers, so large files cost no more than small ones.
+// It contains the time of the last change of the inode, which no program can set back.
 //
-// The end of a run does not prove enough in two cases. A file can change after the command has read it, which a Watcher
-// notices. And a folder that all inputs name goes on changing until the end of the job, which a journal records.
+// The end of a run does not prove enough in two cases. A file can change after the command has read
+// it, which a Watcher notices. And a folder that all inputs name goes on changing until the end of
+// the job, which a journal records.
 //
-// A command also uses files that its line does not name. So a Visit looks through the folder before a job, and again if the
-// job has run something. A ledger in the user's cache keeps the changes, each with the job during which it has happened.
-// A job that would reuse or keep a result stops if such a file has changed since. changes.go has the rule.
+// A command also uses files that its line does not name. So a Visit looks through the folder before
+// a job, and again if the job has run something. A ledger in the user's cache keeps the changes,
+// each with the job during which it has happened. A job that would reuse or keep a result stops if
+// such a file has changed since. changes.go has the rule.
 package named

@@ -69,7 +69,8 @@ func (e *entry) existedAt(at int64) bool {
 	return e.Seen <= at && (len(past) == 0 || past[0].Sum != absentSum)
 }
 
-// isUnchanged reports whether the file has had its present content at a time, and from then on until an end, which can be 0.
+// isUnchanged reports whether the file has had its present content at a time, and from then on
+// until an end, which can be 0.
 func (e *entry) isUnchanged(from, until int64) bool {
 	for _, past := range e.since(from) {
 		if past.Sum != e.Sum || past.Sum == unknownSum {
@@ -115,8 +116,9 @@ func with(list []commandID, c commandID) []commandID {
 	return list[max(len(list)-maxCommands, 0):]
 }
 
-// A new time is no change if the content is the same, as after "git checkout". So each look reads some files that it does not
-// know yet, and the known ones that have a new time. For all other files, a new time counts as a new content.
+// A new time is no change if the content is the same, as after "git checkout". So each look reads
+// some files that it does not know yet, and the known ones that have a new time. For all other
+// files, a new time counts as a new content.
 const (
 	maxReadFile = 4 << 20  // size of a file
 	maxReadNew  = 16 << 20 // bytes of the files without a hash, for each look

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// Some file systems record only whole seconds, so a file can change twice without a new time. Its content then counts too.
+// Some file systems record only whole seconds, so a file can change twice without a new time. Its
+// content then counts too.
 const (
 	// maxCoarseBytes is the size up to which such a file is read.
 	maxCoarseBytes = 1 << 20
@@ -21,7 +22,8 @@ const (
 	maxSettled = 1024
 )
 
-// fileState returns the state of a regular file. It lacks the device, whose number differs between the machines that share it.
+// fileState returns the state of a regular file. It lacks the device, whose number differs between
+// the machines that share it.
 func fileState(path string, info fs.FileInfo) uint64 {
 	inode, changed := identify(info)
 	facts := fmt.Sprintln(info.Size(), uint32(info.Mode()), info.ModTime().UnixNano(), inode, changed)

@@ -42,7 +42,8 @@ type Job struct {
 	IsRetry bool       // the job has no Line, and the ledger knows its command
 }
 
-// Finder finds the named files of the commands of a job. Only Doubts, ChangedMeanwhile and SharedData are safe for concurrent use.
+// Finder finds the named files of the commands of a job. Only Doubts, ChangedMeanwhile and
+// SharedData are safe for concurrent use.
 type Finder struct {
 	job       Job
 	host      string
@@ -132,7 +133,8 @@ func (f *Finder) lookOnce(ctx context.Context, path string, c *commonName) (err 
 	return err
 }
 
-// containsCurrentFolder reports whether a path is the current folder or one above it, in which something always changes.
+// containsCurrentFolder reports whether a path is the current folder or one above it, in which
+// something always changes.
 func containsCurrentFolder(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil || !info.IsDir() {
@@ -167,7 +169,8 @@ func (f *Finder) list(words shell.Words, declared []string) *nameList {
 	return list
 }
 
-// programsOf returns the files in the search paths that a word can mean. Any argument can be a program, as after nice.
+// programsOf returns the files in the search paths that a word can mean. Any argument can be a
+// program, as after nice.
 func (f *Finder) programsOf(w shell.Word, searchPaths []string) (files []string) {
 	mayBeProgram := w.Use == shell.Command || w.Use == shell.Argument
 	if !mayBeProgram || strings.Contains(w.Text, "/") {
@@ -179,8 +182,8 @@ func (f *Finder) programsOf(w shell.Word, searchPaths []string) (files []string)
 	return files
 }
 
-// Describe adds the named files of one input to its submission. line is its command line as a script, and declared has
-// the paths of its declared files. The only error is the cause of ctx.
+// Describe adds the named files of one input to its submission. line is its command line as a
+// script, and declared has the paths of its declared files. The only error is the cause of ctx.
 func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, declared []string) error {
 	words := shell.ReadWords(line, f.variables)
 	f.doubtWords(words)
@@ -209,8 +212,9 @@ func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, decla
 	return nil
 }
 
-// addOwnFolders lets all files count in the folders that only this input enters, as with "cd {} && make". The folders above
-// the input itself, as with "cd {//}", belong to other inputs too.
+// addOwnFolders lets all files count in the folders that only this input enters, as with
+// "cd {} && make". The folders above the input itself, as with "cd {//}", belong to other inputs
+// too.
 func (f *Finder) addOwnFolders(list *nameList, words shell.Words, input []byte) {
 	for _, w := range words.Known {
 		if w.Use != shell.Entered || filepath.Base(w.Text) == ".." {
@@ -272,8 +276,8 @@ func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
 	return err
 }
 
-// shorten returns at most MaxNames files. The present states of the others become the content of the last one, so that the
-// input runs again if they ever change, even during its own run.
+// shorten returns at most MaxNames files. The present states of the others become the content of
+// the last one, so that the input runs again if they ever change, even during its own run.
 func shorten(files []*api.NamedFile) []*api.NamedFile {
 	if len(files) <= MaxNames {
 		return files
@@ -297,8 +301,9 @@ func digest(files []*api.NamedFile, withStates bool) []byte {
 	return sum.Sum(nil)
 }
 
-// purpose returns a hash of an input and of the programs and paths in its line. Runs with the same hash may write the same files
-// without naming them, so only the last of them counts. A wrong guess makes an input run again.
+// purpose returns a hash of an input and of the programs and paths in its line. Runs with the same
+// hash may write the same files without naming them, so only the last of them counts. A wrong guess
+// makes an input run again.
 func purpose(input []byte, words shell.Words) []byte {
 	sum := sha256.New()
 	_, _ = fmt.Fprintf(sum, "%q", input) // a hash has no errors
@@ -333,7 +338,8 @@ func (f *Finder) doubtFolder(path string) {
 	}
 }
 
-// doubtWriter records a named folder that has changed during a job, unless the Visit can tell its inputs from its outputs.
+// doubtWriter records a named folder that has changed during a job, unless the Visit can tell its
+// inputs from its outputs.
 func (f *Finder) doubtWriter(path, job string) {
 	if !f.job.Visit.covers(path) {
 		f.doubt("takes the changes in %.200q during job %s for its outputs; declare an input folder with --file", path, job)
@@ -363,6 +369,6 @@ func (f *Finder) HasFolders() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(f.journal.next.Folders)), isFolder)
 }
 
-// Finish records the folders that all inputs name, after the client has stopped waiting for results. complete means that no
-// input can run again.
+// Finish records the folders that all inputs name, after the client has stopped waiting for
+// results. complete means that no input can run again.
 func (f *Finder) Finish(ctx context.Context, complete bool) { f.journal.end(ctx, complete) }

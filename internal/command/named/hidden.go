@@ -10,11 +10,11 @@ import (
 	"farm/internal/api"
 )
 
-// Each word of a command line can be a name, so "tool --key $KEY $DATA/a" names two files whose paths
-// contain the values of variables. A reader who must not learn these values gets the paths ${KEY} and
-// ${DATA}/a instead. If that reader continues the job, it has the same variables, and its Finder puts
-// the values back. A name can also have only a piece of a value, such as the password of a URL. No
-// file has such a name, so the reader does not need it.
+// Each word of a command line can be a name, so "tool --key $KEY $DATA/a" names two files whose
+// paths contain the values of variables. A reader who must not learn these values gets the paths
+// ${KEY} and ${DATA}/a instead. If that reader continues the job, it has the same variables, and
+// its Finder puts the values back. A name can also have only a piece of a value, such as the
+// password of a URL. No file has such a name, so the reader does not need it.
 
 // hiddenPath replaces a name that has a piece of a value.
 const hiddenPath = "[hidden by farm]"

@@ -9,7 +9,8 @@ import (
 	"farm/internal/api"
 )
 
-// No path has a value or a piece of it, but a client with the same variables finds the real files again.
+// No path has a value or a piece of it, but a client with the same variables finds the real files
+// again.
 func TestHideValues(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())

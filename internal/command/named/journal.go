@@ -13,9 +13,10 @@ import (
 	"farm/internal/base/disk"
 )
 
-// In "tool -o out {}", later inputs change the folder after the end of the earlier ones. So the client records the folder at the
-// end of the job. If the next job with the same command finds it in that state, the folder has the content of the earlier
-// tasks, but only for the tasks of that job. Without the record, the inputs run again.
+// In "tool -o out {}", later inputs change the folder after the end of the earlier ones. So the
+// client records the folder at the end of the job. If the next job with the same command finds it
+// in that state, the folder has the content of the earlier tasks, but only for the tasks of that
+// job. Without the record, the inputs run again.
 
 // maxJournals is the number of commands that the user's cache folder has a journal for.
 const maxJournals = 256
@@ -58,7 +59,8 @@ func folderState(ctx context.Context, path string) (uint64, error) {
 	return view{datesFolders: true}.state(ctx, path, api.NamedFile_TREE, maxCommonEntries)
 }
 
-// begin returns the content of a common name, which need not be a folder. explained means that the content is an earlier one.
+// begin returns the content of a common name, which need not be a folder. explained means that the
+// content is an earlier one.
 func (j *journal) begin(ctx context.Context, path string) (content uint64, explained bool, err error) {
 	state, err := folderState(ctx, path)
 	if err != nil {
@@ -73,7 +75,8 @@ func (j *journal) begin(ctx context.Context, path string) (content uint64, expla
 	return content, content != state, nil
 }
 
-// earlierJob returns the only job whose results the contents are valid for, or "" if they are valid for all.
+// earlierJob returns the only job whose results the contents are valid for, or "" if they are valid
+// for all.
 func (j *journal) earlierJob() string {
 	if j.explainsSome {
 		return j.last.Job
@@ -81,7 +84,8 @@ func (j *journal) earlierJob() string {
 	return ""
 }
 
-// changedByOthers reports whether a folder has changed since the record of the present job, and the job cannot have done that.
+// changedByOthers reports whether a folder has changed since the record of the present job, and the
+// job cannot have done that.
 func (j *journal) changedByOthers(path string) bool {
 	last, found := j.last.Folders[path]
 	if !found || j.last.Job != j.next.Job || last.End == j.next.Folders[path].Start {

@@ -23,7 +23,8 @@ const (
 	maxCommands = 8
 )
 
-// ledger records when the files of a folder have changed, and during which job. Its times are Unix nanoseconds.
+// ledger records when the files of a folder have changed, and during which job. Its times are Unix
+// nanoseconds.
 type ledger struct {
 	Files    map[string]*entry // by path
 	Listed   map[string]int64  // for each known folder: when a look has last recorded all its entries, or 0
@@ -135,8 +136,8 @@ func (l *ledger) put(job visitRecord) {
 	l.Visits = append(slices.DeleteFunc(l.Visits, func(v visitRecord) bool { return v.Job == job.Job }), job)
 }
 
-// writer returns a job that ran at a time, or a zero record. It prefers a job with the programs that have created the file, and
-// then the newest one.
+// writer returns a job that ran at a time, or a zero record. It prefers a job with the programs
+// that have created the file, and then the newest one.
 func (l *ledger) writer(at int64, maker commandID) (found visitRecord) {
 	for _, job := range slices.Backward(l.Visits) {
 		switch {
@@ -150,7 +151,8 @@ func (l *ledger) writer(at int64, maker commandID) (found visitRecord) {
 	return found
 }
 
-// ranAlone reports whether no other job has run at the same time as a job, so that the ledger knows its outputs.
+// ranAlone reports whether no other job has run at the same time as a job, so that the ledger knows
+// its outputs.
 func (l *ledger) ranAlone(job visitRecord) bool {
 	return !slices.ContainsFunc(l.Visits, func(other visitRecord) bool {
 		return other.Job != job.Job && other.Start < job.End && job.Start < other.End
@@ -168,7 +170,8 @@ func (l *ledger) lastListed(name string) int64 {
 	return 0
 }
 
-// update records the changes that a look has found. guess returns the writer of a file whose history the ledger lacks.
+// update records the changes that a look has found. guess returns the writer of a file whose
+// history the ledger lacks.
 func (l *ledger) update(s *survey, now int64, guess func(at int64) visitRecord) {
 	hasOldSizes := slices.ContainsFunc(l.Visits, func(job visitRecord) bool { return job.End > l.Complete })
 	reader := newContentReader()

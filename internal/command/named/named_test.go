@@ -96,7 +96,8 @@ func (r result) serves(s *api.Submit) bool {
 
 func (r result) task() *api.Task { return &api.Task{Job: r.job, Named: r.work.Named, Left: r.left} }
 
-// bash is the oracle: an edit changes the output of each line, so the line must not be reused after it.
+// bash is the oracle: an edit changes the output of each line, so the line must not be reused after
+// it.
 func TestEachWayToNameAFile(t *testing.T) {
 	p := newProject(t)
 	const files = "fit cases/one/run 'my fit' ~/bin/solve lib/tool"

@@ -28,7 +28,8 @@ func newNameList(relative bool) *nameList {
 	return &nameList{relative: relative, byPath: map[string]*api.NamedFile{}, replaced: map[string]bool{}}
 }
 
-// add returns the entry for a path, or nil if the path cannot be a file outside the private folders of a run.
+// add returns the entry for a path, or nil if the path cannot be a file outside the private folders
+// of a run.
 func (l *nameList) add(name string, scope api.NamedFile_Scope) *api.NamedFile {
 	name = tidy(name)
 	isText := len(name) > maxPathBytes || !utf8.ValidString(name) || strings.Contains(name, "\x00")
@@ -94,7 +95,8 @@ func (l *nameList) addWord(w shell.Word) {
 	}
 }
 
-// isQuotedPattern reports whether a text is a pattern for the files of an existing folder, which a program can expand itself.
+// isQuotedPattern reports whether a text is a pattern for the files of an existing folder, which a
+// program can expand itself.
 func isQuotedPattern(text, folder string) bool {
 	start, _, isPattern := strings.Cut(text, "*")
 	within, _ := path.Split(start)
@@ -138,8 +140,8 @@ func AbsolutePaths(args []string) (paths []string) {
 	return paths
 }
 
-// Programs returns the programs that a script leaves to the search path. unknown has the words whose values only a run can tell.
-// It looks at no file.
+// Programs returns the programs that a script leaves to the search path. unknown has the words
+// whose values only a run can tell. It looks at no file.
 func Programs(script string, env map[string]string) (names, unknown []string) {
 	words := shell.ReadWords(script, env)
 	for _, w := range words.Known {
@@ -155,7 +157,8 @@ func isSearched(w shell.Word) bool {
 	return w.Use == shell.Command && w.Text != "" && !strings.Contains(w.Text, "/")
 }
 
-// pathsIn returns an argument, and each part of it that a program may take for a path, as in --in=a, -Ia, a,b or open("a").
+// pathsIn returns an argument, and each part of it that a program may take for a path, as in
+// --in=a, -Ia, a,b or open("a").
 func pathsIn(arg, folder string) []string {
 	paths := []string{arg}
 	if _, value, ok := strings.Cut(arg, "="); ok {
@@ -193,10 +196,12 @@ func exists(name string) bool {
 // maxListedFolders is the number of folders whose entries a programFinder remembers.
 const maxListedFolders = 256
 
-// programFinder has the entries of the folders in search paths, so that a word costs no calls of the system.
+// programFinder has the entries of the folders in search paths, so that a word costs no calls of
+// the system.
 type programFinder map[string]map[string]bool
 
-// find returns the files with a name in a search path, up to the first executable one. A shell can source the others.
+// find returns the files with a name in a search path, up to the first executable one. A shell can
+// source the others.
 func (p programFinder) find(name, searchPath string) (files []string) {
 	for _, folder := range filepath.SplitList(searchPath) {
 		if folder == "" {

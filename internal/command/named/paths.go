@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// pathSet has paths as the ledger spells them. A value is true if the files below the path belong to the set too.
+// pathSet has paths as the ledger spells them. A value is true if the files below the path belong
+// to the set too.
 type pathSet map[string]bool
 
 func (s pathSet) add(name string, withFilesBelow bool) {
@@ -28,8 +29,8 @@ func (s pathSet) has(name string) bool {
 	return true
 }
 
-// patterns select files, and folders with all that they contain. ** stands for any number of folders. A pattern also selects the
-// path that it spells.
+// patterns select files, and folders with all that they contain. ** stands for any number of
+// folders. A pattern also selects the path that it spells.
 type patterns []string
 
 func (p patterns) match(name string) bool {
@@ -55,7 +56,8 @@ func matchParts(pattern, parts []string) bool {
 // maxPatterns is the number of patterns that Cover returns.
 const maxPatterns = 8
 
-// Cover returns a few patterns that select all the given files: their own paths, or else their folders or extensions.
+// Cover returns a few patterns that select all the given files: their own paths, or else their
+// folders or extensions.
 func Cover(paths []string) []string {
 	byFolder := func(name string) string {
 		if folder := path.Dir(name); folder != "." {

@@ -2,8 +2,9 @@ package named
 
 import "slices"
 
-// The jobs of a pipeline run in one folder at the same time, so the ledger cannot tell which of them has written a file. Mostly it
-// need not: farm runs an input again whenever an earlier stage has run it, and an earlier stage cannot read what a later one writes.
+// The jobs of a pipeline run in one folder at the same time, so the ledger cannot tell which of
+// them has written a file. Mostly it need not: farm runs an input again whenever an earlier stage
+// has run it, and an earlier stage cannot read what a later one writes.
 //
 // The exception is a job that has taken the place of a stage:
 //
@@ -11,7 +12,8 @@ import "slices"
 //	clean | analyse2 | total
 //	clean | analyse1 | total
 //
-// The third pipeline must not reuse the results of analyse1 if analyse2 has overwritten their files. Only the times can show that.
+// The third pipeline must not reuse the results of analyse1 if analyse2 has overwritten their
+// files. Only the times can show that.
 
 // pipeline describes the other jobs in the pipelines that have had the present command.
 type pipeline struct {
@@ -51,8 +53,9 @@ func (v *Visit) pipeline() pipeline {
 		earlier: commandsOf(reachable(backward, v.record.Job))}
 }
 
-// explains reports whether the last change of a file is no reason to doubt the results of a stage: the pipeline has
-// written the file, or an earlier stage names it and has run again for that reason.
+// explains reports whether the last change of a file is no reason to doubt the results of a stage:
+// the pipeline has written the file, or an earlier stage names it and has run again for that
+// reason.
 func (p pipeline) explains(e *entry, own commandID) bool {
 	if len(p.all) == 0 {
 		return false
@@ -63,8 +66,8 @@ func (p pipeline) explains(e *entry, own commandID) bool {
 	return isProduct || slices.ContainsFunc(e.Followers, func(c commandID) bool { return p.earlier[c] })
 }
 
-// replacedInPipeline returns a job that may have overwritten an unnamed output of the command, and that file. It returns "" if
-// there is none, or if the command has never been in a pipeline.
+// replacedInPipeline returns a job that may have overwritten an unnamed output of the command, and
+// that file. It returns "" if there is none, or if the command has never been in a pipeline.
 func (v *Visit) replacedInPipeline(p pipeline) (job, path string) {
 	if len(p.all) == 0 {
 		return "", ""
@@ -92,7 +95,8 @@ func (v *Visit) replacedInPipeline(p pipeline) (job, path string) {
 	return "", ""
 }
 
-// changedDuring reports whether the file has appeared, or lost one of its earlier contents, while a job ran.
+// changedDuring reports whether the file has appeared, or lost one of its earlier contents, while a
+// job ran.
 func (e *entry) changedDuring(job visitRecord) bool {
 	return job.ranAt(e.Seen) || slices.ContainsFunc(e.Past, func(p pastContent) bool { return job.ranAt(p.Until) })
 }

@@ -33,8 +33,9 @@ type sight struct {
 	tooLarge bool
 }
 
-// Begin looks at the named files of a command that is about to start. folder is empty unless the command runs in the folder of
-// its client. hides reports the files that the command cannot see. The only error is the cause of ctx.
+// Begin looks at the named files of a command that is about to start. folder is empty unless the
+// command runs in the folder of its client. hides reports the files that the command cannot see.
+// The only error is the cause of ctx.
 func (w *Watcher) Begin(ctx context.Context, work *api.Work, folder string, hides func(path string) bool) (r *Run, err error) {
 	if len(work.Named) == 0 || len(work.Named) > MaxNames {
 		return nil, nil
@@ -61,7 +62,8 @@ func hostName() string {
 	return name
 }
 
-// look returns the sight of each name. It does not wait beyond the end of ctx for a file server that hangs.
+// look returns the sight of each name. It does not wait beyond the end of ctx for a file server
+// that hangs.
 func (r *Run) look(ctx context.Context) ([]sight, error) {
 	done := make(chan []sight, 1)
 	go func() {
@@ -83,7 +85,8 @@ func (r *Run) look(ctx context.Context) ([]sight, error) {
 	}
 }
 
-// End returns the state in which the command has left the files. The only error is the cause of ctx.
+// End returns the state in which the command has left the files. The only error is the cause of
+// ctx.
 func (r *Run) End(ctx context.Context) (*api.LeftFiles, error) {
 	if r == nil {
 		return nil, nil
@@ -112,8 +115,8 @@ func (r *Run) End(ctx context.Context) (*api.LeftFiles, error) {
 	return left, nil
 }
 
-// hasChangedCommonFile reports whether a name is a regular file of all inputs, and has changed since the client has seen it.
-// The results that the job has reused belong to the earlier state.
+// hasChangedCommonFile reports whether a name is a regular file of all inputs, and has changed
+// since the client has seen it. The results that the job has reused belong to the earlier state.
 func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after sight) bool {
 	isFile := name.Scope == api.NamedFile_ENTRY && len(before.files)+len(after.files) > 0
 	changedEarlier := !r.remote && before.state != name.State

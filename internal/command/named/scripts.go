@@ -9,10 +9,12 @@ import (
 	"farm/internal/command/shell"
 )
 
-// interpreters run the file of their first argument. The script of any other program counts as data, whose change stops a job.
+// interpreters run the file of their first argument. The script of any other program counts as
+// data, whose change stops a job.
 var interpreters = []string{"sh", "bash", "dash", "ksh", "zsh", "python", "pypy", "Rscript", "julia", "perl", "ruby", "node", "lua", "awk", "gawk"}
 
-// scriptsIn returns the paths of the programs and scripts that a line runs, unless it leaves them to the search path.
+// scriptsIn returns the paths of the programs and scripts that a line runs, unless it leaves them
+// to the search path.
 func scriptsIn(words shell.Words) (paths []string) {
 	awaitsScript := false
 	for i, w := range words.Known {
@@ -43,7 +45,8 @@ func isExecutable(name string) bool {
 	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }
 
-// programsIn returns a hash of the programs and scripts of a line. It stays the same when the user changes an option.
+// programsIn returns a hash of the programs and scripts of a line. It stays the same when the user
+// changes an option.
 func programsIn(words shell.Words) commandID {
 	programs := scriptsIn(words)
 	for _, w := range words.Known {
@@ -54,8 +57,9 @@ func programsIn(words shell.Words) commandID {
 	return hashCommand(strings.Join(programs, "\x00"))
 }
 
-// modulesOf returns patterns for the files that the scripts of a job can import although no look through its folder finds them:
-// those with the same extension beside a script that lies outside that folder, and does not travel.
+// modulesOf returns patterns for the files that the scripts of a job can import although no look
+// through its folder finds them: those with the same extension beside a script that lies outside
+// that folder, and does not travel.
 func modulesOf(job Job, words shell.Words) (found []string) {
 	for _, script := range scriptsIn(words) {
 		staysOutside := path.IsAbs(script) || (job.Here && strings.HasPrefix(script, "../"))

@@ -9,8 +9,9 @@ import (
 	"farm/internal/api"
 )
 
-// The client looks at the files of an input when it submits it. An earlier input of the same job can still change them then, as
-// in a chain of steps with -j 1. So the client looks again at the end of the job.
+// The client looks at the files of an input when it submits it. An earlier input of the same job
+// can still change them then, as in a chain of steps with -j 1. So the client looks again at the
+// end of the job.
 
 // firstSight is a path as the first input that names it has found it.
 type firstSight struct {
@@ -36,8 +37,8 @@ func (f *Finder) recordSights(files []*api.NamedFile) {
 	}
 }
 
-// ChangedMeanwhile returns the path of a file that several inputs of a job with Job.Reuse name, and that has changed since the
-// first of them was described. It returns "" if there is none.
+// ChangedMeanwhile returns the path of a file that several inputs of a job with Job.Reuse name, and
+// that has changed since the first of them was described. It returns "" if there is none.
 func (f *Finder) ChangedMeanwhile(ctx context.Context) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -51,9 +52,10 @@ func (f *Finder) ChangedMeanwhile(ctx context.Context) string {
 	return ""
 }
 
-// SharedData returns a path that several inputs of a job with Job.Reuse name, and that one of them may still change for the others.
-// It returns "" if there is none. A path that all inputs name does not count, because nearly every job has one, such as its script.
-// The workers report a change of such a file in api.LeftFiles.
+// SharedData returns a path that several inputs of a job with Job.Reuse name, and that one of them
+// may still change for the others. It returns "" if there is none. A path that all inputs name does
+// not count, because nearly every job has one, such as its script. The workers report a change of
+// such a file in api.LeftFiles.
 func (f *Finder) SharedData() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -65,7 +67,8 @@ func (f *Finder) SharedData() string {
 	return ""
 }
 
-// mayBeData reports whether a name is a file other than a program, or looks like one that a command can create.
+// mayBeData reports whether a name is a file other than a program, or looks like one that a command
+// can create.
 func mayBeData(name string) bool {
 	info, err := os.Stat(name)
 	if err != nil {

@@ -77,7 +77,8 @@ func (w *walk) write(values ...any) { _, _ = fmt.Fprintln(w.sum, values...) } //
 
 func (w *walk) isHidden(path string) bool { return w.hides != nil && w.hides(path) }
 
-// add adds a file or a folder under a name. above lists the folders through which the walk has come.
+// add adds a file or a folder under a name. above lists the folders through which the walk has
+// come.
 func (w *walk) add(path, name string, deep bool, above []fs.FileInfo) error {
 	w.remaining--
 	if w.remaining < 0 {
@@ -107,8 +108,9 @@ func (w *walk) add(path, name string, deep bool, above []fs.FileInfo) error {
 	return nil
 }
 
-// stat describes the file to which a path leads, or returns nil if a command cannot use it. target is the text of a symbolic link,
-// even if that leads nowhere. top is true unless the walk has come from its folder.
+// stat describes the file to which a path leads, or returns nil if a command cannot use it. target
+// is the text of a symbolic link, even if that leads nowhere. top is true unless the walk has come
+// from its folder.
 func (w *walk) stat(path string, top bool) (info fs.FileInfo, target string) {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -152,7 +154,8 @@ func (w *walk) addEntries(folder, name string, info fs.FileInfo, above []fs.File
 	return nil
 }
 
-// belongsToTool reports whether farm, Git or Python keeps an entry for itself. Python compares its cache with the sources.
+// belongsToTool reports whether farm, Git or Python keeps an entry for itself. Python compares its
+// cache with the sources.
 func belongsToTool(folder string, e fs.DirEntry) bool {
 	switch name := e.Name(); {
 	case name == datafolder.Local, name == here.MarksName, name == ".git", name == "__pycache__", datafolder.Uses(folder, name):
@@ -201,7 +204,8 @@ func (w *walk) addMatches(folder, name string, parts []string) error {
 	return nil
 }
 
-// matches reports whether the shell may match a name with a part of a pattern. Syntax that Go lacks matches everything.
+// matches reports whether the shell may match a name with a part of a pattern. Syntax that Go lacks
+// matches everything.
 func matches(pattern, name string) bool {
 	if strings.HasPrefix(name, ".") && !strings.HasPrefix(pattern, ".") {
 		return false

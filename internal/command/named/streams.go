@@ -21,8 +21,9 @@ func (s *survey) pathsOf(stream *os.File) (paths []string) {
 	return paths
 }
 
-// pipedFiles returns the files that the other commands of this process's pipeline write, as in "farm run … | tee out". It
-// follows the pipe of a stream from process to process. It finds nothing on systems without /proc.
+// pipedFiles returns the files that the other commands of this process's pipeline write, as in
+// "farm run … | tee out". It follows the pipe of a stream from process to process. It finds nothing
+// on systems without /proc.
 func pipedFiles(stream *os.File) (paths []string) {
 	first, _ := os.Readlink("/proc/self/fd/" + strconv.Itoa(int(stream.Fd()))) // a closed stream leads nowhere
 	if !strings.HasPrefix(first, "pipe:") {

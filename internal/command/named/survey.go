@@ -13,11 +13,13 @@ import (
 )
 
 const (
-	// surveyTime limits a look through the folder that only serves later jobs. After glanceTime and minSurveyed files, it also ends
-	// for a job that neither reuses results nor continues. A look on which a result depends has no limit.
+	// surveyTime limits a look through the folder that only serves later jobs. After glanceTime and
+	// minSurveyed files, it also ends for a job that neither reuses results nor continues. A look
+	// on which a result depends has no limit.
 	surveyTime, glanceTime = 3 * time.Second, 100 * time.Millisecond
 	minSurveyed            = 1000
-	// maxSurveyed is the number of files that a look records. It then goes on, but records only as many recent ones again.
+	// maxSurveyed is the number of files that a look records. It then goes on, but records only as
+	// many recent ones again.
 	maxSurveyed = 200_000
 	// entriesPerRead is the number of entries of a folder that a look reads at once.
 	entriesPerRead = 256
@@ -39,7 +41,8 @@ type survey struct {
 	complete bool
 }
 
-// take looks through the folder. It does not wait beyond the end of ctx for a file server that hangs.
+// take looks through the folder. It does not wait beyond the end of ctx for a file server that
+// hangs.
 func (s *survey) take(ctx context.Context) {
 	if s.isRecent == nil {
 		var cancel context.CancelFunc
@@ -57,7 +60,8 @@ func (s *survey) take(ctx context.Context) {
 	defer s.mu.Unlock()
 }
 
-// walk reports whether it has reached the end. It enters each folder once, and follows the links that lead outside.
+// walk reports whether it has reached the end. It enters each folder once, and follows the links
+// that lead outside.
 func (s *survey) walk(ctx context.Context) bool {
 	for _, name := range s.asked {
 		s.add(ctx, name)
@@ -90,7 +94,8 @@ func (s *survey) isOver(ctx context.Context) bool {
 	return ctx.Err() != nil || hasGlanced || isFull
 }
 
-// addEntries adds the entries of a folder, and returns the folders among them. It reports whether the look can go on.
+// addEntries adds the entries of a folder, and returns the folders among them. It reports whether
+// the look can go on.
 func (s *survey) addEntries(ctx context.Context, folder string) (below []string, ok bool) {
 	f, err := os.Open(folder)
 	if err != nil {
@@ -142,7 +147,8 @@ func (s *survey) record(ctx context.Context, change func()) {
 	}
 }
 
-// realPath returns the absolute path of a file without symbolic links, as far as the system can tell.
+// realPath returns the absolute path of a file without symbolic links, as far as the system can
+// tell.
 func realPath(name string) string {
 	name, _ = filepath.Abs(name) // it fails only in a folder that is gone
 	if target, err := filepath.EvalSymlinks(name); err == nil {

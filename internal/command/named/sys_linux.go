@@ -34,7 +34,8 @@ func (n *notifier) remove(watch int) { _, _ = unix.InotifyRmWatch(n.fd, uint32(w
 
 func (n *notifier) close() { _ = unix.Close(n.fd) } // it has nothing to flush
 
-// drain calls ended for each watch that has ended. It reports whether the system has dropped events.
+// drain calls ended for each watch that has ended. It reports whether the system has dropped
+// events.
 func (n *notifier) drain(ended func(watch int, read bool)) (lost bool) {
 	var buffer [256 * unix.SizeofInotifyEvent]byte
 	for {

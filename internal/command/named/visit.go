@@ -15,7 +15,8 @@ import (
 	"farm/internal/command/shell"
 )
 
-// printTime is the time after the end of a job in which its client can still write results and messages.
+// printTime is the time after the end of a job in which its client can still write results and
+// messages.
 const printTime = 10 * time.Second
 
 // ClientFiles are the paths of the files whose changes mean nothing for the results of a job.
@@ -26,14 +27,16 @@ type ClientFiles struct {
 
 type clientFilesKey struct{}
 
-// WithClientFiles returns a context whose jobs take no change of these files for a reason to doubt a result.
+// WithClientFiles returns a context whose jobs take no change of these files for a reason to doubt
+// a result.
 func WithClientFiles(ctx context.Context, files ClientFiles) context.Context {
 	return context.WithValue(ctx, clientFilesKey{}, files)
 }
 
 type retryKey struct{}
 
-// WithCheckedRetries returns a context whose retries of jobs in the current folder stop at a changed file, unless it matches a pattern.
+// WithCheckedRetries returns a context whose retries of jobs in the current folder stop at a
+// changed file, unless it matches a pattern.
 func WithCheckedRetries(ctx context.Context, ignored []string) context.Context {
 	return context.WithValue(ctx, retryKey{}, ignored)
 }
@@ -44,7 +47,8 @@ func CheckedRetries(ctx context.Context) (ignored []string, checks bool) {
 	return ignored, checks
 }
 
-// Visit is the stay of a job in the current folder. It keeps the ledger of that folder. A nil Visit knows and records nothing.
+// Visit is the stay of a job in the current folder. It keeps the ledger of that folder. A nil Visit
+// knows and records nothing.
 type Visit struct {
 	ledger  *ledger
 	record  visitRecord
@@ -69,10 +73,12 @@ type Visit struct {
 	earlierStages, laterStages map[commandID]bool // nil until Changes needs them
 }
 
-// Arrive looks through the current folder before a job runs. find returns the record of another job, or nil.
+// Arrive looks through the current folder before a job runs. find returns the record of another
+// job, or nil.
 //
-// A job in private folders gets a Visit only if it appends to a file or has modules, or if its context has ClientFiles and the
-// folder has a ledger: the job can then be a step between jobs that run here.
+// A job in private folders gets a Visit only if it appends to a file or has modules, or if its
+// context has ClientFiles and the folder has a ledger: the job can then be a step between jobs that
+// run here.
 func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit {
 	files, hasFiles := ctx.Value(clientFilesKey{}).(ClientFiles)
 	words := shell.ReadWords(job.Line, variablesOf(job))
@@ -135,7 +141,8 @@ func (v *Visit) hasRunAt(at int64) bool {
 	})
 }
 
-// update adds a look to the ledger. The client's own writing does not count as a change by the user.
+// update adds a look to the ledger. The client's own writing does not count as a change by the
+// user.
 func (v *Visit) update(s *survey, now int64) {
 	for name := range v.printed {
 		e := v.ledger.Files[name]
@@ -182,7 +189,8 @@ func (v *Visit) catchUp(find func(id string) *api.Job) {
 // progressOf returns a number that grows when a task of a job ends, and when the job is retried.
 func progressOf(job *api.Job) uint64 { return job.Retries<<40 + job.Succeeded + job.Failed }
 
-// Begin records that the job exists, and can write from now on. A continued job keeps its first start.
+// Begin records that the job exists, and can write from now on. A continued job keeps its first
+// start.
 func (v *Visit) Begin(job *api.Job) {
 	if v == nil {
 		return
@@ -237,7 +245,8 @@ func (v *Visit) follow(name string, withFilesBelow, isInput bool) {
 	}
 }
 
-// followWide records a folder or pattern with too many files. The current folder does not count, because it also gets the logs.
+// followWide records a folder or pattern with too many files. The current folder does not count,
+// because it also gets the logs.
 func (v *Visit) followWide(name string) {
 	name = v.key(name)
 	if name != "." && len(v.wide) < MaxNames && !slices.Contains(v.wide, name) {
@@ -278,8 +287,8 @@ func (v *Visit) key(name string) string {
 	return filepath.Clean(name)
 }
 
-// Leave records what the job has written. tookResults means that it has reused or kept results. Leave then returns a sentence
-// about an output that is no longer as its run has left it, or "".
+// Leave records what the job has written. tookResults means that it has reused or kept results.
+// Leave then returns a sentence about an output that is no longer as its run has left it, or "".
 func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note string) {
 	computes := job.Total > job.Reused
 	s := &survey{}

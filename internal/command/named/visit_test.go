@@ -13,9 +13,10 @@ import (
 	"farm/internal/api"
 )
 
-// replay carries out some events, and returns what each job says. "run LINE" and "detach LINE" are jobs that compute the inputs
-// 1 and 2 at once. "reuse LINE" takes the results of the last such job with that line, and "add LINE" also computes the input 3.
-// "ignore PATTERN" applies to the next job, and any other event is a script of the user.
+// replay carries out some events, and returns what each job says. "run LINE" and "detach LINE" are
+// jobs that compute the inputs 1 and 2 at once. "reuse LINE" takes the results of the last such job
+// with that line, and "add LINE" also computes the input 3. "ignore PATTERN" applies to the next
+// job, and any other event is a script of the user.
 func (p *project) replay(events []string) (said []string) {
 	jobs, holders, origins := map[string]*api.Job{}, map[string]*api.Job{}, map[string][]string{}
 	var ignored []string
@@ -67,7 +68,8 @@ func (p *project) replay(events []string) (said []string) {
 	return said
 }
 
-// stages are the scripts of a pipeline. Each run writes other contents into its named output, an unnamed one, and a common log.
+// stages are the scripts of a pipeline. Each run writes other contents into its named output, an
+// unnamed one, and a common log.
 const stages = `for s in one two; do echo "date +%N | tee \$2 out/$s.side >>log" >$s; done; echo >in/1; echo >in/2`
 
 func TestChangesInTheFolder(t *testing.T) {

@@ -6,11 +6,13 @@ import (
 	"sync"
 )
 
-// maxWaiting is the number of files that a Watcher watches at once. All programs of a user share as few as 8,192 watches.
+// maxWaiting is the number of files that a Watcher watches at once. All programs of a user share as
+// few as 8,192 watches.
 const maxWaiting = 2048
 
-// Watcher reports whether a file was read before it was written. An output that a command replaces was not, unlike a script
-// that somebody edits during the run. All runs of a worker share a Watcher, because a user can have only few notifiers.
+// Watcher reports whether a file was read before it was written. An output that a command replaces
+// was not, unlike a script that somebody edits during the run. All runs of a worker share a
+// Watcher, because a user can have only few notifiers.
 //
 // Its zero value is ready, and it is safe for concurrent use.
 type Watcher struct {
@@ -26,7 +28,8 @@ type watch struct {
 	read   bool // the lock of the Watcher guards it until remove
 }
 
-// add begins to watch a file. It returns nil if the system has no notifiers. If it can watch no more, the file counts as read.
+// add begins to watch a file. It returns nil if the system has no notifiers. If it can watch no
+// more, the file counts as read.
 func (w *Watcher) add(path string) *watch {
 	w.mu.Lock()
 	defer w.mu.Unlock()

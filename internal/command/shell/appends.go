@@ -8,9 +8,9 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// Appends returns the paths to which a script certainly appends with >> before it names them in any other way. So the
-// script expects each of these files to have its earlier content. Appends also reads the script of "sh -c", and ends
-// at the first change of the folder.
+// Appends returns the paths to which a script certainly appends with >> before it names them in any
+// other way. So the script expects each of these files to have its earlier content. Appends also
+// reads the script of "sh -c", and ends at the first change of the folder.
 func Appends(script string) []string {
 	r := appendReader{named: map[string]bool{}}
 	r.read(script)

@@ -14,10 +14,10 @@ import (
 	"farm/internal/command/argv"
 )
 
-// An inner script is an argument of a command, as in timeout 5 sh -c 'wc {}'. Its shell has parameters
-// of its own, and a program such as sudo or docker can drop any variable on the way. So the values
-// go into the script itself, with the quotes that their places need. A value that needs none stays as
-// it is, and the command line is then the one that xargs would make.
+// An inner script is an argument of a command, as in timeout 5 sh -c 'wc {}'. Its shell has
+// parameters of its own, and a program such as sudo or docker can drop any variable on the way. So
+// the values go into the script itself, with the quotes that their places need. A value that needs
+// none stays as it is, and the command line is then the one that xargs would make.
 
 // innerScript is the script of a shell among the arguments of a command.
 type innerScript struct {
@@ -70,7 +70,8 @@ func arguments(words []*syntax.Word) []string {
 	return args
 }
 
-// withoutQuotes returns the text of the parts of a word. A part that only a run can tell becomes "_".
+// withoutQuotes returns the text of the parts of a word. A part that only a run can tell becomes
+// "_".
 func withoutQuotes(parts []syntax.WordPart, inDoubleQuotes bool) string {
 	var text strings.Builder
 	for _, part := range parts {

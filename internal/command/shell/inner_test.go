@@ -29,7 +29,8 @@ func generatedStart(random *rand.Rand, shell string) []string {
 	return strings.Fields(pick(starters) + " " + pick(folders) + shell + " " + pick(options))
 }
 
-// generatedQuoting returns a word from which a shell reads a script, with its placeholders as they are.
+// generatedQuoting returns a word from which a shell reads a script, with its placeholders as they
+// are.
 func generatedQuoting(random *rand.Rand, script string) string {
 	if random.IntN(2) == 0 {
 		return argv.Quote([]string{script})
@@ -113,7 +114,8 @@ func TestInnerScripts(t *testing.T) {
 	}
 }
 
-// A continued job compares its command lines with those that release 0.11 has stored, and so does --reuse.
+// A continued job compares its command lines with those that release 0.11 has stored, and so does
+// --reuse.
 func TestLinesOfTheReleaseStay(t *testing.T) {
 	row := json.RawMessage(`{"a":"in/é.txt","b":"x y"}`)
 	for _, c := range []struct {

@@ -12,14 +12,16 @@ import (
 	"farm/internal/command/argv"
 )
 
-// BashLine returns the command line with which bash runs a script as it is, and stops at the first failure.
+// BashLine returns the command line with which bash runs a script as it is, and stops at the first
+// failure.
 func BashLine(script string) []string { return []string{"bash", "-e", "-o", "pipefail", "-c", script} }
 
 // strictSubstitutions makes $(…) stop at a failure too. Versions before 4.4 lack the option.
 const strictSubstitutions = "shopt -s inherit_errexit 2>&- || :; "
 
-// language is the argv.Language of bash and of /bin/sh. Values are further arguments, which the script reads through variables, so
-// the shell never parses one. Only a function that may run in another bash has its values as quoted text. It is safe for concurrent use.
+// language is the argv.Language of bash and of /bin/sh. Values are further arguments, which the
+// script reads through variables, so the shell never parses one. Only a function that may run in
+// another bash has its values as quoted text. It is safe for concurrent use.
 type language struct {
 	isBash bool
 	last   atomic.Pointer[compiled] // the inputs of a job usually have the same script
@@ -33,7 +35,8 @@ type compiled struct {
 	inner   nesting
 }
 
-// mark stands for a value while a script is parsed, before and after the number of the value. It is a character for private use.
+// mark stands for a value while a script is parsed, before and after the number of the value. It is
+// a character for private use.
 const mark = "\uE000"
 
 // withMarks returns a script with a mark for each value between the texts.
@@ -81,7 +84,8 @@ func (l *language) compile(texts []string) (*compiled, error) {
 	return c, nil
 }
 
-// prepare returns the compiled script and the values for it, or an error if a value might not stay text.
+// prepare returns the compiled script and the values for it, or an error if a value might not stay
+// text.
 func (l *language) prepare(texts []string, values []argv.Value) (c *compiled, quoted []argv.Value, err error) {
 	c = l.last.Load()
 	if c == nil || !slices.Equal(c.texts, texts) {
@@ -171,7 +175,8 @@ const (
 	inArithmetic
 )
 
-// reference returns the text that inserts a variable, and neither splits it nor takes it as a pattern.
+// reference returns the text that inserts a variable, and neither splits it nor takes it as a
+// pattern.
 func (q quoting) reference(variable string) string {
 	if q == inDouble || q == inDocument || q == inArithmetic {
 		return variable
@@ -197,7 +202,8 @@ func (q quoting) literal(value string) string {
 // nothing is an expansion without a text.
 const nothing = "${0:+}"
 
-// constant is like literal, but the value never joins the text around it to a name, or to the end of a here-document.
+// constant is like literal, but the value never joins the text around it to a name, or to the end
+// of a here-document.
 func (q quoting) constant(value string) string {
 	switch q {
 	case inDocument:

@@ -38,8 +38,8 @@ func (l Line) Args() ([]string, error) {
 	return (&language{isBash: l.Bash}).Args([]string{strings.Join(l.Command, " ")}, nil)
 }
 
-// Checker returns a function that refuses the line for an input if it would run, but would not do what
-// the user has meant. t is the template of the line. The function is safe for concurrent use.
+// Checker returns a function that refuses the line for an input if it would run, but would not do
+// what the user has meant. t is the template of the line. The function is safe for concurrent use.
 func (l Line) Checker(t *argv.Template) func(input json.RawMessage) error {
 	if err := l.checkPortable(); err != nil {
 		return func(json.RawMessage) error { return err }
@@ -77,8 +77,9 @@ func assigns(code, name string) bool {
 	return slices.ContainsFunc(assignment.FindAllStringSubmatch(code, -1), func(m []string) bool { return m[1] == "" })
 }
 
-// Exported returns the variables of this process that the scripts in a line read, and that can only come
-// from their environment. It leaves out those of Env, and those with a default, as in ${MODE:-fast}.
+// Exported returns the variables of this process that the scripts in a line read, and that can only
+// come from their environment. It leaves out those of Env, and those with a default, as in
+// ${MODE:-fast}.
 func (l Line) Exported() []string {
 	args := l.unchanged()
 	mayRead := func(arg string) bool { return strings.Contains(arg, "$") || strings.Contains(arg, "((") }
@@ -93,7 +94,8 @@ func (l Line) Exported() []string {
 // needs has the variables that some arguments need.
 type needs struct{ args, names []string }
 
-// lastNeeds saves parsing, because the inputs of a job usually differ only in the arguments after their script.
+// lastNeeds saves parsing, because the inputs of a job usually differ only in the arguments after
+// their script.
 var lastNeeds atomic.Pointer[needs]
 
 // neededBy returns variableUse.needed for some arguments. The caller can change the result.

@@ -7,8 +7,8 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// misread returns the first construct in a script that bash knows and the /bin/sh of many systems does not, or "". The script
-// can have placeholders.
+// misread returns the first construct in a script that bash knows and the /bin/sh of many systems
+// does not, or "". The script can have placeholders.
 func misread(script string) string {
 	file := parseTemplate(script)
 	documents := map[*syntax.Word]bool{}
@@ -23,7 +23,8 @@ func misread(script string) string {
 	return ""
 }
 
-// onlyBash names the construct of a node if only bash has it. documents are the words that are here-documents.
+// onlyBash names the construct of a node if only bash has it. documents are the words that are
+// here-documents.
 func onlyBash(node syntax.Node, documents map[*syntax.Word]bool) string {
 	switch n := node.(type) {
 	case *syntax.Redirect:

@@ -8,8 +8,8 @@ import (
 	"farm/internal/testutil/seeds"
 )
 
-// These tests compare a script under farm with the same script under bash alone, in which the input is written out. No stage of
-// their pipes ends before its input, so SIGPIPE plays no part.
+// These tests compare a script under farm with the same script under bash alone, in which the input
+// is written out. No stage of their pipes ends before its input, so SIGPIPE plays no part.
 
 // V stands for the input in these commands.
 var simpleCommands = []string{
@@ -35,7 +35,8 @@ func generatedScript(random *rand.Rand, depth int) string {
 	return strings.NewReplacer("A", generatedScript(random, random.IntN(depth)), "B", generatedScript(random, random.IntN(depth)), "F", name).Replace(form)
 }
 
-// compareWithBash runs a script both ways. The value must need no quotes between double quotes and in a here-document.
+// compareWithBash runs a script both ways. The value must need no quotes between double quotes and
+// in a here-document.
 func compareWithBash(t *testing.T, script, value string) {
 	t.Helper()
 	args, _, err := expand(strings.NewReplacer("V", "{}", "* N", "* {#}").Replace(script)+"\n: {}", value)

@@ -8,7 +8,8 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// This file finds the parts of a script for bash in which the usual rewriting would change the meaning.
+// This file finds the parts of a script for bash in which the usual rewriting would change the
+// meaning.
 
 // parts are nodes of one script.
 type parts []syntax.Node
@@ -26,13 +27,14 @@ func endOf(node syntax.Node) (end uint) {
 	return end
 }
 
-// passesFunctions matches the ways in which a script exports or prints its functions, or runs further code that can.
+// passesFunctions matches the ways in which a script exports or prints its functions, or runs
+// further code that can.
 var passesFunctions = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`\b(export|declare|typeset)(\s+-\w+)*\s+-\w*f|\bset(\s+[-+\w]+)*\s+-\w*a|\b(allexport|type|eval|source)\b|(^|[\s;&|(])\.\s`)
 })
 
-// portableParts returns the functions that another shell may run, as with "export -f" and xargs, or "declare -f" and ssh. That
-// shell has none of farm's variables and functions.
+// portableParts returns the functions that another shell may run, as with "export -f" and xargs, or
+// "declare -f" and ssh. That shell has none of farm's variables and functions.
 func portableParts(script string, file *syntax.File) (functions parts) {
 	if !passesFunctions().MatchString(script) {
 		return nil
@@ -45,8 +47,8 @@ func portableParts(script string, file *syntax.File) (functions parts) {
 	return functions
 }
 
-// signalledParts returns the commands in the background if the script can signal them. The signal reaches only the
-// subshell around a stage, which must pass it on.
+// signalledParts returns the commands in the background if the script can signal them. The signal
+// reaches only the subshell around a stage, which must pass it on.
 func signalledParts(file *syntax.File) (background parts) {
 	signals := false
 	for node := range syntax.Preorder(file) {

@@ -8,9 +8,10 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// The option pipefail alone would fail "seq 1000000 | head", and a test of the status of the whole pipe would hide the first
-// stage of "false | yes | head". So each stage but the last runs in a subshell that still has the pipe when the stage has
-// ended. This subshell turns the status of SIGPIPE into 0 if the pipe has no reader, which "read -t 0" shows for its writing end.
+// The option pipefail alone would fail "seq 1000000 | head", and a test of the status of the whole
+// pipe would hide the first stage of "false | yes | head". So each stage but the last runs in a
+// subshell that still has the pipe when the stage has ended. This subshell turns the status of
+// SIGPIPE into 0 if the pipe has no reader, which "read -t 0" shows for its writing end.
 const (
 	stageTrap     = `trap '[ $? != 141 ] || ! read -t 0 <&1 || exit 0' EXIT`
 	stageFunction = `farm_stage() { local s=$?; ` + stageTrap + `; return $s; }; `
@@ -20,8 +21,9 @@ const (
 	stageEnd      = ` ) ) |`
 )
 
-// In signalledParts, the subshell also passes signals on to its stage. Bash runs a trap during "wait", but not during a command in
-// the foreground. A signal ends that "wait" early, so the subshell repeats it.
+// In signalledParts, the subshell also passes signals on to its stage. Bash runs a trap during
+// "wait", but not during a command in the foreground. A signal ends that "wait" early, so the
+// subshell repeats it.
 const (
 	relayStart = ` (farm_status=$? farm_pid= farm_signal=; ` + stageTrap + `; for farm_name in HUP TERM USR1 USR2 ALRM; do ` +
 		`trap "farm_signal=$farm_name; kill -$farm_name \$farm_pid 2>&- || :" $farm_name; done; (exit $farm_status) && :; ( `
@@ -91,7 +93,8 @@ func pipeOf(node syntax.Node) *syntax.BinaryCmd {
 	return nil
 }
 
-// startOf returns the offset of a stage. The position of its statement can be that of a "!" before the pipe.
+// startOf returns the offset of a stage. The position of its statement can be that of a "!" before
+// the pipe.
 func startOf(stage *syntax.Stmt) uint {
 	var starts []uint
 	if stage.Cmd != nil {
@@ -128,7 +131,8 @@ func readsItsShell(stage *syntax.Stmt) bool {
 	return false
 }
 
-// builtinOf returns the name of a simple command, also after "builtin" and "command". It is empty unless it is constant.
+// builtinOf returns the name of a simple command, also after "builtin" and "command". It is empty
+// unless it is constant.
 func builtinOf(call *syntax.CallExpr) string {
 	for _, name := range constants(call.Args) {
 		if name != "builtin" && name != "command" {

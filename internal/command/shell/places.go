@@ -106,7 +106,8 @@ func locate(script string, file *syntax.File, isBash bool) map[int]place {
 // rangeEnd matches the start of a range such as {1..9} whose next character would be a value.
 var rangeEnd = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{[-\w.]*\.\.-?$`) })
 
-// joinsValue matches a text after which a value would be a part of a variable's name, or of an escape.
+// joinsValue matches a text after which a value would be a part of a variable's name, or of an
+// escape.
 var joinsValue = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[^\\])(\\\\)*(\$\w*|\\)$`) })
 
 // placeOf returns the place of a value in the last node of path, between two texts.
@@ -189,7 +190,8 @@ func quotingOf(path []syntax.Node) quoting {
 
 var numberTests = []syntax.BinTestOperator{syntax.TsEql, syntax.TsNeq, syntax.TsLeq, syntax.TsGeq, syntax.TsLss, syntax.TsGtr}
 
-// evaluates reports whether bash evaluates a child of the node as arithmetic, which can run commands.
+// evaluates reports whether bash evaluates a child of the node as arithmetic, which can run
+// commands.
 func evaluates(node, child syntax.Node) bool {
 	switch n := node.(type) {
 	case *syntax.ArithmExp, *syntax.ArithmCmd, *syntax.LetClause, *syntax.CStyleLoop:
@@ -276,7 +278,8 @@ func hasOption(d *syntax.DeclClause, letters string) bool {
 	})
 }
 
-// namesVariable reports whether a command of bash takes an argument as a variable, whose index it would evaluate.
+// namesVariable reports whether a command of bash takes an argument as a variable, whose index it
+// would evaluate.
 func namesVariable(call *syntax.CallExpr, arg syntax.Node) bool {
 	i := slices.IndexFunc(call.Args, func(w *syntax.Word) bool { return w == arg })
 	if i < 1 {

@@ -19,8 +19,9 @@ type Program struct {
 // starters are programs that start a later argument.
 var starters = []string{"command", "env", "exec", "ionice", "mpiexec", "mpirun", "nice", "nohup", "setsid", "stdbuf", "taskset", "time", "timeout", "xargs"}
 
-// Programs returns the programs of a script, which can have placeholders. It leaves out a relative path that the script may
-// create, because it has named the file before, or that follows a change of the folder.
+// Programs returns the programs of a script, which can have placeholders. It leaves out a relative
+// path that the script may create, because it has named the file before, or that follows a change
+// of the folder.
 func Programs(script string) (programs []Program) {
 	named := map[string]bool{}
 	moved := false
@@ -64,7 +65,8 @@ func programIn(args []string) int {
 	return -1
 }
 
-// Rename returns a script in which some of its Programs have the names that are now in their field Name.
+// Rename returns a script in which some of its Programs have the names that are now in their field
+// Name.
 func Rename(script string, programs []Program) string {
 	var edits []edit
 	for _, p := range programs {

@@ -10,7 +10,8 @@ import (
 	"farm/internal/command/argv"
 )
 
-// generatedPortableWord returns a word of a script with placeholders, and the argument that it must become.
+// generatedPortableWord returns a word of a script with placeholders, and the argument that it must
+// become.
 func generatedPortableWord(random *rand.Rand, value string, depth int) (word, want string) {
 	forms := [][2]string{{"{}", "V"}, {"'{}'", "V"}, {`"{}"`, "V"}, {`'a"{}"\'`, `a"V"\`}, {`"'{}' \"{}\$"`, `'V' "V$`}, {`\'{}\"`, `'V"`},
 		{`x#{}`, "x#V"}, {`"${none:-)}{}"`, ")V"}, {`$((1+(2)))'{}'`, "3V"}, {"\"`echo \")\"`{}\"", ")V"}, {`'$('{}')'`, "$(V)"}, {`"$'{}"`, "$'V"}}

@@ -1,5 +1,6 @@
-// Package shell reads the scripts of --shell, --bash and sh -c. It puts values into them as text, finds what /bin/sh would
-// misread, and finds the programs, the variables and the words of a script. It never starts a process or reads a file.
+// Package shell reads the scripts of --shell, --bash and sh -c. It puts values into them as text,
+// finds what /bin/sh would misread, and finds the programs, the variables and the words of a
+// script. It never starts a process or reads a file.
 package shell
 
 import (
@@ -14,7 +15,8 @@ func parse(script string) (*syntax.File, error) {
 	return syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(strings.NewReader(script), "")
 }
 
-// parseFor parses a script for bash or for another shell, which reads "((" as two subshells. After an error, the script is empty.
+// parseFor parses a script for bash or for another shell, which reads "((" as two subshells. After
+// an error, the script is empty.
 func parseFor(script string, isBash bool) (*syntax.File, error) {
 	file, err := parse(script)
 	if err != nil && !isBash {
@@ -31,7 +33,8 @@ const masked = "\x01"
 
 var placeholders = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$?\{[-\pL\d_]*[./#]{0,3}\}`) })
 
-// parseTemplate parses a script that can have placeholders. It returns an empty script for one that bash cannot read.
+// parseTemplate parses a script that can have placeholders. It returns an empty script for one that
+// bash cannot read.
 func parseTemplate(script string) *syntax.File {
 	file, err := parse(placeholders().ReplaceAllStringFunc(script, func(braces string) string {
 		if braces[0] == '$' {

@@ -49,7 +49,8 @@ type Words struct {
 	SearchPaths []string // the values that the script gives to PATH
 }
 
-// builtins are the commands that the shells run themselves. The arguments of the quiet ones are seldom files.
+// builtins are the commands that the shells run themselves. The arguments of the quiet ones are
+// seldom files.
 var (
 	quietBuiltins = []string{":", "echo", "printf", "test", "[", "true", "false", "exit", "return", "set", "shift", "shopt", "wait", "kill",
 		"break", "continue", "umask", "ulimit", "pwd", "popd", "read", "mapfile", "readarray", "getopts", "unset"}
@@ -74,7 +75,8 @@ func ReadWords(script string, variables map[string]string) (words Words) {
 	return r.words
 }
 
-// wordReader follows a script from its start to its end. It is the expansion.Environ of that script.
+// wordReader follows a script from its start to its end. It is the expansion.Environ of that
+// script.
 type wordReader struct {
 	words     Words
 	config    *expansion.Config
@@ -205,7 +207,8 @@ func (r *wordReader) forget(x syntax.ArithmExpr) {
 	}
 }
 
-// expand returns the values of a word, which are arguments or patterns. known is false if only a run can tell them.
+// expand returns the values of a word, which are arguments or patterns. known is false if only a
+// run can tell them.
 func (r *wordReader) expand(source *syntax.Word) (values []Word, known bool) {
 	r.unsure = false
 	braces := *source
@@ -317,7 +320,8 @@ func (r *wordReader) addAll(args []Word, use Use) {
 	}
 }
 
-// arguments records the arguments of a command. It reads the script of a shell among them, as in nice sh -c SCRIPT.
+// arguments records the arguments of a command. It reads the script of a shell among them, as in
+// nice sh -c SCRIPT.
 func (r *wordReader) arguments(args []Word) {
 	afterShell := slices.Contains(shells, path.Base(args[0].Text))
 	for i := 1; i < len(args); i++ {
@@ -345,7 +349,8 @@ func (r *wordReader) innerScript(script string, parameters []Word) {
 	r.values, r.folders, r.certain = values, folders, false
 }
 
-// setParameters sets $0, $1 and so on. They are unknown if there are none, or if one is unknown or a pattern.
+// setParameters sets $0, $1 and so on. They are unknown if there are none, or if one is unknown or
+// a pattern.
 func (r *wordReader) setParameters(parameters []Word) {
 	maps.DeleteFunc(r.values, func(name string, _ expansion.Variable) bool { return strings.Trim(name, "0123456789@*") == "" })
 	if len(parameters) == 0 || slices.ContainsFunc(parameters, func(w Word) bool { return w.Text == "" || w.Use == Glob }) {
@@ -358,7 +363,8 @@ func (r *wordReader) setParameters(parameters []Word) {
 	r.values["@"], r.values["*"] = all, all
 }
 
-// changeFolder adds the folders to which cd can lead. The earlier ones remain, because a branch or a subshell can end its effect.
+// changeFolder adds the folders to which cd can lead. The earlier ones remain, because a branch or
+// a subshell can end its effect.
 func (r *wordReader) changeFolder(args []Word) {
 	if len(args) == 0 {
 		args = []Word{{Text: r.values["HOME"].Str, Folders: r.folders}}
@@ -382,7 +388,8 @@ func (r *wordReader) changeFolder(args []Word) {
 	r.folders = folders
 }
 
-// Join returns the path that a name has in a folder, which can be empty. It keeps "..", whose meaning depends on links.
+// Join returns the path that a name has in a folder, which can be empty. It keeps "..", whose
+// meaning depends on links.
 func Join(folder, name string) string {
 	if folder == "" || path.IsAbs(name) {
 		return name

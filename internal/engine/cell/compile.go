@@ -62,7 +62,8 @@ type Unit struct {
 	Func   string // function to run; it has no parameters and no results
 	Code   string // Go source of Func, rewritten for yaegi
 	Defs   []Def  // everything that Code needs, in loading order
-	// Tagged has the types whose names yaegi would lose in the empty interfaces of Code and Defs, by these names.
+	// Tagged has the types whose names yaegi would lose in the empty interfaces of Code and Defs,
+	// by these names.
 	Tagged map[string][]types.Type
 
 	// The vm uses the following fields instead of Code.
@@ -81,8 +82,8 @@ type Unit struct {
 	// of the new ones.
 	Vars []Var
 	New  []string
-	// Redeclared lists the variables of Vars that take the names of existing ones. Recaptured has the
-	// successors of the stored function literals that use these, by the names of the literals.
+	// Redeclared lists the variables of Vars that take the names of existing ones. Recaptured has
+	// the successors of the stored function literals that use these, by the names of the literals.
 	Redeclared []Redeclared
 	Recaptured map[string]Recaptured
 	// In and Out are variables of the unit, not of the namespace. The caller sets In before the run
@@ -245,8 +246,8 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	return u, nil
 }
 
-// withPlainError returns an expression with the results of a call, of which the last has the type error
-// if it is an error of any type that can be nil, such as *MyError. Nil stays nil.
+// withPlainError returns an expression with the results of a call, of which the last has the type
+// error if it is an error of any type that can be nil, such as *MyError. Nil stays nil.
 func (pc *parsedCell) withPlainError(call string, results *types.Tuple, pkg *types.Package) (string, error) {
 	last := results.Len() - 1
 	if last < 0 || !isCustomError(results.At(last).Type()) {

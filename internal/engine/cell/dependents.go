@@ -42,7 +42,8 @@ func (e *Env) without(removed map[string]bool) *Env {
 	return e.compiler.newEnv(imports, decls, vars)
 }
 
-// faultyParts lists the declarations (by key) and the variables in which errors of the type checker are.
+// faultyParts lists the declarations (by key) and the variables in which errors of the type checker
+// are.
 func (e *Env) faultyParts(list []types.Error) (decls, vars []string) {
 	for _, x := range list {
 		name := strings.TrimSuffix(e.compiler.fset.Position(x.Pos).Filename, "/"+BaseFile)
@@ -84,8 +85,8 @@ func containsType(t types.Type, match func(types.Type) bool, seen map[types.Type
 	return match(t) || slices.ContainsFunc(partsOf(t), func(t types.Type) bool { return containsType(t, match, seen) })
 }
 
-// MayHoldCode reports whether the type of a variable contains functions or interfaces. Only then can
-// its value depend on declarations that the type does not name.
+// MayHoldCode reports whether the type of a variable contains functions or interfaces. Only then
+// can its value depend on declarations that the type does not name.
 func (e *Env) MayHoldCode(name string) bool {
 	pkg, err := e.Types()
 	return err != nil || containsType(pkg.Scope().Lookup(name).Type(), isCode, map[types.Type]bool{})

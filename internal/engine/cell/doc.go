@@ -1,4 +1,5 @@
-// Package cell is the front end: it parses, checks and compiles a cell for one of the engines. It is not meant for users.
+// Package cell is the front end: it parses, checks and compiles a cell for one of the engines. It
+// is not meant for users.
 //
 // A cell consists of imports, declarations and statements in any order. If it ends with an
 // expression, the value of that expression is the result. The front end checks a cell with go/types
@@ -12,9 +13,9 @@
 //  3. Type-check the package as it will be after the cell. When the cell redefines a name, check
 //     the bodies of all functions, so that an incompatible change shows at the callers.
 //  4. Refuse packages and members that cells may not use.
-//  5. Emit the declarations that the cell reaches, and one function with its statements. The vm gets
-//     their syntax trees. For yaegi, package internal/engine/internal/lower rewrites ("lowers") code that
-//     yaegi executes wrongly, or refuses it.
+//  5. Emit the declarations that the cell reaches, and one function with its statements. The vm
+//     gets their syntax trees. For yaegi, package internal/engine/internal/lower rewrites
+//     ("lowers") code that yaegi executes wrongly, or refuses it.
 //
 // The front end finds the declarations and variables that a cell reaches by comparing identifiers,
 // so the set can be too large but never too small. Engines load nothing else, and variables outside

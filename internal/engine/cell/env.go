@@ -95,7 +95,8 @@ func (c *Compiler) newEnv(imports map[string]string, decls []*Decl, vars map[str
 	return e
 }
 
-// receiverType returns the name of the type that has a method. The receiver may name it through aliases.
+// receiverType returns the name of the type that has a method. The receiver may name it through
+// aliases.
 func (e *Env) receiverType(method *Decl) string {
 	name, _, _ := strings.Cut(method.Key, ".")
 	for range len(e.byName) { // a longer chain is a cycle, which the type checker reports

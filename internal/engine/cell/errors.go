@@ -8,8 +8,8 @@ import (
 // MaxMessages limits the number of messages in an Error.
 const MaxMessages = 10
 
-// SourceError reports that a cell is not valid Go in its namespace. Msgs holds the messages of the Go
-// parser and type checker, each with its position in the cell ("line:col: ").
+// SourceError reports that a cell is not valid Go in its namespace. Msgs holds the messages of the
+// Go parser and type checker, each with its position in the cell ("line:col: ").
 type SourceError struct{ Msgs []string }
 
 func (e *SourceError) Error() string { return strings.Join(e.Msgs, "\n") }
@@ -22,7 +22,8 @@ type NotAllowedError struct {
 	Pos  string // line:col in the cell
 	// Internal reports a bug: the front end or the engine failed on valid source.
 	Internal bool
-	// OtherImports is set if a package is refused. It is a cell with the new imports that are allowed.
+	// OtherImports is set if a package is refused. It is a cell with the new imports that are
+	// allowed.
 	OtherImports string
 }
 

@@ -76,15 +76,16 @@ var forbiddenMembers = map[string]string{
 	"log.Llongfile":                     showsEngineStack,
 }
 
-// laterJSON lists the members of encoding/json that belong to encoding/json/v2 or encoding/json/jsontext. The type data lacks them.
+// laterJSON lists the members of encoding/json that belong to encoding/json/v2 or
+// encoding/json/jsontext. The type data lacks them.
 var laterJSON = strings.Fields(`Options DefaultOptionsV1 CallMethodsWithLegacySemantics FormatByteArrayAsArray FormatBytesWithLegacySemantics
 	FormatDurationAsNano MatchCaseSensitiveDelimiter MergeWithLegacySemantics OmitEmptyWithLegacySemantics ParseBytesWithLooseRFC4648
 	ParseTimeWithLooseRFC3339 ReportErrorsWithLegacySemantics StringifyWithLegacySemantics UnmarshalArrayFromAnyLength
 	Number.MarshalJSONTo Number.UnmarshalJSONFrom UnmarshalTypeError.Err UnmarshalTypeError.Unwrap RawMessage.Canonicalize RawMessage.Clone
 	RawMessage.Compact RawMessage.Format RawMessage.Indent RawMessage.IsValid RawMessage.Kind RawMessage.String`)
 
-// whyHidden explains why cells do not see a member ("F" or "T.M") that a package lacks for them. It returns "" if
-// compiled Go lacks it too.
+// whyHidden explains why cells do not see a member ("F" or "T.M") that a package lacks for them. It
+// returns "" if compiled Go lacks it too.
 func whyHidden(p *types.Package, name string) string {
 	switch {
 	case isPartial(p):

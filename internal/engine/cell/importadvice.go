@@ -12,7 +12,8 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// adviseImports returns the errors with a remedy for each undefined name that an import would define, such as math in math.Pi.
+// adviseImports returns the errors with a remedy for each undefined name that an import would
+// define, such as math in math.Pi.
 func (c *Compiler) adviseImports(list []types.Error, info *types.Info, f *ast.File) []types.Error {
 	list = sortErrors(list)
 	shown := list[:min(len(list), MaxMessages)]
@@ -34,7 +35,8 @@ func (c *Compiler) adviseImports(list []types.Error, info *types.Info, f *ast.Fi
 	return list
 }
 
-// importAdvice names the packages of cells that have the given name and member. It returns "" if there are none.
+// importAdvice names the packages of cells that have the given name and member. It returns "" if
+// there are none.
 func (c *Compiler) importAdvice(name, member string) string {
 	var found []string
 	for _, candidate := range slices.Concat(packages.Allowed, partialPaths, packages.Gonum, []string{"farm", nsimport.Library}) {

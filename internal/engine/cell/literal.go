@@ -91,7 +91,8 @@ func newLiteral(params []string, tail string) *Literal {
 	return &Literal{Name: name, Source: "func " + name + rest}
 }
 
-// withCaptured returns a stored literal that also captures the given variables. exprs has their types.
+// withCaptured returns a stored literal that also captures the given variables. exprs has their
+// types.
 func withCaptured(d *Decl, vars []string, exprs map[string]string) *Literal {
 	head, tail, _ := strings.Cut(d.Source, literalReturn)
 	var params []string

@@ -6,11 +6,13 @@ import (
 	"slices"
 )
 
-// A variable can have the name of a built-in function. It is a package variable, so it hides the function from all
-// code of the namespace, also from code that precedes it. This file refuses the variable if such code exists.
+// A variable can have the name of a built-in function. It is a package variable, so it hides the
+// function from all code of the namespace, also from code that precedes it. This file refuses the
+// variable if such code exists.
 
-// checkPredeclared refuses a predeclared name that a variable cannot have, because generated code needs it. The stored
-// types of variables mention the predeclared types, and the rewriting for yaegi calls most built-in functions.
+// checkPredeclared refuses a predeclared name that a variable cannot have, because generated code
+// needs it. The stored types of variables mention the predeclared types, and the rewriting for
+// yaegi calls most built-in functions.
 func (pc *parsedCell) checkPredeclared(name string) error {
 	pos := pc.topVarIdents[name].Pos()
 	switch types.Universe.Lookup(name).(type) {
@@ -25,7 +27,8 @@ func (pc *parsedCell) checkPredeclared(name string) error {
 	return pc.errorAt(pos, "%s is predeclared: choose another name for a variable", name)
 }
 
-// hiddenBuiltin returns the first use of a built-in function under a node that a variable of the cell would hide, or nil.
+// hiddenBuiltin returns the first use of a built-in function under a node that a variable of the
+// cell would hide, or nil.
 func (pc *parsedCell) hiddenBuiltin(root ast.Node, info *types.Info) *ast.Ident {
 	for n := range ast.Preorder(root) {
 		id, ok := n.(*ast.Ident)
@@ -41,7 +44,8 @@ func isBuiltin(o types.Object) bool {
 	return ok && o.Parent() == types.Universe
 }
 
-// checkBuiltinsInStatements refuses statements that call a built-in function before they give its name to a variable.
+// checkBuiltinsInStatements refuses statements that call a built-in function before they give its
+// name to a variable.
 func (rc *resolvedCell) checkBuiltinsInStatements(body ast.Node, info *types.Info) error {
 	id := rc.hiddenBuiltin(body, info)
 	if id == nil {
@@ -51,7 +55,8 @@ func (rc *resolvedCell) checkBuiltinsInStatements(body ast.Node, info *types.Inf
 		"which calls it at %s: choose another name for the variable", id.Name, rc.c.positionText(id.Pos()))
 }
 
-// checkBuiltinsInDecls refuses a variable that would change the meaning of a declaration of an earlier cell.
+// checkBuiltinsInDecls refuses a variable that would change the meaning of a declaration of an
+// earlier cell.
 func (rc *resolvedCell) checkBuiltinsInDecls() error {
 	atRisk := func(d *Decl) bool {
 		return slices.ContainsFunc(rc.topVars, func(n string) bool { return d.mentioned[n] && isBuiltin(types.Universe.Lookup(n)) })

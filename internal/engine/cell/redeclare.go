@@ -116,7 +116,8 @@ func (rc *resolvedCell) checkOldTypesExist(uses []*ast.Ident) error {
 	return nil
 }
 
-// packageVarUses returns the identifiers under a node that denote package variables, in source order.
+// packageVarUses returns the identifiers under a node that denote package variables, in source
+// order.
 func packageVarUses(n ast.Node, pkg *types.Package, info *types.Info) (uses []*ast.Ident) {
 	ast.Inspect(n, func(n ast.Node) bool {
 		if id, ok := n.(*ast.Ident); ok {
@@ -153,8 +154,8 @@ func (rc *resolvedCell) usesInBodies(env *Env, selected func(*Decl) bool) map[*D
 	return uses
 }
 
-// recaptureLiterals replaces each stored function literal that uses redeclared variables by one that
-// has them as parameters, like other captured variables.
+// recaptureLiterals replaces each stored function literal that uses redeclared variables by one
+// that has them as parameters, like other captured variables.
 func (rc *resolvedCell) recaptureLiterals() error {
 	uses := rc.usesInBodies(rc.before, func(d *Decl) bool { return IsLiteral(d.Key) })
 	var kept []*Decl
@@ -241,7 +242,8 @@ func is[N ast.Node](n ast.Node) bool {
 // pointee returns the source that uses a variable through the pointer with the given prefix.
 func pointee(prefix string, id *ast.Ident) string { return "(*" + prefix + id.Name + ")" }
 
-// throughPointers returns source that begins at start, with each of the uses in it replaced by pointee.
+// throughPointers returns source that begins at start, with each of the uses in it replaced by
+// pointee.
 func throughPointers(src string, start token.Pos, uses []*ast.Ident, prefix string) string {
 	var b strings.Builder
 	copied := 0
@@ -261,8 +263,8 @@ func assignment(name string, tok token.Token, value string, pos token.Pos) ast.S
 // keepsType reports whether the new variable has the type of the old one.
 func (rc *resolvedCell) keepsType(r *Redeclared) bool { return rc.vars[r.Name] == r.Old.Expr }
 
-// declarationEnd returns the number of statements up to and including the declaration of a variable.
-// The earlier ones no longer mention it, so that is its first assignment.
+// declarationEnd returns the number of statements up to and including the declaration of a
+// variable. The earlier ones no longer mention it, so that is its first assignment.
 func (rc *resolvedCell) declarationEnd(name string) int {
 	return 1 + slices.IndexFunc(rc.stmts, func(s ast.Stmt) bool {
 		for l, ok := s.(*ast.LabeledStmt); ok; l, ok = s.(*ast.LabeledStmt) {
@@ -282,7 +284,8 @@ func (rc *resolvedCell) afterDeclaration(r *Redeclared, name, value string) {
 	rc.stmts = slices.Insert(rc.stmts, rc.declarationEnd(r.Name), s)
 }
 
-// markDeclarations sets Redeclared.Done if the cell can skip statements, and adds these variables to vars.
+// markDeclarations sets Redeclared.Done if the cell can skip statements, and adds these variables
+// to vars.
 func (rc *resolvedCell) markDeclarations(vars map[string]string) {
 	if !rc.canSkipStatements() {
 		return
@@ -333,9 +336,9 @@ func (rc *resolvedCell) callableBefore(r *Redeclared) map[*Decl]bool {
 	return rc.after.reachableFrom(names).decls
 }
 
-// redirectFuncs lets the functions that can run before the declaration of a variable use it through a
-// pointer, and adds these pointers to vars. Functions are checked against the new variable, so they
-// cannot use an old one of another type.
+// redirectFuncs lets the functions that can run before the declaration of a variable use it through
+// a pointer, and adds these pointers to vars. Functions are checked against the new variable, so
+// they cannot use an old one of another type.
 func (rc *resolvedCell) redirectFuncs(vars map[string]string) error {
 	callable := map[string]map[*Decl]bool{}
 	anyCallable := map[*Decl]bool{}
@@ -376,8 +379,8 @@ func (rc *resolvedCell) redirectFuncs(vars map[string]string) error {
 	return nil
 }
 
-// addRedeclared adds the redeclared variables to an emitted unit, and takes the variables of the unit
-// out of its namespace.
+// addRedeclared adds the redeclared variables to an emitted unit, and takes the variables of the
+// unit out of its namespace.
 func (cc *checkedCell) addRedeclared(u *Unit) {
 	if len(cc.redeclared) == 0 {
 		return

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// parseImports adds the imports of the cell. If it refuses packages, the error names all of them, and
-// the other imports, which a failed cell does not keep.
+// parseImports adds the imports of the cell. If it refuses packages, the error names all of them,
+// and the other imports, which a failed cell does not keep.
 func (pc *parsedCell) parseImports(pieces []piece) error {
 	var refused []*NotAllowedError
 	for _, p := range pieces {

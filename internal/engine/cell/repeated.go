@@ -7,9 +7,9 @@ import (
 	"slices"
 )
 
-// checkRepeatedDefinitions refuses a statement with := whose variables all belong to earlier statements
-// of the cell, if a pointer or a closure can still refer to one of them. Go refuses each such statement. A
-// cell runs the others as assignments, which cannot be told from new variables.
+// checkRepeatedDefinitions refuses a statement with := whose variables all belong to earlier
+// statements of the cell, if a pointer or a closure can still refer to one of them. Go refuses each
+// such statement. A cell runs the others as assignments, which cannot be told from new variables.
 func (pc *parsedCell) checkRepeatedDefinitions(info *types.Info) error {
 	referenced := map[types.Object]bool{}
 	for _, s := range pc.stmts {
@@ -32,7 +32,8 @@ func (pc *parsedCell) checkRepeatedDefinitions(info *types.Info) error {
 	return nil
 }
 
-// isInLastingReference reports whether one of the nested nodes makes a reference that can outlast its statement.
+// isInLastingReference reports whether one of the nested nodes makes a reference that can outlast
+// its statement.
 func isInLastingReference(around []ast.Node, info *types.Info) bool {
 	for i, n := range around {
 		if makesReference(n) && !endsWithCall(n, around[:i], info) {
@@ -66,7 +67,8 @@ func endsWithCall(reference ast.Node, around []ast.Node, info *types.Info) bool 
 // forgetfulPackages have functions that keep an argument only in their results.
 var forgetfulPackages = []string{"bytes", "encoding/json", "fmt", "slices", "sort", "strings"}
 
-// keepsNoArgument reports whether an expression is a function of forgetfulPackages whose results have no space for a reference.
+// keepsNoArgument reports whether an expression is a function of forgetfulPackages whose results
+// have no space for a reference.
 func keepsNoArgument(function ast.Expr, info *types.Info) bool {
 	selector, ok := function.(*ast.SelectorExpr)
 	if !ok {

@@ -20,8 +20,8 @@ const replaceMark = "\n//farm:replace"
 const maxStaleRounds = 100
 
 // Replacing returns a cell that runs src as a notebook does. If src changes a declaration, the cell
-// removes the declarations and variables of earlier cells that no longer fit it, where src alone would
-// be refused. It also removes the named variables.
+// removes the declarations and variables of earlier cells that no longer fit it, where src alone
+// would be refused. It also removes the named variables.
 func Replacing(src string, vars ...string) string {
 	src, earlier, _ := CutReplacing(src)
 	return src + strings.Join(slices.Concat([]string{replaceMark}, earlier, vars), " ")
@@ -76,7 +76,8 @@ func (pc *parsedCell) declares(key string) bool {
 	return ok
 }
 
-// compileReplacing compiles a cell without the given variables, and without everything that it makes invalid.
+// compileReplacing compiles a cell without the given variables, and without everything that it
+// makes invalid.
 func (c *Compiler) compileReplacing(env *Env, src string, vars, alsoTouched []string) (*Unit, error) {
 	removed := map[string]bool{}
 	for _, n := range vars {
@@ -120,8 +121,8 @@ func mentionsAny(identifiers, parts map[string]bool) bool {
 	return false
 }
 
-// setBefore makes env the namespace before the unit, which was compiled against a part of it. Values
-// can depend on the types and methods that are gone, so these count as changes of types.
+// setBefore makes env the namespace before the unit, which was compiled against a part of it.
+// Values can depend on the types and methods that are gone, so these count as changes of types.
 func (u *Unit) setBefore(env *Env) {
 	u.Before = env
 	for _, d := range env.Decls {

@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// Syntax is the code of a namespace as one Go file, for tools that analyse it. Its types can be incomplete.
+// Syntax is the code of a namespace as one Go file, for tools that analyse it. Its types can be
+// incomplete.
 type Syntax struct {
 	File    *ast.File
 	Package *types.Package
@@ -17,8 +18,8 @@ type Syntax struct {
 // Syntax returns the declarations of a namespace. Its variables have no values.
 func (e *Env) Syntax() Syntax { return e.syntaxWith(nil) }
 
-// SyntaxOf returns the code of a cell in an empty namespace. The statements of the cell become a function init. It ignores
-// errors of types, which each use of an imported namespace causes.
+// SyntaxOf returns the code of a cell in an empty namespace. The statements of the cell become a
+// function init. It ignores errors of types, which each use of an imported namespace causes.
 func (c *Compiler) SyntaxOf(src string) (Syntax, error) {
 	parsed := c.newParsedCell(c.newEnv(nil, nil, nil), nil)
 	if err := parsed.parseCell(src); err != nil {
@@ -44,7 +45,8 @@ func (e *Env) syntaxWith(more []ast.Decl) Syntax {
 	return Syntax{File: file, Package: pkg, Info: info}
 }
 
-// splitVariables turns the statements that define variables into declarations, and returns the others.
+// splitVariables turns the statements that define variables into declarations, and returns the
+// others.
 func splitVariables(stmts []ast.Stmt) (decls []ast.Decl, others []ast.Stmt) {
 	for _, s := range stmts {
 		if d, ok := s.(*ast.DeclStmt); ok {

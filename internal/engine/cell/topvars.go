@@ -115,8 +115,8 @@ type resolvedCell struct {
 	redirected   bool                  // whether a function uses a variable through a pointer
 }
 
-// resolveTopVars is the second pass of the compiler. It makes package variables of the variables that
-// top-level statements define.
+// resolveTopVars is the second pass of the compiler. It makes package variables of the variables
+// that top-level statements define.
 func (pc *parsedCell) resolveTopVars() (*resolvedCell, error) {
 	rc := &resolvedCell{parsedCell: *pc, changedVars: map[string]bool{}}
 	rc.after = rc.c.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), rc.vars)
@@ -132,9 +132,9 @@ func (pc *parsedCell) resolveTopVars() (*resolvedCell, error) {
 	return rc, nil
 }
 
-// hoistTopVars determines the types of the top-level variables and adds them to the namespace. To find
-// the types, it checks the statements as a function body, in which := is valid. The other functions
-// need no bodies for that.
+// hoistTopVars determines the types of the top-level variables and adds them to the namespace. To
+// find the types, it checks the statements as a function body, in which := is valid. The other
+// functions need no bodies for that.
 func (rc *resolvedCell) hoistTopVars() error {
 	noBody := func(*Decl) bool { return false }
 	fn := cellFuncDecl(bindTrailing(rc.stmts, rc.trailing))

@@ -27,9 +27,10 @@ type checkedCell struct {
 	resultImports map[string]string // imports that only the type of the result needs
 }
 
-// check is the third pass of the compiler. It type-checks the package as it will be after the cell. It checks the bodies of new
-// declarations and of those that the engine needs and has not loaded yet. If the cell redefines a
-// name, it checks all bodies, so that an incompatible change shows at the callers.
+// check is the third pass of the compiler. It type-checks the package as it will be after the cell.
+// It checks the bodies of new declarations and of those that the engine needs and has not loaded
+// yet. If the cell redefines a name, it checks all bodies, so that an incompatible change shows at
+// the callers.
 func (rc *resolvedCell) check() (*checkedCell, error) {
 	cc := &checkedCell{resolvedCell: *rc, nodesToLower: map[*Decl]ast.Decl{}}
 	redefined := cc.redefines()

@@ -33,7 +33,8 @@ type outcome struct {
 	err    error  // any other error except a panic
 }
 
-// cellRunner runs programs as cells. It has two live namespaces, whose caches make later programs faster.
+// cellRunner runs programs as cells. It has two live namespaces, whose caches make later programs
+// faster.
 type cellRunner struct {
 	engine         string
 	stdout         output
@@ -51,7 +52,8 @@ func newCellRunner(t *testing.T, engine string) *cellRunner {
 	return r
 }
 
-// runCells runs cells in an empty namespace. After every second cell, the namespace is restored in another place.
+// runCells runs cells in an empty namespace. After every second cell, the namespace is restored in
+// another place.
 func (r *cellRunner) runCells(ctx context.Context, cells []string) error {
 	items := ns.Items{}
 	for pair := range slices.Chunk(cells, 2) {
@@ -95,7 +97,8 @@ var (
 	errorText = regexp.MustCompile(`(?m): error .*`)
 )
 
-// fault describes how an outcome differs from the output of Go. It returns "" if it is right or has an excuse.
+// fault describes how an outcome differs from the output of Go. It returns "" if it is right or has
+// an excuse.
 func (o outcome) fault(want string) string {
 	plain := func(s string) string {
 		return errorText.ReplaceAllString(lastPanic.ReplaceAllString(s, "${1}0: panic"), ": error")
@@ -111,7 +114,8 @@ func (o outcome) fault(want string) string {
 	return firstDifference(plain(want), plain(o.output))
 }
 
-// TestProgramsAsCells proves that each engine prints what compiled Go prints, unless it refuses a cell by name.
+// TestProgramsAsCells proves that each engine prints what compiled Go prints, unless it refuses a
+// cell by name.
 func TestProgramsAsCells(t *testing.T) {
 	tier.Nightly(t)
 	programs := random.Programs([]byte("cells"), cellPrograms)
@@ -151,8 +155,9 @@ func compareEngines(ctx context.Context, vm, yaegi *cellRunner, p random.Program
 	return o, o.fault(want.output), ctx.Err() == nil
 }
 
-// TestSearchYaegi compares yaegi with the vm, which needs no compiler, and shrinks the programs that differ. Its memory grows
-// with each program, so use several short runs with different values of -seed:
+// TestSearchYaegi compares yaegi with the vm, which needs no compiler, and shrinks the programs
+// that differ. Its memory grows with each program, so use several short runs with different values
+// of -seed:
 //
 //	go test -tags slow ./internal/engine/fuzzgen -run TestSearchYaegi -search 2m -v
 func TestSearchYaegi(t *testing.T) {
@@ -164,7 +169,8 @@ func TestSearchYaegi(t *testing.T) {
 	t.Log(counts)
 }
 
-// searchYaegi runs some programs and counts their outcomes. It has its own runners, whose caches grow with each program.
+// searchYaegi runs some programs and counts their outcomes. It has its own runners, whose caches
+// grow with each program.
 func searchYaegi(t *testing.T, first int, counts map[string]int) {
 	vm, yaegi := newCellRunner(t, ns.EngineVM), newCellRunner(t, ns.EngineYaegi)
 	for i := first; i < first+programsPerFile; i++ {

@@ -1,4 +1,5 @@
-// Package fuzzgen generates files with random Go programs, to compare farm's engines with the Go compiler. It is not meant for users.
+// Package fuzzgen generates files with random Go programs, to compare farm's engines with the Go
+// compiler. It is not meant for users.
 //
 // The input bytes determine the programs. Each program is valid, terminates, prints its steps and
 // always behaves the same. Many programs are in one file, so that one compiler run suffices.

@@ -11,7 +11,8 @@ import (
 // A boxed value is a copy that nobody changes, and package ssa copies it again into each variable
 // whose elements the program names. This file finds the copies that the program cannot notice. For
 // example, "pose = pose.Mul(turn)" with matrices of 3 by 3 numbers would allocate six times: two
-// arguments, two parameters, the variable for the result, and the result. It needs only that variable.
+// arguments, two parameters, the variable for the result, and the result. It needs only that
+// variable.
 
 // variableUses describes all uses of the address of a variable, or of its parts.
 type variableUses struct {
@@ -83,7 +84,8 @@ func (f *funcCompiler) onlyStore(x *ssa.Alloc, rest []ssa.Instruction) *ssa.Stor
 	if u.escapes || !staysInMemory || !isSetOnce {
 		return nil
 	}
-	// A recovered panic returns the variable of a result, perhaps before the store has given it a box.
+	// A recovered panic returns the variable of a result, perhaps before the store has given it a
+	// box.
 	if slices.ContainsFunc(*x.Referrers(), func(in ssa.Instruction) bool { return in.Block() == f.fn.Recover }) {
 		return nil
 	}
@@ -94,7 +96,8 @@ func (f *funcCompiler) onlyStore(x *ssa.Alloc, rest []ssa.Instruction) *ssa.Stor
 	return u.stores[0]
 }
 
-// afterReads returns the first instruction that may change memory, run other code or leave the block.
+// afterReads returns the first instruction that may change memory, run other code or leave the
+// block.
 func afterReads(list []ssa.Instruction) ssa.Instruction {
 	for _, in := range list {
 		if !onlyReads(in) {
@@ -173,7 +176,8 @@ func isInNewVariable(address ssa.Value) bool {
 	return false
 }
 
-// keepsBox reports whether the box of a parameter may still be in use after its function has returned.
+// keepsBox reports whether the box of a parameter may still be in use after its function has
+// returned.
 func (f *funcCompiler) keepsBox(p *ssa.Parameter) bool {
 	for _, user := range *p.Referrers() {
 		switch x := user.(type) {

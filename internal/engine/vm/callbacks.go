@@ -10,8 +10,8 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
-// A callback is a call from native code into the program. Its operands arrive as registers of the VM
-// (CallWithWords), or as values of package reflect if they do not fit into the registers of the
+// A callback is a call from native code into the program. Its operands arrive as registers of the
+// VM (CallWithWords), or as values of package reflect if they do not fit into the registers of the
 // processor (CallFromGo). The function isCallbackEntry knows these two names.
 
 // callback has the facts that all calls of one function need.

@@ -242,9 +242,10 @@ func (o *optimizer) fuseElementProducts() {
 	}
 }
 
-// fuseCapturedFlags merges the test of a captured variable against zero, and the store of a constant
-// to such a variable. The body of a loop over an iterator is a closure that keeps its state in this
-// way, with one test and two stores for each element. Other passes do not understand the results.
+// fuseCapturedFlags merges the test of a captured variable against zero, and the store of a
+// constant to such a variable. The body of a loop over an iterator is a closure that keeps its
+// state in this way, with one test and two stores for each element. Other passes do not understand
+// the results.
 func (o *optimizer) fuseCapturedFlags() {
 	for at := 1; at < len(o.nodes); at++ {
 		first, second := o.nodes[at-1], o.nodes[at]

@@ -101,7 +101,8 @@ func (w *waiter) answerAlarm() {
 	}
 }
 
-// questioned returns a channel that is closed by the next call of askDoubtful, or when the run is stopped.
+// questioned returns a channel that is closed by the next call of askDoubtful, or when the run is
+// stopped.
 func (r *run) questioned() <-chan struct{} {
 	r.mu.Lock()
 	if r.question == nil {
@@ -134,7 +135,8 @@ func (r *run) waitersChanged() {
 	}
 }
 
-// allWaiting reports whether all goroutines of the program count as waiting, and no timer can wake one.
+// allWaiting reports whether all goroutines of the program count as waiting, and no timer can wake
+// one.
 func (r *run) allWaiting() bool {
 	return r.waiting.Load() > r.others.Load() && !r.firstReturned.Load() && r.timers.Load() == 0
 }

@@ -91,7 +91,8 @@ func (f *funcCompiler) compileDirectCall(x *ssa.CallCommon, dst regs) bool {
 	return true
 }
 
-// callNativeValue executes opCallValue directly if its function is native. It reports whether it has.
+// callNativeValue executes opCallValue directly if its function is native. It reports whether it
+// has.
 func (t *thread) callNativeValue(c *funcCode, i *instr, pregs, nregs rtype.Pointer) bool {
 	fn := *rtype.At[rtype.Pointer](pregs, i.c)
 	if fn == nil || rtype.FuncOf(fn) != nil {

@@ -10,15 +10,19 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
-// This file gives the operands of a statement the order of evaluation that they have in compiled Go.
+// This file gives the operands of a statement the order of evaluation that they have in compiled
+// Go.
 //
-// The language fixes only the order of calls and receive operations. Package ssa reads each variable where it appears, but the
-// Go compiler first makes the calls. Programs rely on that, as in "return v, json.Unmarshal(b, &v)".
+// The language fixes only the order of calls and receive operations. Package ssa reads each
+// variable where it appears, but the Go compiler first makes the calls. Programs rely on that, as
+// in "return v, json.Unmarshal(b, &v)".
 
-// statements has the syntax of a function by the positions that package ssa gives to its instructions.
+// statements has the syntax of a function by the positions that package ssa gives to its
+// instructions.
 type statements struct {
-	// at has the simple statement that evaluates an expression. A condition or another expression in a compound statement counts
-	// as a statement of its own. The value is nil if several statements have the position.
+	// at has the simple statement that evaluates an expression. A condition or another expression
+	// in a compound statement counts as a statement of its own. The value is nil if several
+	// statements have the position.
 	at      map[token.Pos]ast.Node
 	indexes map[token.Pos]*ast.IndexExpr
 }
@@ -70,8 +74,8 @@ func (s statements) add(statement ast.Node) {
 	})
 }
 
-// orderOperands reorders the instructions of each statement. It moves none to another block, so operands before && and || keep
-// their place.
+// orderOperands reorders the instructions of each statement. It moves none to another block, so
+// operands before && and || keep their place.
 func orderOperands(fn *ssa.Function) {
 	if fn.Syntax() == nil {
 		return
@@ -101,7 +105,8 @@ func orderOperands(fn *ssa.Function) {
 	}
 }
 
-// mayChangeVariables reports whether a part of an expression may change variables, or wait until others have changed them.
+// mayChangeVariables reports whether a part of an expression may change variables, or wait until
+// others have changed them.
 func mayChangeVariables(in ssa.Instruction) bool {
 	switch x := in.(type) {
 	case *ssa.Call:
@@ -113,8 +118,8 @@ func mayChangeVariables(in ssa.Instruction) bool {
 	return false
 }
 
-// ownPos returns the position of an instruction, if it is in the expression that the instruction belongs to. A phi or the store of
-// a variadic argument can have the position of a declaration.
+// ownPos returns the position of an instruction, if it is in the expression that the instruction
+// belongs to. A phi or the store of a variadic argument can have the position of a declaration.
 func ownPos(in ssa.Instruction) token.Pos {
 	switch in.(type) {
 	case *ssa.Phi, *ssa.Store:
@@ -123,8 +128,9 @@ func ownPos(in ssa.Instruction) token.Pos {
 	return in.Pos()
 }
 
-// indexLast evaluates a string or array first, and then its index. For f()[g()], package ssa calls g first.
-// list has the instructions of the statement before x. Only the instructions of the index expression move.
+// indexLast evaluates a string or array first, and then its index. For f()[g()], package ssa calls
+// g first. list has the instructions of the statement before x. Only the instructions of the index
+// expression move.
 func indexLast(list []ssa.Instruction, x *ssa.Index, e *ast.IndexExpr) {
 	index, _ := x.Index.(ssa.Instruction)
 	first, last := -1, -1 // the instructions of the index
@@ -146,7 +152,8 @@ func indexLast(list []ssa.Instruction, x *ssa.Index, e *ast.IndexExpr) {
 	}
 }
 
-// delayReads moves each instruction that can wait to the first one that needs it and cannot wait, or else to the end of the list.
+// delayReads moves each instruction that can wait to the first one that needs it and cannot wait,
+// or else to the end of the list.
 func delayReads(list []ssa.Instruction) {
 	due := make(map[ssa.Instruction]int, len(list))
 	for _, in := range list {
@@ -171,8 +178,8 @@ func delayReads(list []ssa.Instruction) {
 	slices.SortStableFunc(list, func(a, b ssa.Instruction) int { return cmp.Compare(due[a], due[b]) })
 }
 
-// literalAt returns the instruction that allocates a composite literal or a list of variadic arguments, if addr points into it.
-// Otherwise it returns nil.
+// literalAt returns the instruction that allocates a composite literal or a list of variadic
+// arguments, if addr points into it. Otherwise it returns nil.
 func literalAt(addr ssa.Value) ssa.Instruction {
 	switch x := addr.(type) {
 	case *ssa.FieldAddr:
@@ -187,7 +194,8 @@ func literalAt(addr ssa.Value) ssa.Instruction {
 	return nil
 }
 
-// canWait reports whether compiled Go executes an instruction after the calls that do not need its result.
+// canWait reports whether compiled Go executes an instruction after the calls that do not need its
+// result.
 func canWait(in ssa.Instruction) bool {
 	switch x := in.(type) {
 	case *ssa.FieldAddr, *ssa.IndexAddr, *ssa.Field, *ssa.Index, *ssa.BinOp, *ssa.ChangeType, *ssa.ChangeInterface, *ssa.MakeInterface:
@@ -208,8 +216,8 @@ func canWait(in ssa.Instruction) bool {
 	return false
 }
 
-// isCopiedEarly reports whether compiled Go copies a value where it appears, because the runtime needs its address. A variable
-// has an address already.
+// isCopiedEarly reports whether compiled Go copies a value where it appears, because the runtime
+// needs its address. A variable has an address already.
 func isCopiedEarly(v ssa.Value) bool {
 	if load, ok := v.(*ssa.UnOp); ok && load.Op == token.MUL {
 		if literal := literalAt(load.X); literal == nil || literal.Pos() != load.Pos() {
@@ -229,7 +237,8 @@ func isCopiedEarly(v ssa.Value) bool {
 	})
 }
 
-// isPassedByValue reports whether the runtime makes an interface from a value of type t without its address.
+// isPassedByValue reports whether the runtime makes an interface from a value of type t without its
+// address.
 func isPassedByValue(t types.Type) bool {
 	switch u := t.Underlying().(type) {
 	case *types.Basic:
@@ -260,7 +269,8 @@ func isKeyByValue(t types.Type) bool {
 	return false
 }
 
-// isStringOfBytes reports whether v is string(b). Compiled Go does not copy b for m[string(b)], so it reads the map at once.
+// isStringOfBytes reports whether v is string(b). Compiled Go does not copy b for m[string(b)], so
+// it reads the map at once.
 func isStringOfBytes(v ssa.Value) bool {
 	c, ok := v.(*ssa.Convert)
 	return ok && types.Identical(c.X.Type().Underlying(), types.NewSlice(types.Typ[types.Byte]))

@@ -24,7 +24,8 @@ type FuncDescription struct {
 	// Name identifies the code. A function or method has a name such as "f", "T.M" or
 	// "slices.Values[int]". "f#1#2" is the second function literal inside the first literal of f.
 	// "bound T M" is a method value, and "method T M" is a method expression. "instance T M" is the
-	// method of a generic type with arguments, or a generic method. M has the method's own type arguments, as in "Map[int]".
+	// method of a generic type with arguments, or a generic method. M has the method's own type
+	// arguments, as in "Map[int]".
 	Name string
 	// Declared is the function or method of package main that contains the code, or nil.
 	Declared *types.Func
@@ -174,7 +175,8 @@ func cutTypeArgList(name string) (before, list string) {
 	return name, ""
 }
 
-// withoutTags returns a name with spaces in place of the tags of its structs, which can hold any character.
+// withoutTags returns a name with spaces in place of the tags of its structs, which can hold any
+// character.
 func withoutTags(name string) string {
 	for {
 		i := strings.IndexByte(name, '"')
@@ -215,7 +217,8 @@ func shortName(f *types.Func) string {
 // DeclarationKey returns the key under which a namespace stores the declaration of f: "f" or "T.M".
 func DeclarationKey(f *types.Func) string { return shortName(f) }
 
-// fullTypeString formats a type with complete import paths. It resolves aliases, which a variable does not depend on.
+// fullTypeString formats a type with complete import paths. It resolves aliases, which a variable
+// does not depend on.
 func fullTypeString(t types.Type) string { return gosrc.TypeString(t, (*types.Package).Path) }
 
 // MakeFunc creates a function value of type rt from the name and the captured variables in a
@@ -253,8 +256,9 @@ func (p *Incremental) MakeFunc(rt reflect.Type, name string, captured []reflect.
 	return p.funcMaker(fn.Signature).Make(p.closureBodyOf(fn), ptrs, nums).Value(), nil
 }
 
-// CapturedParams returns an entry for each variable that the function with a name from FuncDescription
-// captures: its name if it is a parameter of the surrounding declaration, and otherwise "".
+// CapturedParams returns an entry for each variable that the function with a name from
+// FuncDescription captures: its name if it is a parameter of the surrounding declaration, and
+// otherwise "".
 func (p *Incremental) CapturedParams(name string, scope []types.Object) ([]string, error) {
 	fn, err := p.findCode(name, scope)
 	if err != nil {
@@ -317,7 +321,8 @@ func (p *Incremental) findDeclaredCode(name string, scope []types.Object) (*ssa.
 	return p.functionOf("int", name, scope)
 }
 
-// findMethodCode returns the code of a method. The name consists of the receiver's type and the method's name.
+// findMethodCode returns the code of a method. The name consists of the receiver's type and the
+// method's name.
 func (p *Incremental) findMethodCode(kind, name string, scope []types.Object) (*ssa.Function, error) {
 	name, args := cutTypeArgList(name)
 	recv, method, ok := strings.CutLast(name, " ")
@@ -344,7 +349,8 @@ func (p *Incremental) findMethodCode(kind, name string, scope []types.Object) (*
 	return nil, fmt.Errorf("the type %s has no method %s", recv, method)
 }
 
-// genericMethodCode returns the instance of a generic method. Package ssa creates it only for code that uses it.
+// genericMethodCode returns the instance of a generic method. Package ssa creates it only for code
+// that uses it.
 func (p *Incremental) genericMethodCode(recv, method string, scope []types.Object) (*ssa.Function, error) {
 	wrapper, err := p.functionOf(recv, "__r."+method, scope)
 	if err != nil {
@@ -417,8 +423,8 @@ func (p *Incremental) loadSnippet(decl string, scope []types.Object) (*types.Sco
 	return s, nil
 }
 
-// snippetKey identifies a declaration in a scope. Scopes in which a name has different meanings have
-// no object in common.
+// snippetKey identifies a declaration in a scope. Scopes in which a name has different meanings
+// have no object in common.
 type snippetKey struct {
 	decl  string
 	scope types.Object

@@ -101,8 +101,8 @@ func (f *funcCompiler) canFoldAddress(x *ssa.FieldAddr) bool {
 	return true
 }
 
-// canDelayNilCheck reports whether the first use of a field's address can check the pointer instead of x, because nothing happens
-// in between. rest has the instructions after x.
+// canDelayNilCheck reports whether the first use of a field's address can check the pointer instead
+// of x, because nothing happens in between. rest has the instructions after x.
 func canDelayNilCheck(x *ssa.FieldAddr, rest []ssa.Instruction) bool {
 	switch x.X.(type) {
 	case *ssa.Alloc, *ssa.Global, *ssa.FieldAddr, *ssa.IndexAddr:

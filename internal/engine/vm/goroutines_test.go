@@ -18,7 +18,8 @@ var starts = map[string]string{
 	"with a callback": `wg.Go(func() { for range strings.Lines("a") { f() } })`,
 }
 
-// goroutineProgram returns a program that has the function start, and whose other declarations begin on line 6.
+// goroutineProgram returns a program that has the function start, and whose other declarations
+// begin on line 6.
 func goroutineProgram(start, declarations string) string {
 	return `package main
 import ("strings"; "sync"; "time")

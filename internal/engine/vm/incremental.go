@@ -50,8 +50,8 @@ func (p *Incremental) Load(file *ast.File, scope []types.Object) (*types.Scope, 
 	return p.LoadWithViews(file, scope, nil)
 }
 
-// LoadWithViews is Load for a file that imports views. A view is a list of objects from earlier files
-// under an import path. The file can use all of them, also the unexported ones.
+// LoadWithViews is Load for a file that imports views. A view is a list of objects from earlier
+// files under an import path. The file can use all of them, also the unexported ones.
 func (p *Incremental) LoadWithViews(file *ast.File, scope []types.Object, views map[string][]types.Object) (made *types.Scope, err error) {
 	defer func() {
 		if r := recover(); r != nil {

@@ -61,8 +61,9 @@ func (f *funcCompiler) boxedConst(c *ssa.Const, t *vmType) rtype.Pointer {
 	return box
 }
 
-// changesItab reports whether x converts between two interface types with the same methods. Each type has itabs of its own, and
-// the runtime compares them by their addresses in map keys, arrays and structs.
+// changesItab reports whether x converts between two interface types with the same methods. Each
+// type has itabs of its own, and the runtime compares them by their addresses in map keys, arrays
+// and structs.
 func changesItab(x *ssa.ChangeType) bool {
 	i, ok := x.Type().Underlying().(*types.Interface)
 	return ok && i.NumMethods() > 0
@@ -90,7 +91,8 @@ func (f *funcCompiler) compileChangeInterface(dst, v regs, from, to *vmType) {
 			var implements bool
 			w[0], implements = to.itabFor(ty)
 			if !implements {
-				// Package ssa also converts an operand of == to the type of the other. A comparison reads only the type of an itab.
+				// Package ssa also converts an operand of == to the type of the other. A comparison
+				// reads only the type of an itab.
 				w[0] = rtype.PointerTo(&[2]rtype.Pointer{1: ty})
 			}
 		}

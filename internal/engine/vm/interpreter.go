@@ -15,9 +15,9 @@ const instrSize = 24
 // It is one large function so that the Go compiler keeps the variables that every instruction needs
 // (ip, pregs, nregs, c and f) in processor registers. This works only if none of them is used after
 // a function call. So an operation that calls a Go function has two possibilities. It can set t.pc
-// to the address of its instruction and jump to reload or nextInstr, which load all variables again.
-// Or it can save the variables in memory and jump to afterGoCall. An operation that may panic must
-// also set t.pc. Functions that the Go compiler does not inline here are written out.
+// to the address of its instruction and jump to reload or nextInstr, which load all variables
+// again. Or it can save the variables in memory and jump to afterGoCall. An operation that may
+// panic must also set t.pc. Functions that the Go compiler does not inline here are written out.
 //
 // There are barely enough processor registers for a call. So the code of calls uses f.code instead
 // of c, which the Go compiler would otherwise store on the stack before every instruction.
@@ -1090,8 +1090,8 @@ afterGoCall: // continue after an instruction that has called a Go function
 	ip, pregs, nregs, c = saved[0], saved[1], saved[2], savedCode[0]
 	f = rtype.Element(t.frames, t.top)
 advance: // continue with the instruction after ip
-	// This must be the last jump to next in the source. The Go compiler then puts it directly before
-	// that label, and each instruction takes one jump less.
+	// This must be the last jump to next in the source. The Go compiler then puts it directly
+	// before that label, and each instruction takes one jump less.
 	ip = rtype.Add(ip, instrSize)
 	goto next
 nextInstr: // continue after the instruction at t.pc

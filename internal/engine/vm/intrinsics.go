@@ -238,7 +238,8 @@ func waitGroupGo(m *Machine, fn *ssa.Function) nativeFunc {
 	}
 }
 
-// afterFunc implements time.AfterFunc. The timer starts a goroutine like a go statement, unless its run has ended.
+// afterFunc implements time.AfterFunc. The timer starts a goroutine like a go statement, unless its
+// run has ended.
 func afterFunc(m *Machine, fn *ssa.Function) nativeFunc {
 	prepare := callOfParameter(m, fn)
 	return func(t *thread, pregs, nregs rtype.Pointer) {

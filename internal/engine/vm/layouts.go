@@ -7,8 +7,8 @@ import (
 )
 
 // The VM computes sizes, offsets and pointer maps from static types. The static types of native
-// packages come from export data, which can describe another version of a package. This file gives them
-// the fields that they have in the running program.
+// packages come from export data, which can describe another version of a package. This file gives
+// them the fields that they have in the running program.
 
 // UseLayouts makes the importer give native struct types the layouts of their run-time types in
 // symbols. Call it before checking a program. Without it, a machine refuses the types whose layouts

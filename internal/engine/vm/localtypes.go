@@ -123,8 +123,8 @@ func (tt *typeTable) typeArgNames(args iter.Seq[types.Type]) string {
 	return strings.Join(list, ",")
 }
 
-// typeArgName formats a type argument without aliases, and without spaces between nested type arguments. It looks only into
-// the most common composite types.
+// typeArgName formats a type argument without aliases, and without spaces between nested type
+// arguments. It looks only into the most common composite types.
 func typeArgName(t types.Type) string {
 	switch t := types.Unalias(t).(type) {
 	case *types.Pointer:

@@ -22,7 +22,8 @@ type Symbols interface {
 	// Func returns an exported function, or the zero Value if the package has no such function.
 	Func(pkg, name string) reflect.Value
 	// Var returns the address of an exported variable, or the zero Value if the package has no such
-	// variable. A constant of an unexported type counts as a variable, because nothing else may show that type.
+	// variable. A constant of an unexported type counts as a variable, because nothing else may
+	// show that type.
 	Var(pkg, name string) reflect.Value
 }
 

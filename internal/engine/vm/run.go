@@ -103,8 +103,8 @@ func (r *run) goroutines() int {
 	return r.goroutineCount
 }
 
-// waitForGoroutines waits until all goroutines have ended, stop is closed, or watch reports that the
-// time is over. It returns the number of goroutines that are left.
+// waitForGoroutines waits until all goroutines have ended, stop is closed, or watch reports that
+// the time is over. It returns the number of goroutines that are left.
 func (r *run) waitForGoroutines(stop <-chan struct{}, timeout time.Duration, watch func(time.Duration, func()) (stop func())) int {
 	if r.goroutines() == 0 {
 		return 0
@@ -161,7 +161,8 @@ func (m *Machine) RunMain(ctx context.Context, pkg *ssa.Package) error {
 	return err
 }
 
-// runFirst calls a function without parameters and results as the first goroutine of a run. again is as in CallOptions.
+// runFirst calls a function without parameters and results as the first goroutine of a run. again
+// is as in CallOptions.
 func (m *Machine) runFirst(r *run, fn *ssa.Function, again func() bool) (err error) {
 	t := m.threads.Get().(*thread)
 	t.run, t.isCallback, t.isFirst = r, false, true
@@ -185,7 +186,8 @@ func (m *Machine) runFirst(r *run, fn *ssa.Function, again func() bool) (err err
 	return nil
 }
 
-// likeNew reports whether the run continues, has had only one goroutine, and has not concerned its deadlockDetector.
+// likeNew reports whether the run continues, has had only one goroutine, and has not concerned its
+// deadlockDetector.
 func (r *run) likeNew() bool {
 	return !r.stop.Load() && r.mapUses.Load() == nil && r.timers.Load() == 0 && r.transitions.Load() == 0
 }
@@ -228,7 +230,8 @@ func (r *run) panicToError(x any) error {
 // CallOptions configures Machine.Call, Text and Do.
 type CallOptions struct {
 	// Program marks a whole program: when its function returns, the other goroutines are stopped.
-	// Otherwise they may continue for the time Grace, or ten times as long while they run or are ready to run.
+	// Otherwise they may continue for the time Grace, or ten times as long while they run or are
+	// ready to run.
 	Program     bool
 	Grace       time.Duration // time that goroutines may continue after the function has returned
 	StopTimeout time.Duration // time that goroutines have to end after they are stopped
@@ -237,8 +240,9 @@ type CallOptions struct {
 	// code does not end. In this case another goroutine calls OnStuck with the result, and Call
 	// never returns.
 	OnStuck func(CallResult)
-	// Again, if it is not nil, makes Call repeat the function for as long as Again returns true. Call does not
-	// ask after the function has failed, started a goroutine, or left a timer that can start one. Again must not use the machine.
+	// Again, if it is not nil, makes Call repeat the function for as long as Again returns true.
+	// Call does not ask after the function has failed, started a goroutine, or left a timer that
+	// can start one. Again must not use the machine.
 	Again func() bool
 }
 
@@ -289,7 +293,8 @@ func (m *Machine) Do(ctx context.Context, f func() error, opt CallOptions) CallR
 	})
 }
 
-// Watch makes the following calls with ctx cheaper, until stop is called: they share one reaction to the end of ctx.
+// Watch makes the following calls with ctx cheaper, until stop is called: they share one reaction
+// to the end of ctx.
 func (m *Machine) Watch(ctx context.Context) (stop func()) {
 	done := ctx.Done()
 	m.watched = done

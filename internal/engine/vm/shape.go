@@ -83,7 +83,8 @@ func (s *shape) appendField(x *shape, off int32) regs {
 }
 
 // isWords reports whether a value consists of numbers with 64 bits, without padding between them.
-// Its registers then look like its memory. An inner struct that ends with an empty field has padding.
+// Its registers then look like its memory. An inner struct that ends with an empty field has
+// padding.
 func (s *shape) isWords() bool {
 	for _, x := range s.scalars {
 		if x.kind != scalar64 || x.offset != x.regs.num*8 {

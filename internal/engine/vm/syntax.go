@@ -68,8 +68,8 @@ func rangeOperand(syntax ast.Node, pos token.Pos) (x ast.Expr) {
 	return x
 }
 
-// dereferencedReceivers returns the calls and method values of the form (*p).M whose receiver is p, each with that pointer. Go
-// panics if it is nil, but package ssa treats the expression as p.M.
+// dereferencedReceivers returns the calls and method values of the form (*p).M whose receiver is p,
+// each with that pointer. Go panics if it is nil, but package ssa treats the expression as p.M.
 func dereferencedReceivers(fn *ssa.Function) map[ssa.Instruction]ssa.Value {
 	if fn.Syntax() == nil {
 		return nil
@@ -103,7 +103,8 @@ func dereferencedReceivers(fn *ssa.Function) map[ssa.Instruction]ssa.Value {
 	return out
 }
 
-// isAddress reports whether x has the form &v or new(T). Such a pointer is never nil, and package ssa can replace *x by its value.
+// isAddress reports whether x has the form &v or new(T). Such a pointer is never nil, and package
+// ssa can replace *x by its value.
 func isAddress(x ast.Expr) bool {
 	switch x := ast.Unparen(x).(type) {
 	case *ast.UnaryExpr:
@@ -115,8 +116,8 @@ func isAddress(x ast.Expr) bool {
 	return false
 }
 
-// receiverOf returns the position and the receiver of a call of a declared method, or of a method value. For other instructions
-// the receiver is nil or the position is invalid.
+// receiverOf returns the position and the receiver of a call of a declared method, or of a method
+// value. For other instructions the receiver is nil or the position is invalid.
 func receiverOf(in ssa.Instruction) (token.Pos, ssa.Value) {
 	switch x := in.(type) {
 	case ssa.CallInstruction:
@@ -131,8 +132,8 @@ func receiverOf(in ssa.Instruction) (token.Pos, ssa.Value) {
 	return token.NoPos, nil
 }
 
-// isOperandOfStar reports whether the receiver of s, which has the form (*p).M, is p. It can also be a value that is loaded from
-// *p, or from an embedded field.
+// isOperandOfStar reports whether the receiver of s, which has the form (*p).M, is p. It can also
+// be a value that is loaded from *p, or from an embedded field.
 func isOperandOfStar(recv ssa.Value, s *ast.SelectorExpr) bool {
 	if _, ok := recv.Type().Underlying().(*types.Pointer); !ok {
 		return false

@@ -32,8 +32,8 @@ type vmType struct {
 	itabs     sync.Map                         // for an interface type: rtype.Type → rtype.Pointer, the itab, or nil if the type does not implement the interface
 }
 
-// typeTable creates run-time types. recordLocalTypes locks mu; the callers of all other methods must
-// hold it.
+// typeTable creates run-time types. recordLocalTypes locks mu; the callers of all other methods
+// must hold it.
 type typeTable struct {
 	mu            sync.Mutex
 	machine       *Machine

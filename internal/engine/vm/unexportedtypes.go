@@ -6,8 +6,8 @@ import (
 )
 
 // unexportedType returns the run-time type of a type that a native package does not export. It
-// finds the type in the exported variables, constants, functions and types of the package. It returns nil if
-// none of them mentions the type.
+// finds the type in the exported variables, constants, functions and types of the package. It
+// returns nil if none of them mentions the type.
 func (tt *typeTable) unexportedType(o *types.TypeName) reflect.Type {
 	p := o.Pkg()
 	if o.Exported() || p.Path() == "main" {

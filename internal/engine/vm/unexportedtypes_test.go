@@ -57,7 +57,8 @@ func (v visibleTypes) addMethods(t types.Type, member string) {
 	}
 }
 
-// A type that the VM builds in place of a native one has no working methods, and its values differ from the native ones.
+// A type that the VM builds in place of a native one has no working methods, and its values differ
+// from the native ones.
 func TestAllVisibleUnexportedTypesAreNative(t *testing.T) {
 	symbols := maps.Clone(stdlib.Std())
 	maps.Copy(symbols, gonum.Packages())

@@ -206,9 +206,9 @@ func (e *Engine) Prepare(fn string) (err error) {
 	return nil
 }
 
-// Run calls a prepared function. It returns a *CellPanicError if the function panics, and the context's
-// error if the context ends first. In that case the code may still be running, for example in a
-// blocked native call, so the engine must not be used any more.
+// Run calls a prepared function. It returns a *CellPanicError if the function panics, and the
+// context's error if the context ends first. In that case the code may still be running, for
+// example in a blocked native call, so the engine must not be used any more.
 func (e *Engine) Run(ctx context.Context, fn string) error {
 	e.trace.reset()
 	_, err := e.interp.ExecuteWithContext(ctx, e.calls[fn])

@@ -1,11 +1,14 @@
-// Package form lets a client make the stored item of a variable, so that no node has to parse or hold a large value.
+// Package form lets a client make the stored item of a variable, so that no node has to parse or
+// hold a large value.
 //
-// The rules of a set need the namespace's declarations and the value, and only the leader has the former. So the work
-// is divided: package namespace applies the rules to the types alone, and describes the outcome as a Form. The client
-// converts its value to that form, and the leader checks the result.
+// The rules of a set need the namespace's declarations and the value, and only the leader has the
+// former. So the work is divided: package namespace applies the rules to the types alone, and
+// describes the outcome as a Form. The client converts its value to that form, and the leader
+// checks the result.
 //
-// A form covers a set that simply succeeds. If the value does not fit, or the rules must compare it with the old value,
-// the client sends it unconverted, and the leader finds another type for the variable, or the error.
+// A form covers a set that simply succeeds. If the value does not fit, or the rules must compare it
+// with the old value, the client sends it unconverted, and the leader finds another type for the
+// variable, or the error.
 package form
 
 import (
@@ -17,7 +20,8 @@ import (
 	"farm/internal/value"
 )
 
-// Form is a rule, followed by an item that ends after its types. The empty Form means that the leader needs the value.
+// Form is a rule, followed by an item that ends after its types. The empty Form means that the
+// leader needs the value.
 type Form []byte
 
 // The rules. The numbers are part of farm's API.
@@ -30,7 +34,8 @@ const (
 // Inferred is the form of a new variable whose type follows from its value.
 func Inferred() Form { return Form{ruleInfer} }
 
-// Typed returns the form of a variable with a type and a static header. hasData means that JSON replaces a value that is not zero.
+// Typed returns the form of a variable with a type and a static header. hasData means that JSON
+// replaces a value that is not zero.
 func Typed(typ string, header []byte, hasData bool) Form {
 	f := Form{ruleConvert}
 	if hasData {
@@ -50,8 +55,8 @@ type Source struct {
 // ErrNeedsLeader means that a client cannot make an item.
 var ErrNeedsLeader = errors.New("only the leader can convert the value")
 
-// HeadFor returns the variable's head if a unit in the mode Exact needs no conversion, and otherwise nil. It needs only
-// the beginning of the unit.
+// HeadFor returns the variable's head if a unit in the mode Exact needs no conversion, and
+// otherwise nil. It needs only the beginning of the unit.
 func (f Form) HeadFor(unit []byte) []byte {
 	if len(f) == 0 {
 		return nil
@@ -63,8 +68,9 @@ func (f Form) HeadFor(unit []byte) []byte {
 	return item.Var{Type: v.Type}.Encode()
 }
 
-// Make returns the item for a value in two parts: the variable's head, and a unit that can share the memory of the value.
-// Its errors are ErrNeedsLeader, and those of a conversion by package value.
+// Make returns the item for a value in two parts: the variable's head, and a unit that can share
+// the memory of the value. Its errors are ErrNeedsLeader, and those of a conversion by package
+// value.
 func (f Form) Make(x Source) (head, unit []byte, err error) {
 	var v item.Var
 	switch {

@@ -1,6 +1,6 @@
-// Package jobcode checks the code of a job before anything runs: it must compile and declare its functions, and the results
-// must fit the fold. The command calls it in its own process. For all other clients a node calls it in a process for cells,
-// because package tasks links no compiler.
+// Package jobcode checks the code of a job before anything runs: it must compile and declare its
+// functions, and the results must fit the fold. The command calls it in its own process. For all
+// other clients a node calls it in a process for cells, because package tasks links no compiler.
 package jobcode
 
 import (
@@ -38,9 +38,11 @@ func (r Report) Findings() *api.Findings {
 	return answer
 }
 
-// Check checks the cell of a job. It reads no namespace, so it leaves out what depends on the ones that the cell imports.
+// Check checks the cell of a job. It reads no namespace, so it leaves out what depends on the ones
+// that the cell imports.
 //
-// Hostile source can make the compiler use much time and memory. Call Check only in a process that may fail.
+// Hostile source can make the compiler use much time and memory. Call Check only in a process that
+// may fail.
 func Check(q *api.CheckCode) Report {
 	pkg, refusal := declarations(q)
 	if refusal != nil {
@@ -69,7 +71,8 @@ func Check(q *api.CheckCode) Report {
 	return r
 }
 
-// declarations compiles the cell. It returns neither a package nor a refusal if only the tasks can tell.
+// declarations compiles the cell. It returns neither a package nor a refusal if only the tasks can
+// tell.
 func declarations(q *api.CheckCode) (*types.Package, *api.Finding) {
 	unit, err := namespace.Imports(nil).Compile(nil, q.Engine, q.Source)
 	if _, imports := errors.AsType[*namespace.MissingImportsError](err); imports {
@@ -87,7 +90,8 @@ func declarations(q *api.CheckCode) (*types.Package, *api.Finding) {
 	return nil, refusal
 }
 
-// OfCompiler returns the refusal for an error of the compiler. It returns nil if there is none, or if the compiler itself has failed.
+// OfCompiler returns the refusal for an error of the compiler. It returns nil if there is none, or
+// if the compiler itself has failed.
 func OfCompiler(err error) *api.Finding {
 	var code string
 	switch {
@@ -105,7 +109,8 @@ func OfCompiler(err error) *api.Finding {
 	return warning.Refusal(code, "", "%v", err)
 }
 
-// function returns the type of a function that farm can call. The empty name has neither a type nor a refusal.
+// function returns the type of a function that farm can call. The empty name has neither a type nor
+// a refusal.
 func function(pkg *types.Package, name string) (*types.Signature, *api.Finding) {
 	if name == "" {
 		return nil, nil
@@ -143,7 +148,8 @@ func ofVariables(q *api.CheckCode) []*api.Finding {
 	return nil
 }
 
-// OfStoredVariables returns the refusal of a function of a namespace that changes variables other than the caches, or nil.
+// OfStoredVariables returns the refusal of a function of a namespace that changes variables other
+// than the caches, or nil.
 func OfStoredVariables(env *cell.Env, function string, caches []string) *api.Finding {
 	program := programOf(env.Syntax(), caches)
 	program.Stored = true

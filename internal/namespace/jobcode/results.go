@@ -14,8 +14,8 @@ import (
 // ExportAdvice is the remedy for a result without exported fields.
 const ExportAdvice = "JSON has only the fields whose names begin with a capital letter"
 
-// OfResults returns the findings about what the results of a function lack. Data that their JSON would lose refuses a new job,
-// unless the results are for a fold, which gets them whole.
+// OfResults returns the findings about what the results of a function lack. Data that their JSON
+// would lose refuses a new job, unless the results are for a fold, which gets them whole.
 func OfResults(call string, sig *types.Signature, folded bool) (warnings []*api.Finding) {
 	lacks := warning.RefusalOfNew
 	if folded {
@@ -72,7 +72,8 @@ func hiddenStruct(t types.Type, seen map[types.Type]bool) types.Type {
 	return nil
 }
 
-// hasUntaggedField reports whether a struct has a field that the user has not given up with the tag json:"-".
+// hasUntaggedField reports whether a struct has a field that the user has not given up with the tag
+// json:"-".
 func hasUntaggedField(s *types.Struct) bool {
 	for i := range s.NumFields() {
 		if reflect.StructTag(s.Tag(i)).Get("json") != "-" {
@@ -82,7 +83,8 @@ func hasUntaggedField(s *types.Struct) bool {
 	return false
 }
 
-// isHiddenByDeclaration reports whether its own name or tag keeps a field out of JSON. Clashes have another finding.
+// isHiddenByDeclaration reports whether its own name or tag keeps a field out of JSON. Clashes have
+// another finding.
 func isHiddenByDeclaration(f jsonfields.Field[types.Type]) bool {
 	return f.Fate == jsonfields.Skipped || f.Fate == jsonfields.Unexported
 }

@@ -10,7 +10,8 @@ import (
 	"farm/internal/work/warning"
 )
 
-// A case has the changed variables, the imports and the source. A semicolon before a declaration stands for a new line.
+// A case has the changed variables, the imports and the source. A semicolon before a declaration
+// stands for a new line.
 type variablesCase struct{ want, imports, source string }
 
 const (

@@ -19,7 +19,8 @@ import (
 	"farm/internal/value"
 )
 
-// fitInputs converts the inputs for the parameters of the function u, and prints the warnings about them.
+// fitInputs converts the inputs for the parameters of the function u, and prints the warnings about
+// them.
 func (t *tx) fitInputs(u *unit) {
 	if !slices.ContainsFunc(t.run.Inputs, records.MayNeedFit) {
 		return

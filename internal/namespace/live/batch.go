@@ -15,9 +15,9 @@ import (
 
 // batch is the calls of one function with the inputs of a run.
 //
-// A run of the engine costs much more than a short call. So the vm stays in one run for as long as calls succeed and
-// leave nothing behind, and package directjson converts their values: see advance. Any other call ends that run as if it
-// had been its only one.
+// A run of the engine costs much more than a short call. So the vm stays in one run for as long as
+// calls succeed and leave nothing behind, and package directjson converts their values: see
+// advance. Any other call ends that run as if it had been its only one.
 type batch struct {
 	*tx
 	unit    *unit
@@ -34,16 +34,19 @@ type batch struct {
 	writer *directjson.Results   // can be nil
 }
 
-// minDirectLimit is a limit for values and results that nothing reaches which package directjson writes.
+// minDirectLimit is a limit for values and results that nothing reaches which package directjson
+// writes.
 const minDirectLimit = 16 * directjson.MaxBytes
 
-// errorWithoutText replaces the empty text of an error, because a result without that text is a success.
+// errorWithoutText replaces the empty text of an error, because a result without that text is a
+// success.
 const errorWithoutText = "the function returned an error without a text"
 
 // nullJSON is the result of calls without a value. Nothing may change it.
 var nullJSON = json.RawMessage("null")
 
-// callEach calls the function once for each input, until the run yields. began is the start of the run.
+// callEach calls the function once for each input, until the run yields. began is the start of the
+// run.
 func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallResult, error) {
 	n := len(t.run.Inputs)
 	if n == 0 && len(u.In) == 0 || t.run.Message {
@@ -117,7 +120,8 @@ func (b *batch) findVars() {
 	}
 }
 
-// call calls the function with the current input, and perhaps with following ones. It returns the outcome of the last call.
+// call calls the function with the current input, and perhaps with following ones. It returns the
+// outcome of the last call.
 func (b *batch) call(ctx context.Context) (ns.CallResult, error) {
 	b.beginCall()
 	if m, ok := b.inst.eng.(*vmEngine); ok && b.args != nil && b.calls > 1 {
@@ -146,8 +150,8 @@ func (b *batch) call(ctx context.Context) (ns.CallResult, error) {
 	return b.callResults(ctx, b.unit.Out[:b.values])
 }
 
-// advance takes the result of the call that has just returned, and prepares the next call as runUnit does. If it
-// reports false, it has changed only the parameters.
+// advance takes the result of the call that has just returned, and prepares the next call as
+// runUnit does. If it reports false, it has changed only the parameters.
 func (b *batch) advance(ctx context.Context, m *vmEngine) bool {
 	next, s := len(b.results)+1, b.submissions
 	if !b.starts(next) || b.returnedError() || s.firstError() != nil || s.waits.Load() {

@@ -10,8 +10,8 @@ import (
 	ns "farm/internal/namespace"
 )
 
-// The calls of a run share their reaction to the end of its context. That end stops the present call and the next
-// one, and no later run.
+// The calls of a run share their reaction to the end of its context. That end stops the present
+// call and the next one, and no later run.
 func TestCancelAmongManyCalls(t *testing.T) {
 	run := ns.Run{Source: "import \"farm\"\nfunc F(n int) int { if n > 0 { farm.Progress(1, 2); for {} }; return n }", Call: "F", Discard: true}
 	for _, between := range []bool{false, true} {

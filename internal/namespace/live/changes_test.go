@@ -33,8 +33,8 @@ func setTracking(t *testing.T, blockBytes int, verifying bool) {
 	changes.BlockBytes, changes.Verifying = blockBytes, verifying
 }
 
-// writeFamily is a namespace with statements that write to it, one on each line. In a statement, I and J are
-// random numbers below 20, and N is a positive number that differs each time.
+// writeFamily is a namespace with statements that write to it, one on each line. In a statement, I
+// and J are random numbers below 20, and N is a positive number that differs each time.
 type writeFamily struct {
 	name, setup, writes string
 	vmOnly              bool
@@ -191,8 +191,8 @@ var writeFamilies = []writeFamily{
 		g.RemoveNode(int64(I))`},
 }
 
-// TestGeneratedWrites has two oracles: the tracker verifies itself, and a second namespace decodes and encodes all
-// its variables for each cell.
+// TestGeneratedWrites has two oracles: the tracker verifies itself, and a second namespace decodes
+// and encodes all its variables for each cell.
 func TestGeneratedWrites(t *testing.T) {
 	onEngines(t, func(t *testing.T, engine string) {
 		for _, f := range writeFamilies {
@@ -274,7 +274,8 @@ func renumbered(t *testing.T, a, b ns.Items) (_, _ ns.Items) {
 	return encodedAgain(t, l, a, b), encodedAgain(t, l, b, a)
 }
 
-// encodedAgain returns items after a live namespace has decoded and completely encoded the variables that differ from other items.
+// encodedAgain returns items after a live namespace has decoded and completely encoded the
+// variables that differ from other items.
 func encodedAgain(t *testing.T, l *Loaded, items, other ns.Items) ns.Items {
 	t.Helper()
 	var source []string
@@ -327,7 +328,8 @@ func TestMovedReference(t *testing.T) {
 	}
 }
 
-// A new string or value in an interface can get the address of a collected one. Memory then looks unchanged.
+// A new string or value in an interface can get the address of a collected one. Memory then looks
+// unchanged.
 func TestReusedAddresses(t *testing.T) {
 	for name, setup := range map[string]string{
 		"string":    `x := make([]string, 1); func set(c byte) { x[0] = strings.Repeat(string(rune(c)), 3000) }`,
@@ -421,7 +423,8 @@ func TestPatchesKeepTheLimit(t *testing.T) {
 	}
 }
 
-// The two declarations of f need different instances, and both instances decode x from the same item.
+// The two declarations of f need different instances, and both instances decode x from the same
+// item.
 func TestOverwriteReachesOtherInstances(t *testing.T) {
 	l := New(inPlace)
 	defer l.Close()

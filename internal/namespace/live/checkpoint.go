@@ -14,9 +14,9 @@ import (
 	"farm/internal/value"
 )
 
-// An attempt that continues from a checkpoint skips the code before it. That is only right if the skipped code
-// has had no effect that ended with its attempt. So code cannot save after it has submitted a task, or while
-// a variable that existed before the run has another value.
+// An attempt that continues from a checkpoint skips the code before it. That is only right if the
+// skipped code has had no effect that ended with its attempt. So code cannot save after it has
+// submitted a task, or while a variable that existed before the run has another value.
 
 // noInput is the input of code that has no checkpoint.
 const noInput = -1
@@ -63,8 +63,8 @@ func (s checkpointScope) checkType(v any) error {
 	return nil
 }
 
-// misleadsReflection reports whether a type of yaegi has interfaces, whose values have lost their types, or
-// types of yaegi's own, which stand for interfaces and for recursive types.
+// misleadsReflection reports whether a type of yaegi has interfaces, whose values have lost their
+// types, or types of yaegi's own, which stand for interfaces and for recursive types.
 func misleadsReflection(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return false
@@ -161,8 +161,8 @@ func (s *submissions) scopeForSaving() (checkpointScope, error) {
 	return scope, err
 }
 
-// checkUnchanged returns an error if a variable that existed before the run has another value now. of
-// follows its name in the error.
+// checkUnchanged returns an error if a variable that existed before the run has another value now.
+// of follows its name in the error.
 func (t *tx) checkUnchanged(of string) error {
 	const remedy = "which a later attempt would not repeat: change variables after the last checkpoint"
 	var roots []value.Root
@@ -191,8 +191,8 @@ func (t *tx) checkUnchanged(of string) error {
 	return nil
 }
 
-// hasSameValues reports whether stored data has the values of a complete encoding. A patch can have given other numbers
-// to its objects, so data with other bytes is decoded and encoded again.
+// hasSameValues reports whether stored data has the values of a complete encoding. A patch can have
+// given other numbers to its objects, so data with other bytes is decoded and encoded again.
 func (t *tx) hasSameValues(stored []byte, u value.Unit) bool {
 	if bytes.Equal(stored, u.Data) {
 		return true

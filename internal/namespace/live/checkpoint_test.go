@@ -96,7 +96,8 @@ func checkpointAfterEffects(t *testing.T, engine string) {
 	}
 }
 
-// A patch gives the objects of a variable other numbers than the encoding with which a checkpoint compares it.
+// A patch gives the objects of a variable other numbers than the encoding with which a checkpoint
+// compares it.
 func TestCheckpointAfterPatch(t *testing.T) { onEngines(t, checkpointAfterPatch) }
 
 func checkpointAfterPatch(t *testing.T, engine string) {

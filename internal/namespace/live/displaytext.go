@@ -15,9 +15,9 @@ import (
 // maxStringTime limits the time for all calls of String that the display of a result needs.
 const maxStringTime = 3 * time.Second
 
-// displayTexts lets the methods String of a cell's value write its display. It runs after the commit, and makes
-// the next run decode changed variables again, so the methods cannot change the namespace. If one of them fails,
-// the display stays as it is.
+// displayTexts lets the methods String of a cell's value write its display. It runs after the
+// commit, and makes the next run decode changed variables again, so the methods cannot change the
+// namespace. If one of them fails, the display stays as it is.
 func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
 	if !t.showsTexts(u, res) {
 		return

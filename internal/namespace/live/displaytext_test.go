@@ -55,7 +55,8 @@ func TestDisplayOfAMatrixBesideAString(t *testing.T) {
 	}
 }
 
-// checkHarmless checks that a method String with a body neither changes the namespace nor fails a cell.
+// checkHarmless checks that a method String with a body neither changes the namespace nor fails a
+// cell.
 func checkHarmless(t *testing.T, body, display string) {
 	t.Helper()
 	l := New(LoadOptions{StackBytes: 1 << 20})

@@ -37,8 +37,8 @@ func (d design) edited(r *rand.Rand) design {
 	return d
 }
 
-// cells returns a notebook that is correct from top to bottom. Each part begins a new cell if its bit
-// in breaks is set.
+// cells returns a notebook that is correct from top to bottom. Each part begins a new cell if its
+// bit in breaks is set.
 func (d design) cells(engine string, breaks uint64) []string {
 	parts := []string{
 		"const ( Low = iota; High EXTRA_CONST )",
@@ -74,8 +74,9 @@ func (d design) cells(engine string, breaks uint64) []string {
 	return append(cells, "twice() + "+d.number+"(kept[0])")
 }
 
-// TestEditedNotebooksRunAgain edits generated notebooks, and runs them again in the same namespace. They
-// must give the results of a new namespace, and keep a variable that none of their cells declares.
+// TestEditedNotebooksRunAgain edits generated notebooks, and runs them again in the same namespace.
+// They must give the results of a new namespace, and keep a variable that none of their cells
+// declares.
 func TestEditedNotebooksRunAgain(t *testing.T) {
 	onEngines(t, func(t *testing.T, engine string) {
 		runAll := func(t *testing.T, l *Loaded, cells ...string) (last string) {

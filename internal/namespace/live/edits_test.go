@@ -52,8 +52,9 @@ func TestGeneratedEditsOfPrograms(t *testing.T) {
 	}
 }
 
-// splittingEdits change the type of one of two places that share memory, and keep its layout. The places are in a type H
-// in an interface, and the root has the old type too. The generator makes no such pointers, slices and keys.
+// splittingEdits change the type of one of two places that share memory, and keep its layout. The
+// places are in a type H in an interface, and the root has the old type too. The generator makes no
+// such pointers, slices and keys.
 var splittingEdits = []struct{ name, old, now, build, want, isSplit string }{
 	{
 		name:    "pointer to a field",
@@ -89,7 +90,8 @@ var splittingEdits = []struct{ name, old, now, build, want, isSplit string }{
 	},
 }
 
-// writeEditsOfEmptyStructs writes the edits after which a struct has memory for the first time, with or without stored bytes.
+// writeEditsOfEmptyStructs writes the edits after which a struct has memory for the first time,
+// with or without stored bytes.
 func writeEditsOfEmptyStructs(source *strings.Builder) {
 	const root = "type Root struct{ P *H; S []H; M map[string]*H; A, B any }\n"
 	const statements = `want = Root{&H{}, []H{{}, {}}, map[string]*H{"a": {}}, &H{}, []H{{}}}` + "\n"

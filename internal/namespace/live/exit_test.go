@@ -101,8 +101,8 @@ func programEndsItsGoroutines(t *testing.T, engine string) {
 	}
 }
 
-// TestLateGoroutine checks that a goroutine may end after goroutineGrace if it could run all the time.
-// On a busy machine, that happens to a goroutine which only has to return.
+// TestLateGoroutine checks that a goroutine may end after goroutineGrace if it could run all the
+// time. On a busy machine, that happens to a goroutine which only has to return.
 func TestLateGoroutine(t *testing.T) { onEngines(t, lateGoroutine) }
 
 func lateGoroutine(t *testing.T, engine string) {

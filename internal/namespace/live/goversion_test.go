@@ -16,7 +16,8 @@ import (
 	"farm/internal/value"
 )
 
-// Release 0.2, built with Go 1.26, has written the files of these tests in testdata, which must never change.
+// Release 0.2, built with Go 1.26, has written the files of these tests in testdata, which must
+// never change.
 
 // versionCases use what differs between Go 1.26 and Go 1.27.
 var versionCases = []struct {
@@ -132,7 +133,8 @@ const (
 	formInInterface
 )
 
-// laterForms has the first form of each type that the releases refused. They also refused the forms after it.
+// laterForms has the first form of each type that the releases refused. They also refused the forms
+// after it.
 var laterForms = map[string]int{
 	"compress/flate.CorruptInputError": formInInterface, "encoding/hex.InvalidByteError": formInInterface,
 	"encoding/json.InvalidUnmarshalError": formInInterface, "encoding/json.MarshalerError": formZero,
@@ -142,9 +144,9 @@ var laterForms = map[string]int{
 	"regexp/syntax.Error": formInInterface, "regexp/syntax.ErrorCode": formInInterface,
 }
 
-// storedForms returns a line for each type of the standard library. It has a hash of the encodings of
-// a nil pointer to the type and of its zero value, both in a variable of that type and in an interface.
-// laterForms count as refused there, and each has a line of its own.
+// storedForms returns a line for each type of the standard library. It has a hash of the encodings
+// of a nil pointer to the type and of its zero value, both in a variable of that type and in an
+// interface. laterForms count as refused there, and each has a line of its own.
 func storedForms(t *testing.T) string {
 	t.Helper()
 	var lines strings.Builder

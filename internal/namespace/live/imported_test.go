@@ -224,8 +224,8 @@ func TestYaegiWaitsButDoesNotImport(t *testing.T) {
 		> import "ns/y" => !it uses the engine yaegi`)
 }
 
-// A function that the engine has loaded must not keep the old meaning of a constant, or of a name that
-// joins a group.
+// A function that the engine has loaded must not keep the old meaning of a constant, or of a name
+// that joins a group.
 func TestNameJoinsGroup(t *testing.T) {
 	for _, engine := range ns.Engines() {
 		w := newTown(t)

@@ -12,11 +12,12 @@ import (
 	"farm/internal/value"
 )
 
-// Lists travel between namespaces in parts. A part is a slice in the encoding of package value, so it keeps all that a
-// variable keeps, except functions and the capacity of slices. Making and reading parts runs no code of the namespace.
+// Lists travel between namespaces in parts. A part is a slice in the encoding of package value, so
+// it keeps all that a variable keeps, except functions and the capacity of slices. Making and
+// reading parts runs no code of the namespace.
 
-// Split divides a variable that is a slice or an array into n parts, of which the first ones are longer by one
-// element if necessary. If n is 0, each element is a part.
+// Split divides a variable that is a slice or an array into n parts, of which the first ones are
+// longer by one element if necessary. If n is 0, each element is a part.
 func (l *Loaded) Split(name string, n int) ([][]byte, error) {
 	t, u, err := l.loadWithoutRun("", name)
 	if err != nil {
@@ -45,8 +46,8 @@ func (l *Loaded) Split(name string, n int) ([][]byte, error) {
 	return parts, nil
 }
 
-// Join returns one part with the elements of all parts. listType is its slice type in the source of the namespace.
-// The parts can come from other namespaces with the same types.
+// Join returns one part with the elements of all parts. listType is its slice type in the source of
+// the namespace. The parts can come from other namespaces with the same types.
 func (l *Loaded) Join(listType string, parts [][]byte) ([]byte, error) {
 	codec, list, err := l.decodeParts(listType, parts)
 	if err != nil {
@@ -71,7 +72,8 @@ func (l *Loaded) Wrap(name string) ([]byte, error) {
 	return encodePart(t.partCodec(), value.Root{Name: name, Type: types.NewSlice(v.Type), Value: part})
 }
 
-// Unwrap returns the encoded element of a part that Wrap has made. typ is its type in the source of the namespace.
+// Unwrap returns the encoded element of a part that Wrap has made. typ is its type in the source of
+// the namespace.
 func (l *Loaded) Unwrap(typ string, part []byte) ([]byte, error) {
 	codec, list, err := l.decodeParts("[]"+typ, [][]byte{part})
 	if err != nil {
@@ -137,8 +139,8 @@ func (l *Loaded) loadWithoutRun(source string, names ...string) (*tx, *unit, err
 	return t, u, t.loadVars(u)
 }
 
-// partCodec returns the codec for parts. Without ClipSlices, each row that is a slice of one large array would carry
-// all later rows in its capacity.
+// partCodec returns the codec for parts. Without ClipSlices, each row that is a slice of one large
+// array would carry all later rows in its capacity.
 func (t *tx) partCodec() value.Codec {
 	codec := t.codec(t.env, t.live.lim.Value)
 	codec.ClipSlices = true
@@ -178,7 +180,8 @@ func (s *hostPackages) encodePart(list any) ([]byte, error) {
 	return data, plainError(err)
 }
 
-// importedList returns the codec of the one namespace that the running code uses, and the variable to which list points.
+// importedList returns the codec of the one namespace that the running code uses, and the variable
+// to which list points.
 func (s *hostPackages) importedList(list any) (value.Codec, value.Root, error) {
 	c := &s.submissions.Load().checkpointLink
 	c.checkpointMu.Lock()

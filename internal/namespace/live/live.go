@@ -62,8 +62,9 @@ type LoadOptions struct {
 	Limits         ns.Limits
 	// Progress, if set, is called for each farm.Progress of a cell, from any goroutine.
 	Progress func(done, total int)
-	// SaveCheckpoint and LoadCheckpoint store and return the encoded checkpoint of the input with the given
-	// index. Set both or none. Cells call them from any goroutine, with the context of Run.
+	// SaveCheckpoint and LoadCheckpoint store and return the encoded checkpoint of the input with
+	// the given index. Set both or none. Cells call them from any goroutine, with the context of
+	// Run.
 	SaveCheckpoint func(ctx context.Context, input int, data []byte) error
 	LoadCheckpoint func(ctx context.Context, input int) (data []byte, err error)
 	// NextInput, if set, is called by Run before each call of a function except the first.
@@ -104,7 +105,8 @@ type Loaded struct {
 	caches       map[string]*engineCache
 }
 
-// Values that only pass through a run get no further memory, so they have lower defaults than variables.
+// Values that only pass through a run get no further memory, so they have lower defaults than
+// variables.
 const (
 	maxPassedValue  = 64 << 20  // encoded bytes of a result or an argument
 	maxPassedValues = 256 << 20 // of all messages of a run
@@ -270,8 +272,8 @@ func (l *Loaded) Rollback() error {
 // can modify it.
 func (l *Loaded) Items() ns.Items { return l.items }
 
-// Patches returns, for some keys in the delta of a Run that has just succeeded, the patch that turns the item
-// before the run into the new item. It serves farm's worker.
+// Patches returns, for some keys in the delta of a Run that has just succeeded, the patch that
+// turns the item before the run into the new item. It serves farm's worker.
 func (l *Loaded) Patches() map[string]changes.Patch { return l.patches }
 
 // Spent reports whether code of a failed run may still be running and cannot be stopped.

@@ -63,7 +63,8 @@ func unkept(err error) bool {
 	return ok
 }
 
-// lacksName reports whether yaegi has refused a cell because a variable does not store the name of a type.
+// lacksName reports whether yaegi has refused a cell because a variable does not store the name of
+// a type.
 func lacksName(err error) bool {
 	e, ok := errors.AsType[*ns.NotAllowedError](err)
 	return ok && (strings.Contains(e.Why, "only the same form") || strings.Contains(e.Why, "without its name"))

@@ -15,15 +15,17 @@ import (
 	"farm/internal/value"
 )
 
-// A message carries each argument as an encoded value, which the receiver converts to the type of its parameter. The
-// JSON of an argument travels too if methods write it. So does the JSON of a small argument, which the farm shows as the
-// input of the task. If the messages of a task become large, they lose the JSON that their receivers can write themselves.
+// A message carries each argument as an encoded value, which the receiver converts to the type of
+// its parameter. The JSON of an argument travels too if methods write it. So does the JSON of a
+// small argument, which the farm shows as the input of the task. If the messages of a task become
+// large, they lose the JSON that their receivers can write themselves.
 
 const (
-	// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON without a need.
+	// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON without a
+	// need.
 	maxTwiceBytes = ns.MaxSubmissionBytes / 2
-	// maxPlainTwiceBytes replaces it for plain data with changes.Storing.OmitsJSON. Writing numbers as text takes a
-	// hundred times as long as encoding them.
+	// maxPlainTwiceBytes replaces it for plain data with changes.Storing.OmitsJSON. Writing numbers
+	// as text takes a hundred times as long as encoding them.
 	maxPlainTwiceBytes = 256
 )
 
@@ -107,8 +109,8 @@ func (s *submissions) encodeArgument(arg any) (encoded, j []byte, err error) {
 	return encoded, j, nil
 }
 
-// isPlainData reports whether a receiver can certainly write the JSON of a type from its encoding. It cannot for some
-// types of the standard library, which all have unexported fields.
+// isPlainData reports whether a receiver can certainly write the JSON of a type from its encoding.
+// It cannot for some types of the standard library, which all have unexported fields.
 func isPlainData(t reflect.Type, depth int) bool {
 	const maxDepth = 8 // a type can contain itself
 	if t == nil || depth > maxDepth {
@@ -139,8 +141,9 @@ func argumentBytes(x *ns.Submission) (size int) {
 	return size
 }
 
-// sizeWith returns the bytes of the submitted tasks together with the next one, without the arguments of messages. Arguments
-// can travel apart from the tasks, so they have the limit of the changes of a namespace.
+// sizeWith returns the bytes of the submitted tasks together with the next one, without the
+// arguments of messages. Arguments can travel apart from the tasks, so they have the limit of the
+// changes of a namespace.
 func (s *submissions) sizeWith(next *ns.Submission) (int, error) {
 	if s.bytes+next.Size() > ns.MaxSubmissionBytes {
 		dropSecondForm(next)
@@ -157,7 +160,8 @@ func (s *submissions) sizeWith(next *ns.Submission) (int, error) {
 	return s.bytes + next.Size() - arguments, nil
 }
 
-// dropSecondForm removes the JSON that follows from the encoded values of a message, and returns the number of removed bytes.
+// dropSecondForm removes the JSON that follows from the encoded values of a message, and returns
+// the number of removed bytes.
 func dropSecondForm(x *ns.Submission) (removed int) {
 	for i, encoded := range x.Encoded {
 		if encoded == nil || len(x.Inputs[i]) == 0 {
@@ -221,7 +225,8 @@ func (t *tx) setArgument(ctx context.Context, v cell.Var, to reflect.Value, i in
 	return t.setFromJSON(ctx, v, to, j)
 }
 
-// needsJSON reports whether the JSON methods of the sender or of the receiver convert argument i to another type.
+// needsJSON reports whether the JSON methods of the sender or of the receiver convert argument i to
+// another type.
 func (t *tx) needsJSON(parameter value.Root, i int) bool {
 	encoded, sent := t.encodedInput(i), t.run.Inputs[i]
 	if len(encoded) == 0 { // a stored message of an earlier release can have only JSON

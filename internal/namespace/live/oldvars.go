@@ -11,13 +11,16 @@ import (
 	"farm/internal/value"
 )
 
-// After a cell has declared a variable again, pointers and closures keep the old variable. That is Go's rule, but
-// somebody who edits a parameter and runs its cell again expects the opposite, so the cell names them.
+// After a cell has declared a variable again, pointers and closures keep the old variable. That is
+// Go's rule, but somebody who edits a parameter and runs its cell again expects the opposite, so
+// the cell names them.
 
-// maxNamedReferrers is the greatest number of variables that are examined one by one, and named, for an old variable.
+// maxNamedReferrers is the greatest number of variables that are examined one by one, and named,
+// for an old variable.
 const maxNamedReferrers = 10
 
-// reportOldVars names the variables that refer to an old variable after a successful run, in the output of the cell.
+// reportOldVars names the variables that refer to an old variable after a successful run, in the
+// output of the cell.
 func (t *tx) reportOldVars(u *unit) {
 	if u == nil || !t.moved || t.run.Discard {
 		return
@@ -33,8 +36,8 @@ func (t *tx) reportOldVars(u *unit) {
 	}
 }
 
-// referrersOf returns the variables from which a pointer, slice or closure leads into the memory of an old variable.
-// It asks the codec, which puts variables that share memory into one unit.
+// referrersOf returns the variables from which a pointer, slice or closure leads into the memory of
+// an old variable. It asks the codec, which puts variables that share memory into one unit.
 func (t *tx) referrersOf(old cell.Var) (referrers []string) {
 	place := t.inst.vars[old.Name].v
 	// Without its value, the variable shares nothing but its own memory.
@@ -53,7 +56,8 @@ func (t *tx) referrersOf(old cell.Var) (referrers []string) {
 	return referrers
 }
 
-// sharersOf returns those of the named variables that share memory with a root, also through each other.
+// sharersOf returns those of the named variables that share memory with a root, also through each
+// other.
 func (t *tx) sharersOf(target value.Root, names []string) []string {
 	roots := []value.Root{target}
 	for _, name := range names {

@@ -6,7 +6,8 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
-// With Storing.InPlace, a patch changes the memory of its item, so that a small change copies nothing large.
+// With Storing.InPlace, a patch changes the memory of its item, so that a small change copies
+// nothing large.
 
 // overwrite is a patch that waits until its run can no longer fail.
 type overwrite struct {
@@ -18,7 +19,8 @@ type overwrite struct {
 // spareShare divides the size of a growing item to give its spare capacity.
 const spareShare = 64
 
-// patched returns the item of a variable after a patch. Only its header is valid before overwriteItems.
+// patched returns the item of a variable after a patch. Only its header is valid before
+// overwriteItems.
 func (t *tx) patched(name string, item []byte, patch changes.Patch) []byte {
 	if !t.live.opt.Storing.InPlace {
 		return patch.Apply(item)

@@ -86,8 +86,8 @@ func (s *hostPackages) packages() map[string]map[string]any {
 	}
 }
 
-// reflectMembers returns the members of package reflect. Cells cannot name its types, but they reach them through the
-// errors of package json.
+// reflectMembers returns the members of package reflect. Cells cannot name its types, but they
+// reach them through the errors of package json.
 func reflectMembers() map[string]any {
 	return map[string]any{
 		"DeepEqual": reflect.DeepEqual,

@@ -8,7 +8,8 @@ import (
 	ns "farm/internal/namespace"
 )
 
-// A variable with the name of a built-in function never changes the meaning of code that calls the function.
+// A variable with the name of a built-in function never changes the meaning of code that calls the
+// function.
 func TestVariableHidesNoCalledBuiltin(t *testing.T) {
 	onEngines(t, func(t *testing.T, engine string) {
 		l := newOn(t, engine, LoadOptions{})

@@ -80,7 +80,8 @@ func sentSets(t *testing.T) (list []ns.Given) {
 	return list
 }
 
-// prepare does the work of a client. It returns the request and its item, or nil if the client leaves the value to the leader.
+// prepare does the work of a client. It returns the request and its item, or nil if the client
+// leaves the value to the leader.
 func prepare(items ns.Items, x ns.Given) (request ns.Given, item []byte) {
 	request = x
 	request.Value = nil

@@ -12,8 +12,8 @@ import (
 	"farm/internal/value/arguments"
 )
 
-// productInputs converts the inputs of a stage, each when its call begins. The lists that all inputs get would
-// otherwise be in memory once for each input.
+// productInputs converts the inputs of a stage, each when its call begins. The lists that all
+// inputs get would otherwise be in memory once for each input.
 type productInputs struct {
 	run       *ns.Run
 	converter *arguments.Converter
@@ -60,7 +60,8 @@ func (b *batch) setProducts(ctx context.Context, index int) error {
 	return nil
 }
 
-// elementType returns the type of the elements in so many nested lists. An interface holds them as interfaces.
+// elementType returns the type of the elements in so many nested lists. An interface holds them as
+// interfaces.
 func elementType(t types.Type, depth int) types.Type {
 	for depth > 0 {
 		switch u := t.Underlying().(type) {

@@ -43,7 +43,8 @@ var failing = []failure{
 	{"a cancel", "import \"farm\"\nfarm.Progress(1, 1)\nfor { steps++ }", func(err error) bool { return errors.Is(err, context.Canceled) }, true, ""},
 	{"a cancel while waiting", "import \"farm\"\nfarm.Progress(1, 1)\nselect { }", func(err error) bool { return errors.Is(err, context.Canceled) }, true, ""},
 	{"a goroutine that goes on", "go func() { for { steps++ } }()", as[*ns.GoroutineError], true, ns.EngineVM},
-	// yaegi cannot stop it. Without the pause, each one would use a core until all tests have ended.
+	// yaegi cannot stop it. Without the pause, each one would use a core until all tests have
+	// ended.
 	{"a goroutine that goes on slowly", "import \"time\"\ngo func() { for { steps++; time.Sleep(20 * time.Millisecond) } }()", as[*ns.GoroutineError], true, ns.EngineYaegi},
 }
 

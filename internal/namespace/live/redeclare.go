@@ -12,8 +12,8 @@ import (
 )
 
 // A cell that declares a variable again makes a new one. If anything can still refer to the old
-// variable, the run decodes it into a variable of the unit, together with all variables that refer to
-// it. After the run it is memory without a name, which the codec stores with these variables.
+// variable, the run decodes it into a variable of the unit, together with all variables that refer
+// to it. After the run it is memory without a name, which the codec stores with these variables.
 
 // storage returns the variable into which the stored value of a variable is decoded.
 func (u *unit) storage(name string) cell.Var {
@@ -123,8 +123,8 @@ func (l *Loaded) neededOldVars(u *unit) (map[string]bool, error) {
 }
 
 // prepareOldVars makes loadVars decode the old variables and all that refers to them, even if the
-// engine holds these values, because there they refer to the places of the new variables. It returns
-// the result of neededOldVars.
+// engine holds these values, because there they refer to the places of the new variables. It
+// returns the result of neededOldVars.
 func (t *tx) prepareOldVars(u *unit) (map[string]bool, error) {
 	needed, err := t.live.neededOldVars(u)
 	if err != nil || len(needed) == 0 {
@@ -147,7 +147,8 @@ func (t *tx) prepareOldVars(u *unit) (map[string]bool, error) {
 }
 
 // keepUndeclared lets the old variables keep their names if the cell has ended before their
-// declarations. Functions that run after the cell find them only at the new places, so they get copies.
+// declarations. Functions that run after the cell find them only at the new places, so they get
+// copies.
 func (t *tx) keepUndeclared(u *unit, functionsFollow bool) {
 	for _, r := range u.Redeclared {
 		if r.Done == "" || t.inst.vars[r.Done].v.Bool() {
@@ -165,7 +166,8 @@ func (t *tx) keepUndeclared(u *unit, functionsFollow bool) {
 	}
 }
 
-// addRecaptured stores the successors of function literals among the declarations that a value needs.
+// addRecaptured stores the successors of function literals among the declarations that a value
+// needs.
 func (t *tx) addRecaptured(decls []string) {
 	for _, name := range decls {
 		key := item.DeclPrefix + name
@@ -175,7 +177,8 @@ func (t *tx) addRecaptured(decls []string) {
 	}
 }
 
-// recapturer decodes the functions whose literals use old variables as closures over these variables.
+// recapturer decodes the functions whose literals use old variables as closures over these
+// variables.
 type recapturer struct {
 	*vmEngine
 	unit *unit

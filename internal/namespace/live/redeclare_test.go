@@ -136,8 +136,8 @@ func TestDeclarationMakesANewVariable(t *testing.T) {
 	})
 }
 
-// A cell names exactly the variables that keep an old variable. The oracle is their behaviour: these and no others
-// differ from a namespace in which the cell assigns the variable.
+// A cell names exactly the variables that keep an old variable. The oracle is their behaviour:
+// these and no others differ from a namespace in which the cell assigns the variable.
 func TestCellNamesTheReferrersOfAnOldVariable(t *testing.T) {
 	const start = "type T struct{ N int; Data []int }\nt := T{1, []int{1}}\nother := []int{1}\nfunc now() int { return t.N }\n"
 	referrers := []struct {
@@ -196,7 +196,8 @@ func TestCellIsQuietIfNothingKeepsAnOldVariable(t *testing.T) {
 	}
 }
 
-// TestOldVariablesLeaveNoTrace checks that a namespace keeps nothing of variables to which nothing refers.
+// TestOldVariablesLeaveNoTrace checks that a namespace keeps nothing of variables to which nothing
+// refers.
 func TestOldVariablesLeaveNoTrace(t *testing.T) {
 	const src = "x := 1\np := &x\nvar fib func(int) int\nfib = func(n int) int { if n < 2 { return x }; return fib(n-1) + fib(n-2) }"
 	s := newSession(t, ns.EngineVM)
@@ -212,7 +213,8 @@ func TestOldVariablesLeaveNoTrace(t *testing.T) {
 	sameItems(t, first, s.items)
 }
 
-// TestCallAfterADeclaration calls a function in the run in which its cell declares a variable again.
+// TestCallAfterADeclaration calls a function in the run in which its cell declares a variable
+// again.
 func TestCallAfterADeclaration(t *testing.T) {
 	l := newOn(t, ns.EngineVM, LoadOptions{})
 	mustRun(t, l, "x := 1\nold := func() int { return x }\nfunc both() int { return old()*10 + x }")

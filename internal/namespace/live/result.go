@@ -80,7 +80,8 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 	return nil
 }
 
-// completeJSON returns the JSON of a result with its unexported fields. For a single value, the client adds them.
+// completeJSON returns the JSON of a result with its unexported fields. For a single value, the
+// client adds them.
 func (t *tx) completeJSON(r *result) json.RawMessage {
 	if r.exact || r.methods || r.encoded == nil {
 		return r.json
@@ -92,7 +93,8 @@ func (t *tx) resultOptions() value.MarshalOptions {
 	return value.MarshalOptions{MaxBytes: t.live.lim.Result, Methods: t.resultMethod, Result: true}
 }
 
-// foreignJSON returns a warning if a result has a type whose JSON methods exist only in its program, and otherwise "".
+// foreignJSON returns a warning if a result has a type whose JSON methods exist only in its
+// program, and otherwise "".
 func (t *tx) foreignJSON(r *result) string {
 	if r.encoded == nil || r.methods {
 		return ""
@@ -101,7 +103,8 @@ func (t *tx) foreignJSON(r *result) string {
 	return value.ForeignJSON(r.encoded, 0, isMarked)
 }
 
-// exactForm returns the unit of a result for a client in Go, or nil if the JSON gives that client the same value.
+// exactForm returns the unit of a result for a client in Go, or nil if the JSON gives that client
+// the same value.
 func (t *tx) exactForm(r *result) []byte {
 	unit := r.encoded
 	if unit == nil {
@@ -181,8 +184,8 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 	return r, nil
 }
 
-// encodeReflected encodes a value without its unexported channels and the like. It returns nil if that fails, or would
-// call a method of the cell.
+// encodeReflected encodes a value without its unexported channels and the like. It returns nil if
+// that fails, or would call a method of the cell.
 func encodeReflected(v reflect.Value) []byte {
 	unit, err := value.FromGo(v.Interface())
 	if err != nil && !value.ReadsJSON(v.Interface()) {

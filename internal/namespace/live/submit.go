@@ -71,8 +71,9 @@ func (s *submissions) add(t farm.Task, n farm.Needs, o farm.Options, encoded [][
 	return x.ID, nil
 }
 
-// These copiers convert the options of a task to the form that clients use too. Needs and Options are types of their own,
-// because namespaces keep values of farm.Task, and a release cannot read one that has further fields.
+// These copiers convert the options of a task to the form that clients use too. Needs and Options
+// are types of their own, because namespaces keep values of farm.Task, and a release cannot read
+// one that has further fields.
 var (
 	optionsOfTask  = taskopts.NewCopier[taskopts.Values, farm.Task]()
 	optionsOfNeeds = taskopts.NewCopier[taskopts.Values, farm.Needs]()

@@ -277,7 +277,8 @@ func limitError(what string, err error) error {
 	return err
 }
 
-// adviseOnSize is limitError for variables. append leaves spare capacity, so a list can exceed the limit with fewer elements.
+// adviseOnSize is limitError for variables. append leaves spare capacity, so a list can exceed the
+// limit with fewer elements.
 func adviseOnSize(err error) error {
 	refusal := limitError("value of a variable", err)
 	if e, ok := errors.AsType[*value.LimitError](err); ok && e.What == "MaxBytes" {
@@ -325,7 +326,8 @@ func (t *tx) encodeChanges() error {
 	return nil
 }
 
-// storeUnit stores the variables of a unit, and returns the item with their data. See value.Tracker.Encode.
+// storeUnit stores the variables of a unit, and returns the item with their data. See
+// value.Tracker.Encode.
 func (t *tx) storeUnit(u value.Unit, patch changes.Patch) []byte {
 	t.addRecaptured(u.Decls)
 	owner, shares := u.Names[0], u.Names[1:]
@@ -335,7 +337,8 @@ func (t *tx) storeUnit(u value.Unit, patch changes.Patch) []byte {
 	return t.storeVar(owner, item.Var{Shares: shares, Data: u.Data, Funcs: u.Decls}, patch)
 }
 
-// storeVar returns the item of a variable with a patch applied to its data. It adds a changed item to the delta.
+// storeVar returns the item of a variable with a patch applied to its data. It adds a changed item
+// to the delta.
 func (t *tx) storeVar(name string, v item.Var, patch changes.Patch) []byte {
 	v.Type = t.touched[name].Expr
 	key := item.VarPrefix + name
@@ -483,7 +486,8 @@ func (t *tx) invalidate(name string) {
 	t.inst.tracker.Forget(name)
 }
 
-// invalidateChanged is like invalidateVars, but spares the large variables that certainly equal their items.
+// invalidateChanged is like invalidateVars, but spares the large variables that certainly equal
+// their items.
 func (t *tx) invalidateChanged() {
 	var unchanged []string
 	if !t.mayStillRun() && !t.moved {
@@ -499,8 +503,8 @@ func (t *tx) invalidateChanged() {
 // mayStillRun reports whether code of the run can still access its variables.
 func (t *tx) mayStillRun() bool { return t.broken || t.live.spent || t.inst.eng.Broken() }
 
-// releaseInvalid drops the values that no later run will use, so that they do not take its memory. Arrays stay,
-// because zeros take as much, and an opaque value such as a big.Int can refer to them.
+// releaseInvalid drops the values that no later run will use, so that they do not take its memory.
+// Arrays stay, because zeros take as much, and an opaque value such as a big.Int can refer to them.
 func (t *tx) releaseInvalid() {
 	if t.mayStillRun() {
 		return

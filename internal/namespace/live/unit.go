@@ -69,8 +69,8 @@ type unit struct {
 	old       map[string]cell.Var // Redeclared.Old, by the name of the variable
 	changed   map[string]bool     // see changedDecls
 	declares  map[string]bool     // names that its declarations define (f, T, T.M); only for the engine vm
-	// bystanders has the variables that the unit loads only because of its DerivedTypes. Its code cannot
-	// reach them. Loaded.unit sets the field for each run.
+	// bystanders has the variables that the unit loads only because of its DerivedTypes. Its code
+	// cannot reach them. Loaded.unit sets the field for each run.
 	bystanders map[string]bool
 }
 
@@ -157,8 +157,8 @@ func (l *Loaded) compileUnit(key unitKey, env *cell.Env, extra []string) (*unit,
 	return u, nil
 }
 
-// declDeltaOf returns the changed imports and declarations, including variables that
-// declarations replace. It omits function literals, which come and go with the values that hold them.
+// declDeltaOf returns the changed imports and declarations, including variables that declarations
+// replace. It omits function literals, which come and go with the values that hold them.
 func declDeltaOf(u *cell.Unit) ns.Delta {
 	d := ns.Delta{Put: map[string][]byte{}}
 	for n, p := range u.Env.Imports {
@@ -193,8 +193,8 @@ func declDeltaOf(u *cell.Unit) ns.Delta {
 	return d
 }
 
-// changedDecls returns the names of the declarations that the unit changes or removes, except for the
-// types that it declares again.
+// changedDecls returns the names of the declarations that the unit changes or removes, except for
+// the types that it declares again.
 func (u *unit) changedDecls() map[string]bool {
 	changed := map[string]bool{}
 	for _, d := range u.Before.Decls {

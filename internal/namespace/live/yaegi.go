@@ -175,8 +175,9 @@ func (y *yaegiEngine) variablesOf(u *cell.Unit) (list []reflect.Value) {
 	return list
 }
 
-// openForCodec removes a label or a tag from the content of an interface. A value of a declared type with methods
-// keeps its type in a box. So does a value that would print wrongly without it, which the codec then refuses.
+// openForCodec removes a label or a tag from the content of an interface. A value of a declared
+// type with methods keeps its type in a box. So does a value that would print wrongly without it,
+// which the codec then refuses.
 func (y *yaegiEngine) openForCodec(v reflect.Value) (_ reflect.Value, hadTag bool) {
 	if !isBox(v.Type()) && !value.IsWrapper(v.Type()) {
 		return v, false
@@ -204,7 +205,8 @@ func (y *yaegiEngine) closeForCodec(t types.Type, content reflect.Value, unboxed
 	return reflect.ValueOf(tagged{tag: tag, value: untagged(content.Interface()), form: formOf(unboxed)})
 }
 
-// isUnboxed reports whether a released worker would have the content of an empty interface without a box.
+// isUnboxed reports whether a released worker would have the content of an empty interface without
+// a box.
 func isUnboxed(content reflect.Value) bool {
 	t, ok := reflect.TypeAssert[tagged](content)
 	return ok && t.form.isUnboxed()
@@ -333,7 +335,8 @@ func (y *yaegiEngine) wrapperFor(iface, t types.Type) (wrapper, error) {
 	}
 	y.generated++
 	n := fmt.Sprintf("__box%d", y.generated)
-	// For nil, the function gives the interface another value, so that it does not become nil. See holdNil.
+	// For nil, the function gives the interface another value, so that it does not become nil. See
+	// holdNil.
 	start := ""
 	switch t.Underlying().(type) {
 	case *types.Pointer:
@@ -364,8 +367,8 @@ func (y *yaegiEngine) wrapperFor(iface, t types.Type) (wrapper, error) {
 	return w, nil
 }
 
-// interfaceFor returns the source of an interface in which the interpreter keeps the type t. It compares only the names
-// of methods.
+// interfaceFor returns the source of an interface in which the interpreter keeps the type t. It
+// compares only the names of methods.
 func interfaceFor(t types.Type) string {
 	methods := slices.Collect(types.NewMethodSet(t).Methods())
 	if len(methods) == 0 {

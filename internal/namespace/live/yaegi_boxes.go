@@ -12,8 +12,9 @@ import (
 	"farm/internal/value"
 )
 
-// Yaegi keeps a value with methods in a box when it is in an empty interface or in an interface of the namespace. This
-// file opens the boxes for the packages fmt and json, and for comparisons. A value with a tag counts as a box.
+// Yaegi keeps a value with methods in a box when it is in an empty interface or in an interface of
+// the namespace. This file opens the boxes for the packages fmt and json, and for comparisons. A
+// value with a tag counts as a box.
 
 // box is the content of one of yaegi's boxes.
 type box struct {
@@ -57,8 +58,8 @@ func openBox(v any) (b box, ok bool) {
 	return b, ok
 }
 
-// nameOfType returns the name of one of yaegi's types. The text that yaegi has for a pointer lacks the name of a
-// recursive type.
+// nameOfType returns the name of one of yaegi's types. The text that yaegi has for a pointer lacks
+// the name of a recursive type.
 func nameOfType(t reflect.Value) string {
 	if t.IsNil() {
 		return ""
@@ -99,7 +100,8 @@ func (h *interpreterHost) mayShareType(a, b box) bool {
 	return first == second
 }
 
-// typeOf returns the type in a box if the namespace declares it, or else nil. For an instance it returns the generic type.
+// typeOf returns the type in a box if the namespace declares it, or else nil. For an instance it
+// returns the generic type.
 func (h *interpreterHost) typeOf(b box) types.Type {
 	if b.tag != nil {
 		return h.typeNamed(b.tag.name)
@@ -118,10 +120,12 @@ func (h *interpreterHost) typeOf(b box) types.Type {
 	return o.Type()
 }
 
-// methodFinder is an interpreted function. It receives a box, the name of a method, and a function to call with the method.
+// methodFinder is an interpreted function. It receives a box, the name of a method, and a function
+// to call with the method.
 type methodFinder any
 
-// methodOf returns the method of a boxed value of type t, if it has one with that name and the signature F.
+// methodOf returns the method of a boxed value of type t, if it has one with that name and the
+// signature F.
 func methodOf[F any](b box, t types.Type, name string, find methodFinder) (method F, ok bool) {
 	isInterpreted := b.tag == nil || b.tag.donor.IsValid()
 	if isInterpreted && hasMethod(t, name) {
@@ -131,10 +135,12 @@ func methodOf[F any](b box, t types.Type, name string, find methodFinder) (metho
 	return method, ok
 }
 
-// maxBoxDepth is the depth of nesting at which boxOpener takes a value for a cycle, which compiled code then reports.
+// maxBoxDepth is the depth of nesting at which boxOpener takes a value for a cycle, which compiled
+// code then reports.
 const maxBoxDepth = 10_000
 
-// boxOpener copies the parts of a value that contain boxes. The copies have empty interfaces in place of the boxes.
+// boxOpener copies the parts of a value that contain boxes. The copies have empty interfaces in
+// place of the boxes.
 type boxOpener struct {
 	replace       func(b box, depth int) any
 	followsNested bool // whether pointers inside the value are followed
@@ -176,7 +182,8 @@ func (o *boxOpener) opened(v any, depth int) any {
 	return v
 }
 
-// mayHoldBox reports whether the parts of a value must be searched. All types that yaegi makes are unnamed.
+// mayHoldBox reports whether the parts of a value must be searched. All types that yaegi makes are
+// unnamed.
 func mayHoldBox(rt reflect.Type) bool {
 	if rt.Name() != "" {
 		return isBox(rt)
@@ -281,7 +288,8 @@ func (o *boxOpener) openStruct(v reflect.Value, depth int) (any, bool) {
 	return s.Interface(), true
 }
 
-// someType reports whether t, or a type of the namespace inside it, passes a test. It does not enter fields that skip selects.
+// someType reports whether t, or a type of the namespace inside it, passes a test. It does not
+// enter fields that skip selects.
 func someType(t types.Type, skip func(*types.Struct, int) bool, test func(types.Type) bool) bool {
 	seen := map[types.Type]bool{}
 	var search func(types.Type) bool

@@ -12,8 +12,9 @@ import (
 	ns "farm/internal/namespace"
 )
 
-// A value without a tag can have each type of its form. Released workers store such values, and most cells that use them
-// are right. This file refuses the cell only when a result depends on the type of such a value.
+// A value without a tag can have each type of its form. Released workers store such values, and
+// most cells that use them are right. This file refuses the cell only when a result depends on the
+// type of such a value.
 
 // doubtFunctions returns the functions that lowered code calls with an operand and its place.
 func (h *interpreterHost) doubtFunctions() map[string]any {
@@ -37,7 +38,8 @@ func (h *interpreterHost) doubtFunctions() map[string]any {
 	}
 }
 
-// refuseUnknown refuses a result that depends on whether a value has the named type. It does nothing for "".
+// refuseUnknown refuses a result that depends on whether a value has the named type. It does
+// nothing for "".
 func (h *interpreterHost) refuseUnknown(at, result, name string) {
 	if name != "" {
 		h.refuseResult(at, result, whyUnknown(name))
@@ -54,7 +56,8 @@ func (h *interpreterHost) refuseResult(at, result, why string) {
 	panic(result)
 }
 
-// doubtRefusal returns the refusal of a result that can be wrong. why continues the words "the engine yaegi".
+// doubtRefusal returns the refusal of a result that can be wrong. why continues the words
+// "the engine yaegi".
 func (h *interpreterHost) doubtRefusal(at, result, why string) *ns.NotAllowedError {
 	pos := unknownPosition
 	if names := h.tracer.trace([]string{at}); len(names) > 0 {
@@ -67,8 +70,8 @@ func (h *interpreterHost) doubtRefusal(at, result, why string) *ns.NotAllowedErr
 // isBare reports whether v is a value without a tag, a box or a wrapper.
 func isBare(v any) bool { return v != nil && !isBox(reflect.TypeOf(v)) && !isWrapped(v) }
 
-// doubtAssertion examines the operand of an assertion or a type switch. cases has two texts for each case: the names of a
-// type and of its underlying type, or "" and the methods of an interface.
+// doubtAssertion examines the operand of an assertion or a type switch. cases has two texts for
+// each case: the names of a type and of its underlying type, or "" and the methods of an interface.
 func (h *interpreterHost) doubtAssertion(v any, at string, cases ...string) {
 	const result = "the test of a type"
 	if !isBare(v) {
@@ -117,14 +120,16 @@ func (h *interpreterHost) sameParts(x, y any, at string) bool {
 	return same
 }
 
-// doubtEqual examines the operands of a comparison. A lost name matters if nothing else tells them apart.
+// doubtEqual examines the operands of a comparison. A lost name matters if nothing else tells them
+// apart.
 func (h *interpreterHost) doubtEqual(a, b reflect.Value, at string) {
 	if name, mayEqual := h.decidingName(a, b); mayEqual {
 		h.refuseUnknown(at, "the comparison", name)
 	}
 }
 
-// decidingName reports whether two values can be equal in Go, and returns a lost name on which that depends, or "".
+// decidingName reports whether two values can be equal in Go, and returns a lost name on which that
+// depends, or "".
 func (h *interpreterHost) decidingName(a, b reflect.Value) (name string, mayEqual bool) {
 	if !a.IsValid() || !b.IsValid() || a.Type() != b.Type() {
 		return "", false
@@ -171,8 +176,8 @@ func (h *interpreterHost) decidingNameInBoxes(x, y any) (name string, mayEqual b
 	return cmp.Or(h.suspect(x, anyUse), name), true
 }
 
-// doubtKey examines a key of a map and the empty interfaces inside it. name is the type of the key, or "" if the code
-// does not show it.
+// doubtKey examines a key of a map and the empty interfaces inside it. name is the type of the key,
+// or "" if the code does not show it.
 func (h *interpreterHost) doubtKey(v any, at, name string) {
 	if v == nil || h.isSettled() || !reflect.ValueOf(untagged(v)).Comparable() {
 		return
@@ -213,8 +218,8 @@ func comparedParts(v reflect.Value) (list []any) {
 // maxRecordedKeys limits the keys without tags that a run remembers.
 const maxRecordedKeys = 100_000
 
-// meetsTwin records a key without a tag, and reports whether the run has used an equal key that can have another type.
-// It assumes so for a key that it cannot record.
+// meetsTwin records a key without a tag, and reports whether the run has used an equal key that can
+// have another type. It assumes so for a key that it cannot record.
 func (h *interpreterHost) meetsTwin(key any, name string) (yes bool) {
 	if !isBare(key) {
 		return false
@@ -265,7 +270,8 @@ func (h *interpreterHost) doubtOperand(v any, at, format string, i int) {
 	}
 }
 
-// doubtEncoded examines a value for package json, which sees the fields of a wrapper instead of its value.
+// doubtEncoded examines a value for package json, which sees the fields of a wrapper instead of its
+// value.
 func (h *interpreterHost) doubtEncoded(v any, at string) {
 	const result = "the JSON"
 	h.doubtParts(v, at, result, encodeUse)
@@ -274,7 +280,8 @@ func (h *interpreterHost) doubtEncoded(v any, at string) {
 	}
 }
 
-// doubtTarget examines the pointers into which package json decodes. Those inside the target lose their tags for that.
+// doubtTarget examines the pointers into which package json decodes. Those inside the target lose
+// their tags for that.
 func (h *interpreterHost) doubtTarget(v any, at string) {
 	h.doubtBoxes(v, at, "the decoded JSON", decodeUse)
 	h.untagPointers(untagged(v))
@@ -312,7 +319,8 @@ func (h *interpreterHost) doubtBare(v any, at, result string, u use) {
 	s.search(reflect.ValueOf(&v).Elem(), false)
 }
 
-// use is what code does with a value: one of the constants, or an assertion to an interface with the listed methods.
+// use is what code does with a value: one of the constants, or an assertion to an interface with
+// the listed methods.
 type use string
 
 const (
@@ -350,7 +358,8 @@ func (u use) depends(t types.Type) bool {
 	})
 }
 
-// keepsName reports whether a value of type t has its tag, and a variable stores it: if t declares a method.
+// keepsName reports whether a value of type t has its tag, and a variable stores it: if t declares
+// a method.
 func keepsName(t types.Type) bool {
 	n, ok := t.(*types.Named)
 	return ok && slices.ContainsFunc(slices.Collect(n.Methods()), func(m *types.Func) bool { return types.Identical(m.Signature().Recv().Type(), t) })
@@ -361,8 +370,8 @@ type suspectKey struct {
 	use  use
 }
 
-// suspect returns the name of a type that the value v can have although it has no tag, and that matters for a use. It
-// returns "" if there is none.
+// suspect returns the name of a type that the value v can have although it has no tag, and that
+// matters for a use. It returns "" if there is none.
 func (h *interpreterHost) suspect(v any, u use) (found string) {
 	if !isBare(v) {
 		return ""
@@ -383,7 +392,8 @@ func (h *interpreterHost) suspect(v any, u use) (found string) {
 	return found
 }
 
-// candidates yields the types of the namespace and of the run whose run-time type is rt, with their names.
+// candidates yields the types of the namespace and of the run whose run-time type is rt, with their
+// names.
 func (h *interpreterHost) candidates(rt reflect.Type) iter.Seq2[string, types.Type] {
 	var tagged map[string][]types.Type
 	var entered map[string]bool
@@ -407,7 +417,8 @@ func (h *interpreterHost) candidates(rt reflect.Type) iter.Seq2[string, types.Ty
 // maxFormDepth limits the levels of a type that are compared with a form. Types can be recursive.
 const maxFormDepth = 4
 
-// typesOfForm returns the declared types whose run-time type is rt, and the pointers, slices, arrays and maps of them.
+// typesOfForm returns the declared types whose run-time type is rt, and the pointers, slices,
+// arrays and maps of them.
 func typesOfForm(scope *types.Scope, rt reflect.Type, depth int) (list []types.Type) {
 	for _, name := range scope.Names() {
 		o, ok := scope.Lookup(name).(*types.TypeName)

@@ -130,7 +130,8 @@ func fill(text string, data any) { _ = template.Must(template.New("").Parse(text
 	}
 }
 
-// refusesType reports whether an error is a refusal at a place such as "cell:1" that names a type and the way on.
+// refusesType reports whether an error is a refusal at a place such as "cell:1" that names a type
+// and the way on.
 func refusesType(err error, place, typ string) bool {
 	refusal, ok := errors.AsType[*ns.NotAllowedError](err)
 	if !ok || refusal.Pos != strings.TrimPrefix(place, "cell:")+":1" {

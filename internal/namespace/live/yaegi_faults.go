@@ -10,8 +10,9 @@ import (
 	ns "farm/internal/namespace"
 )
 
-// Yaegi can fail on valid code, while it loads the code or with a panic of its own. Each such fault becomes a refusal, even
-// if the cell recovers from the panic. Yaegi and package reflect report these faults only as texts.
+// Yaegi can fail on valid code, while it loads the code or with a panic of its own. Each such fault
+// becomes a refusal, even if the cell recovers from the panic. Yaegi and package reflect report
+// these faults only as texts.
 
 // namedFaults lists the faults whose cause is known, with a part of their text.
 var namedFaults = []struct{ has, what string }{
@@ -34,8 +35,9 @@ func faultRefusal(text string) *ns.NotAllowedError {
 var typeMismatch = regexp.MustCompile(`^reflect\b.*(not assignable to|cannot be converted to|Call(Slice)? (using|with too)|cannot use .* as type|` +
 	`created by MakeFunc|StructOf|Field index out of range|using unaddressable value|unexported field| != )`)
 
-// recordUncaught is recordPanic for a panic that ends the run. It takes each unknown panic of package reflect for a fault. A cell
-// may recover from those, because some of them stand for a nil pointer.
+// recordUncaught is recordPanic for a panic that ends the run. It takes each unknown panic of
+// package reflect for a fault. A cell may recover from those, because some of them stand for a nil
+// pointer.
 func (h *interpreterHost) recordUncaught(v any) {
 	h.recordPanic(v)
 	if text, ok := goPanicValue(v).(string); ok && isPanicOfReflect(text) {
@@ -47,7 +49,8 @@ func isPanicOfReflect(text string) bool {
 	return strings.HasPrefix(text, "reflect: ") || strings.HasPrefix(text, "reflect.")
 }
 
-// faultText returns the text of a panic value if it is a fault of yaegi, and not a panic that Go has too.
+// faultText returns the text of a panic value if it is a fault of yaegi, and not a panic that Go
+// has too.
 func faultText(v any) (text string, ok bool) {
 	switch x := v.(type) {
 	case reflect.Value: // a panic that passed through a deferred call

@@ -10,9 +10,11 @@ import (
 	"slices"
 )
 
-// This file refuses results that can be wrong although the type of a value is known, or is known only to the current run.
+// This file refuses results that can be wrong although the type of a value is known, or is known
+// only to the current run.
 
-// refuseHidden refuses a result for which compiled code may see other methods or fields than the named type has.
+// refuseHidden refuses a result for which compiled code may see other methods or fields than the
+// named type has.
 func (h *interpreterHost) refuseHidden(at, result, name string) {
 	h.refuseResult(at, result, "does not show the methods and fields of the type "+name+" as Go does")
 }
@@ -29,7 +31,8 @@ func eachBox(v any, followsPointers bool, visit func(box)) {
 	o.opened(v, 0)
 }
 
-// anyTypeOf is typeOf that also finds the types that only the code of the run knows, such as local ones.
+// anyTypeOf is typeOf that also finds the types that only the code of the run knows, such as local
+// ones.
 func (h *interpreterHost) anyTypeOf(b box) types.Type {
 	if t := h.typeOf(b); t != nil || b.tag == nil {
 		return t
@@ -43,8 +46,8 @@ func (h *interpreterHost) anyTypeOf(b box) types.Type {
 	return list[i]
 }
 
-// doubtBoxes examines the values with types in an operand of package fmt or json. The functions that open the boxes
-// already treat most types of the namespace.
+// doubtBoxes examines the values with types in an operand of package fmt or json. The functions
+// that open the boxes already treat most types of the namespace.
 func (h *interpreterHost) doubtBoxes(v any, at, result string, u use) {
 	isJSON := u == encodeUse || u == decodeUse
 	eachBox(v, isJSON, func(b box) {
@@ -63,8 +66,9 @@ func (h *interpreterHost) doubtBoxes(v any, at, result string, u use) {
 	})
 }
 
-// doubtTemplate examines the data of a template, which finds no methods of the namespace's types. It fails for most of
-// them, but prints a plain value instead of calling String or Error, and takes a method of a map for a missing key.
+// doubtTemplate examines the data of a template, which finds no methods of the namespace's types.
+// It fails for most of them, but prints a plain value instead of calling String or Error, and takes
+// a method of a map for a missing key.
 func (h *interpreterHost) doubtTemplate(v any, at string) {
 	const result = "the text of the template"
 	h.doubtBare(v, at, result, printUse)
@@ -91,8 +95,8 @@ var calledMethods = map[use][]reflect.Type{
 	decodeUse:     {reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()},
 }
 
-// borrows reports whether the use finds a method in the run-time type rt that t lacks. Yaegi uses the run-time type
-// time.Duration for "type D time.Duration".
+// borrows reports whether the use finds a method in the run-time type rt that t lacks. Yaegi uses
+// the run-time type time.Duration for "type D time.Duration".
 func (u use) borrows(t types.Type, rt reflect.Type, depth int) bool {
 	n, isNamed := types.Unalias(t).(*types.Named)
 	switch {
@@ -122,8 +126,8 @@ func (u use) borrows(t types.Type, rt reflect.Type, depth int) bool {
 	return false
 }
 
-// withoutBorrowedText converts a number or a string with a borrowed method String or Error to a predeclared type. It reports false for
-// other boxes.
+// withoutBorrowedText converts a number or a string with a borrowed method String or Error to a
+// predeclared type. It reports false for other boxes.
 func (h *interpreterHost) withoutBorrowedText(b box) (_ any, ok bool) {
 	v := reflect.ValueOf(b.value)
 	if !v.IsValid() || v.Type().PkgPath() == "" {
@@ -143,7 +147,8 @@ func (h *interpreterHost) withoutBorrowedText(b box) (_ any, ok bool) {
 	return nil, false
 }
 
-// doubtAfterRun returns the refusal of a use that the host could not examine while the code ran, or nil.
+// doubtAfterRun returns the refusal of a use that the host could not examine while the code ran, or
+// nil.
 func (h *interpreterHost) doubtAfterRun() error {
 	var places []string
 	var entered map[reflect.Type]map[string]bool
@@ -182,8 +187,8 @@ func (h *interpreterHost) keepAllNames(names map[string]bool) bool {
 	return true
 }
 
-// storedWithoutName returns those of the names whose values a variable has in an empty interface. A later cell cannot know
-// that their forms stand for these names.
+// storedWithoutName returns those of the names whose values a variable has in an empty interface. A
+// later cell cannot know that their forms stand for these names.
 func (h *interpreterHost) storedWithoutName(forms map[reflect.Type]map[string]bool) (lost []string) {
 	if len(forms) == 0 {
 		return nil

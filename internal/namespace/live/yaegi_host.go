@@ -274,15 +274,16 @@ func (h *interpreterHost) endProgram() {
 	}
 }
 
-// stopWith ends the operations on channels that block in selectCase when run ends. Call returned after the
-// interpreter has returned.
+// stopWith ends the operations on channels that block in selectCase when run ends. Call returned
+// after the interpreter has returned.
 func (h *interpreterHost) stopWith(run context.Context) (returned func()) {
 	stopping, stopped := h.stopping, h.stopped
 	stop := sync.OnceFunc(func() { close(stopping) })
 	forget := context.AfterFunc(run, stop)
 	return func() {
 		forget()
-		// A context closes its channel before it calls its functions, so forget can prevent a call that is due.
+		// A context closes its channel before it calls its functions, so forget can prevent a call
+		// that is due.
 		if run.Err() != nil {
 			stop()
 			close(stopped)

@@ -29,14 +29,16 @@ func TestExitIsNoSuccess(t *testing.T) {
 	}
 }
 
-// slowContext is a context whose cancellation has closed its channel, but has not reached its functions yet.
+// slowContext is a context whose cancellation has closed its channel, but has not reached its
+// functions yet.
 type slowContext struct{ context.Context }
 
 func (slowContext) Value(any) any { return nil } // hides the context below from context.AfterFunc
 
 func (slowContext) AfterFunc(func()) (stop func() bool) { return func() bool { return true } }
 
-// TestStopOutrunsItsContext checks that a blocked select ends if the interpreter notices the end of a run first.
+// TestStopOutrunsItsContext checks that a blocked select ends if the interpreter notices the end of
+// a run first.
 func TestStopOutrunsItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		run, cut := context.WithCancel(t.Context())

@@ -9,7 +9,8 @@ import (
 	ns "farm/internal/namespace"
 )
 
-// Yaegi renames unexported fields. On each way to package fmt, the text is that of the vm, or farm refuses.
+// Yaegi renames unexported fields. On each way to package fmt, the text is that of the vm, or farm
+// refuses.
 func TestRenamedFieldsNeverAppearSilently(t *testing.T) {
 	ways := []string{
 		`fmt.Sprintf("%+v", v)`,
@@ -75,8 +76,8 @@ v := map[Level]int{1: 2}`
 	}
 }
 
-// formatOnYaegi compares the results of cells with those of the vm. It returns "right", "refused" or the
-// difference for each cell.
+// formatOnYaegi compares the results of cells with those of the vm. It returns "right", "refused"
+// or the difference for each cell.
 func formatOnYaegi(t *testing.T, setup string, cells ...string) map[string]string {
 	vm, yaegi := newOn(t, ns.EngineVM, LoadOptions{}), newOn(t, ns.EngineYaegi, LoadOptions{})
 	defer vm.Close()

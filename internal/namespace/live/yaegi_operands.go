@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-// This file replaces boxed values by values that the packages fmt and json treat as Go treats the originals.
+// This file replaces boxed values by values that the packages fmt and json treat as Go treats the
+// originals.
 
 // printed returns an operand for package fmt.
 func (h *interpreterHost) printed(v any, find methodFinder) any {
@@ -44,7 +45,8 @@ func (h *interpreterHost) printed(v any, find methodFinder) any {
 	return o.opened(v, 0)
 }
 
-// printsAsItIs reports whether package fmt calls no method of a boxed value, and prints no name of it.
+// printsAsItIs reports whether package fmt calls no method of a boxed value, and prints no name of
+// it.
 func printsAsItIs(b box, t types.Type) bool {
 	if !hasFormatMethod(t) && !hasMethod(t, "GoString") {
 		_, isBasic := t.Underlying().(*types.Basic)
@@ -78,7 +80,8 @@ func (h *interpreterHost) operandsFor(format string, list []any, find methodFind
 	return opened
 }
 
-// operandFor returns operand i of a format. Package fmt handles %T and %p without asking the operand.
+// operandFor returns operand i of a format. Package fmt handles %T and %p without asking the
+// operand.
 func (h *interpreterHost) operandFor(format string, i int, v any, find methodFinder) any {
 	if _, isBoxed := openBox(v); !isBoxed && !isWrapped(v) {
 		return h.printed(v, find)
@@ -192,7 +195,8 @@ func (p printedBox) refuseHidden(withNames bool) {
 	}
 }
 
-// somePrinted is someType for the exported fields, the elements and the map keys, whose methods package fmt calls.
+// somePrinted is someType for the exported fields, the elements and the map keys, whose methods
+// package fmt calls.
 func somePrinted(t types.Type, test func(types.Type) bool) bool {
 	unexported := func(s *types.Struct, i int) bool { return !s.Field(i).Exported() }
 	return someType(t, unexported, func(part types.Type) bool {
@@ -201,7 +205,8 @@ func somePrinted(t types.Type, test func(types.Type) bool) bool {
 	})
 }
 
-// hasRenamedField reports whether t contains an unexported field, to which yaegi gives another name.
+// hasRenamedField reports whether t contains an unexported field, to which yaegi gives another
+// name.
 func hasRenamedField(t types.Type) bool {
 	return somePrinted(t, func(part types.Type) bool { return someField(part, isUnexported) })
 }
@@ -271,7 +276,8 @@ func (h *interpreterHost) decoded(v any, find methodFinder) any {
 	return b.value
 }
 
-// hasOnlyUnexportedFields reports whether t is a struct, or a pointer to one, of which package json sees no field.
+// hasOnlyUnexportedFields reports whether t is a struct, or a pointer to one, of which package json
+// sees no field.
 func hasOnlyUnexportedFields(t types.Type) bool {
 	if p, ok := t.(*types.Pointer); ok {
 		t = p.Elem()
@@ -279,7 +285,8 @@ func hasOnlyUnexportedFields(t types.Type) bool {
 	return t != nil && someField(t, isUnexported) && !someField(t, func(f *types.Var) bool { return f.Exported() || f.Embedded() })
 }
 
-// refuseMisread refuses a type in which package json would miss one of the methods, or see other fields than in Go.
+// refuseMisread refuses a type in which package json would miss one of the methods, or see other
+// fields than in Go.
 func (h *interpreterHost) refuseMisread(t types.Type, encodes bool, methods ...string) {
 	if isMisread(t, encodes, methods...) {
 		h.refuseBox("package json with", t, "does not show nested methods, embedded fields or unexported fields as Go does")
@@ -296,7 +303,8 @@ func isMisread(t types.Type, encodes bool, methods ...string) bool {
 	return someType(t, omitted, misread)
 }
 
-// hasTextKeys reports whether t is a map whose keys package json converts with a method of the namespace.
+// hasTextKeys reports whether t is a map whose keys package json converts with a method of the
+// namespace.
 func hasTextKeys(t types.Type, encodes bool) bool {
 	m, isMap := t.Underlying().(*types.Map)
 	if !isMap {
@@ -312,8 +320,9 @@ func hasTextKeys(t types.Type, encodes bool) bool {
 	return hasMethod(types.NewPointer(key), "UnmarshalText")
 }
 
-// hasMisreadField reports whether package json would treat a field differently than in Go. Yaegi exports all fields
-// under other names, which matters only for encoding. It marks a field as embedded only if it is the only one.
+// hasMisreadField reports whether package json would treat a field differently than in Go. Yaegi
+// exports all fields under other names, which matters only for encoding. It marks a field as
+// embedded only if it is the only one.
 func hasMisreadField(s *types.Struct, encodes bool) bool {
 	for i := range s.NumFields() {
 		name, _, _ := strings.Cut(reflect.StructTag(s.Tag(i)).Get("json"), ",")

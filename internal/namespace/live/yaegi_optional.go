@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// This file refuses results for which compiled code misses an optional method of a value, or calls a method that Go would not call.
+// This file refuses results for which compiled code misses an optional method of a value, or calls
+// a method that Go would not call.
 
 // doubtMethods examines an operand in which a compiled function looks for the given methods.
 func (h *interpreterHost) doubtMethods(v any, at string, methods ...string) {
@@ -25,7 +26,8 @@ func (h *interpreterHost) doubtMethods(v any, at string, methods ...string) {
 	}
 }
 
-// doubtPrintedWrapper examines an operand of package fmt, which sees only the methods of the wrapper.
+// doubtPrintedWrapper examines an operand of package fmt, which sees only the methods of the
+// wrapper.
 func (h *interpreterHost) doubtPrintedWrapper(v any, at, verb string) {
 	l, ok := labelOf(v)
 	if !ok {
@@ -43,7 +45,8 @@ func (h *interpreterHost) doubtPrintedWrapper(v any, at, verb string) {
 	}
 }
 
-// callsSameMethod reports whether a wrapper has one of the methods, and its type t has no earlier one.
+// callsSameMethod reports whether a wrapper has one of the methods, and its type t has no earlier
+// one.
 func callsSameMethod(wrapper any, t types.Type, methods ...string) bool {
 	for _, name := range methods {
 		if reflect.ValueOf(wrapper).MethodByName(name).IsValid() {
@@ -56,7 +59,8 @@ func callsSameMethod(wrapper any, t types.Type, methods ...string) bool {
 	return false
 }
 
-// doubtVerb examines a number, a string or a bool in an interface. The note about a wrong verb would lack the name of its type.
+// doubtVerb examines a number, a string or a bool in an interface. The note about a wrong verb
+// would lack the name of its type.
 func (h *interpreterHost) doubtVerb(v any, at, char string) {
 	b, boxed := openBox(v)
 	if !boxed || char == "v" {
@@ -74,7 +78,8 @@ func (h *interpreterHost) doubtVerb(v any, at, char string) {
 	}
 }
 
-// missesIsZero reports whether t contains a field with the option omitzero whose method IsZero belongs to the namespace.
+// missesIsZero reports whether t contains a field with the option omitzero whose method IsZero
+// belongs to the namespace.
 func missesIsZero(t types.Type) bool {
 	return someType(t, skipsNoField, func(t types.Type) bool {
 		s, ok := t.Underlying().(*types.Struct)
@@ -91,7 +96,8 @@ func missesIsZero(t types.Type) bool {
 
 func skipsNoField(*types.Struct, int) bool { return false }
 
-// hasUnexportedText reports whether t contains an unexported field of a standard type that has a method for package fmt.
+// hasUnexportedText reports whether t contains an unexported field of a standard type that has a
+// method for package fmt.
 func hasUnexportedText(t types.Type) bool {
 	return someType(t, skipsNoField, func(t types.Type) bool {
 		return someField(t, func(f *types.Var) bool {
@@ -104,8 +110,8 @@ func hasUnexportedText(t types.Type) bool {
 // maxPrintedDepth limits the levels of a value that printsUnexported examines.
 const maxPrintedDepth = 100
 
-// printsUnexported reports whether package fmt would call a method of an unexported part of v, which it cannot do in Go.
-// t is the type of v, or nil if it is not known.
+// printsUnexported reports whether package fmt would call a method of an unexported part of v,
+// which it cannot do in Go. t is the type of v, or nil if it is not known.
 func printsUnexported(t types.Type, v reflect.Value, isUnexported bool, depth int) bool {
 	if !v.IsValid() || !v.CanInterface() || depth == maxPrintedDepth {
 		return false

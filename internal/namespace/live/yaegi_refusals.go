@@ -12,8 +12,9 @@ import (
 	"farm/internal/value"
 )
 
-// Yaegi gets some operations wrong for certain values only. Lowered code reports them to the host, which refuses the
-// cell while it runs. The refusal stands even if the cell recovers from its panic.
+// Yaegi gets some operations wrong for certain values only. Lowered code reports them to the host,
+// which refuses the cell while it runs. The refusal stands even if the cell recovers from its
+// panic.
 
 const (
 	whatCompared = "comparing values of the namespace's types in error or another standard interface"
@@ -43,7 +44,8 @@ func (h *interpreterHost) refuse(what, why string) {
 	panic(what)
 }
 
-// refusalOr returns the refusal of the run, or err if there is none. A panic gives the refusal a position that it lacks.
+// refusalOr returns the refusal of the run, or err if there is none. A panic gives the refusal a
+// position that it lacks.
 func (h *interpreterHost) refusalOr(err error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -61,21 +63,23 @@ func (h *interpreterHost) refusalOr(err error) error {
 	return h.refused
 }
 
-// checkRecovered refuses the cell if a panic goes on after a deferred function value that calls recover.
+// checkRecovered refuses the cell if a panic goes on after a deferred function value that calls
+// recover.
 func (h *interpreterHost) checkRecovered(v any) {
 	if v != nil {
 		h.refuse("recover in a function value", "the engine yaegi does not stop the panic there: write the function literal in the defer statement")
 	}
 }
 
-// refuseNil refuses a nil function of a type of the namespace that is assigned to a standard interface.
+// refuseNil refuses a nil function of a type of the namespace that is assigned to a standard
+// interface.
 func (h *interpreterHost) refuseNil(typ, iface string) {
 	h.refuse(fmt.Sprintf("a nil %s as a value of type %s", typ, iface),
 		"in Go that value is not nil, but the engine yaegi would make it nil: test for nil before the assignment")
 }
 
-// refuseMissed refuses a failed assertion to an interface of the namespace if a value of compiled code has its methods.
-// methods has the name and the type of each one.
+// refuseMissed refuses a failed assertion to an interface of the namespace if a value of compiled
+// code has its methods. methods has the name and the type of each one.
 func (h *interpreterHost) refuseMissed(v any, iface string, methods ...string) {
 	content, name := h.content(v)
 	if name != "" || content == nil || !isCompiled(content) {
@@ -90,7 +94,8 @@ func (h *interpreterHost) refuseMissed(v any, iface string, methods ...string) {
 		"the engine yaegi does not see its methods: assert to its type or to a standard interface, or use --engine vm")
 }
 
-// checkDeferred refuses the panic of a deferred call that other deferred calls follow. v is nil if there is no panic.
+// checkDeferred refuses the panic of a deferred call that other deferred calls follow. v is nil if
+// there is no panic.
 func (h *interpreterHost) checkDeferred(v any) {
 	if v != nil {
 		h.recordPanic(v)
@@ -98,15 +103,16 @@ func (h *interpreterHost) checkDeferred(v any) {
 	}
 }
 
-// recordSkippedDeferred records a refusal if all code of a run has ended, but some deferred calls have not run.
+// recordSkippedDeferred records a refusal if all code of a run has ended, but some deferred calls
+// have not run.
 func (h *interpreterHost) recordSkippedDeferred() {
 	if h.goroutinesLeft() == 0 && h.waitingDeferred.Load() > 0 {
 		h.recordRefusal("a panic in a deferred call", whySkipped)
 	}
 }
 
-// equal compares the values of two standard interfaces. A wrapper of yaegi has no type and only a part of a struct,
-// so two wrappers can only be proved to differ.
+// equal compares the values of two standard interfaces. A wrapper of yaegi has no type and only a
+// part of a struct, so two wrappers can only be proved to differ.
 func (h *interpreterHost) equal(a, b any) bool {
 	if !isWrapped(a) || !isWrapped(b) {
 		return a == b
@@ -126,8 +132,8 @@ func (h *interpreterHost) recovered(v any) any {
 	return goPanicValue(v)
 }
 
-// recordPanic records a refusal if a panic is a fault of yaegi, or comes from a switch, a map or a struct that has compared
-// its wrappers. Only the text of the run-time error names the type.
+// recordPanic records a refusal if a panic is a fault of yaegi, or comes from a switch, a map or a
+// struct that has compared its wrappers. Only the text of the run-time error names the type.
 func (h *interpreterHost) recordPanic(v any) {
 	if text, ok := faultText(v); ok {
 		h.keepFirstRefusal(faultRefusal(text))

@@ -74,7 +74,8 @@ func TestTypeThatItsElementsContainGainsAField(t *testing.T) {
 	wantJSON(t, reloaded(t, l), "len(f[0].Kids)", "2")
 }
 
-// A value keeps its type in both forms that a variable has for it. Package compat runs the workers that need these forms.
+// A value keeps its type in both forms that a variable has for it. Package compat runs the workers
+// that need these forms.
 func TestValuesWithAndWithoutBoxAreEqual(t *testing.T) {
 	l := newOn(t, "yaegi", LoadOptions{})
 	defer l.Close()

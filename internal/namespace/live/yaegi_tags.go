@@ -12,18 +12,20 @@ import (
 	"sync"
 )
 
-// The run-time types of yaegi have no names. So lowered code puts a tag on a value of the namespace's types that enters
-// an empty interface, and a label into the wrapper for a standard interface. This file makes and reads them.
+// The run-time types of yaegi have no names. So lowered code puts a tag on a value of the
+// namespace's types that enters an empty interface, and a label into the wrapper for a standard
+// interface. This file makes and reads them.
 
-// tagged is a value with the name of its type. Two of them are equal if Go takes the values for equal.
+// tagged is a value with the name of its type. Two of them are equal if Go takes the values for
+// equal.
 type tagged struct {
 	tag   *tag
 	value any
 	form  releasedForm
 }
 
-// releasedForm records whether a released worker would have the value in a box. It is a zero that is negative if there
-// would be no box, so that comparisons and maps ignore it.
+// releasedForm records whether a released worker would have the value in a box. It is a zero that
+// is negative if there would be no box, so that comparisons and maps ignore it.
 type releasedForm float64
 
 func formOf(unboxed bool) releasedForm {
@@ -168,8 +170,8 @@ func (h *interpreterHost) tagValue(v any, name string) any {
 	return tagged{tag: h.tagFor(name, reflect.Value{}, false), value: v}
 }
 
-// tagBox returns the content of a box with its tag. If all tags are omitted, compiled code can receive the result, and
-// only a type that declares methods keeps its tag.
+// tagBox returns the content of a box with its tag. If all tags are omitted, compiled code can
+// receive the result, and only a type that declares methods keeps its tag.
 func (h *interpreterHost) tagBox(v any, name string, hasText, declaresMethods, unboxed bool) any {
 	b, _ := openBox(v)
 	h.recordEntered(b.value, name)
@@ -235,7 +237,8 @@ func untaggedList(list []any) []any {
 	return values
 }
 
-// boxed returns a value in the form that yaegi knows: in a box if it has methods, and without a tag.
+// boxed returns a value in the form that yaegi knows: in a box if it has methods, and without a
+// tag.
 func boxed(v any) any {
 	b, _ := openBox(v)
 	switch {
@@ -247,7 +250,8 @@ func boxed(v any) any {
 	return b.value
 }
 
-// compiled is boxed for an assertion to a standard interface, which a value of compiled code passes only without a box.
+// compiled is boxed for an assertion to a standard interface, which a value of compiled code passes
+// only without a box.
 func compiled(v any) any {
 	if content := untagged(v); content != nil && isCompiled(content) {
 		return content
@@ -255,7 +259,8 @@ func compiled(v any) any {
 	return boxed(v)
 }
 
-// content returns the value in an interface, and the name of its type if that is a known type of the namespace.
+// content returns the value in an interface, and the name of its type if that is a known type of
+// the namespace.
 func (h *interpreterHost) content(v any) (content any, name string) {
 	b, _ := openBox(v)
 	if l, ok := labelOf(b.value); ok {
@@ -288,7 +293,8 @@ func goName(t types.Type) string {
 	return types.TypeString(types.Unalias(t), (*types.Package).Name)
 }
 
-// typeNamed returns the type with the name of a tag, or nil if it mentions a local type or another package.
+// typeNamed returns the type with the name of a tag, or nil if it mentions a local type or another
+// package.
 func (h *interpreterHost) typeNamed(name string) (found types.Type) {
 	h.withTags(func(t *tagTable) {
 		var known bool
@@ -306,11 +312,12 @@ func (h *interpreterHost) typeNamed(name string) (found types.Type) {
 	return found
 }
 
-// otherType is a value for which each assertion fails. Without its field it would pass for each empty struct.
+// otherType is a value for which each assertion fails. Without its field it would pass for each
+// empty struct.
 type otherType struct{ _ bool }
 
-// only returns the value in an interface for an assertion to the named type. If the value has another type, it returns
-// otherType, or panics if from has the name of the interface.
+// only returns the value in an interface for an assertion to the named type. If the value has
+// another type, it returns otherType, or panics if from has the name of the interface.
 func (h *interpreterHost) only(v any, want, from string) any {
 	content, name := h.content(v)
 	_, inBox := openBox(v)
@@ -345,12 +352,14 @@ func (h *interpreterHost) typeName(v any) string {
 	return fmt.Sprintf("%T", content)
 }
 
-// isTypeKnown reports whether the run-time type of an untagged value shows nothing of the interpreter.
+// isTypeKnown reports whether the run-time type of an untagged value shows nothing of the
+// interpreter.
 func isTypeKnown(v any) bool {
 	rt := reflect.TypeOf(v)
 	text := rt.String()
 	return !isWrapped(v) && !strings.Contains(text, "interp.") && !renamedField.MatchString(text)
 }
 
-// renamedField matches an unexported field in the text of a struct type, to whose name yaegi has added an X.
+// renamedField matches an unexported field in the text of a struct type, to whose name yaegi has
+// added an X.
 var renamedField = regexp.MustCompile(`[{;] X[\p{Ll}_]`)

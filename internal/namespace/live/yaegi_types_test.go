@@ -49,7 +49,8 @@ func TestFaultOfYaegiIsRefusedWithAdvice(t *testing.T) {
 	}
 }
 
-// TestFaultOfYaegiHarmsNoOtherNamespace matters because yaegi changes run-time types, which the process shares.
+// TestFaultOfYaegiHarmsNoOtherNamespace matters because yaegi changes run-time types, which the
+// process shares.
 func TestFaultOfYaegiHarmsNoOtherNamespace(t *testing.T) {
 	const list, use = "type A struct{ Next *A }\n", "A{&A{}}.Next.Next == nil"
 	first, second, third := newOn(t, "yaegi", LoadOptions{}), newOn(t, "yaegi", LoadOptions{}), newOn(t, "yaegi", LoadOptions{})

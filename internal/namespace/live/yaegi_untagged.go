@@ -5,10 +5,12 @@ import (
 	"unsafe"
 )
 
-// Variables store a value of a type without methods without its tag. A cell that uses such a variable cannot tell the
-// value from others of the same form, so no value of that form gets a tag. This file finds these forms.
+// Variables store a value of a type without methods without its tag. A cell that uses such a
+// variable cannot tell the value from others of the same form, so no value of that form gets a tag.
+// This file finds these forms.
 
-// untaggedValues describes the values in the empty interfaces of the variables at the beginning of a run.
+// untaggedValues describes the values in the empty interfaces of the variables at the beginning of
+// a run.
 type untaggedValues struct {
 	forms    map[reflect.Type]bool // types of the values without tags
 	keyForms map[reflect.Type]bool // the same for keys of maps
@@ -16,8 +18,8 @@ type untaggedValues struct {
 	keyTags  map[*tag]bool         // tags of the other keys
 }
 
-// maxSearchedValues limits the values that a run searches for empty interfaces. If the variables have more, it omits
-// all tags.
+// maxSearchedValues limits the values that a run searches for empty interfaces. If the variables
+// have more, it omits all tags.
 const maxSearchedValues = 20_000
 
 // findUntagged searches the variables of the run.
@@ -45,7 +47,8 @@ func (h *interpreterHost) findUntagged() {
 	})
 }
 
-// untagPointers removes the tags from the pointers in the interfaces of a value, because package json decodes into them.
+// untagPointers removes the tags from the pointers in the interfaces of a value, because package
+// json decodes into them.
 func (h *interpreterHost) untagPointers(v any) {
 	s := interfaceSearch{visit: func(slot reflect.Value, _ bool) {
 		t, ok := slot.Interface().(tagged)

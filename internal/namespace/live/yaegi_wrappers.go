@@ -10,8 +10,9 @@ import (
 	"farm/internal/value"
 )
 
-// Yaegi puts a value of the namespace's types into a wrapper when it becomes an error or another standard interface.
-// The first field of a wrapper has the value, and each other field has a method.
+// Yaegi puts a value of the namespace's types into a wrapper when it becomes an error or another
+// standard interface. The first field of a wrapper has the value, and each other field has a
+// method.
 
 // isNil reports whether v is a nil pointer, slice or map.
 func isNil(v reflect.Value) bool {
@@ -22,7 +23,8 @@ func isNil(v reflect.Value) bool {
 	return false
 }
 
-// holdNil replaces the value in a wrapper by the nil value of its type. The argument points to the interface.
+// holdNil replaces the value in a wrapper by the nil value of its type. The argument points to the
+// interface.
 func holdNil(iface any) {
 	slot := reflect.ValueOf(iface).Elem()
 	if !value.IsWrapper(slot.Elem().Type()) { // the methods are those of an embedded type of the standard library
@@ -43,8 +45,8 @@ func holdNil(iface any) {
 	slot.Set(w)
 }
 
-// textOfNil adapts the method Error or String of a nil pointer. Package fmt prints <nil> if such a method panics, but
-// it cannot see the pointer in a wrapper.
+// textOfNil adapts the method Error or String of a nil pointer. Package fmt prints <nil> if such a
+// method panics, but it cannot see the pointer in a wrapper.
 func textOfNil(method func() string) func() string {
 	return func() (text string) {
 		const callerOfWrapper = 2
@@ -67,7 +69,8 @@ type wrapperLabel struct {
 	part  any // what yaegi has put there; for a struct, that is its last field
 }
 
-// label puts a label into the wrapper of the value whole. The first argument points to the interface.
+// label puts a label into the wrapper of the value whole. The first argument points to the
+// interface.
 func label(iface, whole any, name string) {
 	slot := reflect.ValueOf(iface).Elem()
 	if isWrapped(slot.Interface()) {

@@ -16,8 +16,9 @@ import (
 	"farm/internal/value"
 )
 
-// The tests of this file let all versions of a type read and write the same state, in a random order. The model of a value is
-// the set of its numbers that are not zero, by the names of their fields.
+// The tests of this file let all versions of a type read and write the same state, in a random
+// order. The model of a value is the set of its numbers that are not zero, by the names of their
+// fields.
 type numberSet map[string]string
 
 // numbersOfKind has the numbers that each kind holds exactly.
@@ -30,7 +31,8 @@ var numbersOfKind = map[reflect.Kind][]string{
 	reflect.Float64: {"-100", "300", "70000", "2.5"},
 }
 
-// eachNumber visits the numbers and the removed fields of a value. With create, it gives each pointer and slice one element.
+// eachNumber visits the numbers and the removed fields of a value. With create, it gives each
+// pointer and slice one element.
 func eachNumber(v reflect.Value, create bool, visit func(name string, isRemoved bool, v reflect.Value)) {
 	switch {
 	case v.Kind() == reflect.Pointer && create:
@@ -76,7 +78,8 @@ func numbersIn(v reflect.Value) numberSet {
 	return all
 }
 
-// readBy returns the numbers that a version reads, and reports whether it can hold all that its source does not discard.
+// readBy returns the numbers that a version reads, and reports whether it can hold all that its
+// source does not discard.
 func (stored numberSet) readBy(version reflect.Type) (read numberSet, fits bool) {
 	read, left := numberSet{}, maps.Clone(stored)
 	eachNumber(reflect.New(version).Elem(), true, func(name string, isRemoved bool, x reflect.Value) {
@@ -103,7 +106,8 @@ func (stored numberSet) checkRead(t *testing.T, got reflect.Value, err error) bo
 	return fits
 }
 
-// generatedVersions returns the versions of a type after random edits. Reflection can neither name nor embed types.
+// generatedVersions returns the versions of a type after random edits. Reflection can neither name
+// nor embed types.
 func generatedVersions(rnd *rand.Rand) (versions []reflect.Type) {
 	kinds := []any{int8(0), uint16(0), int32(0), int64(0), float32(0), 0.0}
 	var structs [3][]reflect.StructField

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Each task that takes over inputs of a batch begins with fresh variables, and repeats the setup. So
-// a run with a slow setup yields later.
+// Each task that takes over inputs of a batch begins with fresh variables, and repeats the setup.
+// So a run with a slow setup yields later.
 //
 // The setup can hide in the first call, for example if sync.OnceValue builds a table. A yield after
 // that call would make every input build the table. If the function uses package variables, the run

@@ -8,8 +8,8 @@ import (
 	"farm/internal/namespace"
 )
 
-// Sources checks the source of submitted tasks. It caches the results, because a task
-// often submits the same source many times. The zero value is ready. It is not safe for concurrent use.
+// Sources checks the source of submitted tasks. It caches the results, because a task often submits
+// the same source many times. The zero value is ready. It is not safe for concurrent use.
 type Sources struct {
 	compilers map[string]*cell.Compiler // by engine
 	results   map[sourceKey]error
@@ -28,10 +28,12 @@ const (
 	maxCheckedBytes = 8 << 20 // bytes of source that a compiler reads before it is replaced
 )
 
-// Check checks the source of a subtask. For a private namespace, it compiles the source completely. For a named
-// namespace, it checks only the syntax, because the declarations can change before the task starts.
+// Check checks the source of a subtask. For a private namespace, it compiles the source completely.
+// For a named namespace, it checks only the syntax, because the declarations can change before the
+// task starts.
 //
-// Hostile source can make the compiler use much time and memory. Call Check only in the process of a cell.
+// Hostile source can make the compiler use much time and memory. Call Check only in the process of
+// a cell.
 func (k *Sources) Check(x *namespace.Submission) error {
 	if x.Namespace == "" {
 		return k.program(x.Source, x.Call, x.Engine)

@@ -1,7 +1,8 @@
-// Package subtask checks the tasks that cells and programs submit. Both use [Submitter.Check], so they accept the same
-// tasks and refuse the others with the same words.
+// Package subtask checks the tasks that cells and programs submit. Both use [Submitter.Check], so
+// they accept the same tasks and refuse the others with the same words.
 //
-// It never contacts the farm, which checks names and dependencies when the submitting task has succeeded.
+// It never contacts the farm, which checks names and dependencies when the submitting task has
+// succeeded.
 package subtask
 
 import (
@@ -17,8 +18,8 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// Task is a farm.Task with its farm.Needs and farm.Options. A program sends it as JSON, so it has no field for a kind, an attachment
-// or a grant.
+// Task is a farm.Task with its farm.Needs and farm.Options. A program sends it as JSON, so it has
+// no field for a kind, an attachment or a grant.
 type Task struct {
 	ID, Namespace, Source, Call string
 	Inputs                      []string
@@ -35,14 +36,15 @@ type Task struct {
 type Submitter struct {
 	ID, Job string
 	Base    string // replaces ID in the IDs of subtasks, unless it is empty
-	// Program reports whether it runs a program. A subtask without Source, Namespace and Handler then calls a function
-	// of that program.
+	// Program reports whether it runs a program. A subtask without Source, Namespace and Handler
+	// then calls a function of that program.
 	Program   bool
 	Limits    namespace.Limits // for subtasks that are cells
 	Submitted int              // number of its subtasks so far
 
 	// SizeWith returns the bytes of its subtasks together with the next one. A cell counts
-	// namespace.Submission.Size, and a program the bytes of the requests, which include its attachments.
+	// namespace.Submission.Size, and a program the bytes of the requests, which include its
+	// attachments.
 	SizeWith func(next *namespace.Submission) (int, error)
 	// CheckSource calls Sources.Check in a process that may fail.
 	CheckSource func(*namespace.Submission) error
@@ -51,8 +53,8 @@ type Submitter struct {
 // maxShownID is the number of characters of a subtask's ID in an error.
 const maxShownID = 200
 
-// Check returns the next subtask with its ID, or the reason why the submitter must fail. The result shares no memory
-// that the code can change.
+// Check returns the next subtask with its ID, or the reason why the submitter must fail. The result
+// shares no memory that the code can change.
 func (s *Submitter) Check(t *Task) (namespace.Submission, *namespace.SubmitError) {
 	x, err := s.check(t)
 	if err != nil {
@@ -171,7 +173,8 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", namespace.ErrBadSubmission, fmt.Sprintf(format, args...))
 }
 
-// TooLarge returns the error for subtasks that have too many bytes together. size is 0 if it is unknown.
+// TooLarge returns the error for subtasks that have too many bytes together. size is 0 if it is
+// unknown.
 func TooLarge(size int) error {
 	return overLimit("bytes of the tasks that a task submits", size, namespace.MaxSubmissionBytes)
 }
@@ -197,7 +200,8 @@ func (s *Submitter) convert(t *Task) namespace.Submission {
 	return x
 }
 
-// Request returns the message for a subtask that clients also use. It returns an error for invalid options.
+// Request returns the message for a subtask that clients also use. It returns an error for invalid
+// options.
 func Request(s *namespace.Submission) (*api.Submit, error) {
 	inputs := make([][]byte, len(s.Inputs))
 	for i, in := range s.Inputs {

@@ -7,7 +7,8 @@ import (
 	"farm/internal/value"
 )
 
-// convert stores a receiver, and loads it into another one. The samples have the types in their interfaces.
+// convert stores a receiver, and loads it into another one. The samples have the types in their
+// interfaces.
 func convert[Now, Old any](t *testing.T, old Old, oldSample, sample any) Now {
 	t.Helper()
 	newReceiver := func(rt reflect.Type, sample any) *value.Receiver {
@@ -49,7 +50,8 @@ func TestWiderFieldOfATypeInAnInterface(t *testing.T) {
 	}
 }
 
-// The variable's own type mentions the old types of the fields, so its unit describes them before the type in the interface.
+// The variable's own type mentions the old types of the fields, so its unit describes them before
+// the type in the interface.
 func TestWiderFieldWhoseOldTypeTheVariableMentions(t *testing.T) {
 	type layer struct {
 		Depth  int

@@ -1,13 +1,14 @@
-// Package deploycheck compares two versions of a deployed program, before the farm switches from one to the other. It
-// works on their descriptions (package schema), and runs none of their code.
+// Package deploycheck compares two versions of a deployed program, before the farm switches from
+// one to the other. It works on their descriptions (package schema), and runs none of their code.
 //
-// A version passes if the decoder in package value converts every value that the present version can store. Objects
-// convert only when they are next used, so the version must also read the values of all earlier ones. Most edits keep
-// that true by themselves: a wider number stays wider. The exceptions are the fields that a version discards or moves.
-// Compare records them in the new description (schema.Type.Former), so it never needs more than the present one.
+// A version passes if the decoder in package value converts every value that the present version
+// can store. Objects convert only when they are next used, so the version must also read the values
+// of all earlier ones. Most edits keep that true by themselves: a wider number stays wider. The
+// exceptions are the fields that a version discards or moves. Compare records them in the new
+// description (schema.Type.Former), so it never needs more than the present one.
 //
-// The check also refuses a version that reads all values, but would compute wrong results with them (constants.go,
-// hazards.go). A user who knows better accepts one refusal by its name (accept.go).
+// The check also refuses a version that reads all values, but would compute wrong results with them
+// (constants.go, hazards.go). A user who knows better accepts one refusal by its name (accept.go).
 package deploycheck
 
 import (
@@ -20,19 +21,22 @@ import (
 
 // Verdict is the result of Compare.
 type Verdict struct {
-	// Refusals are the changes that strand stored state or cause wrong results, each with its subject and its remedy.
+	// Refusals are the changes that strand stored state or cause wrong results, each with its
+	// subject and its remedy.
 	Refusals []string
 	// Warnings are facts about changes that cause no wrong result.
 	Warnings []string
 	// Changed has the sorted methods that cannot take all arguments of the present version.
 	Changed []string
-	// Description is the new description, with the fields that stored objects of earlier versions can still have.
+	// Description is the new description, with the fields that stored objects of earlier versions
+	// can still have.
 	Description *schema.Description
 
 	undoes bool // see CompareAs
 }
 
-// Compare checks whether a version can follow the present one, which is nil for a first deployment. It changes neither.
+// Compare checks whether a version can follow the present one, which is nil for a first deployment.
+// It changes neither.
 func Compare(present, next *schema.Description) Verdict { return compare(present, next, false) }
 
 func compare(present, next *schema.Description, undoes bool) Verdict {
@@ -58,7 +62,8 @@ func compare(present, next *schema.Description, undoes bool) Verdict {
 	return v
 }
 
-// refuseUnlessUndone refuses a change of meaning. If a rollback undoes such a change, the user only learns the fact.
+// refuseUnlessUndone refuses a change of meaning. If a rollback undoes such a change, the user only
+// learns the fact.
 func (v *Verdict) refuseUnlessUndone(fact, remedy string) {
 	if v.undoes {
 		v.Warnings = appendNew(v.Warnings, fact)
@@ -87,7 +92,8 @@ func Methods(d *schema.Description) (names []string) {
 	return names
 }
 
-// CheckReceivers returns an error if namespaces can keep none of the structs whose methods they are likely to run.
+// CheckReceivers returns an error if namespaces can keep none of the structs whose methods they are
+// likely to run.
 func CheckReceivers(d *schema.Description) error {
 	keepsState := slices.ContainsFunc(d.Structs, func(s schema.Struct) bool { return s.Fields != 0 })
 	i := slices.IndexFunc(d.Structs, func(s schema.Struct) bool { return s.Obstacle != "" })
@@ -112,8 +118,8 @@ func methodNamed(s *schema.Struct, name string) *schema.Method {
 	return nil
 }
 
-// successor returns the struct that takes over the namespaces of an old one, or nil. A renamed struct is the only new
-// one that has all its methods.
+// successor returns the struct that takes over the namespaces of an old one, or nil. A renamed
+// struct is the only new one that has all its methods.
 func successor(old schema.Struct, before, now []schema.Struct) *schema.Struct {
 	if same := structNamed(now, old.Name); same != nil {
 		return same
@@ -156,7 +162,8 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 		v.Refusals, v.Warnings = append(v.Refusals, c.refusals...), append(v.Warnings, c.warnings...)
 		return
 	}
-	// The receiver around it has checked its stored values. Only the user knows whether it has namespaces too.
+	// The receiver around it has checked its stored values. Only the user knows whether it has
+	// namespaces too.
 	if len(c.refusals) > 0 {
 		const text = "%s: if namespaces have this struct as their receiver, they lose data in %s: " +
 			"if it is only a part of other structs, name the receiver, as in --ns 'PATTERN=TYPE'"

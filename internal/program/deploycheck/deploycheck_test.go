@@ -23,7 +23,8 @@ func succeeds[T any](v T, err error) func(*testing.T) T {
 	}
 }
 
-// describe returns the description of a program with the receiver T, whose interfaces can hold the types of the samples.
+// describe returns the description of a program with the receiver T, whose interfaces can hold the
+// types of the samples.
 func describe[T any](t *testing.T, samples ...any) *schema.Description {
 	t.Helper()
 	var others []reflect.Type

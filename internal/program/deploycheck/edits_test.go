@@ -173,7 +173,8 @@ func TestConstantsOfSpareTypesDoNotCount(t *testing.T) {
 	wantTexts(t, "spare", deploy(t, d).Warnings)
 }
 
-// describeInMain is describe for types of package main, whose fields can leave their embedded structs.
+// describeInMain is describe for types of package main, whose fields can leave their embedded
+// structs.
 func describeInMain[T any](t *testing.T) *schema.Description {
 	d := describe[T](t)
 	for _, typ := range d.Types {

@@ -36,7 +36,8 @@ func fieldNamed(t schema.Type, name string) *schema.Field {
 	return nil
 }
 
-// compareFields compares a struct and the former fields of its earlier versions with its new version.
+// compareFields compares a struct and the former fields of its earlier versions with its new
+// version.
 func (c *comparison) compareFields(s step) {
 	old, now := c.Types[s.old], c.Types[s.now]
 	m := matching{comparison: c, step: s, known: map[string]bool{}}
@@ -47,7 +48,8 @@ func (c *comparison) compareFields(s step) {
 	}
 	refused := len(c.refusals)
 	m.match(old)
-	// Only locks and empty structs can vanish without a refusal. The decoder takes such a struct for another type.
+	// Only locks and empty structs can vanish without a refusal. The decoder takes such a struct
+	// for another type.
 	isRelated := m.related || s.isReceiver || (old.ID != "" && old.ID == now.ID)
 	hasFields := len(old.Fields) > 0 && len(now.Fields) > 0
 	if !isRelated && hasFields && len(c.refusals) == refused {
@@ -91,7 +93,8 @@ func (m *matching) match(old schema.Type) {
 }
 
 // rememberNamesakes remembers the fields whose names a new field repeats. If such a field moves
-// later, the decoder finds two free places for the value of an object that is older than the namesake.
+// later, the decoder finds two free places for the value of an object that is older than the
+// namesake.
 func (m *matching) rememberNamesakes(free []route) {
 	for _, r := range m.taken {
 		hasSameName := func(other route) bool { return other.field().Name == r.field().Name }
@@ -101,7 +104,8 @@ func (m *matching) rememberNamesakes(free []route) {
 	}
 }
 
-// renamedPointer returns the place of an embedded pointer whose type has got another name, if it has one.
+// renamedPointer returns the place of an embedded pointer whose type has got another name, if it
+// has one.
 func (m *matching) renamedPointer(r route, free []route) []route {
 	places := slices.DeleteFunc(slices.Clone(free), func(now route) bool { return !m.mayBeRenamed(r.field(), now.field()) })
 	if len(places) != 1 {
@@ -117,14 +121,16 @@ func (m *matching) renamedPointer(r route, free []route) []route {
 	return places
 }
 
-// mayBeRenamed reports whether two fields are embedded pointers, and the new one promotes all fields of the old one.
+// mayBeRenamed reports whether two fields are embedded pointers, and the new one promotes all
+// fields of the old one.
 func (m *matching) mayBeRenamed(old, now schema.Field) bool {
 	from, to := m.Types[m.Types[old.Type].Elem], m.Types[m.Types[now.Type].Elem]
 	isGone := func(f schema.Field) bool { return fieldNamed(to, f.Name) == nil }
 	return old.EmbedsPointer && now.EmbedsPointer && !slices.ContainsFunc(from.Fields, isGone)
 }
 
-// keep places the fields that have not moved. in is the new version of the struct at a route, or the zero type.
+// keep places the fields that have not moved. in is the new version of the struct at a route, or
+// the zero type.
 func (m *matching) keep(old, in schema.Type, at route) {
 	for _, f := range old.Fields {
 		r, target := at.to(f), fieldNamed(in, f.Name)
@@ -182,8 +188,9 @@ func (m *matching) discard(r route, target *schema.Field) {
 	if m.inKey && !r.field().Removed {
 		m.refuse(m.path+r.String(), "keys of the map could become equal without this field: keep the map, add a map with the new keys, and move the entries")
 	}
-	// The variable would stay. It could share memory with the other fields, or return with old data after a rollback.
-	// But a lock has no data, and a Once that builds a cache must be able to get the tag.
+	// The variable would stay. It could share memory with the other fields, or return with old data
+	// after a rollback. But a lock has no data, and a Once that builds a cache must be able to get
+	// the tag.
 	mayStay := isLock(m.Description, r.field()) || isOnce(m.Description, r.field())
 	if m.isReceiver && target == nil && !mayStay {
 		m.refuse(m.path+r.String(), "a stored field of the receiver cannot become a cache: give the cache another name, and add the line %s", tombstone(r.field()))
@@ -234,7 +241,8 @@ func (m *matching) remember(r route) {
 	m.Types[m.now].Former = append(m.Types[m.now].Former, inner)
 }
 
-// formerName returns the name of the field in an element of schema.Type.Former. Only its wrappers have no text.
+// formerName returns the name of the field in an element of schema.Type.Former. Only its wrappers
+// have no text.
 func (c *comparison) formerName(former schema.Ref) string {
 	t := c.Types[former]
 	if len(t.Fields) == 0 {

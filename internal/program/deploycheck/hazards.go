@@ -10,8 +10,9 @@ import (
 	"farm/internal/value/schema"
 )
 
-// hazard is a property of one version that can cause wrong results. The check refuses the version that
-// introduces it. Later versions pass, so that a service which lives with a hazard can still get its fixes.
+// hazard is a property of one version that can cause wrong results. The check refuses the version
+// that introduces it. Later versions pass, so that a service which lives with a hazard can still
+// get its fixes.
 type hazard struct {
 	causes  []string // the hazard is new if the present version lacks one of these
 	refusal string
@@ -35,7 +36,8 @@ func newHazards(present, next *schema.Description) (refusals []string) {
 	return refusals
 }
 
-// hazardsOf returns the hazards of a version. With assume, it adds those that only the source could rule out.
+// hazardsOf returns the hazards of a version. With assume, it adds those that only the source could
+// rule out.
 func hazardsOf(d *schema.Description, assume bool) []hazard {
 	return slices.Concat(sharedFields(d), removers(d, assume), markedFields(d, assume), libraryHazards(d))
 }

@@ -8,10 +8,12 @@ import (
 	"farm/internal/value/schema"
 )
 
-// farm copies the private fields of any library. Their meaning can depend on the process, as with a pointer to a
-// package-level variable, and on the library's version. No check can see that, so the user must wrap such a type, or accept the doubt.
+// farm copies the private fields of any library. Their meaning can depend on the process, as with a
+// pointer to a package-level variable, and on the library's version. No check can see that, so the
+// user must wrap such a type, or accept the doubt.
 
-// proved has the modules whose types keep their behaviour in TestTypesOfLibraries of package chaos/methods.
+// proved has the modules whose types keep their behaviour in TestTypesOfLibraries of package
+// chaos/methods.
 var proved = []string{
 	"github.com/DataDog/sketches-go",
 	"github.com/Masterminds/semver/v3",
@@ -34,10 +36,12 @@ var proved = []string{
 const remedyUpgrade = "keep the old version of the module, add a field with plain data or with a wrapper that has MarshalBinary and the tag `farm:\"binary\"`, " +
 	"and call a method that moves the value in every object. Then replace the old field by struct{} with the tag `farm:\"-\"`, and upgrade"
 
-// libraryUse is the outermost type of a library on a path. The zero value stands for the user's own types.
+// libraryUse is the outermost type of a library on a path. The zero value stands for the user's own
+// types.
 type libraryUse struct{ path, module string }
 
-// privateFields returns the sorted names of a struct's unexported fields with data. Messages have rules of their own.
+// privateFields returns the sorted names of a struct's unexported fields with data. Messages have
+// rules of their own.
 func privateFields(d *schema.Description, t schema.Type) (names []string) {
 	for _, f := range t.Fields {
 		if !token.IsExported(f.Name) && d.Types[f.Type].Kind != schema.KindLock && !t.Message {
@@ -48,7 +52,8 @@ func privateFields(d *schema.Description, t schema.Type) (names []string) {
 	return names
 }
 
-// hasPrivatePointer reports whether an unexported field of a struct can lead to memory outside the value.
+// hasPrivatePointer reports whether an unexported field of a struct can lead to memory outside the
+// value.
 func hasPrivatePointer(d *schema.Description, t schema.Type) bool {
 	return slices.ContainsFunc(privateFields(d, t), func(name string) bool {
 		inner := d.Types[fieldNamed(t, name).Type]
@@ -65,7 +70,8 @@ func hasPrivatePointer(d *schema.Description, t schema.Type) bool {
 	})
 }
 
-// libraryHazards returns a hazard for each unproved module whose private pointers the objects store.
+// libraryHazards returns a hazard for each unproved module whose private pointers the objects
+// store.
 func libraryHazards(d *schema.Description) (list []hazard) {
 	const text = "%s: farm copies the private pointers of the module %s, and cannot tell whether they mean the same in another process: %s"
 	known := slices.Clone(proved)
@@ -82,8 +88,8 @@ func usesModule(uses []libraryUse, module string) bool {
 	return slices.ContainsFunc(uses, func(u libraryUse) bool { return u.module == module })
 }
 
-// libraryAt returns the library that decides the types of a step. If a library's type has kept its name and its type
-// arguments, only an upgrade can have changed it.
+// libraryAt returns the library that decides the types of a step. If a library's type has kept its
+// name and its type arguments, only an upgrade can have changed it.
 func (c *comparison) libraryAt(s step) libraryUse {
 	old, now := c.Types[s.old], c.Types[s.now]
 	hasSameName := now.ID != "" && old.Text == now.Text
@@ -100,7 +106,8 @@ func (c *comparison) libraryAt(s step) libraryUse {
 	return s.library
 }
 
-// compareWithLibraries is compare with other advice for the types of libraries, which the user cannot edit.
+// compareWithLibraries is compare with other advice for the types of libraries, which the user
+// cannot edit.
 func (c *comparison) compareWithLibraries(s step) {
 	refused, queued := len(c.refusals), len(c.queue)
 	c.compare(s)

@@ -8,7 +8,8 @@ import (
 	"farm/internal/value/schema"
 )
 
-// withSet returns the description of a receiver whose field has a generic set of a module, with a struct of the user in it.
+// withSet returns the description of a receiver whose field has a generic set of a module, with a
+// struct of the user in it.
 func withSet(module string, setFields []schema.Field, itemField string) *schema.Description {
 	return &schema.Description{
 		Structs: []schema.Struct{{Name: "Post", Fields: 1}},

@@ -15,8 +15,9 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// The test generates histories of edits as Go source, because reflection cannot make named types. The program in
-// testdata/oracle checks each version, and then decodes a filled value of each earlier version into it.
+// The test generates histories of edits as Go source, because reflection cannot make named types.
+// The program in testdata/oracle checks each version, and then decodes a filled value of each
+// earlier version into it.
 func TestCheckAgreesWithTheDecoder(t *testing.T) {
 	tier.Gate(t)
 	const historiesOfAProgram = 12 // each receiver searches all linked types
@@ -66,7 +67,8 @@ func (h *histories) ancestry(name string) (source string) {
 	return source
 }
 
-// generate adds a first version and its edits. A history continues after an allowed edit, and often after a doubtful one.
+// generate adds a first version and its edits. A history continues after an allowed edit, and often
+// after a doubtful one.
 func (h *histories) generate(seed uint64) {
 	const edits = 14
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), seed: seed}
@@ -213,7 +215,8 @@ func (g *generator) field(role int) field {
 	return f
 }
 
-// edit changes a program. It returns the name of the edit and the verdict of the manual, or "" if it has changed nothing.
+// edit changes a program. It returns the name of the edit and the verdict of the manual, or "" if
+// it has changed nothing.
 func (g *generator) edit(p program) (name, want string) {
 	role := g.IntN(roles)
 	if len(p[role].fields) == 0 {

@@ -7,8 +7,8 @@ import (
 	"farm/internal/value/schema"
 )
 
-// This file pairs the fields of two protobuf messages by name or number, as package gotypes does. A message keeps the fields
-// that its code lacks, so none needs to be remembered.
+// This file pairs the fields of two protobuf messages by name or number, as package gotypes does. A
+// message keeps the fields that its code lacks, so none needs to be remembered.
 
 const remedyNumber = "keep the old field, and add a field with a new number"
 
@@ -18,16 +18,19 @@ type protoField struct {
 	oneof string
 }
 
-// isMessage reports whether a type is a message. It does not need Type.Message, which release 0.7 lacks.
+// isMessage reports whether a type is a message. It does not need Type.Message, which release 0.7
+// lacks.
 func isMessage(t schema.Type) bool {
 	hasFields := fieldNamed(t, "unknownFields") != nil && fieldNamed(t, "sizeCache") != nil
 	return hasFields || t.Kind == schema.KindProtobuf
 }
 
-// isOneofWrapper reports whether a type only holds the member of a oneof, which the check of its message covers.
+// isOneofWrapper reports whether a type only holds the member of a oneof, which the check of its
+// message covers.
 func isOneofWrapper(t schema.Type) bool { return len(t.Fields) == 1 && t.Fields[0].Number > 0 }
 
-// protoFields returns the fields that the author of a message has declared, with the names of the Open API.
+// protoFields returns the fields that the author of a message has declared, with the names of the
+// Open API.
 func (c *comparison) protoFields(t schema.Type) (list []protoField) {
 	for _, f := range t.Fields {
 		f.Name = strings.TrimPrefix(f.Name, "xxx_hidden_")
@@ -53,7 +56,8 @@ func findField(list []protoField, matches func(protoField) bool) *protoField {
 	return nil
 }
 
-// compareMessages reports false unless the new program converts a pair by numbers. Arguments can be JSON, which has names.
+// compareMessages reports false unless the new program converts a pair by numbers. Arguments can be
+// JSON, which has names.
 func (c *comparison) compareMessages(s step) bool {
 	old, now := c.Types[s.old], c.Types[s.now]
 	if c.forArguments || !isMessage(old) || !now.Message {
@@ -87,7 +91,8 @@ func (c *comparison) compareMessages(s step) bool {
 	return true
 }
 
-// targetOf returns the field that receives a stored field, or nil. The descriptions of release 0.7 have no numbers.
+// targetOf returns the field that receives a stored field, or nil. The descriptions of release 0.7
+// have no numbers.
 func (c *comparison) targetOf(f protoField, targets []protoField) *protoField {
 	byName := findField(targets, func(g protoField) bool { return g.Name == f.Name })
 	keepsType := byName != nil && c.protoShape(f.Type) == c.protoShape(byName.Type)

@@ -22,8 +22,9 @@ func narrowTo(d *schema.Description, name string) (*schema.Description, error) {
 	return &only, CheckReceivers(&only)
 }
 
-// CompareAs is Compare for a next version that serves only the struct with a name, unless that is empty. If the present version serves further
-// structs beside that one, they leave the check. undoes marks a rollback to code that is older than the present code.
+// CompareAs is Compare for a next version that serves only the struct with a name, unless that is
+// empty. If the present version serves further structs beside that one, they leave the check.
+// undoes marks a rollback to code that is older than the present code.
 func CompareAs(name string, present, next *schema.Description, undoes bool) Verdict {
 	if name == "" || present == nil {
 		return compare(present, next, undoes)

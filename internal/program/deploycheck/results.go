@@ -34,7 +34,8 @@ func (v *Verdict) compareResults(d *schema.Description, old schema.Struct, now *
 	}
 }
 
-// harmToCallers tells what happens to callers that expect the old results, or returns "". If it is silent, they get no error.
+// harmToCallers tells what happens to callers that expect the old results, or returns "". If it is
+// silent, they get no error.
 func harmToCallers(d *schema.Description, old, now []schema.Ref) (harm string, isSilent bool) {
 	if len(old) != len(now) {
 		return "get another number of values", false
@@ -45,7 +46,8 @@ func harmToCallers(d *schema.Description, old, now []schema.Ref) (harm string, i
 		}
 	}
 	for i := range old {
-		// A result travels against the direction of an argument, so the old type must hold the new values.
+		// A result travels against the direction of an argument, so the old type must hold the new
+		// values.
 		if c := compareSent(d, now[i], old[i]); len(c.misfits) > 0 {
 			return "may fail to read " + c.misfits[0] + " after their call has taken effect", false
 		}

@@ -47,7 +47,8 @@ func signatureOf(d *schema.Description, receiver string, m schema.Method) Signat
 	return s
 }
 
-// AddSignatures gives the methods their signatures from the source, which has them by names such as Account.Pay.
+// AddSignatures gives the methods their signatures from the source, which has them by names such as
+// Account.Pay.
 func AddSignatures(d *schema.Description, texts map[string]string) {
 	for _, s := range d.Structs {
 		for i, m := range s.Methods {

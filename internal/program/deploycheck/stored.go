@@ -15,7 +15,8 @@ import (
 // Limits of a description.
 const (
 	maxJSON = 32 << 20 // bytes
-	// maxPromoted limits the fields of a struct together with its embedded structs, as the decoder does.
+	// maxPromoted limits the fields of a struct together with its embedded structs, as the decoder
+	// does.
 	maxPromoted = 1 << 14
 )
 
@@ -55,7 +56,8 @@ func isSound(d *schema.Description) bool {
 	return !slices.ContainsFunc(d.Types, func(t schema.Type) bool { return remainingAfter(d, t, maxPromoted) < 0 })
 }
 
-// remainingAfter subtracts the fields of a type and of its embedded structs from a number. It stops below zero.
+// remainingAfter subtracts the fields of a type and of its embedded structs from a number. It stops
+// below zero.
 func remainingAfter(d *schema.Description, t schema.Type, remaining int) int {
 	for _, f := range t.Fields {
 		remaining--
@@ -66,7 +68,8 @@ func remainingAfter(d *schema.Description, t schema.Type, remaining int) int {
 	return remaining
 }
 
-// Encode returns the form in which a deployment keeps a description: its JSON, compressed with gzip.
+// Encode returns the form in which a deployment keeps a description: its JSON, compressed with
+// gzip.
 func Encode(d *schema.Description) ([]byte, error) {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
@@ -87,7 +90,8 @@ func Decode(stored []byte) (*schema.Description, error) {
 	return Parse(text)
 }
 
-// typeRefs returns the references of a type. It gives the type its own lists, so the caller can change them.
+// typeRefs returns the references of a type. It gives the type its own lists, so the caller can
+// change them.
 func typeRefs(t *schema.Type) []*schema.Ref {
 	t.Fields, t.Holds, t.Former = slices.Clone(t.Fields), slices.Clone(t.Holds), slices.Clone(t.Former)
 	refs := []*schema.Ref{&t.Key, &t.Elem}
@@ -119,8 +123,9 @@ func addresses(list []schema.Ref) (refs []*schema.Ref) {
 	return refs
 }
 
-// copyTypes adds the types that some structs use to another description, and returns the structs with these copies.
-// The order of the copies depends only on the structs, so equal programs get equal descriptions.
+// copyTypes adds the types that some structs use to another description, and returns the structs
+// with these copies. The order of the copies depends only on the structs, so equal programs get
+// equal descriptions.
 func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 	structs := slices.Clone(from.Structs)
 	copies := map[schema.Ref]schema.Ref{0: 0}
@@ -146,8 +151,9 @@ func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 	return structs
 }
 
-// join returns a copy of the next description that also has the present types, and the present structs. The next one
-// has former fields and removed constants after a rollback, but the present one knows better.
+// join returns a copy of the next description that also has the present types, and the present
+// structs. The next one has former fields and removed constants after a rollback, but the present
+// one knows better.
 func join(next, present *schema.Description) (*schema.Description, []schema.Struct) {
 	d := &schema.Description{Format: schema.Format, Package: next.Package, Flags: next.Flags, Inspected: next.Inspected, Types: []schema.Type{{}}}
 	d.Structs = copyTypes(d, next, false)

@@ -10,7 +10,8 @@ import (
 	"farm/internal/work/names"
 )
 
-// Target is a pattern of namespaces, and the struct that it serves. The empty Type stands for all structs.
+// Target is a pattern of namespaces, and the struct that it serves. The empty Type stands for all
+// structs.
 type Target struct{ Pattern, Type string }
 
 // ParseTargets reads texts such as "acct-*" and "acct-*=Account". It skips repetitions.

@@ -18,8 +18,8 @@ const (
 type comparison struct {
 	*schema.Description      // has the types of both versions
 	forArguments        bool // the values can be JSON, and nothing may be discarded
-	// linkedPackage is set for a rollback to a program of release 0.7, which links the unused structs of only this
-	// package. It is a prefix of Type.Text.
+	// linkedPackage is set for a rollback to a program of release 0.7, which links the unused
+	// structs of only this package. It is a prefix of Type.Text.
 	linkedPackage string
 	// oldPackage is the same prefix for the present receiver. linkedAll reports whether the present
 	// program also links the unused types of other packages.
@@ -115,7 +115,8 @@ func (c *comparison) compare(s step) {
 	}
 }
 
-// compareSelfStored compares two types that store themselves. Only the user's own types can have been renamed.
+// compareSelfStored compares two types that store themselves. Only the user's own types can have
+// been renamed.
 func (c *comparison) compareSelfStored(path string, old, now schema.Type) {
 	const text = "%s stores itself, so farm cannot check that %s reads its bytes"
 	isOfLibrary := old.Module != "" || now.Module != ""
@@ -161,8 +162,8 @@ type number struct {
 	signed, isFloat bool
 }
 
-// numbers has the real numbers. All workers for programs have 64 bits. The manual lets every integer become a float64,
-// because a stored number above 2^53 is rare, and then an error.
+// numbers has the real numbers. All workers for programs have 64 bits. The manual lets every
+// integer become a float64, because a stored number above 2^53 is rare, and then an error.
 var numbers = map[schema.Kind]number{
 	"int8": {bits: 7, signed: true}, "int16": {bits: 15, signed: true}, "int32": {bits: 31, signed: true},
 	"int64": {bits: 63, signed: true}, "int": {bits: 63, signed: true},

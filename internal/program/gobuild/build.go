@@ -19,9 +19,10 @@ type Executable struct {
 	Size int64
 }
 
-// Build compiles the program for each architecture, and returns the executables sorted by architecture.
-// The caller closes their files. The same source, Go and flags give the same bytes in every folder. The
-// errors of the go command are a *CompileError, and so are the errors of CheckMessages.
+// Build compiles the program for each architecture, and returns the executables sorted by
+// architecture. The caller closes their files. The same source, Go and flags give the same bytes in
+// every folder. The errors of the go command are a *CompileError, and so are the errors of
+// CheckMessages.
 func (p *Package) Build(ctx context.Context, archs []string) ([]Executable, error) {
 	if p.hasText("To(") { // only such messages can have errors
 		if _, err := p.CheckMessages(ctx); err != nil {

@@ -19,7 +19,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// testCache is the cache of all tests. With one GOROOT, the go command indexes the standard library once.
+// testCache is the cache of all tests. With one GOROOT, the go command indexes the standard library
+// once.
 var testCache string
 
 func TestMain(m *testing.M) {
@@ -106,7 +107,8 @@ func output(t *testing.T, program []byte) string {
 		t.Skip("programs run only on Linux")
 	}
 	path := filepath.Join(t.TempDir(), "program")
-	// Another process writes the file, because a child of this one could inherit it and keep it busy.
+	// Another process writes the file, because a child of this one could inherit it and keep it
+	// busy.
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", `cat >"$0" && chmod +x "$0" && exec "$0"`, path)
 	cmd.Stdin = bytes.NewReader(program)
 	out, err := cmd.CombinedOutput()
@@ -125,7 +127,8 @@ func wantParts(t *testing.T, got string, parts ...string) {
 	}
 }
 
-// awkward is a module for an old language with an embedded file, a tag, and names like those that farm generates.
+// awkward is a module for an old language with an embedded file, a tag, and names like those that
+// farm generates.
 var awkward = tree{
 	"go.mod": "module example.com/m\n\ngo 1.16\n",
 	"internal/app/main.go": `package main

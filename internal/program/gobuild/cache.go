@@ -26,14 +26,15 @@ const (
 	tempPrefix       = "temp-"
 )
 
-// cache is the folder with the last executable of each package, and with the GOROOTs. It needs no lock: a
-// build works on its own link to an executable, and replaces the entry as a whole.
+// cache is the folder with the last executable of each package, and with the GOROOTs. It needs no
+// lock: a build works on its own link to an executable, and replaces the entry as a whole.
 type cache struct {
 	dir      string
 	maxBytes int64
 }
 
-// openCache creates the cache in dir. By default it is in the user's cache folder, or else in Go's cache.
+// openCache creates the cache in dir. By default it is in the user's cache folder, or else in Go's
+// cache.
 func openCache(dir string, t *toolchain) (cache, error) {
 	if dir == "" {
 		base, err := os.UserCacheDir()
@@ -67,8 +68,8 @@ func (c cache) tempDir() (string, error) {
 	return dir, nil
 }
 
-// update returns the executable that build writes to out. Before that, out gets the entry's executable,
-// which the go command leaves in place if nothing has changed.
+// update returns the executable that build writes to out. Before that, out gets the entry's
+// executable, which the go command leaves in place if nothing has changed.
 func (c cache) update(entry, out string, build func() error) (*os.File, int64, error) {
 	_ = os.Link(entry, out) // without an earlier executable, the go command links a new one
 	if err := build(); err != nil {
@@ -84,7 +85,8 @@ func (c cache) update(entry, out string, build func() error) (*os.File, int64, e
 		return nil, 0, err
 	}
 	if old, err := os.Stat(entry); err != nil || !os.SameFile(old, info) {
-		// The go command reads only the beginning of an executable, so the entry must be whole after a crash.
+		// The go command reads only the beginning of an executable, so the entry must be whole
+		// after a crash.
 		if f.Sync() == nil && os.Rename(out, entry) == nil {
 			c.trim()
 		}

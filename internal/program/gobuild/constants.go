@@ -49,7 +49,8 @@ func (p *Package) AddConstants(ctx context.Context, arch string, d *schema.Descr
 	return nil
 }
 
-// constantList has the constants of one named type, or one group with iota whose constants lack such a type.
+// constantList has the constants of one named type, or one group with iota whose constants lack
+// such a type.
 type constantList struct {
 	typeName string // such as example.com/shop.State; empty for such a group
 	members  []*member
@@ -132,7 +133,8 @@ func (f *constantFinder) newMember(c *types.Const, value ast.Expr) *member {
 	return m
 }
 
-// place adds a constant to the list of its type. Without a named type, only a constant with iota gets a list.
+// place adds a constant to the list of its type. Without a named type, only a constant with iota
+// gets a list.
 func (f *constantFinder) place(m *member, withoutType *constantList) {
 	named, isNamed := types.Unalias(m.Type()).(*types.Named)
 	switch {

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// With const Admin = iota and a field Role int, no type tells that the field stores the list. But the code does: it
-// assigns a constant to the field or compares them, often through variables, parameters and results. This file
-// follows these connections, in both directions.
+// With const Admin = iota and a field Role int, no type tells that the field stores the list. But
+// the code does: it assigns a constant to the field or compares them, often through variables,
+// parameters and results. This file follows these connections, in both directions.
 
 // maxNesting is the greatest number of slices, maps and pointers around a label.
 const maxNesting = 4
@@ -35,7 +35,8 @@ func (x *inspection) findFlows() *flows {
 	return f
 }
 
-// fieldsOf returns the fields that the labels of a list can reach, except for those with the type of the list.
+// fieldsOf returns the fields that the labels of a list can reach, except for those with the type
+// of the list.
 func (f *flows) fieldsOf(l *constantList) (fields []structField) {
 	var reached []place
 	seen := map[place]bool{}
@@ -167,7 +168,8 @@ func (f *flows) giveBack(statement *ast.ReturnStmt, stack []ast.Node) {
 	}
 }
 
-// ownCallee returns the signature of the function that a call runs, if the inspection has its source. call can be nil.
+// ownCallee returns the signature of the function that a call runs, if the inspection has its
+// source. call can be nil.
 func (x *inspection) ownCallee(call *ast.CallExpr) *types.Signature {
 	if call == nil {
 		return nil

@@ -11,9 +11,9 @@ import (
 )
 
 // A new value of Shipped changes the meaning of stored orders. A new value of Fee is meant to apply
-// from now on, and numStates grows with each appended state. The declarations alone do not tell these
-// apart: a new line above a last constant is harmless for numStates, and wrong for Shipped. So this
-// file also looks at what the code does with each constant.
+// from now on, and numStates grows with each appended state. The declarations alone do not tell
+// these apart: a new line above a last constant is harmless for numStates, and wrong for Shipped.
+// So this file also looks at what the code does with each constant.
 
 // constantUse is a set of the ways in which the code uses a constant.
 type constantUse int
@@ -76,7 +76,8 @@ func (f *constantFinder) recordUse(m *member, e ast.Expr, stack []ast.Node) {
 	m.uses |= use
 }
 
-// passesOn reports whether a node only wraps the constant in it, as in (shop.Read | Write) or int(Paid).
+// passesOn reports whether a node only wraps the constant in it, as in (shop.Read | Write) or
+// int(Paid).
 func (f *constantFinder) passesOn(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.ParenExpr, *ast.SelectorExpr:
@@ -162,12 +163,14 @@ func (l *constantList) isEnumeration() bool {
 var (
 	wordOfName = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]{2,}\b|[A-Z]{2,}_|[A-Z]`)
 	numberName = regexp.MustCompile(`^_?([nN]um|[nN]umber|NUM)[A-Z_]`)
-	// These words are common in the name of a counting constant. Labels often have the vague ones, as StageEnd does.
+	// These words are common in the name of a counting constant. Labels often have the vague ones,
+	// as StageEnd does.
 	countingWords = []string{"n", "count", "max", "sentinel", "len"}
 	vagueWords    = []string{"last", "end", "total", "limit", "size"}
 )
 
-// ownWords returns the words of a name in lower case, without those that all its list shares, such as size in SizeLarge.
+// ownWords returns the words of a name in lower case, without those that all its list shares, such
+// as size in SizeLarge.
 func (m *member) ownWords() []string {
 	wordsOf := func(of *member) (words []string) {
 		for _, word := range wordOfName.FindAllString(of.Name(), -1) {

@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// decl is the smallest top-level declaration that can stand alone: a function, one specification of a group,
-// or a group of constants whose values depend on their order.
+// decl is the smallest top-level declaration that can stand alone: a function, one specification of
+// a group, or a group of constants whose values depend on their order.
 type decl struct {
 	file     *File
 	node     ast.Decl     // a *ast.GenDecl of a single specification has no position

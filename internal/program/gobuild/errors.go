@@ -26,7 +26,8 @@ func (e *CompileError) Error() string { return strings.TrimSpace(e.Output + "\n"
 
 var leadingPath = regexp.MustCompile(`^(\s*)([^\s:][^:]*\.(?:go|s|mod|work))(:\d+.*)`)
 
-// compileError turns the output of a failed go command into a *CompileError. It returns other errors as they are.
+// compileError turns the output of a failed go command into a *CompileError. It returns other
+// errors as they are.
 func (p *Package) compileError(err error) error {
 	output, ok := errors.AsType[goError](err)
 	if !ok {
@@ -64,8 +65,8 @@ func (p *Package) compileError(err error) error {
 	return e
 }
 
-// diagnose compiles the package without the generated code, so that its errors are only about the user's
-// code. It returns nil if there are none.
+// diagnose compiles the package without the generated code, so that its errors are only about the
+// user's code. It returns nil if there are none.
 func (p *Package) diagnose(ctx context.Context, arch string) error {
 	_, err := p.run(ctx, invocation{verb: "build", arch: arch, args: []string{"-o", os.DevNull, "."}})
 	if err == nil || strings.Contains(err.Error(), "function main is undeclared") {
@@ -85,7 +86,8 @@ const cgoAdvice = "needs cgo, but a program must run on workers without C librar
 
 var missingName = regexp.MustCompile(`undefined: (?:\w+\.)?(\w+)|has no field or method (\w+)`)
 
-// explainCgo names the package whose need for cgo has caused the errors. It returns "" if there is none.
+// explainCgo names the package whose need for cgo has caused the errors. It returns "" if there is
+// none.
 func (p *Package) explainCgo(ctx context.Context, arch, output string) string {
 	list, _ := p.list(ctx, arch, []string{"CGO_ENABLED=1"}, "-deps", ".") // the errors stand without an explanation
 	for _, l := range list {
@@ -105,7 +107,8 @@ func (p *Package) explainCgo(ctx context.Context, arch, output string) string {
 	return ""
 }
 
-// excludedDirs returns the folders in which build constraints exclude all files, from the output of the go command.
+// excludedDirs returns the folders in which build constraints exclude all files, from the output of
+// the go command.
 func excludedDirs(output string) (dirs []string) {
 	for line := range strings.SplitSeq(output, "\n") {
 		if _, dir, ok := strings.Cut(line, "build constraints exclude all Go files in "); ok {

@@ -43,8 +43,8 @@ func (p *Package) FoldSource(ctx context.Context, name string) (string, error) {
 	return f.Text, nil
 }
 
-// Fold returns the cell for a fold with this function. It refuses what a cell cannot express, such as the
-// import of another module. The caller checks the other rules of cells.
+// Fold returns the cell for a fold with this function. It refuses what a cell cannot express, such
+// as the import of another module. The caller checks the other rules of cells.
 func (p *Package) Fold(ctx context.Context, name string) (*Fold, error) {
 	n, err := p.needsOf(ctx, name)
 	if err != nil {
@@ -135,13 +135,15 @@ func (n *needs) reason(d *decl) string {
 	return " (" + chain[0] + " needs " + strings.Join(chain[1:], ", which needs ") + ")"
 }
 
-// cellPosition matches a position in the cell at the start of a text, or one in a declaration of a namespace.
+// cellPosition matches a position in the cell at the start of a text, or one in a declaration of a
+// namespace.
 var cellPosition = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:cell[ :]|(?:in )?([\pL_][\pL\pN_.]*)[ :])?(\d+):(\d+)\b`)
 })
 
-// Locate replaces the position in the cell at the start of each line of a message with that in the user's
-// file. It also returns why the fold needs the code at the first position, in brackets, or "".
+// Locate replaces the position in the cell at the start of each line of a message with that in the
+// user's file. It also returns why the fold needs the code at the first position, in brackets, or
+// "".
 func (f *Fold) Locate(message string) (located, reason string) {
 	lines := strings.Split(message, "\n")
 	for i, text := range slices.Backward(lines) {
@@ -185,8 +187,8 @@ type firstUse struct {
 	in *decl
 }
 
-// newCellWriter chooses the names of imports. An import keeps its name unless another file uses that for
-// another package.
+// newCellWriter chooses the names of imports. An import keeps its name unless another file uses
+// that for another package.
 func newCellWriter(p *Package, n *needs) *cellWriter {
 	w := &cellWriter{p: p, n: n, names: map[*ast.Ident]string{}, first: map[string]firstUse{}}
 	invented := map[string]string{} // by import path

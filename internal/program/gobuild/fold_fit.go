@@ -7,7 +7,8 @@ import (
 	"farm/internal/base/text/jsonfit"
 )
 
-// CheckFoldFits is jsonfit.CheckFold for two functions of the package. Other checks report a function whose type is unknown.
+// CheckFoldFits is jsonfit.CheckFold for two functions of the package. Other checks report a
+// function whose type is unknown.
 func (p *Package) CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error) {
 	results, _ := p.Signature(ctx, call)
 	parameters, _ := p.declaredSignature(ctx, fold)

@@ -24,8 +24,8 @@ func (p *Package) moduleVersion() string {
 	return impliedVersion
 }
 
-// olderMeaning describes code in a declaration that the package's version of Go gives another meaning than a cell
-// does, as the end of "a cell, which …".
+// olderMeaning describes code in a declaration that the package's version of Go gives another
+// meaning than a cell does, as the end of "a cell, which …".
 func (p *Package) olderMeaning(g *graph, d *decl) (pos token.Pos, what string) {
 	module := p.moduleVersion()
 	language := module
@@ -65,7 +65,8 @@ func isName(x ast.Expr, name string) bool {
 	return ok && id.Name == name
 }
 
-// keptLoopVariable returns a variable of a loop to which a reference may outlast an iteration, or nil.
+// keptLoopVariable returns a variable of a loop to which a reference may outlast an iteration, or
+// nil.
 func (x *index) keptLoopVariable(loop ast.Node) *ast.Ident {
 	var variables []ast.Expr
 	var header []ast.Node
@@ -104,7 +105,8 @@ func (x *index) keptLoopVariable(loop ast.Node) *ast.Ident {
 // callsAtOnce lists packages whose functions do not keep a function that they get.
 var callsAtOnce = []string{"sort", "slices"}
 
-// mayKeep reports whether code may keep a reference to a variable. It knows no types, so it errs towards true.
+// mayKeep reports whether code may keep a reference to a variable. It knows no types, so it errs
+// towards true.
 func (x *index) mayKeep(code ast.Node, name string) (keeps bool) {
 	passing := map[ast.Expr]bool{} // function literals that end within their statement
 	later := map[*ast.CallExpr]bool{}
@@ -161,7 +163,8 @@ func isPartOf(x ast.Expr, name string) bool {
 	return isName(x, name)
 }
 
-// hasPointerMethod reports whether the package declares a method of this name with a pointer as its receiver.
+// hasPointerMethod reports whether the package declares a method of this name with a pointer as its
+// receiver.
 func (x *index) hasPointerMethod(name string) bool {
 	return slices.ContainsFunc(x.all, func(d *decl) bool {
 		if d.receiver == "" || d.names[0] != name {
@@ -172,7 +175,8 @@ func (x *index) hasPointerMethod(name string) bool {
 	})
 }
 
-// hasArrays reports whether the package mentions an array type. A slice of an array refers to its variable.
+// hasArrays reports whether the package mentions an array type. A slice of an array refers to its
+// variable.
 func (x *index) hasArrays() bool {
 	for _, d := range x.all {
 		for n := range ast.Preorder(d.node) {

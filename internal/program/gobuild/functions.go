@@ -43,8 +43,8 @@ func (s *Source) callable(fn *ast.FuncDecl) bool {
 	return fn.Type.TypeParams == nil && (s.Name != "main" || fn.Name.Name != "main")
 }
 
-// CheckCall returns an error unless a task can call the function with this name. The empty name stands for
-// a task that runs main.
+// CheckCall returns an error unless a task can call the function with this name. The empty name
+// stands for a task that runs main.
 func (p *Package) CheckCall(ctx context.Context, name string) error {
 	fn := p.Function(name)
 	switch {

@@ -14,10 +14,12 @@ import (
 	"farm/internal/value/schema"
 )
 
-// generate returns the files that turn the package into a program, and the folder of its package main.
+// generate returns the files that turn the package into a program, and the folder of its package
+// main.
 //
-// The code is valid in every version of the language, and uses no predeclared name, which the package
-// could declare again. AsReleased needs exactly the code that the last release has generated.
+// The code is valid in every version of the language, and uses no predeclared name, which the
+// package could declare again. AsReleased needs exactly the code that the last release has
+// generated.
 func (p *Package) generate(ctx context.Context, s *Source, arch string, linked linkedTypes) (files map[string][]byte, mainDir string, err error) {
 	farm := s.runtimeName()
 	code := fmt.Appendf(nil, "package %s\n\nimport %s %q\n\nvar _ = %[2]s.InternalServe\n\nfunc init() {\n", s.Name, farm, p.runtimePath)
@@ -71,8 +73,8 @@ func (s *Source) patternFor(name string) string {
 	return ""
 }
 
-// stemAfter returns the beginning of a file name that sorts after last. The go command accepts letters,
-// and all characters beyond ASCII.
+// stemAfter returns the beginning of a file name that sorts after last. The go command accepts
+// letters, and all characters beyond ASCII.
 func stemAfter(last string) string {
 	if last < "zz" {
 		return "zz"

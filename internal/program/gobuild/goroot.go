@@ -16,14 +16,15 @@ import (
 	"farm/internal/program/runtimesrc"
 )
 
-// The import paths of the runtime. It has the second one if the user's module has a package "farm" of its own.
+// The import paths of the runtime. It has the second one if the user's module has a package "farm"
+// of its own.
 const (
 	runtimePath      = "farm"
 	otherRuntimePath = "farmruntime"
 )
 
-// Command returns the go command with these arguments for the present folder. It finds package "farm", so
-// it can test and vet the packages that import it.
+// Command returns the go command with these arguments for the present folder. It finds package
+// "farm", so it can test and vet the packages that import it.
 func Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	t, err := findToolchain(ctx, ".")
 	if err != nil {
@@ -37,7 +38,8 @@ func Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	// If a module has that package, a second one would be ambiguous. The command itself reports any other error.
+	// If a module has that package, a second one would be ambiguous. The command itself reports any
+	// other error.
 	const question = "{{if .Error}}clash{{end}}"
 	if out, _ := t.run(ctx, folderOf(args), rootEnv(root), "list", "-e", "-find", "-f", question, runtimePath); bytes.HasPrefix(out, []byte("clash")) {
 		if root, err = c.goroot(t, runtimesrc.Current, otherRuntimePath); err != nil {
@@ -47,7 +49,8 @@ func Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	return t.prepare(ctx, "", rootEnv(root), args...), nil
 }
 
-// folderOf returns the folder that the flag -C of a go command names, or "". The go command accepts it only as the first flag.
+// folderOf returns the folder that the flag -C of a go command names, or "". The go command accepts
+// it only as the first flag.
 func folderOf(args []string) string {
 	i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
 	if i < 0 {
@@ -63,7 +66,8 @@ func folderOf(args []string) string {
 	}
 }
 
-// rootEnv returns the variables that make the go command use a GOROOT, and not switch to another one.
+// rootEnv returns the variables that make the go command use a GOROOT, and not switch to another
+// one.
 func rootEnv(root string) []string { return []string{"GOROOT=" + root, "GOTOOLCHAIN=local"} }
 
 // rootEntry is a link or a file in a folder of the cache, such as a GOROOT.

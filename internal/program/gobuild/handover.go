@@ -4,7 +4,8 @@ import "context"
 
 type loadedKey struct{}
 
-// WithLoaded returns a context with which tasks.Client.Build compiles p, and does not load its folder again.
+// WithLoaded returns a context with which tasks.Client.Build compiles p, and does not load its
+// folder again.
 func WithLoaded(ctx context.Context, p *Package) context.Context {
 	return context.WithValue(ctx, loadedKey{}, p)
 }

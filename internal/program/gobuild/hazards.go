@@ -16,9 +16,11 @@ import (
 
 // Some fields mean something else after a move to another process:
 //
-//   - farm stores a sync.Once like any field, which is right if it guards other stored fields. But if its
-//     function fills a cache or a package-level variable, the next process finds the Once done, and the cache empty.
-//   - A pointer into a package-level variable becomes a copy. That is as good, unless the code compares it with ==.
+//   - farm stores a sync.Once like any field, which is right if it guards other stored fields. But
+//     if its function fills a cache or a package-level variable, the next process finds the Once
+//     done, and the cache empty.
+//   - A pointer into a package-level variable becomes a copy. That is as good, unless the code
+//     compares it with ==.
 //
 // This file finds such fields.
 
@@ -48,7 +50,8 @@ func (p *Package) MarkHazards(ctx context.Context, d *schema.Description) error 
 	return nil
 }
 
-// OnceFault describes a harmful sync.Once in the receiver of a method such as Shard.Find, or returns "".
+// OnceFault describes a harmful sync.Once in the receiver of a method such as Shard.Find, or
+// returns "".
 func (p *Package) OnceFault(ctx context.Context, method string) (string, error) {
 	if p.onceFaults.Load() == nil {
 		faults, err := p.findOnceFaults(ctx)
@@ -85,7 +88,8 @@ func (p *Package) findOnceFaults(ctx context.Context) (map[string]string, error)
 	return faults, nil
 }
 
-// hasPart reports whether a type or one of its stored components matches. It passes underlying types.
+// hasPart reports whether a type or one of its stored components matches. It passes underlying
+// types.
 func (x *inspection) hasPart(t types.Type, matches func(types.Type) bool, seen map[types.Type]bool) bool {
 	t = t.Underlying()
 	if seen[t] || matches(t) {
@@ -103,7 +107,8 @@ func (x *inspection) hasPart(t types.Type, matches func(types.Type) bool, seen m
 	return false
 }
 
-// comparedPointers finds the fields that the code compares with a pointer of a type that a package-level variable has.
+// comparedPointers finds the fields that the code compares with a pointer of a type that a
+// package-level variable has.
 func (x *inspection) comparedPointers() (found []hazard) {
 	const text = "the code compares this pointer with ==, and the package-level variable %s has such pointers. " +
 		"The next process would have a copy in the field, which equals none of them: store or compare a name or a code"
@@ -128,8 +133,9 @@ func (x *inspection) comparedPointers() (found []hazard) {
 	return found
 }
 
-// globalWith returns a package-level variable that can hold a pointer of a type, or "".
-// Only the user's own types count, because farm restores some pointers of the standard library, such as zones.
+// globalWith returns a package-level variable that can hold a pointer of a type, or "". Only the
+// user's own types count, because farm restores some pointers of the standard library, such as
+// zones.
 func (x *inspection) globalWith(pointer *types.Pointer) string {
 	if named, isNamed := types.Unalias(pointer.Elem()).(*types.Named); !isNamed || !slices.Contains(x.packages, named.Obj().Pkg()) {
 		return ""
@@ -145,7 +151,8 @@ func (x *inspection) globalWith(pointer *types.Pointer) string {
 	return ""
 }
 
-// harmfulOnces finds the fields with a sync.Once whose function fills something that farm does not store.
+// harmfulOnces finds the fields with a sync.Once whose function fills something that farm does not
+// store.
 func (x *inspection) harmfulOnces() (found []hazard) {
 	const text = "farm stores this sync.Once, but not %[1]s, which it fills. The next process would find the Once done, and %[1]s empty: " +
 		"give the Once the tag `farm:\"-\"`"
@@ -173,7 +180,8 @@ func (x *inspection) harmfulOnces() (found []hazard) {
 	return found
 }
 
-// storedOnceOf returns the field with the sync.Once whose method Do a call runs, unless that field is a part of a cache.
+// storedOnceOf returns the field with the sync.Once whose method Do a call runs, unless that field
+// is a part of a cache.
 func (x *inspection) storedOnceOf(call *ast.CallExpr) (field structField, isStored bool) {
 	method, _ := call.Fun.(*ast.SelectorExpr)
 	selection := x.Selections[method]
@@ -196,7 +204,8 @@ func (x *inspection) storedOnceOf(call *ast.CallExpr) (field structField, isStor
 	return field, isStored && !field.isCache && x.cacheIn(method.X) == ""
 }
 
-// cacheIn returns the name of a field with the tag `farm:"-"` that a node uses, or "". Emptying a cache is no use.
+// cacheIn returns the name of a field with the tag `farm:"-"` that a node uses, or "". Emptying a
+// cache is no use.
 func (x *inspection) cacheIn(node ast.Node) (name string) {
 	ast.Inspect(node, func(n ast.Node) bool {
 		switch n := n.(type) {
@@ -212,7 +221,8 @@ func (x *inspection) cacheIn(node ast.Node) (name string) {
 	return name
 }
 
-// unstoredIn returns a cache that a function uses, or a package-level variable that it sets, also through other functions.
+// unstoredIn returns a cache that a function uses, or a package-level variable that it sets, also
+// through other functions.
 func (x *inspection) unstoredIn(function ast.Node, functions map[types.Object]ast.Node) string {
 	reached := []ast.Node{function}
 	for i := 0; i < len(reached); i++ {
@@ -236,7 +246,8 @@ func (x *inspection) unstoredIn(function ast.Node, functions map[types.Object]as
 	return ""
 }
 
-// globalSetBy returns the package-level variable that an assignment sets, or one of whose parts it sets, or "".
+// globalSetBy returns the package-level variable that an assignment sets, or one of whose parts it
+// sets, or "".
 func (x *inspection) globalSetBy(assignment *ast.AssignStmt) string {
 	for _, target := range assignment.Lhs {
 		if global := x.globalAround(target); global != "" && assignment.Tok == token.ASSIGN {
@@ -246,7 +257,8 @@ func (x *inspection) globalSetBy(assignment *ast.AssignStmt) string {
 	return ""
 }
 
-// globalAround returns the package-level variable that contains a place, as in settings.Rates[0], or "".
+// globalAround returns the package-level variable that contains a place, as in settings.Rates[0],
+// or "".
 func (x *inspection) globalAround(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.IndexExpr:

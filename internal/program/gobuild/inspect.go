@@ -11,10 +11,11 @@ import (
 	"farm/internal/value/schema"
 )
 
-// A running program can describe its types, but not its constants, nor what its functions do. This file
-// gives the checks of a deployment the source that they need for that.
+// A running program can describe its types, but not its constants, nor what its functions do. This
+// file gives the checks of a deployment the source that they need for that.
 
-// ownSources returns the user's packages as the first build has read them. Each one follows its imports.
+// ownSources returns the user's packages as the first build has read them. Each one follows its
+// imports.
 func (p *Package) ownSources(ctx context.Context) []*Source {
 	var imports []*Source
 	if built := p.builtImports.Load(); built != nil {
@@ -25,7 +26,8 @@ func (p *Package) ownSources(ctx context.Context) []*Source {
 	return append(slices.DeleteFunc(imports, func(s *Source) bool { return p.isOfFarm(s.Path) }), p.Source)
 }
 
-// isOfFarm reports whether an import is a part of farm, whose module can be in the user's workspace.
+// isOfFarm reports whether an import is a part of farm, whose module can be in the user's
+// workspace.
 func (p *Package) isOfFarm(path string) bool {
 	return strings.HasPrefix(path+"/", libraryPath+"/") && !strings.HasPrefix(path+"/", p.Path+"/")
 }
@@ -37,7 +39,8 @@ func anyMatches(sources []*Source, pattern *regexp.Regexp) bool {
 	})
 }
 
-// inspection has the syntax and the types of some packages. The types of their indirect imports stay unresolved.
+// inspection has the syntax and the types of some packages. The types of their indirect imports
+// stay unresolved.
 type inspection struct {
 	*types.Info
 	packages []*types.Package // the user's package is the last one
@@ -118,7 +121,8 @@ func (x *inspection) add(file *ast.File) {
 	})
 }
 
-// fieldIn returns the field that contains the place which an expression names, as in int(o.States[0]).
+// fieldIn returns the field that contains the place which an expression names, as in
+// int(o.States[0]).
 func (x *inspection) fieldIn(e ast.Expr) (field structField, found bool) {
 	switch e := x.withoutConversions(e).(type) {
 	case *ast.StarExpr:
@@ -144,7 +148,8 @@ func (x *inspection) withoutConversions(e ast.Expr) ast.Expr {
 	return e
 }
 
-// describedIn returns the field in each type of a description that is its struct, or an instance of it.
+// describedIn returns the field in each type of a description that is its struct, or an instance of
+// it.
 func (f structField) describedIn(d *schema.Description) (found []*schema.Field) {
 	for _, t := range d.Types {
 		owner, _, _ := strings.Cut(t.Text, "[")

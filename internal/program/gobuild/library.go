@@ -17,8 +17,9 @@ import (
 	"farm/internal/program/runtimesrc"
 )
 
-// The root of farm's module has package farm for the plain go command. This file calls it the library. A program must
-// have exactly one runtime, which the building farm supplies. So the go command never sees the files of the library.
+// The root of farm's module has package farm for the plain go command. This file calls it the
+// library. A program must have exactly one runtime, which the building farm supplies. So the go
+// command never sees the files of the library.
 
 // module is the path of farm's module. It differs from runtimePath after "make module-path".
 const module = "farm"
@@ -26,7 +27,8 @@ const module = "farm"
 // libraryPath is the import path of the library. Only tests change it.
 var libraryPath = module
 
-// findWithRuntime lists the user's package. It also chooses the import path of the runtime, and replaces the library.
+// findWithRuntime lists the user's package. It also chooses the import path of the runtime, and
+// replaces the library.
 func (p *Package) findWithRuntime(ctx context.Context) (listed, error) {
 	list, err := p.find(ctx, hostArch, ".", runtimePath, libraryPath)
 	if err == nil && slices.ContainsFunc(list, clashesWithRuntime) {
@@ -52,7 +54,8 @@ func clashesWithRuntime(l listed) bool {
 	return l.ImportPath == runtimePath && (!l.Standard || l.Error != nil)
 }
 
-// findAfterClash lists the packages again while the runtime has its other path. It keeps that path unless the clash is with the library.
+// findAfterClash lists the packages again while the runtime has its other path. It keeps that path
+// unless the clash is with the library.
 func (p *Package) findAfterClash(ctx context.Context) (list []listed, err error) {
 	usualRoot := p.root
 	p.runtimePath = otherRuntimePath
@@ -66,11 +69,12 @@ func (p *Package) findAfterClash(ctx context.Context) (list []listed, err error)
 	return list, err
 }
 
-// programFolder has the packages host and runtimesrc. Builders look for both in a user's copy of the
-// module, so later versions must keep these paths.
+// programFolder has the packages host and runtimesrc. Builders look for both in a user's copy of
+// the module, so later versions must keep these paths.
 const programFolder = "internal/program"
 
-// libraryFolders lists the places of package host: the present one, and that of releases up to 0.11.
+// libraryFolders lists the places of package host: the present one, and that of releases up to
+// 0.11.
 var libraryFolders = []string{programFolder, "internal/run/program"}
 
 // isLibrary reports whether a package is the root of farm's module, in any version.
@@ -85,8 +89,8 @@ func isLibrary(l listed) bool {
 	})
 }
 
-// isLaterRelease reports whether the last release of the library is later than that of this builder. An archive
-// with the name of a commit counts as earlier than each number.
+// isLaterRelease reports whether the last release of the library is later than that of this
+// builder. An archive with the name of a commit counts as earlier than each number.
 func isLaterRelease(library listed) bool {
 	archives, _ := os.ReadDir(filepath.Join(library.Dir, programFolder, "runtimesrc", "releases")) // a vendored module can lack them
 	return slices.ContainsFunc(archives, func(e os.DirEntry) bool {
@@ -94,7 +98,8 @@ func isLaterRelease(library listed) bool {
 	})
 }
 
-// replaceLibrary hides the files of the library. If it has another import path than the runtime, one file takes their place.
+// replaceLibrary hides the files of the library. If it has another import path than the runtime,
+// one file takes their place.
 func (p *Package) replaceLibrary(l listed) error {
 	entries, err := os.ReadDir(l.Dir)
 	if err != nil {
@@ -126,8 +131,8 @@ func (p *Package) replaceLibrary(l listed) error {
 
 func isGoFile(name string) bool { return strings.HasSuffix(name, ".go") }
 
-// mirrorModuleCache gives the go command a module cache of links, in which one folder has the given files instead of its Go files.
-// The go command refuses an overlay in that cache.
+// mirrorModuleCache gives the go command a module cache of links, in which one folder has the given
+// files instead of its Go files. The go command refuses an overlay in that cache.
 func (p *Package) mirrorModuleCache(folder string, files []rootEntry) (err error) {
 	var entries []rootEntry
 	for _, f := range files {

@@ -15,7 +15,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// library returns a small version of farm's module. Its function Attempt differs from the runtime's Attempt, which returns 1.
+// library returns a small version of farm's module. Its function Attempt differs from the runtime's
+// Attempt, which returns 1.
 func library(path string) tree {
 	return tree{
 		"go.mod":                        "module " + path + "\n\ngo 1.26\n",
@@ -27,7 +28,8 @@ func library(path string) tree {
 	}
 }
 
-// modelOf returns a program that imports the library. The package service imports another package of that module too.
+// modelOf returns a program that imports the library. The package service imports another package
+// of that module too.
 func modelOf(path string) tree {
 	return tree{
 		"model/a.go":   "package model\n\nimport \"" + path + "\"\n\nfunc init() { println(\"attempt\", farm.Attempt(), farm.Task{ID: \"a\"}.ID) }\n",
@@ -171,7 +173,8 @@ func TestLibraryOfALaterRelease(t *testing.T) {
 	}
 }
 
-// Package farm of a renamed module is a part of the bytes, so it must have the names of the runtime in use.
+// Package farm of a renamed module is a part of the bytes, so it must have the names of the runtime
+// in use.
 func TestLibraryForwardsToTheReleasedRuntime(t *testing.T) {
 	tier.Gate(t)
 	const path = "example.com/team/farm"

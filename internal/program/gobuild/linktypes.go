@@ -12,8 +12,9 @@ import (
 	"strings"
 )
 
-// The linker drops a type and its methods if no code puts the type into an interface. But stored interfaces still hold
-// the values of earlier versions. So each package of the user gets a file that puts its types into an interface.
+// The linker drops a type and its methods if no code puts the type into an interface. But stored
+// interfaces still hold the values of earlier versions. So each package of the user gets a file
+// that puts its types into an interface.
 
 // addLinkedTypes adds that file to each of some packages.
 func (p *Package) addLinkedTypes(ctx context.Context, sources []*Source, files map[string][]byte) error {
@@ -40,9 +41,9 @@ func (p *Package) addLinkedTypes(ctx context.Context, sources []*Source, files m
 	return nil
 }
 
-// twinTypes finds the types that share both their name and the name of their package. The result maps each type name
-// to its package names. Linking an unused twin would make the stored name of the other one ambiguous, so twins follow
-// the rule for instances.
+// twinTypes finds the types that share both their name and the name of their package. The result
+// maps each type name to its package names. Linking an unused twin would make the stored name of
+// the other one ambiguous, so twins follow the rule for instances.
 func twinTypes(sources []*Source) map[string][]string {
 	seen, twins := map[string]bool{}, map[string][]string{}
 	for _, s := range sources {
@@ -97,7 +98,8 @@ func (w *typeLister) isData(x ast.Expr) bool {
 	return false
 }
 
-// instances returns the results of instancesIn for a whole package, without those that need a local name.
+// instances returns the results of instancesIn for a whole package, without those that need a local
+// name.
 func (p *Package) instances(ctx context.Context, w *typeLister) (list []string, err error) {
 	for _, d := range w.index.all {
 		for _, x := range w.instancesIn(d) {
@@ -116,8 +118,9 @@ func (p *Package) instances(ctx context.Context, w *typeLister) (list []string, 
 	return list, nil
 }
 
-// instancesIn returns the twins and the instances of generic types that a declaration expects in an interface, and those in a
-// declaration such as "var _ Event = Changed[int]{}". It returns none if the declaration has types of its own.
+// instancesIn returns the twins and the instances of generic types that a declaration expects in an
+// interface, and those in a declaration such as "var _ Event = Changed[int]{}". It returns none if
+// the declaration has types of its own.
 func (w *typeLister) instancesIn(d *decl) (list []ast.Expr) {
 	if fn := d.function(); fn != nil && hasTypeParameters(d, fn) {
 		return nil

@@ -7,7 +7,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// The program creates no event, so only farm's files keep the texts of their methods in the executable.
+// The program creates no event, so only farm's files keep the texts of their methods in the
+// executable.
 func TestStoredTypesStayLinked(t *testing.T) {
 	tier.Nightly(t)
 	program := build(t, tree{

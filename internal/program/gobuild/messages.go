@@ -16,15 +16,17 @@ import (
 
 // Messages is what the source of a package shows about its messages.
 type Messages struct {
-	// Warnings name the messages that give their method as text, and do not fit the package's method of that name. They are
-	// no errors, because the text can mean a method of another program.
+	// Warnings name the messages that give their method as text, and do not fit the package's
+	// method of that name. They are no errors, because the text can mean a method of another
+	// program.
 	Warnings []string
 	// HasBindings reports whether the package uses replies or named timers.
 	HasBindings bool
 }
 
-// CheckMessages compares the messages in the package with their methods. The error is a *CompileError if a message does not fit
-// its method expression. The check leaves out what the source does not show, because the runtime checks each message again.
+// CheckMessages compares the messages in the package with their methods. The error is a
+// *CompileError if a message does not fit its method expression. The check leaves out what the
+// source does not show, because the runtime checks each message again.
 func (p *Package) CheckMessages(ctx context.Context) (Messages, error) {
 	paths := importPaths(p.Files...)
 	importsFarm := slices.Contains(paths, p.runtimePath) || slices.Contains(paths, libraryPath)
@@ -91,7 +93,8 @@ func (c *messageChecker) report(list *[]string, at ast.Node, err error) {
 	*list = append(*list, fmt.Sprintf("%s: %v", c.p.Fset.Position(at.Pos()), err))
 }
 
-// callee returns a name such as "Send" or "Message.Send" for a call into package farm, and "" for any other expression.
+// callee returns a name such as "Send" or "Message.Send" for a call into package farm, and "" for
+// any other expression.
 func (c *messageChecker) callee(x ast.Expr) string {
 	call, isCall := x.(*ast.CallExpr)
 	if !isCall {
@@ -226,7 +229,8 @@ func (c *messageChecker) repliedType(t target) types.Type {
 	return types.Unalias(first).(*types.Named).TypeArgs().At(0)
 }
 
-// replyOf returns the method in the call of Reply that precedes a call of Send in the same expression, or nil.
+// replyOf returns the method in the call of Reply that precedes a call of Send in the same
+// expression, or nil.
 func (c *messageChecker) replyOf(x ast.Expr) ast.Expr {
 	for strings.HasPrefix(c.callee(x), "Message.") {
 		call := x.(*ast.CallExpr)

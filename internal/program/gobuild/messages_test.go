@@ -9,7 +9,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// senders has a comment in each line with a finding. The test adds the lines with errors in a second round.
+// senders has a comment in each line with a finding. The test adds the lines with errors in a
+// second round.
 const senders = `package shop
 
 import (

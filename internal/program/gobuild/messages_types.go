@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// checkBodies returns the types of the package's expressions. It reads only the source of the direct imports, so it is quick and
-// works with any version of Go. The types from other packages stay unresolved.
+// checkBodies returns the types of the package's expressions. It reads only the source of the
+// direct imports, so it is quick and works with any version of Go. The types from other packages
+// stay unresolved.
 func (p *Package) checkBodies(ctx context.Context) (*types.Package, *types.Info, error) {
 	paths := append(importPaths(p.Files...), p.runtimePath, "context", "time")
 	packages, err := p.imported(ctx, paths)
@@ -81,8 +82,8 @@ func isResolved(t types.Type) bool {
 	}
 }
 
-// mayFit reports whether an argument can suit a parameter. A method expression takes what a call in Go would take. A
-// name as text takes all that farm can convert, such as a struct of another type.
+// mayFit reports whether an argument can suit a parameter. A method expression takes what a call in
+// Go would take. A name as text takes all that farm can convert, such as a struct of another type.
 func mayFit(arg types.TypeAndValue, to types.Type, isText bool) bool {
 	if !isResolved(arg.Type) || !isResolved(to) || types.IsInterface(arg.Type) || types.IsInterface(to) {
 		return true

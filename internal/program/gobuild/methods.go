@@ -10,8 +10,9 @@ import (
 	"strings"
 )
 
-// findMethods returns the sorted methods that tasks can call, such as Shard.Assign. It also returns the types that can be
-// in the interfaces of a receiver: structs, and types with methods. No such type is a constraint.
+// findMethods returns the sorted methods that tasks can call, such as Shard.Assign. It also returns
+// the types that can be in the interfaces of a receiver: structs, and types with methods. No such
+// type is a constraint.
 func (s *Source) findMethods() (methods, types []string) {
 	x := newIndex(s)
 	for _, d := range x.all {
@@ -46,7 +47,8 @@ func (s *Source) Methods() []string {
 // isGenericMethod reports whether a method has type parameters of its own.
 func (d *decl) isGenericMethod() bool { return d.function().Type.TypeParams != nil }
 
-// appendMethods appends the statements that register the methods. farm is the local name of the runtime.
+// appendMethods appends the statements that register the methods. farm is the local name of the
+// runtime.
 func (s *Source) appendMethods(code []byte, farm string, linked linkedTypes) []byte {
 	methods, types := s.findMethods()
 	if len(methods) == 0 {
@@ -65,7 +67,8 @@ func (s *Source) appendMethods(code []byte, farm string, linked linkedTypes) []b
 	return s.appendVariables(code, farm, "")
 }
 
-// appendVariables appends the statements that register the package-level variables, with a prefix before their names.
+// appendVariables appends the statements that register the package-level variables, with a prefix
+// before their names.
 func (s *Source) appendVariables(code []byte, farm, prefix string) []byte {
 	for _, d := range newIndex(s).all {
 		for _, name := range d.names {
@@ -77,8 +80,8 @@ func (s *Source) appendVariables(code []byte, farm, prefix string) []byte {
 	return code
 }
 
-// addFilesForFields adds the files that stored fields need to a package with methods, and to each package of the user's
-// modules that it imports, also indirectly.
+// addFilesForFields adds the files that stored fields need to a package with methods, and to each
+// package of the user's modules that it imports, also indirectly.
 func (p *Package) addFilesForFields(ctx context.Context, s *Source, arch string, linked linkedTypes, files map[string][]byte) (err error) {
 	if len(s.Methods()) == 0 {
 		return nil
@@ -116,8 +119,8 @@ func (p *Package) ownImports(ctx context.Context, arch string, s *Source) (impor
 	return imports, nil
 }
 
-// addVariablesOfImports adds a file that registers the variables to each package, so that the runtime notices their
-// pointers in fields.
+// addVariablesOfImports adds a file that registers the variables to each package, so that the
+// runtime notices their pointers in fields.
 func (p *Package) addVariablesOfImports(imports []*Source, files map[string][]byte) {
 	for _, imported := range imports {
 		farm := imported.runtimeName()

@@ -102,8 +102,8 @@ func methodNames(t *ast.InterfaceType) (names []string) {
 	return names
 }
 
-// resolve adds what an identifier refers to. The type checker skips parts of expressions with unknown
-// types, and there the name alone decides.
+// resolve adds what an identifier refers to. The type checker skips parts of expressions with
+// unknown types, and there the name alone decides.
 func (g *graph) resolve(f *File, id *ast.Ident, stack []ast.Node, u *uses) {
 	o := g.info.Uses[id]
 	if _, defines := g.info.Defs[id]; o == nil && defines {
@@ -132,8 +132,8 @@ func (g *graph) resolve(f *File, id *ast.Ident, stack []ast.Node, u *uses) {
 	}
 }
 
-// mayChange reports whether a mention of a variable may change it. That is true of each mention, unless
-// the variable is a number, a string or a bool.
+// mayChange reports whether a mention of a variable may change it. That is true of each mention,
+// unless the variable is a number, a string or a bool.
 func mayChange(v types.Object, id ast.Expr, stack []ast.Node) bool {
 	if b, ok := v.Type().Underlying().(*types.Basic); !ok || b.Kind() == types.Invalid {
 		return true
@@ -154,7 +154,8 @@ func mayChange(v types.Object, id ast.Expr, stack []ast.Node) bool {
 }
 
 var (
-	// plainPackage matches packages that call only those methods of other types that knownMethod matches.
+	// plainPackage matches packages that call only those methods of other types that knownMethod
+	// matches.
 	plainPackage = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`^(bufio|bytes|cmp|container/\w+|encoding/(csv|hex|base64|json)|errors|farm|fmt|io|iter|log|maps|math(/.+)?|os|` +
 			`path(/filepath)?|regexp|slices|sort|strconv|strings|sync(/atomic)?|text/tabwriter|time|unicode(/.+)?)$`)
@@ -165,7 +166,8 @@ var (
 	})
 )
 
-// needs is a set of declarations that has all that they mention, and the methods that may be called.
+// needs is a set of declarations that has all that they mention, and the methods that may be
+// called.
 type needs struct {
 	*graph
 	by       map[*decl]*decl // the declaration that needs it; nil for a root
@@ -213,8 +215,8 @@ func (n *needs) add(d, by *decl) {
 	}
 }
 
-// addInitializers adds the init functions, and the variables with calls in their values, that may change a
-// variable of the set.
+// addInitializers adds the init functions, and the variables with calls in their values, that may
+// change a variable of the set.
 func (n *needs) addInitializers() {
 	changes := map[*decl][]*decl{}
 	for _, d := range n.all {

@@ -6,7 +6,8 @@ import (
 	"strconv"
 )
 
-// computing has standard packages that give their users no way to change a file or the working directory.
+// computing has standard packages that give their users no way to change a file or the working
+// directory.
 var computing = []string{
 	"bufio", "bytes", "cmp", "container/heap", "container/list", "container/ring", "context", "crypto/md5", "crypto/sha1",
 	"crypto/sha256", "crypto/sha512", "embed", "encoding/base64", "encoding/binary", "encoding/csv", "encoding/hex",
@@ -15,7 +16,8 @@ var computing = []string{
 	"unicode", "unicode/utf16", "unicode/utf8",
 }
 
-// onlyComputes reports whether it is certain that the package changes neither files nor the working directory.
+// onlyComputes reports whether it is certain that the package changes neither files nor the working
+// directory.
 func (s *Source) onlyComputes() bool {
 	if len(s.listed.SFiles) > 0 {
 		return false

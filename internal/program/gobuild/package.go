@@ -32,7 +32,8 @@ type Options struct {
 	Cache string
 }
 
-// Package is the user's package, with the go command that compiles it. It is safe for concurrent use.
+// Package is the user's package, with the go command that compiles it. It is safe for concurrent
+// use.
 type Package struct {
 	// Source has the files for Linux on this machine's architecture.
 	*Source
@@ -71,8 +72,8 @@ type Source struct {
 	listed listed
 }
 
-// File is a file of a package. A function has no body in it if farm cannot parse the body, which happens
-// if the user's Go is newer than farm's.
+// File is a file of a package. A function has no body in it if farm cannot parse the body, which
+// happens if the user's Go is newer than farm's.
 type File struct {
 	Syntax *ast.File
 	Text   []byte
@@ -97,14 +98,15 @@ type listedModule struct {
 
 const listedFields = "-json=Dir,ImportPath,Name,Standard,GoFiles,CgoFiles,SFiles,IgnoredGoFiles,EmbedPatterns,Error,Module"
 
-// Load reads the package in a folder. It compiles nothing unless it finds an error, so the package can have
-// further errors. The errors of the go command are a *CompileError.
+// Load reads the package in a folder. It compiles nothing unless it finds an error, so the package
+// can have further errors. The errors of the go command are a *CompileError.
 func Load(ctx context.Context, dir string, o Options) (*Package, error) {
 	return loadWith(ctx, dir, o, runtimesrc.Current)
 }
 
-// AsReleased reads the folder again, and returns a package whose Build gives the bytes that the last release would
-// build from it. So the generated code and the flags of the go command must stay as that release had them.
+// AsReleased reads the folder again, and returns a package whose Build gives the bytes that the
+// last release would build from it. So the generated code and the flags of the go command must stay
+// as that release had them.
 func (p *Package) AsReleased(ctx context.Context) (*Package, error) {
 	return loadWith(ctx, p.dir, Options{Tags: p.tags, Cache: p.cache.dir}, runtimesrc.Released)
 }
@@ -140,8 +142,8 @@ func (p *Package) Tags() []string { return p.tags }
 
 const hostArch = runtime.GOARCH
 
-// locate finds the folder and its toolchain. If the path has links, the module is the one around their
-// target, or else the one around the links.
+// locate finds the folder and its toolchain. If the path has links, the module is the one around
+// their target, or else the one around the links.
 func (p *Package) locate(ctx context.Context) error {
 	named, err := filepath.Abs(p.Dir)
 	if err != nil {
@@ -270,8 +272,9 @@ func (p *Package) list(ctx context.Context, arch string, env []string, args ...s
 	return p.listWith(ctx, invocation{arch: arch, env: env, args: args})
 }
 
-// find is list for the user's own package. Even with -find, the go command reads all imported packages, and the
-// runtime imports half of the standard library. So the go command gets empty files in place of the runtime's.
+// find is list for the user's own package. Even with -find, the go command reads all imported
+// packages, and the runtime imports half of the standard library. So the go command gets empty
+// files in place of the runtime's.
 func (p *Package) find(ctx context.Context, arch string, patterns ...string) ([]listed, error) {
 	dir := filepath.Join(p.root, "src", p.runtimePath)
 	entries, err := os.ReadDir(dir)

@@ -24,8 +24,8 @@ func (p *Package) parse(l listed) (*Source, error) {
 	return s, nil
 }
 
-// parseFile parses as much of a file as it can. Syntax that farm does not know in the body of one function
-// does not hide the declarations after it.
+// parseFile parses as much of a file as it can. Syntax that farm does not know in the body of one
+// function does not hide the declarations after it.
 func parseFile(fset *token.FileSet, name string, text []byte) *File {
 	const mode = parser.SkipObjectResolution | parser.ParseComments | parser.AllErrors
 	f := &File{Text: text}

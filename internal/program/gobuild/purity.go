@@ -15,11 +15,12 @@ import (
 	"farm/internal/work/purity"
 )
 
-// statefulPackages have types with state that a variable can have although its package does not import them, as after sha256.New.
+// statefulPackages have types with state that a variable can have although its package does not
+// import them, as after sha256.New.
 var statefulPackages = []string{"hash", "io", "iter", "math/rand", "math/rand/v2"}
 
-// CheckVariables returns the refusal of a map whose function changes package variables, or nil. It reads the packages of the
-// user's module, and only the declarations of their imports.
+// CheckVariables returns the refusal of a map whose function changes package variables, or nil. It
+// reads the packages of the user's module, and only the declarations of their imports.
 func (p *Package) CheckVariables(ctx context.Context, call string) (*api.Finding, error) {
 	own, err := p.withOwnImports(ctx, nil, p.Source, map[string]bool{p.Path: true})
 	if err != nil {
@@ -60,7 +61,8 @@ func (p *Package) CheckVariables(ctx context.Context, call string) (*api.Finding
 	return program.Check(call), nil
 }
 
-// withOwnImports appends a package to a list, after the packages of the user's module that it needs.
+// withOwnImports appends a package to a list, after the packages of the user's module that it
+// needs.
 func (p *Package) withOwnImports(ctx context.Context, list []*Source, s *Source, seen map[string]bool) ([]*Source, error) {
 	paths := slices.DeleteFunc(importPaths(s.Files...), p.isStandard) // most programs then need no go command
 	packages, err := p.imported(ctx, paths)

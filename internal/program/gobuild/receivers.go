@@ -8,9 +8,11 @@ import (
 	"strings"
 )
 
-// This file finds what a deployment tells people about its receivers, and what a running program cannot know.
+// This file finds what a deployment tells people about its receivers, and what a running program
+// cannot know.
 
-// Signatures returns the parameters and results of the methods as the source has them, by names such as Account.Pay.
+// Signatures returns the parameters and results of the methods as the source has them, by names
+// such as Account.Pay.
 func (s *Source) Signatures() map[string]string {
 	texts := map[string]string{}
 	for _, d := range newIndex(s).all {
@@ -21,8 +23,9 @@ func (s *Source) Signatures() map[string]string {
 	return texts
 }
 
-// Removers returns the sorted types whose methods seem to call farm.RemoveNamespace, themselves or through other functions
-// of the user's modules. It compares only names, so it can name too many types.
+// Removers returns the sorted types whose methods seem to call farm.RemoveNamespace, themselves or
+// through other functions of the user's modules. It compares only names, so it can name too many
+// types.
 func (p *Package) Removers(ctx context.Context) (names []string) {
 	functions := map[string][]*decl{}
 	for _, s := range p.ownSources(ctx) {

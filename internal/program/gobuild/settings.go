@@ -38,7 +38,8 @@ func (p *Package) Readers(ctx context.Context) *Readers {
 	return r
 }
 
-// addArgs records the uses of Arg and Args in a file. farmPaths are the import paths of package farm.
+// addArgs records the uses of Arg and Args in a file. farmPaths are the import paths of package
+// farm.
 func (r *Readers) addArgs(f *File, farmPaths []string) {
 	i := slices.IndexFunc(f.Syntax.Imports, func(spec *ast.ImportSpec) bool { return slices.Contains(farmPaths, importPath(spec)) })
 	if i < 0 {

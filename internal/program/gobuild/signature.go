@@ -12,12 +12,13 @@ import (
 	"farm/internal/base/text/jsonfit"
 )
 
-// Signature returns the type of a function that tasks can call, or an error if no input can give its
-// parameters or no result can hold its values. It omits a first context, which is no part of an input.
-// As in a cell, the user's package has the name main.
+// Signature returns the type of a function that tasks can call, or an error if no input can give
+// its parameters or no result can hold its values. It omits a first context, which is no part of an
+// input. As in a cell, the user's package has the name main.
 //
-// Signature reads only the declarations that determine the JSON of these types, so it is fast and needs no
-// data of the user's compiler. The types lack other methods except Error, and unexported fields may have invalid types.
+// Signature reads only the declarations that determine the JSON of these types, so it is fast and
+// needs no data of the user's compiler. The types lack other methods except Error, and unexported
+// fields may have invalid types.
 func (p *Package) Signature(ctx context.Context, name string) (*types.Signature, error) {
 	sig, err := p.declaredSignature(ctx, name)
 	if err != nil {
@@ -27,7 +28,8 @@ func (p *Package) Signature(ctx context.Context, name string) (*types.Signature,
 	return sig, p.checkSignature(name, sig)
 }
 
-// MethodSignature is like Signature for a method such as Shard.Assign, but does not check its types.
+// MethodSignature is like Signature for a method such as Shard.Assign, but does not check its
+// types.
 func (p *Package) MethodSignature(ctx context.Context, name string) (*types.Signature, error) {
 	receiver, method, _ := strings.Cut(name, ".")
 	own := newOutline(p.Source)
@@ -109,8 +111,8 @@ func typeText(t types.Type) string {
 	})
 }
 
-// CheckFoldable returns an error if the results of a function, whose type is from Signature, cannot reach a
-// fold exactly. A program can only name the types of the standard library in an interface.
+// CheckFoldable returns an error if the results of a function, whose type is from Signature, cannot
+// reach a fold exactly. A program can only name the types of the standard library in an interface.
 func (p *Package) CheckFoldable(name string, sig *types.Signature) error {
 	for _, v := range jsonfit.Values(sig) {
 		if part := unfoldable(v.Type(), map[types.Type]bool{}); part != nil {
@@ -121,7 +123,8 @@ func (p *Package) CheckFoldable(name string, sig *types.Signature) error {
 	return nil
 }
 
-// unfoldable returns a function, a channel or an interface of the user among the parts of a type, or nil.
+// unfoldable returns a function, a channel or an interface of the user among the parts of a type,
+// or nil.
 func unfoldable(t types.Type, seen map[types.Type]bool) types.Type {
 	named, isNamed := types.Unalias(t).(*types.Named)
 	if seen[t] || isNamed && (named.Obj().Pkg() == nil || named.Obj().Pkg().Path() != "main") {
@@ -249,7 +252,8 @@ func mentions(root ast.Node) (list []mention) {
 	return list
 }
 
-// importsNamed returns the packages that a file imports under a name. The empty name stands for a dot.
+// importsNamed returns the packages that a file imports under a name. The empty name stands for a
+// dot.
 func (o *outliner) importsNamed(ctx context.Context, f *File, name string) (list []*outline, err error) {
 	if name == "" {
 		name = "."
@@ -278,7 +282,8 @@ func (o *outliner) importsNamed(ctx context.Context, f *File, name string) (list
 	return list, nil
 }
 
-// Import returns the types of an outline. It ignores errors, because the outline lacks declarations.
+// Import returns the types of an outline. It ignores errors, because the outline lacks
+// declarations.
 func (o *outliner) Import(path string) (*types.Package, error) {
 	in := o.outlines[path]
 	if in == nil || len(in.Files) == 0 {

@@ -25,8 +25,8 @@ const stopDelay = 3 * time.Second
 // ErrNoGo means that the go command is missing or too old.
 var ErrNoGo = errors.New("a program needs Go " + runtimesrc.MinGo[2:] + " or later on this machine (https://go.dev/dl)")
 
-// oldestProcessors replaces the user's choice of an instruction set. A worker states only its architecture, so a
-// program must start on every processor of that architecture.
+// oldestProcessors replaces the user's choice of an instruction set. A worker states only its
+// architecture, so a program must start on every processor of that architecture.
 var oldestProcessors = []string{"GOAMD64=v1", "GOARM64=v8.0"}
 
 // maxLazyBytes is the size of an executable up to which its next build gets lazyCollection.
@@ -97,8 +97,8 @@ func (t *toolchain) flag(name string) (values []string) {
 	return values
 }
 
-// linkFlags returns the user's flags for the linker, with those that leave out the data for debuggers.
-// Stack traces do not need this data, which is a third of an executable.
+// linkFlags returns the user's flags for the linker, with those that leave out the data for
+// debuggers. Stack traces do not need this data, which is a third of an executable.
 func (t *toolchain) linkFlags() []string {
 	flags := []string{"-ldflags=-s -w"}
 	for _, value := range t.flag("ldflags") {

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// inputInterval is the minimum time between two frames that announce an input, so that fast inputs need none.
+	// inputInterval is the minimum time between two frames that announce an input, so that fast
+	// inputs need none.
 	inputInterval = 5 * time.Millisecond
 	// maxStackLines is the number of positions in the error for a panic.
 	maxStackLines = 10
@@ -28,7 +29,8 @@ func Register(name string, function any) {
 	functions[name] = function
 }
 
-// recordPackage finds the user's package in the symbol of its first function or method, which ends with the given name.
+// recordPackage finds the user's package in the symbol of its first function or method, which ends
+// with the given name.
 func recordPackage(name string, function any) {
 	if len(functions)+len(methods) == 0 {
 		symbol := runtime.FuncForPC(reflect.ValueOf(function).Pointer()).Name()
@@ -40,7 +42,8 @@ func recordPackage(name string, function any) {
 // onlyComputes is true if the folders need no check between two calls.
 var onlyComputes bool
 
-// OnlyComputes states that no call can change a file or the working directory. Only init functions can call it.
+// OnlyComputes states that no call can change a file or the working directory. Only init functions
+// can call it.
 func OnlyComputes() { onlyComputes = true }
 
 // server answers the requests for calls.
@@ -71,8 +74,9 @@ func serveCalls() {
 	}
 }
 
-// answer calls a function for the inputs of a request, and sends the response. It stops after a call that has
-// panicked or left something harmful behind, because the next one could fail for that.
+// answer calls a function for the inputs of a request, and sends the response. It stops after a
+// call that has panicked or left something harmful behind, because the next one could fail for
+// that.
 func (s *server) answer(req *protocol.Request) {
 	s.isInJob = req.Job != ""
 	resp, finished := &protocol.Response{Number: req.Number}, false
@@ -148,7 +152,8 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 	resp.Tidy, resp.Lingering = !dirty, s.goroutines.lingering
 }
 
-// abortion describes why a call has not returned. The deferred function that has recovered must call it.
+// abortion describes why a call has not returned. The deferred function that has recovered must
+// call it.
 func abortion(recovered any) string {
 	if recovered == nil {
 		return "the function ended early: it called runtime.Goexit"
@@ -160,7 +165,8 @@ func abortion(recovered any) string {
 	return message
 }
 
-// userStack returns the positions between a panic and the call of the user's function, innermost first.
+// userStack returns the positions between a panic and the call of the user's function, innermost
+// first.
 func userStack() (stack []string) {
 	own := reflect.TypeFor[server]().PkgPath() + "."
 	pcs := make([]uintptr, 100)

@@ -20,10 +20,12 @@ var contextType = reflect.TypeFor[context.Context]()
 // errAttemptEnded is the cause of a context whose call has not returned.
 var errAttemptEnded = errors.New("farm has ended the attempt: it was cancelled, or has timed out")
 
-// announcedContext is the body of the last FrameContext. Only the goroutine that calls functions uses it.
+// announcedContext is the body of the last FrameContext. Only the goroutine that calls functions
+// uses it.
 var announcedContext bool
 
-// announceContext tells the worker whether the following calls have a context, unless it knows that.
+// announceContext tells the worker whether the following calls have a context, unless it knows
+// that.
 func announceContext(has bool) {
 	if has != announcedContext {
 		announcedContext = has
@@ -31,9 +33,11 @@ func announceContext(has bool) {
 	}
 }
 
-// callContext returns the context of a call, and the function that ends it. It also ends when the worker hangs up.
+// callContext returns the context of a call, and the function that ends it. It also ends when the
+// worker hangs up.
 //
-// A timer looks for that. A waiting goroutine would outlast the call, and hide the deadlocks of other functions.
+// A timer looks for that. A waiting goroutine would outlast the call, and hide the deadlocks of
+// other functions.
 func callContext() (context.Context, func()) {
 	if hasHungUp() { // the further inputs of an ended attempt must not begin
 		lost(io.EOF)

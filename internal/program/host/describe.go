@@ -105,15 +105,16 @@ func zerosOf(r *value.Receiver) map[string]schema.Zero {
 	return zeros
 }
 
-// keepsState reports whether calls can leave data in a struct. Errors and protobuf messages have their methods for
-// other purposes.
+// keepsState reports whether calls can leave data in a struct. Errors and protobuf messages have
+// their methods for other purposes.
 func keepsState(rt reflect.Type) bool {
 	pointer := reflect.PointerTo(rt)
 	_, isMessage := methods[rt.Name()+".ProtoReflect"]
 	return pointer.NumMethod() > rt.NumMethod() && !pointer.Implements(errorType) && !isMessage
 }
 
-// markNested finds the structs that are parts of a receiver. Of two structs that contain each other, both can be receivers.
+// markNested finds the structs that are parts of a receiver. Of two structs that contain each
+// other, both can be receivers.
 func markNested(described []schema.Struct, structs []reflect.Type) {
 	parts := make([]map[reflect.Type]bool, len(structs))
 	for i, rt := range structs {
@@ -131,8 +132,8 @@ func markNested(described []schema.Struct, structs []reflect.Type) {
 	}
 }
 
-// addParts adds a type and its components to a set. A cache can have copies of other objects, so only its unexported
-// types count.
+// addParts adds a type and its components to a set. A cache can have copies of other objects, so
+// only its unexported types count.
 func addParts(parts map[reflect.Type]bool, rt reflect.Type, inCache bool) {
 	if parts[rt] || (inCache && token.IsExported(rt.Name())) {
 		return

@@ -82,7 +82,8 @@ func (c Call) encode(isReply bool) (e encodedCall, err error) {
 	return e, nil
 }
 
-// takesUnchanged reports whether arguments have exactly the types of a method's parameters. That saves decoding them.
+// takesUnchanged reports whether arguments have exactly the types of a method's parameters. That
+// saves decoding them.
 func takesUnchanged(method reflect.Type, args []any, isReply bool) bool {
 	parameters := parametersIn(method)
 	if method.IsVariadic() || takesReply(parameters) != isReply {

@@ -33,10 +33,12 @@ func newFiles() files {
 // remain reports whether the process has more open files than before its first call.
 func (f *files) remain() bool { return openFiles() > f.initial }
 
-// leak reports whether the calls have left so many files open that a later one could lack descriptors.
+// leak reports whether the calls have left so many files open that a later one could lack
+// descriptors.
 func (f *files) leak() bool { return !f.crowded && stampOfOpen(leakedDescriptor) != stamp{} }
 
-// holdsWritten reports whether a file of the private folder is still open that the program has written since a time.
+// holdsWritten reports whether a file of the private folder is still open that the program has
+// written since a time.
 func (f *files) holdsWritten(since time.Time) bool {
 	if f.initial < watchedFiles && !f.remain() {
 		return false

@@ -2,7 +2,8 @@
 
 package host
 
-// Programs run only on Linux. Other systems compile this package for the user's tests, which never call these functions.
+// Programs run only on Linux. Other systems compile this package for the user's tests, which never
+// call these functions.
 
 func openFiles() int { return 0 }
 

@@ -37,7 +37,8 @@ func (s *server) deliver(task *Task, c *caller) delivery {
 	return d
 }
 
-// mayKeepEncoding reports whether decoding could give a parameter a part of the request, for example through UnmarshalBinary.
+// mayKeepEncoding reports whether decoding could give a parameter a part of the request, for
+// example through UnmarshalBinary.
 func mayKeepEncoding(parameter reflect.Value) bool {
 	t := parameter.Type()
 	if t.Kind() == reflect.Slice && t.Name() == "" {

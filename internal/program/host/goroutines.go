@@ -11,7 +11,8 @@ import (
 const (
 	// goroutineGrace is the time that the goroutines of a call have to end after it has returned.
 	goroutineGrace = 2 * time.Millisecond
-	// maxLeakedGoroutines is the number of goroutines that the calls after the first one can leave behind.
+	// maxLeakedGoroutines is the number of goroutines that the calls after the first one can leave
+	// behind.
 	maxLeakedGoroutines = 1000
 	// maxStacksBytes is the greatest size of the stacks of all goroutines as text.
 	maxStacksBytes = 16 << 20
@@ -24,13 +25,15 @@ var (
 	userSymbols = []string{"main."}
 )
 
-// goroutines is what the process knows about its goroutines. It reads their stacks only if their number changes.
+// goroutines is what the process knows about its goroutines. It reads their stacks only if their
+// number changes.
 type goroutines struct {
 	initial    []string // IDs of those before the first call
 	count      int      // after the last call
 	afterFirst int      // count after the first call; 0 before
-	// lingering is true if a call has left a goroutine that runs code of the user's module, or that such code has started.
-	// Those of libraries, such as a pool of connections, know nothing about inputs.
+	// lingering is true if a call has left a goroutine that runs code of the user's module, or that
+	// such code has started. Those of libraries, such as a pool of connections, know nothing about
+	// inputs.
 	lingering bool
 }
 
@@ -64,7 +67,8 @@ func settle(wanted int) int {
 // remain reports whether the process has more goroutines than before its first call.
 func (g *goroutines) remain() bool { return settle(len(g.initial)) > len(g.initial) }
 
-// update looks at the goroutines after a call. Unless exact is true, it misses one that takes the place of another.
+// update looks at the goroutines after a call. Unless exact is true, it misses one that takes the
+// place of another.
 func (g *goroutines) update(exact bool) {
 	before := g.count
 	if g.lingering {

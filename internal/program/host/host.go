@@ -1,8 +1,8 @@
-// Package host is farm's part of a compiled program. It reads the requests of the worker, calls the user's
-// functions, and encodes their results. Package farm is its face for users.
+// Package host is farm's part of a compiled program. It reads the requests of the worker, calls the
+// user's functions, and encodes their results. Package farm is its face for users.
 //
-// This package and all that it imports are compiled into programs (see package runtimesrc), so they can only use the
-// standard library. In a process that no worker has started, it does nothing.
+// This package and all that it imports are compiled into programs (see package runtimesrc), so they
+// can only use the standard library. In a process that no worker has started, it does nothing.
 package host
 
 import (
@@ -28,8 +28,8 @@ import (
 	"farm/internal/work/round"
 )
 
-// exitProtocol is the exit code of a process that has lost its worker, or that cannot serve a request. Unless that is
-// its first one, every worker repeats it in a new process.
+// exitProtocol is the exit code of a process that has lost its worker, or that cannot serve a
+// request. Unless that is its first one, every worker repeats it in a new process.
 const exitProtocol = 121
 
 var (
@@ -38,7 +38,8 @@ var (
 	current atomic.Pointer[Task] // nil between calls
 )
 
-// init runs before the packages that import package farm. So their variables can depend on the task of main.
+// init runs before the packages that import package farm. So their variables can depend on the task
+// of main.
 func init() {
 	var ok bool
 	if setting, ok = protocol.ParseSetting(os.Getenv(protocol.Variable)); !ok {
@@ -56,8 +57,9 @@ func init() {
 	beforeInit = takeSnapshot()
 }
 
-// CheckBuilder ends a program in which this package comes from farm's module instead of package runtimesrc. Its builder was too old
-// to replace that copy, and has registered the user's functions with a second runtime. Only main can run without them.
+// CheckBuilder ends a program in which this package comes from farm's module instead of package
+// runtimesrc. Its builder was too old to replace that copy, and has registered the user's functions
+// with a second runtime. Only main can run without them.
 func CheckBuilder() {
 	isFromModule := strings.HasSuffix(reflect.TypeFor[connection]().PkgPath(), "/internal/program/host")
 	if isFromModule && worker != nil && !setting.Main {
@@ -66,8 +68,8 @@ func CheckBuilder() {
 	}
 }
 
-// Serve answers requests until the worker ends the process. It returns if the function main has to run instead.
-// All init functions of the program must have run.
+// Serve answers requests until the worker ends the process. It returns if the function main has to
+// run instead. All init functions of the program must have run.
 func Serve(hasMain bool) {
 	switch {
 	case hasMain && (worker == nil || setting.Main):
@@ -155,14 +157,16 @@ func (c *connection) requestInArea(frameBytes uint64) []byte {
 	return c.area[frame.HeaderBytes:frameBytes:frameBytes]
 }
 
-// detach gives arguments their own memory if they are in the area, which the next request overwrites.
+// detach gives arguments their own memory if they are in the area, which the next request
+// overwrites.
 func (c *connection) detach(arguments [][]byte) {
 	for i := 0; c.request == nil && i < len(arguments); i++ {
 		arguments[i] = bytes.Clone(arguments[i])
 	}
 }
 
-// endRequest lets go of the present request. The next one reuses its memory if nothing refers to it.
+// endRequest lets go of the present request. The next one reuses its memory if nothing refers to
+// it.
 func (c *connection) endRequest(isUnused bool) {
 	if isUnused && c.spare == nil && cap(c.request) <= maxReusedBytes {
 		c.spare = c.request

@@ -15,8 +15,8 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// A client converts the key unit_price for the field UnitPrice. This file refuses the keys that arrive without
-// that conversion, for example in a subtask.
+// A client converts the key unit_price for the field UnitPrice. This file refuses the keys that
+// arrive without that conversion, for example in a subtask.
 
 // isBatchOfMap reports whether a request comes from a map, whose client warns of such keys itself.
 func isBatchOfMap(req *protocol.Request) bool {
@@ -37,7 +37,8 @@ func (c *caller) checkKeys(t reflect.Type, j []byte) error {
 	return nil
 }
 
-// missedKey returns a key in decoded JSON that has only the words of a field which no key fills, and that field.
+// missedKey returns a key in decoded JSON that has only the words of a field which no key fills,
+// and that field.
 func missedKey(t reflect.Type, tree any) (key, field string) {
 	object, _ := tree.(map[string]any)
 	elements, _ := tree.([]any)

@@ -13,7 +13,8 @@ import (
 	"farm/internal/value"
 )
 
-// Sender takes the subtasks and messages of the running code. Submit and Send return the ID of the new task.
+// Sender takes the subtasks and messages of the running code. Submit and Send return the ID of the
+// new task.
 type Sender interface {
 	Submit(description any) (string, error)
 	Send(DirectMessage) (string, error)
@@ -49,7 +50,8 @@ func (t *Task) Send(l DirectMessage) (string, error) {
 	return id, err
 }
 
-// hasMethod reports whether the receiver of the running method has a method with a name such as "Order.Paid".
+// hasMethod reports whether the receiver of the running method has a method with a name such as
+// "Order.Paid".
 func (t *Task) hasMethod(name string) bool {
 	receiver, _, _ := strings.Cut(t.Call, ".")
 	return methods[name] != nil && strings.HasPrefix(name, receiver+".")
@@ -98,7 +100,8 @@ func (t *Task) sendCall(namespace string, call encodedCall, options any, envelop
 	return string(id), err
 }
 
-// encodeWith is like encodeTask, and adds the fields of a second struct, which win if names are equal. The description can be nil.
+// encodeWith is like encodeTask, and adds the fields of a second struct, which win if names are
+// equal. The description can be nil.
 func encodeWith(description, further any) ([]byte, error) {
 	more, err := json.Marshal(further)
 	if err != nil || description == nil {

@@ -24,7 +24,8 @@ var (
 	ownTypes []reflect.Type               // that the interfaces in a receiver can hold
 	globals  = map[string]reflect.Value{} // the first pointers in the package-level variables, by their names
 	watched  = map[string]reflect.Value{} // the package-level variables of all packages of the user, by their names
-	// answerMethod is nil in a program without methods, so that the linker leaves out their runtime.
+	// answerMethod is nil in a program without methods, so that the linker leaves out their
+	// runtime.
 	answerMethod func(*server, *protocol.Request, *protocol.Response)
 )
 
@@ -34,11 +35,13 @@ func RegisterMethod(name string, method any) {
 	methods[name], answerMethod = method, (*server).callMethod
 }
 
-// RegisterType makes the type T of the user's package known, given a []*T. Only init functions can call it.
+// RegisterType makes the type T of the user's package known, given a []*T. Only init functions can
+// call it.
 func RegisterType(sample any) { ownTypes = append(ownTypes, reflect.TypeOf(sample).Elem().Elem()) }
 
-// RegisterVariable records a package-level variable, and its pointer if it has one. The name is qualified, as in plans.Pro, if
-// the variable belongs to another package than the methods. Only init functions can call it.
+// RegisterVariable records a package-level variable, and its pointer if it has one. The name is
+// qualified, as in plans.Pro, if the variable belongs to another package than the methods. Only
+// init functions can call it.
 func RegisterVariable(name string, address any) {
 	v := reflect.ValueOf(address).Elem()
 	watched[name] = v
@@ -97,7 +100,8 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	resp.Results, resp.Tidy = []protocol.Result{r}, !dirty
 }
 
-// storeAfter stores the fields after a call. It returns the result of the call, or the error of storing.
+// storeAfter stores the fields after a call. It returns the result of the call, or the error of
+// storing.
 func (s *state) storeAfter(r protocol.Result) protocol.Result {
 	if err := s.store(); err != nil {
 		return protocol.Result{Error: clip(err.Error())}
@@ -117,7 +121,8 @@ func (s *state) encodeKept(req *protocol.Request) protocol.Result {
 	return r
 }
 
-// prepareMethod gives the receiver the state of the namespace, and returns the caller of the method.
+// prepareMethod gives the receiver the state of the namespace, and returns the caller of the
+// method.
 func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	method := reflect.ValueOf(methods[req.Call])
 	if !method.IsValid() {
@@ -202,7 +207,8 @@ func (c *caller) setMethodArgs(req *protocol.Request) error {
 	return c.setOwnArgs(req)
 }
 
-// setOwnArgs sets the parameters that the caller has chosen, from its input or from its encoded arguments.
+// setOwnArgs sets the parameters that the caller has chosen, from its input or from its encoded
+// arguments.
 func (c *caller) setOwnArgs(req *protocol.Request) error {
 	if len(req.Inputs) > 0 && len(c.args) > 0 {
 		return c.setArgs(req.Inputs[0])

@@ -11,11 +11,12 @@ import (
 	"farm/internal/value"
 )
 
-// objects has the receivers of a process. It has only one, unless the process serves a deployment. The worker decides
-// which of them stay.
+// objects has the receivers of a process. It has only one, unless the process serves a deployment.
+// The worker decides which of them stay.
 //
-// A method can keep a pointer to its fields in a package-level variable, and a method of another namespace can write through
-// it. So an object compares its fields with their stored form before it runs again, and no object gets the memory of another.
+// A method can keep a pointer to its fields in a package-level variable, and a method of another
+// namespace can write through it. So an object compares its fields with their stored form before it
+// runs again, and no object gets the memory of another.
 type objects struct {
 	gauge    *gcpace.Gauge                    // can be nil
 	samples  map[reflect.Type]*value.Receiver // no method runs on them
@@ -61,7 +62,8 @@ func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, erro
 	return s, nil
 }
 
-// sampleWith returns the sample of a receiver that stores some instances of generic types as a cell does.
+// sampleWith returns the sample of a receiver that stores some instances of generic types as a cell
+// does.
 func (o *objects) sampleWith(receiver reflect.Type, instances []string) (*value.Receiver, error) {
 	key := variant{receiver, strings.Join(instances, " ")}
 	if o.variants[key] == nil {

@@ -17,7 +17,8 @@ const (
 	numbersHeader = 256
 	// maxWaitingPosts is the size beyond which posts no longer wait for a later frame, in bytes.
 	maxWaitingPosts = 32 << 10
-	// maxReusedBytes limits the buffers for arguments that a process keeps between requests, in each direction.
+	// maxReusedBytes limits the buffers for arguments that a process keeps between requests, in
+	// each direction.
 	maxReusedBytes = 8 << 20
 )
 
@@ -30,8 +31,8 @@ type lastArgument struct {
 	isKnown bool // the present call has posted it, so the worker has it too
 }
 
-// tryPost sends a message without options as a post, unless it needs a reply. A small post shares the
-// system call of a later frame.
+// tryPost sends a message without options as a post, unless it needs a reply. A small post shares
+// the system call of a later frame.
 func (t *Task) tryPost(namespace string, call encodedCall) (id string, ok bool) {
 	isShort := len(namespace)+len(call.name) <= protocol.MaxPostNames && len(call.arguments) <= protocol.MaxPostArguments
 	if !isShort || !isName(namespace) || !isName(call.name) {
@@ -84,7 +85,8 @@ func (e *encodedCall) greatestSize() (size int) {
 	return size
 }
 
-// replace takes the next argument, and reports whether the worker already has it. encoded is as in encodedCall.
+// replace takes the next argument, and reports whether the worker already has it. encoded is as in
+// encodedCall.
 func (a *lastArgument) replace(v any, encoded []byte) (repeats bool) {
 	switch {
 	case encoded != nil:
@@ -101,7 +103,8 @@ func (a *lastArgument) replace(v any, encoded []byte) (repeats bool) {
 	return repeats
 }
 
-// limitLastArguments drops the last arguments that are too large to stay. The caller must hold callMu.
+// limitLastArguments drops the last arguments that are too large to stay. The caller must hold
+// callMu.
 func (c *connection) limitLastArguments() {
 	size := 0
 	for i := range c.lastArguments {

@@ -57,7 +57,8 @@ func (s *state) isAsLoaded(u value.Unit) bool {
 	return s.hasUnit(u)
 }
 
-// reportChanges sends the names of the fields that a read has changed, and reports whether there are any.
+// reportChanges sends the names of the fields that a read has changed, and reports whether there
+// are any.
 func (s *state) reportChanges() bool {
 	names := s.alteredFields()
 	if len(names) > 0 {
@@ -68,9 +69,10 @@ func (s *state) reportChanges() bool {
 
 // switchCaches gives the receiver the caches of its reads, or those of its calls.
 //
-// The reads of a large object run on the fields of its calls, but must answer like the reads of a small object,
-// which decode each version. So the two sides never see each other's caches, and each change drops the caches of
-// the reads. The calls keep theirs, as they would on a value in one process.
+// The reads of a large object run on the fields of its calls, but must answer like the reads of a
+// small object, which decode each version. So the two sides never see each other's caches, and each
+// change drops the caches of the reads. The calls keep theirs, as they would on a value in one
+// process.
 func (s *state) switchCaches(isRead bool) {
 	if isRead == s.servesReads {
 		return

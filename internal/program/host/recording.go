@@ -45,11 +45,12 @@ type Sent struct {
 	Reply       *Call // with the name of its method
 }
 
-// FindRecording returns the recording of the calling goroutine, or nil. Package farmtest sets it, if the process has that package.
+// FindRecording returns the recording of the calling goroutine, or nil. Package farmtest sets it,
+// if the process has that package.
 var FindRecording = func() *Recording { return nil }
 
-// TestRecording returns the recording for the calling goroutine, or nil outside tests. If the test has asked for none,
-// nobody reads the result.
+// TestRecording returns the recording for the calling goroutine, or nil outside tests. If the test
+// has asked for none, nobody reads the result.
 func TestRecording() *Recording {
 	if worker != nil {
 		return nil
@@ -77,7 +78,8 @@ func (r *Recording) Submit(description any) (string, error) {
 	return r.add(Sent{Description: text})
 }
 
-// Send records a message with copies of its arguments. It refuses the data that could not travel to a worker.
+// Send records a message with copies of its arguments. It refuses the data that could not travel to
+// a worker.
 func (r *Recording) Send(l DirectMessage) (string, error) {
 	call, reply, err := l.encode()
 	if err == nil {

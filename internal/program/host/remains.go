@@ -10,15 +10,17 @@ import (
 
 // This file decides whether a process can go on after what its calls have left behind.
 //
-// Goroutines and open files last within a job. But the worker restores the private folder for each input, and credits
-// files, checkpoints and subtasks to the running call. So a process ends if it would lose a file that it needs. And if a
-// lingering goroutine may have acted in the name of a later call, that call is abandoned, and runs again in a new process.
+// Goroutines and open files last within a job. But the worker restores the private folder for each
+// input, and credits files, checkpoints and subtasks to the running call. So a process ends if it
+// would lose a file that it needs. And if a lingering goroutine may have acted in the name of a
+// later call, that call is abandoned, and runs again in a new process.
 
 // filesInterval is the number of calls after which the process looks for leaked descriptors.
 const filesInterval = 16
 
-// enterFolder records the state of the private folder at the start of a request. It ends the process if the worker has
-// removed files that it needs, or if a goroutine has already written into the prepared folder.
+// enterFolder records the state of the private folder at the start of a request. It ends the
+// process if the worker has removed files that it needs, or if a goroutine has already written into
+// the prepared folder.
 func (s *server) enterFolder(req *protocol.Request) {
 	s.forOneCall = req.Folder == protocol.FolderForOneCall
 	if req.Folder == protocol.FolderUnchanged {
@@ -48,8 +50,8 @@ func (s *server) abandoner(resp *protocol.Response) func() {
 	return func() { abandon(&earlier) }
 }
 
-// abandon sends the results before the present call, so that a new process makes that call again. It does not return. Its
-// caller must hold callMu.
+// abandon sends the results before the present call, so that a new process makes that call again.
+// It does not return. Its caller must hold callMu.
 func abandon(resp *protocol.Response) {
 	if len(resp.Results) == 0 {
 		os.Exit(exitProtocol)
@@ -59,8 +61,8 @@ func abandon(resp *protocol.Response) {
 	time.Sleep(1<<63 - 1) // until the worker ends the process
 }
 
-// checkFolder reports whether the private folder may have changed during a call. It abandons the call if a goroutine of an
-// earlier one may be the cause.
+// checkFolder reports whether the private folder may have changed during a call. It abandons the
+// call if a goroutine of an earlier one may be the cause.
 func (s *server) checkFolder(task *Task, last bool) (dirty bool) {
 	if onlyComputes && !last || !s.folders.changed() {
 		return false
@@ -72,8 +74,8 @@ func (s *server) checkFolder(task *Task, last bool) (dirty bool) {
 	return true
 }
 
-// leftBehind reports whether the process must end after a call. dirty is the result of checkFolder, and last is true at
-// the end of a request.
+// leftBehind reports whether the process must end after a call. dirty is the result of checkFolder,
+// and last is true at the end of a request.
 func (s *server) leftBehind(dirty, last bool) bool {
 	s.calls++
 	switch {

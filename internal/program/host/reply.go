@@ -23,8 +23,8 @@ func takesReply(parameters []reflect.Type) bool {
 	return len(parameters) > 0 && isReplyType(parameters[0])
 }
 
-// takeReply removes a first farm.Reply from the parameters that arguments can set, and returns it. A method has this
-// parameter exactly if its call is a reply.
+// takeReply removes a first farm.Reply from the parameters that arguments can set, and returns it.
+// A method has this parameter exactly if its call is a reply.
 func (c *caller) takeReply(isReply bool) (reply reflect.Value, err error) {
 	switch hasParameter := len(c.args) > 0 && isReplyType(c.args[0].Type()); {
 	case hasParameter && !isReply:

@@ -19,8 +19,8 @@ var (
 	userHome = os.Getenv("HOME")
 )
 
-// returnHome undoes a change of the working directory. If a call has made the folder unusable, the worker replaces the
-// process.
+// returnHome undoes a change of the working directory. If a call has made the folder unusable, the
+// worker replaces the process.
 func returnHome() { _ = os.Chdir(home) }
 
 // entry is a file or a folder, as it was when the snapshot was taken.
@@ -36,7 +36,8 @@ type stamp struct {
 	size, modified, changed int64
 }
 
-// snapshot describes the private folder of a call at its start. A new or removed file changes the time of its folder.
+// snapshot describes the private folder of a call at its start. A new or removed file changes the
+// time of its folder.
 type snapshot struct {
 	entries []entry
 	failed  bool // the entries are incomplete
@@ -60,13 +61,14 @@ func (s *snapshot) add(path string, d fs.DirEntry, err error) error {
 	return err
 }
 
-// changed reports whether a call has changed the folder or the working directory, or whether that is unknown.
+// changed reports whether a call has changed the folder or the working directory, or whether that
+// is unknown.
 func (s *snapshot) changed() bool {
 	return s == nil || s.failed || slices.ContainsFunc(s.entries, func(e entry) bool { return stampOf(e.path) != e.stamp })
 }
 
-// writtenSince reports whether a stamp is that of a regular file that the program has written after a time. The files of
-// the worker have an earlier time than that of their creation.
+// writtenSince reports whether a stamp is that of a regular file that the program has written after
+// a time. The files of the worker have an earlier time than that of their creation.
 func (s stamp) writtenSince(t time.Time) bool {
 	return s.mode&syscall.S_IFMT == syscall.S_IFREG && s.modified > t.Add(-clockStep).UnixNano()
 }

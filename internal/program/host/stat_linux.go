@@ -8,7 +8,8 @@ import (
 	"unsafe"
 )
 
-// These functions run after each call. Like package quietpipe, they hide their system calls from the runtime.
+// These functions run after each call. Like package quietpipe, they hide their system calls from
+// the runtime.
 
 func lstat(path string, s *syscall.Stat_t) (ok bool) {
 	const workingDirectory, noFollow = ^uintptr(99), 0x100 // AT_FDCWD and AT_SYMLINK_NOFOLLOW

@@ -22,7 +22,8 @@ import (
 	"farm/internal/value"
 )
 
-// state is the receiver of the methods in one namespace, with the stored form of its fields. The worker knows which units it has.
+// state is the receiver of the methods in one namespace, with the stored form of its fields. The
+// worker knows which units it has.
 type state struct {
 	*value.Receiver
 	gauge   *gcpace.Gauge         // of the process; can be nil
@@ -61,8 +62,8 @@ func reportWhole(w changes.Whole) {
 	}
 }
 
-// registerGlobals tells the codec about the package-level variables. Unless the process is quiet, a goroutine could change
-// them, so only their first pointers count.
+// registerGlobals tells the codec about the package-level variables. Unless the process is quiet, a
+// goroutine could change them, so only their first pointers count.
 func registerGlobals(r *value.Receiver, quiet bool) {
 	for name, pointer := range globals {
 		if !strings.Contains(name, ".") {
@@ -123,14 +124,16 @@ func (s *state) load(m *protocol.Method) error {
 	if err := s.decode(stale); err != nil {
 		return err
 	}
-	// The warnings can explain why the call fails. Each appears once, so a read, whose output nobody keeps, leaves them alone.
+	// The warnings can explain why the call fails. Each appears once, so a read, whose output
+	// nobody keeps, leaves them alone.
 	if !m.Read {
 		s.printWarnings()
 	}
 	return nil
 }
 
-// useInstances plans the receiver again if the namespace keeps other generic types than before. All fields are then stale.
+// useInstances plans the receiver again if the namespace keeps other generic types than before. All
+// fields are then stale.
 func (s *state) useInstances(instances []string, stale map[string]bool) error {
 	if slices.Equal(instances, s.instances) {
 		return nil
@@ -148,13 +151,15 @@ func (s *state) useInstances(instances []string, stale map[string]bool) error {
 	return nil
 }
 
-// doubtfulRoots returns the fields of which the tracker cannot tell that they equal their units. It follows only large fields.
+// doubtfulRoots returns the fields of which the tracker cannot tell that they equal their units. It
+// follows only large fields.
 func (s *state) doubtfulRoots() []value.Root {
 	unchanged := s.Tracker.Unchanged(s.Codec, s.Roots)
 	return slices.DeleteFunc(slices.Clone(s.Roots), func(root value.Root) bool { return slices.Contains(unchanged, root.Name) })
 }
 
-// alteredFields returns the fields that differ from their units. The last call must have stored them, or have been a read.
+// alteredFields returns the fields that differ from their units. The last call must have stored
+// them, or have been a read.
 func (s *state) alteredFields() (names []string) {
 	s.gauge.BeforeStoring()
 	roots := s.doubtfulRoots()
@@ -181,8 +186,8 @@ func (s *state) hasUnit(u value.Unit) bool {
 	return slices.Equal(stored.Names, u.Names) && bytes.Equal(stored.Data, u.Data)
 }
 
-// bind lets the worker declare the fields in the namespace. The worker ends the process if that fails.
-// It returns schema.Binding.Instances.
+// bind lets the worker declare the fields in the namespace. The worker ends the process if that
+// fails. It returns schema.Binding.Instances.
 func (s *state) bind() (instances []string) {
 	description := s.Schema()
 	description.Guarded = !s.isDeployed
@@ -201,8 +206,9 @@ func (s *state) bind() (instances []string) {
 	return instances
 }
 
-// receive takes the next changed field from the worker, and reports whether there was one. It marks the fields of the
-// old and of the new unit as stale. mustAsk is false if the worker sends the fields by itself.
+// receive takes the next changed field from the worker, and reports whether there was one. It marks
+// the fields of the old and of the new unit as stale. mustAsk is false if the worker sends the
+// fields by itself.
 func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()
@@ -231,7 +237,8 @@ func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 	return true
 }
 
-// decode sets the stale fields from their units. It empties all caches, because these can depend on any field.
+// decode sets the stale fields from their units. It empties all caches, because these can depend on
+// any field.
 func (s *state) decode(stale map[string]bool) error {
 	s.converted, s.otherCaches = nil, nil
 	var units []value.Unit

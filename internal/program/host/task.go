@@ -27,15 +27,18 @@ type Task struct {
 	submitted bool // the call for this input has submitted a task, other than a post
 	posted    posted
 	removes   bool // the method has asked to remove its namespace
-	// abandon is set if the present call runs beside goroutines of earlier ones. It does not return.
+	// abandon is set if the present call runs beside goroutines of earlier ones. It does not
+	// return.
 	abandon func()
 }
 
-// errNoTask is the error for a process that no worker has started, and for a goroutine that outlasts its call.
+// errNoTask is the error for a process that no worker has started, and for a goroutine that
+// outlasts its call.
 var errNoTask = errors.New("no task is running")
 
-// Current returns the running task. Without a worker, that is the call in a unit test, or an empty task. It panics between
-// calls, because an answer would be wrong for the later tasks of the process. function names the caller.
+// Current returns the running task. Without a worker, that is the call in a unit test, or an empty
+// task. It panics between calls, because an answer would be wrong for the later tasks of the
+// process. function names the caller.
 func Current(function string) *Task {
 	if t := current.Load(); t != nil {
 		return t
@@ -49,8 +52,8 @@ func Current(function string) *Task {
 	panic("farm." + function + ": no task is running; one process serves many tasks, so use it in the called function, not in init or the value of a package-level variable")
 }
 
-// Progress reports progress, unless no task is running. It omits reports that follow the last one within
-// progressInterval, except the final one.
+// Progress reports progress, unless no task is running. It omits reports that follow the last one
+// within progressInterval, except the final one.
 func Progress(done, total int) {
 	if worker == nil {
 		return
@@ -108,7 +111,8 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 	return worker.call(frameType, func(b []byte) []byte { return wire.AppendBytes(wire.AppendUint(b, uint64(t.input)), data) })
 }
 
-// checkCaller returns an error unless the calling goroutine can act for the task. The caller must hold callMu.
+// checkCaller returns an error unless the calling goroutine can act for the task. The caller must
+// hold callMu.
 func (t *Task) checkCaller() error {
 	switch {
 	case current.Load() != t:
@@ -119,7 +123,8 @@ func (t *Task) checkCaller() error {
 	return nil
 }
 
-// SaveCheckpoint stores v as the checkpoint of the present input. Without a worker, it only checks v.
+// SaveCheckpoint stores v as the checkpoint of the present input. Without a worker, it only checks
+// v.
 func (t *Task) SaveCheckpoint(v any) error {
 	if t.Method != nil {
 		return errors.New("a later attempt would lack the changes of the fields: divide the work of a method into several calls")
@@ -144,8 +149,8 @@ func (t *Task) LoadCheckpoint(v any) (bool, error) {
 	return err == nil, err
 }
 
-// Submit passes the description of a task to the worker, and returns the ID of the task. The worker ends the attempt
-// if the task is invalid.
+// Submit passes the description of a task to the worker, and returns the ID of the task. The worker
+// ends the attempt if the task is invalid.
 func (t *Task) Submit(description any) (string, error) {
 	data, err := encodeTask(description)
 	if err != nil && worker != nil {
@@ -158,7 +163,8 @@ func (t *Task) Submit(description any) (string, error) {
 	return string(id), err
 }
 
-// encodeTask returns the JSON for the description of a task, or an error if that would not be exact.
+// encodeTask returns the JSON for the description of a task, or an error if that would not be
+// exact.
 func encodeTask(description any) ([]byte, error) {
 	if text, found := invalidText(reflect.ValueOf(description)); found {
 		return nil, fmt.Errorf("the text %.40q is not valid UTF-8", text)

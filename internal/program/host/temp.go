@@ -8,8 +8,9 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// No call finds the files of earlier calls in TMPDIR or HOME. But the program may still need those files, for example for a
-// cache that it has filled once. Only a new process is right in both cases, so the process ends after a call that leaves files there.
+// No call finds the files of earlier calls in TMPDIR or HOME. But the program may still need those
+// files, for example for a cache that it has filled once. Only a new process is right in both
+// cases, so the process ends after a call that leaves files there.
 
 // watchedFolder notices the entries that calls add to a folder.
 type watchedFolder struct {
@@ -81,7 +82,8 @@ func (t *tempFolders) needNewProcess() bool {
 	return hasFiles
 }
 
-// backdate gives a folder an earlier time if its time is so recent that a change right now might leave it as it is.
+// backdate gives a folder an earlier time if its time is so recent that a change right now might
+// leave it as it is.
 func backdate(folder string) error {
 	if time.Since(time.Unix(0, stampOf(folder).modified)).Abs() >= clockStep {
 		return nil

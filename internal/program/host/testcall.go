@@ -66,8 +66,8 @@ func (t TestCall) prepare(receiver any) (*caller, error) {
 	return c, nil
 }
 
-// Run calls the method on the value to which receiver points, with the arguments that a worker would give it. It returns
-// the method's own error, and its result if it has one.
+// Run calls the method on the value to which receiver points, with the arguments that a worker
+// would give it. It returns the method's own error, and its result if it has one.
 func (t TestCall) Run(receiver any) (result reflect.Value, err error) {
 	c, err := t.prepare(receiver)
 	if err != nil {

@@ -95,8 +95,8 @@ func isError(t reflect.Type) bool {
 	}
 }
 
-// unknownToFold returns a type in t that may have another name in a cell, or nil. The fold would then read the JSON of
-// a result, which can lack something.
+// unknownToFold returns a type in t that may have another name in a cell, or nil. The fold would
+// then read the JSON of a result, which can lack something.
 func unknownToFold(t reflect.Type, seen map[reflect.Type]bool) (found reflect.Type) {
 	if seen[t] {
 		return nil
@@ -117,7 +117,8 @@ func unknownToFold(t reflect.Type, seen map[reflect.Type]bool) (found reflect.Ty
 	return found
 }
 
-// resultType returns the type of the results for a fold, if it consists of predeclared types and is no interface.
+// resultType returns the type of the results for a fold, if it consists of predeclared types and is
+// no interface.
 func (c *caller) resultType() string {
 	if !c.forFold || c.values != 1 {
 		return ""
@@ -276,7 +277,8 @@ func encode(v reflect.Value, forFold bool) protocol.Result {
 	return r
 }
 
-// withoutCellAdvice replaces the advice in an error of the codec, which is meant for the variables of cells.
+// withoutCellAdvice replaces the advice in an error of the codec, which is meant for the variables
+// of cells.
 func withoutCellAdvice(err error) error {
 	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
 		return fmt.Errorf("%s%s is %s: use plain data, with concrete types instead of interfaces", e.Variable, e.Path, e.Reason)
@@ -284,7 +286,8 @@ func withoutCellAdvice(err error) error {
 	return err
 }
 
-// marshal returns the JSON of a value, with the notation of package value for what encoding/json refuses or loses.
+// marshal returns the JSON of a value, with the notation of package value for what encoding/json
+// refuses or loses.
 func marshal(v reflect.Value) ([]byte, error) {
 	x := v.Interface()
 	if v.Type() == errorType && x != nil {

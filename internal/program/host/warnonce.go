@@ -9,7 +9,8 @@ import (
 	"farm/internal/value"
 )
 
-// warnedOfTypes has the texts that warnOfType has printed. The types of the program limit their number.
+// warnedOfTypes has the texts that warnOfType has printed. The types of the program limit their
+// number.
 var warnedOfTypes sync.Map
 
 // warnOfType prints a warning of the codec, once in the process.
@@ -19,7 +20,8 @@ func warnOfType(text string) {
 	}
 }
 
-// warnOfUnsent names a field with data that the tag `farm:"-"` keeps out of an argument or a result.
+// warnOfUnsent names a field with data that the tag `farm:"-"` keeps out of an argument or a
+// result.
 func warnOfUnsent(what string, v reflect.Value) {
 	if warning := value.UnsentWarning(what, v); warning != "" {
 		warnOfType(warning)

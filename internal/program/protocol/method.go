@@ -18,16 +18,18 @@ const NoValue = "()"
 // Method is the part of a Request that calls a method in a namespace.
 type Method struct {
 	Namespace string
-	// Current reports whether the fields and declarations of the namespace are as the process knows them. Otherwise the
-	// process sends FrameBind, and then FrameLoad until it has all fields.
+	// Current reports whether the fields and declarations of the namespace are as the process knows
+	// them. Otherwise the process sends FrameBind, and then FrameLoad until it has all fields.
 	Current    bool
 	ValueBytes int // limit of one unit
-	// Exact reports whether Arguments take the place of Request.Inputs. The result is then encoded too.
+	// Exact reports whether Arguments take the place of Request.Inputs. The result is then encoded
+	// too.
 	Exact     bool
 	Arguments [][]byte
 
-	// Object tells apart the receivers in a process that serves many namespaces. An unknown number stands for a new receiver.
-	// Unless it is 0, the worker sends the replies to FrameLoad unasked, after that to the first FrameBind.
+	// Object tells apart the receivers in a process that serves many namespaces. An unknown number
+	// stands for a new receiver. Unless it is 0, the worker sends the replies to FrameLoad unasked,
+	// after that to the first FrameBind.
 	Object    uint64
 	Forget    []uint64 // objects that the worker will not name again
 	MayRemove bool     // workers always set it, like MayRenumber and MayBind; stored executables ask for all three
@@ -38,10 +40,12 @@ type Method struct {
 	// data names them.
 	Read bool
 
-	// Keep asks the process to send no changes after a successful call, unless it is then spent. The
-	// next request that lacks Keep sends them. Encode does only that, and calls no method. Encode needs Current.
+	// Keep asks the process to send no changes after a successful call, unless it is then spent.
+	// The next request that lacks Keep sends them. Encode does only that, and calls no method.
+	// Encode needs Current.
 	Keep, Encode bool
-	// Collect, with Keep, asks the process to collect its garbage after the call, and to measure itself.
+	// Collect, with Keep, asks the process to collect its garbage after the call, and to measure
+	// itself.
 	Collect bool
 
 	Posts   Posts
@@ -74,7 +78,8 @@ func readMethod(in *wire.Reader) *Method {
 	return &Method{Namespace: in.String(), Current: in.Bool(), ValueBytes: int(in.Uint()), Exact: in.Bool(), Arguments: frame.ReadBlobs(in)}
 }
 
-// objectMark begins the further fields of a method. They come last, so that an earlier program ignores them.
+// objectMark begins the further fields of a method. They come last, so that an earlier program
+// ignores them.
 const objectMark = 3
 
 func (m *Method) appendObject(b []byte) []byte {
@@ -103,7 +108,8 @@ func (m *Method) readObject(in *wire.Reader) {
 	}
 }
 
-// readMark stands for Method.Read. The deployments of earlier programs have no method that permits reads.
+// readMark stands for Method.Read. The deployments of earlier programs have no method that permits
+// reads.
 const readMark = 13
 
 func (m *Method) appendRead(b []byte) []byte {
@@ -119,7 +125,8 @@ const (
 	encodeMark = 31
 )
 
-// collectMark stands for Method.Collect. It follows all marks of release 0.10, whose programs ignore it.
+// collectMark stands for Method.Collect. It follows all marks of release 0.10, whose programs
+// ignore it.
 const collectMark = 34
 
 func (m *Method) appendWorkingCopy(b []byte) []byte {
@@ -142,7 +149,8 @@ func (m *Method) readWorkingCopy(in *wire.Reader) {
 	m.Collect = skipMark(in, collectMark)
 }
 
-// Field announces the stored value of a field. Size bytes of its unit follow the reply, outside any frame.
+// Field announces the stored value of a field. Size bytes of its unit follow the reply, outside any
+// frame.
 type Field struct {
 	Name string
 	Unit []string // the fields in its unit; empty if the field has no variable, or is in the unit of another field
@@ -161,7 +169,8 @@ func ReadField(data []byte) (Field, error) {
 	return f, in.Err()
 }
 
-// Change is the new value of fields that share memory. It has either Data, or a Patch of their stored unit.
+// Change is the new value of fields that share memory. It has either Data, or a Patch of their
+// stored unit.
 type Change struct {
 	Unit  []string // sorted
 	Patch changes.Patch

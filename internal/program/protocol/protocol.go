@@ -1,11 +1,12 @@
 // Package protocol has the messages between a worker and the process of a program.
 //
-// Both sides exchange the frames of package frame over two pipes. The process sends Ready, and then answers one
-// Request at a time. Before its Response it can send other frames, and for some of them it waits for a Reply. A
-// process for the function main gets one Request, and answers it with its exit code.
+// Both sides exchange the frames of package frame over two pipes. The process sends Ready, and then
+// answers one Request at a time. Before its Response it can send other frames, and for some of them
+// it waits for a Reply. A process for the function main gets one Request, and answers it with its
+// exit code.
 //
-// A program contains this package as it was at its build, and may run on a much later worker. So a worker must keep
-// speaking every Version that a release had.
+// A program contains this package as it was at its build, and may run on a much later worker. So a
+// worker must keep speaking every Version that a release had.
 package protocol
 
 import (
@@ -19,9 +20,10 @@ import (
 	"farm/internal/work/round"
 )
 
-// Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
-// then another true if it knows Method.Object, a third if it knows Request.YieldAfter, a fourth if it
-// knows Method.Keep and Method.Encode, a fifth if it knows Method.Further, and a sixth if it knows FrameRequestInArea.
+// Version is the version of the protocol. It begins the body of Ready. True follows it if the
+// process renews TMPDIR itself, then another true if it knows Method.Object, a third if it knows
+// Request.YieldAfter, a fourth if it knows Method.Keep and Method.Encode, a fifth if it knows
+// Method.Further, and a sixth if it knows FrameRequestInArea.
 const Version = 1
 
 // Descriptors of the pipes in the process.
@@ -30,9 +32,9 @@ const (
 	ResponseFD = 4
 )
 
-// The process of a method shares a file in memory with its worker, the area. Large messages reach it through the area, because
-// a pipe copies each byte twice, and switches between the processes for each filling. The worker writes to the area only between
-// two exchanges.
+// The process of a method shares a file in memory with its worker, the area. Large messages reach
+// it through the area, because a pipe copies each byte twice, and switches between the processes
+// for each filling. The worker writes to the area only between two exchanges.
 const (
 	AreaFD    = 5
 	AreaBytes = 16 << 20
@@ -42,7 +44,8 @@ const (
 const (
 	FrameRequest = 1
 	FrameReply   = 2 // an error message, which can be empty, and data
-	// FrameRequestInArea has the size of a FrameRequest at the start of the area. See Request.HasOnlyArguments.
+	// FrameRequestInArea has the size of a FrameRequest at the start of the area. See
+	// Request.HasOnlyArguments.
 	FrameRequestInArea = 3
 )
 
@@ -55,34 +58,37 @@ const (
 	FrameCheckpoint = 5 // the index of the input, and data to save or none to load; the reply has the loaded data
 	FrameSubmit     = 6 // the index of the input, and the JSON of a farm.Task with its Needs and Options; the reply has the ID
 	FrameClean      = 7 // the next input needs its folder as it was at the start; the reply is empty
-	// FrameContext says whether the following calls have a context. To end their attempt, the worker closes the pipe
-	// for requests, and waits a moment before it kills the process.
+	// FrameContext says whether the following calls have a context. To end their attempt, the
+	// worker closes the pipe for requests, and waits a moment before it kills the process.
 	FrameContext = 8
 	FrameTemp    = 9 // one of the following events; it needs Setting.ReadsTemp
 
 	// The following frames need Request.Method.
 
-	// FrameBind describes the receiver's struct to the worker, as the JSON of a schema.Receiver. The reply
-	// has two lists of strings from schema.Binding: New, and then Instances unless that list is empty.
+	// FrameBind describes the receiver's struct to the worker, as the JSON of a schema.Receiver.
+	// The reply has two lists of strings from schema.Binding: New, and then Instances unless that
+	// list is empty.
 	FrameBind  = 10
 	FrameLoad  = 11 // the reply has the next Field that the process lacks, or nothing; see also Method.Object
 	FrameStore = 12 // a Change; there is no reply
-	// FrameSend is like FrameSubmit, with a namespace, a function and the encoded arguments in place of the JSON. With
-	// Setting.ExactReplies, that JSON can follow them, for the options.
+	// FrameSend is like FrameSubmit, with a namespace, a function and the encoded arguments in
+	// place of the JSON. With Setting.ExactReplies, that JSON can follow them, for the options.
 	FrameSend  = 13
 	FrameWhole = 14 // a changes.Whole; there is no reply. It needs Setting.ReadsWhole
-	// FramePhase has a gcpace.Phase and the bytes that the process holds; the reply has its limit for the Go runtime. It needs Setting.Memory.
+	// FramePhase has a gcpace.Phase and the bytes that the process holds; the reply has its limit
+	// for the Go runtime. It needs Setting.Memory.
 	FramePhase = 15
-	// FrameRemove takes the place of all FrameStore if the method removes its namespace. There is no reply. It needs Method.MayRemove.
+	// FrameRemove takes the place of all FrameStore if the method removes its namespace. There is
+	// no reply. It needs Method.MayRemove.
 	FrameRemove = 16
 	// FrameCancelTimer has the index 0 and the name of a timer; the reply is empty. It needs
 	// Method.MayBind.
 	FrameCancelTimer = 17
 	// FrameVote stands for farm.VoteToStop; the reply is empty. It needs Request.Place.
 	FrameVote = 18
-	// FramePost has the namespace, the function and the arguments of a message. Each argument begins with
-	// a bool. False is followed by the bytes of the argument. True repeats the last argument that the call
-	// has posted in this position. There is no reply. It needs Method.Posts.
+	// FramePost has the namespace, the function and the arguments of a message. Each argument
+	// begins with a bool. False is followed by the bytes of the argument. True repeats the last
+	// argument that the call has posted in this position. There is no reply. It needs Method.Posts.
 	FramePost = 19
 	// FrameNextDirectMessage tells the worker that the process begins to deliver the next direct
 	// message in Method.Further. There is no reply.
@@ -95,13 +101,14 @@ const (
 	TempEndsProcess = 2 // the process ends, because it cannot keep such files from the next call
 )
 
-// IsCache reports whether an entry at the top of HOME belongs to a tool, such as .cache, .config or the modules of Go.
+// IsCache reports whether an entry at the top of HOME belongs to a tool, such as .cache, .config or
+// the modules of Go.
 func IsCache(name string) bool {
 	return strings.HasPrefix(name, ".") || name == "go" || name == "Library"
 }
 
-// Unsendable takes the place of a task in FrameSubmit if JSON cannot represent that task. It makes the attempt fail. A
-// worker that does not know it refuses it as an empty task.
+// Unsendable takes the place of a task in FrameSubmit if JSON cannot represent that task. It makes
+// the attempt fail. A worker that does not know it refuses it as an empty task.
 type Unsendable struct {
 	Reason string `json:"Unsendable"`
 }
@@ -116,20 +123,22 @@ const (
 // Variable is the name of the environment variable that has the Setting of a process.
 const Variable = "FARM_PROGRAM"
 
-// Setting is what a process knows before its first frame. Workers always set the flags after Main, because stored
-// executables do without each part of the protocol whose flag is missing.
+// Setting is what a process knows before its first frame. Workers always set the flags after Main,
+// because stored executables do without each part of the protocol whose flag is missing.
 type Setting struct {
 	Main       bool // the process runs the function main
 	StackBytes int  // limit of each goroutine
 	// ReadsOptions reports whether the worker reads farm.Options in FrameSubmit.
 	ReadsOptions bool
-	// Lasting reports whether the worker keeps the temporary folder between calls, and reads Response.Lingering.
+	// Lasting reports whether the worker keeps the temporary folder between calls, and reads
+	// Response.Lingering.
 	Lasting bool
 	// EndsContexts reports whether the worker knows FrameContext.
 	EndsContexts bool
 	// ReadsTemp reports whether the worker knows FrameTemp.
 	ReadsTemp bool
-	// ExactReplies reports whether the worker reads options in FrameSend, and sends Dependency.Encoded.
+	// ExactReplies reports whether the worker reads options in FrameSend, and sends
+	// Dependency.Encoded.
 	ExactReplies bool
 	// ReadsWhole reports whether the worker knows FrameWhole.
 	ReadsWhole bool
@@ -172,7 +181,8 @@ const (
 	FolderForOneCall                    // the same, and it will do so again, so the process need not look for changes
 )
 
-// Request asks the process to call a function for inputs, or describes the task of the function main.
+// Request asks the process to call a function for inputs, or describes the task of the function
+// main.
 type Request struct {
 	Number       uint64 // among the requests to this process
 	Task, Job    string
@@ -198,7 +208,8 @@ type Request struct {
 	YieldAfter time.Duration
 }
 
-// HasOnlyArguments reports whether the arguments of methods are all that a decoded request shares with its frame.
+// HasOnlyArguments reports whether the arguments of methods are all that a decoded request shares
+// with its frame.
 func (r *Request) HasOnlyArguments() bool {
 	return r.Method != nil && r.Method.Exact && len(r.After) == 0
 }
@@ -242,7 +253,8 @@ const exactMark = 14
 // placeMark begins the place of a method in its step. An earlier program ignores it.
 const placeMark = 9
 
-// encodedMark begins the encoded results of the dependencies. An earlier program takes it for the lack of a method.
+// encodedMark begins the encoded results of the dependencies. An earlier program takes it for the
+// lack of a method.
 const encodedMark = 2
 
 // appendEncoded appends the encoded results of the dependencies, if there are any.
@@ -319,8 +331,8 @@ type Result struct {
 	Error   string
 }
 
-// Response has the results of the first inputs of a request. If there are further inputs, the process has
-// yielded, or Spent is set and the worker gives them to another process.
+// Response has the results of the first inputs of a request. If there are further inputs, the
+// process has yielded, or Spent is set and the worker gives them to another process.
 type Response struct {
 	Number    uint64 // as in the request
 	Refusal   string // reason why the program cannot run the request at all
@@ -329,15 +341,17 @@ type Response struct {
 	Spent     bool   // the process must not be used again
 	Tidy      bool   // the folders are as the worker has prepared them
 	Allocated int64  // bytes that it has allocated for the request
-	// Lingering reports whether goroutines that calls have started still run the user's code. It needs Setting.Lasting.
+	// Lingering reports whether goroutines that calls have started still run the user's code. It
+	// needs Setting.Lasting.
 	Lingering bool
-	// Answer reports whether the error of a method is for its caller: the method has returned it, or the arguments do not
-	// fit. It needs Method.Answers.
+	// Answer reports whether the error of a method is for its caller: the method has returned it,
+	// or the arguments do not fit. It needs Method.Answers.
 	Answer bool
 	// Lendable reports whether the receiver of a method has only stored fields, so that reads and
 	// calls can share it. It needs Setting.Borrows. The programs of earlier releases never set it.
 	Lendable bool
-	// IgnoresStops reports that the process ignores SIGHUP, SIGINT and SIGTERM. It needs Setting.ReadsSignals.
+	// IgnoresStops reports that the process ignores SIGHUP, SIGINT and SIGTERM. It needs
+	// Setting.ReadsSignals.
 	IgnoresStops bool
 }
 

@@ -1,7 +1,9 @@
-// Package runtimesrc has the source that farm compiles into programs: packages farm and farmtest, and the packages
-// of this module that they import. Among them is the codec of namespaces, so programs treat values exactly as cells do.
+// Package runtimesrc has the source that farm compiles into programs: packages farm and farmtest,
+// and the packages of this module that they import. Among them is the codec of namespaces, so
+// programs treat values exactly as cells do.
 //
-// Go embeds only files below a package, so go generate collects the source in an archive. A test fails if it is stale.
+// Go embeds only files below a package, so go generate collects the source in an archive. A test
+// fails if it is stale.
 package runtimesrc
 
 //go:generate go run ./generate
@@ -31,14 +33,15 @@ type Archive string
 //go:embed source.zip
 var Current Archive
 
-// Released is the source of the last release, exactly as that release had it. Builders read the name of the file in a
-// user's copy of this module, to tell whether that copy is newer than they are.
+// Released is the source of the last release, exactly as that release had it. Builders read the
+// name of the file in a user's copy of this module, to tell whether that copy is newer than they
+// are.
 //
 //go:embed releases/0.11.zip
 var Released Archive
 
-// Files returns the source for a package farm with the given import path. The keys are paths below its folder, with
-// slashes. The files import only each other and the standard library.
+// Files returns the source for a package farm with the given import path. The keys are paths below
+// its folder, with slashes. The files import only each other and the standard library.
 func (a Archive) Files(importPath string) (map[string][]byte, error) {
 	r, err := zip.NewReader(strings.NewReader(string(a)), int64(len(a)))
 	if err != nil {

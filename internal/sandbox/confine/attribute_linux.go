@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// attributeChanges change extended attributes, which include access lists. Only commands can make these calls. Their
-// broker has no capabilities, so the kernel permits it no more than it would permit the command.
+// attributeChanges change extended attributes, which include access lists. Only commands can make
+// these calls. Their broker has no capabilities, so the kernel permits it no more than it would
+// permit the command.
 var attributeChanges = []change{
 	{unix.SYS_SETXATTR, byPath, noFlags, setAttribute},
 	{unix.SYS_LSETXATTR, byLink, noFlags, setAttribute},

@@ -11,20 +11,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Broker decides the system calls that a filter cannot judge by their arguments. It runs outside the sandbox.
-// A function that is nil refuses.
+// Broker decides the system calls that a filter cannot judge by their arguments. It runs outside
+// the sandbox. A function that is nil refuses.
 type Broker struct {
-	// MayChange reports whether the mode, the owner, the times and the attributes of the file at this real path can change.
+	// MayChange reports whether the mode, the owner, the times and the attributes of the file at
+	// this real path can change.
 	MayChange func(path string) bool
-	// IsPrivate reports whether the file at this real path vanishes with the task. Root's attempts to give such a file
-	// away succeed without an effect. tar and cp then work, and root needs no privileges to go on using the file.
+	// IsPrivate reports whether the file at this real path vanishes with the task. Root's attempts
+	// to give such a file away succeed without an effect. tar and cp then work, and root needs no
+	// privileges to go on using the file.
 	IsPrivate func(path string) bool
 	// OnDeviation, unless it is nil, learns of a deviation before the caller gets its answer.
 	OnDeviation func(Deviations)
-	// MayReach reports whether a process or thread can get signals, and other limits, priorities and processors. A
-	// number below -1 stands for a process group.
+	// MayReach reports whether a process or thread can get signals, and other limits, priorities
+	// and processors. A number below -1 stands for a process group.
 	MayReach func(pid int) bool
-	// MayExecute reports whether this thread of a program can replace its process with an executable.
+	// MayExecute reports whether this thread of a program can replace its process with an
+	// executable.
 	MayExecute func(thread int) bool
 	// MayStartThread reports whether a program can have another thread.
 	MayStartThread func() bool

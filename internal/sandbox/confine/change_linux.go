@@ -18,9 +18,9 @@ import (
 	"farm/internal/sandbox/restrict"
 )
 
-// This file changes the modes, owners and times of files for a confined process. If the broker only checked the
-// path, the process could replace it before the kernel reads it. So the broker opens the file, checks the open
-// file, and changes that.
+// This file changes the modes, owners and times of files for a confined process. If the broker only
+// checked the path, the process could replace it before the kernel reads it. So the broker opens
+// the file, checks the open file, and changes that.
 
 // naming is the way in which the first arguments of a call name a file.
 type naming int
@@ -50,7 +50,8 @@ type target struct {
 	stat     unix.Stat_t
 }
 
-// errUnread reports that the system keeps the broker from the memory or the descriptors of the caller.
+// errUnread reports that the system keeps the broker from the memory or the descriptors of the
+// caller.
 var errUnread = errors.New("the call cannot be read")
 
 const noFlags = -1
@@ -104,7 +105,8 @@ func (b Broker) carryOut(listener int, r *request, c change) error {
 	return c.apply(target{r, b, opened, path, file}, args)
 }
 
-// ownPaths has the beginnings of the paths that differ for each process, and what they mean in its folder in /proc.
+// ownPaths has the beginnings of the paths that differ for each process, and what they mean in its
+// folder in /proc.
 var ownPaths = map[string]string{"/proc/self/": "/", "/proc/thread-self/": "/", "/dev/fd/": "/fd/", "/dev/stdout": "/fd/1", "/dev/stderr": "/fd/2"}
 
 // open opens the file that a request names, and returns the remaining arguments.
@@ -224,7 +226,8 @@ func changeOwner(t target, args []uint64) error {
 	return unix.EPERM
 }
 
-// changeTimes returns the function for a call whose two times have fractions of this unit, or none for a second.
+// changeTimes returns the function for a call whose two times have fractions of this unit, or none
+// for a second.
 func changeTimes(unit time.Duration) func(target, []uint64) error {
 	return func(t target, args []uint64) error {
 		if args[0] == 0 {

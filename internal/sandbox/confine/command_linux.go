@@ -22,7 +22,8 @@ var adjustments = []adjustment{
 	{unix.SYS_IOPRIO_SET, 1, []condition{arg(0).is(1)}}, // IOPRIO_WHO_PROCESS
 }
 
-// commandFilter returns a filter that permits all calls except those that would get around Landlock.
+// commandFilter returns a filter that permits all calls except those that would get around
+// Landlock.
 func commandFilter(landlock int) filter {
 	f := newFilter()
 	if landlock < truncateLandlock {
@@ -45,8 +46,9 @@ func commandFilter(landlock int) filter {
 	return f.otherwise(allow)
 }
 
-// EnterSupervision confines the calling thread and all that it starts. They lose all capabilities, and can inspect only each
-// other. If the kernel can ensure it, they can also signal only each other. maxLandlock is as in ProgramRules.
+// EnterSupervision confines the calling thread and all that it starts. They lose all capabilities,
+// and can inspect only each other. If the kernel can ensure it, they can also signal only each
+// other. maxLandlock is as in ProgramRules.
 func EnterSupervision(maxLandlock int) error {
 	version, err := needLandlock(maxLandlock)
 	if err != nil {
@@ -64,7 +66,8 @@ func EnterSupervision(maxLandlock int) error {
 	return rules.EnterUnprivileged()
 }
 
-// newScopedRuleset returns a set that takes away these rights and signals to strangers, as far as the version can.
+// newScopedRuleset returns a set that takes away these rights and signals to strangers, as far as
+// the version can.
 func newScopedRuleset(rights uint64, version int) (*restrict.Ruleset, error) {
 	denied := restrict.Rights{Files: rights & allRights(version).Files}
 	if version >= signalLandlock {

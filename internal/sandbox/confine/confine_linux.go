@@ -68,9 +68,10 @@ func (s *Thread) LastInherited(last int) int {
 	return last
 }
 
-// Self restricts this process further than EnterThread did. A child calls it once, before
-// it runs foreign code. memory is its limit in bytes, which the parent can raise up to ceiling with SetDataLimit. Self
-// returns the measures that the system denied, as "name: reason". The others are in force.
+// Self restricts this process further than EnterThread did. A child calls it once, before it runs
+// foreign code. memory is its limit in bytes, which the parent can raise up to ceiling with
+// SetDataLimit. Self returns the measures that the system denied, as "name: reason". The others are
+// in force.
 //
 // Go reserves much more address space than it uses. So memory is limited by RLIMIT_DATA,
 // which counts only private writable pages. RLIMIT_NPROC is not useful, because it counts
@@ -106,14 +107,15 @@ func Self(memory, ceiling int64) (denied []string) {
 	return denied
 }
 
-// DataLimit returns the bytes that a child with this memory and these processors can map. The kernel refuses
-// mappings only after the child has exceeded them, if it had reserved the addresses before, as Go does for its heap.
+// DataLimit returns the bytes that a child with this memory and these processors can map. The
+// kernel refuses mappings only after the child has exceeded them, if it had reserved the addresses
+// before, as Go does for its heap.
 func DataLimit(memory int64, processors int) uint64 {
 	return uint64(memory) + uint64(processors)*processorBytes
 }
 
-// SetDataLimit changes the limit of a child that has called Self, but not beyond its ceiling. It needs no
-// privileges. The child keeps the memory that it has mapped, even above the limit.
+// SetDataLimit changes the limit of a child that has called Self, but not beyond its ceiling. It
+// needs no privileges. The child keeps the memory that it has mapped, even above the limit.
 func SetDataLimit(p *os.Process, bytes uint64) error {
 	var l unix.Rlimit
 	if err := unix.Prlimit(p.Pid, unix.RLIMIT_DATA, nil, &l); err != nil {

@@ -15,8 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CoverAttr returns the attributes of a child in a session of its own that can call Cover. Many systems refuse to start it.
-// Unless the user is root, the child has a user namespace, in which all other users and groups appear as nobody.
+// CoverAttr returns the attributes of a child in a session of its own that can call Cover. Many
+// systems refuse to start it. Unless the user is root, the child has a user namespace, in which all
+// other users and groups appear as nobody.
 func CoverAttr() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Setsid: true, Cloneflags: unix.CLONE_NEWNS}
 	if user, group := os.Geteuid(), os.Getegid(); user != 0 {
@@ -28,9 +29,10 @@ func CoverAttr() *syscall.SysProcAttr {
 	return attr
 }
 
-// Cover protects existing paths with mounts. In contrast to CommandRules, this leaves the folders above them fully usable.
-// Only a process that was started with CoverAttr may call it. Landlock keeps commands from changing the mounts.
-// The files in copied are replaced by read-only copies that belong to this user. They must not be hidden.
+// Cover protects existing paths with mounts. In contrast to CommandRules, this leaves the folders
+// above them fully usable. Only a process that was started with CoverAttr may call it. Landlock
+// keeps commands from changing the mounts. The files in copied are replaced by read-only copies
+// that belong to this user. They must not be hidden.
 func Cover(hidden, readOnly, copied []string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil { // the machine must not see what follows
 		return fmt.Errorf("mount: %w", err)
@@ -101,9 +103,9 @@ func bindReadOnly(file, path string) error {
 	return unix.MountSetattr(unix.AT_FDCWD, path, 0, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV})
 }
 
-// pinFolders prevents that a command renames the folders above the paths, and puts others in their place. The kernel
-// refuses that for a folder with a mount anywhere in the namespace. The mounts are in a second copy of the tree at
-// place, which the caller then covers.
+// pinFolders prevents that a command renames the folders above the paths, and puts others in their
+// place. The kernel refuses that for a folder with a mount anywhere in the namespace. The mounts
+// are in a second copy of the tree at place, which the caller then covers.
 func pinFolders(paths []string, place string) error {
 	var folders []string
 	for _, path := range paths {

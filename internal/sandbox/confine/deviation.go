@@ -1,7 +1,7 @@
 package confine
 
-// Deviations is a set of ways in which a Broker has answered differently from the kernel. Many tools ignore such
-// answers, so only the Broker knows of them.
+// Deviations is a set of ways in which a Broker has answered differently from the kernel. Many
+// tools ignore such answers, so only the Broker knows of them.
 type Deviations uint8
 
 // The bits of Deviations.

@@ -56,7 +56,8 @@ func compare(k uint32, ifEqual, ifNot int) syscall.SockFilter {
 	return syscall.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jt: uint8(ifEqual), Jf: uint8(ifNot), K: k}
 }
 
-// newFilter returns a filter that kills a process at a call of another architecture, where calls have other numbers.
+// newFilter returns a filter that kills a process at a call of another architecture, where calls
+// have other numbers.
 func newFilter() filter {
 	const x32 = 0x40000000 // marks the calls of a variant of amd64
 	return filter{

@@ -38,8 +38,8 @@ func (w *mountWatch) changed() bool {
 
 func (w *mountWatch) close() { _ = unix.Close(w.fd) }
 
-// forgetsInodes reports whether a file in the folder gets a new inode whenever nobody has it open. Landlock then
-// no longer finds its rule.
+// forgetsInodes reports whether a file in the folder gets a new inode whenever nobody has it open.
+// Landlock then no longer finds its rule.
 func forgetsInodes(folder string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(folder, &st) == nil && st.Type == unix.V9FS_MAGIC

@@ -30,8 +30,8 @@ type killCount struct {
 
 var lastKills atomic.Pointer[killCount]
 
-// RecentMemoryKills is like MemoryKills, but calls that follow each other quickly share one reading. A reading of
-// /proc/vmstat would add several percent to each short command.
+// RecentMemoryKills is like MemoryKills, but calls that follow each other quickly share one
+// reading. A reading of /proc/vmstat would add several percent to each short command.
 func RecentMemoryKills() uint64 {
 	if last := lastKills.Load(); last != nil && time.Since(last.read) < recentKillsAge {
 		return last.kills

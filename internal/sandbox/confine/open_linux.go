@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openWith is openat2. The setting RestrictSUIDSGID of systemd forbids that call, and how.Resolve then has no effect. So the
-// caller must check which file it has got.
+// openWith is openat2. The setting RestrictSUIDSGID of systemd forbids that call, and how.Resolve
+// then has no effect. So the caller must check which file it has got.
 func openWith(folder int, path string, how *unix.OpenHow) (int, error) {
 	fd, err := unix.Openat2(folder, path, how)
 	if errors.Is(err, unix.ENOSYS) {

@@ -39,7 +39,8 @@ var (
 	}
 )
 
-// programCalls are permitted with any arguments, in addition to those of the runtime. Landlock checks their paths.
+// programCalls are permitted with any arguments, in addition to those of the runtime. Landlock
+// checks their paths.
 var programCalls = append([]uint32{
 	unix.SYS_OPENAT, unix.SYS_OPENAT2, unix.SYS_NEWFSTATAT, unix.SYS_STATX, unix.SYS_LSEEK, unix.SYS_PREAD64, unix.SYS_PWRITE64, unix.SYS_READV,
 	unix.SYS_PREADV, unix.SYS_PWRITEV, unix.SYS_GETDENTS64, unix.SYS_MKDIRAT, unix.SYS_UNLINKAT, unix.SYS_RENAMEAT, unix.SYS_LINKAT, unix.SYS_SYMLINKAT,
@@ -114,7 +115,8 @@ func (r ProgramRules) Plan(pid int) (restrict.Plan, error) {
 	return plan, nil
 }
 
-// needLandlock returns the version of Landlock to use, or an error if that is too old. limit can be 0.
+// needLandlock returns the version of Landlock to use, or an error if that is too old. limit can
+// be 0.
 func needLandlock(limit int) (int, error) {
 	version, err := landlockVersion()
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 	"farm/internal/sandbox/restrict"
 )
 
-// commandRights are the rights that a command has only outside the protected paths. It can list all folders.
+// commandRights are the rights that a command has only outside the protected paths. It can list all
+// folders.
 const commandRights = (landlockFS1 | landlockFS2 | landlockFS3) &^ (unix.LANDLOCK_ACCESS_FS_READ_DIR | unix.LANDLOCK_ACCESS_FS_EXECUTE)
 
 // MaxHeld is the greatest number of files that CommandRules keeps open.
@@ -23,9 +24,10 @@ const MaxHeld = 512
 
 // CommandRules lets a command reach all files except some.
 //
-// Landlock can only permit a folder with all that it contains. The rules therefore permit each entry beside the way
-// from the root to a protected path. In the folders on that way, a command cannot create, remove or rename entries.
-// A rule belongs to a file, not to its path, so it ends when another file or a mount takes the place.
+// Landlock can only permit a folder with all that it contains. The rules therefore permit each
+// entry beside the way from the root to a protected path. In the folders on that way, a command
+// cannot create, remove or rename entries. A rule belongs to a file, not to its path, so it ends
+// when another file or a mount takes the place.
 type CommandRules struct {
 	Hidden, ReadOnly []string // real paths
 	MaxLandlock      int      // as in ProgramRules
@@ -52,7 +54,8 @@ type stamp struct {
 	changed unix.StatxTimestamp
 }
 
-// stampOf returns the stamp of a path or, if that is empty, of the descriptor. It never waits for a file server.
+// stampOf returns the stamp of a path or, if that is empty, of the descriptor. It never waits for a
+// file server.
 func stampOf(fd int, path string) stamp {
 	const (
 		flags  = unix.AT_EMPTY_PATH | unix.AT_STATX_DONT_SYNC | unix.AT_NO_AUTOMOUNT
@@ -78,9 +81,10 @@ func identitySet(paths ...[]string) map[identity]bool {
 	return set
 }
 
-// Enter confines the calling thread and all that it starts. They can signal only each other. It returns the listener
-// for a Broker. The thread itself must not send signals, which the Go runtime does unless it has the setting
-// asyncpreemptoff. The caller must call Release when the thread ends, and also after an error.
+// Enter confines the calling thread and all that it starts. They can signal only each other. It
+// returns the listener for a Broker. The thread itself must not send signals, which the Go runtime
+// does unless it has the setting asyncpreemptoff. The caller must call Release when the thread
+// ends, and also after an error.
 func (c *CommandRules) Enter(access Access) (listener int, err error) {
 	version, err := needLandlock(c.MaxLandlock)
 	if err != nil {
@@ -112,8 +116,8 @@ func (c *CommandRules) Enter(access Access) (listener int, err error) {
 	return restrict.Listen(commandFilter(version))
 }
 
-// hold takes a descriptor, and keeps it until Release. The rule for an open file lasts: an automounter does not remove
-// its file system, and 9p does not replace its inode.
+// hold takes a descriptor, and keeps it until Release. The rule for an open file lasts: an
+// automounter does not remove its file system, and 9p does not replace its inode.
 func (c *CommandRules) hold(fd int) {
 	if len(c.held) == MaxHeld {
 		_ = unix.Close(fd)
@@ -134,7 +138,8 @@ func (c *CommandRules) Release() {
 	}
 }
 
-// Current reports whether the thread that has last called Enter would get the same rules now. That thread must still exist.
+// Current reports whether the thread that has last called Enter would get the same rules now. That
+// thread must still exist.
 func (c *CommandRules) Current(access Access) bool {
 	if !c.access.sameGrants(access) || c.watch.changed() {
 		return false

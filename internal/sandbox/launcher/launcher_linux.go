@@ -13,8 +13,8 @@ import (
 
 func init() { role.TakeOver(Role, launch) }
 
-// launch confines this process and replaces it with a program. It answers twice: with the listener for the broker, and
-// then with a fault or, if the program runs, by closing the link.
+// launch confines this process and replaces it with a program. It answers twice: with the listener
+// for the broker, and then with a fault or, if the program runs, by closing the link.
 func launch(fd int) {
 	syscall.CloseOnExec(fd)
 	l := link(fd)
@@ -36,7 +36,8 @@ func launch(fd int) {
 	_ = l.send(Answer{Start: errno})
 }
 
-// enter prepares this process for the program. It returns the listener for the broker, unless the order is plain.
+// enter prepares this process for the program. It returns the listener for the broker, unless the
+// order is plain.
 func (o Order) enter() (listeners []int, err error) {
 	if err := os.Chdir(o.Folder); err != nil {
 		return nil, err

@@ -11,7 +11,8 @@ import (
 	"farm/internal/sandbox/restrict"
 )
 
-// The worker and its launcher are the same binary, so the messages have no version. Each begins with its size.
+// The worker and its launcher are the same binary, so the messages have no version. Each begins
+// with its size.
 const (
 	sizeBytes = 4
 	// maxMessage is far more than the arguments and variables that Linux passes to a program.

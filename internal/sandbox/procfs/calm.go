@@ -3,14 +3,17 @@ package procfs
 import "time"
 
 const (
-	// calmCPU is the processor time below which a child cannot have allocated or written more than some tens of MB.
+	// calmCPU is the processor time below which a child cannot have allocated or written more than
+	// some tens of MB.
 	calmCPU = 10 * time.Millisecond
-	// maxSkips is the number of measurements in a row that a Calm saves, so that a small excess is noticed too.
+	// maxSkips is the number of measurements in a row that a Calm saves, so that a small excess is
+	// noticed too.
 	maxSkips = 40
 )
 
-// Calm saves regular measurements of a child that has hardly run since the last one. Reading its processor time costs a
-// tenth of such a measurement, and a worker can have hundreds of children that wait. It is not safe for concurrent use.
+// Calm saves regular measurements of a child that has hardly run since the last one. Reading its
+// processor time costs a tenth of such a measurement, and a worker can have hundreds of children
+// that wait. It is not safe for concurrent use.
 type Calm struct {
 	cpu   time.Duration // at the last measurement; 0 if unknown
 	skips int
@@ -29,8 +32,8 @@ func (c *Calm) Lasts(cpu time.Duration) bool {
 
 var firstTick = time.Now()
 
-// UntilTick returns the time until the next tick of an interval. All callers get the same ticks, so that hundreds of
-// children wake their worker once in each interval, and not once each.
+// UntilTick returns the time until the next tick of an interval. All callers get the same ticks, so
+// that hundreds of children wake their worker once in each interval, and not once each.
 func UntilTick(interval time.Duration) time.Duration {
 	return interval - time.Since(firstTick).Abs()%interval
 }

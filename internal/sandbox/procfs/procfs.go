@@ -1,8 +1,8 @@
-// Package procfs reads what the kernel shows about processes. It is the only reader of the memory and the processor
-// time of cells, programs and commands.
+// Package procfs reads what the kernel shows about processes. It is the only reader of the memory
+// and the processor time of cells, programs and commands.
 //
-// It enforces no limit, and knows nothing of attempts. Each function returns zeros for a process that has ended, and
-// on a system without /proc.
+// It enforces no limit, and knows nothing of attempts. Each function returns zeros for a process
+// that has ended, and on a system without /proc.
 package procfs
 
 import (
@@ -61,7 +61,8 @@ func Numbers(folder string) (numbers []int) {
 	return numbers
 }
 
-// Stat returns the parent of a process, and the processor time of it and of the children that it has reaped.
+// Stat returns the parent of a process, and the processor time of it and of the children that it
+// has reaped.
 func Stat(pid int) (parent int, cpu time.Duration) {
 	const tick = 10 * time.Millisecond
 	b := Read(Path(pid, "stat"))
@@ -77,7 +78,8 @@ func Stat(pid int) (parent int, cpu time.Duration) {
 	return parent, cpu
 }
 
-// Written returns the bytes that a process and the children that it has reaped have written to any file, pipe or device.
+// Written returns the bytes that a process and the children that it has reaped have written to any
+// file, pipe or device.
 func Written(pid int) int64 {
 	_, value, _ := bytes.Cut(Read(Path(pid, "io")), []byte("wchar:"))
 	return number(value)

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Reader measures one child of this process. Its methods are safe for concurrent use. They return zeros if the
-// reader is nil or closed.
+// Reader measures one child of this process. Its methods are safe for concurrent use. They return
+// zeros if the reader is nil or closed.
 type Reader struct {
 	mu     sync.Mutex
 	pid    int // 0 after Close, because another process can get the ID
@@ -20,7 +20,8 @@ type Reader struct {
 	buf    [usualBytes]byte
 }
 
-// Open returns the reader of a child that has not been reaped. After an error, the reader can lack the memory.
+// Open returns the reader of a child that has not been reaped. After an error, the reader can lack
+// the memory.
 func Open(pid int) (*Reader, error) {
 	r := &Reader{pid: pid, status: -1}
 	var err error
@@ -28,8 +29,8 @@ func Open(pid int) (*Reader, error) {
 	return r, err
 }
 
-// KeepStatus spends a second descriptor, so that Status is faster and works when this process can open no more files.
-// Call it directly after Open.
+// KeepStatus spends a second descriptor, so that Status is faster and works when this process can
+// open no more files. Call it directly after Open.
 func (r *Reader) KeepStatus() (err error) {
 	r.status, err = open(Path(r.pid, "status"))
 	return err
@@ -60,7 +61,8 @@ func (r *Reader) Shares() (private, files int64) {
 	return sizes[1] - sizes[2], sizes[2]
 }
 
-// sizes returns these fields of statm in bytes: all, resident, shared, code, 0, data with the stack.
+// sizes returns these fields of statm in bytes: all, resident, shared, code, 0, data with the
+// stack.
 func (r *Reader) sizes() (sizes [6]int64) {
 	if !r.lock() {
 		return sizes
@@ -90,8 +92,8 @@ func (r *Reader) Status() Status {
 	return parseStatus(r.buf[:n])
 }
 
-// CPU returns the processor time of the child's whole life. The kernel may not have added the last milliseconds of a
-// thread that still runs.
+// CPU returns the processor time of the child's whole life. The kernel may not have added the last
+// milliseconds of a thread that still runs.
 func (r *Reader) CPU() time.Duration {
 	if !r.lock() {
 		return 0

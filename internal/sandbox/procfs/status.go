@@ -57,8 +57,8 @@ func parseStatus(text []byte) (s Status) {
 	return s
 }
 
-// ShareOf is like Status.Held, but divides each page among the processes that share it. It costs much more. ok is
-// false if the system does not show the share.
+// ShareOf is like Status.Held, but divides each page among the processes that share it. It costs
+// much more. ok is false if the system does not show the share.
 func ShareOf(pid int) (share int64, ok bool) {
 	return parseShare(Read(Path(pid, "smaps_rollup")))
 }
@@ -101,18 +101,20 @@ func number(value []byte) (n int64) {
 	return n
 }
 
-// Inheritance is the peak of this process at the start of a child. The kernel includes it in the peak that it reports
-// at the end of the child.
+// Inheritance is the peak of this process at the start of a child. The kernel includes it in the
+// peak that it reports at the end of the child.
 type Inheritance int64
 
-// Inherited returns the inheritance of a child that has just started. It opens no file, so a confined thread can call it.
+// Inherited returns the inheritance of a child that has just started. It opens no file, so a
+// confined thread can call it.
 func Inherited() Inheritance {
 	var own syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &own) // it fails only for invalid arguments
 	return Inheritance(PeakOf(&own))
 }
 
-// FinalPeak returns the peak of a child that has been reaped, in bytes. It returns 0 if the inheritance hides it.
+// FinalPeak returns the peak of a child that has been reaped, in bytes. It returns 0 if the
+// inheritance hides it.
 func (i Inheritance) FinalPeak(used *syscall.Rusage) int64 {
 	peak := PeakOf(used)
 	if peak <= int64(i)/8*9 { // the kernel counts pages only approximately

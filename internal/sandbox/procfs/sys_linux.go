@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The functions of this file hide their system calls from the Go runtime. Otherwise a call after a short idle time
-// wakes the runtime's monitor thread, which then uses more processor time than a tiny cell.
+// The functions of this file hide their system calls from the Go runtime. Otherwise a call after a
+// short idle time wakes the runtime's monitor thread, which then uses more processor time than a
+// tiny cell.
 
 // readStart reads the beginning of a file that never blocks, and returns the number of bytes.
 func readStart(fd int, b []byte) int {

@@ -21,11 +21,13 @@ const (
 	resolveNoSymlinks = 4
 	rulePathBeneath   = 1
 
-	// fileRights are the rights that apply to a single file: execute, write, read, truncate and ioctl.
+	// fileRights are the rights that apply to a single file: execute, write, read, truncate and
+	// ioctl.
 	fileRights = 1<<0 | 1<<1 | 1<<2 | 1<<14 | 1<<15
 )
 
-// Rights is struct landlock_ruleset_attr. Kernels accept the fields that they do not know if these are zero.
+// Rights is struct landlock_ruleset_attr. Kernels accept the fields that they do not know if these
+// are zero.
 type Rights struct{ Files, Network, Scopes uint64 }
 
 // Ruleset lists the exceptions from the rights that Landlock takes away.
@@ -43,7 +45,8 @@ func NewRuleset(denied Rights) (*Ruleset, error) {
 	return &Ruleset{fd: int(fd), denied: denied.Files}, nil
 }
 
-// Enter applies the rules to the calling thread, which must have no_new_privs, and to all that it starts.
+// Enter applies the rules to the calling thread, which must have no_new_privs, and to all that it
+// starts.
 func (r *Ruleset) Enter() error {
 	if _, _, errno := syscall.Syscall(sysRestrictSelf, uintptr(r.fd), 0, 0); errno != 0 {
 		return fmt.Errorf("landlock: %w", errno)
@@ -90,8 +93,9 @@ func (r *Ruleset) AllowOpen(fd int, access uint64) error {
 	return nil
 }
 
-// OpenReal returns a descriptor that only names the file at a real path. It returns ELOOP if the path has a link, because
-// a command can have put one in the place of a granted folder. With the flag O_DIRECTORY, an automounter mounts the folder first.
+// OpenReal returns a descriptor that only names the file at a real path. It returns ELOOP if the
+// path has a link, because a command can have put one in the place of a granted folder. With the
+// flag O_DIRECTORY, an automounter mounts the folder first.
 func OpenReal(path string, flags int) (int, error) {
 	flags |= openPath | syscall.O_CLOEXEC
 	fd, err := openWithoutLinks(path, flags)

@@ -25,8 +25,8 @@ type Path struct {
 // PathKind is the way in which a path is opened.
 type PathKind byte
 
-// The kinds of paths. The rule for a file lasts only while somebody keeps the file open: an automounter
-// could remove its file system, and 9p could replace its inode.
+// The kinds of paths. The rule for a file lasts only while somebody keeps the file open: an
+// automounter could remove its file system, and 9p could replace its inode.
 const (
 	Required   PathKind = iota
 	Optional            // systems have different ones

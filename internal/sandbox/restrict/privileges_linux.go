@@ -44,8 +44,8 @@ func HasCapabilities() bool {
 	return held.exchange(syscall.SYS_CAPGET) != 0 || held != capabilities{}
 }
 
-// EnterUnprivileged takes all capabilities from the calling thread, and applies the rules. With no_new_privs, not even
-// root regains a capability by starting an executable.
+// EnterUnprivileged takes all capabilities from the calling thread, and applies the rules. With
+// no_new_privs, not even root regains a capability by starting an executable.
 func (r *Ruleset) EnterUnprivileged() error {
 	if _, _, errno := syscall.Syscall6(syscall.SYS_PRCTL, setNoNewPrivileges, 1, 0, 0, 0, 0); errno != 0 {
 		return fmt.Errorf("the kernel refuses no_new_privs: %w", errno)
@@ -59,7 +59,8 @@ func (r *Ruleset) EnterUnprivileged() error {
 	return r.Enter()
 }
 
-// Install applies a seccomp filter to the calling thread. The meaning of the result depends on the flags.
+// Install applies a seccomp filter to the calling thread. The meaning of the result depends on the
+// flags.
 func Install(filter []syscall.SockFilter, flags uintptr) (int, error) {
 	p := syscall.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	n, _, errno := syscall.Syscall(sysSeccomp(), setModeFilter, flags, uintptr(unsafe.Pointer(&p)))
@@ -70,12 +71,14 @@ func Install(filter []syscall.SockFilter, flags uintptr) (int, error) {
 	return int(n), nil
 }
 
-// Listen applies a seccomp filter to the calling thread, and returns the listener for a confine.Broker.
+// Listen applies a seccomp filter to the calling thread, and returns the listener for a
+// confine.Broker.
 func Listen(filter []syscall.SockFilter) (int, error) {
 	listener, err := Install(filter, newListener|waitKillableRecv)
 	if errors.Is(err, syscall.EINVAL) {
-		// RHEL 9 lacks the second flag. A signal can then also interrupt a call that the Broker has begun to answer,
-		// and the thread repeats it. That is harmless, because each answer can be given twice.
+		// RHEL 9 lacks the second flag. A signal can then also interrupt a call that the Broker has
+		// begun to answer, and the thread repeats it. That is harmless, because each answer can be
+		// given twice.
 		listener, err = Install(filter, newListener)
 	}
 	if err != nil {

@@ -14,9 +14,9 @@ import (
 // LinkVariable contains the descriptor of the link with which a process in a role starts.
 const LinkVariable = "FARM_SANDBOX_LINK"
 
-// TakeOver returns at once unless this process has the role with the given name. Otherwise it calls run with
-// the descriptor of the link, and ends the process. Only init functions can call it, because they run
-// on the first thread, which Go never ends.
+// TakeOver returns at once unless this process has the role with the given name. Otherwise it calls
+// run with the descriptor of the link, and ends the process. Only init functions can call it,
+// because they run on the first thread, which Go never ends.
 func TakeOver(name string, run func(link int)) {
 	if len(os.Args) != 1 || os.Args[0] != name {
 		return
@@ -32,7 +32,8 @@ func TakeOver(name string, run func(link int)) {
 	syscall.Exit(0)
 }
 
-// closeOnExecAbove keeps the descriptors that the worker has inherited by accident from programs and commands.
+// closeOnExecAbove keeps the descriptors that the worker has inherited by accident from programs
+// and commands.
 func closeOnExecAbove(last int) {
 	if closeOnExecFrom(last + 1) {
 		return
@@ -50,8 +51,8 @@ func closeOnExecAbove(last int) {
 	}
 }
 
-// WhileBusy repeats the start of an executable that is still open for writing. A process that was forked while the
-// worker wrote the file keeps it open for a moment.
+// WhileBusy repeats the start of an executable that is still open for writing. A process that was
+// forked while the worker wrote the file keeps it open for a moment.
 func WhileBusy(start func() error) error {
 	for pause := time.Millisecond; ; pause *= 2 {
 		if err := start(); !errors.Is(err, syscall.ETXTBSY) || pause > 2*time.Second {

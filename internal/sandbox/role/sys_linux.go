@@ -14,7 +14,8 @@ const descriptorFolder = "/proc/self/fd"
 // nameProcess sets the name of this process in lists of processes.
 func nameProcess(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) }
 
-// closeOnExecFrom keeps a descriptor and all higher ones from children. It reports whether the kernel can do that.
+// closeOnExecFrom keeps a descriptor and all higher ones from children. It reports whether the
+// kernel can do that.
 func closeOnExecFrom(first int) bool {
 	const sysCloseRange, closeRangeCloexec = 436, 4
 	_, _, errno := syscall.Syscall(sysCloseRange, uintptr(first), math.MaxUint32, closeRangeCloexec)

@@ -4,7 +4,8 @@
 // 8 MiB. Goroutines have their own stacks, so it stays unused, but it counts against a limit of the
 // process's data. The library reads the size before any code of the program runs, and Go cannot set
 // it for a single child. So the child lowers the size and replaces itself by a new run of the
-// program. This package imports nothing that is slow to initialize, so that little work is repeated.
+// program. This package imports nothing that is slow to initialize, so that little work is
+// repeated.
 package threadstack
 
 // Bytes is the size of the stack of one thread.

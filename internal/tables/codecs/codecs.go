@@ -40,7 +40,8 @@ func (All) Decoder(name string) (transform.Transformer, error) {
 	return transform.Chain(e.NewDecoder(), noReplacements{}), nil
 }
 
-// noReplacements fails at U+FFFD, which a decoder writes for the bytes that its encoding does not define.
+// noReplacements fails at U+FFFD, which a decoder writes for the bytes that its encoding does not
+// define.
 type noReplacements struct{ transform.NopResetter }
 
 func (noReplacements) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {

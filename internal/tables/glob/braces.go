@@ -93,7 +93,8 @@ func parseBraces(s string) (items []string, n int, err error) {
 }
 
 var (
-	// sequenceSyntax is compiled at its first use, because that would delay each start of the program.
+	// sequenceSyntax is compiled at its first use, because that would delay each start of the
+	// program.
 	sequenceSyntax = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`^(?:(-?\d{1,18})\.\.(-?\d{1,18})|([a-zA-Z])\.\.([a-zA-Z]))(?:\.\.-?(\d{1,18}))?$`)
 	})

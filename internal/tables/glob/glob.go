@@ -1,7 +1,7 @@
 // Package glob finds the paths that a pattern selects in bash with the option globstar.
 //
-// Package doublestar matches the names. This package walks the folders itself, because the rules
-// of bash for hidden files, symbolic links and the order of results differ from those of doublestar.
+// Package doublestar matches the names. This package walks the folders itself, because the rules of
+// bash for hidden files, symbolic links and the order of results differ from those of doublestar.
 package glob
 
 import (

@@ -128,8 +128,8 @@ var dashRange = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(\d+(?:\.\d+)?) ?[-–] ?(\d+(?:\.\d+)?)(?::([1-9]\d*))?(?:%\d+)?$`)
 })
 
-// refuseDashRange returns an error for a value that looks like a range with a dash. Months such as 2024-01
-// and 01-2024 do not, and neither does the version 5.4-10.
+// refuseDashRange returns an error for a value that looks like a range with a dash. Months such as
+// 2024-01 and 01-2024 do not, and neither does the version 5.4-10.
 func (a *Axis) refuseDashRange(value string) error {
 	m := dashRange().FindStringSubmatch(value)
 	if m == nil {
@@ -251,8 +251,8 @@ func (a *Axis) Value(position int64) string {
 	return sign + digits[:point] + "." + digits[point:]
 }
 
-// samples yields the positions of the values that show whether all values fit a type: each text, and
-// the first two numbers and the last one of each range.
+// samples yields the positions of the values that show whether all values fit a type: each text,
+// and the first two numbers and the last one of each range.
 func (a *Axis) samples(yield func(int64) bool) {
 	first := int64(0)
 	for _, s := range a.spans {

@@ -21,7 +21,8 @@ type Options struct {
 	Type    *records.Type
 	AsText  bool     // without a Type, all values stay texts
 	Missing []string // values that mean "no value"
-	// DurationUnit is what a plain number counts if it becomes a time.Duration. With 0, such a number is an error.
+	// DurationUnit is what a plain number counts if it becomes a time.Duration. With 0, such a
+	// number is an error.
 	DurationUnit time.Duration
 }
 
@@ -80,7 +81,8 @@ func (g *Grid) value(i int, position int64) (json.RawMessage, error) {
 	return j, nil
 }
 
-// Inputs yields the inputs in the order of nested loops: the values of the last axis change fastest.
+// Inputs yields the inputs in the order of nested loops: the values of the last axis change
+// fastest.
 func (g *Grid) Inputs(yield func(json.RawMessage, error) bool) {
 	positions, values := make([]int64, len(g.axes)), make([]json.RawMessage, len(g.axes))
 	for changed := 0; changed >= 0; {

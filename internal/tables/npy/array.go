@@ -14,8 +14,9 @@ const maxFixedLength = 4
 
 // Array is the content of a file.
 type Array struct {
-	// Value has the elements in nested slices. A last dimension of at most four is a Go array, unless it is
-	// the only one: the shape (480, 640, 3) gives a [][][3]uint8. An array without dimensions is its only element.
+	// Value has the elements in nested slices. A last dimension of at most four is a Go array,
+	// unless it is the only one: the shape (480, 640, 3) gives a [][][3]uint8. An array without
+	// dimensions is its only element.
 	Value any
 	Shape []int
 	Bytes int64 // the memory of Value

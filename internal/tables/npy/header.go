@@ -65,7 +65,8 @@ func headerError(err error) error {
 	return err
 }
 
-// parseHeader reads the dictionary. Programs differ in the order of its keys, in spaces and in quotation marks.
+// parseHeader reads the dictionary. Programs differ in the order of its keys, in spaces and in
+// quotation marks.
 func parseHeader(text string) (*header, error) {
 	valueOf := func(key, pattern string) string {
 		found := regexp.MustCompile(`['"]` + key + `['"]\s*:\s*(` + pattern + `)`).FindStringSubmatch(text)
@@ -119,8 +120,8 @@ func (h *header) setType(descr string) error {
 	return invalid("Go has no type for its dtype %.40q; convert the array first, as with a.astype(float)", descr)
 }
 
-// headerOf returns the beginning of a file. The dictionary is padded to the given size. With
-// size 0, it is padded as NumPy does it: the first dimension can grow to 21 digits, and the elements
+// headerOf returns the beginning of a file. The dictionary is padded to the given size. With size
+// 0, it is padded as NumPy does it: the first dimension can grow to 21 digits, and the elements
 // begin at a multiple of 64 bytes.
 func headerOf(elem reflect.Type, shape []int, size int) []byte {
 	const prefixBytes, growthDigits, alignment = len(Signature) + 4, 21, 64

@@ -1,4 +1,5 @@
-// Package npy reads and writes the .npy files of NumPy, which hold one array of booleans or numbers.
+// Package npy reads and writes the .npy files of NumPy, which hold one array of booleans or
+// numbers.
 //
 // A file begins with a signature, a version and a header, which is the text of a Python dictionary:
 //
@@ -69,7 +70,8 @@ var goTypes = map[string]reflect.Type{
 	"c8": reflect.TypeFor[complex64](), "c16": reflect.TypeFor[complex128](),
 }
 
-// letterOf returns NumPy's letter for a kind of Go type, or 0 if that is neither a boolean nor a number.
+// letterOf returns NumPy's letter for a kind of Go type, or 0 if that is neither a boolean nor a
+// number.
 func letterOf(k reflect.Kind) byte {
 	switch {
 	case k == reflect.Bool:

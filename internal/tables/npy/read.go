@@ -52,7 +52,8 @@ func product(shape []int) int {
 	return n
 }
 
-// toNative turns the bytes of a file, which fill the beginning of a list, into the elements of that list.
+// toNative turns the bytes of a file, which fill the beginning of a list, into the elements of that
+// list.
 func (h *header) toNative(list reflect.Value, data []byte) {
 	if h.isSwapped {
 		word := h.size
@@ -101,7 +102,8 @@ func wordsOf[T any](data []byte) []T {
 	return unsafe.Slice((*T)(unsafe.Pointer(unsafe.SliceData(data))), len(data)/int(unsafe.Sizeof(*new(T))))
 }
 
-// fromFloat16 returns a number of IEEE 754's half precision, which has a sign, 5 bits of exponent and 10 bits of fraction.
+// fromFloat16 returns a number of IEEE 754's half precision, which has a sign, 5 bits of exponent
+// and 10 bits of fraction.
 func fromFloat16(half uint16) float32 {
 	sign, exponent, fraction := uint32(half>>15)<<31, uint32(half>>10)&0x1f, uint32(half)&0x3ff
 	switch exponent {
@@ -140,7 +142,8 @@ func inCOrder(list reflect.Value, shape []int) reflect.Value {
 }
 
 // reorder copies a block of n elements. It halves the longest axis until a block fits into the
-// processor's cache, because each element would otherwise cost a cache miss on one of the two sides.
+// processor's cache, because each element would otherwise cost a cache miss on one of the two
+// sides.
 func reorder[T any](to, from []T, axes []axis, n int) {
 	const blockElements = 1024
 	if n <= blockElements {

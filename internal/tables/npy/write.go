@@ -57,7 +57,8 @@ func (w *Writer) Append(v reflect.Value) error {
 	return w.value(v, 1)
 }
 
-// AppendElements adds each element of a list as a row, and any other value as one row. Either all values are lists, or none.
+// AppendElements adds each element of a list as a row, and any other value as one row. Either all
+// values are lists, or none.
 func (w *Writer) AppendElements(v reflect.Value) error {
 	v = resolved(v)
 	if len(w.shape) > 0 && v.IsValid() && isList(v.Kind()) != w.joinsLists {

@@ -2,10 +2,12 @@ package records
 
 import "encoding/json"
 
-// A list of arguments has no place for the columns that are no parameter. So if ReaderOptions.KeepAll asks
-// for such columns, the record is an object in which the arguments have the names of their parameters.
+// A list of arguments has no place for the columns that are no parameter. So if
+// ReaderOptions.KeepAll asks for such columns, the record is an object in which the arguments have
+// the names of their parameters.
 
-// nameArguments makes the records of a function with several parameters such objects, if the table has further columns.
+// nameArguments makes the records of a function with several parameters such objects, if the table
+// has further columns.
 func (b *tableReader) nameArguments() {
 	taken := map[string]bool{}
 	var others []*column
@@ -37,8 +39,8 @@ func (b *tableReader) nameArguments() {
 	b.namesArguments = true
 }
 
-// Arguments is the inverse of NameArguments. It returns the list of arguments in an object, which can have further
-// keys, and reports true. It returns any other input unchanged.
+// Arguments is the inverse of NameArguments. It returns the list of arguments in an object, which
+// can have further keys, and reports true. It returns any other input unchanged.
 func Arguments(input json.RawMessage, parameters []string) (list json.RawMessage, isObject bool) {
 	if shapeOf(input) != ObjectShape {
 		return input, false

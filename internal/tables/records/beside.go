@@ -20,8 +20,8 @@ const (
 //
 // The columns of the inputs come first, then those of the results, and then "error". An object has
 // its keys as columns. Another value is in "input" or "result", and a list in "result1", "result2"
-// and so on. Declare can keep a list or map in one column. If a name is taken, in upper or lower case,
-// the later column gets "input_" or "result_" before it. The name "error" is always taken.
+// and so on. Declare can keep a list or map in one column. If a name is taken, in upper or lower
+// case, the later column gets "input_" or "result_" before it. The name "error" is always taken.
 type Beside struct {
 	rows *Table // the name of each column is its part, "_" and its own name
 
@@ -47,7 +47,8 @@ func NewBeside() (*Beside, error) {
 // Close releases the rows.
 func (b *Beside) Close() error { return b.rows.Close() }
 
-// Declare sets the schemas of the inputs and results, which can be nil, for a file of a format. It comes before any Add.
+// Declare sets the schemas of the inputs and results, which can be nil, for a file of a format. It
+// comes before any Add.
 func (b *Beside) Declare(input, result *Schema, f Format) error {
 	b.nested = f == Parquet
 	isRow := input != nil && input.Kind == Map // its keys are the columns of a file
@@ -166,8 +167,8 @@ func (b *Beside) columnsOf(part string) (names []string) {
 	return names
 }
 
-// inputColumns returns the names of the columns of the inputs, as these spell them. A file with a schema, and a
-// table without rows, begin with a column for each declared field.
+// inputColumns returns the names of the columns of the inputs, as these spell them. A file with a
+// schema, and a table without rows, begin with a column for each declared field.
 func (b *Beside) inputColumns() []string {
 	found := b.columnsOf(inputPart)
 	if !b.nested && b.rows.Len() > 0 {

@@ -39,8 +39,8 @@ func (c *converter) note(format string, args ...any) {
 // isMissing reports whether a text means "no value".
 func (c *converter) isMissing(s string) bool { return s == "" || slices.Contains(c.missing, s) }
 
-// lacks reports whether a cell has no value for a type. A number is missing in any spelling, so -999
-// also stands for -999.0.
+// lacks reports whether a cell has no value for a type. A number is missing in any spelling, so
+// -999 also stands for -999.0.
 func (c *converter) lacks(cell Cell, t *Type) bool {
 	if c.isMissing(cell.Text) || cell.Shown != "" && c.isMissing(cell.Shown) {
 		return true
@@ -180,7 +180,8 @@ func (c *converter) appendParsed(b []byte, s string, t *Type) ([]byte, error) {
 // needsOrder reports whether only other dates of its column can give a text its meaning.
 func (c *converter) needsOrder(text string) bool { return c.order == 0 && ordersOf(text) == bothOrders }
 
-// appendTime adds the JSON of a time, with its day and month in the order that the user has set or the column has shown.
+// appendTime adds the JSON of a time, with its day and month in the order that the user has set or
+// the column has shown.
 func (c *converter) appendTime(b []byte, s string) ([]byte, error) {
 	s, err := c.order.yearFirst(s)
 	if err != nil {

@@ -45,7 +45,8 @@ func (c *codeSurvey) addPower(text string, n *number) {
 	}
 }
 
-// addSpelling looks for another text with the value of a number. Zero does not count, because 0 often stands among prices such as 0.00.
+// addSpelling looks for another text with the value of a number. Zero does not count, because 0
+// often stands among prices such as 0.00.
 func (c *codeSurvey) addSpelling(text string, n *number) {
 	value := text
 	if n.decimal != 0 {

@@ -99,8 +99,8 @@ func (t *Type) Unfilled(names []string) (fields []Field) {
 // SetDurationUnit sets what a plain number counts if it becomes a time.Duration.
 func (c *Columns) SetDurationUnit(unit time.Duration) { c.conv.unit = unit }
 
-// RequireValues returns an error if a field of the type, which can be nil, needs a value and has none of the names.
-// zero is as in ReaderOptions.
+// RequireValues returns an error if a field of the type, which can be nil, needs a value and has
+// none of the names. zero is as in ReaderOptions.
 func (t *Type) RequireValues(names, zero []string) error {
 	if t == nil {
 		return nil

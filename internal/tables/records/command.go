@@ -1,6 +1,7 @@
 package records
 
-// lineChecker skips or fails the records that give no command line, such as an object without the key of a placeholder.
+// lineChecker skips or fails the records that give no command line, such as an object without the
+// key of a placeholder.
 type lineChecker struct {
 	lookahead
 	r       *Reader

@@ -37,13 +37,15 @@ func ParseDateOrder(name string) (DateOrder, error) {
 	return 0, fmt.Errorf("--dates %q is neither %s nor %s", name, dayFirstName, monthFirstName)
 }
 
-// yearLastPattern splits a time that begins with a date such as 2/4/2012 into the three numbers of the date and the rest.
+// yearLastPattern splits a time that begins with a date such as 2/4/2012 into the three numbers of
+// the date and the rest.
 var yearLastPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)^(\d\d?)[./-](\d\d?)[./-](\d{4})(\D.*)?$`)
 })
 
-// yearFirst moves the year of a date such as 2/4/2012 to the front, by the order that the user has set. Other texts stay as
-// they are, and so do all texts without an order. It returns an error if the date exists only in the other order.
+// yearFirst moves the year of a date such as 2/4/2012 to the front, by the order that the user has
+// set. Other texts stay as they are, and so do all texts without an order. It returns an error if
+// the date exists only in the other order.
 func (o DateOrder) yearFirst(s string) (string, error) {
 	if o == 0 {
 		return s, nil
@@ -67,13 +69,15 @@ func (o DateOrder) yearFirst(s string) (string, error) {
 	return s, nil
 }
 
-// slashDates returns the dates that a text with the year last means in each order. They are nil if there is no such date.
+// slashDates returns the dates that a text with the year last means in each order. They are nil if
+// there is no such date.
 func slashDates(s string) (ifMonthFirst, ifDayFirst *time.Time) {
 	s = strings.ReplaceAll(s, "-", "/")
 	return dateIn("1/2/2006", s), dateIn("2/1/2006", s)
 }
 
-// ordersOf returns the orders in which a time has a meaning. It returns none if the order does not matter.
+// ordersOf returns the orders in which a time has a meaning. It returns none if the order does not
+// matter.
 func ordersOf(s string) DateOrder {
 	s = strings.TrimSpace(s)
 	const longestFirstNumber = 2

@@ -11,7 +11,8 @@ import (
 	"farm/internal/testutil/seeds"
 )
 
-// Package time writes dates in one order. With this order, each format gives the dates back, whatever the rows show.
+// Package time writes dates in one order. With this order, each format gives the dates back,
+// whatever the rows show.
 func TestStatedOrderOfDates(t *testing.T) {
 	layouts := map[DateOrder][]string{
 		dayFirst:   {"2/1/2006", "02/01/2006", "02-01-2006", "2.1.2006", "2006-01-02", "Jan 2 2006"},

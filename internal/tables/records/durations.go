@@ -11,13 +11,15 @@ import (
 	"time"
 )
 
-// clockPattern splits a duration as spreadsheets, Python and databases write it into its days, and the sign,
-// hours, minutes and seconds of the rest. It refuses 1:30, which can begin with hours or with minutes.
+// clockPattern splits a duration as spreadsheets, Python and databases write it into its days, and
+// the sign, hours, minutes and seconds of the rest. It refuses 1:30, which can begin with hours or
+// with minutes.
 var clockPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:(-?\d+) days?(?:,? |$))?(?:([+-]?)(\d+):([0-5]\d):([0-5]\d(?:\.\d+)?))?$`)
 })
 
-// periodPattern splits a duration of ISO 8601 into its sign, its days and the rest. Months and years have no fixed length.
+// periodPattern splits a duration of ISO 8601 into its sign, its days and the rest. Months and
+// years have no fixed length.
 var periodPattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(-?)P(?:(\d+)D)?(?:T((?:[\d.]+[HMS])+))?$`)
 })
@@ -28,7 +30,8 @@ func (t *Type) isDuration() bool {
 	return t.Kind == Integer && len(t.Name) >= len(name) && strings.TrimLeft(t.Name, "*") == name
 }
 
-// ParseDurationUnit returns the unit that a value of --duration-unit names. An empty value names none.
+// ParseDurationUnit returns the unit that a value of --duration-unit names. An empty value names
+// none.
 func ParseDurationUnit(name string) (time.Duration, error) {
 	if name == "" {
 		return 0, nil
@@ -43,8 +46,8 @@ func ParseDurationUnit(name string) (time.Duration, error) {
 	return unit, nil
 }
 
-// WithUnit returns the nanoseconds of a time.Duration as a text such as 1m30s, and reports true. It returns
-// the cells of other schemas unchanged. The schema can be nil.
+// WithUnit returns the nanoseconds of a time.Duration as a text such as 1m30s, and reports true. It
+// returns the cells of other schemas unchanged. The schema can be nil.
 func (s *Schema) WithUnit(c Cell) (Cell, bool) {
 	if s == nil || !s.Duration || c.Kind != NumberCell {
 		return c, false
@@ -56,13 +59,15 @@ func (s *Schema) WithUnit(c Cell) (Cell, bool) {
 	return Cell{Text: time.Duration(n).String()}, true
 }
 
-// HasDurations reports whether a column for the records of a schema, which can be nil, holds durations.
+// HasDurations reports whether a column for the records of a schema, which can be nil, holds
+// durations.
 func (s *Schema) HasDurations(column string) bool {
 	member := s.member(column)
 	return (s != nil && s.Duration) || (member != nil && member.Duration)
 }
 
-// unitOf returns what a plain number in a cell counts if it becomes a duration, or 0 if that is unknown.
+// unitOf returns what a plain number in a cell counts if it becomes a duration, or 0 if that is
+// unknown.
 func (c *converter) unitOf(cell Cell) time.Duration {
 	if cell.Nanoseconds {
 		return time.Nanosecond
@@ -70,8 +75,9 @@ func (c *converter) unitOf(cell Cell) time.Duration {
 	return c.unit
 }
 
-// findNanoseconds finds the columns of durations that a release up to 0.11 has written, as plain nanoseconds. The file
-// has farm's form, the column has the very name that farm gives it, and one of its numbers is too large for another unit.
+// findNanoseconds finds the columns of durations that a release up to 0.11 has written, as plain
+// nanoseconds. The file has farm's form, the column has the very name that farm gives it, and one
+// of its numbers is too large for another unit.
 func (b *tableReader) findNanoseconds(rows []row) {
 	const leastDigits = 9 // 100 ms; as milliseconds, that is more than a day
 	if b.conv.unit != 0 || b.header != 1 || (b.separator != ',' && b.separator != '\t' && len(b.columns) > 1) {
@@ -92,7 +98,8 @@ func (b *tableReader) findNanoseconds(rows []row) {
 	}
 }
 
-// hasOwnName reports whether a Table would give a column this name, if it wrote values of the work's type.
+// hasOwnName reports whether a Table would give a column this name, if it wrote values of the
+// work's type.
 func (b *tableReader) hasOwnName(col *column) bool {
 	switch b.typ.Kind {
 	case Struct:
@@ -134,15 +141,16 @@ func (c *converter) appendDuration(b []byte, s string, t *Type) ([]byte, error) 
 	return strconv.AppendInt(b, int64(d), 10), nil
 }
 
-// isWholeSeconds reports whether a number is zero, or the nanoseconds of whole seconds, as Go writes a timeout.
+// isWholeSeconds reports whether a number is zero, or the nanoseconds of whole seconds, as Go
+// writes a timeout.
 func (n *number) isWholeSeconds() bool {
 	const zerosOfSecond = "000000000"
 	isZero := strings.Trim(n.whole+n.fraction, "0") == ""
 	return isZero || (!n.hasPower && n.decimal == 0 && strings.HasSuffix(n.whole, zerosOfSecond))
 }
 
-// multiply returns a JSON number of units, rounded to nanoseconds. ok is false if a time.Duration cannot hold the
-// result, and for a fraction of nanoseconds, which is a sign of another unit.
+// multiply returns a JSON number of units, rounded to nanoseconds. ok is false if a time.Duration
+// cannot hold the result, and for a fraction of nanoseconds, which is a sign of another unit.
 func multiply(count string, unit time.Duration) (d time.Duration, ok bool) {
 	x, ok := new(big.Rat).SetString(count)
 	if !ok || (unit == time.Nanosecond && !x.IsInt()) {
@@ -176,7 +184,8 @@ func parseDuration(s string) (time.Duration, bool) {
 	return addDays(m[1], rest)
 }
 
-// addDays returns the sum of a number of days and a duration in the notation of Go, if a time.Duration can hold it.
+// addDays returns the sum of a number of days and a duration in the notation of Go, if a
+// time.Duration can hold it.
 func addDays(days, rest string) (time.Duration, bool) {
 	n, err := strconv.ParseInt(days, 10, 64)
 	if err != nil {
@@ -191,9 +200,9 @@ func addDays(days, rest string) (time.Duration, bool) {
 	return time.Duration(sum.Int64()), sum.IsInt64()
 }
 
-// needsUnit reports whether a scalar of a JSON file is a duration that follows the rules of a table. JSON counts
-// nanoseconds, unless the user names a unit. But if nothing says that the file is JSON, a line with a small number
-// is as likely to come from seq or from a person.
+// needsUnit reports whether a scalar of a JSON file is a duration that follows the rules of a
+// table. JSON counts nanoseconds, unless the user names a unit. But if nothing says that the file
+// is JSON, a line with a small number is as likely to come from seq or from a person.
 func (f *fitter) needsUnit(value []byte, t *Type) bool {
 	const digitsOfMillisecond = 7
 	isPlainLine := f.isGuessed && len(f.path) == 0 && len(value) < digitsOfMillisecond

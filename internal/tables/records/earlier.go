@@ -8,12 +8,14 @@ import (
 	"strings"
 )
 
-// The functions in this file compare an inferred type with the one that an earlier file gave to the same variable.
+// The functions in this file compare an inferred type with the one that an earlier file gave to the
+// same variable.
 
 // maxNamedColumns is the number of columns that one remark names.
 const maxNamedColumns = 20
 
-// elementOf returns the type of the elements of a list or map. It returns nil for other types and for nil.
+// elementOf returns the type of the elements of a list or map. It returns nil for other types and
+// for nil.
 func elementOf(t types.Type) types.Type {
 	switch t := t.(type) {
 	case *types.Slice:
@@ -27,8 +29,8 @@ func elementOf(t types.Type) types.Type {
 	return nil
 }
 
-// withoutPointer returns the type to which a pointer points, and true. It returns nil for any, which says
-// nothing about the values, and other types unchanged.
+// withoutPointer returns the type to which a pointer points, and true. It returns nil for any,
+// which says nothing about the values, and other types unchanged.
 func withoutPointer(t types.Type) (target types.Type, isPointer bool) {
 	if p, ok := t.(*types.Pointer); ok {
 		return p.Elem(), true
@@ -45,8 +47,8 @@ func isBasic(t types.Type, kind types.BasicKind) bool {
 	return ok && b.Kind() == kind
 }
 
-// innerStruct returns the struct inside the lists, maps and pointers of an inferred type, or nil. It also returns the source
-// of the type, with only the word "struct" for that struct.
+// innerStruct returns the struct inside the lists, maps and pointers of an inferred type, or nil.
+// It also returns the source of the type, with only the word "struct" for that struct.
 func innerStruct(t types.Type) (inner *types.Struct, source string) {
 	if t == nil {
 		return nil, ""
@@ -85,8 +87,9 @@ func fieldsByColumn(t types.Type) map[string]*types.Var {
 	return fields
 }
 
-// Changes returns remarks about the differences between two inferred types of a variable that can change the results
-// of code which compiles with both: a column has another type, or a field has another column.
+// Changes returns remarks about the differences between two inferred types of a variable that can
+// change the results of code which compiles with both: a column has another type, or a field has
+// another column.
 func Changes(variable string, before, after types.Type) (remarks []string) {
 	var c changes
 	c.compare(variable, "", before, after)
@@ -102,7 +105,8 @@ func Changes(variable string, before, after types.Type) (remarks []string) {
 // changes has the parts of the remarks of Changes.
 type changes struct{ retyped, moved []string }
 
-// compare adds the changes of the values that subject describes. path precedes the keys inside these values.
+// compare adds the changes of the values that subject describes. path precedes the keys inside
+// these values.
 func (c *changes) compare(subject, path string, before, after types.Type) {
 	old, oldSource := innerStruct(before)
 	now, source := innerStruct(after)

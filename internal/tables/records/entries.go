@@ -12,8 +12,8 @@ import (
 // keyColumn is the name of the column for the keys of a map.
 const keyColumn = "key"
 
-// MapRows returns a row for each entry of a map, in the order in which a notebook shows them, and the schema of these
-// rows. Their first column has the key.
+// MapRows returns a row for each entry of a map, in the order in which a notebook shows them, and
+// the schema of these rows. Their first column has the key.
 func MapRows(object json.RawMessage, s *Schema) (rows []json.RawMessage, row *Schema) {
 	type entry struct {
 		key   string
@@ -63,7 +63,8 @@ func MapRows(object json.RawMessage, s *Schema) (rows []json.RawMessage, row *Sc
 	return rows, row
 }
 
-// entrySchema returns the schema of the rows for a map. Lists have a column for each element if they form a matrix.
+// entrySchema returns the schema of the rows for a map. Lists have a column for each element if
+// they form a matrix.
 func entrySchema(s *Schema, isMatrix bool, width int) *Schema {
 	row := &Schema{Kind: Struct, Fields: []SchemaField{{keyColumn, cmp.Or(s.Key, &Schema{Kind: String})}}}
 	switch elem := s.Elem; {
@@ -87,7 +88,8 @@ func compareNumbers(a, b string) int {
 	return cmp.Or(cmp.Compare(x, y), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 }
 
-// MapLayout describes how a table holds a map: in one row with a column for each key, or as MapRows writes it.
+// MapLayout describes how a table holds a map: in one row with a column for each key, or as MapRows
+// writes it.
 type MapLayout struct {
 	Row  *Type  // the type with which to read the rows
 	Note string // names the choice for a table that can have two meanings

@@ -18,8 +18,9 @@ import (
 type Field struct {
 	Name string // name in JSON
 	Type *Type
-	// Tag is the text of a column tag, or of a json tag that encoding/json does not accept as a name, such as
-	// "Pay (£)". A column or key with this name belongs to the field, and the record has Name.
+	// Tag is the text of a column tag, or of a json tag that encoding/json does not accept as a
+	// name, such as "Pay (£)". A column or key with this name belongs to the field, and the record
+	// has Name.
 	Tag string
 
 	column string // Tag, unless that may be a name with an unknown option
@@ -27,7 +28,8 @@ type Field struct {
 	behindPointer bool // the field belongs to a struct that is embedded as a pointer
 }
 
-// columnTag is the key of the tag that names the column of a field, and leaves its name in JSON as it is.
+// columnTag is the key of the tag that names the column of a field, and leaves its name in JSON as
+// it is.
 const columnTag = "column"
 
 // accepts reports whether a column or key has a name of the field.
@@ -55,7 +57,8 @@ func (t *Type) fields(s *types.Struct, depth int) {
 	}
 }
 
-// readTags sets the name of the field's column. hasKey reports whether encoding/json takes a name from the tags.
+// readTags sets the name of the field's column. hasKey reports whether encoding/json takes a name
+// from the tags.
 func (f *Field) readTags(tags reflect.StructTag, hasKey bool) {
 	tag := tags.Get("json")
 	name, _, _ := strings.Cut(tag, ",")
@@ -70,7 +73,8 @@ func (f *Field) readTags(tags reflect.StructTag, hasKey bool) {
 	}
 }
 
-// pointersTo returns the way to the last embedded pointer before a field, as in "A.B*", or "" if there is none.
+// pointersTo returns the way to the last embedded pointer before a field, as in "A.B*", or "" if
+// there is none.
 func pointersTo(s *types.Struct, path []int) string {
 	var way string
 	for _, embedded := range jsonfields.Vars(s, path[:len(path)-1]) {
@@ -124,8 +128,8 @@ func hasSameWords(f *Field, column string) bool {
 	return jsonfields.HaveSameWords(cmp.Or(f.Tag, f.Name), column)
 }
 
-// assign returns the field for each column, or nil. Each field gets the column that fits it best. A field
-// that is left gets a column with the same words, unless that needs a choice between several.
+// assign returns the field for each column, or nil. Each field gets the column that fits it best. A
+// field that is left gets a column with the same words, unless that needs a choice between several.
 func (t *Type) assign(columns []string) []*Field {
 	fields, filled := make([]*Field, len(columns)), make([]bool, len(t.Fields))
 	for _, matches := range matchers {

@@ -126,8 +126,9 @@ func (t *Type) unfit(value []byte) ([]byte, *Type) {
 	return nil, nil
 }
 
-// fitter converts JSON records for the type of the function. The records of a file follow the rules of tables. Arguments
-// can be partial, so there a key or value that does not reach the function gets only a note.
+// fitter converts JSON records for the type of the function. The records of a file follow the rules
+// of tables. Arguments can be partial, so there a key or value that does not reach the function
+// gets only a note.
 type fitter struct {
 	lookahead
 	r     *Reader
@@ -243,7 +244,8 @@ func (f *fitter) subject() string {
 	return "the record on " + f.position()
 }
 
-// noteKeys reports a record of which no key fits, and a first record in which a key misses its field.
+// noteKeys reports a record of which no key fits, and a first record in which a key misses its
+// field.
 func (f *fitter) noteKeys(rec Record, typ *Type) {
 	if object, t := typ.unfit(rec.JSON); object != nil && !f.hasPrivateKey(object, t) {
 		f.unfits++
@@ -260,7 +262,8 @@ func (f *fitter) noteKeys(rec Record, typ *Type) {
 	}
 }
 
-// noteFirstKeys reports an object, or the first one in a list, with a key that misses the field for which it is probably meant.
+// noteFirstKeys reports an object, or the first one in a list, with a key that misses the field for
+// which it is probably meant.
 func (f *fitter) noteFirstKeys(value []byte, t *Type) {
 	if t.Kind == List && value[0] == '[' {
 		if first, _ := cutValue(value[1 : len(value)-1]); len(first) > 0 {

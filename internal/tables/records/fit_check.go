@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// Most JSON records need neither a conversion nor a note. The functions in this file recognize such a record in one pass,
-// without allocations. They take valid JSON, and the position at which a value begins in it.
+// Most JSON records need neither a conversion nor a note. The functions in this file recognize such
+// a record in one pass, without allocations. They take valid JSON, and the position at which a
+// value begins in it.
 
 // unsure is the position that stands for a value which fitter.fit must examine.
 const unsure = -1
@@ -89,7 +90,8 @@ func (f *fitter) skipMembers(b []byte, at int, t *Type) int {
 	return at + 1
 }
 
-// skipStruct is like skipFitting for the object of a struct. One of its keys must have a field, and it must have all awaited keys.
+// skipStruct is like skipFitting for the object of a struct. One of its keys must have a field, and
+// it must have all awaited keys.
 func (f *fitter) skipStruct(b []byte, at int, t *Type) int {
 	if len(t.Fields) == 0 {
 		return unsure
@@ -147,7 +149,8 @@ func (f *fitter) keysFor(t *Type) *knownKeys {
 	return known
 }
 
-// find returns the position of a key for a struct in the list, which it extends. It returns unsure if the list is full.
+// find returns the position of a key for a struct in the list, which it extends. It returns unsure
+// if the list is full.
 func (k *knownKeys) find(quoted []byte, t *Type) int {
 	if i, ok := k.index[string(quoted)]; ok {
 		return i
@@ -164,7 +167,8 @@ func (k *knownKeys) find(quoted []byte, t *Type) int {
 	return len(k.list) - 1
 }
 
-// skipSeparators returns the position after the white space, commas and colons at a position inside a list or object.
+// skipSeparators returns the position after the white space, commas and colons at a position inside
+// a list or object.
 func skipSeparators(b []byte, at int) int {
 	for b[at] <= ' ' || b[at] == ',' || b[at] == ':' {
 		at++

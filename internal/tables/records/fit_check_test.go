@@ -72,7 +72,8 @@ func TestRecordsThatFitAreOnlyCopied(t *testing.T) {
 	}
 }
 
-// In arguments, each field that cannot be nil is named once, with the first record that lacks its key.
+// In arguments, each field that cannot be nil is named once, with the first record that lacks its
+// key.
 func TestMissingKeysAreReportedOnce(t *testing.T) {
 	typ := compileInferred(t, "struct{ID, A, B int; C string; P *int; L []int; O int `json:\",omitempty\"`}")
 	values := map[string]string{"A": "1", "B": "2.0", "C": `"x"`, "P": "1", "L": "[]", "O": "1", "other": "1"}

@@ -81,8 +81,8 @@ func (f *fitter) maySkipKey() bool {
 	return f.skipsUnfitKeys && slices.ContainsFunc(f.path, func(s step) bool { return s.similar != nil })
 }
 
-// reportUnreadable reports the current part of the record, which has neither the form of its type nor a conversion.
-// why is the error of the conversion, if there was one.
+// reportUnreadable reports the current part of the record, which has neither the form of its type
+// nor a conversion. why is the error of the conversion, if there was one.
 func (f *fitter) reportUnreadable(value []byte, t *Type, why error) {
 	mayHaveOwnForm := t.isImported() && (t.Kind == Struct || t.Kind == String)
 	switch {
@@ -96,8 +96,8 @@ func (f *fitter) reportUnreadable(value []byte, t *Type, why error) {
 	}
 }
 
-// reportFailure reports a record that its function cannot read. Of the inputs of a program or request, only
-// the first gets a note.
+// reportFailure reports a record that its function cannot read. Of the inputs of a program or
+// request, only the first gets a note.
 func (f *fitter) reportFailure(cause string) {
 	switch {
 	case !f.partial:
@@ -118,8 +118,8 @@ func shorten(value []byte) string {
 	return strings.ToValidUTF8(text, "")
 }
 
-// refuse reports the current part of a file's record, which the function would read, but wrongly. It returns
-// a replacement that the function cannot read.
+// refuse reports the current part of a file's record, which the function would read, but wrongly.
+// It returns a replacement that the function cannot read.
 func (f *fitter) refuse(t *Type, cause string) []byte {
 	f.reportFailure(cause)
 	return appendUnfit(nil, t, f.record.Line, cause)
@@ -148,8 +148,8 @@ func (f *fitter) withoutGaps(keys, values [][]byte, elem *Type) (_, _ [][]byte) 
 	return keys[:n], values[:n]
 }
 
-// checkKeys returns the cause why the keys of an object in a file do not fit a struct, or "". fields has the field
-// of each key, or nil.
+// checkKeys returns the cause why the keys of an object in a file do not fit a struct, or "".
+// fields has the field of each key, or nil.
 func (f *fitter) checkKeys(t *Type, keys, values [][]byte, fields []*Field) (cause string) {
 	if f.partial || (t.isImported() && len(t.Fields) == 0) {
 		return ""
@@ -218,8 +218,9 @@ func (f *fitter) settle(t *Type, field *Field) {
 	}
 }
 
-// hasKeyAnywhere reports whether some object at the current place has a key for a field of a struct, or for
-// any field if that is nil. A type that %load has inferred can come from other files too.
+// hasKeyAnywhere reports whether some object at the current place has a key for a field of a
+// struct, or for any field if that is nil. A type that %load has inferred can come from other files
+// too.
 func (f *fitter) hasKeyAnywhere(t *Type, field *Field) bool {
 	isKnown := f.settled[field] || f.r.survey != nil
 	hasKey := isKnown || f.search(func(object []byte) bool {

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// maxFitNotes is the number of places in the records of a JSON file about which the user gets a note.
+// maxFitNotes is the number of places in the records of a JSON file about which the user gets a
+// note.
 const maxFitNotes = 20
 
 // step leads from a list or object to one of its members.
@@ -20,8 +21,8 @@ type step struct {
 	similar *Field // the field, if the key has only the same words
 }
 
-// fit returns a part of a JSON record, converted for a type like a cell of a table. It returns nil if nothing changes.
-// A value that the function can read keeps its bytes.
+// fit returns a part of a JSON record, converted for a type like a cell of a table. It returns nil
+// if nothing changes. A value that the function can read keeps its bytes.
 func (f *fitter) fit(value []byte, t *Type) []byte {
 	if t == nil {
 		return nil
@@ -58,7 +59,8 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 	return nil
 }
 
-// fitNull is like fit for null. The scanner has decided about a whole record of a file that is null.
+// fitNull is like fit for null. The scanner has decided about a whole record of a file that is
+// null.
 func (f *fitter) fitNull(t *Type) []byte {
 	switch {
 	case t.takesEmpty():
@@ -144,7 +146,8 @@ func joinMembers(value []byte, keys, values [][]byte) []byte {
 	return append(out, value[len(value)-1])
 }
 
-// fitMember is like fit for the value of a key. similar is the key's field if the two have only the same words.
+// fitMember is like fit for the value of a key. similar is the key's field if the two have only the
+// same words.
 func (f *fitter) fitMember(value []byte, t *Type, similar *Field) (converted []byte, isRead bool) {
 	if similar == nil {
 		return f.fit(value, t), true
@@ -166,7 +169,8 @@ type assignment struct {
 	fields []*Field
 }
 
-// fieldsFor returns the field for each key of an object. Most objects of a type have the keys of the previous one.
+// fieldsFor returns the field for each key of an object. Most objects of a type have the keys of
+// the previous one.
 func (f *fitter) fieldsFor(t *Type, keys [][]byte) []*Field {
 	if len(t.Fields) == 0 {
 		return make([]*Field, len(keys))
@@ -205,8 +209,8 @@ func (f *fitter) awaitsKey(field *Field) bool {
 	return field.needsKey() || (!field.isOptional() && !f.settled[field])
 }
 
-// noteLacking reports the fields that stay zero because the current object has no key for them, each only once. filled has
-// the field for each of the keys, or nil.
+// noteLacking reports the fields that stay zero because the current object has no key for them,
+// each only once. filled has the field for each of the keys, or nil.
 func (f *fitter) noteLacking(t *Type, keys []string, filled []*Field) {
 	fillsNone := len(keys) > 0 && !slices.ContainsFunc(filled, func(field *Field) bool { return field != nil })
 	isInObject := slices.ContainsFunc(f.path, func(s step) bool { return s.key != nil })
@@ -245,8 +249,8 @@ const (
 	keyDistinct                   // an object has had the field's own key beside it, so it means something else
 )
 
-// similarField returns a field that has the same words as a key, or nil. A key such as _id or _type has none, because
-// databases put it beside the user's id or type.
+// similarField returns a field that has the same words as a key, or nil. A key such as _id or _type
+// has none, because databases put it beside the user's id or type.
 func (t *Type) similarField(key string) *Field {
 	for i := range t.Fields {
 		if !strings.HasPrefix(key, "_") && hasSameWords(&t.Fields[i], key) {
@@ -256,8 +260,8 @@ func (t *Type) similarField(key string) *Field {
 	return nil
 }
 
-// takesSimilar reports whether a key of an object may fill a field that has only the same words. An object can omit
-// the field's own key, so the other objects count too.
+// takesSimilar reports whether a key of an object may fill a field that has only the same words. An
+// object can omit the field's own key, so the other objects count too.
 func (f *fitter) takesSimilar(t *Type, name string, keys []string) bool {
 	key := similarKey{t.similarField(name), name}
 	use, isKnown := f.similar[key]
@@ -283,7 +287,8 @@ func (f *fitter) takesSimilar(t *Type, name string, keys []string) bool {
 	return false
 }
 
-// fitScalar is like fit for a text, number or bool. The error tells why the value has no conversion.
+// fitScalar is like fit for a text, number or bool. The error tells why the value has no
+// conversion.
 func (f *fitter) fitScalar(value []byte, t *Type) ([]byte, error) {
 	isMissing := t.Kind != String && len(f.conv.missing) > 0 && f.conv.lacks(CellOf(value), t)
 	needsUnit := f.needsUnit(value, t)
@@ -329,7 +334,8 @@ func (t *Type) reads(value []byte) bool {
 	return isJSONNumber(value) || isDigits || isNotFiniteJSON(value)
 }
 
-// lookAhead returns the style that the dates at a place have in the current record and the next ones.
+// lookAhead returns the style that the dates at a place have in the current record and the next
+// ones.
 func (f *fitter) lookAhead(place string) (s style) {
 	if f.searched[place] {
 		return s
@@ -342,7 +348,8 @@ func (f *fitter) lookAhead(place string) (s style) {
 	return s
 }
 
-// search reports whether found accepts a value at the current place, in the current record or in the next ones.
+// search reports whether found accepts a value at the current place, in the current record or in
+// the next ones.
 func (f *fitter) search(found func(value []byte) bool) bool {
 	isFound := searchAt(f.record.JSON, f.path, found)
 	for n, size := 0, 0; !isFound && size < maxLookahead && (n < len(f.held) || f.hold()); n++ {
@@ -352,8 +359,8 @@ func (f *fitter) search(found func(value []byte) bool) bool {
 	return isFound
 }
 
-// searchAt calls found with the values at a path, in all elements of the lists and maps on the way. It reports
-// whether any call has returned true.
+// searchAt calls found with the values at a path, in all elements of the lists and maps on the way.
+// It reports whether any call has returned true.
 func searchAt(value []byte, path []step, found func(value []byte) bool) (isFound bool) {
 	if len(path) == 0 {
 		return found(value)
@@ -366,8 +373,8 @@ func searchAt(value []byte, path []step, found func(value []byte) bool) (isFound
 	return isFound
 }
 
-// place describes the current part of the record, as in [3].price. Unless exact is set, it is the same for all
-// elements of a list or map.
+// place describes the current part of the record, as in [3].price. Unless exact is set, it is the
+// same for all elements of a list or map.
 func (f *fitter) place(exact bool) string {
 	var b strings.Builder
 	for _, s := range f.path {
@@ -385,8 +392,8 @@ func (f *fitter) place(exact bool) string {
 	return strings.TrimPrefix(b.String(), ".")
 }
 
-// noteAt adds a remark about the current part of the record, unless its place has one with this format. The first verb of
-// the format gets the place.
+// noteAt adds a remark about the current part of the record, unless its place has one with this
+// format. The first verb of the format gets the place.
 func (f *fitter) noteAt(format string, about any) {
 	if key := format + f.place(false); !f.noted[key] {
 		f.noteOnce(key, fmt.Sprintf(format, f.where(), about))
@@ -406,7 +413,8 @@ func (f *fitter) noteOnce(key, remark string) {
 	f.r.note("%s %s", f.subject(), remark)
 }
 
-// where returns the words for the current part of the record, after a space. They are empty for the whole record.
+// where returns the words for the current part of the record, after a space. They are empty for the
+// whole record.
 func (f *fitter) where() string {
 	if len(f.path) == 0 {
 		return ""

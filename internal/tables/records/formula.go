@@ -9,13 +9,13 @@ import (
 )
 
 // A spreadsheet evaluates a cell of a CSV file that begins with a sign such as =, even in quotation
-// marks. So the writer puts an apostrophe before such a text, and the reader removes it. A text that
-// has apostrophes before the sign gets one more, so that the reader restores every text: '=1 is
-// written as ''=1.
+// marks. So the writer puts an apostrophe before such a text, and the reader removes it. A text
+// that has apostrophes before the sign gets one more, so that the reader restores every text: '=1
+// is written as ''=1.
 //
-// In many languages a spreadsheet splits rows at semicolons, whatever separator the file has. It then
-// ignores the quotation marks in the middle of a line, and a cell can begin after each semicolon or
-// line end of a text. These parts get their apostrophes too: a;=1 is written as a;'=1.
+// In many languages a spreadsheet splits rows at semicolons, whatever separator the file has. It
+// then ignores the quotation marks in the middle of a line, and a cell can begin after each
+// semicolon or line end of a text. These parts get their apostrophes too: a;=1 is written as a;'=1.
 
 const (
 	// formulaSigns begin a formula. Spreadsheets in East Asia also accept the wide forms.
@@ -45,7 +45,8 @@ func Unescape(text string) string {
 	return replaceFormulas(text, func(part string) string { return strings.TrimPrefix(part, "'") })
 }
 
-// replaceFormulas applies a function to each part of a text that is a formula, with or without apostrophes.
+// replaceFormulas applies a function to each part of a text that is a formula, with or without
+// apostrophes.
 func replaceFormulas(text string, replace func(part string) string) string {
 	var out strings.Builder
 	for isFirst := true; ; isFirst = false {
@@ -68,8 +69,8 @@ func replaceFormulas(text string, replace func(part string) string) string {
 	}
 }
 
-// hidesFormula reports whether a formula follows a comma or tab in a text. A spreadsheet that splits at
-// several separators at once needs quotation marks to keep such a text together.
+// hidesFormula reports whether a formula follows a comma or tab in a text. A spreadsheet that
+// splits at several separators at once needs quotation marks to keep such a text together.
 func hidesFormula(text string) bool {
 	for {
 		i := strings.IndexAny(text, ",\t")

@@ -11,8 +11,9 @@ import (
 )
 
 // The work decides where a table begins. If it names columns, the header is the first line that has
-// these names, and that also gives the separator. Otherwise the header is the first row with several
-// cells. A work that takes the cells by their position needs a proof that this row is no record.
+// these names, and that also gives the separator. Otherwise the header is the first row with
+// several cells. A work that takes the cells by their position needs a proof that this row is no
+// record.
 
 // separators are the characters that may separate the columns of a table.
 var separators = []rune{',', ';', '\t', '|'}
@@ -264,8 +265,8 @@ func quotesNeedlessly(rows []row, names []string) bool {
 	return slices.ContainsFunc(rows, func(r row) bool { return slices.ContainsFunc(r.cells, isNeedless) && !looksOdd(r.cells, names) })
 }
 
-// findFirstRow finds the first row of a table without the help of names. Comments come before it, and
-// so do titles, which have only a first cell, if most rows below have several.
+// findFirstRow finds the first row of a table without the help of names. Comments come before it,
+// and so do titles, which have only a first cell, if most rows below have several.
 func (b *tableReader) findFirstRow(g *reading) {
 	for g.header < len(g.rows)-1 && isComment(&g.rows[g.header], g.rows[g.header+1:]) {
 		g.header++
@@ -303,8 +304,9 @@ func isComment(r *row, below []row) bool {
 	}
 }
 
-// firstLine returns the line on which the table begins, or 0 if that is its first row. line is ReaderOptions.Header.
-// A table without a header can only have comments above it, because a title looks like a short row.
+// firstLine returns the line on which the table begins, or 0 if that is its first row. line is
+// ReaderOptions.Header. A table without a header can only have comments above it, because a title
+// looks like a short row.
 func (g *reading) firstLine(line int) int {
 	switch {
 	case line > 0:
@@ -342,7 +344,8 @@ func (b *tableReader) readHeader(g *reading, line int) ([]Cell, error) {
 	}
 }
 
-// checkHeader returns an error unless it is certain that the header which farm has found is no record.
+// checkHeader returns an error unless it is certain that the header which farm has found is no
+// record.
 func (b *tableReader) checkHeader(g *reading) error {
 	if len(g.rows) == 0 || (g.hasOwnHeader() && g.header == 0) {
 		return nil
@@ -380,8 +383,8 @@ func (b *tableReader) checkHeader(g *reading) error {
 	return at(h.line, "can be a header or a record (%s): %s", h.text(), choice)
 }
 
-// mayBeOneColumn reports whether a title and a table can also be a name above texts such as a;b, which need no
-// quotation marks in a CSV file.
+// mayBeOneColumn reports whether a title and a table can also be a name above texts such as a;b,
+// which need no quotation marks in a CSV file.
 func (g *reading) mayBeOneColumn() bool {
 	title, h := &g.rows[0], &g.rows[g.header]
 	isName := len(title.cells) == 1 && !title.hasHash() && !strings.Contains(title.cells[0].Text, " ")
@@ -389,7 +392,8 @@ func (g *reading) mayBeOneColumn() bool {
 	return isName && isInTexts && h.line == title.line+1 && !h.standsAboveValues(g.rows[g.header+1:])
 }
 
-// checkNames returns an error if the header h may be a title, because columns with values have no name.
+// checkNames returns an error if the header h may be a title, because columns with values have no
+// name.
 func checkNames(h *row, below []row) error {
 	if len(below) == 0 {
 		return nil
@@ -411,7 +415,8 @@ func checkNames(h *row, below []row) error {
 	return nil
 }
 
-// isNoRecord reports whether a row cannot be a record for a work that takes cells by their position.
+// isNoRecord reports whether a row cannot be a record for a work that takes cells by their
+// position.
 func (b *tableReader) isNoRecord(h *row, below []row) bool {
 	t := b.typ
 	if t.Kind == List {

@@ -16,9 +16,11 @@ import (
 )
 
 const (
-	// maxInferredFields is the greatest number of fields of an inferred struct. More keys give a map.
+	// maxInferredFields is the greatest number of fields of an inferred struct. More keys give a
+	// map.
 	maxInferredFields = 500
-	// maxInferredDepth is the number of nested lists and objects that have an inferred type. Deeper values are any.
+	// maxInferredDepth is the number of nested lists and objects that have an inferred type. Deeper
+	// values are any.
 	maxInferredDepth = 8
 	// exactDigits is the number of digits of a whole number that a float64 always keeps.
 	exactDigits = 15
@@ -28,16 +30,18 @@ const (
 const wideRemark = "the table has %d columns, and an inferred struct has at most %d fields, so each row is a %s, " +
 	"which has one type for all columns and does not keep their order; declare a struct with the columns that you need"
 
-// Inference finds a Go type for data that was read without one. Reading the data again with this type loses nothing.
+// Inference finds a Go type for data that was read without one. Reading the data again with this
+// type loses nothing.
 type Inference struct {
-	// Table is nil for JSON. For records that come from rows or lines, it is the Survey of their reading.
+	// Table is nil for JSON. For records that come from rows or lines, it is the Survey of their
+	// reading.
 	Table *Survey
 	// Missing is as in ReaderOptions. The reading of a table has applied it already.
 	Missing []string
 	// Dates is as in ReaderOptions. With an order, texts of JSON such as 2/4/2012 are times too.
 	Dates DateOrder
-	// Earlier is nil, or the type that an earlier Inference has found for the same variable. Its columns keep their
-	// fields, and their types if the values fit.
+	// Earlier is nil, or the type that an earlier Inference has found for the same variable. Its
+	// columns keep their fields, and their types if the values fit.
 	Earlier types.Type
 	// Qualify returns the name under which the source can use a package, such as "time".
 	Qualify func(path string) string
@@ -49,8 +53,8 @@ type Inference struct {
 	kept    []string // describes the fields whose names follow from Earlier, and not from the order of the columns
 }
 
-// Infer returns the source of a type for valid JSON. If that is a list of structs, it returns the struct and
-// reports true, so that the caller can give it a name.
+// Infer returns the source of a type for valid JSON. If that is a list of structs, it returns the
+// struct and reports true, so that the caller can give it a name.
 func (in *Inference) Infer(value json.RawMessage) (source string, isRow bool) {
 	source, isRow = in.rootType(trimBlank(value))
 	if len(in.emptied) > 0 {
@@ -140,8 +144,8 @@ func (in *Inference) typeOf(values [][]byte, at place) string {
 	return source
 }
 
-// columnType returns the type for the scalar cells of a column. A column of texts stays one, because the next
-// codes need not begin with a zero, unless a flag now tells how to read its cells.
+// columnType returns the type for the scalar cells of a column. A column of texts stays one,
+// because the next codes need not begin with a zero, unless a flag now tells how to read its cells.
 func (in *Inference) columnType(column string, earlier types.Type) string {
 	source := cmp.Or(in.exactType(in.Table.classes(column), earlier), "string")
 	if source == "string" || !isBasic(earlier, types.String) || in.Table.usesFlag(column) {
@@ -151,7 +155,8 @@ func (in *Inference) columnType(column string, earlier types.Type) string {
 	return "string"
 }
 
-// withoutMissing removes the scalars of JSON that mean "no value", if the others are numbers, bools or times. A string keeps such values.
+// withoutMissing removes the scalars of JSON that mean "no value", if the others are numbers, bools
+// or times. A string keeps such values.
 func (in *Inference) withoutMissing(values [][]byte) [][]byte {
 	if len(in.Missing) == 0 {
 		return values
@@ -169,7 +174,8 @@ func (in *Inference) withoutMissing(values [][]byte) [][]byte {
 	return values
 }
 
-// statedType returns the type that the file gives to scalars, or "" if it gives none or the values must decide.
+// statedType returns the type that the file gives to scalars, or "" if it gives none or the values
+// must decide.
 func (in *Inference) statedType(values [][]byte, at place) string {
 	if at.stated == nil {
 		return ""
@@ -272,8 +278,8 @@ func (in *Inference) nameFields(keys []string, earlier map[string]*types.Var) []
 	return names
 }
 
-// fieldNames returns a different exported name for each key. A key that is such a name keeps it, and no other
-// field gets it. Other keys keep the names of their earlier fields.
+// fieldNames returns a different exported name for each key. A key that is such a name keeps it,
+// and no other field gets it. Other keys keep the names of their earlier fields.
 func fieldNames(keys []string, earlier map[string]*types.Var) []string {
 	taken := map[string]bool{}
 	for _, key := range keys {
@@ -311,7 +317,8 @@ func exportedName(key string) (name string) {
 	return name
 }
 
-// inferredTag returns the tag that connects field i with its key, after a space, or "" if it needs none.
+// inferredTag returns the tag that connects field i with its key, after a space, or "" if it needs
+// none.
 func inferredTag(i int, names, keys []string) string {
 	key := keys[i]
 	tag := "json:" + strconv.Quote(key)
@@ -355,8 +362,8 @@ func (c scalarClass) fitsNumber() bool {
 	return c&^(wholeClass|longClass) == 0 || c&^(wholeClass|fractionClass) == 0
 }
 
-// exactType returns the type for a set of classes, or "" if no plain type keeps all their values. Whole
-// numbers stay floats if they have been, because a division of integers has another result.
+// exactType returns the type for a set of classes, or "" if no plain type keeps all their values.
+// Whole numbers stay floats if they have been, because a division of integers has another result.
 func (in *Inference) exactType(classes scalarClass, earlier types.Type) string {
 	switch {
 	case classes == 0:

@@ -9,13 +9,14 @@ import (
 	"farm/internal/base/text/plainjson"
 )
 
-// Inputs converts and checks the inputs of a job that come from a program or a request. It converts them as a Reader
-// converts a JSON file. But a caller often omits fields on purpose, so what stops a file gets only a note here. A key
-// such as created_at stays unread if its value does not fit the field CreatedAt, or if a method of that type may refuse it.
+// Inputs converts and checks the inputs of a job that come from a program or a request. It converts
+// them as a Reader converts a JSON file. But a caller often omits fields on purpose, so what stops
+// a file gets only a note here. A key such as created_at stays unread if its value does not fit the
+// field CreatedAt, or if a method of that type may refuse it.
 type Inputs struct{ fitter *fitter }
 
-// NewInputs returns the converter for the inputs that next returns. Each must be valid JSON, and an error follows
-// the last one. With strict, a key without a field is a failure.
+// NewInputs returns the converter for the inputs that next returns. Each must be valid JSON, and an
+// error follows the last one. With strict, a key without a field is a failure.
 func NewInputs(next func() (json.RawMessage, error), t *Type, strict bool) Inputs {
 	o := &ReaderOptions{Type: t, Strict: strict, Partial: true, MaxRecord: math.MaxInt} // the job limits the size
 	f := newFitter(&inputScanner{read: next}, &Reader{}, o)
@@ -38,8 +39,8 @@ func (in Inputs) Failure() string { return in.fitter.failure }
 // MayNeedFit reports whether an input of a single task has a key or a text.
 func MayNeedFit(input json.RawMessage) bool { return bytes.IndexByte(input, '"') >= 0 }
 
-// FitAll converts the inputs of a single task. It returns notes only if a key has filled no field, because a caller
-// often omits fields on purpose. It changes nothing if an input is not JSON.
+// FitAll converts the inputs of a single task. It returns notes only if a key has filled no field,
+// because a caller often omits fields on purpose. It changes nothing if an input is not JSON.
 func FitAll(inputs []json.RawMessage, t *Type) (fitted []json.RawMessage, notes []string) {
 	if t.Kind == Any {
 		return inputs, nil

@@ -62,7 +62,8 @@ func TestInputsAreReadLikeAnArgument(t *testing.T) {
 	}
 }
 
-// The decoder of cells is the oracle: each announced input fails, few others do, and a conversion changes no value that it reads.
+// The decoder of cells is the oracle: each announced input fails, few others do, and a conversion
+// changes no value that it reads.
 func TestFailuresAreThoseOfTheDecoder(t *testing.T) {
 	for _, sample := range []any{0, int8(0), uint8(0), uint64(0), 0.0, 0i, false, "", new(0), []int{}, []rune{}, map[string]int{}, struct{ N int }{}} {
 		goType := checkInferred(t, fmt.Sprintf("= %T", sample))

@@ -133,8 +133,9 @@ func (j *jsonReader) isSequence(text *scan.Text, format Format) bool {
 	return true
 }
 
-// mayTakeArray reports whether the type may take an array that begins with some brackets, and then with the byte first.
-// Any does not take an array of objects, because that is the usual form of a whole table.
+// mayTakeArray reports whether the type may take an array that begins with some brackets, and then
+// with the byte first. Any does not take an array of objects, because that is the usual form of a
+// whole table.
 func (t *Type) mayTakeArray(brackets int, first byte) bool {
 	switch t.Kind {
 	case Other, Bytes, List:

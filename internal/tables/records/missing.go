@@ -10,9 +10,10 @@ import (
 	"farm/internal/base/text/jsonfields"
 )
 
-// farm invents no value. The rules in this file hold for the columns of tables and for the keys of JSON.
-// An empty cell, null and a key that one record lacks are the same: only a text and a type that can be
-// nil take them. A key that no record has is a missing column, which only an optional field accepts.
+// farm invents no value. The rules in this file hold for the columns of tables and for the keys of
+// JSON. An empty cell, null and a key that one record lacks are the same: only a text and a type
+// that can be nil take them. A key that no record has is a missing column, which only an optional
+// field accepts.
 
 // isOptional reports whether a field needs no column at all. A lock or a channel can have none.
 func (f *Field) isOptional() bool {
@@ -67,8 +68,9 @@ func (e *noValueError) Error() string {
 	return fmt.Sprintf("%s, but %s needs a value: use *%[2]s, which is nil for missing values", e.what, e.of.Name)
 }
 
-// withZeros returns a copy of a type, which can be nil, in which the named fields are optional at any
-// depth. So are their elements and their own fields. Each of the lists has names with commas between them.
+// withZeros returns a copy of a type, which can be nil, in which the named fields are optional at
+// any depth. So are their elements and their own fields. Each of the lists has names with commas
+// between them.
 func (t *Type) withZeros(lists []string) *Type {
 	if t == nil || len(lists) == 0 {
 		return t
@@ -93,7 +95,8 @@ func (t *Type) copyWithZeros(lists []string, isNamed bool) *Type {
 	return &out
 }
 
-// isAmong reports whether a list of names has a name of the field. A name can contain commas itself.
+// isAmong reports whether a list of names has a name of the field. A name can contain commas
+// itself.
 func (f *Field) isAmong(list string) bool {
 	isName := func(name string) bool {
 		return f.accepts(name) || jsonfields.HaveSameWords(cmp.Or(f.Tag, f.Name), name)

@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// ColumnOfTag returns the name of the column for a field with a tag, or "" if that is its name in JSON.
+// ColumnOfTag returns the name of the column for a field with a tag, or "" if that is its name in
+// JSON.
 func ColumnOfTag(tag string) string {
 	field := types.NewField(token.NoPos, nil, "Field", types.Typ[types.Int], false)
 	fields := TypeOf(types.NewStruct([]*types.Var{field}, []string{tag})).Fields
@@ -17,7 +18,8 @@ func ColumnOfTag(tag string) string {
 	return fields[0].column
 }
 
-// columnName returns the name under which a file has the field with a name in JSON, and the type of that field or nil.
+// columnName returns the name under which a file has the field with a name in JSON, and the type of
+// that field or nil.
 func (t *Type) columnName(name string) (string, *Type) {
 	i := slices.IndexFunc(t.Fields, func(f Field) bool { return f.Name == name })
 	if i < 0 {
@@ -33,7 +35,8 @@ func (t *Type) columnName(name string) (string, *Type) {
 	return f.column, f.Type
 }
 
-// NameColumns returns the JSON of a value of the type, in which the fields have the names of their columns as keys.
+// NameColumns returns the JSON of a value of the type, in which the fields have the names of their
+// columns as keys.
 func (t *Type) NameColumns(value json.RawMessage) json.RawMessage {
 	if !t.renames {
 		return value
@@ -66,7 +69,8 @@ func (t *Type) appendNamed(b, value []byte) []byte {
 	return append(b, value[len(value)-1])
 }
 
-// NameSchema gives the fields in the schema of the same Go type the names that NameColumns gives them.
+// NameSchema gives the fields in the schema of the same Go type the names that NameColumns gives
+// them.
 func (t *Type) NameSchema(s *Schema) {
 	if t == nil || s == nil || !t.renames {
 		return

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Need tells a Source what the work needs of a row, or of a part of it. The zero Need takes everything as it is.
+// Need tells a Source what the work needs of a row, or of a part of it. The zero Need takes
+// everything as it is.
 type Need struct {
 	typ       *Type                           // nil: unknown
 	arguments func(columns []string) []string // nil unless the work is a command
@@ -61,11 +62,13 @@ func (n Need) Column(name string) (Need, bool) {
 		return n.Element(), true
 	}
 	member, used := n.Member(name)
-	// Numbered columns can fill fields in their order, and a column of values can stand for records that are null.
+	// Numbered columns can fill fields in their order, and a column of values can stand for records
+	// that are null.
 	return member, used || bareName(name) == "column" || name == valueColumn
 }
 
-// Member returns the need for a member of an object, and reports whether its values matter. It errs towards yes.
+// Member returns the need for a member of an object, and reports whether its values matter. It errs
+// towards yes.
 func (n Need) Member(name string) (Need, bool) {
 	if n.kind() != Struct {
 		return n.Element(), true
@@ -83,7 +86,8 @@ func (n Need) Member(name string) (Need, bool) {
 	return n.of(nil), n.keepsAll || n.strict || bare == ""
 }
 
-// bareName returns the letters and digits of a name, without the number that tells equal names apart.
+// bareName returns the letters and digits of a name, without the number that tells equal names
+// apart.
 func bareName(name string) string {
 	words := strings.FieldsFunc(name, func(r rune) bool { return !isAlphanumeric(r) })
 	return strings.TrimRight(strings.Join(words, ""), "0123456789")
@@ -101,7 +105,8 @@ func (n Need) Element() Need {
 	}
 }
 
-// Welcomes reports whether the work has a place for a column that the file does not store among the others.
+// Welcomes reports whether the work has a place for a column that the file does not store among the
+// others.
 func (n Need) Welcomes(column string) bool {
 	if n.kind() == Struct {
 		member, used := n.Member(column)
@@ -110,7 +115,8 @@ func (n Need) Welcomes(column string) bool {
 	return n.kind() != List && !n.kind().scalar()
 }
 
-// ChoosesColumns reports whether the work takes its columns by their names, and not a row as a whole.
+// ChoosesColumns reports whether the work takes its columns by their names, and not a row as a
+// whole.
 func (n Need) ChoosesColumns(all []string) bool {
 	const unnamed = "\x00" // no command line can contain it
 	return n.kind() == Struct || n.arguments != nil && len(n.arguments(append(slices.Clip(all), unnamed))) <= len(all)
@@ -141,5 +147,6 @@ func (n Need) TakesDuration() bool {
 	return n.typ != nil && n.typ.isDuration()
 }
 
-// LacksUnit reports whether the work takes a time.Duration, and the user has named no unit for plain numbers.
+// LacksUnit reports whether the work takes a time.Duration, and the user has named no unit for
+// plain numbers.
 func (n Need) LacksUnit() bool { return n.TakesDuration() && !n.hasUnit }

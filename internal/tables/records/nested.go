@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// appendJSON adds a valid JSON value to b, converted for a type. The value is a list or object in a cell, a
-// part of one, or a value that farm wrote. Each of its texts and numbers follows the rules of a cell in
-// quotation marks.
+// appendJSON adds a valid JSON value to b, converted for a type. The value is a list or object in a
+// cell, a part of one, or a value that farm wrote. Each of its texts and numbers follows the rules
+// of a cell in quotation marks.
 func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 	t = t.complete()
 	switch first := value[0]; {
@@ -78,7 +78,8 @@ func (c *converter) appendMembers(b, value []byte, elem *Type) (_ []byte, err er
 	return append(b, value[len(value)-1]), nil
 }
 
-// appendStruct adds an object for a struct. Its keys belong to the fields as the columns of a table do.
+// appendStruct adds an object for a struct. Its keys belong to the fields as the columns of a table
+// do.
 func (c *converter) appendStruct(b, object []byte, t *Type) (_ []byte, err error) {
 	var names []string
 	var values [][]byte

@@ -138,12 +138,13 @@ func grouped(s string, sign byte) bool {
 	return true
 }
 
-// sign returns the decimal sign for the ambiguous numbers of the current column, or 0. Other columns decide only
-// if neither the user nor the column has, and if they agree.
+// sign returns the decimal sign for the ambiguous numbers of the current column, or 0. Other
+// columns decide only if neither the user nor the column has, and if they agree.
 func (d *notation) sign() byte { return cmp.Or(d.flag, d.decimal, d.lent(d.shown)) }
 
-// lent returns the decimal sign that a column gets from others which have shown some signs, or 0. In a
-// comma-separated file, a decimal comma can be the habit of one column: 3.459 beside "40,5" has two meanings.
+// lent returns the decimal sign that a column gets from others which have shown some signs, or 0.
+// In a comma-separated file, a decimal comma can be the habit of one column: 3.459 beside "40,5"
+// has two meanings.
 func (d *notation) lent(shown decimalSigns) byte {
 	if d.usual == allFloats && shown == commaSign {
 		return 0
@@ -151,7 +152,8 @@ func (d *notation) lent(shown decimalSigns) byte {
 	return shown.only()
 }
 
-// learn determines the decimal sign of the current column from a number, if only one sign is possible.
+// learn determines the decimal sign of the current column from a number, if only one sign is
+// possible.
 func (d *notation) learn(s string) {
 	if d.decimal != 0 {
 		return
@@ -246,7 +248,8 @@ func (n *number) equals(m *number) bool {
 // floatDigits is the number of decimal digits that a float64 always keeps.
 const floatDigits = 15
 
-// isLongDecimal reports whether a JSON number has a fraction, and digits that a float64 would change.
+// isLongDecimal reports whether a JSON number has a fraction, and digits that a float64 would
+// change.
 func isLongDecimal(s string) bool {
 	if len(s) <= floatDigits || !strings.Contains(s, ".") {
 		return false

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// oddKind is a kind of rows that may be no records. A reader stops at such a row, unless the user has
-// said with --rows whether to keep or to skip its kind.
+// oddKind is a kind of rows that may be no records. A reader stops at such a row, unless the user
+// has said with --rows whether to keep or to skip its kind.
 type oddKind string
 
 const (
@@ -72,7 +72,8 @@ func ParseRowRules(values []string) (RowRules, error) {
 	return rules, nil
 }
 
-// settle reports whether the user keeps a row of a kind. Without a rule it returns an error that begins with the cause.
+// settle reports whether the user keeps a row of a kind. Without a rule it returns an error that
+// begins with the cause.
 func (r *Reader) settle(kind oddKind, line int, cause string) (keep bool, err error) {
 	keep, hasRule := r.rowRules[kind]
 	switch {
@@ -121,7 +122,8 @@ func appendUnfit(b []byte, t *Type, line int, cause string) []byte {
 // noValues is the cause for an emptyRow.
 const noValues = "has no values, as for a failed input of an earlier job"
 
-// classify returns the kind of a row that may be no record, and the cause. The kind is empty for an ordinary row.
+// classify returns the kind of a row that may be no record, and the cause. The kind is empty for an
+// ordinary row.
 func (b *tableReader) classify(r *row) (kind oddKind, cause string) {
 	isFirst := !b.begun
 	b.begun = true
@@ -257,7 +259,8 @@ func cellAt(cells []Cell, i int) Cell {
 	return Cell{}
 }
 
-// isRemark reports whether the cells look like a comment in a table of some width. Values such as #fff do not.
+// isRemark reports whether the cells look like a comment in a table of some width. Values such as
+// #fff do not.
 func isRemark(cells []Cell, width int) bool {
 	first := cells[0].Text
 	return strings.HasPrefix(first, "# ") || (strings.HasPrefix(first, "#") && width > 1 && !slices.ContainsFunc(cells[1:], hasText))
@@ -277,8 +280,8 @@ func isTotal(cells []Cell) bool {
 	return slices.ContainsFunc(totalLabels, func(s string) bool { return strings.EqualFold(s, label) }) && slices.ContainsFunc(cells[i+1:], hasDigit)
 }
 
-// findSums reports whether a row with the label of a total proves to be one: in some column it has the sum
-// of the rows since the previous total, or up to the next one.
+// findSums reports whether a row with the label of a total proves to be one: in some column it has
+// the sum of the rows since the previous total, or up to the next one.
 func findSums(rows []row) bool {
 	start := 0
 	for i := range rows {
@@ -299,7 +302,8 @@ func findSums(rows []row) bool {
 	return false
 }
 
-// isSumOf reports whether a cell is the sum of several numbers in a column of rows, with one of the decimal signs.
+// isSumOf reports whether a cell is the sum of several numbers in a column of rows, with one of the
+// decimal signs.
 func isSumOf(total Cell, rows []row, column int) bool {
 	const tolerance = 1e-9 // for the rounding of floats
 	return slices.ContainsFunc([]byte{'.', ','}, func(sign byte) bool {
@@ -317,7 +321,8 @@ func isSumOf(total Cell, rows []row, column int) bool {
 	})
 }
 
-// isLast reports whether only empty rows and notes of one cell follow the latest row, or else the header of another table.
+// isLast reports whether only empty rows and notes of one cell follow the latest row, or else the
+// header of another table.
 func (b *tableReader) isLast() bool {
 	for n := range searchedRows {
 		if n == len(b.held) && !b.hold() {
@@ -333,7 +338,8 @@ func (b *tableReader) isLast() bool {
 }
 
 // joinsRows reports whether the lines of a row with several would each be a full row. That happens
-// if a program writes no quotation marks, one text begins with a mark, and a later text ends with one.
+// if a program writes no quotation marks, one text begins with a mark, and a later text ends with
+// one.
 func (b *tableReader) joinsRows(r *row) bool {
 	hasReturn := func(c Cell) bool { return !c.quoted && strings.Contains(c.Text, "\r") }
 	if slices.ContainsFunc(r.cells, hasReturn) {
@@ -371,13 +377,14 @@ func (b *tableReader) learnQuoting(rows []row) {
 // unitsRows is the number of rows that show words above numbers.
 const unitsRows = 3
 
-// looksLikeUnits reports whether findUnits can be true for some work, judging by the first rows with values.
+// looksLikeUnits reports whether findUnits can be true for some work, judging by the first rows
+// with values.
 func looksLikeUnits(rows []row) bool {
 	return len(rows) >= unitsRows && !slices.ContainsFunc(rows[0].cells, isValue) && rows[0].standsAboveValues(rows[1:unitsRows])
 }
 
-// findUnits reports whether the first of the rows has only words, and one of them stands above numbers.
-// A column that the work takes as a string can hold any word.
+// findUnits reports whether the first of the rows has only words, and one of them stands above
+// numbers. A column that the work takes as a string can hold any word.
 func (b *tableReader) findUnits(rows []row) bool {
 	if b.header == 0 || len(rows) < unitsRows || slices.ContainsFunc(rows[0].cells, isValue) {
 		return false

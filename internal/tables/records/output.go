@@ -36,7 +36,8 @@ var foreignExtensions = []struct{ extensions, remedy string }{
 // cannot write such a file.
 func OutputOf(path string) (Output, error) { return outputOf(path, false) }
 
-// VariableOutputOf is OutputOf for a file with variables, which can be an array, but never comes from a template.
+// VariableOutputOf is OutputOf for a file with variables, which can be an array, but never comes
+// from a template.
 func VariableOutputOf(path string) (Output, error) {
 	o, err := outputOf(path, true)
 	if err == nil && o.Markup != "" {

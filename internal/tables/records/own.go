@@ -1,7 +1,8 @@
 package records
 
-// A workbook or Parquet file that farm wrote also tells the record of each row: whether it is null, a
-// list or an object, and which keys it has. Its values pass the same conversion as those of other files.
+// A workbook or Parquet file that farm wrote also tells the record of each row: whether it is null,
+// a list or an object, and which keys it has. Its values pass the same conversion as those of other
+// files.
 
 // spreadObject gives each cell of a row its member of the object that farm wrote there.
 func (b *tableReader) spreadObject(r *row) {
@@ -19,7 +20,8 @@ func (b *tableReader) spreadObject(r *row) {
 	}
 }
 
-// takesWhole reports whether the function takes a record that farm wrote as one value, and not column by column.
+// takesWhole reports whether the function takes a record that farm wrote as one value, and not
+// column by column.
 func (b *tableReader) takesWhole(record []byte) bool {
 	switch k := b.typ.Kind; {
 	case isNull(record):

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Pair is an entry of a map whose keys have no text. The JSON of such a map is a list of [key, value].
+// Pair is an entry of a map whose keys have no text. The JSON of such a map is a list of [key,
+// value].
 type Pair [2]json.RawMessage
 
 // pairColumns has the columns for the keys and for the values, if these are not objects.
@@ -21,8 +22,9 @@ func Pairs(list json.RawMessage) (pairs []Pair) {
 	return pairs
 }
 
-// PairRows returns a row for each pair, and the schema of these rows. A key or value that is an object has a column for
-// each of its fields. If the key and the value have a column with the same name, the key's column gets the prefix "key_".
+// PairRows returns a row for each pair, and the schema of these rows. A key or value that is an
+// object has a column for each of its fields. If the key and the value have a column with the same
+// name, the key's column gets the prefix "key_".
 func PairRows(pairs []Pair, schemas [2]*Schema) (rows []json.RawMessage, row *Schema) {
 	var columns [2][]SchemaField
 	var positions [2]map[string]int
@@ -51,8 +53,8 @@ func PairRows(pairs []Pair, schemas [2]*Schema) (rows []json.RawMessage, row *Sc
 	return rows, &Schema{Kind: Struct, Fields: slices.Concat(columns[0], columns[1])}
 }
 
-// pairFields returns the columns for the keys (side 0) or the values (side 1), and their positions by name.
-// A column has no schema if only its values tell its type.
+// pairFields returns the columns for the keys (side 0) or the values (side 1), and their positions
+// by name. A column has no schema if only its values tell its type.
 func pairFields(pairs []Pair, side int, s *Schema) (fields []SchemaField, positions map[string]int) {
 	switch s.Kind {
 	case Any, Other, Map:

@@ -10,8 +10,9 @@ import (
 	"farm/internal/tables/scan"
 )
 
-// Products fits the results of an earlier job to a parameter, by the rules for the records of a JSON file. It treats
-// each result as a file of its own, so that the size of a batch changes nothing.
+// Products fits the results of an earlier job to a parameter, by the rules for the records of a
+// JSON file. It treats each result as a file of its own, so that the size of a batch changes
+// nothing.
 type Products struct {
 	strict bool
 	quick  *fitter // only recognizes the results that fit as they are, so it learns nothing from them
@@ -30,7 +31,8 @@ func (p *Products) newFitter(t *Type) *fitter {
 	return f
 }
 
-// Fit returns valid JSON with its conversions for a type. The error continues a sentence about the result.
+// Fit returns valid JSON with its conversions for a type. The error continues a sentence about the
+// result.
 func (p *Products) Fit(result []byte, t *Type) ([]byte, error) {
 	result, t = trimBlank(result), t.complete()
 	if isNull(result) && !t.mayBeNull() && t.method != rawMethod {
@@ -61,8 +63,8 @@ func (f *fitter) zeroAdvice(fields ...string) string {
 // TakesNothing reports whether a result of Parameters describes a function without parameters.
 func (t *Type) TakesNothing() bool { return t.Kind == Any && t.Name == "" }
 
-// Arguments returns the type of each argument for a result of Parameters. A single list can take several
-// arguments, and a single argument can be an array for several parameters.
+// Arguments returns the type of each argument for a result of Parameters. A single list can take
+// several arguments, and a single argument can be an array for several parameters.
 func (t *Type) Arguments(count int) ([]*Type, error) {
 	parameters := []*Type{t}
 	if t.Tuple && count > 1 {
@@ -82,8 +84,8 @@ func (t *Type) Arguments(count int) ([]*Type, error) {
 	return parameters, nil
 }
 
-// Element returns the type of the elements, and reports whether the type takes a list. A nil type takes any JSON, and
-// so do its elements.
+// Element returns the type of the elements, and reports whether the type takes a list. A nil type
+// takes any JSON, and so do its elements.
 func (t *Type) Element() (_ *Type, isList bool) {
 	if t == nil {
 		return nil, true
@@ -106,8 +108,8 @@ func (t *Type) CheckLength(n int) error {
 	return t.checkLength(n)
 }
 
-// NewPlain returns a new variable for a type that is a text, a slice of bytes or a number. For all other types it
-// returns the zero Value.
+// NewPlain returns a new variable for a type that is a text, a slice of bytes or a number. For all
+// other types it returns the zero Value.
 func (t *Type) NewPlain() reflect.Value {
 	var plain any
 	switch {

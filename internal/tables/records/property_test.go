@@ -291,7 +291,8 @@ var damaged = rapid.Custom(func(t *rapid.T) table {
 	return out
 })
 
-// A table gives all its records, or an error. A sound table needs no flag if the work names its columns.
+// A table gives all its records, or an error. A sound table needs no flag if the work names its
+// columns.
 func TestNoRowIsLost(t *testing.T) {
 	typ := typeOf(t, "struct{A int; B string}{}")
 	rapid.Check(t, func(t *rapid.T) {

@@ -1,11 +1,12 @@
-// Package records reads common data files: JSON Lines, JSON arrays, formatted JSON, CSV,
-// TSV and plain text. It supports several encodings and compressions. A Reader returns one
-// JSON value for each record and holds only one record in memory. A TableWriter writes JSON
-// values as CSV. Inputs converts records that come from no file in the way in which a Reader converts JSON.
+// Package records reads common data files: JSON Lines, JSON arrays, formatted JSON, CSV, TSV and
+// plain text. It supports several encodings and compressions. A Reader returns one JSON value for
+// each record and holds only one record in memory. A TableWriter writes JSON values as CSV. Inputs
+// converts records that come from no file in the way in which a Reader converts JSON.
 //
-// Package scan parses the text. This package finds the header by the names that the work needs, and converts
-// the cells. It invents no value and lets no guess decide a record: in doubt it returns an error with the
-// file, the line, the cause, and the command-line flag that settles the doubt. A note tells only what is certain.
+// Package scan parses the text. This package finds the header by the names that the work needs, and
+// converts the cells. It invents no value and lets no guess decide a record: in doubt it returns an
+// error with the file, the line, the cause, and the command-line flag that settles the doubt. A
+// note tells only what is certain.
 package records
 
 import (
@@ -85,7 +86,8 @@ type ReaderOptions struct {
 	Partial      bool // the JSON is an argument, in which null and missing keys leave zeros
 	FailsUnfit   bool // a record that does not fit Type becomes an input that fails, instead of an error
 
-	// Arguments is nil unless the work is a command. It returns those columns of a table that the command needs.
+	// Arguments is nil unless the work is a command. It returns those columns of a table that the
+	// command needs.
 	Arguments func(columns []string) []string
 }
 
@@ -112,7 +114,8 @@ const (
 	ArraysSplit
 	// ArraysWhole treats each array as one record.
 	ArraysWhole
-	// ArraysWholeIfFitting is ArraysSplit if ReaderOptions.Type cannot take the array, and otherwise ArraysWhole.
+	// ArraysWholeIfFitting is ArraysSplit if ReaderOptions.Type cannot take the array, and
+	// otherwise ArraysWhole.
 	ArraysWholeIfFitting
 )
 
@@ -175,7 +178,8 @@ type Reader struct {
 	closers []io.Closer
 }
 
-// Rules returns the remarks so far that are the same for all files of one kind. The list only grows.
+// Rules returns the remarks so far that are the same for all files of one kind. The list only
+// grows.
 func (r *Reader) Rules() []string { return r.rules }
 
 // scanner reads the records of one format. It returns io.EOF after the last one.

@@ -13,7 +13,8 @@ func TypeOfReflected(t reflect.Type) *Type { return TypeOf(checkedTypes{}.of(t))
 // checkedTypes has the named types so far, so that a recursive type has an end.
 type checkedTypes map[reflect.Type]*types.Named
 
-// of returns a type with the same name and structure. Of the methods it has only those that read JSON.
+// of returns a type with the same name and structure. Of the methods it has only those that read
+// JSON.
 func (known checkedTypes) of(t reflect.Type) types.Type {
 	if t.PkgPath() == "" {
 		return known.underlying(t)

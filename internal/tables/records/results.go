@@ -9,8 +9,9 @@ import (
 	"farm/internal/base/text/jsonfields"
 )
 
-// FoldKeys matches the keys of results with the fields of a fold's parameter, by the rules for the keys of inputs. Unlike
-// Inputs, it converts no values, and decides each result alone, so that the size of a batch changes no total.
+// FoldKeys matches the keys of results with the fields of a fold's parameter, by the rules for the
+// keys of inputs. Unlike Inputs, it converts no values, and decides each result alone, so that the
+// size of a batch changes no total.
 type FoldKeys struct {
 	typ  *Type
 	last map[*Type]assignment // most objects of a type have the keys of the previous one
@@ -34,8 +35,9 @@ func (t *Type) mayHaveStruct() bool {
 	return t.Kind == Struct || t.deeper != nil
 }
 
-// Match returns valid JSON with the names of the fields as its keys, or nil if it has them already. It returns an error if a
-// field stays unfilled beside a key that fills no field, because the two then seem to be different names for one thing.
+// Match returns valid JSON with the names of the fields as its keys, or nil if it has them already.
+// It returns an error if a field stays unfilled beside a key that fills no field, because the two
+// then seem to be different names for one thing.
 func (k *FoldKeys) Match(result []byte) ([]byte, error) { return k.match(trimBlank(result), k.typ) }
 
 func (k *FoldKeys) match(value []byte, declared *Type) (matched []byte, err error) {
@@ -112,7 +114,8 @@ func (k *FoldKeys) fieldsFor(declared *Type, keys [][]byte) ([]*Field, error) {
 	return fields, nil
 }
 
-// privateName returns the unexported field that has the words of a key, as numReads has those of num_reads, or else the key.
+// privateName returns the unexported field that has the words of a key, as numReads has those of
+// num_reads, or else the key.
 func (t *Type) privateName(key string) string {
 	for _, name := range t.Private {
 		if jsonfields.HaveSameWords(name, key) {

@@ -69,7 +69,8 @@ func (r *row) hasNumber() bool {
 	return slices.ContainsFunc(r.cells, func(c Cell) bool { return isUnlikeName(c.Text) })
 }
 
-// isUnlikeName reports whether a text is a number. Years do not count, because they often name columns.
+// isUnlikeName reports whether a text is a number. Years do not count, because they often name
+// columns.
 func isUnlikeName(s string) bool {
 	isYear := digits(s) && len(s) == 4 && s >= "1800" && s < "2100"
 	_, isNumber := parseNumber(s)
@@ -85,7 +86,8 @@ func isValue(c Cell) bool {
 	return err == nil
 }
 
-// isWordAboveValues reports whether cell i of r is a word, and the rows below have only numbers or times in its column.
+// isWordAboveValues reports whether cell i of r is a word, and the rows below have only numbers or
+// times in its column.
 func (r *row) isWordAboveValues(i int, below []row) bool {
 	if word := r.cells[i]; word.Text == "" || isValue(word) || isPlaceholder(word.Text) {
 		return false

@@ -10,8 +10,9 @@ import (
 	"farm/internal/base/text/jsonfit"
 )
 
-// Schema describes the JSON that the values of a Go type produce. Files with types take theirs from it.
-// It differs from Type, which describes what a Go type accepts: other methods decide about each direction.
+// Schema describes the JSON that the values of a Go type produce. Files with types take theirs from
+// it. It differs from Type, which describes what a Go type accepts: other methods decide about each
+// direction.
 //
 // The kinds Any and Other stand for any JSON. Each value can be null.
 type Schema struct {
@@ -35,7 +36,8 @@ type Schema struct {
 // is reports whether a schema, which can be nil, has a kind.
 func (s *Schema) is(k Kind) bool { return s != nil && s.Kind == k }
 
-// member returns the schema for a key of an object or for the elements of a list. It returns nil if that is unknown.
+// member returns the schema for a key of an object or for the elements of a list. It returns nil if
+// that is unknown.
 func (s *Schema) member(key string) *Schema {
 	if s == nil {
 		return nil
@@ -61,7 +63,8 @@ const (
 // SchemaOf returns the schema of a Go type.
 func SchemaOf(t types.Type) *Schema { return new(schemaMaker).schema(t) }
 
-// VariableSchemaOf is SchemaOf for the JSON of a variable, which also has the unexported fields of the user's types.
+// VariableSchemaOf is SchemaOf for the JSON of a variable, which also has the unexported fields of
+// the user's types.
 func VariableSchemaOf(t types.Type) *Schema { return (&schemaMaker{unexported: true}).schema(t) }
 
 // ResultSchema returns the schema of a function's results, or nil if it returns no value.
@@ -74,7 +77,8 @@ func ResultSchema(sig *types.Signature) *Schema {
 	return s
 }
 
-// InputSchema returns the schema of a function's inputs after NameArguments, or nil if it has no parameter.
+// InputSchema returns the schema of a function's inputs after NameArguments, or nil if it has no
+// parameter.
 func InputSchema(sig *types.Signature) *Schema {
 	return variablesSchema(slices.Collect(sig.Params().Variables()))
 }
@@ -151,7 +155,8 @@ func (m *schemaMaker) collection(k Kind, key *Schema, elem types.Type) *Schema {
 // WritesItself reports whether the JSON of a type does not follow from its structure.
 func WritesItself(t types.Type) bool { return schemaByMethod(t) != nil }
 
-// schemaByMethod returns the schema of a type whose JSON does not follow from its structure, or else nil.
+// schemaByMethod returns the schema of a type whose JSON does not follow from its structure, or
+// else nil.
 func schemaByMethod(t types.Type) *Schema {
 	target := types.Unalias(t)
 	if p, ok := target.(*types.Pointer); ok {
@@ -172,7 +177,8 @@ func schemaByMethod(t types.Type) *Schema {
 	return nil
 }
 
-// methodOf returns a method of a type, or nil. With addressable, the methods of a pointer to it count too.
+// methodOf returns a method of a type, or nil. With addressable, the methods of a pointer to it
+// count too.
 func methodOf(t types.Type, name string, addressable bool) *types.Func {
 	found, _, _ := types.LookupFieldOrMethod(t, addressable, nil, name)
 	method, _ := found.(*types.Func)
@@ -267,7 +273,8 @@ func writtenFields(s *types.Struct, unexported bool) (all []*writtenField) {
 	return all
 }
 
-// isUsersData reports whether the user has declared a field, and whether it is more than a lock, a function or a channel.
+// isUsersData reports whether the user has declared a field, and whether it is more than a lock, a
+// function or a channel.
 func isUsersData(field *types.Var) bool {
 	switch field.Type().Underlying().(type) {
 	case *types.Signature, *types.Chan:
@@ -285,7 +292,8 @@ func fieldIndex(fields []SchemaField, key string) int {
 	return slices.IndexFunc(fields, func(f SchemaField) bool { return strings.EqualFold(f.Name, key) })
 }
 
-// Split returns the value of each field in the valid JSON of a struct. ok is false if the JSON has anything else.
+// Split returns the value of each field in the valid JSON of a struct. ok is false if the JSON has
+// anything else.
 func (s *Schema) Split(object json.RawMessage) (values []json.RawMessage, ok bool) {
 	values = make([]json.RawMessage, len(s.Fields))
 	for key, value := range Parts(object) {

@@ -12,15 +12,17 @@ type rowLayout struct {
 // Spreading has the names for the elements or keys of a column that holds whole lists or maps.
 type Spreading struct {
 	numbered string // begins the names for elements
-	// Prefix comes before a name that another column has. It is empty if the table has no other columns.
+	// Prefix comes before a name that another column has. It is empty if the table has no other
+	// columns.
 	Prefix string
 }
 
 // ElementColumn returns the name of the column for the element of a list at index i.
 func (s Spreading) ElementColumn(i int) string { return s.numbered + strconv.Itoa(i+1) }
 
-// layoutOf returns the columns for the records of a schema, which can be nil. nested means that a column can hold
-// a list or map. single is the name of the column for a whole record, and numbered begins the names for elements.
+// layoutOf returns the columns for the records of a schema, which can be nil. nested means that a
+// column can hold a list or map. single is the name of the column for a whole record, and numbered
+// begins the names for elements.
 func layoutOf(s *Schema, nested bool, single, numbered string) (l rowLayout) {
 	switch {
 	case s == nil, s.Kind == Any, s.Kind == Other, s.Elem != nil && s.Elem.Kind == Any:

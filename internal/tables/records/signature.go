@@ -45,7 +45,8 @@ func SignatureOf(sig *types.Signature) Signature {
 
 type signatureKey struct{}
 
-// WithSignature returns a context that tells a map the types of its function. It is for a caller who has checked the code.
+// WithSignature returns a context that tells a map the types of its function. It is for a caller
+// who has checked the code.
 func WithSignature(ctx context.Context, sig *types.Signature) context.Context {
 	return context.WithValue(ctx, signatureKey{}, sig)
 }
@@ -64,16 +65,19 @@ func listOf(element *Type) *Type {
 	return &Type{Kind: List, Name: "[]" + element.Name, Elem: element}
 }
 
-// CheckFit returns an error if the JSON of one type cannot fill another type, or would leave a field zero that cannot
-// do without a value. It has the rules of jsonfit.CheckFold for types whose code is not at hand. A type that fits can still
-// have values that do not, such as a nil pointer or a number that is too large.
+// CheckFit returns an error if the JSON of one type cannot fill another type, or would leave a
+// field zero that cannot do without a value. It has the rules of jsonfit.CheckFold for types whose
+// code is not at hand. A type that fits can still have values that do not, such as a nil pointer or
+// a number that is too large.
 //
-// exact tells that the values also travel in farm's own encoding, which has their unexported fields. Only the same type reads it.
+// exact tells that the values also travel in farm's own encoding, which has their unexported
+// fields. Only the same type reads it.
 func CheckFit(from, to *Type, exact bool) error {
 	return checkFit(from, to, exact && sameType(from, to))
 }
 
-// CheckAllFit is CheckFit for a parameter that gets a list of the values. A nil type of the values stands for any.
+// CheckAllFit is CheckFit for a parameter that gets a list of the values. A nil type of the values
+// stands for any.
 func CheckAllFit(from, to *Type, exact bool) error {
 	element, _ := to.Element()
 	return checkFit(listOf(from), to, exact && from != nil && element != nil && sameType(from, element))
@@ -92,7 +96,8 @@ var errPrivate = errors.New("so it would arrive as zero; export it, or give it t
 // qualifier matches the name of a package in that of a type.
 var qualifier = regexp.MustCompile(`\w+\.`)
 
-// sameType reports whether two types have one name. A cell and a program can declare the same type in different packages.
+// sameType reports whether two types have one name. A cell and a program can declare the same type
+// in different packages.
 func sameType(a, b *Type) bool {
 	return !a.Tuple && qualifier.ReplaceAllString(a.Name, "") == qualifier.ReplaceAllString(b.Name, "")
 }
@@ -153,7 +158,8 @@ func misfit(from, to *Type) error { return fmt.Errorf("%s does not fit %s", from
 
 func (t *Type) isNumber() bool { return t.Kind == Integer || t.Kind == Float }
 
-// tuple compares several results or several parameters, which JSON has as a list, with a list or with each other.
+// tuple compares several results or several parameters, which JSON has as a list, with a list or
+// with each other.
 func (c comparison) tuple(from, to *Type) error {
 	count := len(from.Fields)
 	if !from.Tuple {
@@ -171,7 +177,8 @@ func (c comparison) tuple(from, to *Type) error {
 	return nil
 }
 
-// elements returns the types in a Tuple, or those in a list if it can have a number of elements. Other types have none.
+// elements returns the types in a Tuple, or those in a list if it can have a number of elements.
+// Other types have none.
 func (t *Type) elements(count int) (list []*Type) {
 	if t.Kind == List && !t.resizes(count) {
 		return slices.Repeat([]*Type{t.Elem}, count)
@@ -185,7 +192,8 @@ func (t *Type) elements(count int) (list []*Type) {
 	return list
 }
 
-// structs compares two structs. The second may omit fields. It may have further ones only if they can be missing.
+// structs compares two structs. The second may omit fields. It may have further ones only if they
+// can be missing.
 func (c comparison) structs(from, to *Type) error {
 	if len(to.Fields) == 0 && len(to.Private) > 0 && len(from.Fields) > 0 {
 		return fmt.Errorf("%s has no exported field, so JSON cannot set it", to.Name)
@@ -215,7 +223,8 @@ func (c comparison) structs(from, to *Type) error {
 	return nil
 }
 
-// stateOfMessage has the fields of a generated message of Protocol Buffers that hold none of its data.
+// stateOfMessage has the fields of a generated message of Protocol Buffers that hold none of its
+// data.
 var stateOfMessage = []string{"state", "sizeCache", "unknownFields"}
 
 // sharedPrivate returns an unexported field that two structs have, or "".

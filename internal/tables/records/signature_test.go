@@ -22,7 +22,8 @@ type Own struct{ n int }
 func (Own) MarshalJSON() ([]byte, error)
 `
 
-// signatures returns those of a function that returns one type, and of a function that takes another.
+// signatures returns those of a function that returns one type, and of a function that takes
+// another.
 func signatures(t *testing.T, declarations, from, to string) (a, b *types.Signature) {
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, "", declarations+"func a() "+from+"\nfunc b("+to+")", 0)

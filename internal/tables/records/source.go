@@ -54,7 +54,8 @@ type RuleSource interface {
 // ChoosingSource is a Source whose file can have several tables.
 type ChoosingSource interface {
 	Source
-	// Tables returns the names of the tables among which farm may choose. The first is that of this source.
+	// Tables returns the names of the tables among which farm may choose. The first is that of this
+	// source.
 	Tables() []string
 	// OpenTable opens another one of these tables.
 	OpenTable(name string) (Source, error)
@@ -256,8 +257,8 @@ func (r *Reader) beginTable(source Source, o *ReaderOptions) (t sourceTable, err
 	return t, nil
 }
 
-// rank tells how well the table suits the work: by its names, or else by having columns of data at all, which
-// a sheet with notes has not.
+// rank tells how well the table suits the work: by its names, or else by having columns of data at
+// all, which a sheet with notes has not.
 func (t *sourceTable) rank() int {
 	g := &t.reading
 	if len(g.rows) == 0 {
@@ -268,7 +269,8 @@ func (t *sourceTable) rank() int {
 	return 1 + boolInt(isTable && g.fit.names == 0) + 2*boolInt(g.fit.names > 0) + boolInt(g.fit.isComplete)
 }
 
-// chooseTable returns the only sheet of a workbook that suits the work best, or else the only table of the source.
+// chooseTable returns the only sheet of a workbook that suits the work best, or else the only table
+// of the source.
 func (r *Reader) chooseTable(source Source, o *ReaderOptions) (sourceTable, error) {
 	best, firstErr := r.beginTable(source, o)
 	book, ok := source.(ChoosingSource)
@@ -389,8 +391,8 @@ func (s *sourceRows) read() (row, error) {
 	return r, nil
 }
 
-// trimTexts removes the spaces around texts, as they are removed in a CSV file. A text with a line end
-// keeps them, because it has quotation marks there.
+// trimTexts removes the spaces around texts, as they are removed in a CSV file. A text with a line
+// end keeps them, because it has quotation marks there.
 func trimTexts(cells []Cell) {
 	for i, c := range cells {
 		if text := strings.TrimSpace(c.Text); c.Kind == TextCell && text != c.Text && !strings.ContainsAny(c.Text, "\r\n") {

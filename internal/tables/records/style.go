@@ -2,7 +2,8 @@ package records
 
 import "strings"
 
-// maxLookahead is the number of bytes of further rows in which a reader looks for the order of day and month.
+// maxLookahead is the number of bytes of further rows in which a reader looks for the order of day
+// and month.
 const maxLookahead = 16 << 20
 
 // style is what the texts of one column have shown about their spelling.

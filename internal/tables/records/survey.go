@@ -10,8 +10,9 @@ import (
 	"unicode"
 )
 
-// Survey collects what the whole columns of some files show. A first reading without a type fills it, and an Inference
-// then decides about each column. A later reading with the same Survey follows these decisions.
+// Survey collects what the whole columns of some files show. A first reading without a type fills
+// it, and an Inference then decides about each column. A later reading with the same Survey follows
+// these decisions.
 type Survey struct {
 	files   []*fileSurvey
 	decided bool
@@ -56,7 +57,8 @@ type columnSurvey struct {
 	remark   remark
 }
 
-// remark tells why a column stays text. Columns with the same format share one message, with the example of the first.
+// remark tells why a column stays text. Columns with the same format share one message, with the
+// example of the first.
 type remark struct{ format, example string }
 
 // file returns the survey of a file.
@@ -170,7 +172,8 @@ func (f *fileSurvey) storedNumberClass(column, text string) scalarClass {
 	return fractionClass
 }
 
-// isFloat reports whether a float64 prints exactly these digits. Spreadsheets store all their numbers as such floats.
+// isFloat reports whether a float64 prints exactly these digits. Spreadsheets store all their
+// numbers as such floats.
 func isFloat(text string) bool {
 	x, err := strconv.ParseFloat(text, 64)
 	return err == nil && strconv.FormatFloat(x, 'f', -1, 64) == text
@@ -230,8 +233,8 @@ func (c *columnSurvey) addNumber(text string, n *number, numbers *notation) {
 	}
 }
 
-// isCode reports whether a text only looks like the number n: a postal code with a zero at its beginning, a
-// telephone number, an IP address, or an ID such as 12e345.
+// isCode reports whether a text only looks like the number n: a postal code with a zero at its
+// beginning, a telephone number, an IP address, or an ID such as 12e345.
 func isCode(text string, n *number) bool {
 	const shortestTelephone, dotsOfAddress = 7, 3
 	_, err := strconv.ParseFloat(n.text(), 64)
@@ -242,7 +245,8 @@ func isCode(text string, n *number) bool {
 	return hasZeroFirst || isTelephone || isAddress || isTooLarge
 }
 
-// The remarks about columns that stay text. Each continues "in the column X, ", and takes an example.
+// The remarks about columns that stay text. Each continues "in the column X, ", and takes an
+// example.
 const (
 	storedTextRemark = "the file stores numbers such as %s as text, so they stay text; declare the variable to get numbers"
 	codeRemark       = "%s can be a code or a list, so the cells stay text; declare the variable to get numbers"
@@ -334,7 +338,8 @@ func (f *fileSurvey) storesAsText(c *columnSurvey) bool {
 	return !c.stored && (f.isWorkbook || stated.is(String))
 }
 
-// shownSigns returns the decimal signs of the columns of numbers. A column that stays text says nothing about the others.
+// shownSigns returns the decimal signs of the columns of numbers. A column that stays text says
+// nothing about the others.
 func (f *fileSurvey) shownSigns() (shown decimalSigns) {
 	for _, c := range f.columns {
 		if c.isNumeric() {

@@ -128,7 +128,8 @@ func (b *tableReader) data(rows []row) []row {
 	return rows
 }
 
-// begin prepares the reading of records from the names of the columns and the first rows below them.
+// begin prepares the reading of records from the names of the columns and the first rows below
+// them.
 func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 	if err := b.match(names, o.Header > 0); err != nil {
 		return err
@@ -152,8 +153,9 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 	return nil
 }
 
-// findSparse finds the columns whose empty cells are omitted: those without a name. A command counts its
-// arguments, so for it these are only the last columns, if they are empty in the first rows.
+// findSparse finds the columns whose empty cells are omitted: those without a name. A command
+// counts its arguments, so for it these are only the last columns, if they are empty in the first
+// rows.
 func (b *tableReader) findSparse(rows []row) {
 	for i := len(b.columns) - 1; i >= 0; i-- {
 		col := &b.columns[i]
@@ -197,8 +199,9 @@ func (b *tableReader) keepAll(strict bool) {
 	b.r.note("--with-inputs leaves out %s: another column fills the field with that name", strings.Join(lost, ", "))
 }
 
-// match assigns each column its name and the type that the function expects. isStated means that the user
-// has named the line of the header, and so accepts that a later column with the same name gets a number.
+// match assigns each column its name and the type that the function expects. isStated means that
+// the user has named the line of the header, and so accepts that a later column with the same name
+// gets a number.
 func (b *tableReader) match(names []Cell, isStated bool) error {
 	used := map[string]int{}
 	for _, c := range names {
@@ -241,8 +244,8 @@ func (b *tableReader) names() []string {
 	return names
 }
 
-// findTwins finds the columns that have the name of another one. If the work asks for that name, the two must
-// be equal in each row. A work that takes all columns gets both.
+// findTwins finds the columns that have the name of another one. If the work asks for that name,
+// the two must be equal in each row. A work that takes all columns gets both.
 func (b *tableReader) findTwins() {
 	first := map[string]int{}
 	for i, col := range b.columns {
@@ -414,8 +417,9 @@ func (b *tableReader) surveyRow(r *row, record []byte) {
 	}
 }
 
-// convertVoid is the end of convert for a row without values, whose cells have given the record out. farm writes
-// null, the result of a failed input, as such a row. So the work must be able to tell it from values.
+// convertVoid is the end of convert for a row without values, whose cells have given the record
+// out. farm writes null, the result of a failed input, as such a row. So the work must be able to
+// tell it from values.
 func (b *tableReader) convertVoid(r *row, out []byte) ([]byte, error) {
 	wasNull := r.exact != nil && isNull(r.exact)
 	hasOnlyTexts := len(r.cells) > 1 && !slices.ContainsFunc(r.cells, func(c Cell) bool { return !c.quoted })
@@ -473,7 +477,8 @@ func (b *tableReader) nextRow() (row, error) {
 	return b.rows.next()
 }
 
-// record returns a row as the JSON that the function takes. It sets b.misfit if a value does not fit.
+// record returns a row as the JSON that the function takes. It sets b.misfit if a value does not
+// fit.
 func (b *tableReader) record(r *row) []byte {
 	b.conv.floats = b.goValues && r.exact == nil
 	if b.takesWhole(r.exact) {
@@ -520,8 +525,8 @@ func (b *tableReader) omits(r *row, i int) bool {
 	return false
 }
 
-// appendList appends a row as a JSON array. Lists of different lengths have numbered columns, and the
-// shorter ones end in empty cells.
+// appendList appends a row as a JSON array. Lists of different lengths have numbered columns, and
+// the shorter ones end in empty cells.
 func (b *tableReader) appendList(out []byte, r *row) []byte {
 	n := len(r.cells)
 	for b.numbered && (b.header > 0 || b.schema) && n > 0 && (r.cells[n-1] == Cell{} || n == 1 && r.empty() && !b.typ.Elem.isText()) {

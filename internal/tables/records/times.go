@@ -10,7 +10,8 @@ import (
 )
 
 // timePattern splits a time into its date, hours, minutes, seconds, fraction, half of the day, and
-// the sign, hours and minutes of its offset. The name of a zone is ambiguous, so it needs an offset before it.
+// the sign, hours and minutes of its offset. The name of a zone is ambiguous, so it needs an offset
+// before it.
 var timePattern = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?i)^(.+?)(?:(?:T|,? )(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?: ?([AP])M)?` +
 		` ?(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d)(?::?(\d\d))?(?: [A-Z]{3,5}| [+-]\d+)?)?)?$`)
@@ -23,8 +24,8 @@ var dateLayouts = []string{
 	"Mon, 2 Jan 2006", "Monday, 2 January 2006", "Monday, January 2, 2006",
 }
 
-// timeText returns a time in the notation of RFC 3339. A time without a zone is in UTC. If order has
-// one member, it decides about a date that has two meanings.
+// timeText returns a time in the notation of RFC 3339. A time without a zone is in UTC. If order
+// has one member, it decides about a date that has two meanings.
 func timeText(s string, order DateOrder) (string, error) {
 	if _, err := time.Parse(time.RFC3339Nano, s); err == nil && s[len("2006-01-02T15")] == ':' && !strings.Contains(s, ",") {
 		return s, nil
@@ -83,8 +84,8 @@ func notTime(s string) error {
 	return fmt.Errorf("%s is not a time such as 2024-01-31 or 2024-01-31T18:00:00Z, which time.Time needs: use a string, and read it with time.Parse", quote(s))
 }
 
-// parseDate returns the date that a text means, or nil. other is its second meaning, if the day and the
-// month can change places.
+// parseDate returns the date that a text means, or nil. other is its second meaning, if the day and
+// the month can change places.
 func parseDate(s string) (date, other *time.Time) {
 	for _, layout := range dateLayouts {
 		if t := dateIn(layout, s); t != nil {

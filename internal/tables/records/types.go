@@ -217,7 +217,8 @@ func hasMethod(t types.Type, name string) bool {
 	return ok
 }
 
-// resizes reports whether a list of n elements loses some, or gains zeros, because the type is an array of another length.
+// resizes reports whether a list of n elements loses some, or gains zeros, because the type is an
+// array of another length.
 func (t *Type) resizes(n int) bool { return t.array && n != t.length }
 
 // resizeRemark ends the note about a list for which resizes is true.

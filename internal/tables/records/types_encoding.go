@@ -7,9 +7,9 @@ import (
 	"go/types"
 )
 
-// A node describes the parameters of a function for clients that have no compiler. The encoding is a JSON list of
-// encodedType, of which the first is the type itself. Clients and nodes of different versions exchange it, so its keys
-// and the numbers of Kind and jsonMethod must keep their meaning.
+// A node describes the parameters of a function for clients that have no compiler. The encoding is
+// a JSON list of encodedType, of which the first is the type itself. Clients and nodes of different
+// versions exchange it, so its keys and the numbers of Kind and jsonMethod must keep their meaning.
 
 // MaxEncodedType is the greatest size of an encoded Type, in bytes.
 const MaxEncodedType = 512 << 10
@@ -43,7 +43,8 @@ type encodedField struct {
 	BehindPointer bool        `json:"behind_pointer,omitempty"`
 }
 
-// Encode returns the encoding of a type from Parameters or TypeOf, or nil if it would exceed MaxEncodedType.
+// Encode returns the encoding of a type from Parameters or TypeOf, or nil if it would exceed
+// MaxEncodedType.
 func (t *Type) Encode() []byte {
 	e := typeEncoder{list: []func() *Type{func() *Type { return t }}, index: map[types.Type]int{}}
 	out := []byte{'['}
@@ -58,7 +59,8 @@ func (t *Type) Encode() []byte {
 	return out
 }
 
-// typeEncoder gives each deeply nested type one place in the list, so that a recursive type has an end.
+// typeEncoder gives each deeply nested type one place in the list, so that a recursive type has an
+// end.
 type typeEncoder struct {
 	list  []func() *Type
 	index map[types.Type]int

@@ -18,9 +18,9 @@ import (
 	"unicode/utf8"
 )
 
-// Table collects JSON values as the rows of a table. The columns are those that Declare names, and the
-// further keys of all objects in the order of their first appearance. They are known only at the end,
-// so the rows wait in a temporary file.
+// Table collects JSON values as the rows of a table. The columns are those that Declare names, and
+// the further keys of all objects in the order of their first appearance. They are known only at
+// the end, so the rows wait in a temporary file.
 type Table struct {
 	file     *os.File
 	buffered *bufio.Writer
@@ -85,7 +85,8 @@ func NewTable() (*Table, error) {
 // Close releases the rows.
 func (t *Table) Close() error { return t.file.Close() }
 
-// Declare sets the schema of the records, which can be nil, for a file of a format. It comes before any Write.
+// Declare sets the schema of the records, which can be nil, for a file of a format. It comes before
+// any Write.
 func (t *Table) Declare(s *Schema, f Format) error {
 	t.layout = layoutOf(s, f == Parquet, valueColumn, listColumns)
 	if t.layout.whole {
@@ -186,13 +187,15 @@ func (t *Table) Schema(column int) *Schema {
 	return t.schemas[column]
 }
 
-// Spreading reports whether a column holds whole lists or maps that other formats spread over columns.
+// Spreading reports whether a column holds whole lists or maps that other formats spread over
+// columns.
 func (t *Table) Spreading(column int) (s Spreading, ok bool) {
 	s, ok = t.spreads[column]
 	return s, ok
 }
 
-// IsBlank reports whether the table has neither rows nor declared columns, so that it needs no header.
+// IsBlank reports whether the table has neither rows nor declared columns, so that it needs no
+// header.
 func (t *Table) IsBlank() bool { return t.rows == 0 && len(t.columns) == 0 }
 
 // Each calls f with each row, which is valid until f returns. No Write may follow.
@@ -256,7 +259,8 @@ func spread(record []byte, shape Shape, f func(column string, value json.RawMess
 	return nil
 }
 
-// partName returns the name of the column for the part at index i of a record. An element of a list has no key.
+// partName returns the name of the column for the part at index i of a record. An element of a list
+// has no key.
 func partName(key []byte, i int) string {
 	if key == nil {
 		return ListColumn(i)
@@ -272,7 +276,8 @@ func nameOfKey(key []byte) string {
 	return CellOf(key).Text
 }
 
-// Parts yields the keys and values of a valid JSON object, or the elements of an array with empty keys.
+// Parts yields the keys and values of a valid JSON object, or the elements of an array with empty
+// keys.
 func Parts(value json.RawMessage) iter.Seq2[string, json.RawMessage] {
 	return func(yield func(string, json.RawMessage) bool) {
 		for key, part := range members(value) {
@@ -344,7 +349,8 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 			if s.is(Float) && (c.Text == "+Inf" || c.Text == "-Inf") { // an apostrophe would make the column text
 				c.Kind = NumberCell
 			}
-			// Quotation marks tell an empty text from no value, where a column or a list can have both.
+			// Quotation marks tell an empty text from no value, where a column or a list can have
+			// both.
 			if c.Kind == TextCell && c.Text == "" {
 				c.quoted = r.Shape == ListShape || t.filled[i] < t.rows-t.nulls || (s != nil && s.isPointer)
 			}
@@ -368,8 +374,9 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 	return w.escaped, errors.Join(err, w.out.Flush())
 }
 
-// beginsLikeUnits reports whether a Reader may take the first row with values for a row of units. Below
-// a quoted header, quotation marks would not help, because other programs put them around all texts.
+// beginsLikeUnits reports whether a Reader may take the first row with values for a row of units.
+// Below a quoted header, quotation marks would not help, because other programs put them around all
+// texts.
 func (t *Table) beginsLikeUnits() (bool, error) {
 	if names := t.Columns(); !isPlainHeader(names) || slices.Equal(names, []string{valueColumn}) {
 		return false, nil

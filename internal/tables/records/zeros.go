@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// omission describes a field that JSON omits if it is zero, and for which an empty cell would be wrong. Such a cell
-// suits only nil, an empty text, list or map, and the zero time.
+// omission describes a field that JSON omits if it is zero, and for which an empty cell would be
+// wrong. Such a cell suits only nil, an empty text, list or map, and the zero time.
 type omission struct {
 	zero json.RawMessage // nil if only the code of the type knows it
-	// witnesses are the positions of the fields behind the same embedded pointer. If a record has none of
-	// them, the pointer can be nil. There are no witnesses without such a pointer.
+	// witnesses are the positions of the fields behind the same embedded pointer. If a record has
+	// none of them, the pointer can be nil. There are no witnesses without such a pointer.
 	witnesses []int
 	alwaysHas bool // a record has one of the witnesses unless the pointer is nil
 }
@@ -49,7 +49,8 @@ func omissionOf(f *writtenField, s *Schema, all []*writtenField) *omission {
 	return o
 }
 
-// basicZero returns the JSON that an omitted number or bool would have, or nil if a method decides about it.
+// basicZero returns the JSON that an omitted number or bool would have, or nil if a method decides
+// about it.
 func basicZero(f *writtenField, b *types.Basic, s *Schema) json.RawMessage {
 	hasOwnJSON := schemaByMethod(f.typ) != nil && !s.Duration
 	if hasOwnJSON || (f.omitZero && methodOf(f.typ, "IsZero", true) != nil) {
@@ -68,8 +69,8 @@ func basicZero(f *writtenField, b *types.Basic, s *Schema) json.RawMessage {
 	return json.RawMessage(zero)
 }
 
-// Zeros gives the records of a table the zeros that the tag options omitempty and omitzero have taken from their JSON.
-// Without them, readers of the table would see missing values.
+// Zeros gives the records of a table the zeros that the tag options omitempty and omitzero have
+// taken from their JSON. Without them, readers of the table would see missing values.
 type Zeros struct {
 	nested          bool // the fields inside a cell have columns too
 	filled, unknown map[string]bool
@@ -109,7 +110,8 @@ func (z *Zeros) FillEntries(object json.RawMessage, s *Schema) json.RawMessage {
 	return append(b, '}')
 }
 
-// appendKey begins a member of the object or list that is open at the end of b. The key is nil in a list.
+// appendKey begins a member of the object or list that is open at the end of b. The key is nil in a
+// list.
 func appendKey(b, key []byte) []byte {
 	if last := b[len(b)-1]; last != '{' && last != '[' {
 		b = append(b, ',')
@@ -178,7 +180,8 @@ func (z *Zeros) MarkFilled(column string) { z.filled[column] = true }
 // MarkUnknown records that a column lacks such a zero.
 func (z *Zeros) MarkUnknown(column string) { z.unknown[column] = true }
 
-// Watch looks at a valid JSON record for signs of omitted zeros, unless its schema, which can be nil, describes it.
+// Watch looks at a valid JSON record for signs of omitted zeros, unless its schema, which can be
+// nil, describes it.
 func (z *Zeros) Watch(record json.RawMessage, s *Schema) {
 	record = trimBlank(record)
 	if (s != nil && s.Kind != Any) || shapeOf(record) != ObjectShape {

@@ -69,7 +69,8 @@ func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 	return nDst, nSrc, nil
 }
 
-// copyPlain copies a part of a long line if that has no such word, and returns its length. No word continues after a comma.
+// copyPlain copies a part of a long line if that has no such word, and returns its length. No word
+// continues after a comma.
 func (f *pythonFilter) copyPlain(dst, src []byte) int {
 	part := src[:bytes.LastIndexByte(src[:min(len(src), len(dst))], ',')+1]
 	if f.escaped || bytes.IndexByte(part, '\n') >= 0 || mayHavePythonWord(part) {

@@ -14,7 +14,8 @@ type Row struct {
 	Quoted []bool   // for each cell, whether it is in quotation marks; empty if the row has no marks
 	Line   int
 	Size   int // in bytes
-	// Lines is the text of the row if it has a line end or a carriage return inside, and otherwise empty.
+	// Lines is the text of the row if it has a line end or a carriage return inside, and otherwise
+	// empty.
 	Lines string
 }
 
@@ -89,7 +90,8 @@ func (r *Rows) read() (row Row, text []byte, err error) {
 }
 
 // findQuoted sets row.Quoted from the text of the row. It returns an error for a cell that begins
-// with a quotation mark and does not end with its closing mark, because the parser then joins cells.
+// with a quotation mark and does not end with its closing mark, because the parser then joins
+// cells.
 func (r *Rows) findQuoted(row *Row, text []byte) error {
 	line, _ := r.parser.FieldPos(0)
 	lineStart := 0

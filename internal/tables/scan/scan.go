@@ -14,7 +14,8 @@ import (
 // ErrLimit is returned for a record that exceeds a limit.
 var ErrLimit = errors.New("limit exceeded")
 
-// Codecs provides the libraries that programs which use farm/tasks must not link. Package codecs implements it.
+// Codecs provides the libraries that programs which use farm/tasks must not link. Package codecs
+// implements it.
 type Codecs interface {
 	Unzstd(io.Reader) (io.Reader, error)
 	// Decoder returns the transformer from an encoding to UTF-8.

@@ -110,7 +110,8 @@ func TestLargeFilesAreStreamed(t *testing.T) {
 	}
 }
 
-// Where encoding/csv in its strict mode reads a text, Rows gives the same cells. Short reads change nothing.
+// Where encoding/csv in its strict mode reads a text, Rows gives the same cells. Short reads change
+// nothing.
 func FuzzRows(f *testing.F) {
 	for _, text := range []string{"a,b\n\"1\"\"\",2\n", "\n\r\n \"a\nb\", c\r\n", "a,\"b\"x\n", "a,\"b", "5\" pipe,\"\"\r", "a\rb\r"} {
 		f.Add(text)

@@ -62,7 +62,8 @@ func (t *Text) Skip(n int) {
 	t.ahead = max(t.ahead-n, 0)
 }
 
-// grow adds text to the window. It returns io.EOF at the end, and an error if the window exceeds the limit.
+// grow adds text to the window. It returns io.EOF at the end, and an error if the window exceeds
+// the limit.
 func (t *Text) grow() error {
 	if t.err != nil {
 		return t.err
@@ -86,7 +87,8 @@ func (t *Text) grow() error {
 	return t.err
 }
 
-// Read passes the text on to a parser. The text stays in the window until the parser's caller takes it.
+// Read passes the text on to a parser. The text stays in the window until the parser's caller takes
+// it.
 func (t *Text) Read(p []byte) (int, error) {
 	if t.ahead == len(t.window()) {
 		if err := t.grow(); err != nil {
@@ -167,7 +169,8 @@ func (t *Text) SkipBlankLines() {
 	t.Skip(bytes.LastIndexByte(t.window()[:at], '\n') + 1)
 }
 
-// SkipTo skips the lines before the given one. It stops at an error, which the next read returns again.
+// SkipTo skips the lines before the given one. It stops at an error, which the next read returns
+// again.
 func (t *Text) SkipTo(line int) {
 	for t.line < line {
 		_, n, err := t.PeekLine()

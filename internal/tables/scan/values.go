@@ -12,7 +12,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// BrokenLineError is the error for a line of JSON Lines that is no JSON. The reading can go on after it.
+// BrokenLineError is the error for a line of JSON Lines that is no JSON. The reading can go on
+// after it.
 type BrokenLineError struct{ *LineError }
 
 func (e BrokenLineError) Unwrap() error { return e.LineError }
@@ -52,7 +53,8 @@ func (d drain) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Next returns the next value on one line, and the number of its first line. It returns io.EOF after the last value.
+// Next returns the next value on one line, and the number of its first line. It returns io.EOF
+// after the last value.
 func (v *Values) Next() (value []byte, line int, err error) {
 	if err := v.passBrackets(); err != nil {
 		return nil, 0, v.explain(err)
@@ -106,7 +108,8 @@ func (v *Values) refuse(err error) error {
 	return v.skipBroken(Errorf(v.t.line, "is not JSON: %.60q: %v%s", line, cause, v.advice(line)))
 }
 
-// skipBroken lets the parser begin again after the current line, which has an error, if each line is a value.
+// skipBroken lets the parser begin again after the current line, which has an error, if each line
+// is a value.
 func (v *Values) skipBroken(err error) error {
 	cause, _ := errors.AsType[*LineError](err)
 	_, n, readErr := v.t.PeekLine()
@@ -169,7 +172,8 @@ func (v *Values) restOfLine() []byte {
 	return line
 }
 
-// explain returns a mistake in the text with its line, and other errors without the wrapping of the parser.
+// explain returns a mistake in the text with its line, and other errors without the wrapping of the
+// parser.
 func (v *Values) explain(err error) error {
 	if inner, ok := errors.AsType[*LineError](err); ok {
 		return inner
@@ -198,7 +202,8 @@ func (v *Values) advice(line []byte) string {
 	return "; " + v.Advice(line)
 }
 
-// Values of up to shortValue bytes share blocks of memory, because an allocation costs as much as reading a number.
+// Values of up to shortValue bytes share blocks of memory, because an allocation costs as much as
+// reading a number.
 const (
 	shortValue = 32
 	valueBlock = 1 << 10

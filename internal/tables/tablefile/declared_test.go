@@ -181,7 +181,8 @@ func drawValue(t *rapid.T, typ reflect.Type) reflect.Value {
 	return v
 }
 
-// asGoReads returns JSON Lines as values of a type give them after they have been decoded from these.
+// asGoReads returns JSON Lines as values of a type give them after they have been decoded from
+// these.
 func asGoReads(t rapid.TB, typ reflect.Type, lines string) (all []string) {
 	for line := range strings.Lines(lines) {
 		v := reflect.New(typ).Interface()
@@ -291,7 +292,8 @@ func TestChangesNameTheirColumns(t *testing.T) {
 	}
 }
 
-// In a workbook a time is a date, a float is a number of any size, and a text stays text whatever it looks like.
+// In a workbook a time is a date, a float is a number of any size, and a text stays text whatever
+// it looks like.
 func TestDeclaredCellsOfAWorkbook(t *testing.T) {
 	sig := declaredFunction(t, "func() struct{ At Moment; F float64; S string }")
 	cells := func(t rapid.TB, results ...string) [][]string {

@@ -14,8 +14,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// Output is a data file that is being written. Finish completes its content, and Commit then puts it in the place
-// of the old file. The caller must call Discard.
+// Output is a data file that is being written. Finish completes its content, and Commit then puts
+// it in the place of the old file. The caller must call Discard.
 type Output struct {
 	replacement
 	File       *os.File // for a format that is built in place, instead of Write
@@ -24,8 +24,8 @@ type Output struct {
 	compressor io.WriteCloser // nil if the file is not compressed, and after a part that was
 }
 
-// replacement has the methods of an atomicfile.File that write nothing. Others, such as WriteString, would pass the buffer and
-// the compressor.
+// replacement has the methods of an atomicfile.File that write nothing. Others, such as
+// WriteString, would pass the buffer and the compressor.
 type replacement interface {
 	Name() string
 	Replaces() bool
@@ -65,8 +65,8 @@ func (o *Output) Write(b []byte) (n int, err error) {
 	return o.compressor.Write(b)
 }
 
-// WritePart is like Write for the whole output of a command. If that has the compression of the file, it is not compressed
-// again, because such parts can follow each other.
+// WritePart is like Write for the whole output of a command. If that has the compression of the
+// file, it is not compressed again, because such parts can follow each other.
 func (o *Output) WritePart(b []byte) (int, error) {
 	if !o.content.HasCompression(b) {
 		return o.Write(b)
@@ -90,8 +90,8 @@ func (o *Output) Finish() error {
 	return o.buffered.Flush()
 }
 
-// WriteTable writes a table as the content. The notes tell the user about the values that it changed. With rawCSV,
-// texts that look like formulas stay as they are.
+// WriteTable writes a table as the content. The notes tell the user about the values that it
+// changed. With rawCSV, texts that look like formulas stay as they are.
 func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err error) {
 	switch o.content.Format {
 	case records.Parquet:

@@ -9,8 +9,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// Parquet has no durations and no zones. Programs that build on Arrow record them in the metadata, as a
-// schema in the notation FlatBuffers.
+// Parquet has no durations and no zones. Programs that build on Arrow record them in the metadata,
+// as a schema in the notation FlatBuffers.
 
 // flatTable is a table, list or text of FlatBuffers. Its methods panic if the data is damaged.
 type flatTable struct {
@@ -102,8 +102,8 @@ func (p *parquetFile) applyArrow() (applied bool) {
 	return true
 }
 
-// applyArrowFields applies a list of Arrow's fields to the fields with their names. A program that has copied
-// the metadata may have removed columns.
+// applyArrowFields applies a list of Arrow's fields to the fields with their names. A program that
+// has copied the metadata may have removed columns.
 func (p *parquetFile) applyArrowFields(fields []*field, parent flatTable, member int) {
 	waiting := map[string][]*field{}
 	for _, f := range fields {

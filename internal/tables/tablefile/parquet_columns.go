@@ -11,8 +11,9 @@ import (
 	"farm/internal/tables/records"
 )
 
-// chooseColumns decides which columns the table has, and which values the reader decodes. Besides the stored
-// columns, these are the partitions in the path of the file and an index that pandas only describes.
+// chooseColumns decides which columns the table has, and which values the reader decodes. Besides
+// the stored columns, these are the partitions in the path of the file and an index that pandas
+// only describes.
 func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame) {
 	p.chooseWhole(o.Need)
 	p.noteSpread(o.Need)
@@ -44,7 +45,8 @@ func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame)
 	p.names = namesOf(p.fields)
 }
 
-// chooseWhole makes the column with the whole records the only one, if the work asks for it. See makeWhole.
+// chooseWhole makes the column with the whole records the only one, if the work asks for it. See
+// makeWhole.
 func (p *parquetFile) chooseWhole(row records.Need) {
 	if p.plan == nil || p.plan.Whole == "" || !row.AsksFor(p.plan.Whole, namesOf(p.fields)) {
 		return
@@ -55,7 +57,8 @@ func (p *parquetFile) chooseWhole(row records.Need) {
 	}
 }
 
-// noteSpread tells the user if a command takes whole rows, and so gets the parts of a list or map twice.
+// noteSpread tells the user if a command takes whole rows, and so gets the parts of a list or map
+// twice.
 func (p *parquetFile) noteSpread(row records.Need) {
 	if p.plan == nil || !row.IsCommand() || row.ChoosesColumns(namesOf(p.fields)) {
 		return
@@ -80,8 +83,9 @@ func (p *parquetFile) addPartitions(partitions []partition, row records.Need, fr
 	}
 }
 
-// addComputed adds a column that the file does not store, unless the table has its name or the work no place for it.
-// Work that takes whole rows has not asked for the column, so the user hears of its origin.
+// addComputed adds a column that the file does not store, unless the table has its name or the work
+// no place for it. Work that takes whole rows has not asked for the column, so the user hears of
+// its origin.
 func (p *parquetFile) addComputed(name, origin string, row records.Need, value func(row int) records.Cell) {
 	if !row.Welcomes(name) || slices.ContainsFunc(p.fields, func(f *field) bool { return strings.EqualFold(f.name, name) }) {
 		return
@@ -92,8 +96,8 @@ func (p *parquetFile) addComputed(name, origin string, row records.Need, value f
 	}
 }
 
-// dropColumns removes the columns that a command does not name. From a row that the work takes as a whole, it
-// removes the row numbers of pandas.
+// dropColumns removes the columns that a command does not name. From a row that the work takes as a
+// whole, it removes the row numbers of pandas.
 func (p *parquetFile) dropColumns(row records.Need, frame *pandasFrame) {
 	kept := map[string]bool{}
 	for _, name := range row.Columns(namesOf(p.fields)) {
@@ -110,7 +114,8 @@ func (p *parquetFile) dropColumns(row records.Need, frame *pandasFrame) {
 	})
 }
 
-// prepare lets the reader decode those parts of a field that the work needs. column names it in notes.
+// prepare lets the reader decode those parts of a field that the work needs. column names it in
+// notes.
 func (p *parquetFile) prepare(f *field, need records.Need, column string) {
 	if f.column.Repeated() {
 		need = need.Element()
@@ -142,8 +147,8 @@ func (p *parquetFile) prepare(f *field, need records.Need, column string) {
 	f.cursors = slices.DeleteFunc(f.cursors, func(c *cursor) bool { return !c.used })
 }
 
-// prepareLeaf adapts the values of a field to the work. Old programs store text as bytes without marking it,
-// so bytes are text for work that needs text.
+// prepareLeaf adapts the values of a field to the work. Old programs store text as bytes without
+// marking it, so bytes are text for work that needs text.
 func (p *parquetFile) prepareLeaf(f *field, need records.Need, column string) {
 	if p.plan != nil { // the work gets what farm wrote
 		return
@@ -196,5 +201,6 @@ func withRemark(remarks []string, text string) []string {
 	return append(remarks, text)
 }
 
-// maxParquetNotes is the largest number of notes about one file, which can have thousands of similar columns.
+// maxParquetNotes is the largest number of notes about one file, which can have thousands of
+// similar columns.
 const maxParquetNotes = 20

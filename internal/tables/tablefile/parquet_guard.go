@@ -150,8 +150,9 @@ type pageChecker struct {
 	packed, unpacked bytes.Buffer
 }
 
-// checkChunk returns an error if a page in a column of a row group is not what its header claims, or if the
-// pages need too much memory. It returns the file from which the library can read them, and adapts the chunk to it.
+// checkChunk returns an error if a page in a column of a row group is not what its header claims,
+// or if the pages need too much memory. It returns the file from which the library can read them,
+// and adapts the chunk to it.
 func (p *pageChecker) checkChunk(chunk *format.ColumnChunk) (io.ReaderAt, error) {
 	if chunk.FilePath != "" {
 		return nil, fmt.Errorf("only describes other files, such as %.80q; name these instead", chunk.FilePath)

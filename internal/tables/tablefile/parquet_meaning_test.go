@@ -21,7 +21,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// readAt returns the records of a Parquet file at a path as JSON Lines, followed by the notes or the error.
+// readAt returns the records of a Parquet file at a path as JSON Lines, followed by the notes or
+// the error.
 func readAt(path string, file []byte, o records.ReaderOptions) string {
 	o.MaxRecord, o.Sources = 2000, map[records.Format]records.OpenSource{records.Parquet: OpenParquet}
 	r, err := records.NewReader(bytes.NewReader(file), path, o)
@@ -59,8 +60,9 @@ func commandWith(names ...string) records.ReaderOptions {
 	}}
 }
 
-// unitsSchema is what pyarrow writes for the columns Gone: int64, S: duration[s], List: list<duration[ms]>,
-// Inner: struct<N: int64, US: duration[us], At: timestamp[us, +05:30]> and Map: map<string, duration[ns]>.
+// unitsSchema is what pyarrow writes for the columns Gone: int64, S: duration[s], List:
+// list<duration[ms]>, Inner: struct<N: int64, US: duration[us], At: timestamp[us, +05:30]> and Map:
+// map<string, duration[ns]>.
 const unitsSchema = "/////5ACAAAQAAAAAAAKAAwABgAFAAgACgAAAAABBAAMAAAACAAIAAAABAAIAAAABAAAAAUAAAAoAgAA6AEAAIwBAADAAAAABAAAAPz9//8AAAERFAAAABgA" +
 	"AAAEAAAAAQAAABAAAAADAAAATWFwAFT+//+k////AAAADRgAAAAgAAAABAAAAAIAAABUAAAAFAAAAAcAAABlbnRyaWVzAIT+//9U/v//AAABEhAAAAAYAAAA" +
 	"BAAAAAAAAAAFAAAAdmFsdWUAAACG/v//AAADABAAFAAIAAAABwAMAAAAEAAQAAAAAAAABRAAAAAUAAAABAAAAAAAAAADAAAAa2V5AOT+//+0/v//AAABDRwA" +
@@ -262,7 +264,8 @@ func TestUnmarkedText(t *testing.T) {
 	}
 }
 
-// withFooter returns a file in which change has altered the footer. pages replaces the rest unless it is nil.
+// withFooter returns a file in which change has altered the footer. pages replaces the rest unless
+// it is nil.
 func withFooter(t *testing.T, file, pages []byte, change func(*format.FileMetaData)) []byte {
 	t.Helper()
 	f, err := parquet.OpenFile(bytes.NewReader(file), int64(len(file)))

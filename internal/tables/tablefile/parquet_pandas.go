@@ -42,8 +42,8 @@ func (p *parquetFile) readPandas() *pandasFrame {
 
 func (frame *pandasFrame) column(name string) pandasColumn { return frame.byName[name] }
 
-// applyTypes applies zones and durations to a file without a schema of Arrow. The library fastparquet writes
-// such files, and stores a duration as a time of day.
+// applyTypes applies zones and durations to a file without a schema of Arrow. The library
+// fastparquet writes such files, and stores a duration as a time of day.
 func (frame *pandasFrame) applyTypes(p *parquetFile) {
 	for _, f := range p.fields {
 		c := frame.column(f.name)
@@ -54,13 +54,15 @@ func (frame *pandasFrame) applyTypes(p *parquetFile) {
 	}
 }
 
-// isRowNumber reports whether a column is an index of whole numbers without a name, as a filter leaves it behind.
+// isRowNumber reports whether a column is an index of whole numbers without a name, as a filter
+// leaves it behind.
 func (frame *pandasFrame) isRowNumber(name string) bool {
 	return len(frame.Indexes) == 1 && name == "__index_level_0__" && frame.column(name).NumpyType == "int64" &&
 		string(frame.Indexes[0]) == strconv.Quote(name)
 }
 
-// addRangeIndex adds the column of an index that has a name and evenly spaced numbers. pandas stores only its range.
+// addRangeIndex adds the column of an index that has a name and evenly spaced numbers. pandas
+// stores only its range.
 func (frame *pandasFrame) addRangeIndex(p *parquetFile, row records.Need) {
 	var index struct {
 		Kind, Name        string
@@ -88,7 +90,8 @@ var shortPeriods = map[string]time.Duration{
 	"H": time.Hour, "T": time.Minute, "S": time.Second, "L": time.Millisecond, "U": time.Microsecond, "N": time.Nanosecond,
 }
 
-// readAsPeriod lets a field hold periods of pandas, which count from 1970. frequency is a text such as M or W-SUN.
+// readAsPeriod lets a field hold periods of pandas, which count from 1970. frequency is a text such
+// as M or W-SUN.
 func (f *field) readAsPeriod(frequency string) {
 	unit, end, _ := strings.Cut(strings.TrimLeft(frequency, "0123456789"), "-")
 	weekday := int64(slices.Index([]string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}, end))

@@ -18,7 +18,8 @@ const nullPartition = "__HIVE_DEFAULT_PARTITION__"
 // partition is a folder KEY=VALUE. All rows of the files below it have this value in this column.
 type partition struct{ key, value string }
 
-// partitionsOf returns the partitions in the path of a file. An inner folder beats an outer one with the same key.
+// partitionsOf returns the partitions in the path of a file. An inner folder beats an outer one
+// with the same key.
 func partitionsOf(path string) (all []partition) {
 	for folder := range strings.SplitSeq(filepath.ToSlash(filepath.Dir(path)), "/") {
 		key, value, ok := strings.Cut(folder, "=")
@@ -40,8 +41,9 @@ func unescapeFolder(text string) string {
 	return text
 }
 
-// cell returns the value of a partition. numpyType is the type that pandas has recorded for the column, or "".
-// Without one, only a whole number in its plain spelling is a number, so that 007 keeps its zeros.
+// cell returns the value of a partition. numpyType is the type that pandas has recorded for the
+// column, or "". Without one, only a whole number in its plain spelling is a number, so that 007
+// keeps its zeros.
 func (p partition) cell(numpyType string, need records.Need) records.Cell {
 	isNumber := p.value != "" && strings.Trim(p.value, "+-.0123456789eE") == "" && json.Valid([]byte(p.value))
 	n, err := strconv.ParseInt(p.value, 10, 64)

@@ -8,14 +8,15 @@ import (
 	"farm/internal/tables/records"
 )
 
-// A result or input that is a list or map has one column of that type, which is the same in every file. Before
-// it stands a column for each element or key, as in the other tables.
+// A result or input that is a list or map has one column of that type, which is the same in every
+// file. Before it stands a column for each element or key, as in the other tables.
 
-// MaxEmptyParts is the largest number of empty cells in the columns for the elements or keys of a Parquet file.
-// They cost time although they hold nothing.
+// MaxEmptyParts is the largest number of empty cells in the columns for the elements or keys of a
+// Parquet file. They cost time although they hold nothing.
 const MaxEmptyParts = 50_000_000
 
-// partColumns are the columns for the elements of the lists, or for the keys of the maps, in one column.
+// partColumns are the columns for the elements of the lists, or for the keys of the maps, in one
+// column.
 type partColumns struct {
 	records.Spreading
 	elem   *records.Schema
@@ -24,7 +25,8 @@ type partColumns struct {
 	filled int            // number of cells with a value
 }
 
-// position returns the position in names for the part at index i of a value. It adds a column if necessary.
+// position returns the position in names for the part at index i of a value. It adds a column if
+// necessary.
 func (p *partColumns) position(raw json.RawMessage, key string, i int) int {
 	if raw[0] == '[' {
 		if i == len(p.names) {
@@ -109,8 +111,8 @@ func (p *parquetPlan) limitParts(t *records.Table, changes *Changes) {
 	}
 }
 
-// makeWhole lets the readers take the records from the last column, which is the only one of the table. The
-// columns before it have its parts.
+// makeWhole lets the readers take the records from the last column, which is the only one of the
+// table. The columns before it have its parts.
 func (p *parquetPlan) makeWhole(columns []records.SchemaField, changes *Changes) {
 	whole, parts := &columns[len(columns)-1], p.columns[0].parts
 	name := whole.Name

@@ -11,8 +11,8 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// The library refuses two things that the format allows: a key without a value in the metadata, and a compressed
-// page without values. The reader shows it a file that says the same in another way.
+// The library refuses two things that the format allows: a key without a value in the metadata, and
+// a compressed page without values. The reader shows it a file that says the same in another way.
 
 // patchedFile is a file in which parts are replaced.
 type patchedFile struct {
@@ -98,8 +98,8 @@ type leanColumn struct {
 	DictionaryOffset int64                   `thrift:"11,optional"`
 }
 
-// decodeLeanFooter decodes a footer whose metadata has keys without a value. It returns the file with a footer
-// in which they have an empty one. length is the size of the footer.
+// decodeLeanFooter decodes a footer whose metadata has keys without a value. It returns the file
+// with a footer in which they have an empty one. length is the size of the footer.
 func decodeLeanFooter(file *io.SectionReader, length int64, footer *format.FileMetaData) (*io.SectionReader, error) {
 	start := file.Size() - 8 - length
 	var lean leanFooter
@@ -121,7 +121,8 @@ func decodeLeanFooter(file *io.SectionReader, length int64, footer *format.FileM
 	return io.NewSectionReader(patched, 0, file.Size()+patched.growth), nil
 }
 
-// uncompressedHeader returns the header of a page of version 2 that has no values, marked as not compressed.
+// uncompressedHeader returns the header of a page of version 2 that has no values, marked as not
+// compressed.
 func uncompressedHeader(h format.PageHeader) ([]byte, error) {
 	h.DataPageHeaderV2.V.IsCompressed = thrift.New(false)
 	h.DataPageHeaderV2.V.Statistics = format.Statistics{}

@@ -15,7 +15,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// parquetFile is a records.Source of the rows of a Parquet file. It holds one page of each column that the work needs.
+// parquetFile is a records.Source of the rows of a Parquet file. It holds one page of each column
+// that the work needs.
 type parquetFile struct {
 	file         *parquet.File
 	checker      pageChecker
@@ -50,7 +51,8 @@ func OpenParquet(file io.ReaderAt, size int64, o records.SourceOptions) (records
 	if !p.hasUnnamed {
 		return p, nil
 	}
-	// "farm job results --with-inputs" shows the whole rows of a command, so they stay whole if that is possible.
+	// "farm job results --with-inputs" shows the whole rows of a command, so they stay whole if
+	// that is possible.
 	o.Need = o.Need.WholeRow()
 	if err := readThrough(file, size, o); err != nil {
 		p.note("the inputs have only the columns that the command names, because with the others the file %v", err)
@@ -275,7 +277,8 @@ type cursor struct {
 	unread []parquet.Value
 }
 
-// peek returns the next value, which is valid until the next call after take. more is false at the end.
+// peek returns the next value, which is valid until the next call after take. more is false at the
+// end.
 func (c *cursor) peek() (v parquet.Value, more bool, err error) {
 	for len(c.unread) == 0 {
 		if c.page == nil {
@@ -365,7 +368,8 @@ func (p *parquetFile) newField(c *parquet.Column, elements *[]format.SchemaEleme
 	_, isMap := e.LogicalType.Value.(*format.MapType)
 	switch item, old := f.children[0], e.ConvertedType; {
 	case isList || old.Valid && old.V == deprecated.List:
-		// In old files the repeated field is the element itself. The format defines these signs of it.
+		// In old files the repeated field is the element itself. The format defines these signs of
+		// it.
 		name := item.column.Name()
 		f.wrapper = true
 		item.wrapper = item.wrapper || len(item.children) == 1 && !item.children[0].column.Repeated() && name != "array" && name != c.Name()+"_tuple"

@@ -46,7 +46,8 @@ func (p *parquetFile) contentSchema(f *field) *records.Schema {
 	return s
 }
 
-// leafKind returns the kind of the values of a field without children. It is Any if only the values tell.
+// leafKind returns the kind of the values of a field without children. It is Any if only the values
+// tell.
 func leafKind(f *field) records.Kind {
 	switch f.logical.(type) {
 	case *format.StringType, *format.EnumType, *format.UUIDType, *format.TimeType:

@@ -91,7 +91,8 @@ func fitsSchema(s *records.Schema, raw json.RawMessage) bool {
 	return ok
 }
 
-// isShortNumber reports whether a valid JSON value is a number that is too short to overflow a float32.
+// isShortNumber reports whether a valid JSON value is a number that is too short to overflow a
+// float32.
 func isShortNumber(raw json.RawMessage) bool {
 	const maxDigits = 38
 	return isNumber(raw) && len(raw) <= maxDigits && bytes.IndexByte(raw, 'e') < 0 && bytes.IndexByte(raw, 'E') < 0
@@ -112,7 +113,8 @@ func keyValue(s *records.Schema, key string) (v parquet.Value, ok bool) {
 	return parquet.ByteArrayValue([]byte(key)), true
 }
 
-// leafValue converts a JSON value of a column that is not null. ok is false if it does not fit the schema.
+// leafValue converts a JSON value of a column that is not null. ok is false if it does not fit the
+// schema.
 func leafValue(s *records.Schema, raw json.RawMessage, column string, changes *Changes) (v parquet.Value, ok bool) {
 	switch { // numbers need no copy of their text
 	case s.Kind == records.Integer:
@@ -167,10 +169,10 @@ func integerValue(s *records.Schema, digits string) (v parquet.Value, ok bool) {
 	return parquet.Int64Value(n), err == nil
 }
 
-// shredder turns JSON values into rows of a Parquet file. Such a file has a column for each leaf of its types,
-// and two levels beside each value keep the structure: the definition level is the number of optional and
-// repeated types above the leaf that are present, and the repetition level is the depth of the list that the
-// value continues.
+// shredder turns JSON values into rows of a Parquet file. Such a file has a column for each leaf of
+// its types, and two levels beside each value keep the structure: the definition level is the
+// number of optional and repeated types above the leaf that are present, and the repetition level
+// is the depth of the list that the value continues.
 type shredder struct {
 	columns []*shredPart
 	leaves  [][]parquet.Value // the values of the current row
@@ -213,7 +215,8 @@ func (s *shredder) newPart(column string, schema *records.Schema, depth int) *sh
 	return p
 }
 
-// addRow adds the row with a value for each column, which must fit it. It returns the number of values in its leaves.
+// addRow adds the row with a value for each column, which must fit it. It returns the number of
+// values in its leaves.
 func (s *shredder) addRow(values []json.RawMessage) int {
 	for i, c := range s.columns {
 		s.add(c, values[i], 0, 0)

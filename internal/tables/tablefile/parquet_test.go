@@ -106,7 +106,8 @@ func TestLogicalTypes(t *testing.T) {
 	}
 }
 
-// withPage returns a file of one page in which change has altered the header and the content of the page.
+// withPage returns a file of one page in which change has altered the header and the content of the
+// page.
 func withPage(t *testing.T, file []byte, change func(h *format.PageHeader, page []byte)) []byte {
 	t.Helper()
 	f, err := parquet.OpenFile(bytes.NewReader(file), int64(len(file)))

@@ -25,7 +25,8 @@ func (f *field) readAsDuration(unit time.Duration) {
 	f.convert = func(v parquet.Value) (records.Cell, error) { return durationCell(integerOf(v), unit), nil }
 }
 
-// intervalOf converts an interval, which consists of months, days and milliseconds. A day has 24 hours.
+// intervalOf converts an interval, which consists of months, days and milliseconds. A day has 24
+// hours.
 func intervalOf(v parquet.Value) (records.Cell, error) {
 	part := func(i int) int64 { return int64(binary.LittleEndian.Uint32(v.ByteArray()[4*i:])) }
 	if part(0) != 0 {
@@ -34,7 +35,8 @@ func intervalOf(v parquet.Value) (records.Cell, error) {
 	return durationCell(part(1)*secondsOfDay*1000+part(2), time.Millisecond), nil
 }
 
-// readInZone lets the timestamps of a field show the time of day in a zone. name is a text such as Asia/Tokyo or +05:30.
+// readInZone lets the timestamps of a field show the time of day in a zone. name is a text such as
+// Asia/Tokyo or +05:30.
 func (p *parquetFile) readInZone(f *field, name string) {
 	stamp, isStamp := f.logical.(*format.TimestampType)
 	if name == "" || f.convert == nil {
@@ -71,7 +73,8 @@ func zoneOf(name string) (*time.Location, error) {
 	return time.FixedZone(name, offset), nil
 }
 
-// momentCell returns a time with its offset. RFC 3339 lacks the seconds of historic offsets, so such a time is in UTC.
+// momentCell returns a time with its offset. RFC 3339 lacks the seconds of historic offsets, so
+// such a time is in UTC.
 func momentCell(t time.Time) records.Cell {
 	if _, offset := t.Zone(); offset%60 != 0 {
 		t = t.UTC()

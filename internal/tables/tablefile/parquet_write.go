@@ -13,11 +13,14 @@ import (
 )
 
 const (
-	// rowGroupBytes is the amount of data after which the writer ends a row group, which it holds in memory.
+	// rowGroupBytes is the amount of data after which the writer ends a row group, which it holds
+	// in memory.
 	rowGroupBytes = 32 << 20
-	// maxChunks is the largest product of columns and row groups. It keeps the footer below MaxFooterBytes.
+	// maxChunks is the largest product of columns and row groups. It keeps the footer below
+	// MaxFooterBytes.
 	maxChunks = 100_000
-	// batchBytes is the amount of data that the library gets in one call, which costs time for each column.
+	// batchBytes is the amount of data that the library gets in one call, which costs time for each
+	// column.
 	batchBytes = 256 << 10
 )
 
@@ -33,10 +36,11 @@ type plan struct {
 	Shape   records.Shape `json:"shape"`             // of a row
 	Nulls   bool          `json:"nulls,omitempty"`   // a row without values is the record null
 	Omitted []string      `json:"omitted,omitempty"` // columns in which null means that the record lacks the key
-	// Whole is the name of a further, last column. It has the records for which the rules above are wrong,
-	// and can have others.
+	// Whole is the name of a further, last column. It has the records for which the rules above are
+	// wrong, and can have others.
 	Whole string `json:"whole,omitempty"`
-	// Spread names the columns of lists or maps whose parts have columns too, in a table with further columns.
+	// Spread names the columns of lists or maps whose parts have columns too, in a table with
+	// further columns.
 	Spread []string `json:"spread,omitempty"`
 }
 
@@ -160,8 +164,9 @@ type parquetPlan struct {
 	row         []json.RawMessage // buffer of values
 }
 
-// makePlan chooses the types of the columns and the plan from all rows of a table. Declared columns never cause
-// the further column plan.Whole, because the schema of the file would then depend on their values.
+// makePlan chooses the types of the columns and the plan from all rows of a table. Declared columns
+// never cause the further column plan.Whole, because the schema of the file would then depend on
+// their values.
 func makePlan(t *records.Table) (*parquetPlan, error) {
 	names := t.Columns()
 	p := &parquetPlan{columns: make([]columnPlan, len(names))}
@@ -217,7 +222,8 @@ func (p *parquetPlan) fits(r records.TableRow) bool {
 	return r.Shape == p.Shape && (!p.Nulls || slices.ContainsFunc(r.Values, hasValue))
 }
 
-// fileColumns returns the columns of the file, and records those that cannot have their declared type.
+// fileColumns returns the columns of the file, and records those that cannot have their declared
+// type.
 func (p *parquetPlan) fileColumns(t *records.Table, changes *Changes) (columns []records.SchemaField) {
 	p.limitParts(t, changes)
 	taken := lowerNames(t.Columns())
@@ -244,8 +250,9 @@ func (p *parquetPlan) fileColumns(t *records.Table, changes *Changes) (columns [
 	return columns
 }
 
-// WriteParquet writes a table as a Parquet file. A column has its declared type, or holds JSON if a value does not
-// fit this. Any other column gets a plain type that holds all its values exactly, or else holds JSON.
+// WriteParquet writes a table as a Parquet file. A column has its declared type, or holds JSON if a
+// value does not fit this. Any other column gets a plain type that holds all its values exactly, or
+// else holds JSON.
 func WriteParquet(to io.Writer, t *records.Table) (changes Changes, err error) {
 	p, err := makePlan(t)
 	if err != nil {

@@ -11,8 +11,9 @@ import (
 	"farm/internal/tables/records"
 )
 
-// Parquet has no type for durations. Arrow, and with it pandas and polars, stores them as integers, and
-// finds their unit in a second schema in the metadata. Arrow's files Schema.fbs and Message.fbs define it.
+// Parquet has no type for durations. Arrow, and with it pandas and polars, stores them as integers,
+// and finds their unit in a second schema in the metadata. Arrow's files Schema.fbs and Message.fbs
+// define it.
 
 // containsDuration reports whether a column or a part of it is a duration.
 func containsDuration(f records.SchemaField) bool {
@@ -77,8 +78,8 @@ func describeField(name string, s *records.Schema, nullable bool) flatObject {
 	return field(textType, nil)
 }
 
-// flatObject is a table of FlatBuffers. Each field is nil if it is absent, or a bool, an int of up to 32 bits,
-// a string, a flatObject or a list of these.
+// flatObject is a table of FlatBuffers. Each field is nil if it is absent, or a bool, an int of up
+// to 32 bits, a string, a flatObject or a list of these.
 type flatObject []any
 
 // flatSlot is the size of an offset in bytes. The writer gives this size to each field of a table.
@@ -96,7 +97,8 @@ func (w *flatWriter) pad(size int) {
 
 func (w *flatWriter) set(at, n int) { binary.LittleEndian.PutUint32(w.data[at:], uint32(n)) }
 
-// begin appends a number and empty slots, and lets the slot at from point to them. It returns the first slot.
+// begin appends a number and empty slots, and lets the slot at from point to them. It returns the
+// first slot.
 func (w *flatWriter) begin(from, number, slots int) int {
 	w.pad(flatSlot)
 	at := len(w.data)
@@ -131,7 +133,8 @@ func (w *flatWriter) link(slot int, value any) {
 	}
 }
 
-// directory appends the positions of the fields of a table that follows. It returns the size of this list.
+// directory appends the positions of the fields of a table that follows. It returns the size of
+// this list.
 func (w *flatWriter) directory(table flatObject) int {
 	w.pad(flatSlot)
 	start := len(w.data)

@@ -73,7 +73,8 @@ func TestOutputsInAParquetFile(t *testing.T) {
 	}
 }
 
-// storedColumns returns the values of the plain columns of a Parquet file, as another program reads them.
+// storedColumns returns the values of the plain columns of a Parquet file, as another program reads
+// them.
 func storedColumns(t rapid.TB, file []byte) map[string][]string {
 	r := parquet.NewReader(bytes.NewReader(file))
 	paths, columns := r.Schema().Columns(), map[string][]string{}
@@ -123,7 +124,8 @@ func TestColumnForEachKey(t *testing.T) {
 	})
 }
 
-// The next job can take the parts of a result by their names, or the whole result by the name value.
+// The next job can take the parts of a result by their names, or the whole result by the name
+// value.
 func TestWorkChoosesPartsOrTheWhole(t *testing.T) {
 	number := records.Type{Kind: records.Integer, Bits: 64}
 	lists, _ := writeResults(t, records.Parquet, declaredFunction(t, "func() []int"), "[1,2]")

@@ -16,7 +16,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// A function gets the results of another one unchanged from each kind of table. The oracle is encoding/json.
+// A function gets the results of another one unchanged from each kind of table. The oracle is
+// encoding/json.
 func TestResultsReturnAsInputs(t *testing.T) {
 	pieces := []string{"a", "é", " ", ",", ";", "\t", "|", `"`, "'", "\n", "\r\n", "#", "# ", "=1+1", "-O2", "@", "007", "1.125", "NA", "null", "[1]", "Total", "V"}
 	text := rapid.Map(rapid.SliceOfN(rapid.SampledFrom(pieces), 0, 3), func(p []string) string { return strings.Join(p, "") })

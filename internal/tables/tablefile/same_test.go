@@ -46,8 +46,8 @@ type trialLog struct {
 	On    string   `json:"on" parquet:"on"`
 }
 
-// savedTrials returns a table as other programs and as farm save it, by the names of the files. The other
-// programs get spaces around the texts.
+// savedTrials returns a table as other programs and as farm save it, by the names of the files. The
+// other programs get spaces around the texts.
 func savedTrials(t *rapid.T, rows []trial) map[string][]byte {
 	space := rapid.SampledFrom([]string{"", " ", "\u00a0 "})
 	header := []string{"id", "name" + space.Draw(t, "space"), space.Draw(t, "space") + "duration_min", "day", "probes"}
@@ -80,7 +80,8 @@ func savedTrials(t *rapid.T, rows []trial) map[string][]byte {
 	}
 }
 
-// A table gives the same records in each format, whoever wrote it, and a missing number never becomes 0.
+// A table gives the same records in each format, whoever wrote it, and a missing number never
+// becomes 0.
 func TestEveryFormatGivesTheSameRecords(t *testing.T) {
 	type probe struct {
 		TopLevel *float64

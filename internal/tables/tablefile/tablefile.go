@@ -55,7 +55,8 @@ func floatCell(f float64, bits int) records.Cell {
 // isNotFinite reports whether a text is farm's notation of a float that JSON lacks.
 func isNotFinite(text string) bool { return text == "NaN" || text == "+Inf" || text == "-Inf" }
 
-// exactFloat returns a JSON number as a float64, and reports whether floatCell gives its digits back.
+// exactFloat returns a JSON number as a float64, and reports whether floatCell gives its digits
+// back.
 func exactFloat(number string) (float64, bool) {
 	f, err := strconv.ParseFloat(number, 64)
 	return f, err == nil && significant(number) == significant(strconv.FormatFloat(f, 'e', -1, 64))

@@ -16,7 +16,8 @@ type digitPattern struct {
 // maxFormatBytes is the largest length of a number format. Excel allows 255 characters.
 const maxFormatBytes = 1024
 
-// digitPatternOf returns the pattern of the first section of a number format, or nil if it has no leading zeros.
+// digitPatternOf returns the pattern of the first section of a number format, or nil if it has no
+// leading zeros.
 func digitPatternOf(code string) *digitPattern {
 	if len(code) > maxFormatBytes {
 		return nil
@@ -57,7 +58,8 @@ func digitPatternOf(code string) *digitPattern {
 	return p
 }
 
-// show returns a JSON number in the pattern, with all its digits. It returns "" if the pattern has no place for it.
+// show returns a JSON number in the pattern, with all its digits. It returns "" if the pattern has
+// no place for it.
 func (p *digitPattern) show(number string) string {
 	unsigned, negative := strings.CutPrefix(number, "-")
 	whole, fraction, _ := strings.Cut(unsigned, ".")

@@ -18,7 +18,8 @@ import (
 // MaxMergedRanges is the largest number of ranges of merged cells in a sheet that farm reads.
 const MaxMergedRanges = 2 << 20
 
-// mergedRange is a rectangle of cells that a sheet shows as one. Only its first cell stores the value.
+// mergedRange is a rectangle of cells that a sheet shows as one. Only its first cell stores the
+// value.
 type mergedRange struct {
 	top, bottom, left, right int // from 1
 }
@@ -36,7 +37,8 @@ type mergedCells struct {
 	used    []bool // for each column: an earlier row stores a value in it
 }
 
-// readMergedRanges returns the ranges of a sheet by their first rows. A sheet lists them after its rows.
+// readMergedRanges returns the ranges of a sheet by their first rows. A sheet lists them after its
+// rows.
 func readMergedRanges(part *zip.File) ([]mergedRange, error) {
 	r, err := openPart(part, MaxSheetBytes)
 	if err != nil {
@@ -105,9 +107,9 @@ func parseRange(name string) (m mergedRange, err error) {
 	return m, err
 }
 
-// fill copies the value of each range into its other cells in a row, which is as wide as all earlier rows.
-// It leaves out what is only layout: a range that has the row for itself is a title, and a column without any
-// value above is a part of the wide column to its left.
+// fill copies the value of each range into its other cells in a row, which is as wide as all
+// earlier rows. It leaves out what is only layout: a range that has the row for itself is a title,
+// and a column without any value above is a part of the wide column to its left.
 func (m *mergedCells) fill(r *sheetRow, number int) error {
 	if len(m.waiting)+len(m.open) == 0 {
 		return nil

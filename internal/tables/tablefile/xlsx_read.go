@@ -60,8 +60,8 @@ type relation struct {
 	Target string `xml:"Target,attr"`
 }
 
-// OpenXLSX opens a sheet of a workbook: the one that the options name, or the first visible one. Without
-// a name, the source offers the other visible sheets too.
+// OpenXLSX opens a sheet of a workbook: the one that the options name, or the first visible one.
+// Without a name, the source offers the other visible sheets too.
 func OpenXLSX(file io.ReaderAt, size int64, o records.SourceOptions) (records.Source, error) {
 	b, err := openWorkbook(file, size)
 	if err != nil {
@@ -227,7 +227,8 @@ func decodePart(part *zip.File, into any) error {
 	return damaged(err)
 }
 
-// maxOutlineTags limits the memory for a part of the outline, where a short tag becomes a large struct.
+// maxOutlineTags limits the memory for a part of the outline, where a short tag becomes a large
+// struct.
 const maxOutlineTags = 500_000
 
 // damaged describes an error in the content of a file. It returns nil and limits unchanged.

@@ -409,8 +409,8 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 	return column, nil
 }
 
-// writtenDuration returns the nanoseconds of a cell into which farm has written a duration. A plain number there
-// comes from the user, so it becomes a text, which lacks a unit.
+// writtenDuration returns the nanoseconds of a cell into which farm has written a duration. A plain
+// number there comes from the user, so it becomes a text, which lacks a unit.
 func writtenDuration(c records.Cell) records.Cell {
 	if c.Kind == records.NumberCell && c.Text != "0" {
 		return records.Cell{Text: c.Text}
@@ -449,7 +449,8 @@ func (s *sheet) cellOf(kind, text string, style cellStyle) (records.Cell, error)
 	return records.Cell{Text: text}, nil
 }
 
-// The numbers of the first and the last day that are dates. Excel shows none before 1900, but other programs store them.
+// The numbers of the first and the last day that are dates. Excel shows none before 1900, but other
+// programs store them.
 const (
 	firstDay = -693_593
 	lastDay  = 2_958_465

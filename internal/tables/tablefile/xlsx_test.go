@@ -183,7 +183,8 @@ func TestCellsOfASheet(t *testing.T) {
 	}
 }
 
-// The reader refuses large parts before it unpacks them, and does not unpack parts that it does not need.
+// The reader refuses large parts before it unpacks them, and does not unpack parts that it does not
+// need.
 func TestLargeParts(t *testing.T) {
 	book := excelize.NewFile()
 	must(t, book.SetCellValue("Sheet1", "A1", "a"), book.SetCellValue("Sheet1", "A2", "b"))

@@ -6,15 +6,18 @@ import (
 	"sync"
 )
 
-// cellName matches the name of a cell in a formula, and the bracket that makes a function of a name such as LOG10.
+// cellName matches the name of a cell in a formula, and the bracket that makes a function of a name
+// such as LOG10.
 var cellName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$?\b[A-Z]{1,3}\$?\d+\b\(?`) })
 
-// tableTotal matches a function of a whole column of an Excel table, such as SUBTOTAL(109,Sales[Amount]).
+// tableTotal matches a function of a whole column of an Excel table, such as
+// SUBTOTAL(109,Sales[Amount]).
 var tableTotal = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[\w.]+\((\d+,)*[^\[\](),]*\[[^\[\]@#]+\]\)$`)
 })
 
-// isTotal reports whether the formula of a cell combines several cells above it, and uses no others.
+// isTotal reports whether the formula of a cell combines several cells above it, and uses no
+// others.
 func isTotal(formula string, column, row int) bool {
 	if strings.Contains(formula, "[") {
 		return tableTotal().MatchString(formula)

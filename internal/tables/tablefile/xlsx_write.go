@@ -111,8 +111,8 @@ const (
 // styleIn returns the number of the style for a mark, with one of these formats.
 func (m mark) styleIn(format int) int { return (1+format-timeFormat)*len(namedStyles) + m.style() }
 
-// stylesContent returns the part of a workbook that defines namedStyles, and after them each one again for each format.
-// The header is bold.
+// stylesContent returns the part of a workbook that defines namedStyles, and after them each one
+// again for each format. The header is bold.
 func stylesContent() string {
 	var bases, formats, timeFormats, floatFormats, names strings.Builder
 	for i, s := range namedStyles {
@@ -183,7 +183,8 @@ func (w *sheetWriter) declares(column int, kind records.Kind) bool {
 	return s != nil && s.Kind == kind
 }
 
-// widths returns the XML that widens the columns of times. A spreadsheet shows ### for a time that does not fit.
+// widths returns the XML that widens the columns of times. A spreadsheet shows ### for a time that
+// does not fit.
 func (w *sheetWriter) widths() string {
 	var list strings.Builder
 	for i := range w.letters {
@@ -235,8 +236,8 @@ func (w *sheetWriter) printedCell(column int, c records.Cell, m mark) (records.C
 	return c, m.style()
 }
 
-// daysOf returns a time as the number that a sheet stores. ok is false if the text is no time that all
-// spreadsheets can show. They disagree about the days before March 1900.
+// daysOf returns a time as the number that a sheet stores. ok is false if the text is no time that
+// all spreadsheets can show. They disagree about the days before March 1900.
 func (w *sheetWriter) daysOf(column int, text string) (days string, ok bool) {
 	const (
 		firstDay = 61
@@ -251,8 +252,8 @@ func (w *sheetWriter) daysOf(column int, text string) (days string, ok bool) {
 	return strconv.FormatFloat(n, 'f', -1, 64), true
 }
 
-// fitsSheet reports whether a spreadsheet keeps a number. A whole number that is no float may be an ID,
-// so all its digits must be visible.
+// fitsSheet reports whether a spreadsheet keeps a number. A whole number that is no float may be an
+// ID, so all its digits must be visible.
 func fitsSheet(number string, isFloat bool) bool {
 	_, exact := exactFloat(number)
 	return exact && (isFloat || strings.ContainsAny(number, ".eE") || len(significant(number)) <= excelDigits)
@@ -294,7 +295,8 @@ func (w *sheetWriter) writeRow(out io.Writer, cell func(column int) (c records.C
 	return err
 }
 
-// escapedUnit matches a UTF-16 unit in the notation that workbooks have for characters that XML forbids.
+// escapedUnit matches a UTF-16 unit in the notation that workbooks have for characters that XML
+// forbids.
 var escapedUnit = regexp.MustCompile(`_x[0-9A-Fa-f]{4}_`)
 
 // escapeStart matches a text that begins like such a unit. The next character may complete it.

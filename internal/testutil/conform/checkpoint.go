@@ -12,7 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// testCheckpoint checks that each attempt continues from the checkpoint of the one before, however that one ended.
+// testCheckpoint checks that each attempt continues from the checkpoint of the one before, however
+// that one ended.
 func testCheckpoint(t *testing.T, s *suite) {
 	type progress struct {
 		steps []int

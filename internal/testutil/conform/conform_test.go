@@ -7,8 +7,8 @@ import (
 	"farm/tasks/taskstest"
 )
 
-// TestConformance runs each case on its own farm in memory. It cannot call Run, because a test on the
-// fake clock cannot have subtests.
+// TestConformance runs each case on its own farm in memory. It cannot call Run, because a test on
+// the fake clock cannot have subtests.
 func TestConformance(t *testing.T) {
 	for _, c := range cases() {
 		t.Run(c.name, func(t *testing.T) {

@@ -9,7 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// testKeyOfOtherHandler checks that no call takes the result of another handler that holds its unique key.
+// testKeyOfOtherHandler checks that no call takes the result of another handler that holds its
+// unique key.
 func testKeyOfOtherHandler(t *testing.T, s *suite) {
 	type mailed struct{ Sent bool }
 	type bill struct{ Cents int }
@@ -44,7 +45,8 @@ func testKeyOfOtherHandler(t *testing.T, s *suite) {
 	}
 }
 
-// testKeyOfOtherInput checks that a declared call takes the result of a duplicate only if that has the same input.
+// testKeyOfOtherInput checks that a declared call takes the result of a duplicate only if that has
+// the same input.
 func testKeyOfOtherInput(t *testing.T, s *suite) {
 	mux, ctx := tasks.NewMux(), t.Context()
 	double := tasks.Declare[int, int](newHandlerName(), tasks.Task{Unique: tasks.Unique{Key: tasks.NewID(), For: time.Hour}})
@@ -60,7 +62,8 @@ func testKeyOfOtherInput(t *testing.T, s *suite) {
 	}
 }
 
-// testDeadlineExceeded checks the error of a handler's context at the timeout of its attempt and the deadline of its task.
+// testDeadlineExceeded checks the error of a handler's context at the timeout of its attempt and
+// the deadline of its task.
 func testDeadlineExceeded(t *testing.T, s *suite) {
 	mux, h, seen := tasks.NewMux(), tasks.Declare[int, int](newHandlerName(), tasks.Task{}), make(chan [3]error, 100)
 	h.Handle(mux, func(ctx context.Context, _ int) (int, error) {

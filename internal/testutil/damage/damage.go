@@ -1,4 +1,5 @@
-// Package damage makes damaged copies of a file for tests: each has one inverted bit, or has lost its end.
+// Package damage makes damaged copies of a file for tests: each has one inverted bit, or has lost
+// its end.
 package damage
 
 import (
@@ -28,20 +29,23 @@ const (
 	freeListKind = 0x10
 )
 
-// The number of other bytes that Copies changes, and of its cuts, in the gate and in the nightly tier.
+// The number of other bytes that Copies changes, and of its cuts, in the gate and in the nightly
+// tier.
 const (
 	fewBytes, allBytes = 50, 400
 	fewCuts, allCuts   = 5, 40
 )
 
-// Outside the nightly tier, Copies changes one in so many bytes of the structure: of those that are zero, and of the others.
+// Outside the nightly tier, Copies changes one in so many bytes of the structure: of those that are
+// zero, and of the others.
 const zeroShare, otherShare = 32, 4
 
-// Copies returns damaged copies of a file, each with a description. A copy is valid until the next one.
+// Copies returns damaged copies of a file, each with a description. A copy is valid until the next
+// one.
 //
-// Copies inverts each bit of the bytes at the offsets in structure, but only one bit of a byte that is zero. Outside
-// the nightly tier it inverts one bit in a sample of them. It also inverts bits in a sample of other bytes, and cuts
-// the file at a sample of places.
+// Copies inverts each bit of the bytes at the offsets in structure, but only one bit of a byte that
+// is zero. Outside the nightly tier it inverts one bit in a sample of them. It also inverts bits in
+// a sample of other bytes, and cuts the file at a sample of places.
 func Copies(file []byte, structure []int) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		r := rand.New(rand.NewPCG(seeds.Chosen(), 0))
@@ -79,9 +83,9 @@ func Copies(file []byte, structure []int) iter.Seq2[string, []byte] {
 	}
 }
 
-// ReadBolt returns an intact bbolt file without its unused end, and the offsets of its structure: meta pages,
-// free lists, the headers of pages and elements, the keys of branches, the last byte of other keys, and
-// buckets. These include free pages.
+// ReadBolt returns an intact bbolt file without its unused end, and the offsets of its structure:
+// meta pages, free lists, the headers of pages and elements, the keys of branches, the last byte of
+// other keys, and buckets. These include free pages.
 func ReadBolt(t *testing.T, path string) (file []byte, structure []int) {
 	t.Helper()
 	file, err := os.ReadFile(path)

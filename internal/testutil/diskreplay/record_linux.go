@@ -111,7 +111,8 @@ func record(test, dir string) ([]change, error) {
 		pattern = append(pattern, "^"+regexp.QuoteMeta(name)+"$")
 	}
 	child := exec.Command(os.Args[0], "-test.run="+strings.Join(pattern, "/"), "-test.count=1")
-	// The child exits without the cleanup of its test, so its temporary folders are inside one of the parent.
+	// The child exits without the cleanup of its test, so its temporary folders are inside one of
+	// the parent.
 	child.Env = append(os.Environ(), testVariable+"="+test, folderVariable+"="+dir, "TMPDIR="+filepath.Dir(dir))
 	child.ExtraFiles = []*os.File{theirs}
 	var output bytes.Buffer

@@ -1,16 +1,18 @@
-// Package faketime runs nodes, workers and clients of one test on the fake clock of testing/synctest.
+// Package faketime runs nodes, workers and clients of one test on the fake clock of
+// testing/synctest.
 //
-// That clock advances only while all goroutines of the test wait for each other or for a timer. So a
-// timeout takes no time, and neither a busy machine nor a slow disk makes one expire. But the clock
-// stops for as long as a goroutine does one of these things, and a test that then needs a timer hangs:
+// That clock advances only while all goroutines of the test wait for each other or for a timer. So
+// a timeout takes no time, and neither a busy machine nor a slow disk makes one expire. But the
+// clock stops for as long as a goroutine does one of these things, and a test that then needs a
+// timer hangs:
 //
 //   - It waits for a real socket or a child process. So no cell, program or command can run, and
 //     connections must come from package hosts.
 //   - It waits for a sync.Mutex or sync.Once whose owner waits for a timer.
 //   - It works without a pause. A loop that creates load must sleep in each round.
 //
-// Steps that wait for no timer all happen at the same instant. A worker's incarnation is the time of
-// its start, so a test must sleep before it starts a second worker with the same name.
+// Steps that wait for no timer all happen at the same instant. A worker's incarnation is the time
+// of its start, so a test must sleep before it starts a second worker with the same name.
 package faketime
 
 import (
@@ -38,9 +40,10 @@ func Test(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	t.Setenv("FARM_TEST_FAKE_TIME", "1") // nothing reads it, but package testing now refuses t.Parallel
 	if tier.IsRace {
-		// The runtime gives all timers of a bubble one context of the race detector. But a goroutine that receives
-		// from an expired timer runs that timer on its own thread, and two threads in one context crash the
-		// detector with "ThreadSanitizer: CHECK failed". With one processor, only one thread runs a timer at a time.
+		// The runtime gives all timers of a bubble one context of the race detector. But a
+		// goroutine that receives from an expired timer runs that timer on its own thread, and two
+		// threads in one context crash the detector with "ThreadSanitizer: CHECK failed". With one
+		// processor, only one thread runs a timer at a time.
 		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	}
 	n := new(memnet.Network)

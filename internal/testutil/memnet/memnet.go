@@ -1,9 +1,10 @@
-// Package memnet is a network in memory, for tests that run under testing/synctest. A goroutine that
-// waits for a socket keeps the fake clock from advancing, but one that waits for this network does not.
+// Package memnet is a network in memory, for tests that run under testing/synctest. A goroutine
+// that waits for a socket keeps the fake clock from advancing, but one that waits for this network
+// does not.
 //
-// The network behaves like TCP between the loopback addresses of a machine. Connections have buffers
-// and deadlines, bytes take no time, and errors wrap the same system errors. It knows only the host
-// names that a test sets.
+// The network behaves like TCP between the loopback addresses of a machine. Connections have
+// buffers and deadlines, bytes take no time, and errors wrap the same system errors. It knows only
+// the host names that a test sets.
 package memnet
 
 import (
@@ -42,7 +43,8 @@ func (n *Network) chooseLocked(host netip.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(host, firstPort+n.chosen)
 }
 
-// SetName lets new connections to a host name go to an IP address. Open connections stay as they are.
+// SetName lets new connections to a host name go to an IP address. Open connections stay as they
+// are.
 func (n *Network) SetName(name string, host netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -85,7 +87,8 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects from 127.0.0.1 to host:port. It does not wait until the listener accepts the connection.
+// Dial connects from 127.0.0.1 to host:port. It does not wait until the listener accepts the
+// connection.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return n.DialFrom(ctx, localhost, address)
 }

@@ -1,4 +1,5 @@
-// Package seeds chooses the generated cases of tests, so that a commit always gets the same verdict.
+// Package seeds chooses the generated cases of tests, so that a commit always gets the same
+// verdict.
 //
 // The variable RAPID_SEED chooses other cases, as "make nightly" does. A package whose tests draw
 // cases with rapid imports this one, if only for that effect.
@@ -44,7 +45,8 @@ func Count(few, all int) int {
 	return few
 }
 
-// Range returns Count(few, all) consecutive seeds. They begin at 0 unless RAPID_SEED chooses others.
+// Range returns Count(few, all) consecutive seeds. They begin at 0 unless RAPID_SEED chooses
+// others.
 func Range(few, all int) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		first := (chosen - usual) << 32

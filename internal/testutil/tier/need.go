@@ -7,7 +7,8 @@ import (
 )
 
 // Need skips a test if err says that the machine lacks a tool or a right. With
-// FARM_TEST_TOOLS=required, which .ci/run sets after it has installed the tools, the test fails instead.
+// FARM_TEST_TOOLS=required, which .ci/run sets after it has installed the tools, the test fails
+// instead.
 func Need(t testing.TB, what string, err error) {
 	t.Helper()
 	if err == nil {

@@ -1,4 +1,5 @@
-// Package tier lets a test state when it runs. There are three tiers, and each contains the one before it:
+// Package tier lets a test state when it runs. There are three tiers, and each contains the one
+// before it:
 //
 //	make test      go test -short      the quick tests of the core
 //	make check     go test             also the tests that begin with tier.Gate(t)

@@ -21,8 +21,8 @@ func (t *Till) FailReply(r farm.Reply[int]) error { return t.Fail(r.Value != 0) 
 // Ignore takes the reply to Fail.
 func (t *Till) Ignore(farm.Reply[struct{}]) {}
 
-// Spread sends a message, a timer, a named timer and a request that fail, and then a request whose reply
-// fails. Its last message is a timer for next month.
+// Spread sends a message, a timer, a named timer and a request that fail, and then a request whose
+// reply fails. Its last message is a timer for next month.
 func (t *Till) Spread(panics bool) {
 	if panics {
 		t.Balance = 1

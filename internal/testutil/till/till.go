@@ -1,4 +1,5 @@
-// Package till is a model for the tests of deployed methods. The tests both import it and deploy it.
+// Package till is a model for the tests of deployed methods. The tests both import it and deploy
+// it.
 package till
 
 import (

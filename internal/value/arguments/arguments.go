@@ -1,9 +1,9 @@
-// Package arguments turns the products of earlier jobs into the arguments of a function, in the same way for
-// cells, programs and handlers.
+// Package arguments turns the products of earlier jobs into the arguments of a function, in the
+// same way for cells, programs and handlers.
 //
-// The agent collects the results as their jobs have stored them, because it does not know the function. It packs
-// those of each input into one value, and the lists that all inputs get into a [Stage]. Whoever knows the
-// parameters then makes JSON of them with a [Converter].
+// The agent collects the results as their jobs have stored them, because it does not know the
+// function. It packs those of each input into one value, and the lists that all inputs get into a
+// [Stage]. Whoever knows the parameters then makes JSON of them with a [Converter].
 package arguments
 
 import (

@@ -32,8 +32,8 @@ type Converter struct {
 	lists      *Input // the converted Stage.Lists, with commas between them; nil before their first use
 }
 
-// NewConverter returns the converter for a function. parameters is a result of records.Parameters, or nil for a
-// function that reads JSON itself. With strict, a key without a field is an error.
+// NewConverter returns the converter for a function. parameters is a result of records.Parameters,
+// or nil for a function that reads JSON itself. With strict, a key without a field is an error.
 func NewConverter(s *Stage, parameters *records.Type, strict bool) *Converter {
 	c := &Converter{stage: s, parameters: parameters, types: make([]*records.Type, len(s.Jobs)), fit: records.NewProducts(strict)}
 	if parameters != nil && !parameters.TakesNothing() {
@@ -102,8 +102,8 @@ func (c *Converter) convertLists() (*Input, error) {
 	return lists, nil
 }
 
-// add converts the next result of r, and appends it. element is its index in the argument, or -1 if it is the whole
-// argument. The error continues a sentence about the result.
+// add converts the next result of r, and appends it. element is its index in the argument, or -1 if
+// it is the whole argument. The error continues a sentence about the result.
 func (c *Converter) add(in *Input, r *wire.Reader, t *records.Type, argument, element int) (err error) {
 	form, j, unit := r.Byte(), r.Bytes(), r.Bytes()
 	if t != nil && form == outputForm {

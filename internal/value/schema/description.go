@@ -6,20 +6,22 @@ const DescribeCall = "farm_describe"
 // ReadMark is the line in the comment of a method that permits reads.
 const ReadMark = "//farm:read"
 
-// Format is the Description.Format that this version writes. A further field needs a new number only if a reader that
-// ignores the field could accept a harmful change.
+// Format is the Description.Format that this version writes. A further field needs a new number
+// only if a reader that ignores the field could accept a harmful change.
 const Format = 1
 
-// Description has the structs with methods of a program, and their types. A deployment keeps it as JSON for years, so
-// its fields keep their names and meanings.
+// Description has the structs with methods of a program, and their types. A deployment keeps it as
+// JSON for years, so its fields keep their names and meanings.
 type Description struct {
 	Format  int
 	Package string   // import path
 	Structs []Struct // sorted by name
 	Types   []Type   // the first one stands for no type
-	// Flags has the settings of which the farm gets only the effect, such as "--file rates.csv". The client adds them.
+	// Flags has the settings of which the farm gets only the effect, such as "--file rates.csv".
+	// The client adds them.
 	Flags []string `json:",omitempty"`
-	// Inspected reports whether the client has set Struct.Removes and Field.Hazard. Releases up to 0.11 do not.
+	// Inspected reports whether the client has set Struct.Removes and Field.Hazard. Releases up to
+	// 0.11 do not.
 	Inspected bool `json:",omitempty"`
 }
 
@@ -41,21 +43,25 @@ type Struct struct {
 	Methods []Method // sorted by name
 	// Obstacle is the reason why no namespace can keep its fields.
 	Obstacle string `json:",omitempty"`
-	// Nested reports whether it is a part of another receiver, so that it is probably no receiver itself.
+	// Nested reports whether it is a part of another receiver, so that it is probably no receiver
+	// itself.
 	Nested bool `json:",omitempty"`
-	// Fields is a struct type with its variables. It is absent if there is an Obstacle, or if no method can change a field.
+	// Fields is a struct type with its variables. It is absent if there is an Obstacle, or if no
+	// method can change a field.
 	Fields Ref `json:",omitempty"`
-	// Declared has the sorted names of the types and imports that this version or an earlier one declares in a namespace.
+	// Declared has the sorted names of the types and imports that this version or an earlier one
+	// declares in a namespace.
 	Declared []string `json:",omitempty"`
 	// Removes reports whether its methods can call farm.RemoveNamespace. The client adds it.
 	Removes bool `json:",omitempty"`
 
 	// The descriptions of release 0.11 and earlier lack the following fields.
 
-	// Zeros has the fields of a new object by their names, except for huge arrays. Readers get such a value until
-	// a call has stored the field.
+	// Zeros has the fields of a new object by their names, except for huge arrays. Readers get such
+	// a value until a call has stored the field.
 	Zeros map[string]Zero `json:",omitempty"`
-	// ChecksReceivers reports that a method fails if it sends a message that no deployment or cell can take.
+	// ChecksReceivers reports that a method fails if it sends a message that no deployment or cell
+	// can take.
 	ChecksReceivers bool `json:",omitempty"`
 }
 
@@ -77,7 +83,8 @@ type Method struct {
 	Read bool `json:",omitempty"`
 }
 
-// Kind is the way in which the values of a type are stored. A predeclared type such as int32 has its name.
+// Kind is the way in which the values of a type are stored. A predeclared type such as int32 has
+// its name.
 type Kind string
 
 // The further kinds.
@@ -99,15 +106,16 @@ type Type struct {
 	Kind Kind   `json:",omitempty"`
 	Text string `json:",omitempty"` // for people
 	ID   string `json:",omitempty"` // of a named type: its name in stored values
-	// Std marks a struct or interface of the standard library, and any. Holds of such an interface has only the types
-	// of the program's module.
+	// Std marks a struct or interface of the standard library, and any. Holds of such an interface
+	// has only the types of the program's module.
 	Std     bool `json:",omitempty"`
 	OwnJSON bool `json:",omitempty"` // in a parameter: it has JSON methods
 	Len     int  `json:",omitempty"`
 	Key     Ref  `json:",omitempty"`
 	Elem    Ref  `json:",omitempty"`
 
-	// Message marks a stored protobuf message of a program that converts messages by the numbers of their fields.
+	// Message marks a stored protobuf message of a program that converts messages by the numbers of
+	// their fields.
 	Message bool `json:",omitempty"`
 	// Module and Version name the library that defines a stored type.
 	Module  string `json:",omitempty"`
@@ -115,8 +123,8 @@ type Type struct {
 
 	Fields   []Field  `json:",omitempty"`
 	Discards []string `json:",omitempty"` // the fields with the tag `farm:"-"`, also promoted ones
-	// Former has the fields of earlier versions that this struct discards or has moved. Each one is the only field of a
-	// struct, and of its embedded structs. The client adds them.
+	// Former has the fields of earlier versions that this struct discards or has moved. Each one is
+	// the only field of a struct, and of its embedded structs. The client adds them.
 	Former []Ref `json:",omitempty"`
 
 	Holds []Ref `json:",omitempty"` // the named types that implement an interface, or else their pointers
@@ -126,8 +134,8 @@ type Type struct {
 	// Package is the import path of a named number, string or bool outside the standard library.
 	Package string `json:",omitempty"`
 	// Constants has the constants of such a type, and then those that earlier versions have
-	// removed. A field whose list with iota has no named type gets its own copy of its type for that
-	// list. The client adds them. Releases 0.7 and 0.8 record none.
+	// removed. A field whose list with iota has no named type gets its own copy of its type for
+	// that list. The client adds them. Releases 0.7 and 0.8 record none.
 	Constants []Constant `json:",omitempty"`
 }
 
@@ -179,6 +187,7 @@ type Field struct {
 	Open bool `json:",omitempty"`
 	// EmbedsPointer marks an embedded pointer in a program that follows a new name of its type.
 	EmbedsPointer bool `json:",omitempty"`
-	// Hazard tells why the code would misread the field in another process, and names the remedy. The client adds it.
+	// Hazard tells why the code would misread the field in another process, and names the remedy.
+	// The client adds it.
 	Hazard string `json:",omitempty"`
 }

@@ -1,7 +1,9 @@
-// Package schema describes the receiver of a program's methods, so that a namespace can declare its fields as variables.
-// The package documentation of internal/worker/internal/program explains the whole mechanism.
+// Package schema describes the receiver of a program's methods, so that a namespace can declare its
+// fields as variables. The package documentation of internal/worker/internal/program explains the
+// whole mechanism.
 //
-// Programs contain this package and send Receiver as JSON to later workers. So its fields keep their names and meanings.
+// Programs contain this package and send Receiver as JSON to later workers. So its fields keep
+// their names and meanings.
 package schema
 
 import "strings"
@@ -11,16 +13,20 @@ type Receiver struct {
 	Name   string // of the struct, which is one of Types
 	Fields []Decl
 	Types  []Decl // with their underlying types
-	// OwnJSON has the names that get the mark value.InGoForm, because their Types have JSON methods in the program.
+	// OwnJSON has the names that get the mark value.InGoForm, because their Types have JSON methods
+	// in the program.
 	OwnJSON []string `json:",omitempty"`
-	// Interfaces and Instances describe the Types that a cell may have declared with methods. A namespace keeps
-	// such a declaration if the values of the program fit it. Programs of release 0.10 and earlier send neither.
+	// Interfaces and Instances describe the Types that a cell may have declared with methods. A
+	// namespace keeps such a declaration if the values of the program fit it. Programs of release
+	// 0.10 and earlier send neither.
 	Interfaces []Interface `json:",omitempty"`
 	Instances  []Instance  `json:",omitempty"`
-	// Guarded asks the worker to refuse a call that would lose a stored field. A deployed program does not set it,
-	// because its deployment has compared the fields. Nor do the programs of release 0.11 and earlier.
+	// Guarded asks the worker to refuse a call that would lose a stored field. A deployed program
+	// does not set it, because its deployment has compared the fields. Nor do the programs of
+	// release 0.11 and earlier.
 	Guarded bool `json:",omitempty"`
-	// Discards has the fields with the tag `farm:"-"`, which gives up the data of an earlier field with that name.
+	// Discards has the fields with the tag `farm:"-"`, which gives up the data of an earlier field
+	// with that name.
 	Discards []string `json:",omitempty"`
 }
 
@@ -46,7 +52,8 @@ type Decl struct{ Name, Type string }
 // separator occurs in no Go source.
 const separator = "\x00"
 
-// Imported returns the placeholder for a type of another package. The namespace chooses the local name of that package.
+// Imported returns the placeholder for a type of another package. The namespace chooses the local
+// name of that package.
 func Imported(pkg, name string) string { return separator + pkg + " " + name + separator }
 
 // Source returns the type, with each placeholder replaced by the result of qualify.
@@ -64,12 +71,14 @@ type Binding struct {
 	Types map[string]string // of the variables, by the names of the fields
 	New   []string          // fields that the namespace's declaration of the struct lacks
 	Gone  []string          // fields of that declaration that the struct lacks, and whose variables are not zero
-	// IsPartial reports that fields of a guarded Receiver are gone. The declaration then stays as it is, so that the
-	// namespace still knows these fields after a call of older code.
+	// IsPartial reports that fields of a guarded Receiver are gone. The declaration then stays as
+	// it is, so that the namespace still knows these fields after a call of older code.
 	IsPartial bool `json:",omitempty"`
-	// Instances has the names of the Instances whose generic types stay. The program must store them as a cell does.
+	// Instances has the names of the Instances whose generic types stay. The program must store
+	// them as a cell does.
 	Instances []string `json:",omitempty"`
-	// Replaced has a sentence for each interface or generic type of the namespace that the fields no longer have.
+	// Replaced has a sentence for each interface or generic type of the namespace that the fields
+	// no longer have.
 	Replaced []string `json:",omitempty"`
 
 	// Put and Delete change the imports and declarations.
@@ -77,7 +86,8 @@ type Binding struct {
 	Delete []string
 }
 
-// ReplacedError is the error of a Receiver that must replace types which the code of the namespace needs.
+// ReplacedError is the error of a Receiver that must replace types which the code of the namespace
+// needs.
 type ReplacedError struct {
 	Err      error
 	Replaced []string // as in Binding

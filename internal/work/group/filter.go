@@ -9,7 +9,8 @@ import (
 	"farm/internal/work/names"
 )
 
-// MaxPatterns is the greatest number of patterns in a Filter. A node tries them all for each task, while its state is locked.
+// MaxPatterns is the greatest number of patterns in a Filter. A node tries them all for each task,
+// while its state is locked.
 const MaxPatterns = 100
 
 // patternMarks has the characters that are special in a pattern.
@@ -57,7 +58,8 @@ func (f *Filter) add(part string) {
 	}
 }
 
-// Accepts reports whether a name satisfies the filter. The empty name of a private namespace matches no pattern, not even "*".
+// Accepts reports whether a name satisfies the filter. The empty name of a private namespace
+// matches no pattern, not even "*".
 func (f *Filter) Accepts(name string) bool {
 	if f == nil || f.names[name] {
 		return true

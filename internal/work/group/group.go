@@ -1,5 +1,6 @@
-// Package group reads the text that selects several namespaces: names, patterns and ranges, separated by commas.
-// Clients and nodes share it, so a text selects the same names everywhere. It never asks which namespaces exist.
+// Package group reads the text that selects several namespaces: names, patterns and ranges,
+// separated by commas. Clients and nodes share it, so a text selects the same names everywhere. It
+// never asks which namespaces exist.
 package group
 
 import (
@@ -12,15 +13,19 @@ import (
 )
 
 const (
-	// MaxNames is the greatest number of names and patterns in a group, with those that its ranges stand for.
+	// MaxNames is the greatest number of names and patterns in a group, with those that its ranges
+	// stand for.
 	MaxNames = 10_000
-	// MaxRead replaces MaxNames for a group that is only read. It is the limit of namespaces in a farm.
+	// MaxRead replaces MaxNames for a group that is only read. It is the limit of namespaces in a
+	// farm.
 	MaxRead = 1_000_000
-	// maxPartBytes is the greatest length of one pattern or range. Each number of a range gets a copy of that text.
+	// maxPartBytes is the greatest length of one pattern or range. Each number of a range gets a
+	// copy of that text.
 	maxPartBytes = 4 * names.MaxBytes
 )
 
-// LimitError is the error for a group that is too large. All other errors of this package describe an invalid text.
+// LimitError is the error for a group that is too large. All other errors of this package describe
+// an invalid text.
 type LimitError struct{ text string }
 
 func (e *LimitError) Error() string { return e.text }
@@ -30,7 +35,8 @@ func limitErrorf(format string, args ...any) error { return &LimitError{fmt.Spri
 // Is reports whether a text is a list, a pattern or a range.
 func Is(text string) bool { return strings.ContainsAny(text, ",*?[{}") }
 
-// Refuse returns an error if a text is a group. The reason says why only one namespace can stand there.
+// Refuse returns an error if a text is a group. The reason says why only one namespace can stand
+// there.
 func Refuse(text, reason string) error {
 	if !Is(text) {
 		return nil
@@ -84,7 +90,8 @@ func cutPart(text string) (part, rest string, found bool) {
 	return text, "", false
 }
 
-// expandRanges returns the names that the ranges of a pattern stand for. The last range varies fastest.
+// expandRanges returns the names that the ranges of a pattern stand for. The last range varies
+// fastest.
 func expandRanges(pattern string, limit int) ([]string, error) {
 	before, rest, found := strings.Cut(pattern, "{")
 	inside, after, closed := strings.Cut(rest, "}")

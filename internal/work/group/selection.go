@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Selection returns a selection of exactly these names in their order, with ranges for consecutive numbers.
+// Selection returns a selection of exactly these names in their order, with ranges for consecutive
+// numbers.
 func Selection(names []string) string {
 	var parts []string
 	for len(names) > 0 {
@@ -17,7 +18,8 @@ func Selection(names []string) string {
 	return strings.Join(parts, ",")
 }
 
-// firstRange returns a range or a name for the beginning of a list, and the number of names for which it stands.
+// firstRange returns a range or a name for the beginning of a list, and the number of names for
+// which it stands.
 func firstRange(names []string) (part string, count int) {
 	stem := strings.TrimRight(names[0], "0123456789")
 	digits := names[0][len(stem):]

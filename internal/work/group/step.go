@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// The tasks of a step without an ID of its user have IDs like other generated ones. The ID of such a
-// step is a stem and blanks, in which each task has its position.
+// The tasks of a step without an ID of its user have IDs like other generated ones. The ID of such
+// a step is a stem and blanks, in which each task has its position.
 const (
 	StepBlanks     = "___"
 	StepStemLength = 23
@@ -31,8 +31,9 @@ func IsGenerated(task string) bool {
 	return strings.Trim(task[:length], IDAlphabet) == "" && (suffix == "" || isNumber)
 }
 
-// LacksName reports whether a task, or the client's task from which it descends, has a generated ID.
-// A script runs such work again at each start. The scheduler uses it, so a change needs a feature level.
+// LacksName reports whether a task, or the client's task from which it descends, has a generated
+// ID. A script runs such work again at each start. The scheduler uses it, so a change needs a
+// feature level.
 func LacksName(task string) bool {
 	root, _, _ := strings.Cut(task, "/")
 	return IsGenerated(root)

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// A capability is a string that a worker has and a task needs. LabelCapabilities converts labels to capabilities.
+// A capability is a string that a worker has and a task needs. LabelCapabilities converts labels to
+// capabilities.
 
 // HandlerPrefix begins the capability that names a handler.
 const HandlerPrefix = "handler:"
@@ -14,8 +15,8 @@ const HandlerPrefix = "handler:"
 // kindPrefix begins the capability of a kind that only some workers run.
 const kindPrefix = "kind:"
 
-// Capability returns the capability that a worker needs for a task of the kind, with the given handler
-// if the kind has one. It is empty for cells, which all workers run except the hosted ones.
+// Capability returns the capability that a worker needs for a task of the kind, with the given
+// handler if the kind has one. It is empty for cells, which all workers run except the hosted ones.
 func (k *Kind) Capability(handler string) string {
 	switch {
 	case k.Has(HandlerName):
@@ -61,8 +62,8 @@ func HandlerIn(capabilities []string) string {
 	return ""
 }
 
-// Hosted reports whether a list of capabilities names a handler. A worker with such a list is a program
-// of the user, and runs only handlers.
+// Hosted reports whether a list of capabilities names a handler. A worker with such a list is a
+// program of the user, and runs only handlers.
 func Hosted(capabilities []string) bool {
 	for _, c := range capabilities {
 		if _, ok := HandlerOf(c); ok {
@@ -72,15 +73,15 @@ func Hosted(capabilities []string) bool {
 	return false
 }
 
-// LevelCapability returns the capability of a worker machine that understands the work of a feature level.
-// Work that a machine of an earlier level would misread must need it.
+// LevelCapability returns the capability of a worker machine that understands the work of a feature
+// level. Work that a machine of an earlier level would misread must need it.
 func LevelCapability(level uint64) string { return levelPrefix + strconv.FormatUint(level, 10) }
 
 const levelPrefix = "level:"
 
-// Some work has the need level:N, which every worker meets below level 12. Such needs are a part of stored tasks, schedules and
-// deployments: nodes recognize work by some of them, and compare the others when a request is repeated. So these
-// numbers never change.
+// Some work has the need level:N, which every worker meets below level 12. Such needs are a part of
+// stored tasks, schedules and deployments: nodes recognize work by some of them, and compare the
+// others when a request is repeated. So these numbers never change.
 const (
 	FirstNeededLevel = 3  // no task needs a lower level
 	AttributesLevel  = 4  // a bundle whose files have their modes
@@ -98,8 +99,8 @@ const (
 // IsLevel reports whether a capability names a feature level.
 func IsLevel(capability string) bool { return strings.HasPrefix(capability, levelPrefix) }
 
-// folderPrefix begins the need of a task that runs in the folder of its client. No worker announces it: each one
-// counts as having it until it has looked.
+// folderPrefix begins the need of a task that runs in the folder of its client. No worker announces
+// it: each one counts as having it until it has looked.
 const folderPrefix = "folder:"
 
 // FolderNeed returns the need for the folder of a client.
@@ -127,18 +128,20 @@ func WithLevel(needs []string, level uint64) []string {
 	return needs
 }
 
-// noSandboxPrefix begins the capability of a worker that runs programs and commands without the sandbox. No task needs it.
+// noSandboxPrefix begins the capability of a worker that runs programs and commands without the
+// sandbox. No task needs it.
 const noSandboxPrefix = "no-sandbox:"
 
-// WithOutsider follows the token in the assignment of a task that another token has started or chosen. No token has such
-// an ID, so a worker of any release keeps the task in the sandbox.
+// WithOutsider follows the token in the assignment of a task that another token has started or
+// chosen. No token has such an ID, so a worker of any release keeps the task in the sandbox.
 const WithOutsider = "+outsider"
 
-// NoSandboxCapability returns the capability of a worker without the sandbox. owner is the only token whose programs and
-// commands it runs, or empty.
+// NoSandboxCapability returns the capability of a worker without the sandbox. owner is the only
+// token whose programs and commands it runs, or empty.
 func NoSandboxCapability(owner string) string { return noSandboxPrefix + owner }
 
-// NoSandboxIn reports whether a list of capabilities has a result of NoSandboxCapability, and returns its owner.
+// NoSandboxIn reports whether a list of capabilities has a result of NoSandboxCapability, and
+// returns its owner.
 func NoSandboxIn(capabilities []string) (owner string, found bool) {
 	for _, c := range capabilities {
 		if owner, ok := strings.CutPrefix(c, noSandboxPrefix); ok {

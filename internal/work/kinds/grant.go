@@ -65,7 +65,8 @@ func (g Grant) String() string {
 // Capability returns the capability that a task with the grant needs.
 func (g Grant) Capability() string { return grantPrefix + g.String() }
 
-// Offered returns the capabilities of a worker that offers the grant. A folder for writing can also be read.
+// Offered returns the capabilities of a worker that offers the grant. A folder for writing can also
+// be read.
 func (g Grant) Offered() []string {
 	if g.Access == Write {
 		return []string{Grant{Read, g.Folder}.Capability(), g.Capability()}
@@ -111,8 +112,8 @@ func AsksToWrite(texts []string) bool {
 	return MayWrite(needs)
 }
 
-// GrantNeeds converts the grants that a task asks for to sorted capabilities. If the task asks to read
-// and to write a folder, the result has only the capability for writing.
+// GrantNeeds converts the grants that a task asks for to sorted capabilities. If the task asks to
+// read and to write a folder, the result has only the capability for writing.
 func GrantNeeds(texts []string) ([]string, error) {
 	var needs []string
 	for _, text := range texts {

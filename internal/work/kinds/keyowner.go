@@ -2,8 +2,8 @@ package kinds
 
 import "fmt"
 
-// OtherOwner returns the reason why a submission cannot take the result of the task that holds its unique key, or "" if
-// it can: both must have the same handler, or none.
+// OtherOwner returns the reason why a submission cannot take the result of the task that holds its
+// unique key, or "" if it can: both must have the same handler, or none.
 func OtherOwner(key, handler, owner, ownerHandler string) string {
 	if handler == ownerHandler {
 		return ""

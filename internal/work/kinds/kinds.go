@@ -1,14 +1,15 @@
 // Package kinds defines the kinds of work, such as cells and handlers. Each kind states the parts
-// that its tasks can have, the capability that a worker needs, the right that a token needs, and how
-// people see it. Tasks, jobs and schedules share these definitions. The package also converts the
-// labels and grants of workers to capabilities.
+// that its tasks can have, the capability that a worker needs, the right that a token needs, and
+// how people see it. Tasks, jobs and schedules share these definitions. The package also converts
+// the labels and grants of workers to capabilities.
 //
 // The scheduler uses this package, so it is pure, and the rules of a released kind never change. It
 // never runs anything: that is the job of a worker's executors.
 //
-// Records of cells and handlers do not state their kind, so that every release reads them; [Of] derives it. Any other
-// kind is stated in the options of the task. The scheduler checks the token against that field, and the leader passes
-// the same field to the worker. Nodes, the scheduler and workers each refuse a kind that they do not know.
+// Records of cells and handlers do not state their kind, so that every release reads them; [Of]
+// derives it. Any other kind is stated in the options of the task. The scheduler checks the token
+// against that field, and the leader passes the same field to the worker. Nodes, the scheduler and
+// workers each refuse a kind that they do not know.
 package kinds
 
 import (
@@ -29,7 +30,8 @@ const (
 	Command Name = "command"
 )
 
-// Right says which tokens may submit work of a kind. Each token also needs a role that may run tasks.
+// Right says which tokens may submit work of a kind. Each token also needs a role that may run
+// tasks.
 type Right uint8
 
 // The rights. The zero value is the narrowest, so no token gains a kind by accident.
@@ -40,7 +42,8 @@ const (
 	ByNamespace
 	// ByHandler are the tokens that apply to the task's handler.
 	ByHandler
-	// ByAllowance are the administrators, and the tokens that were created with an allowance for the kind.
+	// ByAllowance are the administrators, and the tokens that were created with an allowance for
+	// the kind.
 	ByAllowance
 )
 
@@ -51,7 +54,8 @@ type Kind struct {
 	Parts Parts  // parts that its tasks can have
 	Needs Parts  // parts that they must have
 	Right Right
-	// Secured is set if only a farm that requires tokens accepts the kind, because no sandbox confines it.
+	// Secured is set if only a farm that requires tokens accepts the kind, because no sandbox
+	// confines it.
 	Secured bool
 }
 
@@ -112,7 +116,8 @@ func (k *Kind) Title(handler string) string {
 // Plural returns the word with which flags such as --allow name the kind.
 func (n Name) Plural() string { return string(n) + "s" }
 
-// ParseAllowed converts the words of the flag --allow, such as "programs", to the sorted names of their kinds.
+// ParseAllowed converts the words of the flag --allow, such as "programs", to the sorted names of
+// their kinds.
 func ParseAllowed(words []string) ([]Name, error) {
 	var names []Name
 	for _, word := range words {

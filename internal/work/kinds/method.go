@@ -6,10 +6,12 @@ import (
 	"strings"
 )
 
-// ReturnedError is the kind of the failure of a deployed method that has returned an error, or whose arguments do not fit.
+// ReturnedError is the kind of the failure of a deployed method that has returned an error, or
+// whose arguments do not fit.
 const ReturnedError = "error"
 
-// ReceiverOf returns the type in the name of a method, such as Shard in Shard.Assign. It returns "" for a function.
+// ReceiverOf returns the type in the name of a method, such as Shard in Shard.Assign. It returns ""
+// for a function.
 func ReceiverOf(call string) string {
 	if receiver, _, isMethod := strings.Cut(call, "."); isMethod {
 		return receiver
@@ -25,10 +27,11 @@ type Target struct {
 	InNamespace, InJob bool
 }
 
-// CallsMethod reports whether a task calls a method. Clients, workers, the leader and the scheduler all ask here.
+// CallsMethod reports whether a task calls a method. Clients, workers, the leader and the scheduler
+// all ask here.
 //
-// Without a kind, the name decides, because no function of a cell has a dot in its name. The leader then states the kind
-// Program, and CheckMethod keeps all other work of programs out of namespaces.
+// Without a kind, the name decides, because no function of a cell has a dot in its name. The leader
+// then states the kind Program, and CheckMethod keeps all other work of programs out of namespaces.
 func CallsMethod(t Target) bool {
 	switch {
 	case !t.InNamespace, t.InJob, t.HasOtherCode:
@@ -39,7 +42,8 @@ func CallsMethod(t Target) bool {
 	return ReceiverOf(t.Call) != ""
 }
 
-// CheckMethod returns an error unless a program can run in a namespace with this call, job and number of calls.
+// CheckMethod returns an error unless a program can run in a namespace with this call, job and
+// number of calls.
 func CheckMethod(call, job string, calls int) error {
 	switch {
 	case ReceiverOf(call) == "":
@@ -55,8 +59,9 @@ func CheckMethod(call, job string, calls int) error {
 // callTag begins the field call of an encoded api.Work: number 2, with a length.
 const callTag = 2<<3 | 2
 
-// WithCallFirst returns the body of a task that calls a method, from its encoded api.Work. Such a body begins with the field call.
-// Protobuf promises no order of fields, but it lets a field occur twice.
+// WithCallFirst returns the body of a task that calls a method, from its encoded api.Work. Such a
+// body begins with the field call. Protobuf promises no order of fields, but it lets a field occur
+// twice.
 func WithCallFirst(work []byte, method string) []byte {
 	if string(CallBytes(work)) == method {
 		return work
@@ -65,8 +70,9 @@ func WithCallFirst(work []byte, method string) []byte {
 	return append(append(body, method...), work...)
 }
 
-// CallIn returns the method in a body from WithCallFirst, or "". The scheduler cannot use the API, and reads nothing else of a
-// task's work. Nodes replay stored logs with this function, so its results never change.
+// CallIn returns the method in a body from WithCallFirst, or "". The scheduler cannot use the API,
+// and reads nothing else of a task's work. Nodes replay stored logs with this function, so its
+// results never change.
 func CallIn(body []byte) string { return string(CallBytes(body)) }
 
 // CallBytes is CallIn without a copy.

@@ -6,9 +6,10 @@ const (
 	MaxReadResult    = 4 << 20   // bytes
 
 	// TinyObjectBytes is the size of the largest object that is cheap to decode after each change.
-	// The reads of a larger object use the decoded fields of its calls, and so take turns with them.
+	// The reads of a larger object use the decoded fields of its calls, and so take turns with
+	// them.
 	TinyObjectBytes = 16 << 10
-	// SmallObjectBytes is the size of the largest object that a worker decodes twice, if its reads and
-	// calls would otherwise wait long for each other.
+	// SmallObjectBytes is the size of the largest object that a worker decodes twice, if its reads
+	// and calls would otherwise wait long for each other.
 	SmallObjectBytes = 1 << 20
 )

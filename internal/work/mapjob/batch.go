@@ -8,25 +8,28 @@ import (
 
 // This file has the sizes of the batches of a map, and the rules that make large ones harmless.
 //
-// Very short inputs need large batches, or the cost of their tasks dominates. But later inputs can be slow, and then
-// one slot would work for hours while others are idle. So a slow batch yields: it stops between two inputs, and
-// reports the results that it has. New tasks get the unstarted inputs.
+// Very short inputs need large batches, or the cost of their tasks dominates. But later inputs can
+// be slow, and then one slot would work for hours while others are idle. So a slow batch yields: it
+// stops between two inputs, and reports the results that it has. New tasks get the unstarted
+// inputs.
 //
-// A large batch is also only a trial. If it fails, the farm discards the attempt and divides the task into batches of
-// the usual size. A trial that cannot yield, for example in a program of an earlier release, fails after TrialTime.
+// A large batch is also only a trial. If it fails, the farm discards the attempt and divides the
+// task into batches of the usual size. A trial that cannot yield, for example in a program of an
+// earlier release, fails after TrialTime.
 
 const (
 	// UsualBatch is the greatest number of inputs in a batch that is no trial.
 	UsualBatch = 256
 	// LargeBatch is the greatest number of inputs in a trial.
 	LargeBatch = 4096
-	// YieldTime is the time after which an automatic batch starts no further input. It is five times
-	// the duration at which clients aim, so that a busy machine alone rarely makes a batch yield.
+	// YieldTime is the time after which an automatic batch starts no further input. It is five
+	// times the duration at which clients aim, so that a busy machine alone rarely makes a batch
+	// yield.
 	YieldTime = 500 * time.Millisecond
 	// TrialTime is the time that all inputs of a trial have together, unless it can yield.
 	TrialTime = 2 * time.Second
-	// maxTrials is the number of attempts after which a large batch runs like any other. It ends the
-	// trials of a task that the farm cannot divide.
+	// maxTrials is the number of attempts after which a large batch runs like any other. It ends
+	// the trials of a task that the farm cannot divide.
 	maxTrials = 3
 )
 
@@ -49,7 +52,8 @@ func YieldAfter(a *api.Assign, w *api.Work) time.Duration {
 	return 0
 }
 
-// InPart reports whether the input of a batch with this index belongs to a part of its fold. nil is the whole batch.
+// InPart reports whether the input of a batch with this index belongs to a part of its fold. nil is
+// the whole batch.
 func InPart(part *api.InputRange, index int) bool {
 	return part == nil || part.First <= uint64(index) && uint64(index) < part.First+part.Count
 }
@@ -62,7 +66,8 @@ func GivenInputs(w *api.Work) [][]byte {
 	return w.GetInputs()
 }
 
-// CutInputs removes the inputs from a batch. The returned function gives the batch a range of these inputs.
+// CutInputs removes the inputs from a batch. The returned function gives the batch a range of these
+// inputs.
 func CutInputs(w *api.Work) (keep func(from, to int)) {
 	first, inputs, originals := w.First, w.Inputs, w.Originals
 	w.Inputs, w.Originals = nil, nil

@@ -6,8 +6,8 @@ import (
 	"farm/internal/api"
 )
 
-// This file describes what a stage of a pipeline gets from an earlier job. A product is the result of one
-// input, with the files that it has created. The leader and the workers share these rules.
+// This file describes what a stage of a pipeline gets from an earlier job. A product is the result
+// of one input, with the files that it has created. The leader and the workers share these rules.
 
 // Kinds of the errors of inputs that have not run, as in api.TaskError.Kind.
 const (
@@ -16,16 +16,18 @@ const (
 	TooLarge = "limit"
 )
 
-// Limits of the products that a function gets, in bytes. A command has none, because it reads them from its disk.
+// Limits of the products that a function gets, in bytes. A command has none, because it reads them
+// from its disk.
 const (
-	// MaxArgumentBytes applies to each list of results, and to the other arguments of a call together.
-	// It equals the limit of a task's results.
+	// MaxArgumentBytes applies to each list of results, and to the other arguments of a call
+	// together. It equals the limit of a task's results.
 	MaxArgumentBytes = 240 << 20
 	// MaxBatchBytes is the size after which a batch takes no further input.
 	MaxBatchBytes = 16 << 20
 )
 
-// MaxPageRequests is the number of pages that a worker awaits at most. It bounds the replies in the leader's memory.
+// MaxPageRequests is the number of pages that a worker awaits at most. It bounds the replies in the
+// leader's memory.
 const MaxPageRequests = 8
 
 // InputError is the reason why an input fails without running. Another attempt would not help.

@@ -23,8 +23,8 @@ type Rule struct {
 var (
 	// Name is the rule for namespaces, queues, handlers, workers and nodes.
 	Name = Rule{".-", MaxBytes}
-	// ID is the rule for the IDs that users give to tasks and jobs. It lacks '/', which marks the IDs
-	// that farm derives.
+	// ID is the rule for the IDs that users give to tasks and jobs. It lacks '/', which marks the
+	// IDs that farm derives.
 	ID = Rule{".-:@", MaxBytes}
 )
 
@@ -45,8 +45,8 @@ func (r Rule) firstInvalid(s string) int {
 	return -1
 }
 
-// Check returns an error with the value, its fault and the rule, unless s is valid. noun is the meaning
-// of s, such as "queue name".
+// Check returns an error with the value, its fault and the rule, unless s is valid. noun is the
+// meaning of s, such as "queue name".
 func (r Rule) Check(noun, s string) error {
 	if r.Valid(s) {
 		return nil
@@ -94,5 +94,6 @@ const BeginSuffix = ".begin"
 // BeginID returns the ID of the task that gives the fold of a map its fresh variables.
 func BeginID(job string) string { return job + BeginSuffix }
 
-// JobUploader returns the name under which the farm counts the uploads for a job. The ID of a job need not be a valid name.
+// JobUploader returns the name under which the farm counts the uploads for a job. The ID of a job
+// need not be a valid name.
 func JobUploader(job string) string { return fmt.Sprintf("job-%x", sha256.Sum256([]byte(job))) }

@@ -8,8 +8,8 @@ import (
 // tokenIDDigits is the number of hexadecimal digits behind the last dot of a scheduler.TokenID.
 const tokenIDDigits = 8
 
-// CheckTokenFilter refuses the name of a token in a filter. It would select nothing, as if the token had no tasks. The text of
-// the error continues a sentence that begins with the value.
+// CheckTokenFilter refuses the name of a token in a filter. It would select nothing, as if the
+// token had no tasks. The text of the error continues a sentence that begins with the value.
 func CheckTokenFilter(s string) error {
 	dot := strings.LastIndexByte(s, '.')
 	digits := s[dot+1:]

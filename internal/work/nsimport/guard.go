@@ -26,8 +26,8 @@ type Scope interface {
 	Import(alias string) Scope
 }
 
-// Guard is a wait that code reaches whatever its variables hold, and whose outcome depends only on one
-// namespace. So all tasks with the same Guard have to wait, or none.
+// Guard is a wait that code reaches whatever its variables hold, and whose outcome depends only on
+// one namespace. So all tasks with the same Guard have to wait, or none.
 type Guard struct {
 	Namespace string
 	Text      string // the call, and the functions that lead to it
@@ -86,7 +86,8 @@ func (s search) first(list []lexeme) (Guard, bool) {
 	return Guard{}, false
 }
 
-// pass records the names that a statement defines, and reports whether the search can continue after it.
+// pass records the names that a statement defines, and reports whether the search can continue
+// after it.
 func (s search) pass(statement []lexeme) bool {
 	defines := slices.IndexFunc(statement, func(l lexeme) bool { return l.kind == token.DEFINE })
 	if kindAt(statement, 0) == token.VAR {
@@ -188,7 +189,8 @@ func (s search) inFunction(src string) (Guard, bool) {
 	return g, ok
 }
 
-// sharedText returns the text of an expression, and whether its value depends only on the namespace.
+// sharedText returns the text of an expression, and whether its value depends only on the
+// namespace.
 func (s search) sharedText(list []lexeme) (string, bool) {
 	var text strings.Builder
 	for i, l := range list {

@@ -1,6 +1,6 @@
-// Package nsimport finds the namespaces that a cell imports, those that it writes, and the condition
-// for which it waits first. It reads tokens and builds no syntax tree, so its time is linear, and nodes
-// can use it for source that they do not trust.
+// Package nsimport finds the namespaces that a cell imports, those that it writes, and the
+// condition for which it waits first. It reads tokens and builds no syntax tree, so its time is
+// linear, and nodes can use it for source that they do not trust.
 package nsimport
 
 import (

@@ -12,9 +12,10 @@ import (
 // checkpointCall is the function of package farm that saves a checkpoint.
 const checkpointCall = "SaveCheckpoint"
 
-// NeedsStores reports whether a cell, or a declaration of its namespace, names farm.Wait or another namespace,
-// or can use the library. A task with such code can end without a result, and then runs again. With
-// forCheckpoints, farm.SaveCheckpoint counts too. imports has the paths that the namespace has imported, by their aliases.
+// NeedsStores reports whether a cell, or a declaration of its namespace, names farm.Wait or another
+// namespace, or can use the library. A task with such code can end without a result, and then runs
+// again. With forCheckpoints, farm.SaveCheckpoint counts too. imports has the paths that the
+// namespace has imported, by their aliases.
 func NeedsStores(cell string, imports map[string]string, declarations iter.Seq[string], forCheckpoints bool) bool {
 	calls := []string{waitCall[1]}
 	if forCheckpoints {
@@ -47,7 +48,8 @@ func NeedsStores(cell string, imports map[string]string, declarations iter.Seq[s
 	return needs(cell)
 }
 
-// selects reports whether a source names one of the calls of package farm, or anything in an imported namespace.
+// selects reports whether a source names one of the calls of package farm, or anything in an
+// imported namespace.
 func selects(src string, imports map[string]string, calls []string) bool {
 	for t := newTokens(src); t.next(); {
 		if t.older.kind != token.IDENT || t.last.kind != token.PERIOD {

@@ -2,7 +2,8 @@ package nsimport
 
 import "go/token"
 
-// Variables returns the names of the variables that a cell declares in its namespace, with var or with :=.
+// Variables returns the names of the variables that a cell declares in its namespace, with var or
+// with :=.
 func Variables(src string) (names []string) {
 	list := scan(src)
 	depth, inGroup := 0, false // inGroup: within the parentheses of a var declaration
@@ -34,7 +35,8 @@ func Variables(src string) (names []string) {
 	return names
 }
 
-// nameList returns the names in the list that begins with the identifier at i, without blank ones, and the token after it.
+// nameList returns the names in the list that begins with the identifier at i, without blank ones,
+// and the token after it.
 func nameList(list []lexeme, i int) (names []string, next token.Token) {
 	for ; kindAt(list, i) == token.IDENT; i += 2 {
 		if list[i].text != "_" {

@@ -63,13 +63,15 @@ type callCheck struct {
 	written bool
 }
 
-// Methods that change their receiver: those of the library, and beginnings of names in the standard library.
+// Methods that change their receiver: those of the library, and beginnings of names in the standard
+// library.
 var (
 	libraryWriters  = []string{"Put", "Take", "Send", "Receive", "Close", "Arrive", "Acquire", "Release", "Add", "Done"}
 	standardWriters = []string{"Write", "Set", "Reset", "Push", "Insert", "Remove", "Store"}
 )
 
-// writes reports whether a function or method, named as in Members.Sources, seems to change the namespace.
+// writes reports whether a function or method, named as in Members.Sources, seems to change the
+// namespace.
 func (k *callCheck) writes(name string) bool {
 	if k.seen[name] {
 		return false
@@ -103,8 +105,8 @@ func (k *callCheck) bodyWrites(src string) bool {
 		})
 }
 
-// sideEffects has the assignments and calls of some code. A local variable that refers to another variable
-// is replaced by that one.
+// sideEffects has the assignments and calls of some code. A local variable that refers to another
+// variable is replaced by that one.
 type sideEffects struct {
 	assigned []assignment
 	calls    []call
@@ -175,8 +177,8 @@ func sideEffectsOf(list []lexeme) sideEffects {
 	return e
 }
 
-// operandAt follows the selectors and indexes after the identifier at position i. It returns path with
-// these selectors, and the position after them.
+// operandAt follows the selectors and indexes after the identifier at position i. It returns path
+// with these selectors, and the position after them.
 func operandAt(list []lexeme, closing map[int]int, i int, path call) (_ call, end int) {
 	for end = i + 1; ; {
 		switch k := kindAt(list, end); {

@@ -29,8 +29,9 @@ type BugError struct {
 	Entry uint64 // index of the log entry that cannot be applied; 0 if no entry is the cause
 	Cause any    // the value of the panic
 	Stack []byte
-	// Late marks a panic while the scheduler stored its changes. A node does that some time after it
-	// has answered their commands, so a backup that ends before the cause can lack acknowledged changes.
+	// Late marks a panic while the scheduler stored its changes. A node does that some time after
+	// it has answered their commands, so a backup that ends before the cause can lack acknowledged
+	// changes.
 	Late bool
 }
 
@@ -89,5 +90,6 @@ func LastBugEntry(dir string) (last uint64, err error) {
 
 // ProvokeBug lets a test panic in the middle of a log entry. A machine calls it with its
 // *scheduler.State after each command, and with a nil command after it has advanced the clock or
-// stored its changes. Only test files may set it, before they open a machine, so no released program can.
+// stored its changes. Only test files may set it, before they open a machine, so no released
+// program can.
 var ProvokeBug func(state, command any)

@@ -14,7 +14,8 @@ type Caller struct {
 	Lifetime time.Duration
 }
 
-// callers adds one problem for all tokens of callers that expire soon, because there can be thousands.
+// callers adds one problem for all tokens of callers that expire soon, because there can be
+// thousands.
 func (f *finder) callers() {
 	var ending []Caller
 	for _, c := range f.Callers {

@@ -12,8 +12,8 @@ import (
 // maxLackTime is the time for which a node can lack a chunk before that is a problem.
 const maxLackTime = 10 * time.Second
 
-// chunks adds the chunks that have too few copies: one problem if all nodes that answer lack the same ones, and otherwise one
-// for each node.
+// chunks adds the chunks that have too few copies: one problem if all nodes that answer lack the
+// same ones, and otherwise one for each node.
 func (f *finder) chunks() {
 	if lost := LostChunks(f.Status); lost > 0 {
 		r := see("farm restore --help")
@@ -35,8 +35,8 @@ func (f *finder) chunks() {
 	}
 }
 
-// LostChunks returns the number of lacking chunks if all nodes that answer lack the same ones, and otherwise 0. If all nodes answer,
-// no copy can be on its way, so the chunks count at once.
+// LostChunks returns the number of lacking chunks if all nodes that answer lack the same ones, and
+// otherwise 0. If all nodes answer, no copy can be on its way, so the chunks count at once.
 func LostChunks(s *api.Status) uint64 {
 	i := slices.IndexFunc(s.GetNodes(), func(n *api.NodeInfo) bool { return overdue(n) || allAnswer(s) })
 	if i < 0 {
@@ -51,7 +51,8 @@ func LostChunks(s *api.Status) uint64 {
 	return report.GetLacking()
 }
 
-// SurelyLostChunks is LostChunks, but returns 0 while a node that does not answer may have the chunks.
+// SurelyLostChunks is LostChunks, but returns 0 while a node that does not answer may have the
+// chunks.
 func SurelyLostChunks(s *api.Status) uint64 {
 	if !allAnswer(s) {
 		return 0

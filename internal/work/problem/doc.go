@@ -1,5 +1,5 @@
-// Package problem words what is wrong with a farm as a whole, each time with its cause and its remedy.
-// Package warning does the same for one request.
+// Package problem words what is wrong with a farm as a whole, each time with its cause and its
+// remedy. Package warning does the same for one request.
 //
 // [Find] is the one definition of a farm's problems: work that fails, has stopped or is about to
 // stop. The status, the dashboard, the metrics and the log all show its result. It never reads a

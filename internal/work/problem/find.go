@@ -61,14 +61,16 @@ type Facts struct {
 	Loops     []*api.Step
 	// RoundWaits says by the ID of a loop for which other work its round waits.
 	RoundWaits map[string]string
-	// LargestLoops has the loops with the most files first, also finished ones. It is empty unless LacksSpace.
+	// LargestLoops has the loops with the most files first, also finished ones. It is empty unless
+	// LacksSpace.
 	LargestLoops []*api.Step
-	// Expiry has the time at which the token of a schedule or worker expires, or 0 for never. It lacks
-	// revoked tokens.
+	// Expiry has the time at which the token of a schedule or worker expires, or 0 for never. It
+	// lacks revoked tokens.
 	Expiry   map[string]int64
 	Callers  []Caller
 	IdleJobs []IdleJob
-	// ExpiredFailures has the failed tasks that their own retention period has removed early, by queue.
+	// ExpiredFailures has the failed tasks that their own retention period has removed early, by
+	// queue.
 	ExpiredFailures map[string]ExpiredFailures
 	// SlotOccupants has a list for the ID of each worker.
 	SlotOccupants map[string][]SlotOccupant
@@ -236,7 +238,8 @@ func (f *finder) memory(l *api.LimitUsage) {
 	}
 }
 
-// silentWorkers adds one problem for all silent workers, because one broken network can silence thousands.
+// silentWorkers adds one problem for all silent workers, because one broken network can silence
+// thousands.
 func (f *finder) silentWorkers() {
 	var first string
 	var workers, attempts uint64

@@ -42,7 +42,8 @@ func TestPauseHidesAdviceThatNeedsARunningFarm(t *testing.T) {
 	}
 }
 
-// singleProblems has changes of a healthy farm, by the beginning of the one problem that each causes.
+// singleProblems has changes of a healthy farm, by the beginning of the one problem that each
+// causes.
 var singleProblems = map[string]func(*Facts){
 	"node: node n2 does not answer":                                func(f *Facts) { f.Status.Nodes[1].Reachable = false },
 	"node: node n2 cannot reach its leader n1":                     func(f *Facts) { f.Status.Leader, f.Status.Nodes[1].CutOff = "n1", true },

@@ -12,8 +12,8 @@ import (
 //
 //	10 tasks have failed, 8 of them in job render. See: farm task list --state failed
 //
-// farm knows the facts of a failure, but not whether its work is wanted. So a command changes at most
-// one thing that it names, and most commands only show the facts.
+// farm knows the facts of a failure, but not whether its work is wanted. So a command changes at
+// most one thing that it names, and most commands only show the facts.
 
 // MaxWords is the greatest length of a problem without its command.
 const MaxWords = 30

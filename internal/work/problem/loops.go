@@ -23,7 +23,8 @@ func (f *finder) loops() {
 			const text = "loop %s has lost its unstored rounds %d times in a row: %s"
 			f.add(Loop, l.Id, show, text, l.Id, l.LossesInRow, withoutAdvice(l.LastLoss))
 		}
-		// This wait ends by itself and is common on a busy farm, so it has a kind for which no alert fires.
+		// This wait ends by itself and is common on a busy farm, so it has a kind for which no
+		// alert fires.
 		if wait := f.RoundWaits[l.Id]; wait != "" && l.Problem == "" {
 			f.add(Round, l.Id, show, "loop %s does not continue: %s", l.Id, withoutAdvice(wait))
 		}
@@ -46,7 +47,8 @@ func LacksSpace(status *api.Status, limits []*api.LimitUsage) bool {
 	return status.GetFull() != "" || slices.ContainsFunc(status.GetNodes(), hasLowDisk) || slices.ContainsFunc(limits, isNearForFiles)
 }
 
-// filesOfLoops names the loops that hold scarce space, because no list of jobs or tasks shows their files.
+// filesOfLoops names the loops that hold scarce space, because no list of jobs or tasks shows their
+// files.
 func (f *finder) filesOfLoops() {
 	var holders []string
 	for _, l := range f.LargestLoops {

@@ -13,12 +13,14 @@ import (
 // keptFailureUnits has the units of the limits of kept failures, by the names of these limits.
 var keptFailureUnits = map[string]string{"kept_failures": "failed tasks", "kept_failure_bytes": "bytes of failed tasks"}
 
-// endKeptFailures is the one remedy that names a change of a selection, because only such a change lets held work go on.
-// Its command still only lists the tasks: the filter can match further failures, and farm cannot know which ones are wanted.
+// endKeptFailures is the one remedy that names a change of a selection, because only such a change
+// lets held work go on. Its command still only lists the tasks: the filter can match further
+// failures, and farm cannot know which ones are wanted.
 const endKeptFailures = `Use these flags with "farm task retry" or "farm task remove"`
 
-// keptFailures adds a problem if a destination of messages, timers or subtasks nears its limit of failed
-// ones. The object of that limit has the conditions that select them, as in "method=Mail.Send ns=mail-*".
+// keptFailures adds a problem if a destination of messages, timers or subtasks nears its limit of
+// failed ones. The object of that limit has the conditions that select them, as in
+// "method=Mail.Send ns=mail-*".
 func (f *finder) keptFailures(l *api.LimitUsage, unit string) {
 	list := listFailed
 	for condition := range strings.FieldsSeq(l.Object) {
@@ -36,7 +38,8 @@ func (f *finder) keptFailures(l *api.LimitUsage, unit string) {
 	}
 }
 
-// lostFailures adds a problem for each queue that has lost failed tasks which should still be there.
+// lostFailures adds a problem for each queue that has lost failed tasks which should still be
+// there.
 func (f *finder) lostFailures() {
 	r := f.Status.GetRetention()
 	for _, q := range r.GetQueues() {
@@ -65,7 +68,8 @@ func (f *finder) expiredFailures() {
 	}
 }
 
-// Stay describes the time for which tasks stay. It rounds down, so that the text never promises too much.
+// Stay describes the time for which tasks stay. It rounds down, so that the text never promises too
+// much.
 func Stay(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {

@@ -20,7 +20,8 @@ type SlotOccupant struct {
 	Slots      uint32 // its own ones on each worker, or 0
 }
 
-// heldSlots finds the deployments whose calls keep others waiting, and use hardly any processor time.
+// heldSlots finds the deployments whose calls keep others waiting, and use hardly any processor
+// time.
 func (f *finder) heldSlots() {
 	unfilled := f.unfilledSlots()
 	spare := map[SlotOccupant]int64{} // thousandths of a CPU below idlePercent, on all workers together
@@ -45,8 +46,8 @@ func (f *finder) heldSlots() {
 
 func showDeployment(pattern string) string { return "farm deployment show '" + pattern + "'" }
 
-// unfilledSlots finds and returns the deployments whose slots a worker cannot fill. It names one such
-// worker for each of them.
+// unfilledSlots finds and returns the deployments whose slots a worker cannot fill. It names one
+// such worker for each of them.
 func (f *finder) unfilledSlots() map[string]bool {
 	const lack = "calls of the deployment %s wait, because worker %s has too "
 	found := map[string]bool{}

@@ -164,8 +164,9 @@ func (f *finder) failedTasks() {
 	}
 }
 
-// seeFailed returns the command that lists the failed tasks. A healthy service can decline thousands
-// of calls. If such answers would fill the first page, the command lists only the given part.
+// seeFailed returns the command that lists the failed tasks. A healthy service can decline
+// thousands of calls. If such answers would fill the first page, the command lists only the given
+// part.
 func (f *finder) seeFailed(part source.Hearing) remedy {
 	if f.Overview.GetAnswers() > maxListedAnswers {
 		return see("farm task list --state " + part.String())

@@ -32,7 +32,8 @@ const (
 	maxVisits = 16
 	// maxSteps is the number of steps after which the analysis reads each function only once more.
 	maxSteps = 30_000
-	// maxEmbedding limits the interfaces through which one call finds its method. Such a chain can be a cycle.
+	// maxEmbedding limits the interfaces through which one call finds its method. Such a chain can
+	// be a cycle.
 	maxEmbedding = 4
 )
 
@@ -196,7 +197,8 @@ func (a *analysis) dispatch(v value, iface types.Type, m *types.Func, depth int)
 	return methods
 }
 
-// anyMethod is dispatch for a value of unknown type, which can be each type that implements the interface.
+// anyMethod is dispatch for a value of unknown type, which can be each type that implements the
+// interface.
 func (a *analysis) anyMethod(receiver value, iface types.Type, m *types.Func) value {
 	methods := a.function(m, iface, receiver)
 	for _, fn := range a.methods[m.Name()] {

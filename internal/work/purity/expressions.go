@@ -8,7 +8,8 @@ import (
 
 var invalid = types.Typ[types.Invalid]
 
-// typeOf returns the type of an expression, without the "ok" of an assertion, a look-up or a receive.
+// typeOf returns the type of an expression, without the "ok" of an assertion, a look-up or a
+// receive.
 func (a *analysis) typeOf(x ast.Expr) types.Type {
 	t := a.Info.TypeOf(x)
 	_, isCall := ast.Unparen(x).(*ast.CallExpr)
@@ -21,7 +22,8 @@ func (a *analysis) typeOf(x ast.Expr) types.Type {
 	return t
 }
 
-// elementType returns the type of the elements of a container, or of the last value that an iterator yields.
+// elementType returns the type of the elements of a container, or of the last value that an
+// iterator yields.
 func elementType(t types.Type) types.Type {
 	switch u := t.Underlying().(type) {
 	case interface{ Elem() types.Type }:
@@ -142,7 +144,8 @@ func (f *frame) unary(x *ast.UnaryExpr) value {
 	return f.load(inside(channels, elementStep), f.typeOf(x))
 }
 
-// assert returns the value in an interface as a t. An opaque interface has one reference, whereas a struct has one for each field.
+// assert returns the value in an interface as a t. An opaque interface has one reference, whereas a
+// struct has one for each field.
 func (a *analysis) assert(v value, t types.Type) value {
 	if _, isStruct := t.Underlying().(*types.Struct); !isStruct {
 		return v
@@ -155,7 +158,8 @@ func (a *analysis) assert(v value, t types.Type) value {
 	return v
 }
 
-// place returns the memory that an expression denotes. A value without an address gets a temporary object.
+// place returns the memory that an expression denotes. A value without an address gets a temporary
+// object.
 func (f *frame) place(x ast.Expr) []place {
 	switch x := ast.Unparen(x).(type) {
 	case *ast.Ident:
@@ -242,7 +246,8 @@ func (f *frame) composite(x *ast.CompositeLit) (v value) {
 	return v
 }
 
-// keyPath returns the steps to the field that a key of a struct literal names, which can be in an embedded struct.
+// keyPath returns the steps to the field that a key of a struct literal names, which can be in an
+// embedded struct.
 func (a *analysis) keyPath(t *types.Struct, key ast.Expr) (path string) {
 	name, _ := key.(*ast.Ident)
 	if field, ok := a.Info.Uses[name].(*types.Var); ok {

@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// The patterns match names such as "sort.Ints" and "math/big.Int.Add". They list the state that later calls can see. So they
-// lack locks, pools, loggers, clients, and the writers of files.
+// The patterns match names such as "sort.Ints" and "math/big.Int.Add". They list the state that
+// later calls can see. So they lack locks, pools, loggers, clients, and the writers of files.
 var (
 	// generator matches the members of packages for random numbers.
 	generator = pattern(`(.*/)?(rand|prng|gofakeit)(/v\d+)?\..*`)
@@ -34,7 +34,8 @@ var (
 	sharesReceiver = pattern(`container/.*`, `sync(/atomic\.\w+|\.Map)\.Load`, `bytes\.Buffer\.Bytes`, `image\.\w+\.SubImage`,
 		gonum+`mat\.\w+\.(Raw\w+|\w+View|Slice\w*)`)
 
-	// changesFirst matches the functions that change their first argument. All functions change a parameter named dst.
+	// changesFirst matches the functions that change their first argument. All functions change a
+	// parameter named dst.
 	changesFirst = pattern(`slices\.(Sort|SortFunc|SortStableFunc|Reverse|Insert|Replace|(Delete|Compact)(Func)?)`, `maps\.(DeleteFunc|Insert)`,
 		`sort\.(Ints|Float64s|Strings|Slice|SliceStable)`, `sync/atomic\.(Add|And|Or|Store|Swap|Compare)\w+`, `encoding/binary\..*Put\w+`,
 		`.*/rand(/v2)?\.(\w+\.)?Read`)
@@ -51,7 +52,8 @@ var (
 
 const gonum = `gonum\.org/v1/gonum/`
 
-// pattern returns a function that reports whether a whole name matches one of the regular expressions.
+// pattern returns a function that reports whether a whole name matches one of the regular
+// expressions.
 func pattern(alternatives ...string) func(name string) bool {
 	compiled := sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(` + strings.Join(alternatives, "|") + `)$`) })
 	return func(name string) bool { return compiled().MatchString(name) }
@@ -116,8 +118,8 @@ func (a *analysis) callLibrary(fn *types.Func, t types.Type, receiver value, c c
 	return result
 }
 
-// seed is rand.Seed. After a constant seed at the start, each process draws the same numbers. A seed from the clock, or one in
-// each call, does no such harm.
+// seed is rand.Seed. After a constant seed at the start, each process draws the same numbers. A
+// seed from the clock, or one in each call, does no such harm.
 func (a *analysis) seed(rand *types.Package, c call) {
 	a.seeded = nil
 	x, ok := c.site.(*ast.CallExpr)
@@ -128,7 +130,8 @@ func (a *analysis) seed(rand *types.Package, c call) {
 	}
 }
 
-// callOnce calls the function that package sync gets. isShared means that only one call in the process runs it.
+// callOnce calls the function that package sync gets. isShared means that only one call in the
+// process runs it.
 func (a *analysis) callOnce(isShared bool, c call) value {
 	defer func(before bool) { a.once = before }(a.once)
 	a.once = a.once || isShared
@@ -159,7 +162,8 @@ func (a *analysis) useReceiver(name string, fn *types.Func, receiver value, c ca
 	}
 }
 
-// setsBigNumber reports whether a method belongs to package big and changes its receiver. Such a method returns the receiver.
+// setsBigNumber reports whether a method belongs to package big and changes its receiver. Such a
+// method returns the receiver.
 func setsBigNumber(fn *types.Func) bool {
 	sig := fn.Signature()
 	if fn.Pkg() == nil || fn.Pkg().Path() != "math/big" || sig.Results().Len() == 0 {
@@ -168,7 +172,8 @@ func setsBigNumber(fn *types.Func) bool {
 	return types.Identical(sig.Results().At(0).Type(), sig.Recv().Type())
 }
 
-// share gives the new memory of a result to the package variable to which v refers, if there is one.
+// share gives the new memory of a result to the package variable to which v refers, if there is
+// one.
 func share(result, v value) {
 	for _, p := range v.targets() {
 		if p.owner != nil {
@@ -226,8 +231,8 @@ func (a *analysis) passToLibrary(name string, sig *types.Signature, i int, c cal
 	}
 }
 
-// decodedInto returns the memory behind the exported fields of a place. A decoder writes into the maps, slices and pointers
-// that it finds there, which a copy of a struct shares with its original.
+// decodedInto returns the memory behind the exported fields of a place. A decoder writes into the
+// maps, slices and pointers that it finds there, which a copy of a struct shares with its original.
 func decodedInto(p place) (places []place) {
 	for _, r := range p.content.part(p.path) {
 		isData := r.to.object != nil && r.to.call == nil

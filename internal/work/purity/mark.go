@@ -9,8 +9,9 @@ import (
 // Mark is the comment with which the user states that a variable cannot change a result.
 const Mark = "//farm:cache"
 
-// Marked returns the names of the top-level variables of a file or cell that have the mark. The mark stands among the comments
-// above a declaration or a group of them, or at the end of the line with the names.
+// Marked returns the names of the top-level variables of a file or cell that have the mark. The
+// mark stands among the comments above a declaration or a group of them, or at the end of the line
+// with the names.
 func Marked(source string) (marked []string) {
 	if !strings.Contains(source, Mark) {
 		return nil

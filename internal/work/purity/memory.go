@@ -16,8 +16,8 @@ type object struct {
 	call    func(call) value // set for a function
 }
 
-// place is a part of an object. A path has one step for each field, as in "rows/[]/name/". All elements of an array, slice, map
-// or channel share the step "[]/".
+// place is a part of an object. A path has one step for each field, as in "rows/[]/name/". All
+// elements of an array, slice, map or channel share the step "[]/".
 type place struct {
 	*object
 	path string
@@ -34,7 +34,8 @@ func resultStep(i int) string { return strconv.Itoa(i) + "/" }
 // value is the set of references that a Go value can have. It is immutable.
 type value []reference
 
-// reference is a pointer, slice, map, channel or function in a value. One without a target only records a type.
+// reference is a pointer, slice, map, channel or function in a value. One without a target only
+// records a type.
 type reference struct {
 	at    string // path in the value
 	to    place
@@ -48,8 +49,8 @@ type dynamicType struct {
 	pointer bool
 }
 
-// A table can have thousands of similar rows, and a parser builds as many nodes. So a value keeps only some of the references
-// that have the same path, type and owner.
+// A table can have thousands of similar rows, and a parser builds as many nodes. So a value keeps
+// only some of the references that have the same path, type and owner.
 const (
 	maxSimilar = 4
 	maxListed  = 200 // of functions, and of the elements of a literal
@@ -172,7 +173,8 @@ func (a *analysis) allocate(content value) []place {
 	return []place{{object: &object{content: content, born: a.objects}}}
 }
 
-// unknown returns a value of type t whose references lead to opaque memory of the given variable, which can be nil.
+// unknown returns a value of type t whose references lead to opaque memory of the given variable,
+// which can be nil.
 func (a *analysis) unknown(t types.Type, owner *types.Var) value {
 	return a.load([]place{{object: &object{owner: owner, opaque: true}}}, t)
 }
@@ -238,8 +240,9 @@ func (a *analysis) change(places []place) {
 
 // store assigns a value to some places.
 //
-// In local memory, the value replaces the old one. An element stands for all elements, so the others stay, unless they refer to
-// a package variable: code that replaces such an element is taken for a deep copy, which replaces all of them.
+// In local memory, the value replaces the old one. An element stands for all elements, so the
+// others stay, unless they refer to a package variable: code that replaces such an element is taken
+// for a deep copy, which replaces all of them.
 func (a *analysis) store(places []place, v value) {
 	a.change(places)
 	for _, p := range places {
@@ -279,8 +282,8 @@ func (a *analysis) set(o *object, content value) {
 	o.content = content
 }
 
-// oneOf runs each branch from the present state, and continues with the union of their outcomes. It reports whether an
-// existing object has gained a reference to a package variable.
+// oneOf runs each branch from the present state, and continues with the union of their outcomes. It
+// reports whether an existing object has gained a reference to a package variable.
 func (a *analysis) oneOf(branches ...func()) (gained bool) {
 	outer := a.branch
 	outcomes := map[*object][]value{}

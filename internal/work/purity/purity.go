@@ -1,13 +1,15 @@
-// Package purity finds the package variables that the function of a map changes. farm decides which inputs share a process, so
-// the results of such a function are a matter of chance.
+// Package purity finds the package variables that the function of a map changes. farm decides which
+// inputs share a process, so the results of such a function are a matter of chance.
 //
-// The package interprets the source abstractly: first the initialization, and then one call. It ignores numbers and texts, and
-// tracks only what each pointer, slice, map, function and interface refers to. Memory belongs to the first package variable
-// that reaches it. A write to such memory during the call is a change.
+// The package interprets the source abstractly: first the initialization, and then one call. It
+// ignores numbers and texts, and tracks only what each pointer, slice, map, function and interface
+// refers to. Memory belongs to the first package variable that reaches it. A write to such memory
+// during the call is a change.
 //
-// The analysis follows the order of statements, and reads a function anew for each call. So it accepts a function that clones a
-// table before sorting it, and a helper that fills a table in init and a local slice later. It does not read libraries:
-// library.go lists what they change, and all else counts as harmless.
+// The analysis follows the order of statements, and reads a function anew for each call. So it
+// accepts a function that clones a table before sorting it, and a helper that fills a table in init
+// and a local slice later. It does not read libraries: library.go lists what they change, and all
+// else counts as harmless.
 package purity
 
 import (

@@ -50,7 +50,8 @@ func (f *frame) runAll(list []ast.Stmt) {
 	}
 }
 
-// run interprets a statement, which can be nil. It ignores jumps, so it also runs the code that they skip.
+// run interprets a statement, which can be nil. It ignores jumps, so it also runs the code that
+// they skip.
 func (f *frame) run(s ast.Stmt) {
 	f.steps++
 	switch s := s.(type) {
@@ -105,7 +106,8 @@ func (f *frame) run(s ast.Stmt) {
 	}
 }
 
-// discard evaluates an expression whose value is not used. A receive of that kind only waits, as for a semaphore.
+// discard evaluates an expression whose value is not used. A receive of that kind only waits, as
+// for a semaphore.
 func (f *frame) discard(x ast.Expr) {
 	if receive, ok := ast.Unparen(x).(*ast.UnaryExpr); ok {
 		x = receive.X
@@ -162,7 +164,8 @@ func (f *frame) comparedWithNil(condition ast.Expr, op token.Token) ast.Expr {
 	return nil
 }
 
-// testsSharedMemory reports whether a condition is "x != nil" or "len(x) > 0", where x can refer to a package variable.
+// testsSharedMemory reports whether a condition is "x != nil" or "len(x) > 0", where x can refer to
+// a package variable.
 func (f *frame) testsSharedMemory(condition ast.Expr) bool {
 	x := f.comparedWithNil(condition, token.NEQ)
 	for n := range ast.Preorder(condition) {
@@ -174,7 +177,8 @@ func (f *frame) testsSharedMemory(condition ast.Expr) bool {
 	return slices.ContainsFunc(f.eval(x), reference.isShared)
 }
 
-// setsUnusedDefault reports whether a statement is like "if r == nil { r = shared }", and the code has given r a value.
+// setsUnusedDefault reports whether a statement is like "if r == nil { r = shared }", and the code
+// has given r a value.
 func (f *frame) setsUnusedDefault(s *ast.IfStmt) bool {
 	x := f.comparedWithNil(s.Cond, token.EQL)
 	if x == nil || len(s.Body.List) != 1 {
@@ -189,8 +193,8 @@ func (f *frame) setsUnusedDefault(s *ast.IfStmt) bool {
 	return len(places) > 0 && !slices.ContainsFunc(places, mayBeNil)
 }
 
-// loop runs a round of a loop. A second round follows if the first has moved a reference to a package variable, as the swap
-// of two buffers does.
+// loop runs a round of a loop. A second round follows if the first has moved a reference to a
+// package variable, as the swap of two buffers does.
 func (f *frame) loop(s ast.Stmt, round func()) {
 	if f.oneOf(round) && f.mayVisit(visit{body: s}) {
 		round()

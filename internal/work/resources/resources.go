@@ -1,6 +1,7 @@
-// Package resources describes what a worker offers and what a task asks for: CPUs, memory, and counted
-// resources such as GPUs. It has their limits, their texts, and the rule that decides whether an attempt
-// fits beside others (see Sum). It also estimates the cost of moving a namespace.
+// Package resources describes what a worker offers and what a task asks for: CPUs, memory, and
+// counted resources such as GPUs. It has their limits, their texts, and the rule that decides
+// whether an attempt fits beside others (see Sum). It also estimates the cost of moving a
+// namespace.
 //
 // The scheduler applies these rules, so a change needs a new feature level.
 package resources
@@ -116,8 +117,8 @@ func (a Amounts) Check() error {
 	return nil
 }
 
-// CheckCount returns an error unless name and n are a valid amount of a counted resource. Names have one
-// spelling in upper case, so that they can be part of the name of an environment variable.
+// CheckCount returns an error unless name and n are a valid amount of a counted resource. Names
+// have one spelling in upper case, so that they can be part of the name of an environment variable.
 func CheckCount(name string, n int64) error {
 	invalid := func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '_' }
 	switch {

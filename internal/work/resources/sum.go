@@ -11,8 +11,9 @@ type Capacity struct {
 	Memory int64 // bytes
 }
 
-// Share returns the CPUs and the memory with which an attempt counts that does not ask for them: an equal
-// part for each slot, but at most one CPU and 1 GiB. Attempts that ask for nothing therefore fill all slots.
+// Share returns the CPUs and the memory with which an attempt counts that does not ask for them: an
+// equal part for each slot, but at most one CPU and 1 GiB. Attempts that ask for nothing therefore
+// fill all slots.
 func Share(offer Amounts, slots int) Capacity {
 	n := int64(max(slots, 1))
 	return Capacity{min(WholeCPU, int64(offer.CPUs)*WholeCPU/n), min(GiB, offer.Memory/n)}
@@ -53,11 +54,12 @@ func (s *Sum) change(requirement Amounts, sign int64) {
 	}
 }
 
-// Asked returns what the attempts have asked for together, without shares. The next change modifies its map.
+// Asked returns what the attempts have asked for together, without shares. The next change modifies
+// its map.
 func (s *Sum) Asked() Amounts { return s.asked }
 
-// Free returns the CPUs and the memory that the attempts leave of an offer. They can be negative after the
-// offer or the slots have changed.
+// Free returns the CPUs and the memory that the attempts leave of an offer. They can be negative
+// after the offer or the slots have changed.
 func (s *Sum) Free(offer Amounts, slots int) Capacity {
 	share := Share(offer, slots)
 	return Capacity{
@@ -66,8 +68,8 @@ func (s *Sum) Free(offer Amounts, slots int) Capacity {
 	}
 }
 
-// Fits reports whether the sum stays within an offer if one more attempt with this requirement is added. The
-// caller checks that a slot is free.
+// Fits reports whether the sum stays within an offer if one more attempt with this requirement is
+// added. The caller checks that a slot is free.
 func (s *Sum) Fits(offer Amounts, slots int, requirement Amounts) bool {
 	for name, n := range requirement.Counted {
 		if s.asked.Counted[name]+n > offer.Counted[name] {

@@ -21,8 +21,8 @@ var (
 	allUnits     = append(binaryUnits[:len(binaryUnits):len(binaryUnits)], decimalUnits...)
 )
 
-// ParseSize returns the bytes of a size such as 20GiB, 1.5GiB or 500MB. Only 0 needs no unit. It refuses
-// units such as G, which other programs read in two ways.
+// ParseSize returns the bytes of a size such as 20GiB, 1.5GiB or 500MB. Only 0 needs no unit. It
+// refuses units such as G, which other programs read in two ways.
 func ParseSize(text string) (int64, error) {
 	rest := strings.TrimLeft(text, "0123456789.")
 	n, err := strconv.ParseFloat(text[:len(text)-len(rest)], 64)
@@ -41,8 +41,9 @@ func ParseSize(text string) (int64, error) {
 	return 0, fmt.Errorf("the size %s is invalid: use a number with the unit MiB, GiB, TiB, MB, GB or TB, such as 20GiB", names.Quote(text))
 }
 
-// FormatSize returns a size in the form that ParseSize reads. It is exact if the size is a whole number
-// below 10,000 of a unit from MB upwards. Otherwise it is rounded down to a tenth of its unit.
+// FormatSize returns a size in the form that ParseSize reads. It is exact if the size is a whole
+// number below 10,000 of a unit from MB upwards. Otherwise it is rounded down to a tenth of its
+// unit.
 func FormatSize(bytes int64) string {
 	for _, u := range allUnits {
 		if count := bytes / u.bytes; u.bytes >= 1e6 && count > 0 && count < 10_000 && bytes%u.bytes == 0 {

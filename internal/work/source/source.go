@@ -1,6 +1,6 @@
-// Package source has the reasons for which tasks exist, and their rules. The scheduler records the source
-// of each task and the kind of its failure. It, the index and the clients then look their rules up in
-// the table of this package, so a new source needs one row, and a new rule one column.
+// Package source has the reasons for which tasks exist, and their rules. The scheduler records the
+// source of each task and the kind of its failure. It, the index and the clients then look their
+// rules up in the table of this package, so a new source needs one row, and a new rule one column.
 package source
 
 import (
@@ -52,7 +52,8 @@ func Names() (names []string) {
 	return names
 }
 
-// Named returns the first source with a name. For any other text it returns 0, to which no rule applies.
+// Named returns the first source with a name. For any other text it returns 0, to which no rule
+// applies.
 func Named(name string) Source {
 	return Source(max(slices.IndexFunc(table[:], func(r row) bool { return r.name == name }), 0))
 }

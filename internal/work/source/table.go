@@ -36,10 +36,10 @@ type row struct {
 
 // table is part of the state machine: a change of a released row needs a feature level.
 //
-// A caller who has not waited can still read the error of its Call later. A Request is awaited if its
-// reply has got the outcome. If the sender of a declined request is gone, a retry would act for nobody.
-// The sender of a subtask, message, timer or reply has committed, and counts on it. So only a retry
-// repairs such a task, whoever has watched it fail.
+// A caller who has not waited can still read the error of its Call later. A Request is awaited if
+// its reply has got the outcome. If the sender of a declined request is gone, a retry would act for
+// nobody. The sender of a subtask, message, timer or reply has committed, and counts on it. So only
+// a retry repairs such a task, whoever has watched it fail.
 var table = [...]row{
 	Client:     {name: "client", awaited: unconfirmed, alone: unheard},
 	Call:       {name: "call", awaited: hearings{Answer, Unconfirmed}, alone: unconfirmed},
@@ -74,7 +74,8 @@ func (s Source) NeedsHearing() bool {
 // Answers reports whether a returned error is an ordinary result, for which no worker is to blame.
 func (s Source) Answers() bool { return table[s].awaited.returned == Answer }
 
-// KeepsStart reports whether a retry waits for a start time that has not come yet. Other tasks run at once.
+// KeepsStart reports whether a retry waits for a start time that has not come yet. Other tasks run
+// at once.
 func (s Source) KeepsStart() bool { return table[s].keepsStart }
 
 // Bound reports whether the task is a part of its object. The removal of the object ends it. Until

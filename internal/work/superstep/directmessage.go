@@ -15,7 +15,8 @@ const (
 	argumentBytes      = 24
 )
 
-// minSharedBytes is the size from which a copy of an argument costs more than two further messages of the stream.
+// minSharedBytes is the size from which a copy of an argument costs more than two further messages
+// of the stream.
 const minSharedBytes = 256 << 10
 
 // trustedDirectMessages is the number of direct messages for which a decoder takes memory before it
@@ -51,7 +52,8 @@ func repeats(list []DirectMessage, i int) bool {
 	return a.Call == b.Call && slices.EqualFunc(a.Encoded, b.Encoded, bytes.Equal) && slices.EqualFunc(a.Inputs, b.Inputs, bytes.Equal)
 }
 
-// SizeOf returns the bytes that a list counts for Batch.Room. Its encoding has at most one byte more.
+// SizeOf returns the bytes that a list counts for Batch.Room. Its encoding has at most one byte
+// more.
 func SizeOf(list []DirectMessage) int {
 	n := directMessageBytes * len(list)
 	for i := range list {

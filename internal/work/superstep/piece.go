@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// PieceBytes is the greatest size of a piece. Heartbeats and other messages can pass between two pieces.
+	// PieceBytes is the greatest size of a piece. Heartbeats and other messages can pass between
+	// two pieces.
 	PieceBytes = 1 << 20
 	// MaxBytes is the greatest size of an encoded batch or answer.
 	MaxBytes = 256 << 20
@@ -44,7 +45,8 @@ type Joiner struct {
 	rest uint64
 }
 
-// Add returns the whole after its last piece, and nil before. It refuses a whole of more than limit bytes at its first piece.
+// Add returns the whole after its last piece, and nil before. It refuses a whole of more than limit
+// bytes at its first piece.
 func (j *Joiner) Add(piece []byte, rest, limit uint64) ([]byte, error) {
 	size := uint64(len(piece))
 	switch {

@@ -123,7 +123,8 @@ const (
 	// run ends after the present superstep, and the answer has neither direct messages nor call
 	// outputs.
 	FullSuperstep
-	// OtherSubtask means that a call has done something that only the log can continue, such as a message with options.
+	// OtherSubtask means that a call has done something that only the log can continue, such as a
+	// message with options.
 	OtherSubtask
 	// Failure means that a call has failed.
 	Failure

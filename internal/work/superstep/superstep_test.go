@@ -127,7 +127,8 @@ func TestJoinerRefusesWrongPieces(t *testing.T) {
 	}
 }
 
-// FuzzDecode checks that no input causes a panic, and that an accepted one survives a further encoding.
+// FuzzDecode checks that no input causes a panic, and that an accepted one survives a further
+// encoding.
 func FuzzDecode(f *testing.F) {
 	f.Add(join(batch.Encode()))
 	f.Add(join(answer.Encode()))

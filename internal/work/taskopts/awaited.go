@@ -7,19 +7,20 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// This file lets an interface of farm say that it waits for the tasks which it submits. Without that mark, the library
-// takes each task for detached unless the same request waits for it.
+// This file lets an interface of farm say that it waits for the tasks which it submits. Without
+// that mark, the library takes each task for detached unless the same request waits for it.
 
 type awaitedKey struct{}
 
-// Awaited returns a context for submissions and watches whose outcomes the caller will pass on to its user.
+// Awaited returns a context for submissions and watches whose outcomes the caller will pass on to
+// its user.
 func Awaited(ctx context.Context) context.Context { return Lingering(ctx, 0) }
 
 // MaxLinger is far below the time after which a client takes an unanswered submission for lost.
 const MaxLinger = 500 * time.Millisecond
 
-// Lingering is like Awaited, but lets Client.Submit wait up to d for the end of the task. Submitted.Wait
-// then needs no request.
+// Lingering is like Awaited, but lets Client.Submit wait up to d for the end of the task.
+// Submitted.Wait then needs no request.
 func Lingering(ctx context.Context, d time.Duration) context.Context {
 	return context.WithValue(ctx, awaitedKey{}, d)
 }

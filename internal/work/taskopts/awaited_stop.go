@@ -4,8 +4,8 @@ import "context"
 
 type stopKey struct{}
 
-// UntilStopped returns a context with which Client.StopLoop waits for the round and the store of its
-// loop, for as long as these should take.
+// UntilStopped returns a context with which Client.StopLoop waits for the round and the store of
+// its loop, for as long as these should take.
 func UntilStopped(ctx context.Context) context.Context {
 	return context.WithValue(ctx, stopKey{}, true)
 }

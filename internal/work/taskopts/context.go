@@ -4,8 +4,8 @@ import "context"
 
 type checkedKey struct{}
 
-// AfterCheck returns a context for a caller that has checked the code of its maps with package jobcode, and has fitted
-// their inputs with package records. These maps then repeat neither.
+// AfterCheck returns a context for a caller that has checked the code of its maps with package
+// jobcode, and has fitted their inputs with package records. These maps then repeat neither.
 func AfterCheck(ctx context.Context) context.Context {
 	return context.WithValue(ctx, checkedKey{}, true)
 }
@@ -15,8 +15,8 @@ func IsChecked(ctx context.Context) bool { return ctx.Value(checkedKey{}) != nil
 
 type noReceiptKey struct{}
 
-// WithoutReceipt returns a context for submissions whose IDs are only idempotency keys. They leave no
-// receipt in their namespace, so they never count as the commands of a script.
+// WithoutReceipt returns a context for submissions whose IDs are only idempotency keys. They leave
+// no receipt in their namespace, so they never count as the commands of a script.
 func WithoutReceipt(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noReceiptKey{}, true)
 }

@@ -22,8 +22,8 @@ import (
 // EngineVariable is the environment variable of the setting.
 const EngineVariable = "FARM_ENGINE"
 
-// EngineFromEnvironment returns the default engine for requests. It returns "" for the vm, because a
-// request without an engine gets the vm.
+// EngineFromEnvironment returns the default engine for requests. It returns "" for the vm, because
+// a request without an engine gets the vm.
 func EngineFromEnvironment() (string, error) {
 	switch name := os.Getenv(EngineVariable); name {
 	case "", "vm", "ssa":
@@ -35,7 +35,8 @@ func EngineFromEnvironment() (string, error) {
 	}
 }
 
-// ConfiguredEngine is EngineFromEnvironment for the command, which has refused a wrong value at its start.
+// ConfiguredEngine is EngineFromEnvironment for the command, which has refused a wrong value at its
+// start.
 func ConfiguredEngine() string {
 	name, _ := EngineFromEnvironment()
 	return name
@@ -63,8 +64,9 @@ func RunsCell(s *api.Submit) bool {
 
 type followsKey struct{}
 
-// FollowingEngine returns a context with which tasks.Dial creates a client that follows the setting.
-// Other clients ignore it, so the environment of a node does not change the work of its HTTP API.
+// FollowingEngine returns a context with which tasks.Dial creates a client that follows the
+// setting. Other clients ignore it, so the environment of a node does not change the work of its
+// HTTP API.
 func FollowingEngine(ctx context.Context) context.Context {
 	return context.WithValue(ctx, followsKey{}, true)
 }

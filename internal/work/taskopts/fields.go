@@ -18,9 +18,10 @@ type Copier[To, From any] struct{ steps []step }
 // step copies one field.
 type step struct{ to, from place }
 
-// place is a field of a struct. Access by offset is several times faster than through reflect.Value.
-// Only placeOf creates places, so that the kind determines the layout of the memory: a slice is a
-// []string, a map is a map[string]string or map[string]int, and a struct is a time.Time.
+// place is a field of a struct. Access by offset is several times faster than through
+// reflect.Value. Only placeOf creates places, so that the kind determines the layout of the memory:
+// a slice is a []string, a map is a map[string]string or map[string]int, and a struct is a
+// time.Time.
 type place struct {
 	offset uintptr
 	kind   reflect.Kind // reflect.Invalid: a step cannot copy the field
@@ -43,7 +44,8 @@ func placeOf(t reflect.Type, field reflect.StructField) (p place) {
 // integers are the kinds between which a step converts.
 var integers = []reflect.Kind{reflect.Int, reflect.Int32, reflect.Int64, reflect.Uint32, reflect.Uint64}
 
-// possible reports whether the step can convert between its fields. A time converts to Unix nanoseconds.
+// possible reports whether the step can convert between its fields. A time converts to Unix
+// nanoseconds.
 func (s step) possible() bool {
 	low, high := min(s.to.kind, s.from.kind), max(s.to.kind, s.from.kind)
 	return low == high && low != reflect.Invalid || low == reflect.Int64 && high == reflect.Struct ||
@@ -86,8 +88,8 @@ func stepsFor(name string, toStruct, fromStruct reflect.Type) (steps []step) {
 	return steps
 }
 
-// fieldOf returns the field for an option. The generated messages spell an abbreviation like a word. A field with the
-// tag option:"-" only has the name of an option.
+// fieldOf returns the field for an option. The generated messages spell an abbreviation like a
+// word. A field with the tag option:"-" only has the name of an option.
 func fieldOf(t reflect.Type, name string) (reflect.StructField, bool) {
 	if f, ok := t.FieldByName(name); ok {
 		return f, f.Tag.Get("option") != "-"
@@ -190,7 +192,8 @@ func (o *Values) field(i int) (*Option, reflect.Value) {
 }
 
 // Of returns the options in a struct to which task points, such as a tasks.Task or tasks.Map. A nil
-// pointer has none. Of looks for the fields at each call, so code that runs for each task uses a Copier.
+// pointer has none. Of looks for the fields at each call, so code that runs for each task uses a
+// Copier.
 func Of(task any) *Values {
 	o := &Values{}
 	if from := reflect.ValueOf(task); !from.IsNil() {
@@ -216,7 +219,8 @@ func (o *Values) Unshare() {
 	}
 }
 
-// Size estimates the size of the options in a message. It counts the texts that a user chooses freely.
+// Size estimates the size of the options in a message. It counts the texts that a user chooses
+// freely.
 func (o *Values) Size() int {
 	n := len(o.Unique.Key) - len(o.AfterWhen)
 	for i := range Table {

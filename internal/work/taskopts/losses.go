@@ -11,8 +11,8 @@ const (
 	MaxLossLimit = 1_000_000
 )
 
-// ParseLossLimit returns the value of FailAfterLosses for the text of its flag. It refuses 0, which would
-// select the default although it reads like the strictest limit.
+// ParseLossLimit returns the value of FailAfterLosses for the text of its flag. It refuses 0, which
+// would select the default although it reads like the strictest limit.
 func ParseLossLimit(text string) (int, error) {
 	if text == "never" {
 		return NeverFail, nil

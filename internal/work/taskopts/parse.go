@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Values returns the options that j describes. It reverses Values.JSON. Errors are of the type *Error,
-// and name the field as JSON does. The caller must still check the options.
+// Values returns the options that j describes. It reverses Values.JSON. Errors are of the type
+// *Error, and name the field as JSON does. The caller must still check the options.
 func (j *JSON) Values() (*Values, error) {
 	o, in := &Values{}, reflect.ValueOf(j).Elem()
 	for i := range Table {
@@ -48,7 +48,8 @@ func (j *JSON) Values() (*Values, error) {
 	return o, nil
 }
 
-// ParseDuration is like time.ParseDuration, but the text can begin with whole days of 24 hours, as in 7d or 1d12h.
+// ParseDuration is like time.ParseDuration, but the text can begin with whole days of 24 hours, as
+// in 7d or 1d12h.
 func ParseDuration(text string) (time.Duration, error) {
 	number, rest, hasDays := strings.Cut(text, "d")
 	if !hasDays {

@@ -8,10 +8,12 @@ import (
 	"farm/internal/work/resources"
 )
 
-// DefaultTimeout is the timeout that workers apply to a task without one, unless they are configured otherwise.
+// DefaultTimeout is the timeout that workers apply to a task without one, unless they are
+// configured otherwise.
 const DefaultTimeout = 10 * time.Minute
 
-// timeout returns the timeout of a request. The default must not end a task that keeps to its stated duration.
+// timeout returns the timeout of a request. The default must not end a task that keeps to its
+// stated duration.
 func (o *Values) timeout() time.Duration {
 	if o.Timeout == 0 && 2*o.Duration > DefaultTimeout {
 		return min(2*o.Duration, MaxAhead)
@@ -43,7 +45,8 @@ func (o *Values) checkResources() error {
 	return nil
 }
 
-// Counts converts counted resources between the types of options and of messages. It returns nil for none.
+// Counts converts counted resources between the types of options and of messages. It returns nil
+// for none.
 func Counts[To, From int | uint32](from map[string]From) map[string]To {
 	if len(from) == 0 {
 		return nil

@@ -8,8 +8,8 @@ import (
 // scheduledForm is how the ID of a scheduled task ends: nightly.20261127T023000Z.
 const scheduledForm = "20060102T150405Z"
 
-// ScheduledFor returns the time for which a schedule has submitted a task. That is runAt (see api.Assign), or else the
-// time in the ID. It is zero for other tasks.
+// ScheduledFor returns the time for which a schedule has submitted a task. That is runAt (see
+// api.Assign), or else the time in the ID. It is zero for other tasks.
 func ScheduledFor(id string, runAt int64) time.Time {
 	if runAt != 0 {
 		return time.Unix(0, runAt).UTC()

@@ -39,8 +39,8 @@ const (
 const (
 	MaxSubmissions     = 500     // number of tasks
 	MaxSubmissionBytes = 1 << 20 // total size of the tasks with their options
-	// MaxMessages replaces MaxSubmissions for the messages of a task outside a job, so that a broadcast
-	// reaches a large group.
+	// MaxMessages replaces MaxSubmissions for the messages of a task outside a job, so that a
+	// broadcast reaches a large group.
 	MaxMessages = 2000
 )
 
@@ -83,8 +83,9 @@ func (o *Values) Check() error {
 	return cmp.Or(checkDate("At", o.At), checkDate("Deadline", o.Deadline), o.Unique.check())
 }
 
-// SubtaskDelay returns the delay that a subtask gets. A negative delay, as time.Until returns it after an outage, means "now". It
-// becomes the shortest delay instead of none, because only a chain of timers can be endless.
+// SubtaskDelay returns the delay that a subtask gets. A negative delay, as time.Until returns it
+// after an outage, means "now". It becomes the shortest delay instead of none, because only a chain
+// of timers can be endless.
 func SubtaskDelay(asked time.Duration) time.Duration {
 	if asked < 0 {
 		return time.Nanosecond
@@ -92,8 +93,8 @@ func SubtaskDelay(asked time.Duration) time.Duration {
 	return asked
 }
 
-// CheckLimits returns an *Error if a number or duration is outside the limits of its option. task is
-// as for Of.
+// CheckLimits returns an *Error if a number or duration is outside the limits of its option. task
+// is as for Of.
 func CheckLimits(task any) error { return Of(task).checkLimits() }
 
 func (o *Values) checkLimits() error {
@@ -118,7 +119,8 @@ func (o *Values) CheckSchedule() error {
 	return nil
 }
 
-// checkDate refuses the times that a request cannot hold. The farm checks the others with its calendar.
+// checkDate refuses the times that a request cannot hold. The farm checks the others with its
+// calendar.
 func checkDate(option string, t time.Time) error {
 	if t.IsZero() || !t.Before(time.Unix(0, 0)) && t.Before(time.Unix(0, math.MaxInt64)) {
 		return nil
@@ -213,8 +215,8 @@ func ChildID(parent string, n int) string {
 	return root + "/" + rest
 }
 
-// ChildPrefix lets a caller predict the results of ChildID. Each child with a number up to count has
-// the prefix and that number as its ID. Later children can have a hash in their IDs.
+// ChildPrefix lets a caller predict the results of ChildID. Each child with a number up to count
+// has the prefix and that number as its ID. Later children can have a hash in their IDs.
 func ChildPrefix(parent string) (prefix string, count int) {
 	const enoughDigits = 9
 	root, rest, _ := strings.Cut(parent, "/")

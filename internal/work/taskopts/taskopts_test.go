@@ -121,7 +121,8 @@ func TestTable(t *testing.T) {
 var sample = Values{Timeout: time.Second, At: time.Unix(99, 5).UTC(), Retries: 3, Backoff: time.Second, BackoffMax: time.Hour, Queue: "mail",
 	Unique: UniqueKey{Key: "u", For: time.Hour}, After: []string{"a", "bc"}, AfterWhen: "any", Keep: time.Hour, Labels: map[string]string{"gpu": "1", "a": "b"}}
 
-// The structs of a submission stay on the stack while their options are copied, checked and measured.
+// The structs of a submission stay on the stack while their options are copied, checked and
+// measured.
 func TestNoAllocations(t *testing.T) {
 	same := NewCopier[Values, Values]()
 	n := testing.AllocsPerRun(100, func() {

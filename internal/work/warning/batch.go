@@ -10,8 +10,8 @@ type Inquiry func(ctx context.Context, subjects []string)
 
 type batchKey struct{}
 
-// Batch gathers the subjects of many requests of one kind, so that a single inquiry serves them all.
-// The zero value is empty.
+// Batch gathers the subjects of many requests of one kind, so that a single inquiry serves them
+// all. The zero value is empty.
 type Batch struct {
 	mu       sync.Mutex
 	inquiry  Inquiry
@@ -38,7 +38,8 @@ func (b *Batch) Flush(ctx context.Context, subjects []string) {
 	}
 }
 
-// Inquire makes an inquiry about a subject if the context has a receiver, or adds it to the context's Batch.
+// Inquire makes an inquiry about a subject if the context has a receiver, or adds it to the
+// context's Batch.
 func Inquire(ctx context.Context, subject string, inquiry Inquiry) {
 	b, _ := ctx.Value(batchKey{}).(*Batch)
 	switch {

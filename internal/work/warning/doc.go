@@ -1,6 +1,6 @@
-// Package warning words what farm tells a user about one request: warnings, refusals and the failures
-// of tasks, each with its cause and its remedy. The library, the command, the notebook and the nodes
-// share these texts. Package problem does the same for the farm as a whole.
+// Package warning words what farm tells a user about one request: warnings, refusals and the
+// failures of tasks, each with its cause and its remedy. The library, the command, the notebook and
+// the nodes share these texts. Package problem does the same for the farm as a whole.
 //
 //	files         subject
 //	tell, batch   the way of a warning from a request to the interface that shows it
@@ -14,5 +14,6 @@
 //
 // The package links neither a compiler nor the scheduler. The three packages below it are pure,
 // because the scheduler or compiled programs contain them: waiting has the causes for which work
-// waits, caution has the facts that speak against a retry, and advice attaches a remedy to an error.
+// waits, caution has the facts that speak against a retry, and advice attaches a remedy to an
+// error.
 package warning

@@ -22,7 +22,8 @@ const (
 	FoldTypes    = "fold-types"    // the fold would miss a part of the results
 )
 
-// The codes of findings that refuse only a new job. A node of the last release gives them as warnings.
+// The codes of findings that refuse only a new job. A node of the last release gives them as
+// warnings.
 const (
 	HiddenResult     = "hidden-result"     // the results contain a struct without exported fields
 	OmittedField     = "omitted-field"     // their JSON lacks an exported field
@@ -57,7 +58,8 @@ func Refusal(code, function, format string, args ...any) *api.Finding {
 	return f
 }
 
-// RefusalOfNew returns a finding that refuses the job, unless the job exists already: a job that a release has begun must finish.
+// RefusalOfNew returns a finding that refuses the job, unless the job exists already: a job that a
+// release has begun must finish.
 func RefusalOfNew(code, function, format string, args ...any) *api.Finding {
 	f := Finding(code, function, format, args...)
 	f.RefusesNew = true

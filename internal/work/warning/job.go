@@ -2,8 +2,8 @@ package warning
 
 import "fmt"
 
-// InputName names an input of a job, as in "input 2 (the 3rd)". Positions count from 0, while people and the
-// placeholder {#} count from 1.
+// InputName names an input of a job, as in "input 2 (the 3rd)". Positions count from 0, while
+// people and the placeholder {#} count from 1.
 func InputName(position uint64) string {
 	n, suffix := position+1, "th"
 	if last := n % 10; last >= 1 && last <= 3 && n%100/10 != 1 {
@@ -17,8 +17,8 @@ func OpenJob(id string) string {
 	return fmt.Sprintf(`job %s has not received the end of its input; if its command has ended, repeat it with "--id %[1]s" to continue the job`, id)
 }
 
-// CancelledJob returns the sentence about a cancelled job that lacks the end of its input. If certain
-// is false, the farm does not know whether the end has arrived.
+// CancelledJob returns the sentence about a cancelled job that lacks the end of its input. If
+// certain is false, the farm does not know whether the end has arrived.
 func CancelledJob(id string, certain bool) string {
 	what := "was cancelled before it received the end of its input"
 	if !certain {
@@ -33,19 +33,20 @@ func WithRerunWarning(advice string) string {
 	return advice + "; a new job runs all inputs again, and repeats what they have done outside farm"
 }
 
-// StoppedJob returns the sentence about a job that has reached its limit with the given number of failed inputs. The last
-// one is at position.
+// StoppedJob returns the sentence about a job that has reached its limit with the given number of
+// failed inputs. The last one is at position.
 func StoppedJob(id string, position uint64, failed int) string {
 	return fmt.Sprintf("job %s stopped at %s, because more inputs failed than --max-failures %d allows", id, InputName(position), failed-1)
 }
 
-// FoldNotBegun returns the sentence about a job whose fold could not get fresh variables in the given task.
+// FoldNotBegun returns the sentence about a job whose fold could not get fresh variables in the
+// given task.
 func FoldNotBegun(id, task string) string {
 	return fmt.Sprintf("job %s stopped, because the code of its fold failed in task %s", id, task)
 }
 
-// DisturbedFold returns the sentence about a job whose fold shares its variables with another job. If other is empty,
-// the namespace was removed instead.
+// DisturbedFold returns the sentence about a job whose fold shares its variables with another job.
+// If other is empty, the namespace was removed instead.
 func DisturbedFold(id, other, namespace string) string {
 	if other == "" {
 		return fmt.Sprintf("the fold of job %s is not exact, because its namespace %s was removed meanwhile: run the map with a new ID", id, namespace)
@@ -54,7 +55,8 @@ func DisturbedFold(id, other, namespace string) string {
 		"run the map with a new ID, and give each fold a namespace of its own", id, other, namespace)
 }
 
-// FoldOutOfOrder returns the sentence about a job whose fold has taken retried results after later ones.
+// FoldOutOfOrder returns the sentence about a job whose fold has taken retried results after later
+// ones.
 func FoldOutOfOrder(id string) string {
 	return fmt.Sprintf("the fold of job %s had skipped failed inputs, and took their results after later ones: if the order matters, run the map with a new ID", id)
 }

@@ -6,7 +6,8 @@ import (
 )
 
 // UnfinishedLoop returns the warning for whoever reads or copies a namespace in the middle of a
-// loop's round. All readers use it: get, gather, a fork, an export and the restore of one namespace.
+// loop's round. All readers use it: get, gather, a fork, an export and the restore of one
+// namespace.
 //
 // storedRounds has the last stored round if the loop runs with --store-every. remedy tells how to
 // get consistent values; without one, the warning advises waiting.

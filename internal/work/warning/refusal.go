@@ -13,7 +13,8 @@ func MissingChunks(detail string) *api.Error {
 	return &api.Error{Code: api.Code_CONFLICT, Reason: api.Reason_MISSING_CHUNKS, Message: "the farm lacks some of the attached data: " + detail}
 }
 
-// UploadsFull returns the refusal of an upload that can succeed when other chunks are used or have expired.
+// UploadsFull returns the refusal of an upload that can succeed when other chunks are used or have
+// expired.
 func UploadsFull(detail string) *api.Error {
 	if !strings.HasSuffix(detail, uploadsFullSuffix) {
 		detail += ": " + uploadsFullSuffix

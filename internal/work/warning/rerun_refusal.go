@@ -15,15 +15,17 @@ type RerunError struct {
 	// To begin anew, stop the loops of Stop, and remove the namespaces of Remove.
 	Stop, Remove []string
 	CancelTimers bool // the removal must cancel timers that others have set
-	// KeepsID means that the work has had an effect that no removal of namespaces takes back. If Loop is
-	// set, that loop must be removed too. Other work needs a new ID.
+	// KeepsID means that the work has had an effect that no removal of namespaces takes back. If
+	// Loop is set, that loop must be removed too. Other work needs a new ID.
 	KeepsID bool
 	Loop    string
-	// NeedsNewIDs means that any ID of the script can stay taken, as by the original of a fork. It takes precedence over KeepsID.
+	// NeedsNewIDs means that any ID of the script can stay taken, as by the original of a fork. It
+	// takes precedence over KeepsID.
 	NeedsNewIDs bool
 
-	// Edited means that the ID has run with other code, or has set another value. Otherwise the same call
-	// goes on with the present values, if its StepOptions.Resume has the namespaces of Resume.
+	// Edited means that the ID has run with other code, or has set another value. Otherwise the
+	// same call goes on with the present values, if its StepOptions.Resume has the namespaces of
+	// Resume.
 	Edited bool
 	Resume []string
 

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// NamedSets gathers the outcomes of one named set or scatter in its namespaces. Several goroutines can
-// call Skip, Refuse and Refuses. The other methods follow when all have returned.
+// NamedSets gathers the outcomes of one named set or scatter in its namespaces. Several goroutines
+// can call Skip, Refuse and Refuses. The other methods follow when all have returned.
 type NamedSets struct {
 	ID, Variable string
 
@@ -81,7 +81,8 @@ func (s *NamedSets) Conflict(sentinel error) error {
 	return s.conflictIn(slices.SortedFunc(maps.Keys(s.refused), byNumber), sentinel)
 }
 
-// conflictIn words the conflict anew, because the farm's text has only an ID that is derived from the user's.
+// conflictIn words the conflict anew, because the farm's text has only an ID that is derived from
+// the user's.
 func (s *NamedSets) conflictIn(namespaces []string, sentinel error) error {
 	all := &RerunError{Edited: true}
 	all.Err = fmt.Errorf("%w: the ID %s has already set %s in %s to another value", sentinel, s.ID, s.Variable, SomeNames(namespaces))

@@ -6,11 +6,13 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
-// This file tells users why a task has loaded or encoded a whole large variable, and suggests a remedy.
+// This file tells users why a task has loaded or encoded a whole large variable, and suggests a
+// remedy.
 //
-// The process of a task records each such step as a changes.Whole. Its worker adds why the process lacked a value, and puts
-// the records into the outcome. The leader counts them in a [SlowWatch], and gives one task a notice if they repeat. The scheduler
-// never reads an outcome, so none of this depends on the feature level.
+// The process of a task records each such step as a changes.Whole. Its worker adds why the process
+// lacked a value, and puts the records into the outcome. The leader counts them in a [SlowWatch],
+// and gives one task a notice if they repeat. The scheduler never reads an outcome, so none of this
+// depends on the feature level.
 
 // The causes of a load that a worker or the leader knows. They replace changes.Decoded.
 const (
@@ -61,7 +63,8 @@ var explanations = map[changes.Cause]explanation{
 		"use the engine vm, or a type without interfaces"},
 }
 
-// DescribeSlowStep returns a sentence about a step. size is the size of the variable in words. The cause can come from a later release.
+// DescribeSlowStep returns a sentence about a step. size is the size of the variable in words. The
+// cause can come from a later release.
 func DescribeSlowStep(variable, size string, cause changes.Cause) string {
 	e, known := explanations[cause]
 	if !known {

@@ -10,17 +10,20 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
-// A step repeats if the same variable has had one with the same cause shortly before, in time and in versions of its namespace.
+// A step repeats if the same variable has had one with the same cause shortly before, in time and
+// in versions of its namespace.
 const (
 	// SlowRepeats is the number of such steps in a row that cause a warning.
 	SlowRepeats = 5
 	maxPause    = 10 * time.Minute
 	maxVersions = 20
-	// maxWatched limits the series that a SlowWatch counts, and the namespaces that it remembers as warned.
+	// maxWatched limits the series that a SlowWatch counts, and the namespaces that it remembers as
+	// warned.
 	maxWatched = 10_000
 )
 
-// SlowWatch finds the namespaces in which avoidable steps repeat. The zero value is ready, and safe for concurrent use.
+// SlowWatch finds the namespaces in which avoidable steps repeat. The zero value is ready, and safe
+// for concurrent use.
 type SlowWatch struct {
 	mu     sync.Mutex
 	series map[seriesKey]series
@@ -39,8 +42,8 @@ type series struct {
 	version uint64
 }
 
-// Add counts the steps of an attempt that began at a version of its namespace. It returns a warning once for each namespace, and
-// otherwise "".
+// Add counts the steps of an attempt that began at a version of its namespace. It returns a warning
+// once for each namespace, and otherwise "".
 func (w *SlowWatch) Add(steps []*api.SlowStep, version uint64, now time.Time) (warning string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// This file has the sentences about attempts that take far longer than is typical, for all that show them. It never
-// decides which attempts these are.
+// This file has the sentences about attempts that take far longer than is typical, for all that
+// show them. It never decides which attempts these are.
 
 // RoughDuration returns a duration with about three digits, such as 1.23s or 14m5s.
 func RoughDuration(d time.Duration) string {
@@ -17,8 +17,8 @@ func RoughDuration(d time.Duration) string {
 	return d.Round(unit).String()
 }
 
-// DescribeStraggler returns the sentence about an attempt that takes far longer than is typical. The attempt has count
-// inputs from the position first on. value is its only input, or empty.
+// DescribeStraggler returns the sentence about an attempt that takes far longer than is typical.
+// The attempt has count inputs from the position first on. value is its only input, or empty.
 func DescribeStraggler(first, count uint64, value, worker string, age, typical time.Duration) string {
 	subject := fmt.Sprintf("input %d has", first)
 	switch {
@@ -45,7 +45,8 @@ type Straggler struct {
 // machine. Its age is about that of one input, and farm spreads the other inputs by itself.
 const yieldGracePeriod = 2 * time.Minute
 
-// StragglerRemedy returns the remedies for a straggler. farm cannot tell slow inputs from a hung machine.
+// StragglerRemedy returns the remedies for a straggler. farm cannot tell slow inputs from a hung
+// machine.
 func StragglerRemedy(o Straggler) string {
 	remedy := forSlowInputs(o)
 	if !o.WillYield || o.Age >= yieldGracePeriod {
@@ -77,5 +78,6 @@ func forHungMachine(o Straggler) string {
 	return fmt.Sprintf(`if that machine hangs, "farm worker stop %s" moves its inputs to other workers`, o.Worker)
 }
 
-// NoSecondAttempts is the warning for a job that asks both for second attempts and for a folder to write.
+// NoSecondAttempts is the warning for a job that asks both for second attempts and for a folder to
+// write.
 const NoSecondAttempts = "this job gets no second attempts, because two attempts of one input could damage each other's files in the granted folder"

@@ -7,8 +7,9 @@ import (
 	"farm/internal/work/warning/advice"
 )
 
-// This file carries the remarks of a successful request to the interface that shows them. For example, the removal of a
-// namespace names the timers that it leaves. The released functions for such requests return only an error.
+// This file carries the remarks of a successful request to the interface that shows them. For
+// example, the removal of a namespace names the timers that it leaves. The released functions for
+// such requests return only an error.
 
 type receiverKey struct{}
 

@@ -53,5 +53,6 @@ func LostWorker(cause string) (worker string, lost bool) {
 // IsCircling reports whether a cause belongs to a task whose workers keep stopping before it ends.
 func IsCircling(cause string) bool { return strings.HasPrefix(cause, "returned: workers keep") }
 
-// UniqueKeyHeld reports whether the problem of a schedule is that another task holds its unique key.
+// UniqueKeyHeld reports whether the problem of a schedule is that another task holds its unique
+// key.
 func UniqueKeyHeld(problem string) bool { return strings.HasSuffix(problem, " has the unique key") }

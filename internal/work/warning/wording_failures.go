@@ -8,8 +8,8 @@ const standardErrorMark = " standard error:\n"
 // HasStandardError reports whether a failure, or its beginning, quotes standard error.
 func HasStandardError(failure string) bool { return strings.Contains(failure, standardErrorMark) }
 
-// SplitStandardError divides the failure of a program or command into its cause and the last line of its
-// standard error, which is "" if the failure has none.
+// SplitStandardError divides the failure of a program or command into its cause and the last line
+// of its standard error, which is "" if the failure has none.
 func SplitStandardError(failure string) (cause, lastLine string) {
 	cause, lines, ok := strings.Cut(failure, standardErrorMark)
 	if !ok {
@@ -19,8 +19,9 @@ func SplitStandardError(failure string) (cause, lastLine string) {
 	return cause, strings.TrimSpace(lines[strings.LastIndexByte(lines, '\n')+1:])
 }
 
-// SplitPanic divides the message of a call that has panicked into the value of the panic and its stack,
-// innermost frame first. It reports false for other messages, and for a panic without a stack.
+// SplitPanic divides the message of a call that has panicked into the value of the panic and its
+// stack, innermost frame first. It reports false for other messages, and for a panic without a
+// stack.
 func SplitPanic(message string) (value string, stack []string, ok bool) {
 	const stackMark = " (at "
 	rest, panicked := strings.CutPrefix(message, "panic: ")
@@ -44,8 +45,9 @@ func SinglePanic(failure string) string {
 	return strings.ReplaceAll(failure, "panic: panic: ", "panic: ")
 }
 
-// MissesFile reports whether the failure of a program or command is about a missing or forbidden file. It
-// reports false if the worker could not start the program, because the message then has advice of its own.
+// MissesFile reports whether the failure of a program or command is about a missing or forbidden
+// file. It reports false if the worker could not start the program, because the message then has
+// advice of its own.
 func MissesFile(failure string) bool {
 	failure = strings.ToLower(failure)
 	if strings.HasPrefix(failure, "cannot start ") || strings.Contains(failure, "farm: the sandbox ") { // these have advice of their own
@@ -54,8 +56,8 @@ func MissesFile(failure string) bool {
 	return strings.Contains(failure, "no such file") || strings.Contains(failure, "permission denied")
 }
 
-// OneLine returns the first line of a failure. If that announces more, as for the standard error of a command, the last
-// line follows.
+// OneLine returns the first line of a failure. If that announces more, as for the standard error of
+// a command, the last line follows.
 func OneLine(message string) string {
 	first, rest, _ := strings.Cut(strings.TrimSpace(message), "\n")
 	if rest == "" || !strings.HasSuffix(first, ":") {

@@ -27,7 +27,8 @@ func ExistingID(noun, id, state string) string {
 	return fmt.Sprintf("%s %s exists and %s %s", noun, id, verb, state)
 }
 
-// OtherChange follows ExistingID in the conflict of a set whose request has already set another value.
+// OtherChange follows ExistingID in the conflict of a set whose request has already set another
+// value.
 const OtherChange = ", but with another change for the same request"
 
 // IsOtherChange reports whether an error is that conflict.

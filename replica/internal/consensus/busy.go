@@ -10,24 +10,26 @@ import (
 	"farm/internal/base/process"
 )
 
-// raft's main loop answers no heartbeat while it stores entries, waits for the state machine, or receives and
-// restores a snapshot. A leader that needs this follower for its majority would step down after its lease.
-// So inbound answers heartbeats while raft is busy with such a message.
+// raft's main loop answers no heartbeat while it stores entries, waits for the state machine, or
+// receives and restores a snapshot. A leader that needs this follower for its majority would step
+// down after its lease. So inbound answers heartbeats while raft is busy with such a message.
 //
-// That is not raft's fast path, which changes the term and the role beside the main loop. inbound changes nothing, and
-// accepts only heartbeats of the term that raft has stored. Such an answer confirms no entry. It says that this node
-// was in no later term when the heartbeat arrived, which is true, and is all that a read barrier needs (see reads).
+// That is not raft's fast path, which changes the term and the role beside the main loop. inbound
+// changes nothing, and accepts only heartbeats of the term that raft has stored. Such an answer
+// confirms no entry. It says that this node was in no later term when the heartbeat arrived, which
+// is true, and is all that a read barrier needs (see reads).
 
 const (
 	// busyAfter is the time for which heartbeats wait for raft. Most messages take less.
 	busyAfter = 20 * time.Millisecond
-	// stuckAfter is the time without progress after which a follower counts as hung. It is more than the slowest disk
-	// needs for a message, or for one transaction of a restore.
+	// stuckAfter is the time without progress after which a follower counts as hung. It is more
+	// than the slowest disk needs for a message, or for one transaction of a restore.
 	stuckAfter = time.Minute
 )
 
-// passLong passes a message to raft, and answers heartbeats until raft has answered it. Other messages wait. So do
-// heartbeats while stuck returns true, and the leader then notices that this node hangs.
+// passLong passes a message to raft, and answers heartbeats until raft has answered it. Other
+// messages wait. So do heartbeats while stuck returns true, and the leader then notices that this
+// node hangs.
 func (in *inbound) passLong(rpc raft.RPC, stuck func(begun time.Time) bool) {
 	sender := rpc.RespChan
 	rpc.RespChan = in.answers
@@ -58,7 +60,8 @@ func (in *inbound) postpone(rpc raft.RPC) {
 	in.spawn(func() { in.send(in.delayed, rpc) })
 }
 
-// answerHeartbeat accepts a message if it is a heartbeat of the current term, and reports whether it did.
+// answerHeartbeat accepts a message if it is a heartbeat of the current term, and reports whether
+// it did.
 func (in *inbound) answerHeartbeat(rpc raft.RPC) bool {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok || !isHeartbeat(req) || req.Term != in.term() {
@@ -99,7 +102,8 @@ func (s *installation) stuck(begun time.Time) bool {
 		progress = *t
 	}
 	if s.received.Load() == s.size {
-		// The state machine now loads the state, which shows no progress and can read all of it from the disk.
+		// The state machine now loads the state, which shows no progress and can read all of it
+		// from the disk.
 		limit += process.WriteAllowance(int(s.size))
 	}
 	return time.Since(progress) > limit

@@ -21,9 +21,9 @@ const indexBytes = 8 // size of a key in boltLogBucket
 // bucketChecks has the name of each bucket that a file may contain, and a check for its records.
 type bucketChecks map[string]func(key, value []byte) error
 
-// checkBolt checks a bbolt file before a log store opens it and writes to it. It checks the structure, the
-// names of the buckets and their keys. After a change of a name or key, the store would report that an entry,
-// the term or the vote was never written.
+// checkBolt checks a bbolt file before a log store opens it and writes to it. It checks the
+// structure, the names of the buckets and their keys. After a change of a name or key, the store
+// would report that an entry, the term or the vote was never written.
 func checkBolt(path string, buckets bucketChecks) error {
 	if err := boltfile.Check(context.Background(), path); err != nil {
 		return boltError(err)

@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 )
 
-// CheckLogStore returns an error if Start would refuse kind as the log store of dir. It writes nothing.
+// CheckLogStore returns an error if Start would refuse kind as the log store of dir. It writes
+// nothing.
 func CheckLogStore(dir, kind string) error {
 	if kind != "" && kind != LogStoreWAL && kind != LogStoreBoltDB {
 		return fmt.Errorf("the log store must be %s or %s, not %q", LogStoreWAL, LogStoreBoltDB, kind)

@@ -155,7 +155,8 @@ type link struct {
 	hold        chan struct{} // if set, successful answers to AppendEntries wait for it
 	heldAnswers int           // number of waiting answers
 	onSnapshot  func()        // if set, it is called before a snapshot is sent
-	// beforeData, if set, is called before each read of a snapshot, with the number of bytes that were sent.
+	// beforeData, if set, is called before each read of a snapshot, with the number of bytes that
+	// were sent.
 	beforeData func(sent int)
 }
 

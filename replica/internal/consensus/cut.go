@@ -10,34 +10,34 @@ import (
 // raft cuts the log by the number of entries. The node also cuts it by bytes, because one entry can
 // have megabytes. The state on disk is a snapshot at all times, so a cut needs no new one.
 const (
-	// The log keeps its newest keptBytes for followers that were away, or 1/keptShare of the size of
-	// the state if that is more: a large state makes the alternative, a snapshot, expensive.
+	// The log keeps its newest keptBytes for followers that were away, or 1/keptShare of the size
+	// of the state if that is more: a large state makes the alternative, a snapshot, expensive.
 	keptBytes = 64 << 20
 	keptShare = 4
-	// For a follower that is catching up, a leader holds heldFactor times keptBytes, or the size of the
-	// state if that is more. That is enough if the follower is faster than the writes: fewer bytes than
-	// a snapshot has are then written while it receives one.
+	// For a follower that is catching up, a leader holds heldFactor times keptBytes, or the size of
+	// the state if that is more. That is enough if the follower is faster than the writes: fewer
+	// bytes than a snapshot has are then written while it receives one.
 	heldFactor = 4
-	// The log uses at most 1/keptSpareShare of the spare space of its disk, and for a follower at most
-	// 1/heldSpareShare. On a full disk it keeps 1/leastKeptShare of keptBytes, and holds
+	// The log uses at most 1/keptSpareShare of the spare space of its disk, and for a follower at
+	// most 1/heldSpareShare. On a full disk it keeps 1/leastKeptShare of keptBytes, and holds
 	// 1/leastHeldShare of them.
 	keptSpareShare = 4
 	heldSpareShare = 2
 	leastKeptShare = 16
 	leastHeldShare = 2
 
-	// The node checks the log every cutEvery, and after each cutStep bytes. It cuts when it can delete
-	// 1/cutShare of the bytes that it keeps.
+	// The node checks the log every cutEvery, and after each cutStep bytes. It cuts when it can
+	// delete 1/cutShare of the bytes that it keeps.
 	cutEvery = time.Second
 	cutStep  = 4 << 20
 	cutShare = 4
 
-	// The rest of a snapshot moves to a file when 1/spoolShare of its size, or of keptBytes if that is
-	// more, has been written to the log since the snapshot began: see transfer.
+	// The rest of a snapshot moves to a file when 1/spoolShare of its size, or of keptBytes if that
+	// is more, has been written to the log since the snapshot began: see transfer.
 	spoolShare = 8
 
-	// A bbolt file shrinks when it has boltFactor times the kept bytes plus boltSlack. New entries wait
-	// for the copy, so the log must be cut to at most boltCopy bytes first.
+	// A bbolt file shrinks when it has boltFactor times the kept bytes plus boltSlack. New entries
+	// wait for the copy, so the log must be cut to at most boltCopy bytes first.
 	boltFactor = 3
 	boltSlack  = 32 << 20
 	boltCopy   = 4 << 20
@@ -87,7 +87,8 @@ func (r *Raft) cutLog() error {
 	limits := limitsFor(r.config.hooks.keptBytes, uint64(state.Size), spare)
 	r.releaseFollowers(limits.hold)
 	r.spoolTransfers(spare / heldSpareShare)
-	// The entry at the index of the state stays, because the message after a snapshot names its term.
+	// The entry at the index of the state stays, because the message after a snapshot names its
+	// term.
 	allowed := min(state.Index, last, r.outbound.oldestNeeded()) - 1
 	if s, ok := r.folder.store.(*boltStore); ok && s.fileBytes() > boltFactor*limits.keep+boltSlack {
 		if unread := r.log.bytes(allowed, math.MaxUint64); unread <= boltCopy && free > unread+boltCopy {
@@ -100,11 +101,11 @@ func (r *Raft) cutLog() error {
 	return nil
 }
 
-// releaseFollowers stops holding entries for followers that are more than hold bytes behind, and for
-// all followers if another node leads.
+// releaseFollowers stops holding entries for followers that are more than hold bytes behind, and
+// for all followers if another node leads.
 //
-// A node that has only stepped down lets its snapshots continue. The election may need their receivers, which
-// do not vote before the end.
+// A node that has only stepped down lets its snapshots continue. The election may need their
+// receivers, which do not vote before the end.
 func (r *Raft) releaseFollowers(hold uint64) {
 	if leader, _, _ := r.Leader(); leader != "" && leader != r.config.ID {
 		r.outbound.release(math.MaxUint64)

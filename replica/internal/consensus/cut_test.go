@@ -57,7 +57,8 @@ func upload(size int, content byte) *record.Upload {
 	return &record.Upload{Hash: chunk.HashOf(b), Bytes: b}
 }
 
-// write adds entries of a size to the log, and then lets the leader flush its state and cut its log.
+// write adds entries of a size to the log, and then lets the leader flush its state and cut its
+// log.
 func (m *member) write(t *testing.T, entries, size int) {
 	t.Helper()
 	cmd := upload(size, 1).AppendTo(nil)

@@ -65,8 +65,9 @@ func appendInSteps(g *guard, from, to uint64) error {
 	return nil
 }
 
-// startAndVerify reads a log as Start and then Check do. The log must have the right term and vote, and
-// the right entries up to last. It may have lost entries at its beginning, which the state contains.
+// startAndVerify reads a log as Start and then Check do. The log must have the right term and vote,
+// and the right entries up to last. It may have lost entries at its beginning, which the state
+// contains.
 func startAndVerify(g *guard, last uint64) error {
 	state := stateAt{meta: raft.SnapshotMeta{Index: last, Term: entries(last, last)[0].Term}}
 	if err := prepareStart(g, state); err != nil {
@@ -119,8 +120,8 @@ func tryLog(dir, kind string) error {
 	return nil
 }
 
-// segmentStructure returns the offsets of the header of a WAL segment, and of the header and first bytes
-// of each frame.
+// segmentStructure returns the offsets of the header of a WAL segment, and of the header and first
+// bytes of each frame.
 func segmentStructure(file []byte) (structure []int) {
 	for at := range segmentHeader {
 		structure = append(structure, at)
@@ -154,8 +155,8 @@ func readFolder(t *testing.T, dir string) map[string][]byte {
 	return files
 }
 
-// A node or Check finds any inverted bit and any cut in raft.db or in a segment of the WAL, unless the
-// damage has no effect even on later writes.
+// A node or Check finds any inverted bit and any cut in raft.db or in a segment of the WAL, unless
+// the damage has no effect even on later writes.
 func TestDamageAnywhere(t *testing.T) {
 	forEachStore(t, func(t *testing.T, kind string) {
 		t.Parallel() // it mostly waits for the disk

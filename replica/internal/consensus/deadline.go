@@ -86,8 +86,8 @@ func (c *scaledConn) update(change func()) error {
 	return errors.Join(c.Conn.SetReadDeadline(extend(c.read)), c.Conn.SetWriteDeadline(write))
 }
 
-// Write fails if the peer takes no data. The deadline of a snapshot can be hours away, and raft sends no entries
-// before it, even if the peer has restarted meanwhile.
+// Write fails if the peer takes no data. The deadline of a snapshot can be hours away, and raft
+// sends no entries before it, even if the peer has restarted meanwhile.
 func (c *scaledConn) Write(b []byte) (int, error) {
 	err := c.update(func() {
 		c.current += len(b)

@@ -1,5 +1,6 @@
-// Package consensus replicates a log of commands among the members of a cluster and applies it to
-// a state machine. It wraps hashicorp/raft and prevents the library's known problems. It is not meant for users.
+// Package consensus replicates a log of commands among the members of a cluster and applies it to a
+// state machine. It wraps hashicorp/raft and prevents the library's known problems. It is not meant
+// for users.
 //
 // A [Raft] proposes commands and returns the state machine's result for each one. Many commands
 // share one log entry, and therefore one fsync and one round trip. A Raft also provides
@@ -40,9 +41,9 @@
 //     open it (see repairTail, boltfile and prepareStart).
 //   - Errors and stalls of the disk end the process, and entries and votes have checksums (see
 //     guard).
-//   - The log is limited by bytes as well as by entries (see cut.go). A leader keeps the entries that
-//     a follower needs after a snapshot (see outbound), and a follower works with a log of any length
-//     (see inbound).
+//   - The log is limited by bytes as well as by entries (see cut.go). A leader keeps the entries
+//     that a follower needs after a snapshot (see outbound), and a follower works with a log of any
+//     length (see inbound).
 //   - A pipeline ends after a refusal, where raft's own could block for ever (see pipeline).
 //   - A leader writes commands while its followers do, instead of before (see overlap).
 package consensus

@@ -5,11 +5,13 @@ import (
 	"time"
 )
 
-// An entry costs the nodes as much processor time as about twenty tasks, in syncs, messages and wake-ups. So a leader
-// waits for as many commands as were recently without an answer, because each answer usually brings a new command.
+// An entry costs the nodes as much processor time as about twenty tasks, in syncs, messages and
+// wake-ups. So a leader waits for as many commands as were recently without an answer, because each
+// answer usually brings a new command.
 //
-// It does not wait after a pause, so that a lone command is not delayed. Nor does it wait while its processors have time
-// to spare, as with many cores or a slow link: entries that overlap are then faster than full ones.
+// It does not wait after a pause, so that a lone command is not delayed. Nor does it wait while its
+// processors have time to spare, as with many cores or a slow link: entries that overlap are then
+// faster than full ones.
 const (
 	minAwaited      = 8         // a wait for fewer commands gains nothing
 	maxAwaited      = 512       // so many commands cost much more than their entry
@@ -63,7 +65,8 @@ func (p *proposer) full() bool {
 	return p.filling.len() >= p.forecast.expected() || p.waitingBytes >= maxAwaitedBytes
 }
 
-// awaitFull waits until enough commands have arrived, or the limit has passed. The caller must hold the lock.
+// awaitFull waits until enough commands have arrived, or the limit has passed. The caller must hold
+// the lock.
 func (p *proposer) awaitFull(limit time.Duration) {
 	expired := false
 	timer := time.AfterFunc(limit, func() {

@@ -27,7 +27,8 @@ func timedProposer(t *testing.T, commit time.Duration, busy bool) *proposer {
 // thinkTime is the time between the commands of two neighbouring callers of one round.
 const thinkTime = 7 * time.Microsecond
 
-// runCallers lets each caller propose one command after the other, and returns the time that this takes.
+// runCallers lets each caller propose one command after the other, and returns the time that this
+// takes.
 func runCallers(t *testing.T, p *proposer, callers, rounds int) time.Duration {
 	begun := time.Now()
 	var all sync.WaitGroup

@@ -20,10 +20,10 @@ const (
 
 // inbound is the follower's side of the transport. It prepares the leader's messages for raft.
 //
-// raft assumes that a log reaches far back. If a follower lacks the entry that a message names, raft
-// refuses the message. The leader then sends a snapshot, which can be older than the end of the
-// follower's log, and raft refuses all later messages too (hashicorp/raft #697). inbound prevents
-// both steps.
+// raft assumes that a log reaches far back. If a follower lacks the entry that a message names,
+// raft refuses the message. The leader then sends a snapshot, which can be older than the end of
+// the follower's log, and raft refuses all later messages too (hashicorp/raft #697). inbound
+// prevents both steps.
 type inbound struct {
 	*outbound
 	log       *sizedLog
@@ -83,11 +83,13 @@ func (in *inbound) run() {
 	}
 }
 
-// passCandidate passes a request for a vote to raft, also if this node does not know the candidate as a voter. raft
-// would refuse it. But the candidate may have joined while this node was away, and only a leader could say so.
+// passCandidate passes a request for a vote to raft, also if this node does not know the candidate
+// as a voter. raft would refuse it. But the candidate may have joined while this node was away, and
+// only a leader could say so.
 //
-// The safety of Raft does not depend on that check. raft still compares the logs, and refuses while it knows a leader. It
-// records a vote under the address of the candidate, and uses the ID for nothing else, so the ID of any voter will do.
+// The safety of Raft does not depend on that check. raft still compares the logs, and refuses while
+// it knows a leader. It records a vote under the address of the candidate, and uses the ID for
+// nothing else, so the ID of any voter will do.
 func (in *inbound) passCandidate(rpc raft.RPC, candidate *raft.RPCHeader) {
 	servers := in.servers()
 	if i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter }); i >= 0 {
@@ -119,8 +121,9 @@ func (in *inbound) passEntries(rpc raft.RPC, req *raft.AppendEntriesRequest) {
 // skipCommitted removes all references to the entries up to base from a message. These entries are
 // committed, so each leader whose term raft accepts has the same ones.
 //
-// raft commits its own last entry if the leader's commit index is beyond it. The message proves only
-// that the logs are equal up to its last entry, so skipCommitted lowers the commit index to that.
+// raft commits its own last entry if the leader's commit index is beyond it. The message proves
+// only that the logs are equal up to its last entry, so skipCommitted lowers the commit index to
+// that.
 func skipCommitted(req *raft.AppendEntriesRequest, base uint64) {
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, lastEntryOf(req))
 	if req.PrevLogEntry > base {
@@ -130,13 +133,13 @@ func skipCommitted(req *raft.AppendEntriesRequest, base uint64) {
 	req.PrevLogEntry, req.PrevLogTerm = 0, 0 // raft compares nothing
 }
 
-// passSnapshot passes a snapshot to raft if this node needs it and has space for it. A node that has
-// the snapshot's last entry confirms the snapshot, and keeps its state and its log.
+// passSnapshot passes a snapshot to raft if this node needs it and has space for it. A node that
+// has the snapshot's last entry confirms the snapshot, and keeps its state and its log.
 func (in *inbound) passSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	free, _ := in.space()
 	switch {
-	// A heartbeat lets raft store the sender's term, which answerHeartbeat needs. raft would also refuse the snapshot
-	// of an earlier term, but read all of it first.
+	// A heartbeat lets raft store the sender's term, which answerHeartbeat needs. raft would also
+	// refuse the snapshot of an earlier term, but read all of it first.
 	case !in.accepts(&raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}):
 		in.skipSnapshot(rpc, false, nil)
 	case in.hasEntry(req):

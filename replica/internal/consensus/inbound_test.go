@@ -80,8 +80,8 @@ func (l *scriptedLeader) sendSnapshot(index uint64) (bool, error) {
 	return resp.Success, err
 }
 
-// finish sends the entries after prev one by one, and checks that the follower then has the leader's
-// state, and no entry that differs from the leader's.
+// finish sends the entries after prev one by one, and checks that the follower then has the
+// leader's state, and no entry that differs from the leader's.
 func (l *scriptedLeader) finish(prev uint64) {
 	l.t.Helper()
 	last := uint64(len(l.log))
@@ -108,8 +108,8 @@ func (l *scriptedLeader) finish(prev uint64) {
 	}
 }
 
-// A follower has entries 1 to 10, of which those after 6 were never committed. It accepts the entries
-// after a snapshot at any position.
+// A follower has entries 1 to 10, of which those after 6 were never committed. It accepts the
+// entries after a snapshot at any position.
 func TestSnapshotMeetsAConflictingLog(t *testing.T) {
 	forEachStore(t, func(t *testing.T, kind string) {
 		for _, index := range []uint64{3, 6, 8, 10, 12} {

@@ -16,11 +16,13 @@ import (
 )
 
 const (
-	// longStep is the duration of a slow step of a snapshot: many election timeouts, and more than rpcTimeout.
+	// longStep is the duration of a slow step of a snapshot: many election timeouts, and more than
+	// rpcTimeout.
 	longStep = 30 * time.Second
 	// recoveryLimit is the time in which a majority must work again in these tests.
 	recoveryLimit = 4 * stuckAfter
-	// The state of a laggingCluster has stateChunks different chunks of chunkBytes. That is more than a connection buffers.
+	// The state of a laggingCluster has stateChunks different chunks of chunkBytes. That is more
+	// than a connection buffers.
 	stateChunks = 32
 	chunkBytes  = 64 << 10
 	stateBytes  = stateChunks * chunkBytes
@@ -89,7 +91,8 @@ func newLaggingCluster(t *testing.T, nodes, lagging int) *laggingCluster {
 	c := &laggingCluster{cluster: newFakeCluster(t, nodes, func(i int, c *Config) {
 		useMachine(c, machines[i], LogStoreWAL)
 		c.Snapshots = &slowSnapshots{SnapshotStore: c.Snapshots}
-		// While the log is empty after a restore, raft can take a snapshot of its own, which would count as received.
+		// While the log is empty after a restore, raft can take a snapshot of its own, which would
+		// count as received.
 		c.SnapshotInterval = 24 * time.Hour
 		c.CommitTimeout = 200 * time.Millisecond // fewer messages make the long waits cheap
 	})}
@@ -118,8 +121,8 @@ func (c *cluster) isolate(members []*member, cut bool) {
 	}
 }
 
-// leaveBareMajority reconnects the lagging followers. When their snapshots have begun, it cuts off as many other
-// followers as the cluster can lose.
+// leaveBareMajority reconnects the lagging followers. When their snapshots have begun, it cuts off
+// as many other followers as the cluster can lose.
 func (c *laggingCluster) leaveBareMajority() {
 	c.isolate(c.lagging, false)
 	c.awaitSnapshots()
@@ -161,8 +164,8 @@ func (l *link) setBeforeData(before func(sent int)) {
 	l.beforeData = before
 }
 
-// The leader needs followers for its majority that receive a long snapshot. It keeps its term, answers reads, and
-// commits when the snapshots have arrived.
+// The leader needs followers for its majority that receive a long snapshot. It keeps its term,
+// answers reads, and commits when the snapshots have arrived.
 func TestBareMajorityOutlastsALongSnapshot(t *testing.T) {
 	slowSteps := map[string]func(leader, follower *member){
 		"sending":   func(leader, _ *member) { leader.link.setBeforeData(slowSender()) },
@@ -198,8 +201,8 @@ func TestBareMajorityOutlastsALongSnapshot(t *testing.T) {
 	}
 }
 
-// The only other node of a lagging follower must first win an election with its vote. The restore outlasts the deadline
-// of the snapshot, and the time for which the follower answers heartbeats.
+// The only other node of a lagging follower must first win an election with its vote. The restore
+// outlasts the deadline of the snapshot, and the time for which the follower answers heartbeats.
 func TestMajorityRecoversFromARestoreOfAnyLength(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := newLaggingCluster(t, 3, 1)
@@ -249,7 +252,8 @@ func TestLeaderStopsDuringASnapshot(t *testing.T) {
 	})
 }
 
-// The leader freezes in the middle of a snapshot, and its connection stays open. The other two nodes are a majority.
+// The leader freezes in the middle of a snapshot, and its connection stays open. The other two
+// nodes are a majority.
 func TestFollowerLeavesTheSnapshotOfAFrozenLeader(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := newLaggingCluster(t, 3, 1)
@@ -265,7 +269,8 @@ func TestFollowerLeavesTheSnapshotOfAFrozenLeader(t *testing.T) {
 	})
 }
 
-// The deadline of a large snapshot is hours away. The sender does not wait for it if the receiver takes no data.
+// The deadline of a large snapshot is hours away. The sender does not wait for it if the receiver
+// takes no data.
 func TestSnapshotEndsIfItsReceiverStandsStill(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		from, to := newTestTransport(t), newTestTransport(t)
@@ -291,14 +296,16 @@ func (zeros) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// heartbeat sends a heartbeat of a term, and reports whether the follower accepts it before the deadline.
+// heartbeat sends a heartbeat of a term, and reports whether the follower accepts it before the
+// deadline.
 func (l *scriptedLeader) heartbeat(term uint64) bool {
 	var resp raft.AppendEntriesResponse
 	err := l.net.AppendEntries("n0", raft.ServerAddress(l.to.Address()), &raft.AppendEntriesRequest{RPCHeader: scriptedHeader, Term: term}, &resp)
 	return err == nil && resp.Success
 }
 
-// While raft is busy, a follower confirms its term and nothing else. It stops doing so when it hangs.
+// While raft is busy, a follower confirms its term and nothing else. It stops doing so when it
+// hangs.
 func TestBusyFollowerConfirmsOnlyItsTerm(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		m := openMachine(t)
@@ -339,7 +346,8 @@ func TestBusyFollowerConfirmsOnlyItsTerm(t *testing.T) {
 	})
 }
 
-// slowWrites is a log whose writes take a second longer than the lease of the leader, once slow is set.
+// slowWrites is a log whose writes take a second longer than the lease of the leader, once slow is
+// set.
 type slowWrites struct {
 	store
 	slow *atomic.Bool
@@ -352,7 +360,8 @@ func (s slowWrites) StoreLogs(logs []*raft.Log) error {
 	return s.store.StoreLogs(logs)
 }
 
-// The only remaining follower needs longer than the lease to store entries, as during a copy of its log file.
+// The only remaining follower needs longer than the lease to store entries, as during a copy of its
+// log file.
 func TestSlowWriteOfAFollowerCostsNoLeader(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		var slow atomic.Bool
@@ -370,7 +379,8 @@ func TestSlowWriteOfAFollowerCostsNoLeader(t *testing.T) {
 	})
 }
 
-// A node is away while another one joins and the leader leaves. Then it must vote for a candidate that it does not know.
+// A node is away while another one joins and the leader leaves. Then it must vote for a candidate
+// that it does not know.
 func TestReturningNodeVotesForAMemberThatJoinedMeanwhile(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3, nil)

@@ -27,8 +27,8 @@ func (m *moved) resolve(address raft.ServerAddress) (to, instance string) {
 }
 
 // RecordAddress records that a member now listens at this address. The record applies until the
-// configuration contains another address for the member. RecordAddress ignores addresses whose instance
-// does not belong to a member.
+// configuration contains another address for the member. RecordAddress ignores addresses whose
+// instance does not belong to a member.
 func (r *Raft) RecordAddress(address string) {
 	to, _, instance := SplitAddress(address)
 	for _, s := range r.servers() {

@@ -28,7 +28,8 @@ type need struct {
 	snapshot *transfer // the snapshot that is on its way, or nil
 }
 
-// setNeed replaces the position of a follower. A snapshot that is still on its way is from an earlier term, and ends.
+// setNeed replaces the position of a follower. A snapshot that is still on its way is from an
+// earlier term, and ends.
 func (o *outbound) setNeed(id raft.ServerID, n need) {
 	o.needsMu.Lock()
 	defer o.needsMu.Unlock()
@@ -55,7 +56,8 @@ func (o *outbound) accepted(id raft.ServerID, req *raft.AppendEntriesRequest) {
 	}
 }
 
-// lastEntryOf returns the index up to which a follower has the leader's log if it accepts a message.
+// lastEntryOf returns the index up to which a follower has the leader's log if it accepts a
+// message.
 func lastEntryOf(req *raft.AppendEntriesRequest) uint64 {
 	return req.PrevLogEntry + uint64(len(req.Entries))
 }
@@ -132,8 +134,8 @@ func (o *outbound) release(oldest uint64) (behind []string) {
 	return behind
 }
 
-// canCommit reports whether a majority of the voters remains without those whose last message has failed, and
-// without those that receive a snapshot.
+// canCommit reports whether a majority of the voters remains without those whose last message has
+// failed, and without those that receive a snapshot.
 func (o *outbound) canCommit(servers []raft.Server) bool {
 	o.needsMu.Lock()
 	defer o.needsMu.Unlock()

@@ -12,7 +12,8 @@ import (
 // sends entries only after StoreLogs has returned, so a commit would wait for two disks in a row.
 //
 // On a leader, StoreLogs therefore returns before the write ends. raft counts the leader's copy at
-// once, so its commit index can be ahead of the truth. Three rules keep that from having any effect:
+// once, so its commit index can be ahead of the truth. Three rules keep that from having any
+// effect:
 //
 //   - The state machine gets an entry only after its write (see overlapFSM). All results, reads and
 //     snapshots come from the state machine.
@@ -20,14 +21,15 @@ import (
 //   - Every other use of the disk waits for the write. A node stores a new term before it votes or
 //     answers another leader, so it never confirms an entry to them that is not durable.
 //
-// If the leader crashes before the write ends, the followers can have an entry that it lacks. That is an
-// ordinary uncommitted entry: the node leads again only in a later term.
+// If the leader crashes before the write ends, the followers can have an entry that it lacks. That
+// is an ordinary uncommitted entry: the node leads again only in a later term.
 type overlap struct {
 	*guard
 	replicates func() bool  // reports whether this node leads and has followers
 	spawn      func(func()) // starts a goroutine for which Shutdown waits
 
-	// newest is the last write that StoreLogs did not wait for, or nil. All earlier writes have succeeded.
+	// newest is the last write that StoreLogs did not wait for, or nil. All earlier writes have
+	// succeeded.
 	newest atomic.Pointer[logWrite]
 }
 
@@ -72,8 +74,9 @@ func (o *overlap) durable(index uint64) uint64 {
 // StoreLog implements raft.LogStore.
 func (o *overlap) StoreLog(l *raft.Log) error { return o.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements raft.LogStore. Only raft's main loop calls it, and only that loop changes the role
-// of the node. raft acts on other entries than commands without the state machine, so StoreLogs waits for them.
+// StoreLogs implements raft.LogStore. Only raft's main loop calls it, and only that loop changes
+// the role of the node. raft acts on other entries than commands without the state machine, so
+// StoreLogs waits for them.
 func (o *overlap) StoreLogs(logs []*raft.Log) error {
 	if err := o.wait(); err != nil {
 		return err
@@ -144,7 +147,8 @@ type overlapFSM struct {
 	disk *overlap
 }
 
-// ApplyBatch implements raft.BatchingFSM. After a failed write it applies nothing, because the process is ending.
+// ApplyBatch implements raft.BatchingFSM. After a failed write it applies nothing, because the
+// process is ending.
 func (f overlapFSM) ApplyBatch(logs []*raft.Log) []any {
 	if len(logs) > 0 && f.disk.waitFor(logs[len(logs)-1].Index) != nil {
 		return make([]any, len(logs))
@@ -155,7 +159,8 @@ func (f overlapFSM) ApplyBatch(logs []*raft.Log) []any {
 // Apply implements raft.FSM.
 func (f overlapFSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// overlapTransport lowers the commit index in messages to the entries that are durable on this node.
+// overlapTransport lowers the commit index in messages to the entries that are durable on this
+// node.
 type overlapTransport struct {
 	transport
 	disk *overlap
@@ -188,7 +193,8 @@ func (p overlapPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raf
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// replicates reports whether this node leads and has followers. Without them it has nothing to do during a write.
+// replicates reports whether this node leads and has followers. Without them it has nothing to do
+// during a write.
 func (r *Raft) replicates() bool {
 	return r.raft.State() == raft.Leader && r.outbound.oldestNeeded() != math.MaxUint64
 }

@@ -23,8 +23,8 @@ func (f *faultyStore) hold() (release func()) {
 	return sync.OnceFunc(func() { close(hang) })
 }
 
-// Followers store a command while the leader's disk is still busy with it, but nobody applies it before that
-// disk has it.
+// Followers store a command while the leader's disk is still busy with it, but nobody applies it
+// before that disk has it.
 func TestLeaderWritesBesideFollowers(t *testing.T) {
 	for _, pipelines := range []bool{true, false} {
 		t.Run(fmt.Sprint("pipelines=", pipelines), func(t *testing.T) {

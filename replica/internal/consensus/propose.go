@@ -258,11 +258,12 @@ func (p *proposer) abandon() {
 	}
 }
 
-// maxEntryCommands is the greatest number of commands in an entry. A flush cannot divide an entry, and a command of
-// a few bytes can change several pages of the state file.
+// maxEntryCommands is the greatest number of commands in an entry. A flush cannot divide an entry,
+// and a command of a few bytes can change several pages of the state file.
 const maxEntryCommands = 2048
 
-// keptBuffer is the size of the largest buffer, in bytes, that is reused. It has space for all chunks of running uploads.
+// keptBuffer is the size of the largest buffer, in bytes, that is reused. It has space for all
+// chunks of running uploads.
 const keptBuffer = 16 << 20
 
 func (b *buffer) len() int { return len(b.done) - b.taken }

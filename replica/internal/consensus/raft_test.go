@@ -383,8 +383,8 @@ func TestPromotionNoticesRemoval(t *testing.T) {
 	})
 }
 
-// The leader reaches a member at the address passed to RecordAddress, even if the configuration contains
-// another one.
+// The leader reaches a member at the address passed to RecordAddress, even if the configuration
+// contains another one.
 func TestMovedMember(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, nil)

@@ -17,13 +17,15 @@ import (
 )
 
 const (
-	// decodeAtOnce is the greatest length of a value whose memory is allocated before the value has arrived.
+	// decodeAtOnce is the greatest length of a value whose memory is allocated before the value has
+	// arrived.
 	decodeAtOnce = 8 << 20
 	// receiveBuffer is the size of the read buffer of a connection. Larger entries bypass it.
 	receiveBuffer = 16 << 10
 )
 
-// requestTypes returns an empty request for the first byte of a message. raft defines these numbers.
+// requestTypes returns an empty request for the first byte of a message. raft defines these
+// numbers.
 var requestTypes = [...]func() any{
 	0: func() any { return &raft.AppendEntriesRequest{} },
 	1: func() any { return &raft.RequestVoteRequest{} },
@@ -32,11 +34,12 @@ var requestTypes = [...]func() any{
 	4: func() any { return &raft.RequestPreVoteRequest{} },
 }
 
-// receiver reads and answers the messages of raft's network transport. The decoder of that transport has no
-// settings, and enlarges an entry in steps of 256 KiB, so it would copy each byte of a full entry five times.
+// receiver reads and answers the messages of raft's network transport. The decoder of that
+// transport has no settings, and enlarges an entry in steps of 256 KiB, so it would copy each byte
+// of a full entry five times.
 //
-// A message is one byte for its type and the request in MessagePack. The bytes of a snapshot follow their request.
-// An answer is the text of an error, which is usually empty, and the response.
+// A message is one byte for its type and the request in MessagePack. The bytes of a snapshot follow
+// their request. An answer is the text of an error, which is usually empty, and the response.
 type receiver struct {
 	raft.StreamLayer
 	log     hclog.Logger
@@ -50,7 +53,8 @@ func newReceiver(stream raft.StreamLayer, log hclog.Logger) *receiver {
 	return &receiver{StreamLayer: stream, log: log, arrived: make(chan raft.RPC), closed: ctx.Done(), cancel: cancel}
 }
 
-// Accept serves all new connections itself, and returns only errors. raft calls it again after a pause.
+// Accept serves all new connections itself, and returns only errors. raft calls it again after a
+// pause.
 func (r *receiver) Accept() (net.Conn, error) {
 	for {
 		c, err := r.StreamLayer.Accept()
@@ -74,7 +78,8 @@ func (r *receiver) serve(c net.Conn) {
 	}
 }
 
-// answerAll answers the messages of a connection in their order, and returns the error that ends it.
+// answerAll answers the messages of a connection in their order, and returns the error that ends
+// it.
 func (r *receiver) answerAll(c net.Conn) error {
 	format := &codec.MsgpackHandle{}
 	format.MaxInitLen = decodeAtOnce
@@ -119,8 +124,9 @@ func readMessage(in *bufio.Reader, decoder *codec.Decoder) (rpc raft.RPC, err er
 	return rpc, err
 }
 
-// snapshotData reads the bytes of a snapshot, and closes their connection if none arrive for rpcTimeout. raft takes
-// no part in elections while it reads them, so a leader that has frozen or lost its power would block this node too.
+// snapshotData reads the bytes of a snapshot, and closes their connection if none arrive for
+// rpcTimeout. raft takes no part in elections while it reads them, so a leader that has frozen or
+// lost its power would block this node too.
 type snapshotData struct {
 	data io.Reader
 	conn net.Conn

@@ -62,7 +62,8 @@ func TestReceiverRefusesBrokenMessages(t *testing.T) {
 	}
 }
 
-// leastAllocated returns the bytes that the cheapest of several calls allocates. Other goroutines and empty pools only add.
+// leastAllocated returns the bytes that the cheapest of several calls allocates. Other goroutines
+// and empty pools only add.
 func leastAllocated(call func()) uint64 {
 	least := uint64(math.MaxUint64)
 	for range 12 {
@@ -75,7 +76,8 @@ func leastAllocated(call func()) uint64 {
 	return least
 }
 
-// A follower allocates an entry once to receive it, and not at all to store it, even in a new segment.
+// A follower allocates an entry once to receive it, and not at all to store it, even in a new
+// segment.
 func TestBudgetsOfLargeEntries(t *testing.T) {
 	tier.NoRace(t, "sync.Pool drops memory at random there")
 	const size = 1 << 20

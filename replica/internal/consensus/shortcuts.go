@@ -6,15 +6,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// raft waits for a timeout before it elects the first leader, and before a leader without a majority steps down.
-// When a whole cluster starts or stops, the outcome is known earlier. The methods of this file only let raft act
-// without waiting for the timeout.
+// raft waits for a timeout before it elects the first leader, and before a leader without a
+// majority steps down. When a whole cluster starts or stops, the outcome is known earlier. The
+// methods of this file only let raft act without waiting for the timeout.
 
 // leaveEvery is the time between two checks whether a leader that leaves still has a majority.
 const leaveEvery = 5 * time.Millisecond
 
-// Campaign starts an election now, unless this node has heard from a leader or voted within the heartbeat timeout.
-// The election begins with a pre-vote, so it cannot depose a leader.
+// Campaign starts an election now, unless this node has heard from a leader or voted within the
+// heartbeat timeout. The election begins with a pre-vote, so it cannot depose a leader.
 func (r *Raft) Campaign() {
 	r.campaigning.Lock()
 	defer r.campaigning.Unlock()
@@ -27,8 +27,9 @@ func (r *Raft) Campaign() {
 	_ = r.raft.ReloadConfig(usual)
 }
 
-// Leave announces that Shutdown will follow. From then on, this node gives up its leadership as soon as its
-// entries fail to reach a majority. Commands in flight and Transfer then end without a wait for the lease, or for a snapshot.
+// Leave announces that Shutdown will follow. From then on, this node gives up its leadership as
+// soon as its entries fail to reach a majority. Commands in flight and Transfer then end without a
+// wait for the lease, or for a snapshot.
 func (r *Raft) Leave() {
 	r.leave.Do(func() { r.loops.Go(r.stepDownWhenAlone) })
 }
@@ -47,7 +48,8 @@ func (r *Raft) stepDownWhenAlone() {
 		case r.outbound.canCommit(r.servers()):
 			r.raft.VerifyLeader() // sends heartbeats
 		default:
-			// This message names no leader and has no entries. It makes raft a follower in the same term.
+			// This message names no leader and has no entries. It makes raft a follower in the same
+			// term.
 			req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term}
 			r.inbound.send(r.inbound.prepared, raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)})
 		}

@@ -13,8 +13,8 @@ import (
 // entryOverhead is about the number of bytes that a store needs for an entry besides its data.
 const entryOverhead = 64
 
-// sizedLog is the log that raft uses. It knows the size of each entry, so that the log can be cut by
-// bytes. It is safe for concurrent use.
+// sizedLog is the log that raft uses. It knows the size of each entry, so that the log can be cut
+// by bytes. It is safe for concurrent use.
 //
 // The log has no gaps, and it begins directly after the entry base. All entries up to base are
 // committed, and the state on disk contains them.
@@ -109,8 +109,8 @@ func (l *sizedLog) before(bytes uint64) uint64 {
 	return l.base + uint64(sort.Search(len(l.total), func(i int) bool { return l.end()-l.total[i] <= bytes }))
 }
 
-// IsMonotonic returns false, because raft would otherwise delete the whole log after a snapshot, and
-// continue to believe in its last entry. See Raft.cutAtSnapshot.
+// IsMonotonic returns false, because raft would otherwise delete the whole log after a snapshot,
+// and continue to believe in its last entry. See Raft.cutAtSnapshot.
 func (l *sizedLog) IsMonotonic() bool { return false }
 
 // GetLog implements raft.LogStore. The WAL would still return deleted entries of its last segment.

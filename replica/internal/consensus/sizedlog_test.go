@@ -83,8 +83,8 @@ type inMemory struct{ *raft.InmemStore }
 func (inMemory) IsMonotonic() bool { return false }
 func (inMemory) Close() error      { return nil }
 
-// Entries from the time before a snapshot may never have been committed. Earlier releases leave them
-// before a gap, and a crash leaves them up to the index of the snapshot.
+// Entries from the time before a snapshot may never have been committed. Earlier releases leave
+// them before a gap, and a crash leaves them up to the index of the snapshot.
 func TestStartDeletesEntriesThatASnapshotReplaced(t *testing.T) {
 	for name, c := range map[string]struct {
 		more  []*raft.Log

@@ -162,8 +162,8 @@ func newTransport(bind, instance string, guard Guard, moved *moved, log hclog.Lo
 	return &tcpTransport{outgoing, incoming}, nil
 }
 
-// peerStream opens and accepts the connections of a transport. It keeps a list of them, because raft's
-// transport does not close them when it is closed.
+// peerStream opens and accepts the connections of a transport. It keeps a list of them, because
+// raft's transport does not close them when it is closed.
 type peerStream struct {
 	net.Listener
 	instance string

@@ -11,9 +11,10 @@ import (
 // maxPassedBuffer is the size of the largest write buffer that the next segment gets.
 const maxPassedBuffer = 8 << 20
 
-// leanFiler creates the segments of raft-wal, and moves the write buffer of a full one to the next. raft-wal keeps that
-// buffer as long as the segment, and after large entries it has a good part of the segment's size. The memory of a
-// node would then grow with its log, which grows with its state.
+// leanFiler creates the segments of raft-wal, and moves the write buffer of a full one to the next.
+// raft-wal keeps that buffer as long as the segment, and after large entries it has a good part of
+// the segment's size. The memory of a node would then grow with its log, which grows with its
+// state.
 type leanFiler struct {
 	types.SegmentFiler
 	newest types.SegmentWriter
@@ -23,7 +24,8 @@ func newLeanFiler(dir string) *leanFiler {
 	return &leanFiler{SegmentFiler: segment.NewFiler(dir, walfs.New())}
 }
 
-// Create implements types.SegmentFiler. raft-wal calls it with the lock that also guards the writes.
+// Create implements types.SegmentFiler. raft-wal calls it with the lock that also guards the
+// writes.
 func (f *leanFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	var spare []byte
 	if f.newest != nil {

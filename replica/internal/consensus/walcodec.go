@@ -11,8 +11,8 @@ import (
 	"farm/internal/base/memory"
 )
 
-// leanCodec is raft-wal's own codec, but encodes into borrowed memory. raft-wal passes a new buffer for each
-// entry, and copies it before StoreLogs returns.
+// leanCodec is raft-wal's own codec, but encodes into borrowed memory. raft-wal passes a new buffer
+// for each entry, and copies it before StoreLogs returns.
 type leanCodec struct {
 	raftwal.BinaryCodec
 

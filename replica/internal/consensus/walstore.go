@@ -66,7 +66,8 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 	return s, nil
 }
 
-// GetLog implements raft.LogStore. raft-wal panics if a damaged entry contains a number that overflows.
+// GetLog implements raft.LogStore. raft-wal panics if a damaged entry contains a number that
+// overflows.
 func (s walStore) GetLog(index uint64, l *raft.Log) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -75,9 +76,9 @@ func (s walStore) GetLog(index uint64, l *raft.Log) (err error) {
 	}()
 	err = s.WAL.GetLog(index, l)
 	if errors.Is(err, os.ErrClosed) {
-		// A reader holds only its own version of raft-wal's list of segments. A cut of a later version
-		// can therefore close the segment during the read. The log is sound, and the present list
-		// shows whether the entry is gone or replaced.
+		// A reader holds only its own version of raft-wal's list of segments. A cut of a later
+		// version can therefore close the segment during the read. The log is sound, and the
+		// present list shows whether the entry is gone or replaced.
 		return s.WAL.GetLog(index, l)
 	}
 	return err

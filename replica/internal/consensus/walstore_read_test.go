@@ -46,7 +46,8 @@ func TestSlowReadDuringACutFindsNoDamage(t *testing.T) {
 	if err := w.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}, {Index: 3}}); err != nil {
 		t.Fatal(err)
 	}
-	// The first cut replaces the state that the reader holds, and the second one closes the segment.
+	// The first cut replaces the state that the reader holds, and the second one closes the
+	// segment.
 	filer.meanwhile = func() {
 		if err := errors.Join(w.DeleteRange(1, 1), w.DeleteRange(2, 3)); err != nil {
 			t.Error(err)

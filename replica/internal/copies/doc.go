@@ -1,18 +1,21 @@
-// Package copies keeps the large chunks of a farm as files on its nodes. The log and the state carry only their hashes.
-// The package never decides which chunks the farm needs: that is in the state.
+// Package copies keeps the large chunks of a farm as files on its nodes. The log and the state
+// carry only their hashes. The package never decides which chunks the farm needs: that is in the
+// state.
 //
 // # Invariants
 //
-//  1. Before the leader proposes a chunk, a majority of the voters has its file on disk (upload.go).
-//  2. A node removes a file only if the state lacks the chunk, and if no upload that has counted this copy can still
-//     commit (sweep.go).
+//  1. Before the leader proposes a chunk, a majority of the voters has its file on disk
+//     (upload.go).
+//  2. A node removes a file only if the state lacks the chunk, and if no upload that has counted
+//     this copy can still commit (sweep.go).
 //  3. A change of the voters leaves each chunk on a majority of the new voters (members.go).
 //  4. A node checks the checksum or the hash of each file that it reads. It fetches the chunks that
 //     it lacks or finds damaged from the other nodes (inventory.go, fetch.go).
-//  5. A hash in the state is no proof of a file. The leader looks at its disk before it tells a sender that the farm has a
-//     chunk, so sending the same bytes again repairs a loss (lost.go).
+//  5. A hash in the state is no proof of a file. The leader looks at its disk before it tells a
+//     sender that the farm has a chunk, so sending the same bytes again repairs a loss (lost.go).
 //
-// So each chunk of the state is on a majority of the voters, and survives the loss of any minority of disks.
+// So each chunk of the state is on a majority of the voters, and survives the loss of any minority
+// of disks.
 //
 // # Upload indexes and the low-water mark
 //

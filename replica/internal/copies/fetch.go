@@ -21,7 +21,8 @@ import (
 )
 
 const (
-	// fetchDelay is the time for which a node expects that a new chunk is still on its way from the leader.
+	// fetchDelay is the time for which a node expects that a new chunk is still on its way from the
+	// leader.
 	fetchDelay = 500 * time.Millisecond
 	// fetchRetry is the time after which a node tries again to get a chunk.
 	fetchRetry = 3 * time.Second
@@ -31,8 +32,8 @@ const (
 	chunksPerRepair = 16
 )
 
-// Read returns a chunk that is stored in a file, from another node if necessary. It returns nil if no member has it. The
-// error is errs.ErrUnreachable. Read implements fsm.ChunkKeeper.
+// Read returns a chunk that is stored in a file, from another node if necessary. It returns nil if
+// no member has it. The error is errs.ErrUnreachable. Read implements fsm.ChunkKeeper.
 func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
 	b, shortage := k.readOwn(h)
 	if b != nil {
@@ -45,8 +46,9 @@ func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
 	return found[0].Bytes, nil
 }
 
-// readOwn returns a chunk from the file of this node. If that fails, it records the chunk for the inventory and returns nil.
-// The error is errs.ErrUnreachable if the node is short of file descriptors or memory, because the file can then be intact.
+// readOwn returns a chunk from the file of this node. If that fails, it records the chunk for the
+// inventory and returns nil. The error is errs.ErrUnreachable if the node is short of file
+// descriptors or memory, because the file can then be intact.
 func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
 	b, err := k.readFile(h, k.dir.ReadWithChecksum)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) {
@@ -58,8 +60,9 @@ func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
 	return b, nil
 }
 
-// readFile reads the file of a chunk, and marks it if it is damaged. A local farm lives for only one command, so the inventory
-// alone would forget the damage before the user can send the data again.
+// readFile reads the file of a chunk, and marks it if it is damaged. A local farm lives for only
+// one command, so the inventory alone would forget the damage before the user can send the data
+// again.
 func (k *Keeper) readFile(h chunk.Hash, read func(chunk.Hash) ([]byte, error)) ([]byte, error) {
 	b, err := read(h)
 	if errors.Is(err, chunkdir.ErrDamaged) {
@@ -68,8 +71,8 @@ func (k *Keeper) readFile(h chunk.Hash, read func(chunk.Hash) ([]byte, error)) (
 	return b, err
 }
 
-// fetch asks the other members for chunks, and returns those that it got and the missing ones. If some are missing and a member
-// did not answer, the error is errs.ErrUnreachable.
+// fetch asks the other members for chunks, and returns those that it got and the missing ones. If
+// some are missing and a member did not answer, the error is errs.ErrUnreachable.
 func (k *Keeper) fetch(ctx context.Context, hashes []chunk.Hash) (found []chunk.Chunk, rest []chunk.Hash, err error) {
 	rest = slices.Clone(hashes)
 	for _, s := range k.sources() {
@@ -92,8 +95,8 @@ func (k *Keeper) fetch(ctx context.Context, hashes []chunk.Hash) (found []chunk.
 	return found, rest, err
 }
 
-// sources returns the other members. The one that has last sent a chunk comes first, and otherwise the leader comes last,
-// because it sends the most.
+// sources returns the other members. The one that has last sent a chunk comes first, and otherwise
+// the leader comes last, because it sends the most.
 func (k *Keeper) sources() []consensus.Server {
 	list := slices.DeleteFunc(k.store.Raft.Servers(), func(s consensus.Server) bool { return s.ID == k.store.ID })
 	leader, _, _ := k.store.Raft.Leader()
@@ -179,7 +182,8 @@ func (v *inventory) due() (hashes []chunk.Hash) {
 	return hashes
 }
 
-// postpone records an attempt to get chunks. Those that have arrived leave the inventory when they are examined.
+// postpone records an attempt to get chunks. Those that have arrived leave the inventory when they
+// are examined.
 func (v *inventory) postpone(hashes, lost []chunk.Hash) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -12,7 +12,8 @@ import (
 	"farm/internal/chunk/chunkdir"
 )
 
-// A node that cannot open any file must not say that it lacks a chunk, because tasks fail for good after a loss.
+// A node that cannot open any file must not say that it lacks a chunk, because tasks fail for good
+// after a loss.
 func TestShortageIsNoLoss(t *testing.T) {
 	must := func(err error) {
 		t.Helper()

@@ -15,7 +15,8 @@ import (
 	"farm/scheduler"
 )
 
-// inventory knows which chunks of the state a node lacks. Anybody can add hints, but only Keeper.examine draws conclusions.
+// inventory knows which chunks of the state a node lacks. Anybody can add hints, but only
+// Keeper.examine draws conclusions.
 type inventory struct {
 	wake     chan struct{}
 	notFound chan struct{} // signals that a search on the other nodes has failed
@@ -128,7 +129,8 @@ func (v *inventory) remove(h chunk.Hash) {
 	}
 }
 
-// takeInventory examines the chunks that have hints. With survey, it also compares all files with the state.
+// takeInventory examines the chunks that have hints. With survey, it also compares all files with
+// the state.
 func (k *Keeper) takeInventory(ctx context.Context, survey bool) error {
 	index := k.store.FSM.Applied() // all changes up to here have their hints
 	hints, outdated := k.inventory.begin()
@@ -150,7 +152,8 @@ func (k *Keeper) takeInventory(ctx context.Context, survey bool) error {
 	return err
 }
 
-// fileSizes returns the size that the state has for the file of each chunk, or 0. The list is empty if the state is closed.
+// fileSizes returns the size that the state has for the file of each chunk, or 0. The list is empty
+// if the state is closed.
 func (k *Keeper) fileSizes(hashes []chunk.Hash) (sizes []uint64) {
 	k.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
@@ -160,8 +163,8 @@ func (k *Keeper) fileSizes(hashes []chunk.Hash) (sizes []uint64) {
 	return sizes
 }
 
-// examine compares the files of chunks with the state. It reads the suspects, and trusts the size of other files. It reports
-// whether it has found a file that the state needs.
+// examine compares the files of chunks with the state. It reads the suspects, and trusts the size
+// of other files. It reports whether it has found a file that the state needs.
 func (k *Keeper) examine(hashes []chunk.Hash, suspects map[chunk.Hash]bool) (found bool) {
 	for i, wanted := range k.fileSizes(hashes) {
 		h := hashes[i]
@@ -184,7 +187,8 @@ func (k *Keeper) examine(hashes []chunk.Hash, suspects map[chunk.Hash]bool) (fou
 	return found
 }
 
-// intact reports whether an existing file is sound. It reads the file only if that is suspect, or was damaged before.
+// intact reports whether an existing file is sound. It reads the file only if that is suspect, or
+// was damaged before.
 func (k *Keeper) intact(h chunk.Hash, suspect bool) bool {
 	known := k.inventory.get(h).damaged
 	if !suspect && !known {
@@ -199,8 +203,8 @@ func (k *Keeper) intact(h chunk.Hash, suspect bool) bool {
 	return err == nil
 }
 
-// AwaitInventory waits a short time if Report would be out of date: after the start of the node, after a failed read, and
-// while lacking chunks may have arrived.
+// AwaitInventory waits a short time if Report would be out of date: after the start of the node,
+// after a failed read, and while lacking chunks may have arrived.
 func (k *Keeper) AwaitInventory(ctx context.Context) {
 	const limit, pause = 3 * tendPause, 2 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, limit)

@@ -24,8 +24,8 @@ import (
 const (
 	// tendPause is the least time between two rounds of a keeper.
 	tendPause = 100 * time.Millisecond
-	// surveyEvery is the least time between two comparisons of all files with the state. A long comparison is followed
-	// by surveyPauseFactor times its duration.
+	// surveyEvery is the least time between two comparisons of all files with the state. A long
+	// comparison is followed by surveyPauseFactor times its duration.
 	surveyEvery       = time.Minute
 	surveyPauseFactor = 100
 	// closeTime limits the time for which a stopping node removes files.
@@ -57,15 +57,16 @@ type Keeper struct {
 	stopsLocal  atomic.Bool               // a local farm has announced its end
 	unwritable  atomic.Bool               // only other nodes could store the last upload of this leader
 
-	// unused has the files whose chunks the state lacked when they were examined. One goroutine examines and removes
-	// files, so the inventory never relies on a file that is about to go.
+	// unused has the files whose chunks the state lacked when they were examined. One goroutine
+	// examines and removes files, so the inventory never relies on a file that is about to go.
 	unused map[chunk.Hash]struct{}
 
 	writing sync.RWMutex // held for reading during each write; guards closed
 	closed  bool
 }
 
-// New returns the keeper of a node. It takes over the pool bulk. The store needs its state and log only from Start on.
+// New returns the keeper of a node. It takes over the pool bulk. The store needs its state and log
+// only from Start on.
 func New(st *raftstore.Store, data *folder.Folder, others, bulk *peers.Pool, life *background.Group, log *slog.Logger) (*Keeper, error) {
 	k := &Keeper{store: st, folder: data, dir: chunkdir.In(data.Dir), peers: others, bulk: bulk, life: life, log: log,
 		window:      semaphore.NewWeighted(uploadWindow),
@@ -114,7 +115,8 @@ func (k *Keeper) tend(ctx context.Context) {
 	}
 }
 
-// pause waits for a hint, but for at least tendPause and at most about limit. It returns false if ctx has ended.
+// pause waits for a hint, but for at least tendPause and at most about limit. It returns false if
+// ctx has ended.
 func (k *Keeper) pause(ctx context.Context, limit time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -142,7 +144,8 @@ func (k *Keeper) write(hashes []chunk.Hash, size int, add func() error) error {
 	return nil
 }
 
-// Tidy lets the node learn which of its files it can remove, so that Close can remove them without the other nodes.
+// Tidy lets the node learn which of its files it can remove, so that Close can remove them without
+// the other nodes.
 func (k *Keeper) Tidy(ctx context.Context) error {
 	if k.dir.Empty() {
 		return nil
@@ -150,8 +153,9 @@ func (k *Keeper) Tidy(ctx context.Context) error {
 	return k.requestLowWaterMark(ctx)
 }
 
-// endUploads removes the chunks of interrupted uploads from the state. A local farm does that when it stops, because their
-// leases cannot end while it does not run. The leader proposes the command, and the other nodes wait for it.
+// endUploads removes the chunks of interrupted uploads from the state. A local farm does that when
+// it stops, because their leases cannot end while it does not run. The leader proposes the command,
+// and the other nodes wait for it.
 func (k *Keeper) endUploads(ctx context.Context) {
 	const limit, pause = time.Second, 2 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -171,14 +175,16 @@ func (k *Keeper) hasUploadsToEnd() (has bool) {
 	return has
 }
 
-// TidyAlone is Tidy for a node that stops. It does nothing if the farm has other nodes, which may be stopping too.
+// TidyAlone is Tidy for a node that stops. It does nothing if the farm has other nodes, which may
+// be stopping too.
 func (k *Keeper) TidyAlone(ctx context.Context) {
 	if len(k.sources()) == 0 {
 		_ = k.Tidy(ctx) // a failure keeps the files until the next start
 	}
 }
 
-// Close removes the unused files, and ends all writes. The goroutines of the node must have ended, and its state must be open.
+// Close removes the unused files, and ends all writes. The goroutines of the node must have ended,
+// and its state must be open.
 func (k *Keeper) Close() {
 	k.writing.Lock()
 	k.closed = true

@@ -9,7 +9,8 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// stagedTime is the age from which a survey removes a staged file. A sender that is only slow then sends the bytes.
+// stagedTime is the age from which a survey removes a staged file. A sender that is only slow then
+// sends the bytes.
 const stagedTime = 30 * time.Second
 
 // LocalFolder returns the folder of the local farm that has the files of this node, or "".
@@ -25,8 +26,9 @@ func (k *Keeper) PrepareStaging() bool {
 	return k.LocalFolder() != "" && k.folder.CheckSpaceForChunks(uploadWindow) == nil && k.dir.Create() == nil
 }
 
-// FindStaged returns the chunks in the staged files of one message. It reads only those that belong into the log. inLog
-// tells that from the size of a chunk, and gets a function that returns its beginning.
+// FindStaged returns the chunks in the staged files of one message. It reads only those that belong
+// into the log. inLog tells that from the size of a chunk, and gets a function that returns its
+// beginning.
 func (k *Keeper) FindStaged(names []string, inLog func(size int, beginning func() []byte) bool) (chunks []chunk.Chunk, err error) {
 	if len(names) > 0 && k.LocalFolder() == "" {
 		return nil, fmt.Errorf("node %s does not belong to a local farm", k.store.ID)
@@ -58,7 +60,8 @@ func (k *Keeper) FindStaged(names []string, inLog func(size int, beginning func(
 	return chunks, nil
 }
 
-// SelectFiles separates the chunks that the state has in files from the others, and keeps their order.
+// SelectFiles separates the chunks that the state has in files from the others, and keeps their
+// order.
 func (k *Keeper) SelectFiles(hashes []chunk.Hash) (inFiles, others []chunk.Hash) {
 	for some := range slices.Chunk(hashes, hashesPerView) {
 		sizes := k.fileSizes(some) // empty if the node stops

@@ -17,7 +17,8 @@ import (
 const (
 	// maxLostUsers is the number of users of lost chunks that a node names.
 	maxLostUsers = 10
-	// lostUsersEvery is the least time between two searches for them. A long search is followed by lostUsersPauseFactor times its duration.
+	// lostUsersEvery is the least time between two searches for them. A long search is followed by
+	// lostUsersPauseFactor times its duration.
 	lostUsersEvery       = 3 * time.Second
 	lostUsersPauseFactor = 20
 	// quickSearch limits the search for which a status waits.
@@ -26,10 +27,12 @@ const (
 	distrustTime = 10 * time.Minute
 )
 
-// Absent returns the given chunks that the state has in files, but this node does not have on its disk. A sender must send them
-// again. Absent trusts a file of the right size, unless the node has just found a damaged file, which is seldom the only one.
+// Absent returns the given chunks that the state has in files, but this node does not have on its
+// disk. A sender must send them again. Absent trusts a file of the right size, unless the node has
+// just found a damaged file, which is seldom the only one.
 //
-// A leader that cannot write would ask for the same chunks for ever. It returns only the chunks that it has sought in vain.
+// A leader that cannot write would ask for the same chunks for ever. It returns only the chunks
+// that it has sought in vain.
 func (k *Keeper) Absent(hashes []chunk.Hash) []chunk.Hash {
 	distrust := k.hasRecentDamage()
 	return k.without(hashes, func(h chunk.Hash, wanted uint64) bool { return k.holds(h, wanted, distrust) })
@@ -49,8 +52,8 @@ func (k *Keeper) hasRecentDamage() bool {
 	return found != nil && time.Since(*found) < distrustTime
 }
 
-// ReadOrLost is Read with the error transfer.Lost for a chunk that the farm still needs. Only a leader can tell such a chunk from
-// a removed one, so another node returns nil for both.
+// ReadOrLost is Read with the error transfer.Lost for a chunk that the farm still needs. Only a
+// leader can tell such a chunk from a removed one, so another node returns nil for both.
 func (k *Keeper) ReadOrLost(ctx context.Context, h chunk.Hash) ([]byte, error) {
 	if b, err := k.Read(ctx, h); b != nil || err != nil || !k.store.Leads() {
 		return b, err
@@ -68,8 +71,9 @@ func (k *Keeper) ReadOrLost(ctx context.Context, h chunk.Hash) ([]byte, error) {
 	return nil, transfer.Lost(h)
 }
 
-// LostUsers names the first jobs, tasks, namespaces and schedules with a chunk that this node lacks. If the state is too large for
-// a quick search, it returns the result of the last search in the background. The caller must not change the list.
+// LostUsers names the first jobs, tasks, namespaces and schedules with a chunk that this node
+// lacks. If the state is too large for a quick search, it returns the result of the last search in
+// the background. The caller must not change the list.
 func (k *Keeper) LostUsers(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, quickSearch)
 	defer cancel()
@@ -80,7 +84,8 @@ func (k *Keeper) LostUsers(ctx context.Context) []string {
 	return users
 }
 
-// watchLost searches for the users of lost chunks whenever the node has sought such chunks, until ctx ends.
+// watchLost searches for the users of lost chunks whenever the node has sought such chunks, until
+// ctx ends.
 func (k *Keeper) watchLost(ctx context.Context) {
 	for {
 		select {

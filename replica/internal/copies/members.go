@@ -18,14 +18,17 @@ import (
 	"farm/scheduler/record"
 )
 
-// A member is complete if it has all chunks of the state. A chunk that every answering member lacks does not count, because
-// no wait would bring it back, and the farm could never replace a node again.
+// A member is complete if it has all chunks of the state. A chunk that every answering member lacks
+// does not count, because no wait would bring it back, and the farm could never replace a node
+// again.
 
 const (
-	// completeWait limits the time for which uploads pause while the leader waits for members to become complete.
+	// completeWait limits the time for which uploads pause while the leader waits for members to
+	// become complete.
 	completeWait  = 3 * time.Second
 	completeEvery = 50 * time.Millisecond
-	// A new member is worth that pause if it lacks at most fewChunks, and none for longer than completeWait.
+	// A new member is worth that pause if it lacks at most fewChunks, and none for longer than
+	// completeWait.
 	fewChunks = 64
 )
 
@@ -36,8 +39,9 @@ func nearlyComplete(r *api.CopiesReport) bool {
 	return r.GetLacking() <= fewChunks && time.Duration(r.GetLackingFor()) <= completeWait
 }
 
-// CheckBackupSource returns an error if this node lacks chunks, and another member is a better source of a backup. A backup keeps
-// only the files of its own node, so it would fail if the farm removed one of the lacking chunks meanwhile.
+// CheckBackupSource returns an error if this node lacks chunks, and another member is a better
+// source of a backup. A backup keeps only the files of its own node, so it would fail if the farm
+// removed one of the lacking chunks meanwhile.
 func (k *Keeper) CheckBackupSource(ctx context.Context) error {
 	own := k.Report()
 	if nearlyComplete(own) {
@@ -52,7 +56,8 @@ func (k *Keeper) CheckBackupSource(ctx context.Context) error {
 	return nil
 }
 
-// Promote calls promote at a moment at which a new member is complete. report is its latest one. This node must lead.
+// Promote calls promote at a moment at which a new member is complete. report is its latest one.
+// This node must lead.
 func (k *Keeper) Promote(ctx context.Context, member consensus.Server, report *api.CopiesReport, promote func() error) error {
 	if !nearlyComplete(report) && !k.census(ctx, 0).complete(member) {
 		return fmt.Errorf("%w: node %s lacks %d", ErrIncomplete, member.ID, report.GetLacking())
@@ -60,7 +65,8 @@ func (k *Keeper) Promote(ctx context.Context, member consensus.Server, report *a
 	return k.changeVoters(ctx, func() ([]consensus.Server, int) { return []consensus.Server{member}, 1 }, promote)
 }
 
-// Remove calls remove at a moment at which a majority of the voters without a member is complete. This node must lead.
+// Remove calls remove at a moment at which a majority of the voters without a member is complete.
+// This node must lead.
 func (k *Keeper) Remove(ctx context.Context, id string, remove func() error) error {
 	return k.changeVoters(ctx, func() ([]consensus.Server, int) {
 		rest := slices.DeleteFunc(votersOf(k.store.Raft.Servers()), func(s consensus.Server) bool { return s.ID == id })

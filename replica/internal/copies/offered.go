@@ -10,8 +10,8 @@ import (
 	"farm/internal/chunk"
 )
 
-// checkedTime is the longest time for which a node trusts an unchanged file that it has read for an offer. Long uploads and
-// the jobs of one program offer the same chunks many times.
+// checkedTime is the longest time for which a node trusts an unchanged file that it has read for an
+// offer. Long uploads and the jobs of one program offer the same chunks many times.
 const checkedTime = time.Hour
 
 // checkedFiles remembers the files that were intact when a sender offered their chunks.
@@ -36,8 +36,8 @@ func (c *checkedFiles) add(h chunk.Hash, modified time.Time) {
 	c.modified[h] = modified
 }
 
-// Wanted is Absent for chunks that a sender offers. It reads their files, because the sender can still replace a damaged one,
-// and may delete its own copy afterwards.
+// Wanted is Absent for chunks that a sender offers. It reads their files, because the sender can
+// still replace a damaged one, and may delete its own copy afterwards.
 func (k *Keeper) Wanted(ctx context.Context, hashes []chunk.Hash) []chunk.Hash {
 	return k.without(hashes, func(h chunk.Hash, wanted uint64) bool {
 		info, err := os.Stat(k.dir.Path(h))
@@ -52,7 +52,8 @@ func (k *Keeper) Wanted(ctx context.Context, hashes []chunk.Hash) []chunk.Hash {
 	})
 }
 
-// without returns the given chunks that the state has in files, except those for which held is true.
+// without returns the given chunks that the state has in files, except those for which held is
+// true.
 func (k *Keeper) without(hashes []chunk.Hash, held func(h chunk.Hash, size uint64) bool) (rest []chunk.Hash) {
 	for some := range slices.Chunk(hashes, hashesPerView) {
 		for i, size := range k.fileSizes(some) {

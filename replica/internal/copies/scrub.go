@@ -10,8 +10,8 @@ import (
 	"farm/replica/internal/background"
 )
 
-// A node reads all its files in the background, to find damage while other copies are intact. A damaged file is seldom the only
-// one, so the node also begins when it finds one.
+// A node reads all its files in the background, to find damage while other copies are intact. A
+// damaged file is seldom the only one, so the node also begins when it finds one.
 const (
 	firstScrub    = time.Hour // after its start
 	scrubEvery    = 24 * time.Hour

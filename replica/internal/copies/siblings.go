@@ -9,9 +9,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// The nodes of a local or embedded farm are siblings: their data folders are in one folder, and have their IDs as names. They
-// share one file for each chunk through hard links. Each node has its own name for the file, and removes only that name. Where
-// a link fails, the bytes travel as between other nodes.
+// The nodes of a local or embedded farm are siblings: their data folders are in one folder, and
+// have their IDs as names. They share one file for each chunk through hard links. Each node has its
+// own name for the file, and removes only that name. Where a link fails, the bytes travel as
+// between other nodes.
 
 func (k *Keeper) farmFolder() string { return filepath.Dir(k.folder.Absolute()) }
 
@@ -31,7 +32,8 @@ func (k *Keeper) link(from *chunkdir.Dir, hashes []chunk.Hash) error {
 	return k.write(hashes, 0, func() error { return k.dir.Link(from, hashes) })
 }
 
-// linkFromSiblings shares the intact files that siblings have of the chunks, and returns the other chunks.
+// linkFromSiblings shares the intact files that siblings have of the chunks, and returns the other
+// chunks.
 func (k *Keeper) linkFromSiblings(hashes []chunk.Hash) []chunk.Hash {
 	for _, s := range k.sources() {
 		from := k.sibling(s.ID)

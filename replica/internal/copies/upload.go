@@ -25,8 +25,8 @@ import (
 const (
 	// uploadWindow limits the bytes that the leader stores at the same time.
 	uploadWindow = 3 * transfer.MaxMessageBytes
-	// memberWindow limits the bytes that are on their way to one member. A slow member misses further chunks,
-	// and fetches them later.
+	// memberWindow limits the bytes that are on their way to one member. A slow member misses
+	// further chunks, and fetches them later.
 	memberWindow = 2 * uploadWindow
 	// transferTime limits a call that carries chunks, besides the time that a slow link needs.
 	transferTime = 10 * time.Second
@@ -133,7 +133,8 @@ type answer struct {
 	err    error
 }
 
-// replicate stores an upload on all members, and returns as soon as a majority of the voters has it.
+// replicate stores an upload on all members, and returns as soon as a majority of the voters has
+// it.
 func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -166,7 +167,8 @@ func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 	return err
 }
 
-// awaitMajority reads the answers of the members until a majority of the voters has succeeded, or no longer can.
+// awaitMajority reads the answers of the members until a majority of the voters has succeeded, or
+// no longer can.
 func (k *Keeper) awaitMajority(ctx context.Context, members []consensus.Server, answers <-chan answer) error {
 	voters := len(votersOf(members))
 	deposed := k.store.Deposed()
@@ -199,8 +201,9 @@ func votersOf(members []consensus.Server) []consensus.Server {
 
 func majorityOf(voters int) int { return voters/2 + 1 }
 
-// send stores an upload on another member. With link, it sends no bytes, and the member shares this node's files. ctx limits
-// only the wait for the member's window: a call that has begun continues after the majority has answered.
+// send stores an upload on another member. With link, it sends no bytes, and the member shares this
+// node's files. ctx limits only the wait for the member's window: a call that has begun continues
+// after the majority has answered.
 func (k *Keeper) send(ctx context.Context, to consensus.Server, u *upload, link bool) error {
 	window, weight := k.uploads.windowOf(to.ID, u.members), int64(min(u.size, memberWindow))
 	if !window.TryAcquire(weight) {
@@ -226,7 +229,8 @@ func (k *Keeper) send(ctx context.Context, to consensus.Server, u *upload, link 
 	return err
 }
 
-// bytesOf returns the bytes of the chunks of an upload. It reads those that were staged from the files of this node.
+// bytesOf returns the bytes of the chunks of an upload. It reads those that were staged from the
+// files of this node.
 func (k *Keeper) bytesOf(u *upload) (parts [][]byte, err error) {
 	for _, c := range u.chunks {
 		if c.Staged != "" {

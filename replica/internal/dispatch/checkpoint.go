@@ -12,9 +12,11 @@ import (
 
 // The leader paces the checkpoints of all workers, so that they leave space in the log for results.
 const (
-	// CheckpointRate is the number of bytes of checkpoints that the leader saves or loads in a second.
+	// CheckpointRate is the number of bytes of checkpoints that the leader saves or loads in a
+	// second.
 	CheckpointRate = 16 << 20
-	// checkpointOverhead is the size in bytes with which each request counts in addition to its data.
+	// checkpointOverhead is the size in bytes with which each request counts in addition to its
+	// data.
 	checkpointOverhead = 4 << 10
 	// checkpointLead is the time by which requests can be ahead of CheckpointRate.
 	checkpointLead = 250 * time.Millisecond
@@ -22,15 +24,15 @@ const (
 	maxCheckpointWait = 30 * time.Second
 )
 
-// checkpointPace limits requests to CheckpointRate. Requests beyond it wait on their workers, so they
-// use no memory here and do not hold up other messages.
+// checkpointPace limits requests to CheckpointRate. Requests beyond it wait on their workers, so
+// they use no memory here and do not hold up other messages.
 type checkpointPace struct {
 	admitted time.Time // time at which the rate has covered the admitted requests
 	promised time.Time // likewise, with the requests that have to wait
 }
 
-// admit returns 0 if a request with data of the given size can proceed. Otherwise it returns the time
-// after which the request will probably be admitted.
+// admit returns 0 if a request with data of the given size can proceed. Otherwise it returns the
+// time after which the request will probably be admitted.
 func (p *checkpointPace) admit(size int, now time.Time) time.Duration {
 	cost := time.Duration(size+checkpointOverhead) * time.Second / CheckpointRate
 	if p.admitted.Sub(now) <= checkpointLead {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Many workers save the largest checkpoint at the same moment, and each repeats its request when it was told to.
+// Many workers save the largest checkpoint at the same moment, and each repeats its request when it
+// was told to.
 func TestCheckpointPace(t *testing.T) {
 	const workers, size = 400, 1 << 20
 	var p checkpointPace

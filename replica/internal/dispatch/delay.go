@@ -12,13 +12,15 @@ import (
 )
 
 // A busy leader hears its workers late. It must not count that as their silence, because each lost
-// worker would add to its load. The leader's own delay has three forms: a Hello that waits for the log, a
-// report that waits for space in the log, and goroutines that wait for a processor or for the state.
+// worker would add to its load. The leader's own delay has three forms: a Hello that waits for the
+// log, a report that waits for space in the log, and goroutines that wait for a processor or for
+// the state.
 
 // suspendedAfter is the gap between two ticks from which the machine must have been suspended.
 const suspendedAfter = 500 * time.Millisecond
 
-// leaseClock decides when the leases are checked, and measures how late the ticks are. Only run uses it.
+// leaseClock decides when the leases are checked, and measures how late the ticks are. Only run
+// uses it.
 type leaseClock struct {
 	last  time.Time     // of the newest call of tick
 	delay time.Duration // of this leader since the last check
@@ -60,8 +62,9 @@ func (d *Dispatcher) checkLeases(c *leaseClock) (out []record.Command) {
 	return out
 }
 
-// arrive records that the leader handles the Hello of a worker. Call the result when the log has answered.
-// The worker then has Grace to get its session, or to send another Hello if this one has failed.
+// arrive records that the leader handles the Hello of a worker. Call the result when the log has
+// answered. The worker then has Grace to get its session, or to send another Hello if this one has
+// failed.
 func (d *Dispatcher) arrive(worker string) (answered func()) {
 	count := func(by int) {
 		d.mu.Lock()

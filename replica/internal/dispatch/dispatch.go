@@ -24,7 +24,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// Times after which a worker counts as lost. See the constants of the same names in package replica.
+// Times after which a worker counts as lost. See the constants of the same names in package
+// replica.
 const (
 	DeadTime  = 1500 * time.Millisecond
 	LeaseTime = 3 * time.Second
@@ -127,7 +128,8 @@ func (d *Dispatcher) Applied(a store.Applied) {
 	}
 }
 
-// LateWork returns the numbers of refused reports and of withdrawn attempts since the process started.
+// LateWork returns the numbers of refused reports and of withdrawn attempts since the process
+// started.
 func (d *Dispatcher) LateWork() (refused, withdrawn uint64) {
 	return d.refused.Load(), d.withdrawn.Load()
 }

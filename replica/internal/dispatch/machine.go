@@ -12,11 +12,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxWorkerLevel limits the feature level that a worker can state, and with it the number of its capabilities.
+// maxWorkerLevel limits the feature level that a worker can state, and with it the number of its
+// capabilities.
 const maxWorkerLevel = 255
 
-// acceptMachine checks the handshake of a worker machine, and adds the feature levels that it understands to
-// its capabilities. It does nothing for the workers of nodes and for those with handlers.
+// acceptMachine checks the handshake of a worker machine, and adds the feature levels that it
+// understands to its capabilities. It does nothing for the workers of nodes and for those with
+// handlers.
 func (d *Dispatcher) acceptMachine(h *api.Hello, token string) error {
 	if kinds.Hosted(h.Has) || h.Level == 0 && token == "" {
 		return nil

@@ -26,8 +26,9 @@ func (x *session) checkMessages(c *api.Complete) *api.Complete {
 	return c
 }
 
-// firstMisfit returns the error of the first message that does not fit the sender's program, and would run that program.
-// Another deployment can have a method with the same name and other parameters.
+// firstMisfit returns the error of the first message that does not fit the sender's program, and
+// would run that program. Another deployment can have a method with the same name and other
+// parameters.
 func firstMisfit(s *scheduler.State, c *api.Complete) error {
 	sender := s.Task(c.Task)
 	if sender == nil || len(c.Misfits) == 0 {
@@ -45,8 +46,9 @@ func firstMisfit(s *scheduler.State, c *api.Complete) error {
 	return nil
 }
 
-// firstStray returns the error of the first message of a deployed method that neither a deployment nor a cell can take.
-// A payment to the mistyped acc-8 would otherwise leave its sender, and open an account outside the service.
+// firstStray returns the error of the first message of a deployed method that neither a deployment
+// nor a cell can take. A payment to the mistyped acc-8 would otherwise leave its sender, and open
+// an account outside the service.
 func (d *Dispatcher) firstStray(s *scheduler.State, c *api.Complete) error {
 	if !s.IsLive(c.Task) {
 		return nil
@@ -68,8 +70,8 @@ func (d *Dispatcher) firstStray(s *scheduler.State, c *api.Complete) error {
 	return nil
 }
 
-// mayHaveFunction reports whether the receiver of a message has its function, or can get it before the message
-// arrives. earlier has the earlier submissions of the same report.
+// mayHaveFunction reports whether the receiver of a message has its function, or can get it before
+// the message arrives. earlier has the earlier submissions of the same report.
 func mayHaveFunction(s *scheduler.State, m *api.Submit, earlier []*api.Submit) bool {
 	_, _, isDeclared := s.Stored(m.Namespace, "d/"+m.Work.Call)
 	_, _, isVariable := s.Stored(m.Namespace, "v/"+m.Work.Call)

@@ -63,7 +63,8 @@ func (o *outbox) addSlow(i slowItem) {
 	}
 }
 
-// take returns the next instructions, with at most one piece of a batch. It returns none if the queue is empty.
+// take returns the next instructions, with at most one piece of a batch. It returns none if the
+// queue is empty.
 func (o *outbox) take() []*api.Instruction {
 	out, batch := o.dequeue(len(o.pieces) == 0)
 	if batch != nil {
@@ -81,8 +82,8 @@ func (o *outbox) take() []*api.Instruction {
 	return out
 }
 
-// dequeue removes the quick instructions. With takesSlow, it also removes the slow items up to the first batch.
-// A fence has only one piece, so it is on the stream before any later result.
+// dequeue removes the quick instructions. With takesSlow, it also removes the slow items up to the
+// first batch. A fence has only one piece, so it is on the stream before any later result.
 func (o *outbox) dequeue(takesSlow bool) (out []*api.Instruction, batch *superstep.Batch) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -32,8 +32,8 @@ func (d *Dispatcher) reviewWorkers(c *leaseClock) {
 	d.proposeForSessionTable(commands)
 }
 
-// reportHangUp tells a session if its stream has ended because the worker's machine closed the connection. A tunnel
-// or proxy also closes the connection of a worker that lives.
+// reportHangUp tells a session if its stream has ended because the worker's machine closed the
+// connection. A tunnel or proxy also closes the connection of a worker that lives.
 func (d *Dispatcher) reportHangUp(stream context.Context, x *session, h *api.Hello) {
 	relayed := slowlink.Relayed(slowlink.EndsOf(stream), slowlink.Ends{Local: h.LocalAddress, Remote: h.RemoteAddress})
 	if slowlink.NewProbe(stream).HungUp() && !relayed {
@@ -62,8 +62,8 @@ func newNodeProbe(st *store.Store, life *background.Group) *nodeProbe {
 	return &nodeProbe{store: st, life: life, refused: map[string]bool{}}
 }
 
-// ended reports whether a node was removed or has just refused a connection. It does not wait: if it
-// does not know, it starts a probe for the next calls.
+// ended reports whether a node was removed or has just refused a connection. It does not wait: if
+// it does not know, it starts a probe for the next calls.
 func (p *nodeProbe) ended(node string) bool {
 	servers := p.store.Log.Servers()
 	i := slices.IndexFunc(servers, func(s logtypes.Server) bool { return s.ID == node })

@@ -78,8 +78,9 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	return c, err
 }
 
-// checkConfinement returns an error if a subtask has tried to read a namespace that the worker of an ancestor rules out. Step
-// would refuse the report too, but the task would keep the kind of its own error.
+// checkConfinement returns an error if a subtask has tried to read a namespace that the worker of
+// an ancestor rules out. Step would refuse the report too, but the task would keep the kind of its
+// own error.
 func (x *session) checkConfinement(s *scheduler.State, t *record.Task, a *api.Access) error {
 	for _, read := range a.GetReads() {
 		if r := s.PermitsSubtask(t, x.token, read.Namespace); r.Code != record.OK {
@@ -89,8 +90,9 @@ func (x *session) checkConfinement(s *scheduler.State, t *record.Task, a *api.Ac
 	return nil
 }
 
-// proposeBundle proposes the chunk that a report contains, and does not wait, so that both can share a log entry.
-// If the farm does not store the chunk, the report is refused for it, and the worker uploads it.
+// proposeBundle proposes the chunk that a report contains, and does not wait, so that both can
+// share a log entry. If the farm does not store the chunk, the report is refused for it, and the
+// worker uploads it.
 func (x *session) proposeBundle(c *api.Complete) error {
 	if len(c.Bundle) == 0 || len(c.Bundle) > transfer.CarriedBytes || c.Files == nil || x.HasHandlers() {
 		return nil

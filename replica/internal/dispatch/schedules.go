@@ -24,7 +24,8 @@ func (d *Dispatcher) runSchedules(now int64) {
 	}
 }
 
-// RunDue does what is due without waiting for the next tick, and returns when the log has applied it.
+// RunDue does what is due without waiting for the next tick, and returns when the log has applied
+// it.
 func (d *Dispatcher) RunDue(ctx context.Context) error {
 	now := d.store.Clock.LogTime()
 	schedule, deadline := d.nextSchedule.Load(), d.nextDeadline.Load()

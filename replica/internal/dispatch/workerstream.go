@@ -31,7 +31,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// helloTimeout is the longest wait for the first message of a worker, whose machine may be overloaded.
+// helloTimeout is the longest wait for the first message of a worker, whose machine may be
+// overloaded.
 const helloTimeout = 30 * time.Second
 
 // Attach serves the stream of one worker, from its Hello to its end. This node leads, or led a
@@ -238,8 +239,8 @@ func (x *session) answerProductRequests(requests []*api.ProductRequest) {
 	}
 }
 
-// dropForeignOutput removes output and progress of tasks that a worker with a token does not have. It also removes those of
-// second attempts, so that watchers follow one attempt at a time.
+// dropForeignOutput removes output and progress of tasks that a worker with a token does not have.
+// It also removes those of second attempts, so that watchers follow one attempt at a time.
 func (x *session) dropForeignOutput(m *api.FromWorker) {
 	if len(m.Outputs)+len(m.Progress) == 0 {
 		return
@@ -257,7 +258,8 @@ func (x *session) dropForeignOutput(m *api.FromWorker) {
 	})
 }
 
-// isSecondAttempt reports whether a number is that of a second attempt of a live task. It can have been revoked.
+// isSecondAttempt reports whether a number is that of a second attempt of a live task. It can have
+// been revoked.
 func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 	return s.IsLive(task) && attempt > s.Task(task).Attempt
 }
@@ -343,9 +345,9 @@ func (d *Dispatcher) streamBroke(x *session) {
 	x.StreamBroke(time.Now())
 }
 
-// receiveMessages handles the messages of the worker until the stream ends. Returns get no answer, so a worker
-// that stops waits for the end of its stream. They must be committed by then: the worker can be that of this
-// node, which hands over the leadership next.
+// receiveMessages handles the messages of the worker until the stream ends. Returns get no answer,
+// so a worker that stops waits for the end of its stream. They must be committed by then: the
+// worker can be that of this node, which hands over the leadership next.
 func (x *session) receiveMessages(g streams.Worker) error {
 	for returned := false; ; {
 		m, err := g.Recv()

@@ -16,7 +16,8 @@ func (noRecords) Put(string, []byte)                            {}
 func (noRecords) Delete(string)                                 {}
 func (noRecords) Scan(_, _ string, _ func(string, []byte) bool) {}
 
-// Watchers ignore all attempts below the highest that they have seen, so late output of a revoked one must not reach them.
+// Watchers ignore all attempts below the highest that they have seen, so late output of a revoked
+// one must not reach them.
 func TestOutputOfRevokedSecondAttempt(t *testing.T) {
 	s, err := scheduler.Load(noRecords{})
 	if err != nil {

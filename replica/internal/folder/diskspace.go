@@ -31,14 +31,15 @@ const (
 	// At least 1/neededLogShare of the needed space must be free outside the state file, for
 	// the log.
 	neededLogShare = 4
-	// Files of chunks leave 1/leftForLogShare of the needed space. That is less than neededLogShare, so the farm refuses
-	// new work before its nodes refuse chunks.
+	// Files of chunks leave 1/leftForLogShare of the needed space. That is less than
+	// neededLogShare, so the farm refuses new work before its nodes refuse chunks.
 	leftForLogShare = 8
 	// A node checks every shrinkEvery whether its state file should shrink. After a copy it waits
 	// for shrinkPause, so that data which comes and goes does not keep the disk busy.
 	shrinkEvery = time.Second
 	shrinkPause = 5 * time.Second
-	// The space must have been free at lastingChecks checks in a row, because the next input files of a job fill it again.
+	// The space must have been free at lastingChecks checks in a row, because the next input files
+	// of a job fill it again.
 	lastingChecks = 5
 )
 
@@ -86,7 +87,8 @@ func (f *Folder) LogSpace() (free, reserve uint64) {
 	return free, store.SpaceToResume(neededOn(size))
 }
 
-// CheckSpaceForChunks returns an error if files of that many bytes would take the last space of the log, without which the node ends.
+// CheckSpaceForChunks returns an error if files of that many bytes would take the last space of the
+// log, without which the node ends.
 func (f *Folder) CheckSpaceForChunks(bytes int) error {
 	free, size, err := f.Space()
 	if needed := neededOn(size)/leftForLogShare + uint64(bytes); err == nil && free < needed {

@@ -30,8 +30,8 @@ type Folder struct {
 	fileSystem func(dir string) (free, size uint64, err error)
 }
 
-// Open locks a data folder for a node. If the folder or its identity is missing, Open
-// creates it, with the given ID or with a random one. Only tests pass another function than FileSystem.
+// Open locks a data folder for a node. If the folder or its identity is missing, Open creates it,
+// with the given ID or with a random one. Only tests pass another function than FileSystem.
 func Open(dir, id string, fileSystem func(dir string) (free, size uint64, err error)) (*Folder, error) {
 	if err := disk.MkdirAllSynced(dir); err != nil {
 		return nil, err
@@ -95,7 +95,8 @@ func (f *Folder) Absolute() string {
 	return f.Dir
 }
 
-// Check checks that a data folder fits the settings of a node, and reports whether its farm is secured.
+// Check checks that a data folder fits the settings of a node, and reports whether its farm is
+// secured.
 func Check(dir, id, logStore string) (secured bool, err error) {
 	if err := checkWritable(dir); err != nil {
 		return false, fmt.Errorf("--data: %w", err)

@@ -27,7 +27,8 @@ func eachEntry(ctx context.Context, raftDir string, m *fsm.Machine, visit func(*
 	return err
 }
 
-// mayLackLog reports whether a node has died during its first start, or has not started since a restore.
+// mayLackLog reports whether a node has died during its first start, or has not started since a
+// restore.
 func mayLackLog(m *fsm.Machine) bool {
 	restored := false
 	m.View(func(s *scheduler.State) { restored = s.RestoredFrom() != 0 })
@@ -70,8 +71,9 @@ func after(state *raft.SnapshotMeta, visit func(*raft.Log) error) func(*raft.Log
 	}
 }
 
-// Rehearse tries the entries of EachPending in memory, and changes neither m nor its file. It returns
-// the index of the last entry that it has tried, or 0. If the scheduler panics, the error is a *problem.BugError.
+// Rehearse tries the entries of EachPending in memory, and changes neither m nor its file. It
+// returns the index of the last entry that it has tried, or 0. If the scheduler panics, the error
+// is a *problem.BugError.
 func Rehearse(ctx context.Context, raftDir string, m *fsm.Machine) (tried uint64, err error) {
 	var rehearsal *fsm.Machine
 	err = EachPending(ctx, raftDir, m, func(l *raft.Log) (err error) {

@@ -28,8 +28,8 @@ func checkRestored(dir string) error {
 	return nil
 }
 
-// fillFolder calls fill for a locked, empty data folder. No node starts from the folder's data unless
-// fill has succeeded, even after a crash.
+// fillFolder calls fill for a locked, empty data folder. No node starts from the folder's data
+// unless fill has succeeded, even after a crash.
 func fillFolder(dir string, fill func() error) error {
 	if err := disk.MkdirAllSynced(dir); err != nil {
 		return err

@@ -15,8 +15,9 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// verifyChunks reads the chunks that a state has in files, and returns the number of missing files. A node can stop before it
-// has fetched a chunk, so a missing file is an error only if no other member can have it.
+// verifyChunks reads the chunks that a state has in files, and returns the number of missing files.
+// A node can stop before it has fetched a chunk, so a missing file is an error only if no other
+// member can have it.
 func verifyChunks(ctx context.Context, dir string, m *fsm.Machine) (lacking uint64, err error) {
 	others, allKnown, err := chunksOfMembers(dir, m)
 	if err != nil {
@@ -55,7 +56,8 @@ func verifyChunks(ctx context.Context, dir string, m *fsm.Machine) (lacking uint
 	return lacking, nil
 }
 
-// chunksOfMembers returns the chunks of the nodes of a local farm. allKnown is false if a member may have its folder elsewhere.
+// chunksOfMembers returns the chunks of the nodes of a local farm. allKnown is false if a member
+// may have its folder elsewhere.
 func chunksOfMembers(dir string, m *fsm.Machine) (list []*chunkdir.Dir, allKnown bool, err error) {
 	states, err := m.Snapshots().List()
 	if err != nil || len(states) == 0 {

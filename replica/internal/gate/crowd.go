@@ -46,7 +46,8 @@ func (c *crowd) remove(s *socket) bool {
 	return true
 }
 
-// oldestOfMost returns the oldest connection of the hosts that have the most. The crowd must not be empty.
+// oldestOfMost returns the oldest connection of the hosts that have the most. The crowd must not be
+// empty.
 func (c *crowd) oldestOfMost() *socket {
 	var most []*socket
 	for _, list := range c.hosts {

@@ -27,13 +27,13 @@ const (
 	// MaxStrangers is their number at one port. Another one replaces the oldest stranger of the
 	// host that has the most. A low limit of open files lowers it.
 	MaxStrangers = openfiles.MaxStrangers
-	// MaxHandshakes is their number at a port with Settings.Crowds. MaxStrangers still applies to those
-	// that were refused, or have sent more than a handshake needs.
+	// MaxHandshakes is their number at a port with Settings.Crowds. MaxStrangers still applies to
+	// those that were refused, or have sent more than a handshake needs.
 	MaxHandshakes = openfiles.MaxHandshakes
 	StrangerTime  = 5 * time.Second
 	StrangerBytes = 128 << 10 // bytes that are read from one
-	// HandshakeTime is the time for a TLS handshake, which does not count in StrangerTime. It allows for
-	// overloaded machines on both sides.
+	// HandshakeTime is the time for a TLS handshake, which does not count in StrangerTime. It
+	// allows for overloaded machines on both sides.
 	HandshakeTime = 30 * time.Second
 )
 
@@ -125,7 +125,8 @@ func (g *Gate) Close() error {
 // Closing it closes the gate.
 func (g *Gate) Refused() net.Listener { return sideListener{g, g.refused} }
 
-// Apart returns a listener for the connections that Settings.Apart selects. Closing it closes the gate.
+// Apart returns a listener for the connections that Settings.Apart selects. Closing it closes the
+// gate.
 func (g *Gate) Apart() net.Listener { return sideListener{g, g.apart} }
 
 type sideListener struct {
@@ -168,8 +169,9 @@ func (g *Gate) run(handle func(context.Context, *socket)) {
 	}
 }
 
-// waitWhileFull leaves new connections in the queue of the operating system while the gate is full of callers
-// that wait for their turns. It does not wait for strangers that are silent or are all refused.
+// waitWhileFull leaves new connections in the queue of the operating system while the gate is full
+// of callers that wait for their turns. It does not wait for strangers that are silent or are all
+// refused.
 func (g *Gate) waitWhileFull() {
 	for g.turns.queued() {
 		g.mu.Lock()

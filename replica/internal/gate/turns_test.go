@@ -16,7 +16,8 @@ import (
 	"time"
 )
 
-// startCrowdGate returns a gate with TLS and space for limit strangers, which admits the host friend.
+// startCrowdGate returns a gate with TLS and space for limit strangers, which admits the host
+// friend.
 func startCrowdGate(t *testing.T, limit int) *testGate {
 	public, private, _ := ed25519.GenerateKey(nil)
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, public, private)
@@ -56,7 +57,8 @@ func TestHandshakesQueue(t *testing.T) {
 	})
 }
 
-// Strangers that stop within their handshakes have no turn, also if they share the host of a caller.
+// Strangers that stop within their handshakes have no turn, also if they share the host of a
+// caller.
 func TestStalledHandshakesDelayNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const stalled = MaxStrangers + 20

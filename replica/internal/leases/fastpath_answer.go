@@ -22,8 +22,8 @@ type arrivingAnswer struct {
 	reserved  int  // its part of the memory budget; only this field needs the lock of the SessionTable
 }
 
-// ReceivePieces handles the pieces of answers in a message of a worker. It returns commands like Review. After an
-// error, the caller must end the stream.
+// ReceivePieces handles the pieces of answers in a message of a worker. It returns commands like
+// Review. After an error, the caller must end the stream.
 //
 // Copying and decoding can take long. So the caller must not hold the lock that guards the
 // SessionTable, and passes it instead. Only one goroutine for each session may call ReceivePieces.
@@ -72,8 +72,8 @@ func (in *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
 	return in.joiner.Add(piece.GetData(), piece.GetRest(), maxAnswer)
 }
 
-// admitAnswer gets the first of several pieces. It reserves the memory for their answer, or lets the leader skip it.
-// It returns the command that this makes due, or nil.
+// admitAnswer gets the first of several pieces. It reserves the memory for their answer, or lets
+// the leader skip it. It returns the command that this makes due, or nil.
 func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.AdvanceFastPath {
 	place := superstep.ReadPlace(wire.NewReader(first.Data))
 	p, h := x.fastPathOf(place.FastPath)

@@ -11,8 +11,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// permitDefaultFiles lets an attempt keep its created files by default. The worker knows the room for them, so that it
-// never fills the disks with an upload that the farm would refuse.
+// permitDefaultFiles lets an attempt keep its created files by default. The worker knows the room
+// for them, so that it never fills the disks with an upload that the farm would refuse.
 func (x *Session) permitDefaultFiles(s *scheduler.State, t *record.Task, a *api.Assign) {
 	if s.Level < since.DefaultFiles || !kinds.Of(a.Kind, "").Has(kinds.KeptFiles) {
 		return

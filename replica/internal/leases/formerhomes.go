@@ -11,8 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// formerCopyTime is the time for which a worker keeps its copy of a large namespace that has moved away. A namespace that
-// returns within that time needs only its changes.
+// formerCopyTime is the time for which a worker keeps its copy of a large namespace that has moved
+// away. A namespace that returns within that time needs only its changes.
 const formerCopyTime = 10 * time.Second
 
 // recordHomeWorker records that a worker has got a task of a namespace, so that all other copies

@@ -65,7 +65,8 @@ type TraceFunc func(*scheduler.State, *record.Task) string
 type SessionTable struct {
 	TraceOf TraceFunc  // set it before the first session; can be nil
 	Pinned  PinnedFunc // likewise
-	// NodeEnded reports whether the process of a node is known to have ended. It must not block, and can be nil.
+	// NodeEnded reports whether the process of a node is known to have ended. It must not block,
+	// and can be nil.
 	NodeEnded func(node string) bool
 	// Delays reports whether the leader is still handling a message of a worker, and so hears no
 	// further one. link is nil for a worker without a session. Delays can be nil.
@@ -183,8 +184,8 @@ func (r *SessionTable) SendEffects(s *scheduler.State, effects []record.Effect) 
 }
 
 // LostWorkers returns commands that report workers with an expired lease as lost. The caller must
-// propose them and pass the outcome of each to HandleOutcome. Until then, LostWorkers does not return the
-// command of a connected worker again.
+// propose them and pass the outcome of each to HandleOutcome. Until then, LostWorkers does not
+// return the command of a connected worker again.
 func (r *SessionTable) LostWorkers(s *scheduler.State, now time.Time) []*record.WorkerLost {
 	var out []*record.WorkerLost
 	r.adjustPace(s, now)
@@ -219,8 +220,8 @@ func (r *SessionTable) LostWorkers(s *scheduler.State, now time.Time) []*record.
 	return out
 }
 
-// HandleOutcome receives the outcome of a command from LostWorkers. If err is nil, it ends the worker's
-// session. Otherwise LostWorkers will return the command again.
+// HandleOutcome receives the outcome of a command from LostWorkers. If err is nil, it ends the
+// worker's session. Otherwise LostWorkers will return the command again.
 func (r *SessionTable) HandleOutcome(c *record.WorkerLost, err error) {
 	x := r.sessions[c.Worker]
 	if x == nil || x.incarnation != c.Incarnation {
@@ -234,9 +235,9 @@ func (r *SessionTable) HandleOutcome(c *record.WorkerLost, err error) {
 	delete(r.sessions, c.Worker)
 }
 
-// EndPreviousSession ends the previous session of a worker that connects. If an older incarnation had that
-// session, EndPreviousSession returns the command that reports the incarnation as lost. The caller must
-// propose it before the new incarnation. Otherwise EndPreviousSession returns nil.
+// EndPreviousSession ends the previous session of a worker that connects. If an older incarnation
+// had that session, EndPreviousSession returns the command that reports the incarnation as lost.
+// The caller must propose it before the new incarnation. Otherwise EndPreviousSession returns nil.
 func (r *SessionTable) EndPreviousSession(h *api.Hello) *record.WorkerLost {
 	r.patience.greet(incarnation{h.Worker, h.Incarnation})
 	x := r.sessions[h.Worker]
@@ -252,8 +253,8 @@ func (r *SessionTable) EndPreviousSession(h *api.Hello) *record.WorkerLost {
 	return x.lostCommand("the worker was started again")
 }
 
-// Open creates the session of a worker that is in the state, and sends the instructions that
-// the worker has missed. Between the reading of s and the next call of SendEffects, no log entry may be
+// Open creates the session of a worker that is in the state, and sends the instructions that the
+// worker has missed. Between the reading of s and the next call of SendEffects, no log entry may be
 // applied. The error is ErrNotLeader, ErrReplaced or ErrGivenUp.
 func (r *SessionTable) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time) (*Session, error) {
 	w := s.Worker(h.Worker)
@@ -482,16 +483,16 @@ func FailedReport(c *api.Complete, kind string, why error) *api.Complete {
 		Outcome: o, Took: c.Took, Usage: c.Usage, Notes: c.Notes}
 }
 
-// RefuseReport tells the worker that its report belongs to a superseded attempt. A worker that was given up repeats the
-// report on its next stream instead, where it may count.
+// RefuseReport tells the worker that its report belongs to a superseded attempt. A worker that was
+// given up repeats the report on its next stream instead, where it may count.
 func (x *Session) RefuseReport(c *record.Complete) {
 	if !x.givenUp {
 		x.revoke(c.Task, c.Attempt, "")
 	}
 }
 
-// RequestChunks tells the worker that the farm does not have all chunks of its report. The worker then
-// sends the chunks and the report again.
+// RequestChunks tells the worker that the farm does not have all chunks of its report. The worker
+// then sends the chunks and the report again.
 func (x *Session) RequestChunks(c *record.Complete) {
 	x.link.Push(&api.Instruction{Do: &api.Instruction_Missing{Missing: &api.AttemptRef{Task: c.Task, Attempt: c.Attempt}}})
 }
@@ -715,8 +716,8 @@ func jobDescription(s *scheduler.State, id string) *api.JobSpec {
 	return spec
 }
 
-// valueIsResult reports whether the value of a task is a result of its job. That is so if the tasks of the
-// job have one input each, and t is like them.
+// valueIsResult reports whether the value of a task is a result of its job. That is so if the tasks
+// of the job have one input each, and t is like them.
 func valueIsResult(s *scheduler.State, t *record.Task) bool {
 	if t.Options == nil || t.State != record.Succeeded {
 		return false
@@ -747,8 +748,8 @@ func (x *Session) namespaceUpdate(s *scheduler.State, space string) *api.Load {
 	return l
 }
 
-// RevokedAtStart returns the number of attempts that the worker held when it connected, although they
-// were no longer assigned to it.
+// RevokedAtStart returns the number of attempts that the worker held when it connected, although
+// they were no longer assigned to it.
 func (x *Session) RevokedAtStart() int { return x.revokedAtStart }
 
 // resync compares the attempts of a worker that has just connected with the state. It revokes the

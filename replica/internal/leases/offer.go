@@ -9,8 +9,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// sessionOffer is the offer of a worker, which the state may lack. A WorkerUp only records it for a new
-// incarnation.
+// sessionOffer is the offer of a worker, which the state may lack. A WorkerUp only records it for a
+// new incarnation.
 type sessionOffer struct {
 	hello    *api.Hello // only the offer and the lifetime
 	received time.Time
@@ -37,8 +37,8 @@ func drainTimeoutOf(h *api.Hello) int64 {
 	return max(h.DrainTimeout, 0)
 }
 
-// stateOffer proposes the offer of a connected worker if the state has another one. It compares them only until
-// they agree, because the state can later learn of an earlier end.
+// stateOffer proposes the offer of a connected worker if the state has another one. It compares
+// them only until they agree, because the state can later learn of an earlier end.
 func (v *review) stateOffer(w *record.Worker, x *Session) {
 	if x.offer == nil || x.offer.proposed {
 		return

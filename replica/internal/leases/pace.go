@@ -10,8 +10,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// Times applies to a farm with few workers. With more of them, leaderstream.Pace multiplies Beat and Lease, and
-// workers that must connect at the same time get additional time.
+// Times applies to a farm with few workers. With more of them, leaderstream.Pace multiplies Beat
+// and Lease, and workers that must connect at the same time get additional time.
 
 const (
 	// quickReturns is the number of workers that can connect at once without additional time.
@@ -26,7 +26,8 @@ func queueTime(workers int) time.Duration {
 	return time.Duration(max(workers-quickReturns, 0)) * returnTime
 }
 
-// farmPace holds the periods that follow from the number of workers. It is zero at the start of a leadership.
+// farmPace holds the periods that follow from the number of workers. It is zero at the start of a
+// leadership.
 type farmPace struct {
 	factor    int           // see leaderstream.Pace
 	firstTime time.Duration // time that workers have to connect with this leader
@@ -55,8 +56,8 @@ func (r *SessionTable) timesWith(factor int) *api.Welcome {
 	return &api.Welcome{Lease: int64(r.times.Lease) * int64(factor), Beat: int64(r.times.Beat) * int64(factor)}
 }
 
-// welcome chooses the periods of a new session, and tells the worker. The worker of a node always has
-// the usual ones, which Times.Dead needs.
+// welcome chooses the periods of a new session, and tells the worker. The worker of a node always
+// has the usual ones, which Times.Dead needs.
 func (r *SessionTable) welcome(s *scheduler.State, x *Session, h *api.Hello) {
 	r.followWorkers(s)
 	x.pace = sessionPace{factor: 1}
@@ -84,8 +85,8 @@ func (r *SessionTable) adjustPace(s *scheduler.State, now time.Time) {
 	r.pace.grace = r.times.Grace + queueTime(away)
 }
 
-// adjustSession tells a worker new times. A longer lease applies at once. A shorter one applies after
-// the present one, because the worker must first learn of it.
+// adjustSession tells a worker new times. A longer lease applies at once. A shorter one applies
+// after the present one, because the worker must first learn of it.
 func (r *SessionTable) adjustSession(x *Session, now time.Time) {
 	p, lease := &x.pace, r.times.Lease*time.Duration(r.pace.factor)
 	switch {
@@ -112,7 +113,8 @@ func (r *SessionTable) timesOf(w *record.Worker, x *Session) Times {
 	return t
 }
 
-// delayed reports whether the leader itself keeps a worker waiting. That time is no silence of the worker.
+// delayed reports whether the leader itself keeps a worker waiting. That time is no silence of the
+// worker.
 func (r *SessionTable) delayed(worker string, x *Session, now time.Time) bool {
 	switch {
 	case r.Delays == nil:

@@ -60,7 +60,8 @@ func (l *leader) remove(list []*pacedWorker) {
 	}
 }
 
-// pass lets time pass in which the given workers send heartbeats. It returns as soon as workers are lost.
+// pass lets time pass in which the given workers send heartbeats. It returns as soon as workers are
+// lost.
 func (l *leader) pass(d time.Duration, alive []*pacedWorker) (lost []string) {
 	for end := l.now.Add(d); l.now.Before(end) && lost == nil; lost = l.silent() {
 		l.now = l.now.Add(100 * time.Millisecond)
@@ -98,7 +99,8 @@ func TestHeartbeatsFollowTheNumberOfWorkers(t *testing.T) {
 	l.wantList("after the usual lease", l.pass(times.Lease+times.Beat, others[:2]), "w0/1 [] false")
 }
 
-// A worker that sends heartbeats as it was told is never lost, however the number of workers changes.
+// A worker that sends heartbeats as it was told is never lost, however the number of workers
+// changes.
 func TestChangesOfPaceLoseNobody(t *testing.T) {
 	l, rnd := newLeader(t), rand.New(rand.NewPCG(1, 2))
 	var all []*pacedWorker

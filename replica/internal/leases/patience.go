@@ -16,16 +16,16 @@ import (
 // like an attempt of each worker that has one of its working copies.
 //
 // A new leader does not know when a worker fell silent. It knows the time of the last entry of the
-// leader before it, and assumes that the worker was alive then. While long attempts run, each leader
-// therefore writes entries, at intervals that grow with the age of the attempts.
+// leader before it, and assumes that the worker was alive then. While long attempts run, each
+// leader therefore writes entries, at intervals that grow with the age of the attempts.
 
 const (
 	// saveEvery is the time after which the state learns how much of a wait is left. A new leader
 	// repeats at most this much.
 	saveEvery = 10 * time.Second
-	// handlerMargin is the number of leases that the farm waits longer for a handler, so that the worker
-	// has ended its context by then. The worker's last contact can be a lease and a half later than the
-	// leader's, and it adds the same to the age.
+	// handlerMargin is the number of leases that the farm waits longer for a handler, so that the
+	// worker has ended its context by then. The worker's last contact can be a lease and a half
+	// later than the leader's, and it adds the same to the age.
 	handlerMargin = 4
 	// minEntryGap is the shortest time between two entries that only record the time.
 	minEntryGap = time.Second
@@ -87,8 +87,8 @@ type review struct {
 	out     []record.Command
 }
 
-// Review is like LostWorkers, but waits for long attempts. logTime is the log time at now. The caller
-// must propose the commands, and pass the outcome of each to Reviewed.
+// Review is like LostWorkers, but waits for long attempts. logTime is the log time at now. The
+// caller must propose the commands, and pass the outcome of each to Reviewed.
 func (r *SessionTable) Review(s *scheduler.State, now time.Time, logTime int64) []record.Command {
 	v := review{SessionTable: r, s: s, now: now, logTime: logTime}
 	r.patience.now = now.Sub(r.leadingSince)
@@ -116,7 +116,8 @@ func (r *SessionTable) Review(s *scheduler.State, now time.Time, logTime int64) 
 	return v.out
 }
 
-// Reviewed receives the outcome of a command from Review. After an error, Review returns the command again.
+// Reviewed receives the outcome of a command from Review. After an error, Review returns the
+// command again.
 func (r *SessionTable) Reviewed(command record.Command, err error) {
 	switch c := command.(type) {
 	case *record.Tick:
@@ -203,8 +204,9 @@ func (v *review) dead(w *record.Worker, x *Session) bool {
 	return w.Node != "" && v.NodeEnded != nil && v.NodeEnded(w.Node)
 }
 
-// earnedWait returns the whole wait for work that has begun at a log time, and the part of it that is
-// over. The work counts as at least leastAge old. The wait is 0 if the lease has covered it. x can be nil.
+// earnedWait returns the whole wait for work that has begun at a log time, and the part of it that
+// is over. The work counts as at least leastAge old. The wait is 0 if the lease has covered it. x
+// can be nil.
 func (v *review) earnedWait(w *record.Worker, x *Session, k *contact, began int64, leastAge time.Duration) (wait, silence time.Duration) {
 	silence = v.patience.now
 	if x != nil {
@@ -224,7 +226,8 @@ func (v *review) earnedWait(w *record.Worker, x *Session, k *contact, began int6
 	return wait, silence
 }
 
-// timeLeft returns how long the farm must still wait for an attempt whose lease has ended. x can be nil.
+// timeLeft returns how long the farm must still wait for an attempt whose lease has ended. x can be
+// nil.
 func (v *review) timeLeft(w *record.Worker, x *Session, k *contact, t *record.Task) time.Duration {
 	wait, silence := v.earnedWait(w, x, k, t.Began(), 0)
 	hasNotBegun := x != nil && x.began[t.ID] != t.Attempt
@@ -253,8 +256,8 @@ func (v *review) awaitedStoreIntervals(w *record.Worker, x *Session, k *contact)
 	return list
 }
 
-// withinTimeout shortens a wait, so that it ends a lease after the timeout of the attempt. The timeout
-// of a job's task applies to each of its inputs, so the leader does not know its end.
+// withinTimeout shortens a wait, so that it ends a lease after the timeout of the attempt. The
+// timeout of a job's task applies to each of its inputs, so the leader does not know its end.
 func (v *review) withinTimeout(t *record.Task, wait time.Duration) time.Duration {
 	if t.Timeout <= 0 || t.Job != "" {
 		return wait
@@ -262,8 +265,8 @@ func (v *review) withinTimeout(t *record.Task, wait time.Duration) time.Duration
 	return min(wait-v.times.Lease, time.Duration(t.Timeout-(v.logTime-t.Began()))) + v.times.Lease
 }
 
-// stillSilent gives up the attempts of a silent worker whose time is over, and saves the time of the
-// others. x is nil, unless the worker has connected and fallen silent again.
+// stillSilent gives up the attempts of a silent worker whose time is over, and saves the time of
+// the others. x is nil, unless the worker has connected and fallen silent again.
 func (v *review) stillSilent(w *record.Worker, x *Session) {
 	k := v.patience.contact(incarnation{w.ID, w.Incarnation})
 	if k.proposed {
@@ -322,7 +325,8 @@ func (v *review) connected(w *record.Worker, x *Session) {
 	}
 }
 
-// recordTime proposes a Tick if the next leader would otherwise underestimate the age of an attempt.
+// recordTime proposes a Tick if the next leader would otherwise underestimate the age of an
+// attempt.
 func (v *review) recordTime() {
 	p := &v.patience
 	if p.ticking || v.logTime < max(p.searchAt, v.s.Clock+int64(minEntryGap)) {
@@ -343,16 +347,16 @@ func (v *review) recordTime() {
 	}
 }
 
-// HungUp records that the other side has closed the connection of the stream. The system does that when
-// the process of a worker ends. But a worker also closes a connection on which it hears nothing, so
-// HungUp has no effect after recent trouble.
+// HungUp records that the other side has closed the connection of the stream. The system does that
+// when the process of a worker ends. But a worker also closes a connection on which it hears
+// nothing, so HungUp has no effect after recent trouble.
 func (x *Session) HungUp(now time.Time) {
 	x.recordTrouble(now, false)
 	x.hungUp = now.Sub(x.troubledAt) > x.lease
 }
 
-// recordTrouble records whether messages were missing until now, in either direction. The leader may have
-// stood still itself, so the gap includes suspensions.
+// recordTrouble records whether messages were missing until now, in either direction. The leader
+// may have stood still itself, so the gap includes suspensions.
 func (x *Session) recordTrouble(now time.Time, unanswered bool) {
 	if unanswered || now.Sub(x.lastContact) >= x.lease/3 {
 		x.troubledAt = now

@@ -15,7 +15,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// pageLimits bound one page of products, and with it the time for which the leader holds the lock of its state.
+// pageLimits bound one page of products, and with it the time for which the leader holds the lock
+// of its state.
 type pageLimits struct {
 	bytes int // of the page; the last product can exceed it
 	tasks int // records that the leader reads
@@ -38,7 +39,8 @@ func feedsOf(s *scheduler.State, t *record.Task) (feeds []*api.Feed) {
 			break
 		}
 		feed := describeFeed(s, t, earlier)
-		// The worker keeps the pages of a shared feed, so the leader need not read them for each task.
+		// The worker keeps the pages of a shared feed, so the leader need not read them for each
+		// task.
 		if !feed.Shared || feed.Count <= uint64(assignedPage.tasks) {
 			feed.Products = readPage(s, t, i, feed, feed.First, assignedPage)
 		}
@@ -60,8 +62,8 @@ func describeFeed(s *scheduler.State, t *record.Task, earlier record.EarlierJob)
 	return feed
 }
 
-// Products returns the page for a request of the worker. It returns nothing unless the worker holds the attempt, and the
-// attempt gets that product. Like Commands, it is safe for concurrent use.
+// Products returns the page for a request of the worker. It returns nothing unless the worker holds
+// the attempt, and the attempt gets that product. Like Commands, it is safe for concurrent use.
 func (x *Session) Products(s *scheduler.State, q *api.ProductRequest) []*api.ProductRange {
 	t := s.Task(q.Task)
 	if a := t.LiveAttempt(q.Attempt); a == nil || a.Worker != x.worker || a.Incarnation != x.incarnation {
@@ -78,7 +80,8 @@ func (x *Session) Products(s *scheduler.State, q *api.ProductRequest) []*api.Pro
 	return readPage(s, t, int(q.Feed), feed, q.First, requestedPage)
 }
 
-// readPage returns the products of a feed from a position on. It has at least one, unless the feed ends before.
+// readPage returns the products of a feed from a position on. It has at least one, unless the feed
+// ends before.
 func readPage(s *scheduler.State, t *record.Task, index int, feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
 	p := page{left: limits}
 	next, end := first, feed.First+feed.Count

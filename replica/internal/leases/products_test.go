@@ -32,7 +32,8 @@ func (l *leader) submitBatch(job string, first, count int) string {
 
 func resultAt(position, bytesEach int) []byte { return fmt.Appendf(nil, `"%0*d"`, bytesEach, position) }
 
-// withStage returns a leader whose job a has succeeded on the worker "old", and whose job b follows it with one task.
+// withStage returns a leader whose job a has succeeded on the worker "old", and whose job b follows
+// it with one task.
 func withStage(t *testing.T, use record.Use, tasks, batch, bytesEach int) *leader {
 	l := newLeader(t)
 	l.step(&record.WorkerUp{Worker: "old", Incarnation: 1, Slots: 1, Has: []string{"level:11"}})

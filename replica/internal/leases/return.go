@@ -9,8 +9,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// The attempts of a lost worker can continue when it returns. Until then nothing may tell the worker that they are void: an
-// instruction that waits in a frozen connection would arrive just before the return. So the leader ends the session instead.
+// The attempts of a lost worker can continue when it returns. Until then nothing may tell the
+// worker that they are void: an instruction that waits in a frozen connection would arrive just
+// before the return. So the leader ends the session instead.
 
 // ErrStopped is the reason for the end of a session if an operator has stopped its worker.
 var ErrStopped = errors.New("an operator has stopped this worker")
@@ -26,7 +27,8 @@ func Held(h *api.Hello) (held []record.AttemptRef) {
 	return held
 }
 
-// lostSinceHello reports whether a worker has lost an attempt after its WorkerUp, so that it needs another one.
+// lostSinceHello reports whether a worker has lost an attempt after its WorkerUp, so that it needs
+// another one.
 func lostSinceHello(s *scheduler.State, h *api.Hello) bool {
 	return slices.ContainsFunc(Held(h), func(a record.AttemptRef) bool {
 		return s.IsLive(a.Task) && s.Task(a.Task).Resumable(h.Worker, h.Incarnation, a.Number)
@@ -48,8 +50,8 @@ func (x *Session) followRevocation(e *record.Effect) {
 	x.revoke(e.Task.ID, e.Attempt, e.Namespace)
 }
 
-// justWoke reports whether the leader has slept until less than a lease ago. Workers have left it meanwhile, and need as
-// much time to find it again as they have for a new leader.
+// justWoke reports whether the leader has slept until less than a lease ago. Workers have left it
+// meanwhile, and need as much time to find it again as they have for a new leader.
 func (v *review) justWoke() bool {
 	return v.patience.now < v.patience.awakeAt
 }

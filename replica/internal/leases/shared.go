@@ -18,11 +18,12 @@ const MaxSharedBytes = 32 << 20
 // itemBytes is the size of an item in a message without its key and value.
 const itemBytes = 16
 
-// PinnedFunc returns namespaces as they were at a pinned log index, or nil if the node does not have it.
+// PinnedFunc returns namespaces as they were at a pinned log index, or nil if the node does not
+// have it.
 type PinnedFunc func(index uint64, names []string) *scheduler.State
 
-// sharedNamespaces returns the content of the namespaces of a transaction, or names the attempt from which
-// the worker gets it.
+// sharedNamespaces returns the content of the namespaces of a transaction, or names the attempt
+// from which the worker gets it.
 func (x *Session) sharedNamespaces(s *scheduler.State, t *record.Task) *api.Shared {
 	out := &api.Shared{Own: t.Namespace, InAdvance: t.InAdvance()}
 	if before := t.Predecessor(); before != nil {

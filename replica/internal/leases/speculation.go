@@ -7,8 +7,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// speculateEvery is the time between two searches for stragglers, and for second attempts that must give way. Each
-// search reads all running tasks.
+// speculateEvery is the time between two searches for stragglers, and for second attempts that must
+// give way. Each search reads all running tasks.
 const speculateEvery = 200 * time.Millisecond
 
 // speculation holds the facts of one leadership about these searches.
@@ -17,7 +17,8 @@ type speculation struct {
 	next     time.Time // of the next search
 }
 
-// speculate proposes a Speculate if it would change the state. The state must first know the hosts of the workers.
+// speculate proposes a Speculate if it would change the state. The state must first know the hosts
+// of the workers.
 func (v *review) speculate() {
 	x := &v.speculation
 	searches := !v.now.Before(x.next) && v.s.MaySpeculate()
@@ -35,7 +36,8 @@ func (v *review) speculate() {
 	v.out = append(v.out, commands...)
 }
 
-// missingHosts returns the commands that tell the state the hosts and drain timeouts of the connected workers.
+// missingHosts returns the commands that tell the state the hosts and drain timeouts of the
+// connected workers.
 func (v *review) missingHosts() (commands []record.Command) {
 	for _, w := range v.s.Workers() {
 		x := v.sessionOf(w)

@@ -5,8 +5,8 @@ import (
 	"farm/internal/work/resources"
 )
 
-// recordUse remembers what the worker uses at present. A figure beyond the limits of an offer counts as
-// unknown, so that sums over all workers cannot overflow.
+// recordUse remembers what the worker uses at present. A figure beyond the limits of an offer
+// counts as unknown, so that sums over all workers cannot overflow.
 func (x *Session) recordUse(u *api.Use) {
 	x.use = u
 	x.usedMilliCPUs, x.usedMemory = u.Millicpus, u.Memory

@@ -1,5 +1,6 @@
-// Package logtypes has the types and errors with which the parts of a node talk to its log. Package consensus has them
-// under the same names, but it links raft and the log stores, which a node in memory must not.
+// Package logtypes has the types and errors with which the parts of a node talk to its log. Package
+// consensus has them under the same names, but it links raft and the log stores, which a node in
+// memory must not.
 package logtypes
 
 import (
@@ -8,7 +9,8 @@ import (
 	"time"
 )
 
-// DefaultHeartbeat is the time without messages from a leader after which followers elect another one.
+// DefaultHeartbeat is the time without messages from a leader after which followers elect another
+// one.
 const DefaultHeartbeat = 700 * time.Millisecond
 
 // MaxEntryWeight limits the bytes of the state that the commands of one entry store again, unless

@@ -56,8 +56,8 @@ func (c *clockErrors) set(ahead map[string]int64) {
 	c.ahead = ahead
 }
 
-// checkMachines checks the calendar, the disks and the memory every second while this node leads. It
-// returns when ctx ends.
+// checkMachines checks the calendar, the disks and the memory every second while this node leads.
+// It returns when ctx ends.
 func (n *Members) checkMachines(ctx context.Context) {
 	for background.Sleep(ctx, checkClocksEvery) {
 		if n.store.Leads() {

@@ -18,8 +18,8 @@ import (
 // updateSpaceEvery is the shortest time between two updates of the free space in the state.
 const updateSpaceEvery = 10 * time.Second
 
-// freeFilesEvery is the shortest time between two requests for space. The nodes need that time to remove
-// the chunks, and to report their disks again.
+// freeFilesEvery is the shortest time between two requests for space. The nodes need that time to
+// remove the chunks, and to report their disks again.
 const freeFilesEvery = 3 * time.Second
 
 // disks holds the free space of this node and of the other nodes that answer the leader.
@@ -54,8 +54,9 @@ func (d *disks) get(node string) (folder.Disk, bool) {
 	return space, known
 }
 
-// CheckDisks makes the farm refuse new work when the nodes with enough free space are no longer
-// a majority, and accept it again when they are. Before it refuses work, the received files of loops give way.
+// CheckDisks makes the farm refuse new work when the nodes with enough free space are no longer a
+// majority, and accept it again when they are. Before it refuses work, the received files of loops
+// give way.
 func (n *Members) CheckDisks(ctx context.Context) {
 	n.disks.checking.Lock()
 	defer n.disks.checking.Unlock()
@@ -88,8 +89,8 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	}
 }
 
-// freeFiles lets received files give way on full disks, until the farm could take work again. They stay
-// as long as possible, because a script can fetch them a second time.
+// freeFiles lets received files give way on full disks, until the farm could take work again. They
+// stay as long as possible, because a script can fetch them a second time.
 func (n *Members) freeFiles(ctx context.Context) {
 	shortage := n.lackOfMajority(store.SpaceToResume)
 	if shortage == 0 || time.Since(n.disks.freed) < freeFilesEvery {
@@ -109,15 +110,16 @@ func (n *Members) freeFiles(ctx context.Context) {
 	n.log.Info("removed files of loops that clients have received, because the disks are full", "lacking", shortage)
 }
 
-// awaitsFreedSpace reports whether the farm takes work despite full disks, because files have just given
-// way. Work can fill the disks faster than files go, so a majority must still have half of the needed space.
+// awaitsFreedSpace reports whether the farm takes work despite full disks, because files have just
+// given way. Work can fill the disks faster than files go, so a majority must still have half of
+// the needed space.
 func (n *Members) awaitsFreedSpace() bool {
 	half := func(needed uint64) uint64 { return needed / 2 }
 	return time.Since(n.disks.freed) < freeFilesEvery && n.lackOfMajority(half) == 0
 }
 
-// lackOfMajority returns the bytes that each node must free, so that most voters have the wanted space.
-// It returns 0 if too few voters answer.
+// lackOfMajority returns the bytes that each node must free, so that most voters have the wanted
+// space. It returns 0 if too few voters answer.
 func (n *Members) lackOfMajority(wanted func(needed uint64) uint64) uint64 {
 	var lacks []uint64
 	voters := 0
@@ -137,8 +139,8 @@ func (n *Members) lackOfMajority(wanted func(needed uint64) uint64) uint64 {
 	return lacks[voters/2]
 }
 
-// usableByMajority returns the bytes that most voters can still store before the farm refuses work. It is huge if too
-// few voters answer.
+// usableByMajority returns the bytes that most voters can still store before the farm refuses work.
+// It is huge if too few voters answer.
 func (n *Members) usableByMajority() uint64 {
 	const plenty = 1 << 62
 	return plenty - min(n.lackOfMajority(func(needed uint64) uint64 { return needed + plenty }), plenty)

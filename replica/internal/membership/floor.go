@@ -21,14 +21,14 @@ import (
 //
 // A node that wins an election first applies all stored entries, and then raises the level to the
 // floor. Only after that does it count as the leader (see PrepareToLead). So store.Leads and a
-// passed read barrier both prove the floor, and the code of a leader never asks for it. For example,
-// three killed nodes of release 0.10 each replay their entries at level 10, and one RaiseLevel
-// follows.
+// passed read barrier both prove the floor, and the code of a leader never asks for it. For
+// example, three killed nodes of release 0.10 each replay their entries at level 10, and one
+// RaiseLevel follows.
 //
-// That command cannot be undone, and it ends each node whose build lacks the level. So a node
-// below the floor refuses to run beside such a node. It asks before it changes its folder, before it
-// joins, before it raises the level, and once a second while it waits. A silent member holds nothing
-// back, because the others could not serve until it returns.
+// That command cannot be undone, and it ends each node whose build lacks the level. So a node below
+// the floor refuses to run beside such a node. It asks before it changes its folder, before it
+// joins, before it raises the level, and once a second while it waits. A silent member holds
+// nothing back, because the others could not serve until it returns.
 
 // RefuseOlder returns ErrJoin if a node of the farm answers and supports less than the floor. It
 // asks the given members, and the addresses in join, where a member may have moved. If no members

@@ -9,9 +9,10 @@ import (
 	"farm/replica/internal/peers"
 )
 
-// A farm that is founded without a secret serves everybody, so its operator must ask for that. A node
-// with a new folder is refused before it writes anything, unless it can join a farm that exists. A
-// folder can also be left from a start that has not reached a farm, so joinOrFound checks again.
+// A farm that is founded without a secret serves everybody, so its operator must ask for that. A
+// node with a new folder is refused before it writes anything, unless it can join a farm that
+// exists. A folder can also be left from a start that has not reached a farm, so joinOrFound checks
+// again.
 
 // ErrNoSecret means that the node would found an open farm, which Config.RefuseOpen forbids.
 var ErrNoSecret = fmt.Errorf(`%w: a new farm needs a secret: run "farm secret create farm.secret", and start each node with --secret farm.secret. `+

@@ -69,7 +69,8 @@ func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 const OwnViewTimeout = 500 * time.Millisecond
 
 // Nodes returns the members' descriptions of themselves. If stale is true, they contain only the
-// addresses. If own is true, this node asks the members, but not for their hashes, and waits for less time.
+// addresses. If own is true, this node asks the members, but not for their hashes, and waits for
+// less time.
 func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 	ask := func(s consensus.Server) *api.NodeInfo { return n.describeWithHash(ctx, s) }
 	if own {
@@ -97,7 +98,8 @@ func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 	return nodes
 }
 
-// describeWithHash is describeMember with the hash of the member's state, unless its disk is too slow for that.
+// describeWithHash is describeMember with the hash of the member's state, unless its disk is too
+// slow for that.
 func (n *Members) describeWithHash(ctx context.Context, s consensus.Server) *api.NodeInfo {
 	plain := n.describeMember(ctx, s) // only this question tells whether the node runs
 	if plain == nil {

@@ -19,13 +19,15 @@ import (
 const (
 	// joinRetryPause is the pause between two attempts to become a member.
 	joinRetryPause = 100 * time.Millisecond
-	// startingPause replaces it for one heartbeat timeout, in which a starting node assumes that the others start too.
+	// startingPause replaces it for one heartbeat timeout, in which a starting node assumes that
+	// the others start too.
 	startingPause = 10 * time.Millisecond
 	// stateEvery is the time between two looks of a starting node at its own state.
 	stateEvery = 2 * time.Millisecond
 )
 
-// pauseToJoin waits between two attempts of a node that has tried since begun. It returns false if ctx has ended.
+// pauseToJoin waits between two attempts of a node that has tried since begun. It returns false if
+// ctx has ended.
 func (n *Members) pauseToJoin(ctx context.Context, begun time.Time) bool {
 	if time.Since(begun) > n.cfg.Heartbeat {
 		return background.Sleep(ctx, joinRetryPause)

@@ -36,7 +36,8 @@ func (l *leaderLink) recordQuestion() {
 	l.asked = time.Now()
 }
 
-// recordTry records the result of a try. A node that knows no leader has failed only if there is one.
+// recordTry records the result of a try. A node that knows no leader has failed only if there is
+// one.
 func (l *leaderLink) recordTry(leader string, reached bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -39,8 +39,8 @@ func (n *Members) followLevel(ctx context.Context) {
 	}
 }
 
-// isUpToDate reports whether the farm has the highest level that this node supports, and keeps receipts if that
-// level has them. withEarlier also asks for the receipts of the stored work.
+// isUpToDate reports whether the farm has the highest level that this node supports, and keeps
+// receipts if that level has them. withEarlier also asks for the receipts of the stored work.
 func (n *Members) isUpToDate(withEarlier bool) (is bool) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		forNew, forEarlier := s.Ledgers().AreKept()

@@ -40,7 +40,8 @@ const promoteEvery = 200 * time.Millisecond
 // their versions, clocks and disks.
 type Members struct {
 	api.UnimplementedPeersServer
-	// DefaultSpace gets blobs.FileSpace.ForDefault from each CheckDisks. Set it before the node starts.
+	// DefaultSpace gets blobs.FileSpace.ForDefault from each CheckDisks. Set it before the node
+	// starts.
 	DefaultSpace *atomic.Uint64
 
 	cfg    Config
@@ -75,7 +76,8 @@ type Config struct {
 	Memory   func() uint64                                 // returns the bytes that the node can use, or 0
 	Describe func(*api.NodeInfo)                           // adds the figures of the node's other parts
 
-	// BeforeHandOver prepares the node's other parts, and then calls a function that ends its leadership.
+	// BeforeHandOver prepares the node's other parts, and then calls a function that ends its
+	// leadership.
 	BeforeHandOver func(ctx context.Context, handOver func(context.Context) error) error
 }
 
@@ -90,8 +92,8 @@ func (n *Members) Start() {
 	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkMachines, n.watchLeader)
 }
 
-// Enter waits until this node is a member of a cluster that has had a leader, has reached the floor,
-// and knows its keys. The node must already serve calls.
+// Enter waits until this node is a member of a cluster that has had a leader, has reached the
+// floor, and knows its keys. The node must already serve calls.
 func (n *Members) Enter(ctx context.Context) error {
 	if err := n.joinOrFound(ctx); err != nil {
 		return err
@@ -141,7 +143,8 @@ func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 	}
 	servers := n.store.Raft.Servers()
 	if q.Start != nil && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == q.Id }) {
-		// The node has been removed, and does not know it yet. It would take a conflict for an outdated folder.
+		// The node has been removed, and does not know it yet. It would take a conflict for an
+		// outdated folder.
 		return refuseMember(api.Code_NOT_FOUND, "node %s is not a member of this farm", q.Id)
 	}
 	for _, s := range servers {
@@ -307,8 +310,8 @@ func (n *Members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 	return &api.JoinReply{Cluster: n.store.Cluster()}, nil
 }
 
-// votersWithout returns the number of voters that would remain without a member (remaining), and how
-// many of them answer (there).
+// votersWithout returns the number of voters that would remain without a member (remaining), and
+// how many of them answer (there).
 func (n *Members) votersWithout(ctx context.Context, id string) (answering, remaining int) {
 	answers := make(chan bool)
 	for _, s := range n.store.Raft.Servers() {

@@ -11,9 +11,10 @@ import (
 	"farm/replica/internal/peers"
 )
 
-// A machine that was installed again joins with a new ID, at the address of a member that no longer exists. If both
-// voted, a farm of three machines would need three of its four voters, and could not lose another machine. So the new
-// member takes the place of that predecessor when it has caught up.
+// A machine that was installed again joins with a new ID, at the address of a member that no longer
+// exists. If both voted, a farm of three machines would need three of its four voters, and could
+// not lose another machine. So the new member takes the place of that predecessor when it has
+// caught up.
 //
 // An outdated name looks the same at first: the pod farm-1 restarts, a new pod gets its IP address,
 // and the name "farm-1" leads to that pod. So a name must lead to the new member for longer than a

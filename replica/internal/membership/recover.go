@@ -23,7 +23,8 @@ import (
 // answers.
 var ErrRecover = errors.New("the farm was not recovered")
 
-// Recover makes the node in a data folder the only member of its farm, as replica.Recover describes.
+// Recover makes the node in a data folder the only member of its farm, as replica.Recover
+// describes.
 func Recover(ctx context.Context, dir string, lost []string) (err error) {
 	f, err := folder.OpenUsed(dir)
 	if err != nil {
@@ -93,7 +94,8 @@ func forgetLostTrust(m *fsm.Machine, keys *security.Keyring) (err error) {
 	return err
 }
 
-// allLost returns an error unless lost names exactly the other members, each by its ID or by the address of its API.
+// allLost returns an error unless lost names exactly the other members, each by its ID or by the
+// address of its API.
 func allLost(others []consensus.Server, lost []string) error {
 	if len(others) == 0 {
 		return fmt.Errorf("%w: it has no other members", ErrRecover)
@@ -142,9 +144,10 @@ func isGone(ctx context.Context, s consensus.Server, ask *peers.Pool) error {
 // noCluster is the ID of no cluster, because it is not a valid name.
 const noCluster = "?"
 
-// waitsToJoin reports whether a node with a token and an empty folder listens at an address. Such a node has no key
-// that a member knows, so the question comes in plain text, and names a cluster that does not exist. Every node that
-// has a cluster refuses the name. Only a node without one goes on to ask for a token.
+// waitsToJoin reports whether a node with a token and an empty folder listens at an address. Such a
+// node has no key that a member knows, so the question comes in plain text, and names a cluster
+// that does not exist. Every node that has a cluster refuses the name. Only a node without one goes
+// on to ask for a token.
 func waitsToJoin(ctx context.Context, address string) bool {
 	var noToken *credential.Token
 	plain := peers.NewPool(func() string { return noCluster }, noToken.Handshake)

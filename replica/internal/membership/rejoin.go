@@ -16,9 +16,9 @@ import (
 	"farm/replica/internal/peers"
 )
 
-// rejoin waits until a restarted member hears from the leader. It stops waiting after
-// RemindAfter, or after one heartbeat timeout if no reachable node knows a leader. It returns an error
-// if the farm has removed this node, or if Config.Join leads to another farm.
+// rejoin waits until a restarted member hears from the leader. It stops waiting after RemindAfter,
+// or after one heartbeat timeout if no reachable node knows a leader. It returns an error if the
+// farm has removed this node, or if Config.Join leads to another farm.
 func (n *Members) rejoin(ctx context.Context) error {
 	if err := n.checkJoin(ctx); err != nil {
 		return err
@@ -44,8 +44,9 @@ func (n *Members) rejoin(ctx context.Context) error {
 	}
 }
 
-// isFirstCandidate reports whether this node should start an election without the usual wait: all voters answer,
-// none knows a leader, and this one has applied the most entries. The ID decides a tie, so that the votes do not split.
+// isFirstCandidate reports whether this node should start an election without the usual wait: all
+// voters answer, none knows a leader, and this one has applied the most entries. The ID decides a
+// tie, so that the votes do not split.
 func (n *Members) isFirstCandidate(ctx context.Context) bool {
 	applied := n.store.FSM.Applied()
 	for _, s := range n.store.Raft.Servers() {
@@ -199,8 +200,8 @@ func (n *Members) isAmong(members []*api.NodeInfo) bool {
 	return slices.ContainsFunc(members, func(m *api.NodeInfo) bool { return m.Id == n.store.ID })
 }
 
-// confirmMembers asks a leader for the members after a barrier, because a deposed leader does not know the newest
-// ones. It returns the same values as askLeader.
+// confirmMembers asks a leader for the members after a barrier, because a deposed leader does not
+// know the newest ones. It returns the same values as askLeader.
 func (n *Members) confirmMembers(ctx context.Context, leader *api.NodeInfo) (*api.NodeInfo, []*api.NodeInfo) {
 	if n.peers.Barrier(ctx, peerOf(leader)) != nil {
 		return nil, nil
@@ -270,7 +271,8 @@ func (n *Members) askMembers(ctx context.Context, to peers.Peer) []*api.NodeInfo
 	return n.askStatus(ctx, to).GetNodes()
 }
 
-// askStatus asks a node for the status in its own state. It returns nil if the node does not answer.
+// askStatus asks a node for the status in its own state. It returns nil if the node does not
+// answer.
 func (n *Members) askStatus(ctx context.Context, to peers.Peer) *api.Status {
 	c, err := n.peers.Conn(to)
 	if err != nil {

@@ -17,7 +17,8 @@ func (n *Members) justRestored() bool {
 	return n.IsConfigured(consensus.Server{ID: n.store.ID, Address: folder.UnknownAddress(n.store.Instance)})
 }
 
-// startRestored waits until a restored node leads and has recorded its address, as a moved node does.
+// startRestored waits until a restored node leads and has recorded its address, as a moved node
+// does.
 func (n *Members) startRestored(ctx context.Context) error {
 	var checks errgroup.Group
 	for _, addr := range n.cfg.Join {

@@ -14,9 +14,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// Nodes that start with a secret use TLS from the beginning, and their first leader secures the farm
-// with one command. A running open farm passes through the stages one by one. The authority enters
-// the log only when all nodes use TLS, so its key never travels in plain text.
+// Nodes that start with a secret use TLS from the beginning, and their first leader secures the
+// farm with one command. A running open farm passes through the stages one by one. The authority
+// enters the log only when all nodes use TLS, so its key never travels in plain text.
 
 // spreadTimeout is the longest wait until all nodes use a new Trust.
 const spreadTimeout = 5 * time.Second
@@ -95,15 +95,17 @@ func (n *Members) AwaitSpread(ctx context.Context, all bool) (late string) {
 	return ""
 }
 
-// warnIfOpen tells the operator if the node accepts callers without a token, although its settings do not say so.
+// warnIfOpen tells the operator if the node accepts callers without a token, although its settings
+// do not say so.
 func (n *Members) warnIfOpen() {
 	if n.cfg.RefuseOpen && n.keys.Stage() < record.StageSecured {
 		n.log.Warn(`this farm is open: everybody who reaches this node can run code on it; "farm secure" closes it`, "api", n.store.APIAddr, "raft", n.store.RaftAddr)
 	}
 }
 
-// warnIfSecretInvalid tells the operator if the node has a secret that is no token of its farm. A member does not need
-// it, so the mistake would otherwise show only when a machine must be replaced.
+// warnIfSecretInvalid tells the operator if the node has a secret that is no token of its farm. A
+// member does not need it, so the mistake would otherwise show only when a machine must be
+// replaced.
 func (n *Members) warnIfSecretInvalid() {
 	founding := n.keys.Founding()
 	if founding == nil {

@@ -11,10 +11,12 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxCountedMethods is the number of deployed methods with series of their own. Further methods share their labels as queues do.
+// maxCountedMethods is the number of deployed methods with series of their own. Further methods
+// share their labels as queues do.
 const maxCountedMethods = 200
 
-// callCounters counts the calls of deployed methods. Only the goroutine that applies entries may call count.
+// callCounters counts the calls of deployed methods. Only the goroutine that applies entries may
+// call count.
 type callCounters struct {
 	calls   *prometheus.CounterVec
 	run     *prometheus.HistogramVec

@@ -19,13 +19,14 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// The SDK reads most OTEL_* variables itself. This file reads those that decide whether and which tasks
-// are traced, and the sizes with which the SDK would end the process.
+// The SDK reads most OTEL_* variables itself. This file reads those that decide whether and which
+// tasks are traced, and the sizes with which the SDK would end the process.
 
 const (
 	otlpPrefix      = "OTEL_EXPORTER_OTLP_"
 	defaultEndpoint = "http://localhost:4318"
-	// maxQueueSetting is the greatest number of spans in a queue or a batch that a variable can set.
+	// maxQueueSetting is the greatest number of spans in a queue or a batch that a variable can
+	// set.
 	maxQueueSetting = 1 << 20
 )
 
@@ -59,8 +60,8 @@ func (c *TraceConfig) AdoptEnvironment(keepSample bool, log *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {})) // loggingExporter reports lost spans
 }
 
-// batching returns the size of the queue of spans, and the options of the SDK that empty it. The SDK
-// would use negative numbers, also in a program that does not call AdoptEnvironment.
+// batching returns the size of the queue of spans, and the options of the SDK that empty it. The
+// SDK would use negative numbers, also in a program that does not call AdoptEnvironment.
 func (e environment) batching() (queue int, options []sdktrace.BatchSpanProcessorOption) {
 	number := func(name string, least, most, otherwise int) int {
 		if n, err := strconv.Atoi(e.read(wholeNumber(least, most), name)); err == nil {

@@ -1,5 +1,6 @@
 // Package monitor turns the work of a node into Prometheus metrics, OpenTelemetry spans and log
-// lines. It never influences a decision, and never makes the log wait for a collector or a terminal. It is not meant for users.
+// lines. It never influences a decision, and never makes the log wait for a collector or a
+// terminal. It is not meant for users.
 //
 // All nodes apply all entries, and apply some again after a restart. So only the leader reports the
 // events of tasks, and a sum over all nodes counts each event at most once.

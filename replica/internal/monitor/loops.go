@@ -6,8 +6,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// loopCounters counts the work of loops. Most rounds of a loop with --store-every have no tasks, so the
-// counters of tasks miss them.
+// loopCounters counts the work of loops. Most rounds of a loop with --store-every have no tasks, so
+// the counters of tasks miss them.
 type loopCounters struct {
 	rounds, fastPathRounds     prometheus.Counter
 	messages, fastPathMessages prometheus.Counter

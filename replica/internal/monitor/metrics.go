@@ -64,7 +64,8 @@ func (m *Metrics) LogWritten(took time.Duration) {
 	}
 }
 
-// scrapeFunc is a collector without fixed descriptions, because its metrics depend on the leadership.
+// scrapeFunc is a collector without fixed descriptions, because its metrics depend on the
+// leadership.
 type scrapeFunc func(Scrape)
 
 func (scrapeFunc) Describe(chan<- *prometheus.Desc)       {}

@@ -12,15 +12,16 @@ import (
 // maxScrapers is the number of Prometheus servers whose last scrape a node remembers.
 const maxScrapers = 16
 
-// scrapers lets each counter of a queue or method begin at 0. Prometheus computes a rise from two samples, so it
-// would miss the events that create the counters: the first ones of a queue, and the first after an election.
+// scrapers lets each counter of a queue or method begin at 0. Prometheus computes a rise from two
+// samples, so it would miss the events that create the counters: the first ones of a queue, and the
+// first after an election.
 type scrapers struct {
 	mu     sync.Mutex
 	queues map[string]map[string]bool // queues and methods with counters in the last scrape, by host
 }
 
-// startAtZero changes the counters of the queues and methods that are new to a Prometheus server. Its next scrape has
-// their values. Other clients always get the values.
+// startAtZero changes the counters of the queues and methods that are new to a Prometheus server.
+// Its next scrape has their values. Other clients always get the values.
 func (s *scrapers) startAtZero(q *http.Request, families []*dto.MetricFamily) {
 	host, _, err := net.SplitHostPort(q.RemoteAddr)
 	if err != nil || q.Header.Get("X-Prometheus-Scrape-Timeout-Seconds") == "" {

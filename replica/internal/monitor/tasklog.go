@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// MaxTaskLines is the number of log lines about tasks in each second, unless the level is debug.
+	// MaxTaskLines is the number of log lines about tasks in each second, unless the level is
+	// debug.
 	MaxTaskLines   = 100
 	bufferedLines  = 4096
 	reportOmitting = 10 * time.Second

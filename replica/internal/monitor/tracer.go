@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// MaxQueuedSpans is the default number of spans that can wait for the collector. Further ones are dropped.
+	// MaxQueuedSpans is the default number of spans that can wait for the collector. Further ones
+	// are dropped.
 	MaxQueuedSpans = 16_384
 	flushTimeout   = 2 * time.Second // for the last spans of a node that stops
 	complainEvery  = time.Minute

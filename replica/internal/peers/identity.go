@@ -33,7 +33,8 @@ const (
 )
 
 // identityCheck lets the calls of a channel use only connections to one node. It implements
-// credentials.PerRPCCredentials, because only these see which connection gRPC has chosen for a call.
+// credentials.PerRPCCredentials, because only these see which connection gRPC has chosen for a
+// call.
 type identityCheck struct {
 	want    Peer
 	secure  credential.HandshakeFunc

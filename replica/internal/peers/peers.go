@@ -63,7 +63,8 @@ var errNoPeer = status.Error(codes.Unavailable, "there is no leader")
 // Timeout limits the wait for the answer of another node.
 const Timeout = time.Second
 
-// hashTimeout replaces Timeout in a question for the hash of the state, because the node must first write that state.
+// hashTimeout replaces Timeout in a question for the hash of the state, because the node must first
+// write that state.
 const hashTimeout = 3 * Timeout
 
 // NewPool returns a pool without connections.
@@ -127,7 +128,8 @@ func (p *Pool) Reconnect() {
 	}
 }
 
-// Close closes all connections. Later calls of Conn fail, because nobody would close their connections.
+// Close closes all connections. Later calls of Conn fail, because nobody would close their
+// connections.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -190,7 +192,8 @@ func NameCluster(cluster func() string) []grpc.DialOption {
 	}
 }
 
-// LeaderApplied returns an index that includes all acknowledged changes, or 0 if no leader confirms one.
+// LeaderApplied returns an index that includes all acknowledged changes, or 0 if no leader confirms
+// one.
 func (p *Pool) LeaderApplied(ctx context.Context, n *store.Store) uint64 {
 	if n.Leads() && n.Log.ReadBarrier(ctx) == nil {
 		return n.FSM.Applied()

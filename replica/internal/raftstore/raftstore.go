@@ -1,5 +1,5 @@
-// Package raftstore is the store of a real node, whose log is replicated by raft and whose state is in a file. Only the
-// parts that a node in memory lacks may import it.
+// Package raftstore is the store of a real node, whose log is replicated by raft and whose state is
+// in a file. Only the parts that a node in memory lacks may import it.
 package raftstore
 
 import (

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// fill adds reads of a size until one is refused, and returns their number. With an empty object, each
-// read has another one.
+// fill adds reads of a size until one is refused, and returns their number. With an empty object,
+// each read has another one.
 func (a *allowance) fill(o owners, bytes int) (reads int) {
 	for ; ; reads++ {
 		next := o

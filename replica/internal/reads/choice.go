@@ -42,7 +42,8 @@ func (t *Table) choose(s *scheduler.State, n *record.Namespace, r *read) *Worker
 	return home
 }
 
-// hasFreeSlot reports whether the worker can start a read of any object. It gives one object half of its slots.
+// hasFreeSlot reports whether the worker can start a read of any object. It gives one object half
+// of its slots.
 func (w *Worker) hasFreeSlot() bool { return 2*len(w.reads) < w.slots }
 
 // firstSuited searches the workers in a circle, from any position.

@@ -9,11 +9,12 @@
 // The table starts a read again if its worker is lost or returns it, and if the deployment gets a
 // new version before the answer arrives. The package stores nothing, and proposes no command.
 //
-// Reads cannot stop each other: the limits have a reserve for less busy objects (allowance.go), and a
-// read stops counting when its caller leaves. Its worker then decides how long it runs on. Reads
+// Reads cannot stop each other: the limits have a reserve for less busy objects (allowance.go), and
+// a read stops counting when its caller leaves. Its worker then decides how long it runs on. Reads
 // without an answer are a problem of the farm (problems.go).
 //
-// [Receivers] tells other parts of the node what the descriptions of the deployments say about their structs.
+// [Receivers] tells other parts of the node what the descriptions of the deployments say about
+// their structs.
 //
 // The lock of the state comes before the lock of the table.
 package reads

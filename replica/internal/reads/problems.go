@@ -15,11 +15,11 @@ import (
 // A read leaves no task, so the table itself remembers the deployments whose reads get no answer.
 // The status of the farm then shows these problems.
 //
-// For example, three reads of Account.Balance time out, half a minute apart. They form one series, a
-// setback, and the third read makes that series a problem. The problem ends after 300 answers of
+// For example, three reads of Account.Balance time out, half a minute apart. They form one series,
+// a setback, and the third read makes that series a problem. The problem ends after 300 answers of
 // Account.Balance, or when no further read has timed out for about a minute. Reads that find no
-// suitable worker form a separate series. It becomes a problem after two seconds, and also ends when
-// such a worker connects.
+// suitable worker form a separate series. It becomes a problem after two seconds, and also ends
+// when such a worker connects.
 
 // Thresholds of the problems.
 const (
@@ -97,8 +97,8 @@ func (r *read) hasWaitedLong(now time.Time) bool {
 	return waited >= min(longWait, r.timeout/2)
 }
 
-// Problems returns the methods whose reads get no answer, as far as a token sees them. limited is nil
-// for a token without patterns. The caller holds the lock of the state.
+// Problems returns the methods whose reads get no answer, as far as a token sees them. limited is
+// nil for a token without patterns. The caller holds the lock of the state.
 func (t *Table) Problems(s *scheduler.State, limited *record.Token, now time.Time) (list []problem.FailingReads) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -17,14 +17,15 @@ func descriptionOf(s *scheduler.State, d *record.Deployment) (*schema.Descriptio
 	return deploycheck.Decode(kept[len(kept)-1].Description)
 }
 
-// Receivers answers questions about the structs of the present deployments, and decodes each description only once.
-// Its zero value is ready. It is safe for concurrent use.
+// Receivers answers questions about the structs of the present deployments, and decodes each
+// description only once. Its zero value is ready. It is safe for concurrent use.
 type Receivers struct {
 	mu    sync.Mutex
 	known map[*record.Deployment][]schema.Struct
 }
 
-// of returns the structs of a present version. It returns none if this build cannot read the description.
+// of returns the structs of a present version. It returns none if this build cannot read the
+// description.
 func (r *Receivers) of(s *scheduler.State, d *record.Deployment) []schema.Struct {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -43,8 +44,8 @@ func (r *Receivers) of(s *scheduler.State, d *record.Deployment) []schema.Struct
 	return structs
 }
 
-// Zero returns the zero value of a field of a deployed object. If the pattern serves several structs, only
-// those count that the namespace has declared.
+// Zero returns the zero value of a field of a deployed object. If the pattern serves several
+// structs, only those count that the namespace has declared.
 func (r *Receivers) Zero(s *scheduler.State, namespace, field string) (schema.Zero, bool) {
 	d := s.DeploymentOf(namespace)
 	if d == nil {

@@ -25,7 +25,8 @@ type Request struct {
 	Done func(*api.Task, *api.Error)
 }
 
-// CountFunc counts an ended read. took is 0 unless the method has run. The table calls it under its lock.
+// CountFunc counts an ended read. took is 0 unless the method has run. The table calls it under its
+// lock.
 type CountFunc func(pattern, method, result string, took time.Duration)
 
 // Table has the unanswered reads of a leader. It is safe for concurrent use.
@@ -163,8 +164,8 @@ func (t *Table) setUse(r *read, now use) {
 	r.used = now
 }
 
-// Review ends the reads that are late or abandoned, and places those with a lost worker or old code.
-// The node calls it regularly, also while it does not lead.
+// Review ends the reads that are late or abandoned, and places those with a lost worker or old
+// code. The node calls it regularly, also while it does not lead.
 func (t *Table) Review(now time.Time) {
 	t.mu.Lock()
 	idle := len(t.open) == 0

@@ -15,11 +15,12 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxCopies is the number of copies that the table remembers for all workers. A forgotten copy is sent again.
+// maxCopies is the number of copies that the table remembers for all workers. A forgotten copy is
+// sent again.
 const maxCopies = 200_000
 
-// loadingTime is added to the timeout that a worker gets. Review ends a late read long before, but the
-// worker can still load the object and fill its cache, from which the next read gains.
+// loadingTime is added to the timeout that a worker gets. Review ends a late read long before, but
+// the worker can still load the object and fill its cache, from which the next read gains.
 const loadingTime = time.Minute
 
 // Worker is the stream of a worker. The lock of its table guards it.
@@ -109,7 +110,8 @@ func (t *Table) send(s *scheduler.State, n *record.Namespace, r *read, w *Worker
 	w.push(&api.Instruction{Do: &api.Instruction_Assign{Assign: a}})
 }
 
-// updateCopy returns the items that the worker's copy of a namespace lacks, or nil if it is current.
+// updateCopy returns the items that the worker's copy of a namespace lacks, or nil if it is
+// current.
 func (w *Worker) updateCopy(s *scheduler.State, n *record.Namespace) *api.Load {
 	had, known := w.copies[n.Name]
 	if known && had.version == n.Version {

@@ -16,22 +16,25 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// A short call can ask for a long answer, and a caller can have many streams. So all streams share budgets, of which one
-// token gets at most half. Clients repeat what the node refuses for lack of credit.
+// A short call can ask for a long answer, and a caller can have many streams. So all streams share
+// budgets, of which one token gets at most half. Clients repeat what the node refuses for lack of
+// credit.
 
 // The budgets of a node.
 const (
 	// MaxAnswerBytes is the size of the answers to reads that their clients have not taken yet.
 	MaxAnswerBytes = 256 << 20
-	// MaxReaderChunkBytes is the size of the chunks that are on their way to tokens that may only read.
+	// MaxReaderChunkBytes is the size of the chunks that are on their way to tokens that may only
+	// read.
 	MaxReaderChunkBytes = 128 << 20
 	// MaxReaderStreams is the number of open streams and single calls of tokens that may only read.
 	MaxReaderStreams = 22_000
-	// MaxReaderCalls is the number of calls in those streams whose answers have not been sent. A large call counts
-	// once more for each KiB.
+	// MaxReaderCalls is the number of calls in those streams whose answers have not been sent. A
+	// large call counts once more for each KiB.
 	MaxReaderCalls = 200_000
 
-	// memoryParts divides the memory limit of the Go runtime, for lower budgets of answers and of waiting requests on a small node.
+	// memoryParts divides the memory limit of the Go runtime, for lower budgets of answers and of
+	// waiting requests on a small node.
 	memoryParts = 4
 
 	// smallAnswer is the size in bytes of an answer that needs no credit in a budget.
@@ -79,8 +82,9 @@ func (n *Router) admitStream(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
-// admitLargeCall reports whether there is credit for the size of a call of a token that may only read. The call keeps
-// that credit until it is answered or dropped. The end of its stream is too early, because a forwarded call outlasts that.
+// admitLargeCall reports whether there is credit for the size of a call of a token that may only
+// read. The call keeps that credit until it is answered or dropped. The end of its stream is too
+// early, because a forwarded call outlasts that.
 func (n *Router) admitLargeCall(c *Call) bool {
 	weight := proto.Size(c.Call) / callMemory
 	if weight == 0 {
@@ -99,7 +103,8 @@ func (n *Router) admitLargeCall(c *Call) bool {
 	return true
 }
 
-// reserveAnswer takes credit for an answer. release is nil for a small answer, and if there is no credit.
+// reserveAnswer takes credit for an answer. release is nil for a small answer, and if there is no
+// credit.
 func reserveAnswer(answers *memory.Budget[string], token string, m proto.Message) (release func(), fits bool) {
 	size := proto.Size(m)
 	if size <= smallAnswer {
@@ -113,14 +118,16 @@ func noCreditReply(seq uint64) *api.Reply {
 	return &api.Reply{Seq: seq, Error: &api.Error{Code: api.Code_UNAVAILABLE, Message: noCreditForAnswer}}
 }
 
-// reserved is a message with credit in a budget. gRPC keeps the bytes of a message after it has accepted it, for as long as
-// the client does not read. So the codec gives the credit back when gRPC drops them.
+// reserved is a message with credit in a budget. gRPC keeps the bytes of a message after it has
+// accepted it, for as long as the client does not read. So the codec gives the credit back when
+// gRPC drops them.
 type reserved struct {
 	message any
 	release func()
 }
 
-// withCredit returns what to hand to gRPC for a message. release can be nil, and must permit repeated calls.
+// withCredit returns what to hand to gRPC for a message. release can be nil, and must permit
+// repeated calls.
 func withCredit(message any, release func()) any {
 	if release == nil {
 		return message
@@ -161,8 +168,8 @@ func (l lender) Put(*[]byte) {
 	l.release()
 }
 
-// handleGetParts answers a request for chunks when there is credit for them. Only tokens that may only read wait for
-// credit, so that no worker waits behind another one.
+// handleGetParts answers a request for chunks when there is credit for them. Only tokens that may
+// only read wait for credit, so that no worker waits behind another one.
 func (n *Router) handleGetParts(ctx context.Context, q *api.GetParts, handle grpc.UnaryHandler) (any, error) {
 	token, onlyReads := n.guard.Reader(ctx)
 	if !onlyReads {

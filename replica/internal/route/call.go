@@ -24,8 +24,8 @@ type Call struct {
 	keptBytes     int64  // its part of leaderLink.keptBytes
 }
 
-// Fail answers a call with an error. If the error is final and the state may be behind, the call starts
-// again instead. The caller must not use the call afterwards.
+// Fail answers a call with an error. If the error is final and the state may be behind, the call
+// starts again instead. The caller must not use the call afterwards.
 func (c *Call) Fail(code api.Code, format string, args ...any) {
 	c.FailWith(errs.API(code, format, args...))
 }

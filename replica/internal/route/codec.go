@@ -11,14 +11,15 @@ import (
 	"farm/internal/api"
 )
 
-// A node learns what a message of calls asks for only by decoding it, and every token can send one. Two bytes can stand
-// for a whole call, so the node first estimates the memory of the decoded form.
+// A node learns what a message of calls asks for only by decoding it, and every token can send one.
+// Two bytes can stand for a whole call, so the node first estimates the memory of the decoded form.
 
 const (
 	// MaxDecodedBytes is the estimated memory that the elements of one message of calls can need.
 	MaxDecodedBytes = 64 << 20
 
-	// The estimates for a call with its reply, for another message, and for an element of another list.
+	// The estimates for a call with its reply, for another message, and for an element of another
+	// list.
 	callMemory, messageMemory, elementMemory = 1 << 10, 256, 32
 	// uncheckedBytes is the size of a message that cannot reach the limit.
 	uncheckedBytes = MaxDecodedBytes / callMemory * 2
@@ -54,8 +55,8 @@ func (c callCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return c.CodecV2.Unmarshal(mem.BufferSlice{whole}, v)
 }
 
-// decodedBytes estimates the memory of the elements in an encoded message, without their contents. It leaves mistakes to
-// the decoder.
+// decodedBytes estimates the memory of the elements in an encoded message, without their contents.
+// It leaves mistakes to the decoder.
 func decodedBytes(b []byte, kind protoreflect.MessageDescriptor, depth int) (n int) {
 	if depth > maxNesting {
 		return len(b) * messageMemory

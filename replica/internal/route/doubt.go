@@ -5,9 +5,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// The leader checks and plans a call from its state, without a barrier, because the log confirms the result. A
-// refusal never reaches the log, and another node may lead by now. So Call.FailWith holds back such a refusal,
-// and the router handles the call again after a barrier.
+// The leader checks and plans a call from its state, without a barrier, because the log confirms
+// the result. A refusal never reaches the log, and another node may lead by now. So Call.FailWith
+// holds back such a refusal, and the router handles the call again after a barrier.
 
 // doubt describes how far the state behind the answer to a call can be trusted.
 type doubt struct {
@@ -61,8 +61,9 @@ func (n *Router) handleAgain(c *Call) {
 	})
 }
 
-// AwaitCurrent waits until the state has all changes that were committed before. If this node cannot prove
-// that, AwaitCurrent forwards the call and returns false. A write needs it if it can succeed without a command.
+// AwaitCurrent waits until the state has all changes that were committed before. If this node
+// cannot prove that, AwaitCurrent forwards the call and returns false. A write needs it if it can
+// succeed without a command.
 func (n *Router) AwaitCurrent(c *Call) bool {
 	if n.store.Barrier(n.life.Ctx) != nil {
 		n.Forward(c)

@@ -48,8 +48,8 @@ func needsFloor(method string) bool {
 }
 
 // holdForFloor passes calls to the forwarder, which keeps them until the state has reached the
-// floor. It returns the questions for this node's own view, with which "farm status" explains a farm
-// without a leader, and with which nodes find each other. A client's regular question for the
+// floor. It returns the questions for this node's own view, with which "farm status" explains a
+// farm without a leader, and with which nodes find each other. A client's regular question for the
 // members must wait, because the client would take the level in the answer for that of the farm.
 func (n *Router) holdForFloor(calls []*Call) []*Call {
 	var views []*Call

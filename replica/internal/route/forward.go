@@ -248,8 +248,8 @@ func (l *leaderLink) receive() {
 	}
 }
 
-// noticed frees the credit of a call that now waits at the leader. Beyond MaxKeptRequestBytes the call loses its operation, so its
-// client must repeat it for another leader.
+// noticed frees the credit of a call that now waits at the leader. Beyond MaxKeptRequestBytes the
+// call loses its operation, so its client must repeat it for another leader.
 func (l *leaderLink) noticed(seq uint64) {
 	l.mu.Lock()
 	c := l.pending[seq]

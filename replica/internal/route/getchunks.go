@@ -9,8 +9,8 @@ import (
 	"farm/replica/internal/errs"
 )
 
-// Get implements api.PartsServer. Any node returns the chunks that it has. Only a leader reports a chunk
-// as missing, after a barrier.
+// Get implements api.PartsServer. Any node returns the chunks that it has. Only a leader reports a
+// chunk as missing, after a barrier.
 func (n *Router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, error) {
 	hashes, fault := parseHashes(q.GetHashes())
 	if fault != nil {
@@ -32,7 +32,8 @@ func (n *Router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, err
 	return n.getFromLeader(ctx, q)
 }
 
-// pointToFiles answers a caller that reads the files of this node itself. The answer has only the bytes of the other chunks.
+// pointToFiles answers a caller that reads the files of this node itself. The answer has only the
+// bytes of the other chunks.
 func (n *Router) pointToFiles(ctx context.Context, hashes []chunk.Hash) (*api.PartsFound, error) {
 	inFiles, others := n.copies.SelectFiles(hashes)
 	found, err := n.Get(ctx, &api.GetParts{Hashes: chunk.Hashes(others)})
@@ -47,8 +48,8 @@ func (n *Router) pointToFiles(ctx context.Context, hashes []chunk.Hash) (*api.Pa
 	return found, nil
 }
 
-// findChunks returns chunks from the state of this node. If worker is not empty, the chunks that its tasks
-// do not need look as if the farm did not have them.
+// findChunks returns chunks from the state of this node. If worker is not empty, the chunks that
+// its tasks do not need look as if the farm did not have them.
 func (n *Router) findChunks(ctx context.Context, worker string, hashes []chunk.Hash) *api.PartsFound {
 	found, err := n.values.FindChunks(ctx, hashes)
 	if err != nil {

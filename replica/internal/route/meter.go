@@ -15,11 +15,12 @@ const (
 	poolFactor = 4
 )
 
-// meteredConn counts what gRPC holds for the streams of a connection. Read fails if the share has no credit for a
-// frame, and gRPC then closes the connection. To wait instead could be a deadlock, because the rest of a message that has
-// credit can come behind that frame.
+// meteredConn counts what gRPC holds for the streams of a connection. Read fails if the share has
+// no credit for a frame, and gRPC then closes the connection. To wait instead could be a deadlock,
+// because the rest of a message that has credit can come behind that frame.
 //
-// A stream counts until its end passes the connection. Its handler can end much earlier, if the client does not read.
+// A stream counts until its end passes the connection. Its handler can end much earlier, if the
+// client does not read.
 type meteredConn struct {
 	net.Conn
 	share   *memory.Share
@@ -103,7 +104,8 @@ func (c *meteredConn) begin(metadataBytes int) *meteredStream {
 	return s
 }
 
-// admitData reports whether there is credit for a frame. gRPC drops the frames of streams that have ended.
+// admitData reports whether there is credit for a frame. gRPC drops the frames of streams that have
+// ended.
 func (c *meteredConn) admitData(f frame) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -144,7 +146,8 @@ func (s *meteredStream) take(n int) (taken, ended bool) {
 	return s.takeLocked(n, 0), s.ended
 }
 
-// give gives back the credit of decoded bytes. The remaining bytes keep as much as they can need at worst.
+// give gives back the credit of decoded bytes. The remaining bytes keep as much as they can need at
+// worst.
 func (s *meteredStream) give(n int) {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()

@@ -24,7 +24,8 @@ func (c pieceConn) Read(b []byte) (int, error)  { return c.in.Read(b[:1+c.random
 func (c pieceConn) Write(b []byte) (int, error) { return len(b), nil }
 func (c pieceConn) Close() error                { return nil }
 
-// In whatever pieces the frames pass, and however a stream ends, it holds its unread bytes and at last gives all back.
+// In whatever pieces the frames pass, and however a stream ends, it holds its unread bytes and at
+// last gives all back.
 func TestMeterFollowsStreams(t *testing.T) {
 	const size = 8 << 20
 	for seed := range uint64(100) {
@@ -73,7 +74,8 @@ func TestMeterFollowsStreams(t *testing.T) {
 	}
 }
 
-// A call can end while the node decompresses its request. Only a lack of credit may close the connection.
+// A call can end while the node decompresses its request. Only a lack of credit may close the
+// connection.
 func TestEndedStreamLeavesItsConnectionOpen(t *testing.T) {
 	const size = 1 << 20
 	closed := false

@@ -21,7 +21,8 @@ import (
 // pipeMessages is the number of messages that can wait in a pipe.
 const pipeMessages = 8
 
-// attachInProcess opens the stream of the leader's own worker, without a connection. The stream ends with ctx.
+// attachInProcess opens the stream of the leader's own worker, without a connection. The stream
+// ends with ctx.
 func (n *Router) attachInProcess(ctx context.Context) leaderstream.Stream {
 	up, down := newPipe(api.MaxMessage), newPipe(api.MaxWorkerMessage)
 	served, cancel := context.WithCancel(peer.NewContext(ctx, &peer.Peer{Addr: &gate.Peer{Self: true}}))
@@ -35,8 +36,8 @@ func (n *Router) attachInProcess(ctx context.Context) leaderstream.Stream {
 	return workerEnd{ctx: ctx, in: down, out: up}
 }
 
-// pipe carries the messages of one direction. It encodes them, so that the two sides share no memory, and so that a task
-// meets the same limits and repairs of text on every worker.
+// pipe carries the messages of one direction. It encodes them, so that the two sides share no
+// memory, and so that a task meets the same limits and repairs of text on every worker.
 type pipe struct {
 	codec    encoding.CodecV2
 	maxBytes int

@@ -14,8 +14,8 @@ import (
 	"farm/replica/internal/values"
 )
 
-// Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs. The answer
-// has no barrier, so it asks for an upload, but does not prove that the farm lacks a chunk.
+// Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs. The
+// answer has no barrier, so it asks for an upload, but does not prove that the farm lacks a chunk.
 func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
 	if _, err := n.guard.ChunkWorker(ctx); err != nil {
 		return nil, err
@@ -70,7 +70,8 @@ func (n *Router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, erro
 		return &api.PartsKept{Error: errs.API(api.Code_LIMIT, "a chunk can have at most %d bytes", chunk.MaxLongBytes)}, nil
 	}
 	fault := toAPIError(n.values.CommitChunks(ctx, q.Owner, parts))
-	// A staged file can vanish, and without its bytes this node cannot even let the others store the chunk.
+	// A staged file can vanish, and without its bytes this node cannot even let the others store
+	// the chunk.
 	return &api.PartsKept{Error: fault, SendBytes: len(q.Staged) > 0 && fault.GetCode() == api.Code_UNAVAILABLE}, nil
 }
 

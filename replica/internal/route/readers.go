@@ -26,9 +26,11 @@ import (
 
 // The budgets for the requests of tokens that may only read. One token gets at most half of each.
 const (
-	// MaxReaderIncomingBytes is the memory for their streams, and for the messages that the node has not decoded yet.
+	// MaxReaderIncomingBytes is the memory for their streams, and for the messages that the node
+	// has not decoded yet.
 	MaxReaderIncomingBytes = 256 << 20
-	// MaxReaderDecodedBytes is the estimated memory for their decoded messages. Further messages wait.
+	// MaxReaderDecodedBytes is the estimated memory for their decoded messages. Further messages
+	// wait.
 	MaxReaderDecodedBytes = 256 << 20
 	// MaxReaderMetadata is the size of the metadata of one stream, in bytes.
 	MaxReaderMetadata = 32 << 10
@@ -39,9 +41,10 @@ const messagePrefixBytes = 5
 
 var errNoCreditForMessage = status.Error(codes.Unavailable, "tokens that may only read have sent too much to this node; try again, or use another node")
 
-// ReaderServer is the gRPC server for tokens that may only read. gRPC accepts several MiB for each stream before a handler
-// runs, so this server counts the bytes on the connections. Other tokens do not get here: their uploads can
-// fill any budget, and the heartbeats of workers must not wait behind those or end with their connection.
+// ReaderServer is the gRPC server for tokens that may only read. gRPC accepts several MiB for each
+// stream before a handler runs, so this server counts the bytes on the connections. Other tokens do
+// not get here: their uploads can fill any budget, and the heartbeats of workers must not wait
+// behind those or end with their connection.
 type ReaderServer struct {
 	*grpc.Server
 	guard             *security.Guard
@@ -49,7 +52,8 @@ type ReaderServer struct {
 	conns             sync.Map // from *gate.Peer to *meteredConn
 }
 
-// NewReaderServer returns a server with the options of the node's other server. codec is that server's codec.
+// NewReaderServer returns a server with the options of the node's other server. codec is that
+// server's codec.
 func NewReaderServer(guard *security.Guard, codec encoding.CodecV2, options []grpc.ServerOption) *ReaderServer {
 	r := &ReaderServer{guard: guard, incoming: memory.NewBudget[string](MaxReaderIncomingBytes), decoded: memory.NewBudget[string](MaxReaderDecodedBytes)}
 	r.Server = grpc.NewServer(slices.Concat(options, []grpc.ServerOption{
@@ -107,8 +111,8 @@ func (r *ReaderServer) beginStream(ctx context.Context, info *tap.Info) (context
 	return ctx, errNoCreditForMessage
 }
 
-// RegisterService implements grpc.ServiceRegistrar. It wraps the single calls, because gRPC decodes their requests before
-// any interceptor runs.
+// RegisterService implements grpc.ServiceRegistrar. It wraps the single calls, because gRPC decodes
+// their requests before any interceptor runs.
 func (r *ReaderServer) RegisterService(service *grpc.ServiceDesc, implementation any) {
 	wrapped := *service
 	wrapped.Methods = slices.Clone(service.Methods)
@@ -140,7 +144,8 @@ type inboxStream struct {
 // RecvMsg implements grpc.ServerStream.
 func (s inboxStream) RecvMsg(m any) error { return s.in.receive(m) }
 
-// inbox receives the messages of one stream. A decoded message has credit until the handler asks for the next one.
+// inbox receives the messages of one stream. A decoded message has credit until the handler asks
+// for the next one.
 type inbox struct {
 	ctx     context.Context
 	stream  *meteredStream
@@ -164,7 +169,8 @@ func (in *inbox) receive(m any) error {
 	return err
 }
 
-// hold gives back the credit of the last message, and keeps the given credit unless the stream has ended.
+// hold gives back the credit of the last message, and keeps the given credit unless the stream has
+// ended.
 func (in *inbox) hold(release func()) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -223,7 +229,8 @@ func isCompressed(data mem.BufferSlice) bool {
 	return data.CopyTo(first[:]) == 1 && first[0] == gzipMark
 }
 
-// decompress returns the content of a compressed message. Its bytes count in the stream, also after an error.
+// decompress returns the content of a compressed message. Its bytes count in the stream, also after
+// an error.
 func decompress(data mem.BufferSlice, s *meteredStream) ([]byte, error) {
 	compressed := data.Reader()
 	defer compressed.Close()

@@ -31,8 +31,8 @@ type relayServer struct {
 	open chan struct{} // holds a token for each relayed connection
 }
 
-// Carry implements api.RelayServer. The connection to the leader has no key of this node, and ends when
-// another node leads.
+// Carry implements api.RelayServer. The connection to the leader has no key of this node, and ends
+// when another node leads.
 func (r relayServer) Carry(g api.Relay_CarryServer) error {
 	leader, err := r.destination(g.Context())
 	if err != nil {

@@ -16,29 +16,35 @@ import (
 	"farm/scheduler"
 )
 
-// A node holds several copies of a request until the log has it. So the requests that bring data share one budget. A message
-// without credit waits, and the node reads no more of its stream meanwhile, which slows the client down and keeps the order of its
-// calls. If too many messages wait, the node ends the stream, and the client repeats its calls in their order.
+// A node holds several copies of a request until the log has it. So the requests that bring data
+// share one budget. A message without credit waits, and the node reads no more of its stream
+// meanwhile, which slows the client down and keeps the order of its calls. If too many messages
+// wait, the node ends the stream, and the client repeats its calls in their order.
 //
-// A call has credit only while it waits for the log or for a leader, never while it waits for a task or for its client.
-// Reads, cancellations, removals and the messages of workers need no credit.
+// A call has credit only while it waits for the log or for a leader, never while it waits for a
+// task or for its client. Reads, cancellations, removals and the messages of workers need no
+// credit.
 const (
-	// MaxRequestBytes is the size of the requests with inputs or values that are on their way to the log.
+	// MaxRequestBytes is the size of the requests with inputs or values that are on their way to
+	// the log.
 	MaxRequestBytes = 16 << 20
-	// MaxWaitingRequestBytes is the size of the requests that wait for that credit, with the data that gRPC can hold behind them, and
-	// of the chunks that clients are uploading.
+	// MaxWaitingRequestBytes is the size of the requests that wait for that credit, with the data
+	// that gRPC can hold behind them, and of the chunks that clients are uploading.
 	MaxWaitingRequestBytes = 192 << 20
-	// MaxKeptRequestBytes is the size of the requests that a node keeps because it may have to start them again: a leader for
-	// full queues, and a follower for the next leader. The node forgets the data of further requests, and asks their clients for it.
+	// MaxKeptRequestBytes is the size of the requests that a node keeps because it may have to
+	// start them again: a leader for full queues, and a follower for the next leader. The node
+	// forgets the data of further requests, and asks their clients for it.
 	MaxKeptRequestBytes = 32 << 20
 
-	// smallRequest is the size in bytes of a call that needs no credit. MaxCallsPerStream limits the number of such calls.
+	// smallRequest is the size in bytes of a call that needs no credit. MaxCallsPerStream limits
+	// the number of such calls.
 	smallRequest = 1 << 10
 )
 
-// A forwarded call has its credit on the follower, because the calls of all its clients share one stream to the leader, which must
-// not wait. The follower sets wantsNotice in the Seq of such a call. If the call frees its credit before it is answered, the
-// leader sends a notice: an empty reply whose Seq also has isNotice.
+// A forwarded call has its credit on the follower, because the calls of all its clients share one
+// stream to the leader, which must not wait. The follower sets wantsNotice in the Seq of such a
+// call. If the call frees its credit before it is answered, the leader sends a notice: an empty
+// reply whose Seq also has isNotice.
 const (
 	wantsNotice = 1 << 62
 	isNotice    = 1 << 63
@@ -48,7 +54,8 @@ const noCreditForRequest = "the node is busy with the inputs of other requests; 
 
 var errNoCreditForRequest = status.Error(codes.Unavailable, noCreditForRequest)
 
-// DataBytes returns the size of a call that brings data, or 0 if the call is too small to count in a budget.
+// DataBytes returns the size of a call that brings data, or 0 if the call is too small to count in
+// a budget.
 func (c *Call) DataBytes() int64 {
 	switch c.Op.(type) {
 	case *api.Call_Submit, *api.Call_Set, *api.Call_Commit, *api.Call_Import, *api.Call_OpenJob, *api.Call_PutSchedule, *api.Call_Deploy, *api.Call_OpenStep:
@@ -59,8 +66,9 @@ func (c *Call) DataBytes() int64 {
 	return 0
 }
 
-// admitRequests waits for credit for the calls of one message. They keep it until each call is answered or has called ReleaseCredit, even
-// if their client leaves. s is the stream that brings further messages, or nil.
+// admitRequests waits for credit for the calls of one message. They keep it until each call is
+// answered or has called ReleaseCredit, even if their client leaves. s is the stream that brings
+// further messages, or nil.
 func (n *Router) admitRequests(ctx context.Context, calls []*Call, s *Stream) error {
 	var large []*Call
 	var total int64
@@ -132,14 +140,16 @@ func (c *Call) prepareNotice() {
 	}
 }
 
-// ReleaseCredit takes a call out of the budget of requests. It must come before a long wait, and before a call is dropped without an answer.
+// ReleaseCredit takes a call out of the budget of requests. It must come before a long wait, and
+// before a call is dropped without an answer.
 func (c *Call) ReleaseCredit() {
 	if c.releaseCredit != nil {
 		c.releaseCredit()
 	}
 }
 
-// DropIfAbandoned reports whether the client of a call has left. The call then needs no answer, and has freed its credit.
+// DropIfAbandoned reports whether the client of a call has left. The call then needs no answer, and
+// has freed its credit.
 func (c *Call) DropIfAbandoned() bool {
 	if !c.Stream.IsClosed() {
 		return false
@@ -148,7 +158,8 @@ func (c *Call) DropIfAbandoned() bool {
 	return true
 }
 
-// handlePutParts refuses the chunks of a client if too many requests wait. The other chunks wait for the leader's window of uploads.
+// handlePutParts refuses the chunks of a client if too many requests wait. The other chunks wait
+// for the leader's window of uploads.
 func (n *Router) handlePutParts(ctx context.Context, q *api.PutParts, handle grpc.UnaryHandler) (any, error) {
 	size := int64(proto.Size(q))
 	if len(q.Staged) > 0 {

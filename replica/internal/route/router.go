@@ -69,7 +69,8 @@ type Router struct {
 	forwarder     *forwarder
 	leaderStreams leaderStreams
 	clients       atomic.Int64 // see Clients
-	// again is handleAgain. A direct call would make Handle recursive, and move its argument to the heap.
+	// again is handleAgain. A direct call would make Handle recursive, and move its argument to the
+	// heap.
 	again func(*Call)
 }
 
@@ -87,7 +88,8 @@ func (n *Router) Start(local Local) {
 	n.life.Run(n.forwarder.run, n.followLeader)
 }
 
-// CheckUnary is the interceptor that authenticates the caller of a gRPC method, and checks its role.
+// CheckUnary is the interceptor that authenticates the caller of a gRPC method, and checks its
+// role.
 func (n *Router) CheckUnary(ctx context.Context, q any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	if err := cmp.Or(n.guard.CheckMethod(ctx, info.FullMethod), n.guard.CheckCluster(ctx)); err != nil {
 		return nil, err
@@ -168,8 +170,8 @@ func (n *Router) Do(g api.Farm_DoServer) error {
 	}
 }
 
-// receive handles calls until the client disconnects or closes its side. It returns an error only if there is no
-// credit for the calls.
+// receive handles calls until the client disconnects or closes its side. It returns an error only
+// if there is no credit for the calls.
 func (n *Router) receive(g api.Farm_DoServer, s *Stream) error {
 	reply, replyToRead := s.reply, s.replyToRead // two closures for all calls
 	for s.awaitReader(g.Context()) {

@@ -26,7 +26,8 @@ type Stream struct {
 	hasReplies chan struct{} // holds a token when out has replies
 	taken      chan struct{} // holds a token when write has emptied out
 
-	// objectReads has the numbers of the unanswered reads of objects, with true for the abandoned ones.
+	// objectReads has the numbers of the unanswered reads of objects, with true for the abandoned
+	// ones.
 	objectReads map[uint64]bool
 
 	// The stream's part in the budgets of the node. release gives it back.
@@ -45,7 +46,8 @@ func NewStream() *Stream {
 	return &Stream{hasReplies: make(chan struct{}, 1), taken: make(chan struct{}, 1), acknowledge: make(chan struct{}, 1)}
 }
 
-// awaitReader waits while the client leaves too many replies unread. It returns false if ctx ends first.
+// awaitReader waits while the client leaves too many replies unread. It returns false if ctx ends
+// first.
 func (s *Stream) awaitReader(ctx context.Context) bool {
 	for s.unread() > MaxCallsPerStream {
 		select {
@@ -82,7 +84,8 @@ func (s *Stream) notify(seq uint64) {
 	background.Signal(s.hasReplies)
 }
 
-// replyToRead is reply for an answer that the client can ask for again if there is no credit for it.
+// replyToRead is reply for an answer that the client can ask for again if there is no credit for
+// it.
 func (s *Stream) replyToRead(r *api.Reply) {
 	release, fits := reserveAnswer(s.answers, s.token, r)
 	switch {
@@ -123,7 +126,8 @@ func (s *Stream) admitCalls(n int) bool {
 	return true
 }
 
-// handOver ends the calls of some replies. It returns the function that releases their credit, or nil if they have none.
+// handOver ends the calls of some replies. It returns the function that releases their credit, or
+// nil if they have none.
 func (s *Stream) handOver(replies []*api.Reply) func() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"farm/internal/chunk/chunkdir"
 )
 
-// chunkDirs has the chunks of all folders. It is the fsm.ChunkKeeper of the replay, and removes nothing.
+// chunkDirs has the chunks of all folders. It is the fsm.ChunkKeeper of the replay, and removes
+// nothing.
 type chunkDirs []*chunkdir.Dir
 
 // Changed implements fsm.ChunkKeeper.

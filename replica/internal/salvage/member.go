@@ -92,7 +92,8 @@ func (m *member) inspect(ctx context.Context) (err error) {
 
 func (m *member) logDir() string { return filepath.Join(m.scratch, logFolder) }
 
-// openMachine opens a copy of a state. The machine returns its failures as errors. chunks can be nil.
+// openMachine opens a copy of a state. The machine returns its failures as errors. chunks can be
+// nil.
 func openMachine(dir string, chunks fsm.ChunkKeeper) (*fsm.Machine, error) {
 	return fsm.Open(fsm.MachineOptions{Dir: dir, Chunks: chunks, Logger: slog.New(slog.DiscardHandler), Fatal: func(error) {}})
 }
@@ -144,6 +145,7 @@ func copyFile(to, from string) error {
 		return err
 	}
 	_, err = io.Copy(target, source)
-	// Otherwise the machine's first commit would wait for the whole file, and take the disk for stuck.
+	// Otherwise the machine's first commit would wait for the whole file, and take the disk for
+	// stuck.
 	return errors.Join(err, target.Sync(), target.Close())
 }

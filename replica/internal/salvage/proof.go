@@ -57,8 +57,8 @@ func (m *member) server(id string) (s raft.Server, instance string, found bool) 
 	return m.servers[at], instance, true
 }
 
-// isMemberOf reports whether the folder belongs to the history of another member's log: that log has
-// the node with the instance of the folder, or with the instance in the folder's own log.
+// isMemberOf reports whether the folder belongs to the history of another member's log: that log
+// has the node with the instance of the folder, or with the instance in the folder's own log.
 func (m *member) isMemberOf(newest *member) bool {
 	_, instance, found := newest.server(m.ID)
 	_, own, _ := m.server(m.ID)
@@ -92,7 +92,8 @@ func doubt(members []*member, newest *member, s *scheduler.State, replayed uint6
 	return fmt.Sprintf("the folders cover only %d of %d voters, which is no majority (%s)", witnesses, voters, strings.Join(lacking, "; "))
 }
 
-// whyNoWitness returns "" if one of the folders has all that a voter has confirmed, and the reason otherwise.
+// whyNoWitness returns "" if one of the folders has all that a voter has confirmed, and the reason
+// otherwise.
 func whyNoWitness(members []*member, newest *member, s *scheduler.State, id string) string {
 	at := slices.IndexFunc(members, func(m *member) bool { return m.ID == id })
 	if at < 0 {

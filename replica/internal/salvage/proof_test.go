@@ -23,8 +23,8 @@ func voters(ids ...string) (servers []raft.Server) {
 	return servers
 }
 
-// node returns a folder of a farm with the voters a, b and c. Its state ends with entry 10 of term 1,
-// and its log continues with entries of the given terms.
+// node returns a folder of a farm with the voters a, b and c. Its state ends with entry 10 of term
+// 1, and its log continues with entries of the given terms.
 func node(id string, terms ...uint64) *member {
 	m := &member{ReadOnly: &folder.ReadOnly{Dir: "/" + id}, cluster: "farm", state: position{term: 1, index: 10}, applied: 10}
 	m.ID, m.Instance, m.pending, m.servers = id, "first", terms, voters("a", "b", "c")

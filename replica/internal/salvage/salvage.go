@@ -26,7 +26,8 @@ var ErrRefused = errors.New("these folders give no backup")
 
 // Farm is the state that the folders of stopped nodes lead to. Its folders stay locked until Close.
 type Farm struct {
-	// Panic has stopped the replay before the end of the log. It is nil if all entries were applied.
+	// Panic has stopped the replay before the end of the log. It is nil if all entries were
+	// applied.
 	Panic *problem.BugError
 	// Doubt is the reason why acknowledged changes may be missing. It is empty if none can be.
 	Doubt string
@@ -127,8 +128,8 @@ func (f *Farm) inspect(ctx context.Context) (base *member, err error) {
 	return base, nil
 }
 
-// replay applies the rest of a member's log, up to the first entry that panics. It returns the index
-// of the last entry that it has applied.
+// replay applies the rest of a member's log, up to the first entry that panics. It returns the
+// index of the last entry that it has applied.
 //
 // A panic leaves half of an entry in the machine, which then stores nothing more. So a rehearsal
 // finds that entry first.

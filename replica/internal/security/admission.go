@@ -73,8 +73,8 @@ func (n *Guard) admit(ctx context.Context, identify func() (Caller, error)) (Cal
 	}
 }
 
-// NewRefusalServer returns the server for refused connections. It answers each call with the reason,
-// and never decodes a request.
+// NewRefusalServer returns the server for refused connections. It answers each call with the
+// reason, and never decodes a request.
 func (n *Guard) NewRefusalServer() *grpc.Server {
 	return grpc.NewServer(
 		grpc.UnknownServiceHandler(n.explainRefusal),

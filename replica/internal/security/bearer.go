@@ -23,7 +23,8 @@ func isPrivate(r *http.Request) bool {
 	return r.TLS != nil || err == nil && from.Addr().IsLoopback()
 }
 
-// CheckPages returns an error unless a request may reach pages, which get tokens in forms and cookies.
+// CheckPages returns an error unless a request may reach pages, which get tokens in forms and
+// cookies.
 func (n *Guard) CheckPages(r *http.Request) error {
 	if !n.keys.Open() && !isPrivate(r) {
 		return errors.New(needsTLS)

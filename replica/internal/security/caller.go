@@ -11,8 +11,8 @@ import (
 // OnlyCalls reports whether a token has the role call. The token can be nil.
 func OnlyCalls(t *record.Token) bool { return t != nil && t.Role == record.RoleCall }
 
-// statusRule returns the rule of a question for the status. Each client must learn the members and its own token, and
-// the service tells the role call nothing else.
+// statusRule returns the rule of a question for the status. Each client must learn the members and
+// its own token, and the service tells the role call nothing else.
 func statusRule(q *api.GetStatus) rule {
 	if q.GetMembers() || q.GetOwn() {
 		return rule{right: record.MayRead | record.MayCall}
@@ -20,8 +20,8 @@ func statusRule(q *api.GetStatus) rule {
 	return rule{right: record.MayRead}
 }
 
-// checkWorkOfCaller refuses work that has more than a method and its arguments. The scheduler checks the method and
-// the options, but cannot decode the work. w can be nil.
+// checkWorkOfCaller refuses work that has more than a method and its arguments. The scheduler
+// checks the method and the options, but cannot decode the work. w can be nil.
 func checkWorkOfCaller(t *record.Token, w *api.Work) *api.Error {
 	permitted := &api.Work{Call: w.GetCall(), Inputs: w.GetInputs(), IsMessage: w.GetIsMessage(), Encoded: w.GetEncoded(), FileAttributes: w.GetFileAttributes()}
 	if proto.Size(w) == proto.Size(permitted) { // each further field adds to the size, even an unknown one

@@ -96,9 +96,9 @@ func (n *Guard) ShareTrust(ctx context.Context) (*api.TrustReply, error) {
 	return &api.TrustReply{Record: t.Encode()}, nil
 }
 
-// CheckNoOtherFarm returns ErrJoin if a node of another farm answers at addr, because both farms would
-// run the same tasks. It connects like a client: the other farm can have the same authority, and
-// the handshake of nodes would end before its answer.
+// CheckNoOtherFarm returns ErrJoin if a node of another farm answers at addr, because both farms
+// would run the same tasks. It connects like a client: the other farm can have the same authority,
+// and the handshake of nodes would end before its answer.
 func (n *Guard) CheckNoOtherFarm(ctx context.Context, addr string) error {
 	token := n.keys.token
 	if a := AuthorityOf(n.store.Trust()); a != nil {

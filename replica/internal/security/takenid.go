@@ -10,10 +10,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// ExplainTakenID rewords the denial of a call whose ID belongs to work that the token does not apply
-// to. IDs are global, so a colleague who has chosen the same ID needs another ID, and no further rights.
-// A client asks for earlier work before it submits a job or step, so these questions count too. limited
-// is the token if it has patterns, and otherwise nil.
+// ExplainTakenID rewords the denial of a call whose ID belongs to work that the token does not
+// apply to. IDs are global, so a colleague who has chosen the same ID needs another ID, and no
+// further rights. A client asks for earlier work before it submits a job or step, so these
+// questions count too. limited is the token if it has patterns, and otherwise nil.
 func ExplainTakenID(s *scheduler.State, limited *record.Token, c *api.Call, r record.Result) record.Result {
 	if r.Code != record.Denied || limited == nil {
 		return r

@@ -11,7 +11,8 @@ import (
 	"farm/internal/credential"
 )
 
-// webCertificateAge is the time after which the HTTP listener reads or issues its certificate again.
+// webCertificateAge is the time after which the HTTP listener reads or issues its certificate
+// again.
 const webCertificateAge = time.Minute
 
 // webCertificate provides the certificate of the HTTP listener. Unlike the certificate of the API,
@@ -28,8 +29,9 @@ type webCertificate struct {
 	generation uint64 // of the authority at that time
 }
 
-// WebCertificate returns the function for tls.Config.GetCertificate of the HTTP listener. hosts are the
-// names of this machine. If the files are given, they replace the certificate from the authority.
+// WebCertificate returns the function for tls.Config.GetCertificate of the HTTP listener. hosts are
+// the names of this machine. If the files are given, they replace the certificate from the
+// authority.
 func (k *Keyring) WebCertificate(certFile, keyFile string, hosts []string, log *slog.Logger) func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	hosts = append([]string{"farm", "localhost", "127.0.0.1", "::1"}, hosts...)
 	return (&webCertificate{keys: k, certFile: certFile, keyFile: keyFile, hosts: hosts, log: log}).get

@@ -29,9 +29,9 @@ func (n *Guard) CheckWorker(ctx context.Context, token string, up *record.Worker
 	})
 }
 
-// ChunkWorker returns the worker whose tasks limit the chunks of a call, or "" if the caller's token does not
-// have the role worker. Such a token can transfer chunks only with the leader, which has the newest
-// assignments, and only for a worker of its own that has work.
+// ChunkWorker returns the worker whose tasks limit the chunks of a call, or "" if the caller's
+// token does not have the role worker. Such a token can transfer chunks only with the leader, which
+// has the newest assignments, and only for a worker of its own that has work.
 func (n *Guard) ChunkWorker(ctx context.Context) (name string, err error) {
 	token, err := n.WorkerToken(ctx)
 	if err != nil || token == "" {
@@ -44,7 +44,8 @@ func (n *Guard) ChunkWorker(ctx context.Context) (name string, err error) {
 	return name, err
 }
 
-// busyWorker is ChunkWorker for the present state of this node. named has the workers that the call names.
+// busyWorker is ChunkWorker for the present state of this node. named has the workers that the call
+// names.
 func (n *Guard) busyWorker(token string, named []string) (name string, err error) {
 	err = errUndecided // stays if the node is stopping
 	n.store.FSM.View(func(s *scheduler.State) {

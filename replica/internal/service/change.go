@@ -81,7 +81,8 @@ func (x *change) start() {
 	}
 }
 
-// otherContent describes a task that has made another change for the caller's request, or returns "".
+// otherContent describes a task that has made another change for the caller's request, or returns
+// "".
 func (x *change) otherContent(s *scheduler.State) string {
 	if x.q.Request == "" {
 		return ""
@@ -97,8 +98,9 @@ func (x *change) refuseOtherContent(existing string) {
 	x.n.refuseOtherWork(x.c, existing+warning.OtherChange+": use a new key only for a new change, because the same change would then be made twice")
 }
 
-// findReceipt returns the log time at which the request of a named set has taken effect, or 0. It also
-// chooses the naming of the task. Even a set without an ID needs one, because it may change nothing.
+// findReceipt returns the log time at which the request of a named set has taken effect, or 0. It
+// also chooses the naming of the task. Even a set without an ID needs one, because it may change
+// nothing.
 func (x *change) findReceipt(ledgers scheduler.Ledgers) int64 {
 	areKept, _ := ledgers.AreKept()
 	if !areKept || x.remove || (x.q.Request == "" && !ledgers.Has(x.q.Namespace)) {
@@ -113,7 +115,8 @@ func (x *change) repetition() *record.Submit {
 	return &record.Submit{ID: x.q.Id, Namespace: x.q.Namespace, Kind: record.Patch, Naming: x.naming}
 }
 
-// skip answers a set that has a receipt. The log must have that too, because it belongs to the replay of a script.
+// skip answers a set that has a receipt. The log must have that too, because it belongs to the
+// replay of a script.
 func (x *change) skip(ranAt int64) {
 	n := x.n
 	n.store.Propose(x.c.Request(x.repetition()), func(r record.Result, err error) {
@@ -132,8 +135,8 @@ func (x *change) skip(ranAt int64) {
 	})
 }
 
-// plan returns the task that makes the change. A *transfer.RefusedError or *headroom.Error is final. After other
-// errors, another try can succeed.
+// plan returns the task that makes the change. A *transfer.RefusedError or *headroom.Error is
+// final. After other errors, another try can succeed.
 func (x *change) plan() (*record.Submit, error) {
 	if x.remove {
 		return x.planRemoval()
@@ -179,7 +182,8 @@ func (x *change) isTakenBack(t *record.Task) (isGone bool) {
 	return isGone
 }
 
-// submitEarly submits a task that waits for the rendezvous of its client, and answers the call at once.
+// submitEarly submits a task that waits for the rendezvous of its client, and answers the call at
+// once.
 func (x *change) submitEarly(task *record.Submit) {
 	n := x.n
 	task.FollowRendezvous(x.q.Rendezvous)
@@ -197,8 +201,9 @@ func (x *change) submitEarly(task *record.Submit) {
 	})
 }
 
-// answerIfEarly answers the call if a task waits for its rendezvous, and reports whether it has. Otherwise
-// the task stems from an earlier command with the same ID, and the call must wait for its end.
+// answerIfEarly answers the call if a task waits for its rendezvous, and reports whether it has.
+// Otherwise the task stems from an earlier command with the same ID, and the call must wait for its
+// end.
 func (x *change) answerIfEarly(id string) bool {
 	var v *api.Task
 	x.n.store.FSM.View(func(s *scheduler.State) {
@@ -214,8 +219,9 @@ func (x *change) answerIfEarly(id string) bool {
 	return true
 }
 
-// awaitEarlierCall reports whether an earlier call of the request has submitted the task, and then lets the change wait for it.
-// That task takes effect even if the node lacks the memory to plan it again.
+// awaitEarlierCall reports whether an earlier call of the request has submitted the task, and then
+// lets the change wait for it. That task takes effect even if the node lacks the memory to plan it
+// again.
 func (x *change) awaitEarlierCall(id string) (exists bool) {
 	n := x.n
 	n.store.FSM.View(func(s *scheduler.State) {

@@ -19,15 +19,18 @@ import (
 
 // Limits of the checks of the code of jobs.
 const (
-	// MaxCodeChecks is the number of checks that a node makes at the same time. One token gets half of them.
+	// MaxCodeChecks is the number of checks that a node makes at the same time. One token gets half
+	// of them.
 	MaxCodeChecks = 2
 	// MaxCodeCheckTime is the time after which a job starts without its check.
 	MaxCodeCheckTime = 30 * time.Second
-	// maxKnownCodes is the number of results of checks that a node remembers. Each has at most maxKnownBytes.
+	// maxKnownCodes is the number of results of checks that a node remembers. Each has at most
+	// maxKnownBytes.
 	maxKnownCodes, maxKnownBytes = 256, 32 << 10
 )
 
-// CodeChecker checks the code of a job in another process. Its error is errs.ErrStopping while the node does not serve.
+// CodeChecker checks the code of a job in another process. Its error is errs.ErrStopping while the
+// node does not serve.
 type CodeChecker func(context.Context, *api.CheckCode) (*api.Findings, error)
 
 // codeChecks is the state of these checks. A service often starts many jobs with the same code.
@@ -44,7 +47,8 @@ func (n *Service) CheckCodeWith(check CodeChecker) {
 	n.codeChecks = &codeChecks{check: check, turns: memory.NewBudget[string](MaxCodeChecks), known: map[chunk.Hash]*api.Findings{}}
 }
 
-// checkCode answers with the findings for some code. If the check itself fails, the tasks of the job decide.
+// checkCode answers with the findings for some code. If the check itself fails, the tasks of the
+// job decide.
 func (n *Service) checkCode(c *route.Call, q *api.CheckCode) {
 	release, err := n.codeChecks.turns.Take(n.life.Ctx, c.By, 1)
 	if err != nil {

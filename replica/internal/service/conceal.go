@@ -12,11 +12,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// A token with patterns sees nothing outside them. Lists of tasks, jobs, schedules and namespaces are
-// filtered while they are read. The functions here filter the other answers.
+// A token with patterns sees nothing outside them. Lists of tasks, jobs, schedules and namespaces
+// are filtered while they are read. The functions here filter the other answers.
 
-// concealed reports whether an answer describes an object to which the token does not apply. The object
-// can have changed since the router checked it.
+// concealed reports whether an answer describes an object to which the token does not apply. The
+// object can have changed since the router checked it.
 func concealed(c *route.Call, r *api.Reply) bool {
 	t := c.Limited
 	switch x := r.Result.(type) {
@@ -83,8 +83,8 @@ func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
 	return n.index.Recount(n.life.Ctx, v, t, n.indexTime(), security.NamesQueue(c.Call))
 }
 
-// listVisibleTasks answers ListTasks from the index, because the position in a plain list can be the ID of
-// a foreign task.
+// listVisibleTasks answers ListTasks from the index, because the position in a plain list can be
+// the ID of a foreign task.
 func (n *Service) listVisibleTasks(c *route.Call) {
 	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: c.GetListTasks()}}}
 	r := n.index.Answer(n.life.Ctx, search, c.Limited, n.indexTime())

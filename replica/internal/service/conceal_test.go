@@ -10,7 +10,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// A token with patterns learns of lost tasks only in its own queues, and in those that share a limit.
+// A token with patterns learns of lost tasks only in its own queues, and in those that share a
+// limit.
 func TestLostTasksOfForeignQueues(t *testing.T) {
 	short := &record.RealRetention{Queues: []record.QueueRetention{{Queue: ""}, {Queue: "mail"}, {Queue: "pay-eu"}}}
 	status := &api.Status{Retention: retention(short)}

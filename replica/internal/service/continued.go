@@ -9,9 +9,10 @@ import (
 	"farm/scheduler"
 )
 
-// A map that ends early cancels its job. It must not do that if another map has continued the job meanwhile, as when a script
-// starts again while its earlier command is still there. The leader remembers the last map that has continued each job. A new
-// leader knows none, so the job is then cancelled, and the second map says how to continue it.
+// A map that ends early cancels its job. It must not do that if another map has continued the job
+// meanwhile, as when a script starts again while its earlier command is still there. The leader
+// remembers the last map that has continued each job. A new leader knows none, so the job is then
+// cancelled, and the second map says how to continue it.
 
 // maxContinued is the number of continued jobs that a leader remembers.
 const maxContinued = 4096
@@ -73,7 +74,8 @@ func (n *Service) openJob(c *route.Call, q *api.OpenJob) {
 // maxRunBytes is the greatest size of an OpenJob.run that counts.
 const maxRunBytes = 64
 
-// cancelUnlessContinued cancels a job, unless the request comes from a map whose job another one has continued.
+// cancelUnlessContinued cancels a job, unless the request comes from a map whose job another one
+// has continued.
 func (n *Service) cancelUnlessContinued(c *route.Call, q *api.CancelJob) {
 	term, _ := n.store.Log.IsLeader()
 	if q.GetRun() != "" && n.continued.byAnother(term, q.Id, q.Run) {

@@ -1,5 +1,5 @@
-// Package service carries out the calls of clients that package route has authorized and assigned to
-// this node. reads.go and writes.go lead from each call to its code.
+// Package service carries out the calls of clients that package route has authorized and assigned
+// to this node. reads.go and writes.go lead from each call to its code.
 //
 // The service remembers which clients wait for which results, and which submissions wait for room.
 // That is not in the log: after a change of the leader, the calls arrive again.

@@ -119,9 +119,9 @@ func (n *Service) removeJob(c *route.Call, id string) {
 	n.send(c, r)
 }
 
-// retryJob replaces the failed tasks of a job and of its pipeline one after the other, and answers with the job.
-// This node leads, or led a moment ago. If the leader changes, the next leader repeats the call
-// and continues with the remaining tasks.
+// retryJob replaces the failed tasks of a job and of its pipeline one after the other, and answers
+// with the job. This node leads, or led a moment ago. If the leader changes, the next leader
+// repeats the call and continues with the remaining tasks.
 func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
 	if !n.router.AwaitCurrent(c) { // a state that is behind can have nothing to retry
 		return
@@ -167,8 +167,9 @@ func (n *Service) retryOneJob(c *route.Call, q *api.RetryJob) bool {
 // retriesPerRead is the number of tasks that mayRetry examines before it unlocks the state.
 const retriesPerRead = 64
 
-// mayRetry refuses a call whose token cannot run all failed tasks of a job, and returns false then. The scheduler checks
-// each step too, but its refusal would leave the job in the middle of its retry.
+// mayRetry refuses a call whose token cannot run all failed tasks of a job, and returns false then.
+// The scheduler checks each step too, but its refusal would leave the job in the middle of its
+// retry.
 func (n *Service) mayRetry(c *route.Call, job string) bool {
 	verdict := record.Result{Code: record.OK}
 	for from, more := uint64(0), c.By != ""; more; {

@@ -65,11 +65,12 @@ func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 	})
 }
 
-// namespacesPerView is the number of namespaces that a list examines before it unlocks the state. It exceeds the longest
-// list, so a list that skips no names belongs to one moment.
+// namespacesPerView is the number of namespaces that a list examines before it unlocks the state.
+// It exceeds the longest list, so a list that skips no names belongs to one moment.
 const namespacesPerView = MaxNamespacesList + 1
 
-// namespacesPerHeldView replaces namespacesPerView for a list at a held log index, which belongs to one moment anyway.
+// namespacesPerHeldView replaces namespacesPerView for a list at a held log index, which belongs to
+// one moment anyway.
 const namespacesPerHeldView = 500
 
 // listing collects the namespaces for one answer.
@@ -146,7 +147,8 @@ func (l *listing) accepts(name string) bool {
 	return l.wanted.Accepts(name) && (l.limited == nil || l.limited.CoversNamespace(name).Code == record.OK)
 }
 
-// add adds a namespace to the list if it belongs there. It reports whether later ones can belong there.
+// add adds a namespace to the list if it belongs there. It reports whether later ones can belong
+// there.
 func (l *listing) add(s *scheduler.State, n *record.Namespace) bool {
 	switch {
 	case !strings.HasPrefix(n.Name, l.wanted.Prefix()):

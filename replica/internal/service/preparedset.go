@@ -14,9 +14,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// A client makes the item of a large value itself, see package form. Its first call has no item, and gets the form. Its second
-// call names the uploaded chunks. The leader plans that set with the first chunk in place of the value, and stores the
-// manifest as it is.
+// A client makes the item of a large value itself, see package form. Its first call has no item,
+// and gets the form. Its second call names the uploaded chunks. The leader plans that set with the
+// first chunk in place of the value, and stores the manifest as it is.
 
 // otherFormError ends a plan whose call has no item in the right form.
 type otherFormError struct{ form form.Form }

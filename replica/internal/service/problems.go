@@ -15,11 +15,12 @@ import (
 	"farm/scheduler/record"
 )
 
-// problemsEvery is the time between two searches of the leader for problems, for its log and metrics.
+// problemsEvery is the time between two searches of the leader for problems, for its log and
+// metrics.
 const problemsEvery = 5 * time.Second
 
-// addProblems adds the problems that the token of a call sees to a status. The status must have only
-// workers that the token sees.
+// addProblems adds the problems that the token of a call sees to a status. The status must have
+// only workers that the token sees.
 func (n *Service) addProblems(v *api.Status, by string, limited *record.Token) error {
 	overview, err := n.index.OverviewOfProblems(n.life.Ctx, limited, n.indexTime())
 	if err != nil {
@@ -82,7 +83,8 @@ func callers(s *scheduler.State, limited *record.Token) (list []problem.Caller) 
 	return list
 }
 
-// slotOccupants returns Facts.SlotOccupants at a log time. A token with patterns sees only the deployments of calls that it sees.
+// slotOccupants returns Facts.SlotOccupants at a log time. A token with patterns sees only the
+// deployments of calls that it sees.
 func slotOccupants(s *scheduler.State, limited *record.Token, now int64) map[string][]problem.SlotOccupant {
 	byWorker := map[string][]problem.SlotOccupant{}
 	for _, w := range s.Workers() {
@@ -96,7 +98,8 @@ func slotOccupants(s *scheduler.State, limited *record.Token, now int64) map[str
 	return byWorker
 }
 
-// shortages returns Facts.Shortages. It has only deployments of which the worker has a call that the token sees.
+// shortages returns Facts.Shortages. It has only deployments of which the worker has a call that
+// the token sees.
 func shortages(s *scheduler.State, limited *record.Token, attached map[string]leases.Connection) map[string][]*api.SlotShortage {
 	byWorker := map[string][]*api.SlotShortage{}
 	for id, c := range attached {
@@ -118,7 +121,8 @@ func shortages(s *scheduler.State, limited *record.Token, attached map[string]le
 	return byWorker
 }
 
-// expiredFailures adds up the expired failures of each queue. A token with patterns sees only its own.
+// expiredFailures adds up the expired failures of each queue. A token with patterns sees only its
+// own.
 func expiredFailures(list []record.ExpiredFailures, limited *record.Token) map[string]problem.ExpiredFailures {
 	byQueue := map[string]problem.ExpiredFailures{}
 	for _, x := range list {
@@ -158,7 +162,8 @@ type jobProgress struct {
 	failed  uint64
 }
 
-// IdleJobs returns the jobs that only wait for more input, or for the rest of their retry. now is the log time.
+// IdleJobs returns the jobs that only wait for more input, or for the rest of their retry. now is
+// the log time.
 func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *record.Token, now int64) (idle []problem.IdleJob) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

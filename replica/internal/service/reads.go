@@ -55,7 +55,8 @@ func (n *Service) Read(c *route.Call) {
 	}
 }
 
-// inTurn prepares an answer that needs time and memory on another goroutine, when the token of the call has its turn.
+// inTurn prepares an answer that needs time and memory on another goroutine, when the token of the
+// call has its turn.
 func (n *Service) inTurn(c *route.Call, read func()) {
 	n.life.Go(func() {
 		release, err := n.longReads.Take(n.life.Ctx, c.By, 1)
@@ -70,7 +71,8 @@ func (n *Service) inTurn(c *route.Call, read func()) {
 	})
 }
 
-// indexTime returns the log time for a query of the index. Only the leader knows it between two entries.
+// indexTime returns the log time for a query of the index. Only the leader knows it between two
+// entries.
 func (n *Service) indexTime() int64 {
 	if !n.store.Leads() {
 		return 0

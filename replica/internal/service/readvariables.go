@@ -19,7 +19,8 @@ import (
 // maxReadBytes is the size after which the answer to ReadVariables has no further values.
 const maxReadBytes = 4 << 20
 
-// largeValueCost is added for each large value, because the log waits while its first chunk is read.
+// largeValueCost is added for each large value, because the log waits while its first chunk is
+// read.
 const largeValueCost = 16 << 10
 
 // readVariables answers with variables of one log index.
@@ -73,7 +74,8 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 	}
 }
 
-// contentAt returns some namespaces at a pinned index, or nil if the pin has ended. The index 0 stands for the present.
+// contentAt returns some namespaces at a pinned index, or nil if the pin has ended. The index 0
+// stands for the present.
 func (n *Service) contentAt(now *scheduler.State, index uint64, names []string) *scheduler.State {
 	if index == 0 {
 		return now
@@ -101,8 +103,8 @@ func servedTask(s *scheduler.State, task, caller string) *record.Task {
 	return t
 }
 
-// withholdValues replaces the values that a task must not use with errors. The farm would refuse the result of the
-// task, and its handler must learn that before it calls other systems.
+// withholdValues replaces the values that a task must not use with errors. The farm would refuse
+// the result of the task, and its handler must learn that before it calls other systems.
 func withholdValues(out *api.VariableList, s *scheduler.State, t *record.Task, caller string) {
 	for i := range out.Values {
 		name := out.Stamps[i].Namespace

@@ -10,8 +10,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// refuseConflict answers a call with a conflict. If the call belongs to a script that starts again, the
-// answer tells how that script can begin anew.
+// refuseConflict answers a call with a conflict. If the call belongs to a script that starts again,
+// the answer tells how that script can begin anew.
 func (n *Service) refuseConflict(c *route.Call, r record.Result) {
 	e := apiconv.Refusal(r)
 	n.store.FSM.View(func(s *scheduler.State) {

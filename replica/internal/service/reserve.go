@@ -12,8 +12,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxGrantWait is the time after which a client gets an answer although its reservation still waits, so
-// that it renews it in time.
+// maxGrantWait is the time after which a client gets an answer although its reservation still
+// waits, so that it renews it in time.
 const maxGrantWait = time.Duration(record.ReservationLease / 5)
 
 // reserve creates or renews a reservation, and answers when it is granted.

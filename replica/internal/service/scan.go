@@ -10,8 +10,8 @@ import (
 	"farm/scheduler"
 )
 
-// A scan holds one log index on this node, lists its group there, and reads it page by page. No lock is needed
-// to keep that index, so a page unlocks the state after every few variables.
+// A scan holds one log index on this node, lists its group there, and reads it page by page. No
+// lock is needed to keep that index, so a page unlocks the state after every few variables.
 
 // keysPerView is the number of variables that a scan reads before it unlocks the state.
 const keysPerView = 64
@@ -40,7 +40,8 @@ func (n *Service) serveScan(c *route.Call, q *api.ReadVariables) {
 	})
 }
 
-// readPage adds as many variables as fit to the answer for a scan. It reports whether the scan still holds its index.
+// readPage adds as many variables as fit to the answer for a scan. It reports whether the scan
+// still holds its index.
 func (n *Service) readPage(out *api.VariableList, q *api.ReadVariables, caller string) bool {
 	for size := 0; ; {
 		keys := q.Keys[len(out.Values):]
@@ -72,8 +73,8 @@ func (n *Service) readPage(out *api.VariableList, q *api.ReadVariables, caller s
 	}
 }
 
-// shownAt returns some namespaces as their readers see them at a pinned index, or nil if the pin has ended. The index 0
-// stands for the present.
+// shownAt returns some namespaces as their readers see them at a pinned index, or nil if the pin
+// has ended. The index 0 stands for the present.
 func (n *Service) shownAt(now *scheduler.State, index uint64, names []string) *scheduler.State {
 	return n.contentAt(now, index, names).AfterRounds(names, now.Membership)
 }

@@ -18,12 +18,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// MaxSetBytes is the largest JSON text that a client can assign to a variable. An encoded value can be as large as a variable.
+// MaxSetBytes is the largest JSON text that a client can assign to a variable. An encoded value can
+// be as large as a variable.
 const MaxSetBytes = 64 << 20
 
-// maxPlannedBytes limits the large values that the leader converts at the same time, because it holds several copies of each.
-// They come from clients of release 0.11, or do not fit their form (see package form). plannedParts lowers that limit to a
-// part of the memory of a small node.
+// maxPlannedBytes limits the large values that the leader converts at the same time, because it
+// holds several copies of each. They come from clients of release 0.11, or do not fit their form
+// (see package form). plannedParts lowers that limit to a part of the memory of a small node.
 const maxPlannedBytes, plannedParts = 64 << 20, 64
 
 // planSet plans to set a variable.
@@ -55,7 +56,8 @@ func (x *change) planSet() (*record.Submit, error) {
 	return x.planWith(&now, text.Value)
 }
 
-// loadContent loads what a set needs of its namespace. It reserves the memory for that, and for further bytes.
+// loadContent loads what a set needs of its namespace. It reserves the memory for that, and for
+// further bytes.
 func (x *change) loadContent(further int64) (now content, release func(), err error) {
 	n := x.n
 	var withFunctions values.ItemList
@@ -93,8 +95,8 @@ func (x *change) loadContent(further int64) (now content, release func(), err er
 	return now, release, nil
 }
 
-// comparesJSON reports whether a set needs all of the old value. JSON can only repeat the values of marked types, and must
-// not clear the data that it lacks.
+// comparesJSON reports whether a set needs all of the old value. JSON can only repeat the values of
+// marked types, and must not clear the data that it lacks.
 func (x *change) comparesJSON(list values.ItemList) bool {
 	needsWhole := func(it record.Item) bool {
 		if it.Manifest == nil || !namespace.IsVariable(it.Key) {
@@ -107,7 +109,8 @@ func (x *change) comparesJSON(list values.ItemList) bool {
 	return !x.q.Unit && x.q.Prepared == nil && list.ChunkedBytes() <= MaxSetBytes && slices.ContainsFunc(list, needsWhole)
 }
 
-// loadReplaced loads an item for a set. Of a lost variable it returns only the beginning, so that a set can replace it.
+// loadReplaced loads an item for a set. Of a lost variable it returns only the beginning, so that a
+// set can replace it.
 func (x *change) loadReplaced(it record.Item, whole bool) ([]byte, error) {
 	if whole {
 		if b, err := x.n.values.LoadItem(it); !transfer.IsLost(err) {
@@ -162,7 +165,8 @@ func (x *change) given(now *content, text []byte) namespace.Given {
 	return given
 }
 
-// planGiven is planWith for any value. prepared is nil, or the manifest of an item of which given has only the beginning.
+// planGiven is planWith for any value. prepared is nil, or the manifest of an item of which given
+// has only the beginning.
 func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.Manifest) (*record.Submit, error) {
 	x.notice = ""
 	d, err := given.Set(now.items, x.q.Key)
@@ -193,11 +197,12 @@ func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.
 	}
 	switch {
 	case x.q.Rendezvous != "" && !now.takesEngine && onlyAdds(d, now.items):
-		// The round of a loop changes the version, and a second try would lose its place and need its client.
+		// The round of a loop changes the version, and a second try would lose its place and need
+		// its client.
 		delta.Require = append(declarationsOf(now.items, d.Put["v/"+x.q.Key]), unusedNames(d)...)
 	case old == nil || len(d.Delete) > 0 || changesTypes(d, old):
-		// Another task may take a name, need a function that this change removes, or rely on a type that it
-		// changes. So the change fits only this version.
+		// Another task may take a name, need a function that this change removes, or rely on a type
+		// that it changes. So the change fits only this version.
 		delta.At = now.version + 1
 	}
 	if !d.Empty() {
@@ -228,8 +233,8 @@ func unusedNames(d namespace.Delta) (absent []record.Item) {
 	return absent
 }
 
-// declarationsOf returns the declarations of the types in a variable. Another set can change them while the variable's head
-// stays the same, and a value of the previous types would then not load.
+// declarationsOf returns the declarations of the types in a variable. Another set can change them
+// while the variable's head stays the same, and a value of the previous types would then not load.
 func declarationsOf(items namespace.Items, variable []byte) (list []record.Item) {
 	if variable == nil || !hasDeclarations(items) { // saves decoding the types
 		return nil
@@ -251,7 +256,8 @@ func hasDeclarations(items namespace.Items) bool {
 	return false
 }
 
-// changesTypes reports whether a delta does more than give the variable in an item another value of its type.
+// changesTypes reports whether a delta does more than give the variable in an item another value of
+// its type.
 func changesTypes(d namespace.Delta, old []byte) bool {
 	for _, b := range d.Put {
 		if !bytes.HasPrefix(b, namespace.UnsharedHead(old)) {
@@ -266,7 +272,8 @@ func (x *change) hasVariable(name string) (exists bool) {
 	return exists
 }
 
-// variables returns the variables of the namespace. Large ones have only their heads, which are in the state.
+// variables returns the variables of the namespace. Large ones have only their heads, which are in
+// the state.
 func (x *change) variables() namespace.Items {
 	items := namespace.Items{}
 	x.n.store.FSM.View(func(s *scheduler.State) {
@@ -297,7 +304,8 @@ func (x *change) planByWorker(given namespace.Given) (*record.Submit, error) {
 	return &record.Submit{Kind: record.Run, Body: body}, nil
 }
 
-// isBusy reports whether a namespace has unfinished tasks or rounds. A round can change it without a task.
+// isBusy reports whether a namespace has unfinished tasks or rounds. A round can change it without
+// a task.
 func isBusy(s *scheduler.State, name string) bool {
 	if ns := s.Namespace(name); ns != nil && ns.Queue() > 0 {
 		return true
@@ -306,7 +314,8 @@ func isBusy(s *scheduler.State, name string) bool {
 	return len(loops) > 0
 }
 
-// takesEngine reports whether a set gives its default engine to a namespace. See taskopts.ChooseEngine.
+// takesEngine reports whether a set gives its default engine to a namespace. See
+// taskopts.ChooseEngine.
 func takesEngine(s *scheduler.State, name string) bool {
 	ns := s.Namespace(name)
 	isEmpty := ns == nil || ns.Items == 0

@@ -49,9 +49,9 @@ func (n *Service) answerStatus(c *route.Call) {
 	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
 }
 
-// askEvery is the time between two questions of an idle client in a farm with few workers. The questions
-// slow down like heartbeats, up to the same interval. Each handler worker has a client, which connects
-// first, so the clients of this node count too.
+// askEvery is the time between two questions of an idle client in a farm with few workers. The
+// questions slow down like heartbeats, up to the same interval. Each handler worker has a client,
+// which connects first, so the clients of this node count too.
 const askEvery = 2 * streams.BeatTime
 
 // memberStatus answers the regular question of a client. Its cost does not depend on the number of
@@ -66,9 +66,9 @@ func (n *Service) memberStatus() *api.Status {
 	return v
 }
 
-// statusFor returns the status of the cluster. If stale is true, it contains only the addresses
-// of the members. If own is true, this node asks the members, but not for their hashes, and reports which of
-// them answer.
+// statusFor returns the status of the cluster. If stale is true, it contains only the addresses of
+// the members. If own is true, this node asks the members, but not for their hashes, and reports
+// which of them answer.
 func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	v := &api.Status{Cluster: n.store.Cluster()}
 	v.Leader, _, v.Term = n.store.Log.Leader()
@@ -120,8 +120,9 @@ func setAside(s *scheduler.State, w *record.Worker) (list []*api.SetAside) {
 	return list
 }
 
-// usableDiskSpace returns the bytes that each node with a known disk can still store before it refuses new work.
-// Each node stores all data, so nodes with the same host share their space. In a local farm, they share their files too.
+// usableDiskSpace returns the bytes that each node with a known disk can still store before it
+// refuses new work. Each node stores all data, so nodes with the same host share their space. In a
+// local farm, they share their files too.
 func usableDiskSpace(nodes []*api.NodeInfo) uint64 {
 	host := func(x *api.NodeInfo) string {
 		name, _, _ := net.SplitHostPort(x.Raft) // a node without a valid address has a disk of its own
@@ -145,8 +146,8 @@ func usableDiskSpace(nodes []*api.NodeInfo) uint64 {
 	return space
 }
 
-// maxStatusLabels limits the labels, handlers and counted resources in one status, in bytes, so that
-// the status of a large farm fits into a message.
+// maxStatusLabels limits the labels, handlers and counted resources in one status, in bytes, so
+// that the status of a large farm fits into a message.
 const maxStatusLabels = 2 << 20
 
 // limitLabels removes labels, handlers and counted resources when they exceed maxStatusLabels.

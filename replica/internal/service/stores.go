@@ -18,8 +18,8 @@ const (
 	deployStoreTimeout = time.Hour
 )
 
-// storeWaits knows since when commands wait for stores. A client repeats a call that has no answer after a
-// few seconds, and that must not begin the wait again.
+// storeWaits knows since when commands wait for stores. A client repeats a call that has no answer
+// after a few seconds, and that must not begin the wait again.
 type storeWaits struct {
 	mu        sync.Mutex
 	byCommand map[string]storeWait // by the encoding
@@ -49,8 +49,8 @@ func (w *storeWaits) end(command string) {
 	delete(w.byCommand, command)
 }
 
-// awaitStores lets the loops store that the command of a call concerns. It reports whether the command
-// can follow. Otherwise the call needs no further answer.
+// awaitStores lets the loops store that the command of a call concerns. It reports whether the
+// command can follow. Otherwise the call needs no further answer.
 func (n *Service) awaitStores(c *route.Call, cmd record.Command) bool {
 	c.ReleaseCredit()
 	key := string(store.Encode(cmd))
@@ -78,7 +78,8 @@ func (n *Service) awaitStores(c *route.Call, cmd record.Command) bool {
 	}
 }
 
-// patienceFor returns the time for which a command waits for stores, and whether it then takes effect without them.
+// patienceFor returns the time for which a command waits for stores, and whether it then takes
+// effect without them.
 func patienceFor(cmd record.Command, need record.NeededStores) (_ time.Duration, dropsRounds bool) {
 	deploy, isDeploy := cmd.(*record.Deploy)
 	switch {

@@ -72,8 +72,8 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	})
 }
 
-// wouldReuseLost reports whether a submission would get an earlier result that nobody can read. The task of a stage
-// finds its earlier result only later, so any loss counts for it.
+// wouldReuseLost reports whether a submission would get an earlier result that nobody can read. The
+// task of a stage finds its earlier result only later, so any loss counts for it.
 func (n *Service) wouldReuseLost(cmd *record.Submit, by string) bool {
 	var earlier *record.Task
 	var isOfStage bool
@@ -128,7 +128,8 @@ func (n *Service) submitAndWait(c *route.Call, cmd *record.Submit, then func(*re
 	})
 }
 
-// forgetWork drops the inputs of a submission whose task exists, because the call stays in memory until that task ends.
+// forgetWork drops the inputs of a submission whose task exists, because the call stays in memory
+// until that task ends.
 func forgetWork(c *route.Call) {
 	if s := c.GetSubmit(); s != nil {
 		s.Work = nil

@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// changeTrust carries out a call that changes the Trust, and answers when the nodes use the new one.
+// changeTrust carries out a call that changes the Trust, and answers when the nodes use the new
+// one.
 func (n *Service) changeTrust(c *route.Call, change func(*route.Call) error) {
 	if !n.router.AwaitCurrent(c) { // a state that is behind can make the call look like a repeated one
 		return

@@ -40,8 +40,8 @@ func (n *Service) getVariable(c *route.Call, q *api.GetKey) {
 	n.inTurn(c, func() { n.sendJSON(c, q, list, version) })
 }
 
-// encodedVariable returns an encoded variable. The client fetches the chunks of a large value itself.
-// The states are as for itemsToRead.
+// encodedVariable returns an encoded variable. The client fetches the chunks of a large value
+// itself. The states are as for itemsToRead.
 func (n *Service) encodedVariable(now, s *scheduler.State, q *api.GetKey) (*api.Variable, *api.Error) {
 	list, version := n.itemsToRead(now, s, q)
 	items := namespace.Items{}
@@ -128,8 +128,9 @@ func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, v
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Json: j, Type: typ, Version: version}}})
 }
 
-// itemsToRead is variableItems for a reader. s has the content that the reader sees, and now has the deployments.
-// An object gets the new fields of a version only with its next call. Until then, they read as zero.
+// itemsToRead is variableItems for a reader. s has the content that the reader sees, and now has
+// the deployments. An object gets the new fields of a version only with its next call. Until then,
+// they read as zero.
 func (n *Service) itemsToRead(now, s *scheduler.State, q *api.GetKey) (list values.ItemList, version uint64) {
 	list, version = variableItems(s, q.Namespace, q.Key)
 	object := s.Namespace(q.Namespace)

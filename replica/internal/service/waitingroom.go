@@ -19,12 +19,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// waitingRoom holds submissions that wait because their queue, their namespace or the memory is full. Only the
-// leader uses it. Submissions with the same place continue in the order of their
+// waitingRoom holds submissions that wait because their queue, their namespace or the memory is
+// full. Only the leader uses it. Submissions with the same place continue in the order of their
 // arrival.
 //
-// Beyond route.MaxKeptRequestBytes, a submission waits without its work. In its turn the waiting room recalls it: it ends the
-// round of its wait, after which a client repeats a submission, and lets no later submission pass meanwhile.
+// Beyond route.MaxKeptRequestBytes, a submission waits without its work. In its turn the waiting
+// room recalls it: it ends the round of its wait, after which a client repeats a submission, and
+// lets no later submission pass meanwhile.
 type waitingRoom struct {
 	waiting atomic.Int64  // number of waiting submissions
 	recheck chan struct{} // holds a token when run must check the submissions again
@@ -143,7 +144,8 @@ func recalledPosition(line []*route.Call, c *route.Call) int {
 	})
 }
 
-// placeholder returns a call that keeps the position of a recalled submission until its round would have ended.
+// placeholder returns a call that keeps the position of a recalled submission until its round would
+// have ended.
 func placeholder(c *route.Call) *route.Call {
 	wait := *c.RoomWait
 	wait.Recalled = true
@@ -197,7 +199,8 @@ type cancellation struct {
 	withdrew bool
 }
 
-// withdraw refuses a submission if the cancellation applies to it. The caller must hold the waiting room's mu.
+// withdraw refuses a submission if the cancellation applies to it. The caller must hold the waiting
+// room's mu.
 func (x *cancellation) withdraw(c *route.Call) bool {
 	foreign := x.limited != nil && x.limited.ID != c.By
 	if c.GetSubmit().GetId() != x.id || foreign || c.RoomWait.Recalled {
@@ -209,8 +212,8 @@ func (x *cancellation) withdraw(c *route.Call) bool {
 	return true
 }
 
-// beginCancel withdraws the submissions of a task that wait, and those that enter the waiting room before
-// endCancel.
+// beginCancel withdraws the submissions of a task that wait, and those that enter the waiting room
+// before endCancel.
 func (r *waitingRoom) beginCancel(x *cancellation) {
 	r.releasing.Lock()
 	defer r.releasing.Unlock()
@@ -283,9 +286,10 @@ func (n *Service) refusedSubmit(c *route.Call, r record.Result) {
 	n.refuse(c, r)
 }
 
-// cancelTask cancels a task and its earlier submissions. Each of them is either in the waiting room, or in the
-// log before the cancellation. There it creates the task, or it is refused and returns to the waiting room
-// before the cancellation ends, because results arrive in the order of the log.
+// cancelTask cancels a task and its earlier submissions. Each of them is either in the waiting
+// room, or in the log before the cancellation. There it creates the task, or it is refused and
+// returns to the waiting room before the cancellation ends, because results arrive in the order of
+// the log.
 func (n *Service) cancelTask(c *route.Call, id string) {
 	x := &cancellation{id: id, limited: c.Limited}
 	n.waitingRoom.beginCancel(x)

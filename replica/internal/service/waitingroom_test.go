@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// The waiting room keeps a limited number of bytes. All submissions still leave it with their work, and in their order.
+// The waiting room keeps a limited number of bytes. All submissions still leave it with their work,
+// and in their order.
 func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
 	const count = 100
 	sources := []string{strings.Repeat("x", 1<<20), "small"}

@@ -15,15 +15,17 @@ import (
 )
 
 const (
-	// waitingSetParts limits the values that wait in busy namespaces to a part of the node's memory. The call and the task
-	// each have a copy, and the end of a cell applies all changes behind it at once.
+	// waitingSetParts limits the values that wait in busy namespaces to a part of the node's
+	// memory. The call and the task each have a copy, and the end of a cell applies all changes
+	// behind it at once.
 	waitingSetParts = 24
-	// abandonedSetsEvery is the least time between two searches for the sets of clients that have left.
+	// abandonedSetsEvery is the least time between two searches for the sets of clients that have
+	// left.
 	abandonedSetsEvery = time.Second
 )
 
-// waitingSets counts the values in unfinished sets and commits, which stay in memory until their turn in the namespace.
-// A value that the client has sent in chunks waits on disk instead.
+// waitingSets counts the values in unfinished sets and commits, which stay in memory until their
+// turn in the namespace. A value that the client has sent in chunks waits on disk instead.
 type waitingSets struct {
 	limit int64 // of bytes; constant
 
@@ -38,7 +40,8 @@ type waitingSet struct {
 	stream *route.Stream
 }
 
-// waitingSetLimit returns the bytes that can wait. It ignores soft limits such as GOMEMLIMIT, because further sets fail.
+// waitingSetLimit returns the bytes that can wait. It ignores soft limits such as GOMEMLIMIT,
+// because further sets fail.
 func waitingSetLimit() int64 {
 	if memory := offer.Enforced().Memory; memory > 0 {
 		return memory / waitingSetParts
@@ -46,8 +49,8 @@ func waitingSetLimit() int64 {
 	return math.MaxInt64
 }
 
-// admitSets counts a call that sets variables until its answer. If the call would wait and too many values wait already,
-// admitSets refuses the call and returns false.
+// admitSets counts a call that sets variables until its answer. If the call would wait and too many
+// values wait already, admitSets refuses the call and returns false.
 func (n *Service) admitSets(c *route.Call, id string, sets ...*api.SetKey) bool {
 	size := c.DataBytes()
 	if size == 0 {
@@ -90,8 +93,8 @@ func (ws *waitingSets) put(id string, w waitingSet) {
 	ws.byID[id] = w
 }
 
-// bytesWithout returns the size of the other waiting values. A call whose client has left gets no answer, and counts until
-// its task has ended.
+// bytesWithout returns the size of the other waiting values. A call whose client has left gets no
+// answer, and counts until its task has ended.
 func (ws *waitingSets) bytesWithout(s *scheduler.State, request string) int64 {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()

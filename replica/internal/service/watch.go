@@ -13,8 +13,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// Watch sends the events of a task until it has finished, or until this node no longer leads: workers
-// send their output and progress only to the leader.
+// Watch sends the events of a task until it has finished, or until this node no longer leads:
+// workers send their output and progress only to the leader.
 func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	deposed := n.store.Deposed()
 	var w *watch.Watcher
@@ -73,8 +73,9 @@ func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	}
 }
 
-// endWatchOfOldLeader returns the error that makes a client watch again. It first repeats the state, which
-// clients ignore, because released clients give up if a stream breaks long after its last event.
+// endWatchOfOldLeader returns the error that makes a client watch again. It first repeats the
+// state, which clients ignore, because released clients give up if a stream breaks long after its
+// last event.
 func endWatchOfOldLeader(state *api.Event, g api.Farm_WatchServer) error {
 	if state != nil {
 		if err := g.Send(state); err != nil {

@@ -124,8 +124,9 @@ func (n *Service) proposeOperation(c *route.Call, o *apiconv.Operation, cmd reco
 	})
 }
 
-// replaceLoop removes the failed loop that has the ID of a call, and then starts the call again. The
-// removal of its tasks can take many log entries, which the command of the new loop cannot wait for.
+// replaceLoop removes the failed loop that has the ID of a call, and then starts the call again.
+// The removal of its tasks can take many log entries, which the command of the new loop cannot wait
+// for.
 func (n *Service) replaceLoop(c *route.Call, refusal record.Result) {
 	removal := &record.ChangeStep{ID: c.GetOpenStep().GetId(), Change: record.RemoveStep}
 	if n.store.Commit(n.life.Ctx, record.WithToken(c.By, removal)) != nil || n.finishCancelling(removal) != nil {
@@ -140,7 +141,8 @@ func (n *Service) stillCancels(cmd record.Command) (more bool) {
 	return more
 }
 
-// finishCancelling returns when a command has reached all its tasks, on which the next call of its client may rely.
+// finishCancelling returns when a command has reached all its tasks, on which the next call of its
+// client may rely.
 func (n *Service) finishCancelling(cmd record.Command) (err error) {
 	for err == nil && n.stillCancels(cmd) {
 		err = n.store.Commit(n.life.Ctx, &record.Tick{})

@@ -11,8 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file checks that farm's advice is safe: no heard failure runs again, no timer fires early, and no
-// object waits unseen.
+// This file checks that farm's advice is safe: no heard failure runs again, no timer fires early,
+// and no object waits unseen.
 
 // likeScheduled is a part of the IDs that schedules give to their tasks. Clients use it too.
 const likeScheduled = ".run-"
@@ -119,7 +119,8 @@ func (k *expectedTask) dueAfterRetry() int64 {
 	return 0
 }
 
-// checkRequestsNamed checks the remark of a task that removes or restores an object, before its replies end.
+// checkRequestsNamed checks the remark of a task that removes or restores an object, before its
+// replies end.
 func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
 	if strings.Contains(remark, "open request") {
 		return
@@ -146,7 +147,8 @@ func (o *operator) checkAftermath() {
 	}
 }
 
-// checkRemovedFailures checks that farm accepts the removal of the failed tasks that its status shows.
+// checkRemovedFailures checks that farm accepts the removal of the failed tasks that its status
+// shows.
 func (o *operator) checkRemovedFailures(list []*expectedTask) {
 	for _, k := range list {
 		if r := o.state.Step(&record.PurgeTask{ID: k.id}); r.Code != record.OK {
@@ -155,8 +157,8 @@ func (o *operator) checkRemovedFailures(list []*expectedTask) {
 	}
 }
 
-// checkWeeksLater lets the retention period pass. Each failed timer or reply that an object wants must
-// still be a problem, and at the newest level so must each other unheard message of an object.
+// checkWeeksLater lets the retention period pass. Each failed timer or reply that an object wants
+// must still be a problem, and at the newest level so must each other unheard message of an object.
 func (o *operator) checkWeeksLater() {
 	if len(o.calls) == 0 {
 		return

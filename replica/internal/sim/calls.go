@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// This file checks the calls of methods: their answers, timers and replies, and what removals and operators do to them.
+// This file checks the calls of methods: their answers, timers and replies, and what removals and
+// operators do to them.
 
 // expectedObjects is the part of the checker for plans with objects.
 type expectedObjects struct {
@@ -55,7 +56,8 @@ func (k *expectedTask) canStillRun() bool {
 	return k != nil && k.final != record.Succeeded && !k.call.unwanted && !k.call.removed
 }
 
-// needsRepair reports whether a task is a request that has ended without an outcome for its reply. k can be nil.
+// needsRepair reports whether a task is a request that has ended without an outcome for its reply.
+// k can be nil.
 func (k *expectedTask) needsRepair() bool {
 	if k == nil || k.call == nil || k.call.reply == nil {
 		return false
@@ -237,7 +239,8 @@ func (c *checker) callEnded(k *expectedTask, t *record.Task) {
 	if k.final == record.Cancelled {
 		c.cancelled = append(c.cancelled, k)
 	}
-	// The removal of its object ends a reply at once, even if only a later portion cancels its task.
+	// The removal of its object ends a reply at once, even if only a later portion cancels its
+	// task.
 	if call.reply != nil && call.reply.final == 0 && !call.reply.call.unwanted {
 		expired := k.deadline > 0 && c.clock >= k.deadline
 		call.replied = k.final != record.Failed || call.declined || call.stopped || expired
@@ -299,7 +302,8 @@ func (c *checker) namesLiveCall(text string) bool {
 	return slices.ContainsFunc(c.calls, func(k *expectedTask) bool { return k.final == 0 && strings.Contains(text, k.id) })
 }
 
-// checkCancellations checks after a step that it has cancelled all calls that must end, and no others.
+// checkCancellations checks after a step that it has cancelled all calls that must end, and no
+// others.
 func (c *checker) checkCancellations() {
 	for _, k := range c.cancelled {
 		if k.call.mustEnd == "" && !k.call.stopped {

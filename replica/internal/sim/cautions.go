@@ -35,7 +35,8 @@ func (o *operator) retryWithoutCautions(advice) {
 	}
 }
 
-// harmOfRetry returns the damage that the retry of a failed task could do according to the model, or "".
+// harmOfRetry returns the damage that the retry of a failed task could do according to the model,
+// or "".
 func (o *operator) harmOfRetry(k *expectedTask) string {
 	isEarly := k.highest == 0 && k.due > o.state.Clock && k.dueAfterRetry() == 0
 	switch {
@@ -51,7 +52,8 @@ func (o *operator) harmOfRetry(k *expectedTask) string {
 	return ""
 }
 
-// isOrdinaryMessage reports whether a task is a message with code, whose retry depends on no other task.
+// isOrdinaryMessage reports whether a task is a message with code, whose retry depends on no other
+// task.
 func (o *operator) isOrdinaryMessage(k *expectedTask) bool {
 	if k.call == nil || k.call.sender == "" || k.step != nil {
 		return false
@@ -117,8 +119,8 @@ func (o *operator) checkRetriesWithoutCautions() {
 	}
 }
 
-// completeMessages lets the operator retry the failed messages without a caution once all faults are
-// over. Each must run again, and must not fail again unless its code always does.
+// completeMessages lets the operator retry the failed messages without a caution once all faults
+// are over. Each must run again, and must not fail again unless its code always does.
 func (o *operator) completeMessages() {
 	_, without := o.failedTasks()
 	retriesBefore := map[*expectedTask]int{}

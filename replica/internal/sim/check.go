@@ -459,7 +459,8 @@ func (c *checker) checkReport(x *record.Complete, ok bool, b priorState) {
 	}
 }
 
-// followCommand updates the checker after an accepted command about workers, tasks, jobs or schedules.
+// followCommand updates the checker after an accepted command about workers, tasks, jobs or
+// schedules.
 func (c *checker) followCommand(cmd record.Command, b priorState) {
 	switch x := cmd.(type) {
 	case *record.FireSchedule:
@@ -1056,8 +1057,8 @@ func (c *checker) allEnded() bool {
 	return true
 }
 
-// cleanUp cancels open jobs, resumes queues, pauses schedules, removes parked requests and ends drains, once a second
-// until the end of the history. Late calls can make this necessary again.
+// cleanUp cancels open jobs, resumes queues, pauses schedules, removes parked requests and ends
+// drains, once a second until the end of the history. Late calls can make this necessary again.
 func (c *checker) cleanUp() {
 	c.w.after(time.Second, c.cleanUp)
 	for _, id := range slices.Sorted(maps.Keys(c.jobs)) {

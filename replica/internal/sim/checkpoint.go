@@ -14,8 +14,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// The attempts of some tasks load their checkpoint, and then save new ones until they end. Each checkpoint
-// begins with everything that its attempt has read.
+// The attempts of some tasks load their checkpoint, and then save new ones until they end. Each
+// checkpoint begins with everything that its attempt has read.
 
 // savesPerAttempt is the greatest number of checkpoints that an attempt saves.
 const savesPerAttempt = 3
@@ -25,12 +25,14 @@ func (k *worker) Checkpoint(q *api.CheckpointRequest) {
 	k.addMessage(func(m *api.FromWorker) { m.Checkpoints = append(m.Checkpoints, q) })
 }
 
-// useCheckpoints lets an attempt that has just started use checkpoints. The task ID decides whether it does.
+// useCheckpoints lets an attempt that has just started use checkpoints. The task ID decides whether
+// it does.
 func (k *worker) useCheckpoints(x *execution) {
 	if hashOf("checkpoint "+x.Task)%3 > 0 || x.OnFastPath {
 		return
 	}
-	// A round with a checkpoint is followed by an ordinary one, so only few of that loop's calls save one.
+	// A round with a checkpoint is followed by an ordinary one, so only few of that loop's calls
+	// save one.
 	if x.work.isOfIntervalLoop() && (k.w.plan.undisturbed || hashOf("rare "+x.Task)%30 > 0) {
 		return
 	}
@@ -74,8 +76,8 @@ func (x *execution) seen() (b []byte) {
 	return append(b, '|')
 }
 
-// save saves checkpoint n of an attempt, and then the further ones. After each, it repeats the request for the
-// one before, as if a lost leader had delayed it.
+// save saves checkpoint n of an attempt, and then the further ones. After each, it repeats the
+// request for the one before, as if a lost leader had delayed it.
 func (k *worker) save(x *execution, seen []byte, n int, previous *api.CheckpointRequest) {
 	data := fmt.Appendf(slices.Clone(seen), "%s attempt %d step %d at %d", x.Task, x.Number, n, k.w.now)
 	var c *attempts.CheckpointCall
@@ -133,7 +135,8 @@ func (n *node) handleCheckpoints(l *link, requests []*api.CheckpointRequest) {
 type expectedCheckpoints struct {
 	newest    map[string]*record.SaveCheckpoint // by task
 	committed map[string]bool                   // data of all that were accepted
-	// Progress is the number of saves that lead to a state. An attempt starts with the progress of the stored checkpoint.
+	// Progress is the number of saves that lead to a state. An attempt starts with the progress of
+	// the stored checkpoint.
 	stored  map[string]int // by task
 	reached map[attemptID]int
 	numbers map[attemptID]uint64 // of the last accepted command
@@ -143,7 +146,8 @@ func newExpectedCheckpoints() expectedCheckpoints {
 	return expectedCheckpoints{map[string]*record.SaveCheckpoint{}, map[string]bool{}, map[string]int{}, map[attemptID]int{}, map[attemptID]uint64{}}
 }
 
-// follow records an accepted save of one of the attempts of a task. The checkpoint with the greatest progress must stay.
+// follow records an accepted save of one of the attempts of a task. The checkpoint with the
+// greatest progress must stay.
 func (e *expectedCheckpoints) follow(k *expectedTask, saver attemptID, x *record.SaveCheckpoint) {
 	for _, a := range k.attempts() {
 		if _, known := e.reached[*a]; !known {
@@ -184,7 +188,8 @@ func (c *checker) followCheckpoint(cmd record.Command) {
 	}
 }
 
-// checkCheckpoints checks that the state has exactly the newest checkpoints of the tasks that can run again.
+// checkCheckpoints checks that the state has exactly the newest checkpoints of the tasks that can
+// run again.
 func (c *checker) checkCheckpoints() {
 	for _, id := range slices.Sorted(maps.Keys(c.checkpoints.newest)) {
 		want := c.checkpoints.newest[id].Data

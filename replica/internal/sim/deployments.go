@@ -33,7 +33,8 @@ type expectedPool struct {
 	measured map[string]bool // workers that have reported one of its calls, and so can get calls in advance
 }
 
-// covers reports whether a pattern includes a name or another pattern. Each simulated pattern ends with its only star.
+// covers reports whether a pattern includes a name or another pattern. Each simulated pattern ends
+// with its only star.
 func covers(pattern, name string) bool {
 	return strings.HasPrefix(name, strings.TrimSuffix(pattern, "*"))
 }
@@ -169,7 +170,8 @@ func (c *checker) usedSlots(worker string, pool *expectedPool) int {
 	return len(busy)
 }
 
-// checkSlot checks the slot of a task that has just been assigned, and the tasks that are ahead of it there.
+// checkSlot checks the slot of a task that has just been assigned, and the tasks that are ahead of
+// it there.
 func (c *checker) checkSlot(k *expectedTask, worker string) {
 	v := c.deployments.of(k.namespace)
 	if v == nil {
@@ -194,7 +196,8 @@ func (c *checker) checkSlot(k *expectedTask, worker string) {
 	}
 }
 
-// checkFreeSlots checks after an entry that no new call waits while a worker has a free slot of its deployment.
+// checkFreeSlots checks after an entry that no new call waits while a worker has a free slot of its
+// deployment.
 func (c *checker) checkFreeSlots() {
 	if c.hasPendingChanges() {
 		return

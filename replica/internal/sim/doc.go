@@ -140,7 +140,7 @@
 //	                task succeeds, and exactly those attempts load it that have read the same data
 //	panic           no code panics
 //
-// The checks cover promises and no policy: they do not predict whose turn it is, or which worker farm
-// prefers or avoids. The transcripts of package scheduler show those choices. Package mutations proves
-// that the checks can fail.
+// The checks cover promises and no policy: they do not predict whose turn it is, or which worker
+// farm prefers or avoids. The transcripts of package scheduler show those choices. Package
+// mutations proves that the checks can fail.
 package sim

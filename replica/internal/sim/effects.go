@@ -19,9 +19,9 @@ import (
 // interval could take back: they set timers, send requests, choose IDs and unique keys, and remove
 // their objects.
 //
-// The effects are random, so a repeated round has other ones. Each has a random number, which its call adds
-// to the variable sentKey, and its task to gotKey. So the committed variables show whether an effect
-// belongs to a round that counts, and how often it has happened.
+// The effects are random, so a repeated round has other ones. Each has a random number, which its
+// call adds to the variable sentKey, and its task to gotKey. So the committed variables show
+// whether an effect belongs to a round that counts, and how often it has happened.
 
 // Operations of the tasks that the effects create.
 const (
@@ -50,8 +50,8 @@ const selfCancelRound = 20
 // removalMark follows a deed in deedsIn whose call removes its member.
 const removalMark = "gone "
 
-// removingDeed returns the call that removes a member in a round, or "". Only the first member removes
-// itself. It has no named timers and no requests, because a removal would cancel them.
+// removingDeed returns the call that removes a member in a round, or "". Only the first member
+// removes itself. It has no named timers and no requests, because a removal would cancel them.
 func (p *Plan) removingDeed(round, position, size int) string {
 	isGreeted := round%size == position
 	switch {

@@ -22,7 +22,8 @@ var kindsOfRounds = map[string]string{
 	"tasks without a flag":   "unflagged\n0s queue id=default op=limit n=1000\n",
 }
 
-// inEachKindOfRound runs some transcripts, each of which continues busyLoop. A short test has only one kind.
+// inEachKindOfRound runs some transcripts, each of which continues busyLoop. A short test has only
+// one kind.
 func inEachKindOfRound(t *testing.T, transcripts map[string]string) {
 	t.Helper()
 	for name, text := range transcripts {

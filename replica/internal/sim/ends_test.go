@@ -22,7 +22,8 @@ task 200ms
 1s step id=plate ns=qrs n=12 who=owner
 `
 
-// evictions ends all workers with SIGTERM. It costs the rounds that an earlier event has left without a slot.
+// evictions ends all workers with SIGTERM. It costs the rounds that an earlier event has left
+// without a slot.
 const evictions = `
 3s leave who=w1 for=1s when=$
 3s leave who=w2 for=1s when=$

@@ -11,8 +11,8 @@ import (
 // This file lets a call of the loop in intervals.go fail, and checks what the loop then shows and
 // repeats.
 
-// doFail lets the next call that ends in a member fail N times, and for good if Op is opPermanent. The
-// loop has one retry.
+// doFail lets the next call that ends in a member fail N times, and for good if Op is opPermanent.
+// The loop has one retry.
 const doFail = "fail"
 
 // plannedFailure is the progress of doFail.

@@ -5,13 +5,14 @@ import (
 	"strings"
 )
 
-// This file has the promise that only a crash costs rounds. Its check asks neither the scheduler nor the
-// log. It watches the calls on the workers: a round is finished when each member has made its last call
-// of that round, and from then on no worker may begin a part of that round. If no event meets the loop
-// at all, no call runs twice, whatever the calls do. Only a failure ends these promises, see failures.go.
+// This file has the promise that only a crash costs rounds. Its check asks neither the scheduler
+// nor the log. It watches the calls on the workers: a round is finished when each member has made
+// its last call of that round, and from then on no worker may begin a part of that round. If no
+// event meets the loop at all, no call runs twice, whatever the calls do. Only a failure ends these
+// promises, see failures.go.
 
-// urgentRounds is the number of rounds that may finish before an urgent task starts: the present one, and
-// one that has begun before the leader has heard of the task.
+// urgentRounds is the number of rounds that may finish before an urgent task starts: the present
+// one, and one that has begun before the leader has heard of the task.
 const urgentRounds = 2
 
 // finishedRounds follows the loop of intervals.go on all workers.
@@ -46,7 +47,8 @@ func (w *world) checkRepetition(x *execution) {
 	}
 }
 
-// disturbsLoop reports whether an event of an undisturbed plan may cut off a round that is not finished.
+// disturbsLoop reports whether an event of an undisturbed plan may cut off a round that is not
+// finished.
 func (e Event) disturbsLoop() bool { return e.When != "" }
 
 // countFinishedRounds follows a successful call.

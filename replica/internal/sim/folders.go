@@ -30,7 +30,8 @@ func (d *planner) addFolders() {
 	}
 }
 
-// blindAttempt ends an attempt that has just started if the worker does not see its folder, and reports whether it has.
+// blindAttempt ends an attempt that has just started if the worker does not see its folder, and
+// reports whether it has.
 func (k *worker) blindAttempt(x *execution) bool {
 	if x.Assign.Folder == "" || k.id != "w2" || k.w.healthy {
 		return false
@@ -42,13 +43,15 @@ func (k *worker) blindAttempt(x *execution) bool {
 
 // ---- checks ----
 
-// shortestUnseen is the time for which a worker gets no tasks for a folder that it has not seen. It ends by longestUnseen.
+// shortestUnseen is the time for which a worker gets no tasks for a folder that it has not seen. It
+// ends by longestUnseen.
 const (
 	shortestUnseen = int64(300 * time.Second)
 	longestUnseen  = int64(330 * time.Second)
 )
 
-// followElsewhere checks the accepted report of a worker that has not seen a folder. The task had the given number of failures before it.
+// followElsewhere checks the accepted report of a worker that has not seen a folder. The task had
+// the given number of failures before it.
 func (c *checker) followElsewhere(k *expectedTask, x *record.Complete, failures uint32) {
 	c.w.stats.Unseen++
 	if t := c.state.Task(k.id); t.Failures != failures {
@@ -63,7 +66,8 @@ func (c *checker) followElsewhere(k *expectedTask, x *record.Complete, failures 
 	}
 }
 
-// meets reports whether a worker may get a task with a need. With surely, it reports whether the farm must allow that.
+// meets reports whether a worker may get a task with a need. With surely, it reports whether the
+// farm must allow that.
 func (c *checker) meets(worker, need string, surely bool) bool {
 	w := c.expectedWorkers[worker]
 	if !kinds.IsFolderNeed(need) {

@@ -11,8 +11,8 @@ import (
 
 // This file covers handlers that meet conflicts while their queue has a pause or limits.
 
-// addContention adds such handlers to the plans that have handlers. It has its own random generator,
-// so that the rest of the plan stays the same.
+// addContention adds such handlers to the plans that have handlers. It has its own random
+// generator, so that the rest of the plan stays the same.
 func (d *planner) addContention() {
 	rnd := rand.New(rand.NewPCG(d.plan.Seed, 72))
 	if len(d.plan.Has) == 0 {
@@ -36,7 +36,8 @@ func (d *planner) addContention() {
 	}
 }
 
-// reserves reports whether a place of the task in a namespace would be one that a conflict or a wait has given it.
+// reserves reports whether a place of the task in a namespace would be one that a conflict or a
+// wait has given it.
 func (k *expectedTask) reserves(name string) bool {
 	written, imported := k.imports[name]
 	return imported && (!written || slices.ContainsFunc(k.needs, isHandler))
@@ -47,7 +48,8 @@ func (c *checker) mayStandAside(k *expectedTask) bool {
 	return c.queues.of(k.queue).wasSet
 }
 
-// mayPass reports whether k can start before an older task in a namespace, because one of them has stood aside.
+// mayPass reports whether k can start before an older task in a namespace, because one of them has
+// stood aside.
 func (c *checker) mayPass(k, older *expectedTask, name string) bool {
 	if older.current != nil {
 		return false
@@ -57,7 +59,8 @@ func (c *checker) mayPass(k, older *expectedTask, name string) bool {
 	return returned || givenUp
 }
 
-// checkHeld checks after an entry that no task of a paused queue stops a namespace with a reserved place.
+// checkHeld checks after an entry that no task of a paused queue stops a namespace with a reserved
+// place.
 func (c *checker) checkHeld() {
 	if c.hasPendingChanges() {
 		return

@@ -13,11 +13,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has a loop that stores its variables only now and then, with its program and its checks.
+// This file has a loop that stores its variables only now and then, with its program and its
+// checks.
 //
-// Deterministic code would hide a mixture of two attempts. So each part pays a random amount to another
-// member, and the total must stay 0. The tasks of such a loop can be repeated and can vanish, so the
-// checker has no model of them. It compares the namespaces with the content that an unbroken loop has.
+// Deterministic code would hide a mixture of two attempts. So each part pays a random amount to
+// another member, and the total must stay 0. The tasks of such a loop can be repeated and can
+// vanish, so the checker has no model of them. It compares the namespaces with the content that an
+// unbroken loop has.
 
 const (
 	intervalLoopID    = "plate" // no other step shares its namespaces
@@ -164,7 +166,8 @@ func (x *execution) deed() string {
 	return deed
 }
 
-// deedsIn returns the calls of a member in one round, with a removalMark after a call that removes it.
+// deedsIn returns the calls of a member in one round, with a removalMark after a call that removes
+// it.
 func (p *Plan) deedsIn(round, position, size int) (deeds []string) {
 	remover, isRemoved := p.removingDeed(round, position, size), false
 	add := func(op, suffix string) {
@@ -191,8 +194,8 @@ func (p *Plan) deedsIn(round, position, size int) (deeds []string) {
 	return deeds
 }
 
-// unbrokenMember returns the variable roundsKey of a member after some rounds, and then its value after
-// each call of the next round.
+// unbrokenMember returns the variable roundsKey of a member after some rounds, and then its value
+// after each call of the next round.
 func (p *Plan) unbrokenMember(rounds, position, size int) []string {
 	var deeds strings.Builder
 	for round := 1; round <= rounds; round++ {
@@ -276,7 +279,8 @@ func (c *checker) checkIntervalLoop(x *expectedStep) {
 	}
 }
 
-// compareWithUnbroken checks the namespaces of the loop. They show a round exactly, or a part of the next.
+// compareWithUnbroken checks the namespaces of the loop. They show a round exactly, or a part of
+// the next.
 func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool) {
 	compare := func(name string, values []string) {
 		if isExact {
@@ -310,8 +314,8 @@ func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool
 	}
 }
 
-// adoptNamespace takes the version and the variables of the loop from the state, after checking that
-// the variables of other tasks are unchanged.
+// adoptNamespace takes the version and the variables of the loop from the state, after checking
+// that the variables of other tasks are unchanged.
 func (c *checker) adoptNamespace(name string) {
 	d, n := c.namespace(name), c.state.Namespace(name)
 	items, version := namespaceItems(c.state, name), uint64(0)

@@ -8,8 +8,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// addJobLimits gives every second job a limit, and later changes or removes some. It has its own random
-// generator, so that the rest of the plan stays the same.
+// addJobLimits gives every second job a limit, and later changes or removes some. It has its own
+// random generator, so that the rest of the plan stays the same.
 func (d *planner) addJobLimits() {
 	rnd := rand.New(rand.NewPCG(d.plan.Seed, 85))
 	for _, e := range slices.Clone(d.plan.Events) {

@@ -8,8 +8,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// checkRemovals removes the jobs of a finished history from a copy of the state. Their tasks must go, and the
-// other ones must stay.
+// checkRemovals removes the jobs of a finished history from a copy of the state. Their tasks must
+// go, and the other ones must stay.
 func (c *checker) checkRemovals() {
 	if len(c.jobs) == 0 {
 		return

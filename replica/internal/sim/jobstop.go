@@ -11,8 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// addStoppedMap adds a map with a limit of failed inputs to every fourth plan. It has its own random generator, so that the
-// rest of the plan stays the same.
+// addStoppedMap adds a map with a limit of failed inputs to every fourth plan. It has its own
+// random generator, so that the rest of the plan stays the same.
 func (d *planner) addStoppedMap() {
 	rnd := rand.New(rand.NewPCG(d.plan.Seed, 87))
 	if rnd.IntN(4) > 0 || len(d.plan.Events) == 0 {
@@ -32,7 +32,8 @@ func (d *planner) addStoppedMap() {
 	d.add(Event{At: at + time.Second, Do: doSealJob, ID: id, N: inputs})
 }
 
-// mapPosition returns the position of the input of a task with the ID JOB.POSITION, or of its replacement.
+// mapPosition returns the position of the input of a task with the ID JOB.POSITION, or of its
+// replacement.
 func mapPosition(task, job string) (position uint64, ok bool) {
 	number, ok := strings.CutPrefix(task, job+".")
 	number, _, _ = strings.Cut(number, "/")
@@ -54,7 +55,8 @@ func (j *expectedJob) forgetFailure(k *expectedTask) {
 	}
 }
 
-// checkStop checks where a job that ends has stopped, and that it has cancelled no input before that.
+// checkStop checks where a job that ends has stopped, and that it has cancelled no input before
+// that.
 func (c *checker) checkStop(j *expectedJob, x *record.Job) {
 	stops := j.stopAfter > 0 && len(j.failed) >= j.stopAfter && !j.cancelled
 	if x.Stop.Reached != stops {

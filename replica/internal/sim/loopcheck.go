@@ -30,8 +30,9 @@ func (l *expectedLoop) isComplete() bool {
 	return len(l.left) == 0 && (l.agreed || l.round == l.rounds)
 }
 
-// hasUnfinishedLoop reports whether a new task in a namespace may have to wait for the end of a round. The
-// later tasks of that round pass it then, and so do those of a step for which the loop pauses.
+// hasUnfinishedLoop reports whether a new task in a namespace may have to wait for the end of a
+// round. The later tasks of that round pass it then, and so do those of a step for which the loop
+// pauses.
 func (c *checker) hasUnfinishedLoop(namespace string) bool {
 	return slices.ContainsFunc(c.allSteps, func(x *expectedStep) bool {
 		if x.loop == nil || x.isGivenUp() {
@@ -116,8 +117,8 @@ func (c *checker) checkLoopOrder(k *expectedTask) {
 
 // checkRemains checks at the end of a history that no record is left of earlier rounds.
 func (c *checker) checkRemains() {
-	// A message that an undo has kept has an ID that begins with the ID of its part, and so has a timer, or
-	// a message that a removal has cancelled.
+	// A message that an undo has kept has an ID that begins with the ID of its part, and so has a
+	// timer, or a message that a removal has cancelled.
 	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.tasks)), func(id string) bool {
 		k := c.tasks[id]
 		isReleased := k.work.op == opEffect || (k.step.hasStoreIntervals() && k.final == record.Cancelled)

@@ -173,7 +173,8 @@ func (c *checker) hasBacklog(x *record.Submit) bool {
 	return slices.ContainsFunc(live, isAwake) || uint64(len(live))*largestTask >= c.state.Memory().Max/2
 }
 
-// checkAdmission checks that a full farm refuses the mails, and nothing of an owner without a backlog.
+// checkAdmission checks that a full farm refuses the mails, and nothing of an owner without a
+// backlog.
 func (c *checker) checkAdmission(x *record.Submit, r record.Result, percent uint64) {
 	const severalShares = 8
 	isMail := x.Options != nil && x.Options.Queue == mailQueue

@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has the methods of the simulated objects. Each type has one method, whose argument is the operation.
+// This file has the methods of the simulated objects. Each type has one method, whose argument is
+// the operation.
 
 // Operations of methods. Those that keep their object and succeed also do the same as opAppend.
 const (
@@ -41,7 +42,8 @@ func chosenBy[T any](text string, choices ...T) T {
 	return choices[int(hashOf(text)>>8)%len(choices)]
 }
 
-// send adds a message to the report of a method. The ID of the message decides which of the operations it has.
+// send adds a message to the report of a method. The ID of the message decides which of the
+// operations it has.
 func send(r *api.Complete, namespace string, ops ...string) *api.Submit {
 	id := fmt.Sprint(r.Task, "/", len(r.Submits)+1)
 	k := work{op: chosenBy(id+" operation", ops...), n: 1}

@@ -69,7 +69,8 @@ func (e *Event) waitsFor(moment string, round int) bool {
 	return name == moment && round >= first
 }
 
-// describeWaiting returns the moments that have not come, for the report of a history that does not end.
+// describeWaiting returns the moments that have not come, for the report of a history that does not
+// end.
 func (w *world) describeWaiting() (list []string) {
 	for _, e := range w.waiting {
 		list = append(list, fmt.Sprintf("%s waits for the moment %s", e.Do, e.When))

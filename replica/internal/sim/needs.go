@@ -173,8 +173,8 @@ func (c *checker) checkWorker(k *expectedTask, worker string) {
 	}
 }
 
-// candidatesOf counts the candidates in the ordinary slots of a worker: private tasks, and namespaces with at
-// least one task. more is true if the given task increased that number.
+// candidatesOf counts the candidates in the ordinary slots of a worker: private tasks, and
+// namespaces with at least one task. more is true if the given task increased that number.
 func (c *checker) candidatesOf(worker string, task *expectedTask) (n int, more bool) {
 	spaces := map[string]int{}
 	for _, k := range c.tasks { // the order does not matter

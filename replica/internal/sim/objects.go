@@ -15,8 +15,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file generates the histories of a farm with objects, and has their clients and their operator. methods.go has the code
-// of the objects. deployments.go and calls.go have the checks.
+// This file generates the histories of a farm with objects, and has their clients and their
+// operator. methods.go has the code of the objects. deployments.go and calls.go have the checks.
 
 // Verbs of events in plans with objects.
 const (
@@ -48,7 +48,8 @@ const (
 	opDropAll   = "drop-all" // of doSubmit: like opDrop, and cancels the timers
 )
 
-// objects has the namespaces of orders and seats. The last one has no deployment until a pattern is widened.
+// objects has the namespaces of orders and seats. The last one has no deployment until a pattern is
+// widened.
 var objects = []string{"o-1", "o-2", "s-1", "s-2"}
 
 // typeOf returns the type whose methods belong in a namespace.
@@ -160,7 +161,8 @@ func (d *planner) addOperation(at time.Duration, namespace string) {
 var front = record.Grant{Name: byFront, Key: record.Fingerprint{2}, Role: record.RoleCall,
 	Namespaces: []string{"*"}, Queues: []string{"*"}, Handlers: []string{"*"}}
 
-// prepareObjects commits the entry that makes the farm ready for deployments, with all programs of the plan.
+// prepareObjects commits the entry that makes the farm ready for deployments, with all programs of
+// the plan.
 func (w *world) prepareObjects() {
 	secure := &record.Secure{Stage: record.StageSecured, Admin: record.Fingerprint{1}}
 	secure.Authority.PrivateKey = []byte("unused")
@@ -303,7 +305,8 @@ func (w *world) operatorCommands(e *Event) (list []record.Command) {
 	return []record.Command{list[uint64(e.N)%uint64(len(list))]}
 }
 
-// removeParkedRequests gives up the requests whose replies wait for a repair. Otherwise the history would never end.
+// removeParkedRequests gives up the requests whose replies wait for a repair. Otherwise the history
+// would never end.
 func (c *checker) removeParkedRequests() {
 	for _, k := range c.calls {
 		if k.needsRepair() {

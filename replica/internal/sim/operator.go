@@ -16,9 +16,11 @@ import (
 )
 
 // This file has an operator who reads "farm status" through the real index and package problem.
-// remedies.go has what the operator then does, and advice.go and cautions.go check that this is safe.
+// remedies.go has what the operator then does, and advice.go and cautions.go check that this is
+// safe.
 
-// addAdvice lets clients read failures, and the operator read the status, often just after a drain or a pause.
+// addAdvice lets clients read failures, and the operator read the status, often just after a drain
+// or a pause.
 func (d *planner) addAdvice() {
 	times := []time.Duration{0, d.at(), d.at(), d.at(), d.at()}
 	for i := range d.plan.Events {

@@ -64,7 +64,8 @@ type workerLife struct {
 	incarnation uint64
 }
 
-// expectedWaits holds the facts from which the checker computes how long farm must wait for attempts.
+// expectedWaits holds the facts from which the checker computes how long farm must wait for
+// attempts.
 type expectedWaits struct {
 	led      time.Duration // time so far in which the farm had a leader
 	worked   time.Duration // the part of it in which the leader could commit and apply entries

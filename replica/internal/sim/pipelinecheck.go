@@ -297,7 +297,8 @@ func (c *checker) stageToRetry() *expectedStage {
 	return left[c.w.plan.Seed%uint64(len(left))]
 }
 
-// completePipelines continues the jobs that lack inputs. When nothing runs any more, it retries one job.
+// completePipelines continues the jobs that lack inputs. When nothing runs any more, it retries one
+// job.
 func (c *checker) completePipelines() {
 	for _, x := range c.keptStages() {
 		if !x.isOverdue {
@@ -312,7 +313,8 @@ func (c *checker) completePipelines() {
 	c.w.retryPipeline(x.ID, false, func() { c.checkRetried(x) })
 }
 
-// checkRetried checks that the retry of a job lets it succeed, and also the later jobs that no user has given up.
+// checkRetried checks that the retry of a job lets it succeed, and also the later jobs that no user
+// has given up.
 func (c *checker) checkRetried(retried *expectedStage) {
 	if !c.isIdle() {
 		c.w.after(tickTime, func() { c.checkRetried(retried) })
@@ -343,7 +345,8 @@ func (c *checker) unfinishedStages() (out []string) {
 	return out
 }
 
-// checkPipelineRemovals removes all jobs from a copy of the state, the newest first. No record of a link may stay.
+// checkPipelineRemovals removes all jobs from a copy of the state, the newest first. No record of a
+// link may stay.
 func (c *checker) checkPipelineRemovals() {
 	r := c.reloaded()
 	for _, x := range c.newestFirst() {

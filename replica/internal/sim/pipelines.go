@@ -15,12 +15,14 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has the plans with pipelines, and their clients. pipelinework.go has what the workers do, and pipelinecheck.go the model.
+// This file has the plans with pipelines, and their clients. pipelinework.go has what the workers
+// do, and pipelinecheck.go the model.
 
 // Verbs of events about pipelines.
 const (
-	// doStage submits the job ID. After has its earlier jobs, as in each/a,all/b,after/c. Without each/ it has N inputs. Key is its
-	// code, and only the part before a dot decides the results. Op is opBatch or opCommand, and NS the namespace of its fold.
+	// doStage submits the job ID. After has its earlier jobs, as in each/a,all/b,after/c. Without
+	// each/ it has N inputs. Key is its code, and only the part before a dot decides the results.
+	// Op is opBatch or opCommand, and NS the namespace of its fold.
 	doStage     = "stage"
 	doRetryJob  = "retry-job"  // ID: retry the job with its pipeline
 	doRemoveJob = "remove-job" // ID
@@ -141,7 +143,8 @@ func (w *world) injectForPipelines(e *Event) {
 	}
 }
 
-// askOnce gives a command to the leader, and calls then once: after the answer, or without one when the client gives up.
+// askOnce gives a command to the leader, and calls then once: after the answer, or without one when
+// the client gives up.
 func (w *world) askOnce(cmd record.Command, then func(answered bool)) {
 	isOver := false
 	end := func(answered bool) {
@@ -160,7 +163,8 @@ func (w *world) askOnce(cmd record.Command, then func(answered bool)) {
 	}
 }
 
-// openStage opens a job as soon as its earlier jobs have all their inputs. The user gives up after some tries.
+// openStage opens a job as soon as its earlier jobs have all their inputs. The user gives up after
+// some tries.
 func (w *world) openStage(e *Event, tries int) {
 	const mostTries = 40
 	x := w.checker.stage(e.ID)
@@ -177,7 +181,8 @@ func (w *world) openStage(e *Event, tries int) {
 	w.askOnce(c, func(bool) { w.after(time.Duration(tries)*5*time.Millisecond, func() { w.openStage(e, tries+1) }) })
 }
 
-// continueStage submits the inputs that a job lacks, and seals it. The client ends if the job is cancelled before the end of all faults.
+// continueStage submits the inputs that a job lacks, and seals it. The client ends if the job is
+// cancelled before the end of all faults.
 func (w *world) continueStage(id string) {
 	if w.pipelines.submitting[id] {
 		return
@@ -206,7 +211,8 @@ func (w *world) continueStage(id string) {
 	}
 }
 
-// batchSize returns the number of inputs that the client submits from a position on. Each job has other sizes.
+// batchSize returns the number of inputs that the client submits from a position on. Each job has
+// other sizes.
 func (x *expectedStage) batchSize(first uint64) uint64 {
 	if x.Op == opCommand {
 		return 1
@@ -231,7 +237,8 @@ func (w *world) batchOf(x *expectedStage, first uint64) *record.Submit {
 	return c
 }
 
-// retryPipeline does what a leader does for the call RetryJob. Without an answer, the client repeats the whole call.
+// retryPipeline does what a leader does for the call RetryJob. Without an answer, the client
+// repeats the whole call.
 func (w *world) retryPipeline(id string, resume bool, done func()) {
 	j := w.checker.state.Job(id)
 	if j == nil {

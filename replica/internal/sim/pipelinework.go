@@ -11,13 +11,15 @@ import (
 	"farm/scheduler/record"
 )
 
-// stageResult is the function of each stage. Its result depends on the code, the position and all products.
+// stageResult is the function of each stage. Its result depends on the code, the position and all
+// products.
 func stageResult(code string, position uint64, products []string) string {
 	meaning, _, _ := strings.Cut(code, ".")
 	return fmt.Sprint(hashOf(fmt.Sprint(meaning, position, products)))
 }
 
-// startInStage starts an attempt in a pipeline. It reads its products at once, as a real worker does.
+// startInStage starts an attempt in a pipeline. It reads its products at once, as a real worker
+// does.
 func (k *worker) startInStage(x *execution) {
 	x.ofStage = &api.Complete{Task: x.Task, Attempt: x.Number, Epoch: x.Assign.Epoch, Ending: api.Ending_SUCCESS, Outcome: outcome("void"), Done: 1}
 	t := k.w.checker.state.Task(x.Task)

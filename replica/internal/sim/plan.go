@@ -26,7 +26,8 @@ type Plan struct {
 
 	objects bool // the farm is secured, and its workers run methods
 	steps   bool // clients run steps and loops
-	// pipelines means that all work belongs to the stages of pipelines. The model of pipelinecheck.go replaces that of tasks.
+	// pipelines means that all work belongs to the stages of pipelines. The model of
+	// pipelinecheck.go replaces that of tasks.
 	pipelines bool
 	// In an undisturbed plan, only the events disturb the loop of intervals.go, and no crash comes
 	// before a doFail. Each moment for which an event waits must come.

@@ -10,7 +10,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has what the operator does about each piece of advice in a status, a refusal or a remark.
+// This file has what the operator does about each piece of advice in a status, a refusal or a
+// remark.
 
 // advice is a text of farm, with its subject.
 type advice struct {
@@ -27,8 +28,8 @@ type remedy struct {
 	follow func(*operator, advice)
 }
 
-// remedies returns all that the operator knows. Most problems only show facts, and the operator decides.
-// The remedies are first for problems, then for refusals, then for remarks.
+// remedies returns all that the operator knows. Most problems only show facts, and the operator
+// decides. The remedies are first for problems, then for refusals, then for remarks.
 func remedies() []remedy {
 	return []remedy{
 		{"farm task list --state failed", (*operator).retryWithoutCautions},
@@ -125,7 +126,8 @@ func (o *operator) removeUnconfirmed(advice) {
 	}
 }
 
-// remove leaves the tasks of clients to checkRemovedFailures, because a repeated call would create them again.
+// remove leaves the tasks of clients to checkRemovedFailures, because a repeated call would create
+// them again.
 func (o *operator) remove(a advice) {
 	if k := o.findCall(a.task); k != nil && k.call.sender != "" {
 		o.send(&record.PurgeTask{ID: a.task})

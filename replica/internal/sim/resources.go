@@ -14,15 +14,16 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file covers tasks that ask for resources or state a duration, and the offers and lifetimes of workers.
+// This file covers tasks that ask for resources or state a duration, and the offers and lifetimes
+// of workers.
 
 // ---- generated events ----
 
 // asks contains the possible values of Event.Asks.
 var asks = []string{"1/0/0/0", "2/1/0/0", "4/0/0/0", "4/8/0/0", "0/6/0/0", "0/0/1/0", "1/0/2/0", "0/0/0/2", "2/0/0/4"}
 
-// addResources adds offers and requirements to every third plan. It has its own random generator, so that the
-// rest of the plan stays the same.
+// addResources adds offers and requirements to every third plan. It has its own random generator,
+// so that the rest of the plan stays the same.
 func (d *planner) addResources() {
 	d.plan.Offers = rand.New(rand.NewPCG(d.plan.Seed, 26)).IntN(3) == 0
 	if !d.plan.Offers {
@@ -64,7 +65,8 @@ func (k *worker) planEnd() {
 	}
 }
 
-// offer adds the offer of the worker to a Hello. The first and the last worker are large enough for every requirement.
+// offer adds the offer of the worker to a Hello. The first and the last worker are large enough for
+// every requirement.
 func (k *worker) offer(h *api.Hello) {
 	if !k.w.plan.Offers {
 		return
@@ -87,8 +89,8 @@ func (n *node) offerIn(h *api.Hello) record.Offer {
 
 func (k *expectedTask) asks() bool { return !k.requires.None() || k.requires.Duration > 0 }
 
-// checkBooking checks the lifetime and the resources of a worker that receives a task. The worker now needs
-// units slots, and more is true if the task has added one.
+// checkBooking checks the lifetime and the resources of a worker that receives a task. The worker
+// now needs units slots, and more is true if the task has added one.
 func (c *checker) checkBooking(k *expectedTask, worker string, units int, more bool) {
 	w := c.expectedWorkers[worker]
 	if d := k.requires.Duration; d > 0 && w.offer.Ends != 0 && c.clock+d > w.offer.Ends {
@@ -135,9 +137,9 @@ func (c *checker) suits(w *record.Worker, t *record.Task) bool {
 	return !lacks && slices.ContainsFunc(w.Has, isHandler) == slices.ContainsFunc(o.Needs, isHandler)
 }
 
-// checkPassing checks that later tasks cannot pass the oldest requirement for ever. Among the workers that are large enough,
-// one of those that will be empty first must have got no task in this step. So the time at which its task starts
-// at the latest never rises.
+// checkPassing checks that later tasks cannot pass the oldest requirement for ever. Among the
+// workers that are large enough, one of those that will be empty first must have got no task in
+// this step. So the time at which its task starts at the latest never rises.
 func (c *checker) checkPassing(effects []record.Effect) {
 	large := c.oldestWithRequirement()
 	if large == nil || c.avoidsWorkers(c.tasks[large.ID]) {
@@ -186,7 +188,8 @@ func (c *checker) checkPassing(effects []record.Effect) {
 	}
 }
 
-// startsBefore compares two waiting tasks. Farm raises some priorities by itself, as for subtasks in a full farm.
+// startsBefore compares two waiting tasks. Farm raises some priorities by itself, as for subtasks
+// in a full farm.
 func (c *checker) startsBefore(t, other *record.Task) bool {
 	if t.Priority != other.Priority {
 		return t.Priority > other.Priority
@@ -194,8 +197,9 @@ func (c *checker) startsBefore(t, other *record.Task) bool {
 	return c.placeOf(t) < c.placeOf(other)
 }
 
-// oldestWithRequirement returns the oldest queued task with requirements and the highest priority, if only capacity keeps it
-// from starting, now and after the previous step. Otherwise it returns nil, also if keys may take turns before it.
+// oldestWithRequirement returns the oldest queued task with requirements and the highest priority,
+// if only capacity keeps it from starting, now and after the previous step. Otherwise it returns
+// nil, also if keys may take turns before it.
 func (c *checker) oldestWithRequirement() *record.Task {
 	var oldest *record.Task
 	waited := false

@@ -12,8 +12,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// addLateReturns lets all workers of a third of the plans be away for longer than a lease. They return at almost the same
-// moment, so that old attempts race with new assignments.
+// addLateReturns lets all workers of a third of the plans be away for longer than a lease. They
+// return at almost the same moment, so that old attempts race with new assignments.
 func (d *planner) addLateReturns() {
 	rnd := rand.New(rand.NewPCG(d.plan.Seed, 38)) // a separate generator, so that the rest of the plan stays the same
 	if rnd.IntN(3) > 0 {
@@ -48,7 +48,8 @@ func drainCommand(worker string, drain bool) record.Command {
 	return &record.OrderWorker{Worker: worker, Order: record.OrderUse}
 }
 
-// obeyStop ends the worker if it hears on its stream that it was stopped. A supervisor starts it again.
+// obeyStop ends the worker if it hears on its stream that it was stopped. A supervisor starts it
+// again.
 func (l *link) obeyStop() {
 	if k := l.worker; k.link == l && !l.broken {
 		k.die(time.Second)
@@ -93,8 +94,8 @@ func (c *checker) recordLost(a *attemptID, b priorState) {
 	c.returns.lost[a.task] = lostAttempt{*a, b.losses[a.task], c.versionsOf(c.tasks[a.task]), c.returns.assigned[a.worker], b.followers[a.task]}
 }
 
-// mustContinue reports whether nothing can stand in the way of a lost attempt. It leaves out the cases that depend on
-// limits and on transactions.
+// mustContinue reports whether nothing can stand in the way of a lost attempt. It leaves out the
+// cases that depend on limits and on transactions.
 func (c *checker) mustContinue(id attemptID) bool {
 	x, k := c.returns.lost[id.task], c.tasks[id.task]
 	if x.id != id || x.follower || x.assigned != c.returns.assigned[id.worker] || c.returns.stopped[workerLife{id.worker, id.incarnation}] {
@@ -107,7 +108,8 @@ func (c *checker) mustContinue(id attemptID) bool {
 	return c.jobLimit(k) == 0 && q.most == 0 && q.mostKey == 0 && (len(x.versions) == 0 || len(c.bank.sharers) == 0 && maps.Equal(x.versions, c.versionsOf(k)))
 }
 
-// checkReturn checks that the lost attempts of a worker continue when it registers, and forgets the others.
+// checkReturn checks that the lost attempts of a worker continue when it registers, and forgets the
+// others.
 func (c *checker) checkReturn(x *record.WorkerUp, r record.Result) {
 	if r.Code != record.OK && r.Code != record.Duplicate {
 		return
@@ -159,8 +161,8 @@ func (c *checker) checkResumed(e *record.Effect) {
 	c.w.stats.Continued++
 }
 
-// checkVoided checks that a worker is not told to abandon work that could still count. The Hello of a stream names
-// only the attempts that have begun before it.
+// checkVoided checks that a worker is not told to abandon work that could still count. The Hello of
+// a stream names only the attempts that have begun before it.
 func (k *worker) checkVoided(l *link, instructions []*api.Instruction) {
 	for _, i := range instructions {
 		v := i.GetVoided()

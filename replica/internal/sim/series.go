@@ -10,7 +10,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file generates and checks series: transactions with the same namespaces that follow each other on a worker.
+// This file generates and checks series: transactions with the same namespaces that follow each
+// other on a worker.
 
 // Operations of transfers that disturb a series.
 const (
@@ -85,7 +86,8 @@ func (k *expectedTask) slot() string {
 	return k.home()
 }
 
-// joinSeries checks the start of a transaction that farm has assigned in advance, and does nothing for other attempts.
+// joinSeries checks the start of a transaction that farm has assigned in advance, and does nothing
+// for other attempts.
 func (c *checker) joinSeries(k *expectedTask, e *record.Effect) {
 	k.series, k.inAdvance = "", e.Task.InAdvance() && e.Task.Attempt == e.Attempt
 	if !k.inAdvance {
@@ -113,8 +115,8 @@ func (k *expectedTask) inSeriesWith(o *expectedTask) bool {
 	return k.series != "" && k.series == o.series
 }
 
-// checkAdvanceReport checks that an accepted report of a transaction that was assigned in advance is based on the
-// committed contents. That also holds for a failure.
+// checkAdvanceReport checks that an accepted report of a transaction that was assigned in advance
+// is based on the committed contents. That also holds for a failure.
 func (c *checker) checkAdvanceReport(k *expectedTask, x *record.Complete) {
 	if !k.inAdvance {
 		return

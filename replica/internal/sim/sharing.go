@@ -114,7 +114,8 @@ func (e *Event) sharing() *record.Sharing {
 	return x
 }
 
-// messages returns the messages of a task. They have one receiver, which discovers an import in some.
+// messages returns the messages of a task. They have one receiver, which discovers an import in
+// some.
 func messages(sender string) (list []child) {
 	to := int(hashOf(sender) % uint32(len(accounts)-1))
 	for i := range 3 {

@@ -188,7 +188,8 @@ func (c *checker) followSharedReport(k *expectedTask, x *record.Complete, b prio
 	}
 }
 
-// applyTransfer checks the reads of a task that has succeeded, and runs it on the expected namespaces.
+// applyTransfer checks the reads of a task that has succeeded, and runs it on the expected
+// namespaces.
 func (c *checker) applyTransfer(k *expectedTask) {
 	now := c.contentsFor(k)
 	writes := now.transfer(k.id, k.namespace+k.work.writes)
@@ -262,7 +263,8 @@ func (c *checker) checkSharers() {
 	}
 }
 
-// changeAwaited changes a namespace of each blocked task, so that its condition becomes true some time.
+// changeAwaited changes a namespace of each blocked task, so that its condition becomes true some
+// time.
 func (c *checker) changeAwaited() {
 	for _, k := range c.bank.sharers {
 		if k.blocked {

@@ -25,8 +25,8 @@ const (
 	sickSignalled = "signalled" // a signal disturbs each attempt
 )
 
-// addSickness makes workers sick in every third plan. It has its own random generator, so that the rest of the plan
-// stays the same.
+// addSickness makes workers sick in every third plan. It has its own random generator, so that the
+// rest of the plan stays the same.
 func (d *planner) addSickness() {
 	rnd := rand.New(rand.NewPCG(d.plan.Seed, 38))
 	if rnd.IntN(3) > 0 {
@@ -74,7 +74,8 @@ type sickness struct {
 
 func (k *worker) fallSick(e *Event) { k.sick = sickness{e.Op, k.w.now + e.For} }
 
-// sickAttempt ends an attempt that has just started if the worker is sick, and reports whether it is.
+// sickAttempt ends an attempt that has just started if the worker is sick, and reports whether it
+// is.
 func (k *worker) sickAttempt(x *execution) bool {
 	if k.w.healthy || k.w.now >= k.sick.until {
 		return false
@@ -110,7 +111,8 @@ type expectedFailedAttempts struct {
 	unfitOn   []string // workers that could not start the task since the last failure that counted
 }
 
-// followMishap checks the accepted report of an attempt. The task had the given number of failures before it.
+// followMishap checks the accepted report of an attempt. The task had the given number of failures
+// before it.
 func (c *checker) followMishap(k *expectedTask, x *record.Complete, failures uint32) {
 	if x.Status == record.Elsewhere {
 		c.followElsewhere(k, x, failures)
@@ -125,7 +127,8 @@ func (c *checker) followMishap(k *expectedTask, x *record.Complete, failures uin
 	}
 }
 
-// checkFault checks that a fault of a worker counts as a failure exactly if all suitable workers are unfit.
+// checkFault checks that a fault of a worker counts as a failure exactly if all suitable workers
+// are unfit.
 func (c *checker) checkFault(k *expectedTask, t *record.Task, x *record.Complete, failures uint32) {
 	c.w.stats.Faulted++
 	counts := false

@@ -14,8 +14,8 @@ import (
 )
 
 // search checks that no promise is broken. It runs a fixed number of histories, and each value of
-// RAPID_SEED chooses other ones. The usual histories must also have each kind of event; rarest returns
-// the count of the rarest kind.
+// RAPID_SEED chooses other ones. The usual histories must also have each kind of event; rarest
+// returns the count of the rarest kind.
 func search(t *testing.T, s sim.Search, rarest func(*sim.Found) int) {
 	t.Helper()
 	s.Seed = 1 + (seeds.Chosen()-1)*uint64(s.Limit)

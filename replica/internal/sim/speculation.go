@@ -12,7 +12,8 @@ import (
 
 // This file covers stragglers and their second attempts.
 
-// doSlow makes a worker (Who) slow: each later attempt of a job (Job) takes longer by a time (For). ID limits that to one task.
+// doSlow makes a worker (Who) slow: each later attempt of a job (Job) takes longer by a time (For).
+// ID limits that to one task.
 const doSlow = "slow"
 
 // doSpeculate gives job ID the record.SpeculationMode N.
@@ -20,8 +21,9 @@ const doSpeculate = "speculate"
 
 // ---- generated events ----
 
-// addStragglers adds a job with slow workers to most plans with several workers, and events at about the time of its second attempts. It has its
-// own random generator, so that the rest of the plan stays the same.
+// addStragglers adds a job with slow workers to most plans with several workers, and events at
+// about the time of its second attempts. It has its own random generator, so that the rest of the
+// plan stays the same.
 func (d *planner) addStragglers() {
 	rnd := rand.New(rand.NewPCG(d.plan.Seed, 143))
 	if len(d.plan.Slots) < 2 || rnd.IntN(4) == 0 {
@@ -159,7 +161,8 @@ func (c *checker) checkSecondStart(k *expectedTask, e *record.Effect) {
 	c.checkLimits(k)
 }
 
-// followRace checks the accepted report of one of two attempts. It returns false if the report decides the task, like the report of a single attempt.
+// followRace checks the accepted report of one of two attempts. It returns false if the report
+// decides the task, like the report of a single attempt.
 func (c *checker) followRace(k *expectedTask, x *record.Complete, b priorState) bool {
 	t := c.state.Task(k.id)
 	failed := x.Status == record.Failure || x.Status == record.Permanent
@@ -178,7 +181,8 @@ func (c *checker) followRace(k *expectedTask, x *record.Complete, b priorState) 
 	return true
 }
 
-// checkRaces checks after each command that the state has exactly the expected second attempts, and none that it must have ended.
+// checkRaces checks after each command that the state has exactly the expected second attempts, and
+// none that it must have ended.
 func (c *checker) checkRaces(cmd record.Command) {
 	_, speculates := cmd.(*record.Speculate)
 	for _, j := range c.jobs { // the order does not matter
@@ -205,7 +209,8 @@ func (c *checker) checkRace(k *expectedTask, speculates bool) {
 	}
 }
 
-// checkGivenWay checks that no task waits only for the worker of a second attempt. It leaves out tasks with limits or requirements.
+// checkGivenWay checks that no task waits only for the worker of a second attempt. It leaves out
+// tasks with limits or requirements.
 func (c *checker) checkGivenWay(k *expectedTask) {
 	w := c.state.Worker(k.second.worker)
 	for _, t := range c.state.Live("", "", len(c.tasks)) {

@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// This file has the model of steps. Their parts and messages are ordinary tasks for all other checks.
+// This file has the model of steps. Their parts and messages are ordinary tasks for all other
+// checks.
 
 // expectedSteps is the part of the checker for steps.
 type expectedSteps struct {
@@ -148,8 +149,8 @@ func (c *checker) followPart(x *expectedStep, k *expectedTask, code record.Code)
 	}
 }
 
-// placeInLine returns the position of a task. The part of a plain step takes the position of the first
-// message that waits for it, and so passes the tasks behind that message.
+// placeInLine returns the position of a task. The part of a plain step takes the position of the
+// first message that waits for it, and so passes the tasks behind that message.
 func (k *expectedTask) placeInLine() int {
 	place := k.position
 	if k.step == nil || k.step.loop != nil || k.work.op != opPart {
@@ -212,7 +213,8 @@ func (c *checker) followResumption(k *expectedTask) {
 	c.taskRetried(k.id)
 }
 
-// endsWithItsNamespace reports whether a task is a message of a namespace to itself, and that namespace is being removed.
+// endsWithItsNamespace reports whether a task is a message of a namespace to itself, and that
+// namespace is being removed.
 func (c *checker) endsWithItsNamespace(k *expectedTask) bool {
 	sender := c.tasks[k.id[:max(strings.LastIndex(k.id, "/"), 0)]]
 	if sender == nil || sender.namespace != k.namespace || k.step.loop != nil {

@@ -52,7 +52,8 @@ func (k work) messagesIn(group []string, sender string) (list []child) {
 	return list
 }
 
-// runInStep completes a report. Messages and votes are also in a failure, where they must not count.
+// runInStep completes a report. Messages and votes are also in a failure, where they must not
+// count.
 func (k *worker) runInStep(x *execution, report *attempts.Report) {
 	own, place, r := x.work, x.Place(), report.Complete
 	if place.Round == 0 && own.op != opRelay { // a relay can outlast the undo of its step

@@ -13,8 +13,9 @@ func (l *link) isUpToDate() bool {
 	return isOpen && nodeLeads && len(l.out) == 0 && l.onTheirWay == 0
 }
 
-// checkStopped checks that a worker without outstanding instructions goes on with no attempt that is void or cancelled.
-// The check "live" cannot see that, because each simulated attempt ends by itself.
+// checkStopped checks that a worker without outstanding instructions goes on with no attempt that
+// is void or cancelled. The check "live" cannot see that, because each simulated attempt ends by
+// itself.
 func (k *worker) checkStopped() {
 	if k.link == nil || !k.link.isUpToDate() {
 		return
@@ -37,7 +38,8 @@ func (k *worker) checkStopped() {
 	})
 }
 
-// checkRevoked checks that a task does not wait again after the loss of an attempt that should have stopped.
+// checkRevoked checks that a task does not wait again after the loss of an attempt that should have
+// stopped.
 func (c *checker) checkRevoked(effects []record.Effect) {
 	for _, e := range effects {
 		if e.Kind == record.Revoked && e.Task.Cancelling && e.Task.State == record.Queued {

@@ -8,7 +8,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// This file has the leader that lets loops store before a command or the stop of a node, like package replica.
+// This file has the leader that lets loops store before a command or the stop of a node, like
+// package replica.
 
 // Times as in package store.
 const (
@@ -17,8 +18,8 @@ const (
 	storePoll         = 10 * time.Millisecond
 )
 
-// afterStores calls a function when the loops that a command concerns have stored, or after a deadline.
-// nil stands for the stop of a node.
+// afterStores calls a function when the loops that a command concerns have stored, or after a
+// deadline. nil stands for the stop of a node.
 func (n *node) afterStores(cmd record.Command, deadline time.Duration, then func()) {
 	need := n.storesBefore(cmd)
 	if len(need.Loops) == 0 || n.w.now >= deadline {
@@ -52,7 +53,8 @@ func (n *node) storesBefore(cmd record.Command) (need record.NeededStores) {
 	return need
 }
 
-// runsNoCode reports whether a task only reports what a member of a loop has done. Such a task passes its queue.
+// runsNoCode reports whether a task only reports what a member of a loop has done. Such a task
+// passes its queue.
 func (c *checker) runsNoCode(id string) bool {
 	d := c.workingCopyOf(id)
 	return c.state.Level >= since.RequestedStores && (d.Stores || d.ReportsFastPath != 0)

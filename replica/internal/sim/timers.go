@@ -15,7 +15,8 @@ import (
 // maxDepth. All links have the same unique key.
 const opTick = "tick"
 
-// addTimers adds timers to every second plan. It has its own random generator, so that the rest of the plan stays the same.
+// addTimers adds timers to every second plan. It has its own random generator, so that the rest of
+// the plan stays the same.
 func (d *planner) addTimers() {
 	rnd := rand.New(rand.NewPCG(d.plan.Seed, 71))
 	if rnd.IntN(2) == 0 {
@@ -42,7 +43,8 @@ func nextTick(parent string) []child {
 	return []child{{id: id, work: link, delay: time.Duration(1+hashOf(id)%500) * time.Millisecond, unique: keyOfTick(id)}}
 }
 
-// losesKey reports whether another task keeps the unique key of a subtask, and checks that the subtask then does not exist.
+// losesKey reports whether another task keeps the unique key of a subtask, and checks that the
+// subtask then does not exist.
 func (c *checker) losesKey(parent *expectedTask, x *child) bool {
 	u := parseUnique(x.unique)
 	if u == nil {

@@ -66,8 +66,8 @@ func (c *checker) layersSince(x *expectedStep, name string) []layer {
 	return c.layers[name][i:]
 }
 
-// canRestore reports whether only a step and its repairs have changed a namespace since the step began.
-// A repair counts only after the loop has continued.
+// canRestore reports whether only a step and its repairs have changed a namespace since the step
+// began. A repair counts only after the loop has continued.
 func (c *checker) canRestore(x *expectedStep, name string) bool {
 	list := c.layersSince(x, name)
 	isOtherWork := func(l layer) bool { return l.step != x && l.repairs != x }

@@ -27,7 +27,8 @@ func (e *Event) work() work { return work{e.Op, int(e.N), e.Reads, e.Writes} }
 
 func (k work) body() []byte { return fmt.Appendf(nil, "%s %d %q %q", k.op, k.n, k.reads, k.writes) }
 
-// body returns the body of a task that needs a worker. A call in a job names its handler, because it gets no program.
+// body returns the body of a task that needs a worker. A call in a job names its handler, because
+// it gets no program.
 func (e *Event) body() []byte {
 	handler := kinds.HandlerIn(splitList(e.Needs))
 	if e.Job == "" || handler == "" {

@@ -11,8 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// opBatch is an automatic batch with N inputs, which often yields. Its ID is JOB.POSITION. A seal with
-// this operation counts inputs instead of tasks.
+// opBatch is an automatic batch with N inputs, which often yields. Its ID is JOB.POSITION. A seal
+// with this operation counts inputs instead of tasks.
 const opBatch = "batch"
 
 // makeBatch gives the submission of a map's task its inputs.
@@ -45,8 +45,8 @@ func (x *execution) reportBatch(r *api.Complete) {
 	r.Done = inputs - uint64(r.Unstarted)
 }
 
-// followBatch checks that a batch succeeds with exactly the inputs that have run, and that a new task has
-// each other input. It adds these tasks.
+// followBatch checks that a batch succeeds with exactly the inputs that have run, and that a new
+// task has each other input. It adds these tasks.
 func (c *checker) followBatch(k *expectedTask, x *record.Complete) {
 	t := c.state.Task(k.id)
 	if k.work.op != opBatch || t.State != record.Succeeded { // the scheduler can discard the attempt

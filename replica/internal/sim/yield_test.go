@@ -11,7 +11,8 @@ import (
 	"farm/internal/testutil/seeds"
 )
 
-// TestYieldingBatches adds a map with a fold to drawn histories, so that its batches meet their faults and upgrades.
+// TestYieldingBatches adds a map with a fold to drawn histories, so that its batches meet their
+// faults and upgrades.
 func TestYieldingBatches(t *testing.T) {
 	const job, count, size = "slow", 8, 10
 	yielded := false

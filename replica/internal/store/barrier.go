@@ -11,8 +11,9 @@ import (
 // barrierTimeout is the longest wait for a read barrier. It is longer than an election.
 const barrierTimeout = 3 * time.Second
 
-// Barrier returns nil when the state contains all changes that were committed before the call. Only a
-// leader can prove that. The error has the code Unavailable, after which clients and workers try again.
+// Barrier returns nil when the state contains all changes that were committed before the call. Only
+// a leader can prove that. The error has the code Unavailable, after which clients and workers try
+// again.
 func (n *Store) Barrier(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, barrierTimeout)
 	defer cancel()
@@ -22,8 +23,9 @@ func (n *Store) Barrier(ctx context.Context) error {
 	return nil
 }
 
-// Check returns the verdict of a check that reads the state. The state can be behind, also while Leads is
-// true. So if the check fails, Check repeats it after a Barrier, or returns the error of that.
+// Check returns the verdict of a check that reads the state. The state can be behind, also while
+// Leads is true. So if the check fails, Check repeats it after a Barrier, or returns the error of
+// that.
 func (n *Store) Check(ctx context.Context, check func() error) error {
 	if check() == nil {
 		return nil

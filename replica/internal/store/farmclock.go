@@ -50,8 +50,8 @@ func (s *Clock) Skip(d time.Duration) {
 	s.clock.Told(s.clock.Now(r)+int64(d), r.Elapsed)
 }
 
-// PeekCalendarTime is CalendarTime for any node. It reads a copy of the clock, because a reading makes
-// the clock trust itself, which only the clock of a leader may do.
+// PeekCalendarTime is CalendarTime for any node. It reads a copy of the clock, because a reading
+// makes the clock trust itself, which only the clock of a leader may do.
 func (s *Clock) PeekCalendarTime() int64 {
 	s.mu.Lock()
 	c := Clock{clock: s.clock}

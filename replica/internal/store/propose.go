@@ -85,8 +85,9 @@ func (n *Store) ProposeWait(ctx context.Context, cmd record.Command) (record.Res
 	}
 }
 
-// ProposeUploads proposes the chunks of one message without a pause, so that they share an entry of the log. It waits for
-// their results longer than ProposeWait, because they can be behind UploadWindow bytes on a slow link.
+// ProposeUploads proposes the chunks of one message without a pause, so that they share an entry of
+// the log. It waits for their results longer than ProposeWait, because they can be behind
+// UploadWindow bytes on a slow link.
 func (n *Store) ProposeUploads(ctx context.Context, uploads []*record.Upload) ([]record.Result, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, commitTimeout+slowlink.Allowance(UploadWindow), errNotInTime)
 	defer cancel()

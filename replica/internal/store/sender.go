@@ -23,8 +23,9 @@ const (
 	targetDelay = 200 * time.Millisecond
 	leastWindow = 256 // fewer commands would not be worth the cost of their entries
 
-	// maxSentBytes limits the unanswered commands of all senders. Such a command is in memory several
-	// times, so large reports could fill a small leader before they fill the queue of the log.
+	// maxSentBytes limits the unanswered commands of all senders. Such a command is in memory
+	// several times, so large reports could fill a small leader before they fill the queue of the
+	// log.
 	maxSentBytes = 16 << 20
 )
 
@@ -79,8 +80,8 @@ func (s *Sender) sendInTurn(ctx context.Context, p proposal) error {
 	}
 }
 
-// isFull reports whether the sender must wait for an answer. It can always match the single commands,
-// which have no window. Otherwise a flood of submissions would leave the workers behind.
+// isFull reports whether the sender must wait for an answer. It can always match the single
+// commands, which have no window. Otherwise a flood of submissions would leave the workers behind.
 func (s *Sender) isFull() bool {
 	window := max(s.window.Load(), leastWindow, s.store.singleCommands.Load())
 	return s.unanswered.Load() >= window || s.weight.Load() >= logtypes.MaxEntryWeight

@@ -22,13 +22,15 @@ type proposal struct {
 	left    chan struct{} // closed when it leaves the queue; nil unless Flush waits for that
 }
 
-// senderQueue has the commands that wait for the window. Unless it is empty, one goroutine runs sendQueued.
+// senderQueue has the commands that wait for the window. Unless it is empty, one goroutine runs
+// sendQueued.
 type senderQueue struct {
 	mu   sync.Mutex
 	list []proposal
 }
 
-// enqueue queues a command that cannot enter the log now, if there is space. It reports whether it did.
+// enqueue queues a command that cannot enter the log now, if there is space. It reports whether it
+// did.
 func (s *Sender) enqueue(ctx context.Context, p proposal) bool {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()

@@ -12,7 +12,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// meteredFarm is a log and a machine. It records the weight and the stored bytes of the last command.
+// meteredFarm is a log and a machine. It records the weight and the stored bytes of the last
+// command.
 type meteredFarm struct {
 	Log
 	Machine

@@ -10,12 +10,12 @@ import (
 	"farm/replica/internal/background"
 )
 
-// BeatTime is the time between two signs of life on a stream. leaderstream.Pace multiplies it for the
-// heartbeats of many workers.
+// BeatTime is the time between two signs of life on a stream. leaderstream.Pace multiplies it for
+// the heartbeats of many workers.
 const BeatTime = 500 * time.Millisecond
 
-// Windows of gRPC's flow control, in bytes. They are fixed, because gRPC would otherwise measure the
-// link with a ping after almost every message.
+// Windows of gRPC's flow control, in bytes. They are fixed, because gRPC would otherwise measure
+// the link with a ping after almost every message.
 const (
 	Window           = 4 << 20
 	ConnectionWindow = 8 << 20

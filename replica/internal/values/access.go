@@ -30,7 +30,8 @@ import (
 const MaxCommitSets = 4_096
 
 // PlanAccess turns the sets of a transaction into writes. All tokens must apply to its namespaces.
-// The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is final. warn gets the notices about ignored fields.
+// The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is final. warn
+// gets the notices about ignored fields.
 func (n *Values) PlanAccess(a *api.Access, warn func(string), tokens ...string) (*api.Access, error) {
 	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > record.MaxImports {
 		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", record.MaxImports, MaxCommitSets)
@@ -115,8 +116,8 @@ func CheckNamespace(s *scheduler.State, name string, tokens ...string) *api.Erro
 	return nil
 }
 
-// tokenAdvice names the command that creates a token for handlers with one more namespace. It returns "" for other
-// tokens, and for nil.
+// tokenAdvice names the command that creates a token for handlers with one more namespace. It
+// returns "" for other tokens, and for nil.
 func tokenAdvice(t *record.Token, name string) string {
 	if t == nil || len(t.Handlers) == 0 || t.CoversNamespace(name).Code == record.OK {
 		return ""
@@ -200,8 +201,8 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 	return nil
 }
 
-// GivenBy returns the value of a request. content has the bytes that the request contains or refers to.
-// warn gets the notice about ignored fields.
+// GivenBy returns the value of a request. content has the bytes that the request contains or refers
+// to. warn gets the notice about ignored fields.
 func GivenBy(q *api.SetKey, content []byte, warn func(string)) namespace.Given {
 	x := namespace.Given{Value: content, Unit: q.Unit, Strict: q.Strict, Mode: value.Mode(q.Mode), Example: q.Example}
 	if q.Lenient { // from a client of release 0.11
@@ -235,7 +236,8 @@ func DeltaOf(d namespace.Delta) record.Delta {
 	return c
 }
 
-// GoFormMark reports whether an item is the mark value.InGoForm of a type. It returns the mark as the name of a method.
+// GoFormMark reports whether an item is the mark value.InGoForm of a type. It returns the mark as
+// the name of a method.
 func GoFormMark(key string) (name string, ok bool) {
 	typ, ok := strings.CutSuffix(key, value.InGoForm)
 	if !ok || namespace.IsVariable(key) {
@@ -244,7 +246,8 @@ func GoFormMark(key string) (name string, ok bool) {
 	return path.Base(typ) + "." + value.InGoForm, true
 }
 
-// DeclaredTypes returns the sorted names of the declared types in the item of a variable that the node has just encoded.
+// DeclaredTypes returns the sorted names of the declared types in the item of a variable that the
+// node has just encoded.
 func DeclaredTypes(variable []byte) []string {
 	types, _ := value.DeclaredTypes(variable[len(namespace.VariableHead(variable)):])
 	return slices.Compact(slices.Sorted(slices.Values(types)))

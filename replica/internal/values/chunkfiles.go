@@ -10,7 +10,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// Files has the chunks that a node stores as files. *copies.Keeper implements it, and describes the methods.
+// Files has the chunks that a node stores as files. *copies.Keeper implements it, and describes the
+// methods.
 type Files interface {
 	Upload(ctx context.Context, chunks []chunk.Chunk, commit func(uploadIndex uint64) error) error
 	ReadOrLost(context.Context, chunk.Hash) ([]byte, error)
@@ -26,9 +27,10 @@ type Files interface {
 	SelectFiles([]chunk.Hash) (inFiles, others []chunk.Hash)
 }
 
-// BelongsInLog reports whether the nodes store a chunk in the log and the state, and not as a file. A short chunk is faster in
-// the log, where many share a sync. The first chunk of a variable stays there too, because the scheduler compares its head when
-// it applies a change. No such chunk is a long one.
+// BelongsInLog reports whether the nodes store a chunk in the log and the state, and not as a file.
+// A short chunk is faster in the log, where many share a sync. The first chunk of a variable stays
+// there too, because the scheduler compares its head when it applies a change. No such chunk is a
+// long one.
 func BelongsInLog(size int, beginning func() []byte) bool {
 	return size < chunk.MinBytes || (size <= chunk.MaxBytes && beginsVariable(beginning()))
 }
@@ -39,7 +41,8 @@ func beginsVariable(b []byte) bool {
 	return err == nil || namespace.Owner(b) != ""
 }
 
-// commitMessage commits the chunks of one message together, after it has stored those that belong into files.
+// commitMessage commits the chunks of one message together, after it has stored those that belong
+// into files.
 func (n *Values) commitMessage(ctx context.Context, owner string, message []chunk.Chunk) error {
 	var inLog, ofFiles []*record.Upload
 	var files []chunk.Chunk
@@ -65,7 +68,8 @@ func (n *Values) commitMessage(ctx context.Context, owner string, message []chun
 	})
 }
 
-// checkDiskSpace returns the refusal that uploads would get because of full disks, so that their files do not take the last space.
+// checkDiskSpace returns the refusal that uploads would get because of full disks, so that their
+// files do not take the last space.
 func (n *Values) checkDiskSpace(uploads []*record.Upload) (err error) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, u := range uploads {
@@ -77,5 +81,6 @@ func (n *Values) checkDiskSpace(uploads []*record.Upload) (err error) {
 	return err
 }
 
-// errFenced means that the leader or the voters have changed during an upload. Another try can succeed.
+// errFenced means that the leader or the voters have changed during an upload. Another try can
+// succeed.
 var errFenced = errors.New("the nodes have changed during the upload")

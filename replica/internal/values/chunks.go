@@ -20,8 +20,8 @@ import (
 // chunksPerRead is the number of chunks that are read before the state is unlocked.
 const chunksPerRead = 8
 
-// CommitChunks commits chunks, and waits until all are committed. This node leads, or led a moment ago. A
-// *transfer.RefusedError is final. After other errors, some of the chunks may be committed.
+// CommitChunks commits chunks, and waits until all are committed. This node leads, or led a moment
+// ago. A *transfer.RefusedError is final. After other errors, some of the chunks may be committed.
 func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
 	g, each := errgroup.WithContext(ctx)
 	for _, message := range transfer.Messages(parts) {
@@ -34,7 +34,8 @@ func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.C
 	return ctx.Err()
 }
 
-// commitUploads commits the uploads of one message. The log gets at most store.UploadWindow bytes at a time.
+// commitUploads commits the uploads of one message. The log gets at most store.UploadWindow bytes
+// at a time.
 func (n *Values) commitUploads(ctx context.Context, uploads []*record.Upload) error {
 	var size int64
 	for _, u := range uploads {
@@ -67,8 +68,9 @@ func uploadError(r record.Result) error {
 	return errs.Final(api.Code_INVALID, "%s", r.Detail)
 }
 
-// ReadChunks passes chunks of this node's state to have in their order, or nil for a missing chunk. It reads
-// only a few at a time, so that log entries need not wait long. The error is errs.ErrUnreachable or transfer.Lost.
+// ReadChunks passes chunks of this node's state to have in their order, or nil for a missing chunk.
+// It reads only a few at a time, so that log entries need not wait long. The error is
+// errs.ErrUnreachable or transfer.Lost.
 func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	return n.readWhile(ctx, hashes, func(h chunk.Hash, b []byte) bool {
 		have(h, b)
@@ -102,8 +104,8 @@ func (n *Values) readWhile(ctx context.Context, hashes []chunk.Hash, have func(c
 	return nil
 }
 
-// Offer returns the hashes whose chunks the farm needs. It first extends the leases that end soon, so that
-// their chunks need not travel again. It returns the same errors as CommitChunks.
+// Offer returns the hashes whose chunks the farm needs. It first extends the leases that end soon,
+// so that their chunks need not travel again. It returns the same errors as CommitChunks.
 func (n *Values) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, error) {
 	needed, renewable := n.needed(ctx, hashes)
 	if len(renewable) == 0 {
@@ -116,7 +118,8 @@ func (n *Values) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, 
 	return needed, nil
 }
 
-// needed returns the chunks that are missing, lost or expire soon. renewable has the latter again, without bytes.
+// needed returns the chunks that are missing, lost or expire soon. renewable has the latter again,
+// without bytes.
 func (n *Values) needed(ctx context.Context, hashes []chunk.Hash) (needed []chunk.Hash, renewable []chunk.Chunk) {
 	var known []chunk.Hash
 	n.store.FSM.View(func(s *scheduler.State) {

@@ -43,7 +43,8 @@ const (
 	// BulkBytes limits the bytes of large values that reads and changes hold in memory at the
 	// same time. Further ones wait.
 	BulkBytes = 512 << 20
-	// bulkParts lowers that limit to a part of the memory of a small node, which also holds copies of the values.
+	// bulkParts lowers that limit to a part of the memory of a small node, which also holds copies
+	// of the values.
 	bulkParts = 8
 	// maxReadAttempts is the number of attempts to read a large value if it changes during each
 	// of them.
@@ -80,8 +81,8 @@ func (n *Values) ReserveMemory(size int64) (release func(), err error) {
 }
 
 // LoadItems returns items with their complete values. It reserves memory for large values until
-// release is called. The error can be ErrChanged, errs.ErrUnreachable, transfer.Lost or a *headroom.Error,
-// or mean that the node is stopping.
+// release is called. The error can be ErrChanged, errs.ErrUnreachable, transfer.Lost or a
+// *headroom.Error, or mean that the node is stopping.
 func (n *Values) LoadItems(list ItemList) (items namespace.Items, release func(), err error) {
 	if release, err = n.ReserveMemory(list.ChunkedBytes()); err != nil {
 		return nil, nil, err

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// seenTime is the time for which a node trusts its last look at the files of a value. Thousands of submissions in a row
-	// can have the same program.
+	// seenTime is the time for which a node trusts its last look at the files of a value. Thousands
+	// of submissions in a row can have the same program.
 	seenTime = 100 * time.Millisecond
 	// lossSearchTime limits the time for which IsLost asks other nodes.
 	lossSearchTime = time.Second
@@ -40,7 +40,8 @@ func (s *seenValues) add(id chunk.Hash) {
 	s.ids[id] = true
 }
 
-// NeedsAgain reports whether a sender must send some attachments again although the state knows their hashes. a can be nil.
+// NeedsAgain reports whether a sender must send some attachments again although the state knows
+// their hashes. a can be nil.
 func (n *Values) NeedsAgain(a *api.Attachments) bool {
 	if a == nil {
 		return false

@@ -19,7 +19,8 @@ const (
 	checkBytes = 4 << 20
 )
 
-// checkedItems remembers the items that are sound, or are being checked. So a value for a whole group is read only once.
+// checkedItems remembers the items that are sound, or are being checked. So a value for a whole
+// group is read only once.
 type checkedItems struct {
 	mu         sync.Mutex
 	byManifest map[[sha256.Size]byte]func() error
@@ -47,8 +48,8 @@ func (c *checkedItems) once(m *chunk.Manifest, check func() error) error {
 	return err
 }
 
-// CheckPrepared checks the data of a variable's item that a client has uploaded, and returns its first chunk. The errors are
-// namespace.ErrBadValue, and those of LoadItems.
+// CheckPrepared checks the data of a variable's item that a client has uploaded, and returns its
+// first chunk. The errors are namespace.ErrBadValue, and those of LoadItems.
 func (n *Values) CheckPrepared(m *chunk.Manifest) (first []byte, err error) {
 	var isComplete bool
 	n.store.FSM.View(func(s *scheduler.State) {
@@ -86,7 +87,8 @@ func (n *Values) reader(hashes []chunk.Hash) func() ([]byte, error) {
 	}
 }
 
-// areEqual reports whether an uploaded value has the content of a stored one, which may have been cut in other places.
+// areEqual reports whether an uploaded value has the content of a stored one, which may have been
+// cut in other places.
 func (n *Values) areEqual(uploaded, stored *chunk.Manifest) bool {
 	if stored.Size != uploaded.Size {
 		return false

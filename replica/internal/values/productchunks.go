@@ -9,11 +9,12 @@ import (
 	"farm/scheduler/record"
 )
 
-// A worker machine may read the large results and the files that its tasks get from the earlier jobs of a pipeline. A task with
-// --from-all can get 100,000 of them, and its worker asks for each one. So a node collects their chunks once for each stage.
+// A worker machine may read the large results and the files that its tasks get from the earlier
+// jobs of a pipeline. A task with --from-all can get 100,000 of them, and its worker asks for each
+// one. So a node collects their chunks once for each stage.
 
-// inProducts looks in the products that tasks get for their own inputs. It returns a task of each job that also gets
-// all products of an earlier one.
+// inProducts looks in the products that tasks get for their own inputs. It returns a task of each
+// job that also gets all products of an earlier one.
 func (f *chunkFinder) inProducts(s *scheduler.State, tasks []*record.Task) (reducing []string) {
 	listed := map[string]bool{}
 	for _, t := range tasks {
@@ -42,11 +43,13 @@ func (f *chunkFinder) inSet(chunks map[chunk.Hash]bool) {
 	}
 }
 
-// producersPerRead is the number of finished tasks that a node reads before it unlocks the state. A batch of a stage has no more inputs.
+// producersPerRead is the number of finished tasks that a node reads before it unlocks the state. A
+// batch of a stage has no more inputs.
 const producersPerRead = 4096
 
-// eachManifest calls fn with the manifests of the products that a task gets from one of its earlier jobs, from a position on. A
-// manifest can be nil. If products remain, more is true, and next is the position of the first one.
+// eachManifest calls fn with the manifests of the products that a task gets from one of its earlier
+// jobs, from a position on. A manifest can be nil. If products remain, more is true, and next is
+// the position of the first one.
 func eachManifest(s *scheduler.State, t *record.Task, earlier int, from uint64, fn func(*chunk.Manifest)) (next uint64, more bool) {
 	var last *record.Task
 	read := 0
@@ -64,8 +67,8 @@ func eachManifest(s *scheduler.State, t *record.Task, earlier int, from uint64, 
 	return 0, false
 }
 
-// reducedChunks has for some open stages the chunks of all products of their --from-all jobs. These jobs have succeeded, so
-// the chunks do not change. The zero value is empty.
+// reducedChunks has for some open stages the chunks of all products of their --from-all jobs. These
+// jobs have succeeded, so the chunks do not change. The zero value is empty.
 type reducedChunks struct {
 	collecting sync.Mutex // lock it before the state, so that several requests share one pass
 	mu         sync.Mutex // guards byStage; lock it after the state

@@ -1,3 +1,3 @@
-// Package web is the HTTP listener of a node, with its probes, metrics and pages. It never reads the
-// state, and leaves decisions about tokens to package security.
+// Package web is the HTTP listener of a node, with its probes, metrics and pages. It never reads
+// the state, and leaves decisions about tokens to package security.
 package web

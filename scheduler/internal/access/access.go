@@ -57,9 +57,9 @@ func (a *Control) Retire(t record.Token) {
 // Control knows who may use the farm. It has the keys of the nodes (Trust), the tokens with their
 // roles and patterns, and the audit log, and it carries out the commands that change them.
 //
-// It knows no tasks, jobs or schedules. So State.Permits finds the objects that a command would touch,
-// and asks the token about each. And after a change of the tokens, State.followTokens updates the workers
-// and tasks that depend on them.
+// It knows no tasks, jobs or schedules. So State.Permits finds the objects that a command would
+// touch, and asks the token about each. And after a change of the tokens, State.followTokens
+// updates the workers and tasks that depend on them.
 type Control struct {
 	rec      record.Records
 	Trust    *record.Trust
@@ -90,8 +90,8 @@ func (a *Control) Load() (err error) {
 	return nil
 }
 
-// TokenOfWork returns the token whose rights an accepted task has. Only a revocation ends these rights, and a
-// hand-over replaces them.
+// TokenOfWork returns the token whose rights an accepted task has. Only a revocation ends these
+// rights, and a hand-over replaces them.
 func (a *Control) TokenOfWork(id string, now int64, level uint64) (*record.Token, record.Result) {
 	id = a.Tokens.OwnerOf(id)
 	if t := a.Tokens.ByID[id]; t != nil && level >= since.LastingRights {
@@ -121,8 +121,8 @@ func (a *Control) CoversWorker(t *record.Token, c *record.WorkerUp, old *record.
 	return t.CoversHandlers(c.Has)
 }
 
-// KindAllowed checks that the farm's level accepts the kind of work that options state. Its text is the
-// same whether or not this build knows the kind.
+// KindAllowed checks that the farm's level accepts the kind of work that options state. Its text is
+// the same whether or not this build knows the kind.
 func (a *Control) KindAllowed(o *record.TaskOptions, level uint64) record.Result {
 	if o == nil || o.Work == "" {
 		return record.Result{Code: record.OK}
@@ -183,8 +183,8 @@ func (a *Control) TimerList(t *record.Task, timers []*record.Task, at record.Mom
 	return kinds.TimerList(len(timers), titles)
 }
 
-// OwnerOfRestored returns the token of a timer that the token by restores. The timer of a tenant must not get the
-// rights of an administrator, so it keeps its token while the farm has that.
+// OwnerOfRestored returns the token of a timer that the token by restores. The timer of a tenant
+// must not get the rights of an administrator, so it keeps its token while the farm has that.
 func (a *Control) OwnerOfRestored(earlier, by string, at record.Moment) string {
 	client := a.Token(by)
 	isAdmin := client != nil && client.Unrestricted() && client.May(record.MayManage).Code == record.OK
@@ -204,7 +204,8 @@ func (a *Control) MarkCaller(t *record.Task) {
 	}
 }
 
-// AuditDrop adds the event for a namespace that a transaction has removed. The command can have another token than the task.
+// AuditDrop adds the event for a namespace that a transaction has removed. The command can have
+// another token than the task.
 func (a *Control) AuditDrop(t *record.Task, name string, at record.Moment) {
 	if a.Trust.Stage != record.StageOpen {
 		a.AuditLog.add(UserEvents, AuditEvent{Time: at.Today, By: t.By, Action: "namespace." + record.AuditedKinds[record.Drop], Object: name, Detail: "task " + t.ID})

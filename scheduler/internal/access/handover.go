@@ -96,7 +96,8 @@ func (a *Control) HandOverAllowed(c *record.HandOverToken, at record.Moment) rec
 	return record.Result{Code: record.OK}
 }
 
-// Inherit replaces a token by a copy with other predecessors, which include those of the token from.
+// Inherit replaces a token by a copy with other predecessors, which include those of the token
+// from.
 func (l *TokenList) Inherit(successor record.Token, from string, predecessors []string) {
 	l.HandOvers.remove(from)
 	l.HandOvers.put(successor.ID, predecessors)
@@ -115,7 +116,8 @@ func (l *TokenList) ForgetRevokedSuccessors(busy map[string]bool) {
 	}
 }
 
-// TakesOverSchedule reports whether the actor, which has repeated the client call for a schedule, becomes its token.
+// TakesOverSchedule reports whether the actor, which has repeated the client call for a schedule,
+// becomes its token.
 func (a *Control) TakesOverSchedule(x *record.Schedule, at record.Moment) bool {
 	actor := a.Token(a.Actor)
 	if at.Level < since.InheritedWork || actor == nil || x.By == "" {
@@ -142,7 +144,8 @@ func (a *Control) ConfinementBelow(parent *record.Task, level uint64) *record.Co
 	return parent.Options.Confinement().With(a.Token(a.Actor))
 }
 
-// WidenConfinement gives a retried task the patterns of the newest tokens that extend its confiners.
+// WidenConfinement gives a retried task the patterns of the newest tokens that extend its
+// confiners.
 func (a *Control) WidenConfinement(t *record.Task, now int64) {
 	k := t.Options.Confinement()
 	if k == nil {
@@ -158,9 +161,10 @@ func (a *Control) WidenConfinement(t *record.Task, now int64) {
 	t.Options.Confined = &record.Confinement{Tokens: tokens}
 }
 
-// A worker can run the programs and commands of one token without the sandbox. But a task keeps its token when another
-// token retries it, and the tasks of a schedule or of a handler have the token of their origin. Such a task records that
-// an outsider has had a part in it, and its worker then does not take it for the work of its token alone.
+// A worker can run the programs and commands of one token without the sandbox. But a task keeps its
+// token when another token retries it, and the tasks of a schedule or of a handler have the token
+// of their origin. Such a task records that an outsider has had a part in it, and its worker then
+// does not take it for the work of its token alone.
 //
 // For example, Ann's command has failed on her own machine, which runs her work without the
 // sandbox. If Bob retries that task, he decides that it runs a second time, so it gets the part
@@ -168,7 +172,8 @@ func (a *Control) WidenConfinement(t *record.Task, now int64) {
 // the part. But if a handler on Bob's worker has submitted the command for a task of Ann, Bob has
 // chosen its text. It has the part OutsiderChose, which stays through every retry.
 
-// IsOutsider reports whether the current command comes from a token other than owner, and whether the level records that.
+// IsOutsider reports whether the current command comes from a token other than owner, and whether
+// the level records that.
 func (a *Control) IsOutsider(owner string, level uint64) bool {
 	return level >= since.NotedOutsiders && a.Actor != "" && a.Actor != owner
 }
@@ -192,8 +197,8 @@ func (a *Control) RecordStarter(t *record.Task, level uint64) {
 	}
 }
 
-// InheritOutsiders passes the parts of outsiders on to a new child. The bearer of a worker's token chooses what its
-// handlers submit.
+// InheritOutsiders passes the parts of outsiders on to a new child. The bearer of a worker's token
+// chooses what its handlers submit.
 func (a *Control) InheritOutsiders(child, parent *record.Task, level uint64) {
 	if !record.LeadsToMachineCode(child.Options) {
 		return
@@ -209,8 +214,8 @@ func (a *Control) StartedTask(x *record.Schedule, level uint64) *record.Submit {
 	return x.Task.WithOutsiders(a.afterStart(x.Task.Options, x.By, level))
 }
 
-// HandedTask returns the task of a schedule that the current command hands over to a token. A token that takes a
-// schedule itself accepts its work.
+// HandedTask returns the task of a schedule that the current command hands over to a token. A token
+// that takes a schedule itself accepts its work.
 func (a *Control) HandedTask(x *record.Schedule, token string, level uint64) *record.Submit {
 	switch {
 	case a.Actor == token:

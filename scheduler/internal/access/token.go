@@ -183,11 +183,12 @@ func (a *Control) ValidToken(id string, now int64) (*record.Token, record.Result
 	return t, record.Result{Code: record.OK}
 }
 
-// A worker machine belongs to its token, so it cannot change to a newer one without losing its attempts. A client that
-// starts workers therefore gives them a token with a short life, and renews that token for as long as it runs.
+// A worker machine belongs to its token, so it cannot change to a newer one without losing its
+// attempts. A client that starts workers therefore gives them a token with a short life, and renews
+// that token for as long as it runs.
 
-// RenewToken applies a RenewToken. It accepts an expired token, because the creator's machine may have slept. Only
-// that case enters the audit log, which regular renewals would fill.
+// RenewToken applies a RenewToken. It accepts an expired token, because the creator's machine may
+// have slept. Only that case enters the audit log, which regular renewals would fill.
 func (a *Control) RenewToken(c *record.RenewToken, at record.Moment) record.Result {
 	t := a.Tokens.ByID[c.ID]
 	switch {

@@ -10,8 +10,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// MaxLimitedWorkerTokens limits the tokens with the role worker that have patterns, because each new task
-// is compared with all of them.
+// MaxLimitedWorkerTokens limits the tokens with the role worker that have patterns, because each
+// new task is compared with all of them.
 const MaxLimitedWorkerTokens = 32
 
 // coversMachine checks that a token may start a worker for cells under its name.
@@ -25,7 +25,8 @@ func (a *Control) coversMachine(t *record.Token, c *record.WorkerUp, old *record
 	return record.Result{Code: record.OK}
 }
 
-// BindToToken records the token of a worker machine that has just registered, and applies the limits of tokens.
+// BindToToken records the token of a worker machine that has just registered, and applies the
+// limits of tokens.
 func (a *Control) BindToToken(w *record.Worker, level uint64) {
 	w.By = ""
 	if level >= since.WorkerMachines && !kinds.Hosted(w.Has) {
@@ -34,7 +35,8 @@ func (a *Control) BindToToken(w *record.Worker, level uint64) {
 	a.Tokens.giveBars(w)
 }
 
-// giveBars lets a worker satisfy the bars of all tokens but its own. placement.AddWorkers applies that.
+// giveBars lets a worker satisfy the bars of all tokens but its own. placement.AddWorkers applies
+// that.
 func (l *TokenList) giveBars(w *record.Worker) {
 	w.Place.Has = w.Has
 	if len(l.limited) == 0 {
@@ -83,7 +85,8 @@ func (l *TokenList) NeedsOf(t *record.Task) (needs []string) {
 // tokenSet has one bit for each position in TokenList.limited.
 type tokenSet uint64
 
-// bars returns the bars of tokens, sorted. The caller must not change them. Consecutive tasks mostly have the same.
+// bars returns the bars of tokens, sorted. The caller must not change them. Consecutive tasks
+// mostly have the same.
 func (l *TokenList) bars(set tokenSet) []string {
 	if set != l.lastSet {
 		l.lastSet, l.lastBars = set, nil

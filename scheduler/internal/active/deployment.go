@@ -10,7 +10,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// DeploymentList has the present versions, sorted by pattern. Each kept version has the record dp/<pattern>/<version>.
+// DeploymentList has the present versions, sorted by pattern. Each kept version has the record
+// dp/<pattern>/<version>.
 type DeploymentList struct {
 	Rec     record.Records
 	Present []*record.Deployment
@@ -59,8 +60,8 @@ func (l *DeploymentList) Remove(pattern string) {
 	l.Present = slices.DeleteFunc(l.Present, func(d *record.Deployment) bool { return d.Pattern == pattern })
 }
 
-// Versions returns the kept versions of the deployments whose keys begin with a prefix, the oldest first. It panics if a
-// record is damaged, which Load would have noticed.
+// Versions returns the kept versions of the deployments whose keys begin with a prefix, the oldest
+// first. It panics if a record is damaged, which Load would have noticed.
 func (l *DeploymentList) Versions(prefix string) (list []*record.Deployment) {
 	l.Rec.Scan(record.DeploymentPrefix+prefix, "", func(_ string, b []byte) bool {
 		d, err := decodeDeployment(b)

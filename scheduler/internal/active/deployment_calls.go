@@ -24,7 +24,8 @@ func (l MessageList) EndCall(t *record.Task) {
 	}
 }
 
-// OwnCodeAllowed checks that a submission brings no other code, files or grants than the deployment of its namespace.
+// OwnCodeAllowed checks that a submission brings no other code, files or grants than the deployment
+// of its namespace.
 func (l *DeploymentList) OwnCodeAllowed(c *record.Submit) record.Result {
 	d := l.DeploymentFor(c)
 	if d == nil {
@@ -38,7 +39,8 @@ func (l *DeploymentList) OwnCodeAllowed(c *record.Submit) record.Result {
 		`name only the namespace and the method, or change the deployment with "farm deploy"`, c.Namespace, d.Version, d.Pattern, other)
 }
 
-// WithoutCode returns a submission without the program, the files and the grants that a deployment replaces.
+// WithoutCode returns a submission without the program, the files and the grants that a deployment
+// replaces.
 func (l *DeploymentList) WithoutCode(c *record.Submit) *record.Submit {
 	if l.DeploymentFor(c) == nil {
 		return c
@@ -50,7 +52,8 @@ func (l *DeploymentList) WithoutCode(c *record.Submit) *record.Submit {
 	return &x
 }
 
-// CallAllowed checks that the call of a method has code to run. A message is refused here, while its sender can still fail.
+// CallAllowed checks that the call of a method has code to run. A message is refused here, while
+// its sender can still fail.
 func (l *DeploymentList) CallAllowed(namespace string, o *record.TaskOptions, body []byte, level uint64) record.Result {
 	d := l.Of(namespace)
 	if d == nil && (o.HasProgram() || level < since.Deployments) {

@@ -144,8 +144,9 @@ func (l *JobTable) Touch(j *record.Job) {
 	}
 }
 
-// A task that keeps no files reports how many it has created. Its job adds them up when the task ends with results. Each
-// input gets its result only once, so retries and repeated attempts count nothing twice.
+// A task that keeps no files reports how many it has created. Its job adds them up when the task
+// ends with results. Each input gets its result only once, so retries and repeated attempts count
+// nothing twice.
 
 // CountDiscarded adds the files of a task that ends with results to its job.
 func (l *JobTable) CountDiscarded(t *record.Task, d record.DiscardedFiles, level uint64) {
@@ -172,9 +173,10 @@ func (l TaskTable) BeginTask(j *record.Job) *record.Task {
 	return nil
 }
 
-// The ID of a fold task follows from the ID of the task whose results it folds, and the fold task can outlive that
-// task. For example, a nightly job submits the task "a" with a Keep of one hour. In the next night "a" is free, but
-// "a/fold" stays for a week. Two tasks must never share a record, so from the level DistinctFolds on:
+// The ID of a fold task follows from the ID of the task whose results it folds, and the fold task
+// can outlive that task. For example, a nightly job submits the task "a" with a Keep of one hour.
+// In the next night "a" is free, but "a/fold" stays for a week. Two tasks must never share a
+// record, so from the level DistinctFolds on:
 //
 //   - A new fold task removes the finished one with its ID.
 //   - A task cannot be removed while a live task has its FoldID.
@@ -183,8 +185,8 @@ func (l TaskTable) BeginTask(j *record.Job) *record.Task {
 // Below that level, the new fold task overwrites the record, and retention has two entries for it.
 
 // HasFoldOf reports whether a live task folds the results of a task. That need not be "a/fold": the
-// retry of a job replaces it by "a/fold/r1", and a part such as "a/0-3/fold" can outlast it. Below the
-// level CountedFolds these keep no results, and fail if the results expire first.
+// retry of a job replaces it by "a/fold/r1", and a part such as "a/0-3/fold" can outlast it. Below
+// the level CountedFolds these keep no results, and fail if the results expire first.
 func (l *LiveWork) HasFoldOf(task string, level uint64) bool {
 	if level >= since.CountedFolds {
 		return l.Folds[task] > 0
@@ -201,7 +203,8 @@ func (l TaskTable) LacksResultsToFold(t *record.Task, level uint64) bool {
 	return from == nil || HasTakenFoldedID(from, t, level)
 }
 
-// HasTakenFoldedID reports whether x is a later task with the ID of the task whose results a fold task needs.
+// HasTakenFoldedID reports whether x is a later task with the ID of the task whose results a fold
+// task needs.
 func HasTakenFoldedID(x, fold *record.Task, level uint64) bool {
 	isLater := x.Job != fold.Job || x.Submitted > fold.Submitted
 	return level >= since.DistinctFolds && x.ID == fold.FoldOf && isLater
@@ -215,7 +218,8 @@ func readFoldProgress(r *wire.Reader) record.FoldProgress {
 	return record.FoldProgress{OutOfOrder: r.Bool(), RetriedEnd: r.Uint(), Batch: r.Uint(), Part: r.Uint()}
 }
 
-// SideVersion is the record format of a share with a side or a pool, see scheduler/deployment_calls.go.
+// SideVersion is the record format of a share with a side or a pool, see
+// scheduler/deployment_calls.go.
 const SideVersion = 2
 
 func (l QueueList) LoadShare(b []byte) error {
@@ -286,7 +290,8 @@ func (l *JobTable) TallyReport(t *record.Task, c *record.Complete, level uint64)
 	}
 }
 
-// TallyFailure counts an attempt that has ended with a status while its task goes on with another one.
+// TallyFailure counts an attempt that has ended with a status while its task goes on with another
+// one.
 func (l *JobTable) TallyFailure(t *record.Task, worker string, status record.Status, level uint64) {
 	j := l.TalliedJob(t, level)
 	hasFailed := status == record.Failure || status == record.Permanent || status == record.Unfit
@@ -323,13 +328,16 @@ func readJobSpeculation(r *wire.Reader) record.JobSpeculation {
 }
 
 const (
-	// MaxMishaps is the number of attempts that can fail or be lost beside another one, until the task gets no more second attempts.
+	// MaxMishaps is the number of attempts that can fail or be lost beside another one, until the
+	// task gets no more second attempts.
 	MaxMishaps = 4
-	// secondPause is the time between the end of one of two attempts and the start of another second attempt.
+	// secondPause is the time between the end of one of two attempts and the start of another
+	// second attempt.
 	secondPause = record.Second
 )
 
-// MayHaveSecond reports whether the state of a task allows a second attempt at the log time now. t can be a second attempt itself.
+// MayHaveSecond reports whether the state of a task allows a second attempt at the log time now. t
+// can be a second attempt itself.
 func (l TaskTable) MayHaveSecond(t *record.Task, now int64, level uint64) bool {
 	x := t.Race()
 	single := l.ByID[t.ID] == t && x.Second == nil

@@ -24,7 +24,8 @@ func StillStopping(j *record.Job) record.Result {
 	return record.Refuse(record.Conflict, "job %s has reached its limit of failed inputs: wait for its end, and retry it then", j.ID)
 }
 
-// SealStopped records that a job which has ended at its limit has all its inputs. The limit can be faster than the client.
+// SealStopped records that a job which has ended at its limit has all its inputs. The limit can be
+// faster than the client.
 func (l *JobTable) SealStopped(c *record.SealJob) {
 	j := l.Find(c.ID)
 	if j.Stop.Reached && j.AtCancel == record.EndMissing && c.Inputs == j.Inputs {
@@ -97,9 +98,9 @@ func (l *RemovalList) Add(x *Removal) {
 	*l = slices.Insert(*l, i, x)
 }
 
-// Owns reports whether a task goes with the job. Tasks that its inputs have submitted do, even if they have not joined
-// it: their IDs are derived from that of the job, so a new job with this ID could not submit its own. See
-// record/job.go.
+// Owns reports whether a task goes with the job. Tasks that its inputs have submitted do, even if
+// they have not joined it: their IDs are derived from that of the job, so a new job with this ID
+// could not submit its own. See record/job.go.
 func (x *Removal) Owns(t *record.Task, level uint64) bool {
 	switch {
 	case t == nil: // see IsOverwritten

@@ -163,8 +163,8 @@ func (l TaskTable) TaskToRetry(u record.Unfinished, level uint64) *record.Task {
 	return t
 }
 
-// CountLostResults counts a failed fold for a job that ends although some results have expired before
-// a retry could fold them.
+// CountLostResults counts a failed fold for a job that ends although some results have expired
+// before a retry could fold them.
 func (l UnfinishedTasks) CountLostResults(j *record.Job, level uint64) {
 	if level >= since.WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(l.List(j.ID, 0, 1)) > 0 {
 		j.Folds++
@@ -180,10 +180,11 @@ func (l *JobTable) StartInJob(t *record.Task, level uint64) {
 	}
 }
 
-// The retry of a job can ask for other CPUs and memory, so that inputs which ran out of memory get more.
+// The retry of a job can ask for other CPUs and memory, so that inputs which ran out of memory get
+// more.
 
-// Resized returns the requirements of the tasks that replace t, or nil if they keep those of t. A fold
-// asks for nothing.
+// Resized returns the requirements of the tasks that replace t, or nil if they keep those of t. A
+// fold asks for nothing.
 func (l QueueList) Resized(c *record.Replace, t *record.Task, level uint64) (*record.Requirements, record.Result) {
 	if !c.Resizes() || len(c.Items) == 0 || t.FoldOf != "" {
 		return nil, record.Result{Code: record.OK}

@@ -8,7 +8,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// MemoryKey is the key of the record with the last SetMemory. The record exists while there is a limit.
+// MemoryKey is the key of the record with the last SetMemory. The record exists while there is a
+// limit.
 const MemoryKey = "M"
 
 // MemoryAccount has the limit, and the parts of the memory budget that no other list counts.
@@ -49,7 +50,8 @@ func (m *MemoryAccount) Count(t *record.Task) {
 	t.Counted, t.CauseBytes = uint32(bytes), uint16(causeBytes)
 }
 
-// RecountChanged ends a command. A rule can touch a task before it changes the task, so counting any earlier would miss changes.
+// RecountChanged ends a command. A rule can touch a task before it changes the task, so counting
+// any earlier would miss changes.
 func (m *MemoryAccount) RecountChanged(rec record.Records, level uint64) {
 	for _, t := range m.Changed {
 		t.Changed = false
@@ -79,7 +81,8 @@ func (m *MemoryAccount) SetMemory(c *record.SetMemory, rec record.Records, level
 	return record.Result{Code: record.OK}
 }
 
-// Emptied returns a reused list without elements. A plain list[:0] would keep finished tasks and their log entries in memory.
+// Emptied returns a reused list without elements. A plain list[:0] would keep finished tasks and
+// their log entries in memory.
 func Emptied[T any](list []T) []T {
 	clear(list)
 	return list[:0]

@@ -8,7 +8,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// Sketch returns the fields of a submission's task that decide about its backlog. parent can be nil.
+// Sketch returns the fields of a submission's task that decide about its backlog. parent can be
+// nil.
 func (l *DeploymentList) Sketch(c *record.Submit, parent *record.Task, at record.Moment) *record.Task {
 	t := &record.Task{Namespace: c.Namespace, Job: c.Job, Kind: c.Kind}
 	if c.Options != nil {
@@ -29,8 +30,8 @@ func (m *MemoryAccount) BacklogOf(t *record.Task) record.BacklogID {
 	return record.BacklogID{Owner: m.Backlogs.keyOf(t), Depth: min(t.Depth, record.DeepestBacklog)}
 }
 
-// LastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can have links without a delay: a
-// message, or a start time that has passed.
+// LastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can
+// have links without a delay: a message, or a start time that has passed.
 func (l TaskTable) LastTimerOf(t *record.Task) *record.Task {
 	for range record.DeepestBacklog + 1 {
 		if t == nil || t.StartsLate() {
@@ -142,7 +143,8 @@ func (l *backlogList) Largest() *record.BacklogOwner {
 	return most
 }
 
-// memoryWaits has a line for each backlog for which tasks wait. Their order differs between replicas.
+// memoryWaits has a line for each backlog for which tasks wait. Their order differs between
+// replicas.
 type memoryWaits []*MemoryLine
 
 type MemoryLine struct {

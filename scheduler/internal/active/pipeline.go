@@ -10,13 +10,15 @@ import (
 	"farm/scheduler/since"
 )
 
-// A stage is a job that names earlier jobs, and jobs that are joined in this way form a pipeline. The result and the created
-// files of an input are its product. This file has the links between the jobs:
+// A stage is a job that names earlier jobs, and jobs that are joined in this way form a pipeline.
+// The result and the created files of an input are its product. This file has the links between the
+// jobs:
 //
 //	jl/<earlier>/<later>   a link, for as long as the later job is kept
 //
-// A link holds the earlier job and its tasks until the later one has succeeded, because a retry can need them again.
-// pipeline_inputs.go has the rules for the tasks of a stage, and pipeline_inputs.go finds the products.
+// A link holds the earlier job and its tasks until the later one has succeeded, because a retry can
+// need them again. pipeline_inputs.go has the rules for the tasks of a stage, and
+// pipeline_inputs.go finds the products.
 
 // Pipelines has the links between jobs, and answers the leader's questions about them.
 type Pipelines struct {
@@ -177,7 +179,8 @@ func (p *Pipelines) linksFrom(j *record.Job) (links []jobLink) {
 	return links
 }
 
-// earlierJob returns nil if the farm no longer has the job, which is possible only after the stage has succeeded.
+// earlierJob returns nil if the farm no longer has the job, which is possible only after the stage
+// has succeeded.
 func (p *Pipelines) earlierJob(e record.EarlierJob) *record.Job {
 	if j := p.Jobs.Find(e.ID); j != nil && j.Created == e.Created {
 		return j
@@ -204,7 +207,8 @@ func (p *Pipelines) RecordCause(j *record.Job) {
 	}
 }
 
-// digestPortion is the number of bytes that one log entry hashes for a stage. Each product counts as TaskMemory besides its result.
+// digestPortion is the number of bytes that one log entry hashes for a stage. Each product counts
+// as TaskMemory besides its result.
 const digestPortion = 4 << 20
 
 // ContinueDigest hashes a portion of the products.
@@ -242,8 +246,9 @@ type PipelineJob struct {
 	Precedes bool // it is that job, or an earlier one
 }
 
-// Of returns the pipeline of a job: its earlier and later jobs, and what those need in turn. Each one follows its earlier jobs.
-// The search takes at most limit later jobs. sees selects the jobs that the caller knows.
+// Of returns the pipeline of a job: its earlier and later jobs, and what those need in turn. Each
+// one follows its earlier jobs. The search takes at most limit later jobs. sees selects the jobs
+// that the caller knows.
 func (p *Pipelines) Of(j *record.Job, limit int, sees func(*record.Job) bool) []PipelineJob {
 	w := p.newWalk(sees)
 	w.addWithEarlier(j, true)
@@ -260,9 +265,10 @@ func (p *Pipelines) Of(j *record.Job, limit int, sees func(*record.Job) bool) []
 	return w.list
 }
 
-// ToRetry returns the jobs that a retry of one must include, so that its pipeline can succeed: those that Of finds from this job,
-// and from each further one that has not succeeded. It leaves out a later job that a user has cancelled, and what follows it.
-// Each job follows its earlier jobs.
+// ToRetry returns the jobs that a retry of one must include, so that its pipeline can succeed:
+// those that Of finds from this job, and from each further one that has not succeeded. It leaves
+// out a later job that a user has cancelled, and what follows it. Each job follows its earlier
+// jobs.
 func (p *Pipelines) ToRetry(j *record.Job, sees func(*record.Job) bool) []PipelineJob {
 	w := p.newWalk(sees)
 	w.addWithEarlier(j, true)
@@ -325,8 +331,8 @@ func (w *walk) laterJobs(j *record.Job) (list []*record.Job) {
 	return list
 }
 
-// mayJoin reports whether a retry may take a later job. It would also resume the earlier jobs of that one, so
-// none of those that it has not found yet must be cancelled by a user.
+// mayJoin reports whether a retry may take a later job. It would also resume the earlier jobs of
+// that one, so none of those that it has not found yet must be cancelled by a user.
 func (w *walk) mayJoin(j *record.Job) bool {
 	checked := map[string]bool{}
 	var isGivenUp func(*record.Job) bool

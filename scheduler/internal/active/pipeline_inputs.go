@@ -11,23 +11,29 @@ import (
 	"farm/scheduler/record"
 )
 
-// A task of a stage depends on positions, and not on tasks: it needs the products of its own inputs. So each job of a pipeline
-// can divide, yield and retry its batches in any way.
+// A task of a stage depends on positions, and not on tasks: it needs the products of its own
+// inputs. So each job of a pipeline can divide, yield and retry its batches in any way.
 //
-// The task looks at its earlier jobs when it becomes live. If it must wait, Timing.After names one thing: a live task that has
-// one of its positions, or the end of a job. After that event it looks again, until one of three things happens:
+// The task looks at its earlier jobs when it becomes live. If it must wait, Timing.After names one
+// thing: a live task that has one of its positions, or the end of a job. After that event it looks
+// again, until one of three things happens:
 //
-//   - It is skipped, because none of its inputs has a product, or because a whole job has not succeeded.
-//   - It reuses a result. Only now does its fingerprint cover the products, so reuse goes by their content.
+//   - It is skipped, because none of its inputs has a product, or because a whole job has not
+//     succeeded.
+//   - It reuses a result. Only now does its fingerprint cover the products, so reuse goes by their
+//     content.
 //   - It is queued. If some inputs lack a product, its worker reports these as skipped.
 
-// jobEndPrefix begins the name of the event that a job has ended, or has completed its digest. No task has a space in its ID.
+// jobEndPrefix begins the name of the event that a job has ended, or has completed its digest. No
+// task has a space in its ID.
 const jobEndPrefix = "job "
 
-// jobEndWaiters is the number of tasks that learn of such an event in one step. MaxDependents does not limit their number.
+// jobEndWaiters is the number of tasks that learn of such an event in one step. MaxDependents does
+// not limit their number.
 const jobEndWaiters = 256
 
-// InputsAllowed checks that a client's submission to a stage has positions that the earlier jobs have too. j can be nil.
+// InputsAllowed checks that a client's submission to a stage has positions that the earlier jobs
+// have too. j can be nil.
 func (p *Pipelines) InputsAllowed(j *record.Job, c *record.Submit) record.Result {
 	if j == nil || j.Stage == nil || j.Finished != 0 {
 		return record.Result{Code: record.OK}
@@ -60,7 +66,8 @@ func (p *Pipelines) pairedJob(j *record.Job) *record.Job {
 	return nil
 }
 
-// Await makes one event the only dependency of a live task that does not wait. An empty name leaves none.
+// Await makes one event the only dependency of a live task that does not wait. An empty name leaves
+// none.
 func (d *Dependencies) Await(t *record.Task, name string) {
 	d.Add(t, -1)
 	o := t.EnsureOptions()
@@ -71,8 +78,9 @@ func (d *Dependencies) Await(t *record.Task, name string) {
 	d.Add(t, 1)
 }
 
-// AwaitedJob returns the job for which a task of a stage waits, and the task there, unless it waits for the whole job. The job
-// is its own while that computes its digest. Both are empty for other tasks.
+// AwaitedJob returns the job for which a task of a stage waits, and the task there, unless it waits
+// for the whole job. The job is its own while that computes its digest. Both are empty for other
+// tasks.
 func (p *Pipelines) AwaitedJob(t *record.Task) (job, task string) {
 	awaited := t.Awaits()
 	if len(awaited) == 0 || p.StageOf(t) == nil {
@@ -100,14 +108,16 @@ func (p *Pipelines) DescribeJobWait(t *record.Task) string {
 	return "job " + job
 }
 
-// Announce tells the tasks that wait for a job that they must look again. order is that of the newest task.
+// Announce tells the tasks that wait for a job that they must look again. order is that of the
+// newest task.
 func (d *Dependencies) Announce(j *record.Job, order uint64, events *EventQueue) {
 	if name := jobEndPrefix + j.ID; len(d.Waiting[name]) > 0 {
 		events.Push(PendingEvent{Name: name, UpTo: order, State: record.HasSucceeded})
 	}
 }
 
-// takeSome is like take for the end of a job, but takes at most jobEndWaiters tasks. more reports whether that leaves some.
+// takeSome is like take for the end of a job, but takes at most jobEndWaiters tasks. more reports
+// whether that leaves some.
 func (d *Dependencies) takeSome(end PendingEvent) (some []*record.Task, more bool) {
 	list := d.Waiting[end.Name]
 	concerns := func(i int) bool { return i < len(list) && list[i].Order <= end.UpTo }
@@ -198,7 +208,8 @@ func (p *Pipelines) lookAtPositions(j *record.Job, t *record.Task, found *record
 	}
 }
 
-// EarlierOf returns the earlier jobs of a live task. It returns nil unless the task has inputs of a stage.
+// EarlierOf returns the earlier jobs of a live task. It returns nil unless the task has inputs of a
+// stage.
 func (p *Pipelines) EarlierOf(t *record.Task) []record.EarlierJob {
 	if j := p.StageOf(t); j != nil {
 		return j.Stage.Earlier
@@ -223,8 +234,8 @@ func (p *Pipelines) IsOpenStage(job string) bool {
 	return j != nil && j.Stage != nil
 }
 
-// Products returns the products that a task gets from the job with an index in EarlierOf, from a position on. It ends early at
-// an input whose task the farm no longer keeps.
+// Products returns the products that a task gets from the job with an index in EarlierOf, from a
+// position on. It ends early at an input whose task the farm no longer keeps.
 func (p *Pipelines) Products(t *record.Task, index int, from uint64) iter.Seq[record.Product] {
 	e := p.EarlierOf(t)[index]
 	j := p.earlierJob(e)
@@ -248,7 +259,8 @@ func (p *Pipelines) FirstProducer(t *record.Task, index int) *record.Task {
 	return nil
 }
 
-// productsOf returns the products at some positions of a job. hint may be the batch that has the first one.
+// productsOf returns the products at some positions of a job. hint may be the batch that has the
+// first one.
 func (p *Pipelines) productsOf(j *record.Job, wanted, hint record.Span) iter.Seq[record.Product] {
 	return func(yield func(record.Product) bool) {
 		var batch *record.StoredOutcome
@@ -268,7 +280,8 @@ func (p *Pipelines) productsOf(j *record.Job, wanted, hint record.Span) iter.Seq
 	}
 }
 
-// productAt returns the product of an input in its batch, or after a failure that of its newest retry.
+// productAt returns the product of an input in its batch, or after a failure that of its newest
+// retry.
 func (p *Pipelines) productAt(j *record.Job, batch *record.StoredOutcome, has record.Span, position uint64) record.Product {
 	x := record.Product{Position: position, Task: batch.Task, Index: int(position - has.First), Batch: has, Stored: batch}
 	isLacking, reason := batch.Lack(x.Index)
@@ -301,7 +314,8 @@ func (p *Pipelines) productAt(j *record.Job, batch *record.StoredOutcome, has re
 // maxBatch is the greatest number of inputs that clients put into one task.
 const maxBatch = 4096
 
-// batchAt returns the task of a map that has a position, or nil. Its ID names its first position, so the search goes backwards.
+// batchAt returns the task of a map that has a position, or nil. Its ID names its first position,
+// so the search goes backwards.
 func (p *Pipelines) batchAt(j *record.Job, position uint64, hint record.Span) *record.Task {
 	beginningAt := func(first uint64) *record.Task {
 		t := p.Tasks.Find(j.ID + "." + strconv.FormatUint(first, 10))

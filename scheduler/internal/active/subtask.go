@@ -14,8 +14,8 @@ func (l *DeploymentList) HasWorkOf(t *record.Task, c *record.Submit) bool {
 	return t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body) && l.SameKindAndFiles(c, t.Options)
 }
 
-// SameKindAndFiles compares a submission with the options of another task in its namespace. The deployment chooses the
-// code of its calls, so only their arguments count.
+// SameKindAndFiles compares a submission with the options of another task in its namespace. The
+// deployment chooses the code of its calls, so only their arguments count.
 func (l *DeploymentList) SameKindAndFiles(c *record.Submit, other *record.TaskOptions) bool {
 	asked, had := c.Options.AttachedOrNil(), other.AttachedOrNil()
 	if l.DeploymentFor(c) != nil {

@@ -19,8 +19,9 @@ func (l *DeploymentList) Earlier() []*record.Deployment {
 	})
 }
 
-// OtherTimers has the timers and own messages that MessageList lacks, by their namespaces: cells, and the calls of clients. The
-// order differs between replicas, and a task can stay after it has ceased to be a timer.
+// OtherTimers has the timers and own messages that MessageList lacks, by their namespaces: cells,
+// and the calls of clients. The order differs between replicas, and a task can stay after it has
+// ceased to be a timer.
 type OtherTimers map[string][]*record.Task
 
 func (l OtherTimers) Add(t *record.Task) {
@@ -54,7 +55,8 @@ func (n PendingEvent) TasksIn(messages MessageList, others OtherTimers) []*recor
 	return list
 }
 
-// LiveWork has the parts of State that tell whether a finished task is still needed. Store only reads them.
+// LiveWork has the parts of State that tell whether a finished task is still needed. Store only
+// reads them.
 type LiveWork struct {
 	Tasks       TaskTable
 	Jobs        *JobTable
@@ -65,7 +67,8 @@ type LiveWork struct {
 	Dependents  map[string]int // see Dependencies.Count
 }
 
-// TaskTable finds tasks by their ID. Live tasks are in memory, and finished ones only in the records.
+// TaskTable finds tasks by their ID. Live tasks are in memory, and finished ones only in the
+// records.
 type TaskTable struct {
 	Rec  record.Records
 	ByID map[string]*record.Task // the live tasks
@@ -195,7 +198,8 @@ func (l QueueList) RequirementsAllowed(o *record.TaskOptions, level uint64) reco
 	return l.AddRequirements(&NewRequirements{}, o)
 }
 
-// NewRequirements has the requirements of submissions that no live task has, and those that no task with a key has.
+// NewRequirements has the requirements of submissions that no live task has, and those that no task
+// with a key has.
 type NewRequirements struct{ all, keyed []placement.RequirementKey }
 
 // AddRequirements adds the requirements in o, and checks the limits.
@@ -220,8 +224,8 @@ func (l QueueList) AddRequirements(to *NewRequirements, o *record.TaskOptions) r
 	return record.Result{Code: record.OK}
 }
 
-// RecordUsage stores the usage in the accepted report of a task, and adds it to the task's job. The peak
-// of a job leaves out its folds, because they do not get the memory for which the job asks.
+// RecordUsage stores the usage in the accepted report of a task, and adds it to the task's job. The
+// peak of a job leaves out its folds, because they do not get the memory for which the job asks.
 func (l *JobTable) RecordUsage(t *record.Task, u record.AttemptUsage, level uint64) {
 	u = u.Plausible()
 	if level < since.RecordedUsage || !u.Known() {
@@ -245,8 +249,9 @@ func (l TaskTable) Continues(c *record.Submit, by string, level uint64) bool {
 	return level >= since.Reservations && t != nil && t.Reserves() && t.By == by && len(c.Body) <= record.MaxBodyBytes
 }
 
-// PreventsSeries reports whether no transaction may be assigned in advance in a namespace. A blocked task must get
-// its turn right after the change that wakes it, because a later one can make its condition false again.
+// PreventsSeries reports whether no transaction may be assigned in advance in a namespace. A
+// blocked task must get its turn right after the change that wakes it, because a later one can make
+// its condition false again.
 func (b *BlockedTasks) PreventsSeries(n *record.Namespace) bool {
 	return !n.Exists() || len(b.ByNamespace[n.Name]) > 0
 }
@@ -259,8 +264,9 @@ func (l TaskTable) AttemptOn(w *record.Worker, a record.AttemptRef) *record.Task
 	return nil
 }
 
-// IsUntriedAdvance reports whether a worker would get a task in advance, although it has no result in the task's job. If the
-// worker is broken, it would fail all such tasks before a cooldown could begin. Cells need nothing of their machine.
+// IsUntriedAdvance reports whether a worker would get a task in advance, although it has no result
+// in the task's job. If the worker is broken, it would fail all such tasks before a cooldown could
+// begin. Cells need nothing of their machine.
 func (l *JobTable) IsUntriedAdvance(t *record.Task, w *record.Worker, level uint64) bool {
 	if w.Place.Load() < int(w.Slots) || w.Ahead() == 0 || t.Home() != "" || !record.LeadsToMachineCode(t.Options) {
 		return false

@@ -11,18 +11,20 @@ import (
 	"farm/scheduler/since"
 )
 
-// A program or command of a job can have a fingerprint. When it succeeds, the state records it under that fingerprint, for
-// as long as it keeps the task. A later task with the same fingerprint can then ask for its result. It gets a copy of the
-// outcome and references of its own to the files, and succeeds in the command that submits it. From then on, it
-// does not depend on the earlier task.
+// A program or command of a job can have a fingerprint. When it succeeds, the state records it
+// under that fingerprint, for as long as it keeps the task. A later task with the same fingerprint
+// can then ask for its result. It gets a copy of the outcome and references of its own to the
+// files, and succeeds in the command that submits it. From then on, it does not depend on the
+// earlier task.
 //
-// A run serves at most one input of a job, because a job with equal inputs asks for as many runs, as for the
-// replicates of a simulation.
+// A run serves at most one input of a job, because a job with equal inputs asks for as many runs,
+// as for the replicates of a simulation.
 //
-// A run that has changed files outside the farm serves only while these files are as it has left them. Its worker reports
-// their state, and the client of the later task states the present one.
+// A run that has changed files outside the farm serves only while these files are as it has left
+// them. Its worker reports their state, and the client of the later task states the present one.
 
-// IsOutdatedRepeat reports whether a task has repeated an input of its job, and the first of these inputs has run again since.
+// IsOutdatedRepeat reports whether a task has repeated an input of its job, and the first of these
+// inputs has run again since.
 func (l TaskTable) IsOutdatedRepeat(t *record.Task) bool {
 	f := t.Options.Fingerprint
 	if f.Terms.Repeat == 0 {
@@ -31,7 +33,8 @@ func (l TaskTable) IsOutdatedRepeat(t *record.Task) bool {
 	return !slices.ContainsFunc(ReusableTasks{l.Rec}.List(f.Sum), func(id string) bool { return l.Find(id).Job == t.Job })
 }
 
-// MayHaveServed reports whether the run behind a record of reusable tasks may have given a result to a job. j can be nil.
+// MayHaveServed reports whether the run behind a record of reusable tasks may have given a result
+// to a job. j can be nil.
 func (l TaskTable) MayHaveServed(ids []string, j *record.Job) bool {
 	if j == nil {
 		return false
@@ -78,12 +81,14 @@ func (l *JobTable) PassResult(earlier, t *record.Task, level uint64) {
 	l.CountDiscarded(t, f.Discarded, level)
 }
 
-// ReusableTasks has a record r/<key> with the IDs of the newest successful tasks that have this key, the oldest first.
+// ReusableTasks has a record r/<key> with the IDs of the newest successful tasks that have this
+// key, the oldest first.
 type ReusableTasks struct{ Rec record.Records }
 
 const (
 	ReusablePrefix = "r/"
-	// maxReusable is the number of tasks in one record. All have the same result, and the earlier ones serve when the newest is removed.
+	// maxReusable is the number of tasks in one record. All have the same result, and the earlier
+	// ones serve when the newest is removed.
 	maxReusable = 8
 )
 
@@ -118,8 +123,9 @@ func (l ReusableTasks) put(sum chunk.Hash, ids []string) {
 	l.Rec.Put(reusableKey(sum), record.AppendStrings([]byte{record.RecordVersion}, ids))
 }
 
-// Add records a task that has just become final. A computed result replaces the earlier ones, because something that farm
-// cannot see may have changed. A failed run can have replaced their outputs too.
+// Add records a task that has just become final. A computed result replaces the earlier ones,
+// because something that farm cannot see may have changed. A failed run can have replaced their
+// outputs too.
 func (l ReusableTasks) Add(t *record.Task, level uint64) {
 	if f := t.Options.FingerprintOrNil(); f != nil && f.From == "" && (t.Reusable() || t.EndsReuse(level)) {
 		l.put(f.Key(), nil)
@@ -204,8 +210,8 @@ func (k *UniqueKeys) Owner(key string) (h KeyOwner, there bool) {
 
 func (h *KeyOwner) Expired(now int64) bool { return h.While == record.WhilePeriod && h.until <= now }
 
-// Hold gives a task its unique key. No other task can hold the key, except for a parent that passes it on. The rest of
-// the parent's period then passes on too.
+// Hold gives a task its unique key. No other task can hold the key, except for a parent that passes
+// it on. The rest of the parent's period then passes on too.
 func (k *UniqueKeys) Hold(t *record.Task, now int64, level uint64) {
 	u := t.Options.Unique
 	h := KeyOwner{Task: t.ID, While: u.While}
@@ -337,7 +343,8 @@ func (k *UniqueKeys) Load() error {
 	return nil
 }
 
-// StartsInPeriod reports whether a task has its unique key for a period, within which a subtask would start.
+// StartsInPeriod reports whether a task has its unique key for a period, within which a subtask
+// would start.
 func StartsInPeriod(t *record.Task, c *record.Submit, at record.Moment) bool {
 	own, start := t.Options.UniqueOrNil(), at.Now+c.Delay
 	if c.Options.At > 0 {
@@ -346,8 +353,9 @@ func StartsInPeriod(t *record.Task, c *record.Submit, at record.Moment) bool {
 	return own.While == record.WhilePeriod && start < t.Submitted+own.Period
 }
 
-// RecordPassedKey adds a cause to a successful task whose unique key gets a second task within its period. The next page of an
-// import needs that, but a crawler does not expect it. Only the first task of such a series gets the cause.
+// RecordPassedKey adds a cause to a successful task whose unique key gets a second task within its
+// period. The next page of an import needs that, but a crawler does not expect it. Only the first
+// task of such a series gets the cause.
 func (l TaskTable) RecordPassedKey(t *record.Task, children []*record.Submit, at record.Moment) {
 	own := t.Options.UniqueOrNil()
 	if at.Level < since.RecordedPasses || own == nil {

@@ -14,7 +14,8 @@ type DelayedTasks struct {
 	ByLine map[string][]*record.Task // see TimersIn; nil unless more tasks are due than one entry can start
 }
 
-// DelayedTask does not embed its record, because the compiler would repeat all its methods for the heap, in many packages.
+// DelayedTask does not embed its record, because the compiler would repeat all its methods for the
+// heap, in many packages.
 type DelayedTask struct{ Task *record.Task }
 
 // Before orders delayed tasks by their time, then by submission.
@@ -78,7 +79,8 @@ func (d *DelayedTasks) index(t *record.Task) {
 	}
 }
 
-// DueBytes returns the footprint of the tasks whose time has come, from an index of the heap on. It stops counting above a limit.
+// DueBytes returns the footprint of the tasks whose time has come, from an index of the heap on. It
+// stops counting above a limit.
 func (d *DelayedTasks) DueBytes(i int, now int64, limit int) int {
 	if limit < 0 || i >= len(d.ByTime) || d.ByTime[i].Task.NotBefore > now {
 		return 0
@@ -91,7 +93,8 @@ func (d *DelayedTasks) DueBytes(i int, now int64, limit int) int {
 // DeadlineList contains the live tasks that have a deadline.
 type DeadlineList struct{ ByTime heap.Heap[deadlineItem] }
 
-// deadlineItem is a live task in the heap of deadlines. Like DelayedTask, it does not embed its record.
+// deadlineItem is a live task in the heap of deadlines. Like DelayedTask, it does not embed its
+// record.
 type deadlineItem struct{ Task *record.Task }
 
 func (d deadlineItem) Before(o deadlineItem) bool {
@@ -196,8 +199,8 @@ func (d *Dependencies) End(t *record.Task) {
 	}
 }
 
-// Take removes and returns the tasks that have waited for the end in a pending event. Later ones wait for a retry of that task.
-// more reports whether some are left for another call.
+// Take removes and returns the tasks that have waited for the end in a pending event. Later ones
+// wait for a retry of that task. more reports whether some are left for another call.
 func (d *Dependencies) Take(end PendingEvent) (taken []*record.Task, more bool) {
 	if strings.HasPrefix(end.Name, jobEndPrefix) {
 		return d.takeSome(end)

@@ -10,11 +10,13 @@ import (
 	"farm/scheduler/since"
 )
 
-// MaxUploadBytesWhenFull limits the unused chunks up to which a farm with full disks accepts output files.
+// MaxUploadBytesWhenFull limits the unused chunks up to which a farm with full disks accepts output
+// files.
 const MaxUploadBytesWhenFull = 64 << 20
 
-// UploadsWhenFull reports whether a farm with full disks accepts a chunk of an uploader. It accepts those of
-// running attempts, unless they may be output files that exceed the space that nodes keep for them.
+// UploadsWhenFull reports whether a farm with full disks accepts a chunk of an uploader. It accepts
+// those of running attempts, unless they may be output files that exceed the space that nodes keep
+// for them.
 func (b *Store) UploadsWhenFull(owner string, workers *workers.List, level uint64) bool {
 	if level < since.StatedKinds {
 		return owner != ""
@@ -28,13 +30,14 @@ func (b *Store) UploadsWhenFull(owner string, workers *workers.List, level uint6
 // names its chunks. The store has two layers:
 //
 //   - chunks counts the references to each chunk. An upload has none, and a lease keeps it until a
-//     command refers to it. Items, undo records, waiting patches and large results pin chunks directly.
-//   - files counts the references to whole values: programs, attached files and output files. It pins
-//     the chunks of a value once, however many tasks, jobs and schedules hold that value.
+//     command refers to it. Items, undo records, waiting patches and large results pin chunks
+//     directly.
+//   - files counts the references to whole values: programs, attached files and output files. It
+//     pins the chunks of a value once, however many tasks, jobs and schedules hold that value.
 //
-// A command first checks that its values exist and fit, and adds references only after all its checks
-// have passed. A chunk that loses its last reference remains until the end of the command, which can
-// pin it again.
+// A command first checks that its values exist and fit, and adds references only after all its
+// checks have passed. A chunk that loses its last reference remains until the end of the command,
+// which can pin it again.
 type Store struct {
 	Chunks *ChunkStore
 	Files  FileStore
@@ -45,9 +48,9 @@ func NewBlobStore(rec record.Records) Store {
 	return Store{chunks, FileStore{rec: rec, chunks: chunks}}
 }
 
-// Upload stores a chunk. A worker never needs all that an uploader can have at once, so at this limit its oldest
-// chunks belong to attempts that have ended without a result, and upload drops them. A report that still
-// needs one of them gets the answer Missing.
+// Upload stores a chunk. A worker never needs all that an uploader can have at once, so at this
+// limit its oldest chunks belong to attempts that have ended without a result, and upload drops
+// them. A report that still needs one of them gets the answer Missing.
 func (b *Store) Upload(u *record.Upload, workers *workers.List, now int64, level uint64) record.Result {
 	if u.InFile() {
 		if r := b.Chunks.admitFile(u, level); r.Code != record.OK {
@@ -64,9 +67,9 @@ func (b *Store) Upload(u *record.Upload, workers *workers.List, now int64, level
 	return b.Chunks.upload(u, now, b.limitsFor(u.Owner, workers, level))
 }
 
-// limitsFor returns the limits up to which the farm accepts a chunk of an uploader. Many workers could fill
-// the space for unused chunks with the beginnings of their values, and then wait for each other. So the worker
-// that has sent the most can go beyond it.
+// limitsFor returns the limits up to which the farm accepts a chunk of an uploader. Many workers
+// could fill the space for unused chunks with the beginnings of their values, and then wait for
+// each other. So the worker that has sent the most can go beyond it.
 func (b *Store) limitsFor(owner string, workers *workers.List, level uint64) UploadLimits {
 	busy := func(id string) bool {
 		w := workers.Get(id)
@@ -100,7 +103,8 @@ func (b *Store) PatchAllowed(c *record.Submit, level uint64) record.Result {
 	return b.Chunks.DeltaExists(&x)
 }
 
-// AdmitAttachments checks that work of a kind can have attachments, and that the state can hold them.
+// AdmitAttachments checks that work of a kind can have attachments, and that the state can hold
+// them.
 func (b *Store) AdmitAttachments(a *record.Attachments, k *kinds.Kind, added *NewFiles, level uint64) record.Result {
 	if a == nil {
 		return record.Result{Code: record.OK}
@@ -150,8 +154,8 @@ func (b *Store) Release(a *record.Attachments, now int64) {
 	b.Files.Release(a.PlainInput, 0)
 }
 
-// ReleaseTask releases the attachments of a task, and reports whether it held any. The caller must store
-// or remove its record.
+// ReleaseTask releases the attachments of a task, and reports whether it held any. The caller must
+// store or remove its record.
 func (b *Store) ReleaseTask(t *record.Task, now int64) bool {
 	if !t.Holds() {
 		return false
@@ -169,8 +173,8 @@ func (b *Store) ReleaseJob(j *record.Job, now int64) {
 	}
 }
 
-// DropRepeatedInput removes the uploads of a submission that repeats a task which has released its input.
-// A job that is submitted again would otherwise reach the limits of uploads.
+// DropRepeatedInput removes the uploads of a submission that repeats a task which has released its
+// input. A job that is submitted again would otherwise reach the limits of uploads.
 func (b *Store) DropRepeatedInput(t *record.Task, c *record.Submit) {
 	if a := c.Options.AttachedOrNil(); a != nil && a.Input != nil && t.LacksAttachments() && record.SameAttachments(a, t.Options.Attached) {
 		b.Chunks.endLeases(a.Input)
@@ -208,8 +212,8 @@ func (b *Store) HoldOutputFiles(t *record.Task, m *chunk.Manifest, byDefault boo
 // checks its values together with the rest of its command. But it may check another copy than the
 // one that it stores. For example, a schedule brings a program for amd64 and arm64 to a namespace
 // that is deployed for amd64. Its tasks will run the deployed code, so they pass without a program,
-// yet the schedule holds its own. The column "holds" of a command's row (scheduler/rules.go) names such values,
-// and Step checks them here.
+// yet the schedule holds its own. The column "holds" of a command's row (scheduler/rules.go) names
+// such values, and Step checks them here.
 
 // CanHold checks the programs and files that a command will hold. o can be nil.
 func (b *Store) CanHold(o *record.TaskOptions, level uint64) record.Result {

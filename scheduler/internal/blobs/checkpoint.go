@@ -64,7 +64,8 @@ func (x *Checkpoint) LastSaveOf(attempt uint32) (last LastSave, known bool) {
 	return LastSave{Attempt: attempt}, false
 }
 
-// LeadOver returns the number of saves by which the checkpoint, which can be nil, is ahead of an attempt.
+// LeadOver returns the number of saves by which the checkpoint, which can be nil, is ahead of an
+// attempt.
 func (x *Checkpoint) LeadOver(attempt uint32) uint64 {
 	if x == nil || x.Competitor.Attempt != attempt {
 		return 0
@@ -72,7 +73,8 @@ func (x *Checkpoint) LeadOver(attempt uint32) uint64 {
 	return x.Lead
 }
 
-// Key returns the key of one of its records. The input has a fixed length, so no two checkpoints share a key.
+// Key returns the key of one of its records. The input has a fixed length, so no two checkpoints
+// share a key.
 func (x *Checkpoint) Key(prefix string) string {
 	return prefix + x.Task + "/" + string(binary.BigEndian.AppendUint64(nil, uint64(x.Input)))
 }

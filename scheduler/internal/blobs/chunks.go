@@ -15,7 +15,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// These limits replace MaxUploads, MaxUploadBytes and MaxUploaderBytes from the level LargeFiles on.
+// These limits replace MaxUploads, MaxUploadBytes and MaxUploaderBytes from the level LargeFiles
+// on.
 const (
 	maxLargeUploads       = 1 << 19
 	MaxLargeUploadBytes   = 40 << 30
@@ -41,7 +42,8 @@ func UploadLimitsAt(level uint64) UploadLimits {
 }
 
 // ChunkStore holds the chunks of large values. The record of a large item is a manifest, which
-// refers to chunks. Items, undo records, waiting patches, finished tasks and files can share chunks:
+// refers to chunks. Items, undo records, waiting patches, finished tasks and files can share
+// chunks:
 //
 //	p/<hash>   the bytes of the chunk, unless they are in a file (see chunks.go)
 //	c/<hash>   the number of references, and the size
@@ -178,12 +180,14 @@ func (c *ChunkStore) upload(u *record.Upload, now int64, limit UploadLimits) rec
 	return record.Result{Code: record.OK}
 }
 
-// joiningRecords are Records that take the first byte of a value and the rest separately, to save a copy.
+// joiningRecords are Records that take the first byte of a value and the rest separately, to save a
+// copy.
 type joiningRecords interface {
 	PutJoined(key string, first byte, rest []byte)
 }
 
-// putBytes stores the bytes of a chunk. It copies a small one, which would keep its whole log entry in memory.
+// putBytes stores the bytes of a chunk. It copies a small one, which would keep its whole log entry
+// in memory.
 func (c *ChunkStore) putBytes(u *record.Upload) {
 	if u.InFile() {
 		c.putNumber(ChunkFileKey(u.Hash), u.FileBytes)
@@ -375,7 +379,8 @@ func (c *ChunkStore) CheckComplete(m *chunk.Manifest) error {
 
 func ChunkFileKey(h chunk.Hash) string { return record.ChunkFilePrefix + string(h[:]) }
 
-// Number returns the number in a record, or 0 without the record. It panics if the record is damaged.
+// Number returns the number in a record, or 0 without the record. It panics if the record is
+// damaged.
 func (c *ChunkStore) Number(key string) uint64 {
 	n, err := ReadNumber(c.rec.Get(key))
 	if err != nil {
@@ -434,12 +439,14 @@ func (c *ChunkStore) CheckFileRecord(key string, b []byte) error {
 	return nil
 }
 
-// recordsWithFiles are Records that can read the file of a chunk. The result is nil if this node lacks it.
+// recordsWithFiles are Records that can read the file of a chunk. The result is nil if this node
+// lacks it.
 type recordsWithFiles interface {
 	ReadChunkFile(h chunk.Hash) []byte
 }
 
-// ReadAnywhere is like read, but also reads files. Its result depends on the node, so only queries can use it.
+// ReadAnywhere is like read, but also reads files. Its result depends on the node, so only queries
+// can use it.
 func (c *ChunkStore) ReadAnywhere(h chunk.Hash) []byte {
 	if rec, ok := c.rec.(recordsWithFiles); ok && c.Number(ChunkFileKey(h)) > 0 {
 		return rec.ReadChunkFile(h)
@@ -447,8 +454,9 @@ func (c *ChunkStore) ReadAnywhere(h chunk.Hash) []byte {
 	return c.Read(h)
 }
 
-// An interrupted upload leaves chunks without references. They usually stay until their leases end, so that the sender can
-// continue. A sender that refers to them after an earlier end gets the answer Missing, and sends them again.
+// An interrupted upload leaves chunks without references. They usually stay until their leases end,
+// so that the sender can continue. A sender that refers to them after an earlier end gets the
+// answer Missing, and sends them again.
 
 func (c *ChunkStore) EndUploads(level uint64) record.Result {
 	if level < since.EndedUploads {

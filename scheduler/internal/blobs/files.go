@@ -20,9 +20,9 @@ func maxBundle(level uint64) uint64 {
 	return record.MaxAttachedBytes
 }
 
-// FileStore counts the references to the values that tasks, jobs and schedules hold as files. The hash
-// of its manifest identifies a value. A value refers to its chunks only once, so a further task with a
-// large program costs one record:
+// FileStore counts the references to the values that tasks, jobs and schedules hold as files. The
+// hash of its manifest identifies a value. A value refers to its chunks only once, so a further
+// task with a large program costs one record:
 //
 //	a          the bytes of all values with references
 //	a/<hash>   the number of references to a value
@@ -126,8 +126,9 @@ func (f *FileStore) addReference(id chunk.Hash, m *chunk.Manifest) bool {
 	return true
 }
 
-// Release removes a reference to a value. After the last one, the value is a spare until the given time.
-// If that is 0, or if the value is too large for a spare, its chunks are released at once. m can be nil.
+// Release removes a reference to a value. After the last one, the value is a spare until the given
+// time. If that is 0, or if the value is too large for a spare, its chunks are released at once. m
+// can be nil.
 func (f *FileStore) Release(m *chunk.Manifest, until int64) {
 	if m == nil {
 		return
@@ -198,8 +199,8 @@ type NewFiles struct {
 	bytes uint64
 }
 
-// Admit checks that the state can hold a value of at most limit bytes, and adds it to those of the command. of names
-// the value in messages.
+// Admit checks that the state can hold a value of at most limit bytes, and adds it to those of the
+// command. of names the value in messages.
 func (f *FileStore) Admit(m *chunk.Manifest, limit uint64, of string, added *NewFiles) record.Result {
 	switch {
 	case m == nil:
@@ -225,12 +226,13 @@ func (f *FileStore) Admit(m *chunk.Manifest, limit uint64, of string, added *New
 // nobody has asked for them. Such default files must not harm other work, so they have a budget of
 // their own:
 //
-//   - They fit only while they stay within half of the space for files. The state does not know the disks, so the
-//     leader states that half in Complete.DefaultSpace.
-//   - They do not count when other work asks for room, nor when a loop decides whether to drop its old files.
+//   - They fit only while they stay within half of the space for files. The state does not know the
+//     disks, so the leader states that half in Complete.DefaultSpace.
+//   - They do not count when other work asks for room, nor when a loop decides whether to drop its
+//     old files.
 //
-// A value leaves the account for good as soon as other work holds it too, for example a job with --out-dir that
-// reuses the result.
+// A value leaves the account for good as soon as other work holds it too, for example a job with
+// --out-dir that reuses the result.
 //
 //	ad          the bytes of all default files
 //	ad/<hash>   marks a value as default files: its size
@@ -310,8 +312,8 @@ func (x FileSpace) Room() uint64 {
 	return record.MaxFileBytes - min(x.Files.WantedBytes(), record.MaxFileBytes)
 }
 
-// ForDefault returns Complete.DefaultSpace for disks with some usable bytes. It is never 0. Uploads count as free
-// space, because they can be the very files that ask for room.
+// ForDefault returns Complete.DefaultSpace for disks with some usable bytes. It is never 0. Uploads
+// count as free space, because they can be the very files that ask for room.
 func (x FileSpace) ForDefault(usable uint64) uint64 {
 	space := x.Files.DefaultBytes + x.Files.chunks.LeasedBytes + min(usable, record.MaxFileBytes)
 	return max(min(space/2, record.MaxDefaultFileBytes), 1)

@@ -17,12 +17,15 @@ type Item[T any] interface {
 	Position() *Position // returns the field in which the heap keeps the position of the item
 }
 
-// Heap is a binary heap with its first item at index 0. Only the functions of this package may change it.
+// Heap is a binary heap with its first item at index 0. Only the functions of this package may
+// change it.
 //
-// It has no methods, because the compiler repeats the methods of a generic type in each package that can reach the type.
+// It has no methods, because the compiler repeats the methods of a generic type in each package
+// that can reach the type.
 type Heap[T Item[T]] []T
 
-// First returns the first item for which accept returns true. It does not examine all items after that one.
+// First returns the first item for which accept returns true. It does not examine all items after
+// that one.
 func First[T Item[T]](h Heap[T], accept func(T) bool) (first T, found bool) {
 	if i := firstBelow(h, 0, -1, accept); i >= 0 {
 		return h[i], true
@@ -30,7 +33,8 @@ func First[T Item[T]](h Heap[T], accept func(T) bool) (first T, found bool) {
 	return first, false
 }
 
-// firstBelow returns the index of the first accepted item among i and its descendants, or best if that is earlier.
+// firstBelow returns the index of the first accepted item among i and its descendants, or best if
+// that is earlier.
 func firstBelow[T Item[T]](h Heap[T], i, best int, accept func(T) bool) int {
 	switch {
 	case i >= len(h), best >= 0 && h[best].Before(h[i]):
@@ -73,7 +77,8 @@ func Update[T Item[T]](h *Heap[T], x T, in bool) {
 	}
 }
 
-// Walk calls visit for the top of a heap, and then for the items below each one for which it has returned true.
+// Walk calls visit for the top of a heap, and then for the items below each one for which it has
+// returned true.
 func Walk[T Item[T]](h Heap[T], visit func(T) bool) { walk(h, 0, visit) }
 
 func walk[T Item[T]](h Heap[T], i int, visit func(T) bool) {

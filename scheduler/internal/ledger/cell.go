@@ -21,9 +21,10 @@ type Use struct {
 
 // ReadCell finds the names in the source of a cell that compiles.
 //
-// Its result is a part of the replicated state, so it cannot use go/parser, which changes with Go. It
-// need not be exact either, because the ledger learns all changes from the namespace. It only tells a
-// new definition from a change that builds on the earlier value, and a used name from a leftover.
+// Its result is a part of the replicated state, so it cannot use go/parser, which changes with Go.
+// It need not be exact either, because the ledger learns all changes from the namespace. It only
+// tells a new definition from a change that builds on the earlier value, and a used name from a
+// leftover.
 func ReadCell(source string) (c Cell) {
 	var buffer [64]string
 	words := scan(buffer[:0], source)
@@ -62,7 +63,8 @@ func (c *Cell) addStatement(words []string) {
 	}
 }
 
-// addConstants lets each constant use the first one, under whose name the namespace stores the group.
+// addConstants lets each constant use the first one, under whose name the namespace stores the
+// group.
 func (c *Cell) addConstants(specs [][]string) {
 	var first []string
 	for _, spec := range specs {
@@ -74,7 +76,8 @@ func (c *Cell) addConstants(specs [][]string) {
 	}
 }
 
-// addMethod adds a statement that begins with "func (". It is a method, or calls a function literal.
+// addMethod adds a statement that begins with "func (". It is a method, or calls a function
+// literal.
 func (c *Cell) addMethod(words []string) {
 	end := slices.Index(words, ")")
 	isMethod := end > 2 && end+2 < len(words) && isName(words[end-1]) && isName(words[end+1]) && words[end+2] == "("
@@ -113,7 +116,8 @@ func appendNew(list []string, name string) []string {
 	return append(list, name)
 }
 
-// freeNames returns the names in a statement without fields, and without those that it declares itself.
+// freeNames returns the names in a statement without fields, and without those that it declares
+// itself.
 func freeNames(words []string) (names []string) {
 	var local []string
 	for i := 0; i < len(words); i++ {
@@ -228,8 +232,8 @@ func endsLine(word string) bool {
 	return isName(word) || slices.Contains([]string{literal, ")", "]", "}", "++", "--", "return", "break", "continue", "fallthrough"}, word)
 }
 
-// nextWord returns the first word of some source, and the number of its bytes. The word is empty for
-// spaces and comments. For a string with one name, it lacks the second quotation mark.
+// nextWord returns the first word of some source, and the number of its bytes. The word is empty
+// for spaces and comments. For a string with one name, it lacks the second quotation mark.
 func nextWord(source string) (word string, length int) {
 	upTo := func(from int, end string) int {
 		before, _, _ := strings.Cut(source[from:], end)

@@ -23,8 +23,9 @@ func (l *Ledger) Export(version uint64, complete func(*Receipt)) []byte {
 	return b
 }
 
-// ExportPage is like Export, but returns about size bytes, and the name of the next page unless this is the last.
-// page is nil for the first one. ok is false if the page belongs to another ledger.
+// ExportPage is like Export, but returns about size bytes, and the name of the next page unless
+// this is the last. page is nil for the first one. ok is false if the page belongs to another
+// ledger.
 //
 // The first page has the names and the newest entries. Only such entries change, so the pages fit
 // together even if the namespace works on between them.
@@ -63,7 +64,8 @@ type Copy struct {
 	entries []*Receipt
 }
 
-// DecodeCopy checks all that a ledger relies on, because the bytes come from a client. The error is wire.ErrCorrupt.
+// DecodeCopy checks all that a ledger relies on, because the bytes come from a client. The error is
+// wire.ErrCorrupt.
 func DecodeCopy(b []byte) (*Copy, error) {
 	in := wire.NewReader(b)
 	if in.Byte() != format {
@@ -104,8 +106,9 @@ func DecodeCopy(b []byte) (*Copy, error) {
 	return c, in.Done()
 }
 
-// Import gives a namespace without a ledger that of a copy, before its first version. A command that has reached
-// the original from outside learns of the copy only if that has the same name, and if mayUse accepts its home.
+// Import gives a namespace without a ledger that of a copy, before its first version. A command
+// that has reached the original from outside learns of the copy only if that has the same name, and
+// if mayUse accepts its home.
 func (s *Store) Import(namespace string, c *Copy, mayUse func(namespace string) bool) {
 	l, isRestored := c.ledger, c.ledger.namespace == namespace
 	if !isRestored {
@@ -131,13 +134,14 @@ func (s *Store) Import(namespace string, c *Copy, mayUse func(namespace string) 
 	}
 }
 
-// SharesIDs reports whether the script with a receipt has commands whose IDs can belong to the original of a copy.
-// The receipt can be nil.
+// SharesIDs reports whether the script with a receipt has commands whose IDs can belong to the
+// original of a copy. The receipt can be nil.
 func (l *Ledger) SharesIDs(r *Receipt) bool {
 	return l.hasSkippedCopy || (r != nil && r.position < l.copiedBelow)
 }
 
-// forgetOutsideWriters lets no replay wait for the commands that have reached the original from outside, but not the copy.
+// forgetOutsideWriters lets no replay wait for the commands that have reached the original from
+// outside, but not the copy.
 func (c *Copy) forgetOutsideWriters(staysInReach func(*Receipt) bool) {
 	isOutside := map[uint64]bool{}
 	forget := func(writer *uint64) {

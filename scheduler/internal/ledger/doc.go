@@ -1,20 +1,23 @@
-// Package ledger keeps the receipts of namespaces, and decides whether a script that starts again may
-// skip a command. It is a part of the replicated state, and obeys the rules of package scheduler.
+// Package ledger keeps the receipts of namespaces, and decides whether a script that starts again
+// may skip a command. It is a part of the replicated state, and obeys the rules of package
+// scheduler.
 //
 // A command with a chosen ID leaves a [Receipt] in each namespace in which it takes effect. The
-// receipts of a namespace form its [Ledger], like the table of applied migrations in a database. Each
-// has a position, and these rise.
+// receipts of a namespace form its [Ledger], like the table of applied migrations in a database.
+// Each has a position, and these rise.
 //
 // # Replays
 //
 // A script that starts again skips its commands, so the variables stay as its last start has left
-// them. That is right if the script asks for the same commands in the same order, and nothing else has
-// changed the variables. To know that, the ledger follows each name (a variable or a declaration)
-// through the replay. The name has a writer, which is the position of the last entry that has changed
-// it. It also has a replayed writer, which it would have if the skipped commands had really run.
+// them. That is right if the script asks for the same commands in the same order, and nothing else
+// has changed the variables. To know that, the ledger follows each name (a variable or a
+// declaration) through the replay. The name has a writer, which is the position of the last entry
+// that has changed it. It also has a replayed writer, which it would have if the skipped commands
+// had really run.
 //
-// Suppose that the script is "setup: x := 0", "double: x *= 2" and the loop "grow: x++". The receipt of
-// grow records that x came from double. In each of these later starts, grow gets a [Finding]:
+// Suppose that the script is "setup: x := 0", "double: x *= 2" and the loop "grow: x++". The
+// receipt of grow records that x came from double. In each of these later starts, grow gets a
+// [Finding]:
 //
 //	the script                            at grow
 //	lacks double                          the replayed writer is setup, so double is LeftOut
@@ -22,8 +25,8 @@
 //	has a new ID for setup                it has replaced a definition that grow has used
 //	has a command without an ID on x      other work has changed x
 //
-// A script can begin at any receipt, because a script with new IDs can follow an older one in the same
-// namespaces. So a replayed writer that lies after a command is no finding by itself.
+// A script can begin at any receipt, because a script with new IDs can follow an older one in the
+// same namespaces. So a replayed writer that lies after a command is no finding by itself.
 //
 // # Files
 //

@@ -10,8 +10,9 @@ import (
 
 // Limits of a ledger.
 const (
-	// MaxLasting and MaxLastingBytes limit the receipts that nothing displaces. Setups can take half of that, and
-	// sets an eighth, so that steps always find room. Beyond their share, they count as passing ones.
+	// MaxLasting and MaxLastingBytes limit the receipts that nothing displaces. Setups can take
+	// half of that, and sets an eighth, so that steps always find room. Beyond their share, they
+	// count as passing ones.
 	MaxLasting      = 250_000
 	MaxLastingBytes = 64 << 20
 	// MaxPassing and MaxPassingBytes limit all other receipts, of which the oldest go.
@@ -33,14 +34,17 @@ type Ledger struct {
 	number    uint64
 	prefix    string // of the keys of its entries; it has the number
 	next      uint64 // position of the next entry
-	// versionBase plus the version of the namespace gives the versions in the ledger. They keep rising in a fork.
+	// versionBase plus the version of the namespace gives the versions in the ledger. They keep
+	// rising in a fork.
 	versionBase uint64
 	landmarks
 	cursor uint64 // position of the receipt whose command has last run or been skipped
-	// skippedAt is the newest Receipt.Order at the last skip. Work up to it was submitted before that part of the replay.
+	// skippedAt is the newest Receipt.Order at the last skip. Work up to it was submitted before
+	// that part of the replay.
 	skippedAt uint64
-	// detour has the receipts that the present replay has passed over to run or skip later ones. If it returns to one of
-	// them, all that it has done since came before its turn, and not only the first command.
+	// detour has the receipts that the present replay has passed over to run or skip later ones. If
+	// it returns to one of them, all that it has done since came before its turn, and not only the
+	// first command.
 	detour span
 
 	names       []name
@@ -53,13 +57,15 @@ type Ledger struct {
 	recent           []versionStart
 	hasRetired       bool // see retire
 
-	// The receipts below the position copiedBelow stem from a namespace with another name, whose tasks and steps
-	// can still have their IDs. hasSkippedCopy means that a script has asked for one of them.
+	// The receipts below the position copiedBelow stem from a namespace with another name, whose
+	// tasks and steps can still have their IDs. hasSkippedCopy means that a script has asked for
+	// one of them.
 	copiedBelow    uint64
 	hasSkippedCopy bool
 
 	firstMethod string // the method that has created variables first
-	// Lacks is the author of a single task that was skipped although its effect in this namespace is gone.
+	// Lacks is the author of a single task that was skipped although its effect in this namespace
+	// is gone.
 	Lacks string
 
 	counted uint64 // its bytes in Store.Memory
@@ -86,7 +92,8 @@ type amount struct{ count, bytes uint64 }
 
 func (a amount) isBelow(count, bytes uint64) bool { return a.count < count && a.bytes < bytes }
 
-// name is a variable or a declaration. Its numbers are positions, and 0 stands for the time before the ledger.
+// name is a variable or a declaration. Its numbers are positions, and 0 stands for the time before
+// the ledger.
 type name struct {
 	key string
 	nameState
@@ -128,7 +135,8 @@ const (
 	retiredPart = 'r' // + version of a restore, position: a receipt that it has taken away
 )
 
-// numberedPrefix ends with a slash, like the prefix of a namespace's items, because a node scans such groups quickly.
+// numberedPrefix ends with a slash, like the prefix of a namespace's items, because a node scans
+// such groups quickly.
 func numberedPrefix(number uint64) string {
 	return contentPrefix + strconv.FormatUint(number, 10) + "/"
 }
@@ -164,7 +172,8 @@ func (l *Ledger) at(position uint64) *Receipt {
 	return nil
 }
 
-// entriesFrom calls fn for the entries from a position on, until it returns false. fn must change no record.
+// entriesFrom calls fn for the entries from a position on, until it returns false. fn must change
+// no record.
 func (l *Ledger) entriesFrom(position uint64, fn func(*Receipt) bool) {
 	if position < l.next {
 		l.store.rec.Scan(l.key(entryPart), l.key(entryPart, position), func(_ string, b []byte) bool { return fn(mustReceipt(b)) })
@@ -210,15 +219,18 @@ func (l *Ledger) Remove(r *Receipt) {
 	l.store.tidyReachOf(r, l.namespace)
 }
 
-// IsFull reports whether the ledger has no room for the receipt of another step or loop. It can be nil.
+// IsFull reports whether the ledger has no room for the receipt of another step or loop. It can be
+// nil.
 func (l *Ledger) IsFull() bool {
 	return l != nil && (!l.lasting.isBelow(MaxLasting, MaxLastingBytes) || len(l.names) >= MaxNames)
 }
 
-// MayHaveDisplaced reports whether a limit may have removed the receipt of a task. The ledger can be nil.
+// MayHaveDisplaced reports whether a limit may have removed the receipt of a task. The ledger can
+// be nil.
 func (l *Ledger) MayHaveDisplaced(order uint64) bool { return l != nil && order <= l.displaced }
 
-// Trim removes the oldest passing entries if there are too many, or if the farm lacks memory for them.
+// Trim removes the oldest passing entries if there are too many, or if the farm lacks memory for
+// them.
 func (l *Ledger) Trim(lacksMemory bool) {
 	isCrowded := !l.passing.isBelow(MaxPassing, MaxPassingBytes) || (lacksMemory && l.passing.count > displacedAtOnce)
 	if !isCrowded {

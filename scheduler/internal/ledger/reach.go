@@ -10,8 +10,8 @@ import (
 // MaxReach limits the result of Reach.
 const MaxReach = 256
 
-// Author names a command wherever it takes effect: the key of its receipts, and its home, which is the
-// first namespace of its group. It is the key of the command's receipts of the kind Outside.
+// Author names a command wherever it takes effect: the key of its receipts, and its home, which is
+// the first namespace of its group. It is the key of the command's receipts of the kind Outside.
 func Author(key, home string) string { return key + " " + home }
 
 // SplitAuthor is the opposite of Author.
@@ -20,7 +20,8 @@ func SplitAuthor(author string) (key, home string) {
 	return key, home
 }
 
-// reachKey begins with the home of the author, so that Receivers can find all commands with one home.
+// reachKey begins with the home of the author, so that Receivers can find all commands with one
+// home.
 func reachKey(author string) string {
 	key, home := SplitAuthor(author)
 	return reachPrefix + home + "/" + key
@@ -62,7 +63,8 @@ func (s *Store) Outliving(author string) []string {
 	return slices.DeleteFunc(s.Reach(author), func(namespace string) bool { return s.Of(namespace).Find(author) == nil })
 }
 
-// Receivers returns the namespaces that still have effects of the commands with a home, even after its removal.
+// Receivers returns the namespaces that still have effects of the commands with a home, even after
+// its removal.
 func (s *Store) Receivers(home string) (list []string) {
 	const maxAuthors = 10_000 // a service with IDs has many more, and the log waits
 	var authors []string
@@ -77,7 +79,8 @@ func (s *Store) Receivers(home string) (list []string) {
 	return list
 }
 
-// tidyReachOf follows the removal of a receipt from a namespace. A reach goes with the last receipt of its author.
+// tidyReachOf follows the removal of a receipt from a namespace. A reach goes with the last receipt
+// of its author.
 func (s *Store) tidyReachOf(r *Receipt, namespace string) {
 	author := r.Key
 	switch {

@@ -43,7 +43,8 @@ type Receipt struct {
 	isUnordered bool // its place among the entries is chance, so it writes no name
 	isFirstCall bool // it calls the method that has created the variables
 
-	// isOverdue means that an earlier start has submitted the command, which runs only now, during a replay. It is not stored.
+	// isOverdue means that an earlier start has submitted the command, which runs only now, during
+	// a replay. It is not stored.
 	isOverdue   bool
 	storedBytes uint64 // of its record; 0 if it has none
 }
@@ -54,9 +55,9 @@ type Request struct {
 	Programs []uint64 // a hash of the executable for each architecture
 }
 
-// Equal reports whether two requests ask for the same work. Clients build a program for the workers that
-// are present, so one common executable suffices, and the call of a deployed method has none. An empty
-// digest means that the work is unknown.
+// Equal reports whether two requests ask for the same work. Clients build a program for the workers
+// that are present, so one common executable suffices, and the call of a deployed method has none.
+// An empty digest means that the work is unknown.
 func (q Request) Equal(o Request) bool {
 	isCommon := func(program uint64) bool { return slices.Contains(o.Programs, program) }
 	lacksProgram := len(q.Programs) == 0 || len(o.Programs) == 0

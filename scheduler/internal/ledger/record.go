@@ -71,8 +71,8 @@ func (l *Ledger) choosesToLast(r *Receipt, w *Work) bool {
 	return l.lasting.isBelow(MaxLasting/share, MaxLastingBytes/share) || r.Kind == Step || r.Kind == Loop
 }
 
-// Begin prepares a new receipt before its first change. version is the first one of the namespace that
-// includes it. The caller must Put it.
+// Begin prepares a new receipt before its first change. version is the first one of the namespace
+// that includes it. The caller must Put it.
 func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
 	l.place(r, version)
 	r.isOverdue = r.Order <= l.skippedAt && l.cursor < l.newest // otherwise the replay has reached it
@@ -115,8 +115,8 @@ func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
 	}
 }
 
-// recordWriters sets Receipt.writers. An interrupted replay of an older script can have left names behind
-// that the new one never replays. They do not count, unless the command reads them.
+// recordWriters sets Receipt.writers. An interrupted replay of an older script can have left names
+// behind that the new one never replays. They do not count, unless the command reads them.
 func (l *Ledger) recordWriters(r *Receipt) {
 	r.writers = make([]uint64, len(l.names))
 	for i := range l.names {
@@ -197,8 +197,9 @@ func (l *Ledger) define(r *Receipt, index int) {
 
 // Apply records changes of a receipt's command. It reports whether the caller must Put the receipt.
 //
-// Messages, timers and further rounds can come after the commands that follow in the script. Their place
-// among these is chance, and no replay could repeat it. So they make nobody the writer of a name.
+// Messages, timers and further rounds can come after the commands that follow in the script. Their
+// place among these is chance, and no replay could repeat it. So they make nobody the writer of a
+// name.
 func (l *Ledger) Apply(r *Receipt, changes []Change, version uint64) (hasChanged bool) {
 	isLate := r.isUnordered || r.position != l.newest || l.others != 0
 	for _, c := range changes {
@@ -249,8 +250,8 @@ func (l *Ledger) markEarly(r *Receipt) {
 	}
 }
 
-// ApplyOther records the changes of a task without a receipt. A name that gets back the content which
-// the newest receipt has left counts as unchanged.
+// ApplyOther records the changes of a task without a receipt. A name that gets back the content
+// which the newest receipt has left counts as unchanged.
 func (l *Ledger) ApplyOther(task string, changes []Change, version uint64) {
 	var r *Receipt
 	hasChanged := false
@@ -278,7 +279,8 @@ func (l *Ledger) ApplyOther(task string, changes []Change, version uint64) {
 	l.touch()
 }
 
-// spoil adds a name to the entry for other work, and returns that entry. r is nil if there is none yet.
+// spoil adds a name to the entry for other work, and returns that entry. r is nil if there is none
+// yet.
 func (l *Ledger) spoil(r *Receipt, index int, task string, c Change, version uint64) *Receipt {
 	if r == nil {
 		r = &Receipt{Kind: OtherWork}
@@ -292,7 +294,8 @@ func (l *Ledger) spoil(r *Receipt, index int, task string, c Change, version uin
 	return r
 }
 
-// heal takes a name out of the entry for other work if it has its earlier content again, and reports that.
+// heal takes a name out of the entry for other work if it has its earlier content again, and
+// reports that.
 func (l *Ledger) heal(r *Receipt, index int, c Change) bool {
 	t := r.touchOf(index)
 	if _, sum := c.Sums(); sum != t.sum {
@@ -303,8 +306,8 @@ func (l *Ledger) heal(r *Receipt, index int, c Change) bool {
 	return true
 }
 
-// DefineOther records the definitions of a task without a receipt, even those that have changed nothing.
-// In a replay, they give their names the values that these would have in a first start.
+// DefineOther records the definitions of a task without a receipt, even those that have changed
+// nothing. In a replay, they give their names the values that these would have in a first start.
 func (l *Ledger) DefineOther(c Cell) {
 	for _, index := range l.indexesOf(c.Defines) {
 		n := &l.names[index]
@@ -314,8 +317,8 @@ func (l *Ledger) DefineOther(c Cell) {
 	l.touch()
 }
 
-// Adopt adds the receipt of work from before the ledger. Its position is its Order. Nothing is known
-// about its changes, so it may have used each name.
+// Adopt adds the receipt of work from before the ledger. Its position is its Order. Nothing is
+// known about its changes, so it may have used each name.
 func (l *Ledger) Adopt(r *Receipt, w *Work) {
 	r.position, r.lasts = r.Order, l.choosesToLast(r, w)
 	for _, index := range l.indexesOf(w.Defines) {

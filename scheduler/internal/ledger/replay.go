@@ -16,7 +16,8 @@ const (
 type Finding struct {
 	Reason Reason
 	Name   string // empty for BuiltOn
-	// The culprit is a receipt with a kind and a key, or for OtherWork a task. Key is empty if its entry is displaced.
+	// The culprit is a receipt with a kind and a key, or for OtherWork a task. Key is empty if its
+	// entry is displaced.
 	Kind Kind
 	Key  string
 }
@@ -35,12 +36,14 @@ func (l *Ledger) finding(reason Reason, index int, culprit uint64) *Finding {
 // concerns reports whether the checks of a receipt look at a name.
 func (n *name) concerns(r *Receipt) bool { return n.first <= r.position && n.accepted < r.position }
 
-// isSuperseded reports whether a later definition has replaced the one at a position, which was still in use there.
+// isSuperseded reports whether a later definition has replaced the one at a position, which was
+// still in use there.
 func (n *name) isSuperseded(position uint64) bool {
 	return slices.ContainsFunc(n.superseded, func(s span) bool { return s.has(position) })
 }
 
-// judge returns the reason and the position of a culprit if a name does not fit a receipt, and otherwise zeros.
+// judge returns the reason and the position of a culprit if a name does not fit a receipt, and
+// otherwise zeros.
 func (l *Ledger) judge(r *Receipt, index int) (Reason, uint64) {
 	n, t := &l.names[index], r.touchOf(index)
 	var writer uint64
@@ -49,7 +52,8 @@ func (l *Ledger) judge(r *Receipt, index int) (Reason, uint64) {
 	} else if t != nil {
 		writer = t.before.writer
 	}
-	// A script can set a parameter without an ID between two steps. The second one finds out whether it does so again.
+	// A script can set a parameter without an ID between two steps. The second one finds out
+	// whether it does so again.
 	isLeftToLaterStep := n.spoiler == n.writer && n.spoiler < l.lastStep
 	switch {
 	case !n.concerns(r):
@@ -68,8 +72,9 @@ func (l *Ledger) judge(r *Receipt, index int) (Reason, uint64) {
 	return 0, 0
 }
 
-// Check returns nil if a script may skip the command of a receipt, or return to its loop. A step leaves the
-// names that it has not touched to a later loop, so that the refusal comes from the command with the work.
+// Check returns nil if a script may skip the command of a receipt, or return to its loop. A step
+// leaves the names that it has not touched to a later loop, so that the refusal comes from the
+// command with the work.
 func (l *Ledger) Check(r *Receipt) *Finding {
 	hasPassedLoop := l.detour.has(r.position) && l.lastLoop > l.detour.upTo
 	precedesLoop := r.Kind == Step && l.lastLoop > r.position && !hasPassedLoop
@@ -84,8 +89,9 @@ func (l *Ledger) Check(r *Receipt) *Finding {
 	return nil
 }
 
-// Skip records that a script has asked for the command of a receipt again. If a name does not fit, that
-// stays visible to the next step. order is the newest Receipt.Order that the farm has given out.
+// Skip records that a script has asked for the command of a receipt again. If a name does not fit,
+// that stays visible to the next step. order is the newest Receipt.Order that the farm has given
+// out.
 func (l *Ledger) Skip(r *Receipt, order uint64) {
 	lacksInput := slices.ContainsFunc(r.touches, func(t touch) bool {
 		n := &l.names[t.index]
@@ -124,8 +130,8 @@ func (l *Ledger) Skip(r *Receipt, order uint64) {
 	l.touch()
 }
 
-// Accept lets all present receipts pass with the names that do not fit one of them, and with those that
-// other work has changed. r can be nil.
+// Accept lets all present receipts pass with the names that do not fit one of them, and with those
+// that other work has changed. r can be nil.
 func (l *Ledger) Accept(r *Receipt) {
 	for i := range l.names {
 		n := &l.names[i]
@@ -154,8 +160,8 @@ func (l *Ledger) CheckGain(r *Receipt) *Finding {
 	return nil
 }
 
-// Successors returns the receipts after that of a loop which has ended. They have seen its old result, so
-// their commands must run again if it gains rounds. The finding names one that cannot.
+// Successors returns the receipts after that of a loop which has ended. They have seen its old
+// result, so their commands must run again if it gains rounds. The finding names one that cannot.
 func (l *Ledger) Successors(loop *Receipt) (later []*Receipt, f *Finding) {
 	buildsOnOlderValue := func(t touch) bool { return t.changes && !t.defines && t.before.writer <= loop.position }
 	l.entriesFrom(loop.position+1, func(r *Receipt) bool {

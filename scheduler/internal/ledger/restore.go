@@ -17,7 +17,8 @@ func (l *Ledger) noteVersion(r *Receipt) {
 	}
 }
 
-// Restore follows a task that gives the namespace the content of the version target, as its next version.
+// Restore follows a task that gives the namespace the content of the version target, as its next
+// version.
 func (l *Ledger) Restore(task string, target uint64, changes []Change, version uint64) {
 	target += l.versionBase
 	returning := l.takeRetired(target, l.versionBase+version)
@@ -32,7 +33,8 @@ func (l *Ledger) Restore(task string, target uint64, changes []Change, version u
 			l.Put(r)
 		}
 	}
-	// The other changes have no entry of their own, or belong to a command of which only a part is taken back.
+	// The other changes have no entry of their own, or belong to a command of which only a part is
+	// taken back.
 	isExplained := func(c Change) bool {
 		index, isListed := l.indexOf[c.Name]
 		return isListed && l.names[index].version <= target
@@ -51,7 +53,8 @@ func (l *Ledger) Undo(r *Receipt, changes []Change, version uint64) {
 	l.noteChanges(changes, version)
 }
 
-// UndoOther is Undo for a step without a receipt. Only looks can have followed that step, so their receipts stay.
+// UndoOther is Undo for a step without a receipt. Only looks can have followed that step, so their
+// receipts stay.
 func (l *Ledger) UndoOther(task string, changes []Change, version uint64) {
 	for _, c := range changes {
 		index, isListed := l.indexOf[c.Name]
@@ -80,7 +83,8 @@ func (l *Ledger) noteChanges(changes []Change, version uint64) {
 	l.touch()
 }
 
-// takeBack removes the entries from a position on, and their traces in the names. version is that of the restore.
+// takeBack removes the entries from a position on, and their traces in the names. version is that
+// of the restore.
 func (l *Ledger) takeBack(position, version uint64) {
 	var entries []*Receipt
 	l.entriesFrom(position, func(r *Receipt) bool {
@@ -111,7 +115,8 @@ func (l *Ledger) retire(r *Receipt, restore uint64) {
 	}
 }
 
-// takeRetired returns the retired receipts that a version has had. It deletes those to which no restore can return.
+// takeRetired returns the retired receipts that a version has had. It deletes those to which no
+// restore can return.
 func (l *Ledger) takeRetired(target, version uint64) (list []*Receipt) {
 	if !l.hasRetired {
 		return nil

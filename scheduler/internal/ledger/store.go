@@ -28,7 +28,8 @@ const (
 	format = 1 // the first byte of each record
 )
 
-// NamespacePrefix and the name of a namespace give a key that exists if the namespace has a settled ledger.
+// NamespacePrefix and the name of a namespace give a key that exists if the namespace has a settled
+// ledger.
 const NamespacePrefix = ledgerPrefix
 
 // sweptAtOnce is the number of records of removed ledgers that one call of Sweep deletes.
@@ -119,7 +120,8 @@ func (s *Store) Unsettled() int { return len(s.dirty) }
 // Of returns the ledger of a namespace, or nil.
 func (s *Store) Of(namespace string) *Ledger { return s.byNamespace[namespace] }
 
-// Create gives a namespace with some names its ledger. The positions of new entries begin above order.
+// Create gives a namespace with some names its ledger. The positions of new entries begin above
+// order.
 func (s *Store) Create(namespace string, names []string, order uint64) *Ledger {
 	l := &Ledger{next: order + 1, indexOf: map[string]int{}}
 	for _, key := range names {

@@ -54,7 +54,8 @@ func (x *Step) timeToStore() int64 {
 }
 
 // outlastsDrain reports whether a round of the given duration needs a store, because the stop of a
-// worker or of the nodes could cut the next one off. Within the worker's timeout, only a cheap store follows.
+// worker or of the nodes could cut the next one off. Within the worker's timeout, only a cheap
+// store follows.
 func (x *Step) outlastsDrain(w *record.Worker, round int64) bool {
 	timeout := cmp.Or(w.DrainTimeout, record.DefaultDrainTimeout)
 	isTight := round+round/record.RoundSpread+x.exit.lastStore > min(timeout, record.DefaultDrainTimeout)
@@ -82,7 +83,8 @@ func (x *Step) MayGetEndingWorker(workers []*record.Worker, at record.Moment) bo
 	return at.Level >= since.PlannedEnds && slices.ContainsFunc(workers, isRisky)
 }
 
-// RoundUntil returns the log time until which a worker should live that starts a task of a loop, or 0.
+// RoundUntil returns the log time until which a worker should live that starts a task of a loop,
+// or 0.
 func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
 	if x := l.Of(t); x != nil && x.StoreInterval.Pace.Round > 0 {
 		return now + x.StoreInterval.Pace.Round
@@ -92,9 +94,10 @@ func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
 
 // WorkingCopyHomes knows which workers have the working copies of the loops. It has no records.
 //
-// The placement gives a draining worker nothing, and may have no other worker at all. So the candidates
-// that are bound to such a worker are also listed here, and assignBound serves them first. They still
-// wait for the limits of their queues. The same list has the tasks that pass their queue or full disks.
+// The placement gives a draining worker nothing, and may have no other worker at all. So the
+// candidates that are bound to such a worker are also listed here, and assignBound serves them
+// first. They still wait for the limits of their queues. The same list has the tasks that pass
+// their queue or full disks.
 type WorkingCopyHomes struct {
 	Steps      *Store
 	Workers    *workers.List
@@ -152,7 +155,8 @@ func (d *WorkingCopyHomes) FollowCandidate(t *record.Task, level uint64) {
 	}
 }
 
-// TakeBound empties the list, and returns the bound candidates in the order that they have after Load.
+// TakeBound empties the list, and returns the bound candidates in the order that they have after
+// Load.
 func (d *WorkingCopyHomes) TakeBound(level uint64) []*record.Task {
 	if len(d.bound) == 0 && !d.Workers.MayBind { // every command asks
 		return nil
@@ -266,7 +270,8 @@ func (d *WorkingCopyHomes) loseToEarlyEnd(x *Step, w *record.Worker, at record.M
 // prepares such a command in three steps:
 //
 //  1. StoresBefore names the loops that the command concerns.
-//  2. StoreLoops lets them store after the present round, and keeps their rounds ordinary for a moment.
+//  2. StoreLoops lets them store after the present round, and keeps their rounds ordinary for a
+//     moment.
 //  3. The leader proposes the command when none of them has working copies any more.
 //
 // The command itself keeps its rules. A node that stops asks in the same way for all loops.
@@ -323,7 +328,8 @@ func (d *WorkingCopyHomes) ConcernOf(command record.Command, tokens *access.Toke
 	return nil
 }
 
-// usesQueue reports whether the parts of a loop, or their messages without options, belong to a queue.
+// usesQueue reports whether the parts of a loop, or their messages without options, belong to a
+// queue.
 func (x *Step) usesQueue(name string) bool {
 	return name == record.DefaultQueue || name == x.Task.Options.QueueName()
 }
@@ -367,8 +373,8 @@ func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.M
 	return record.NoCause
 }
 
-// RunsNoCode reports whether the parts of a loop now only report what its members have done. They need
-// neither its token nor the consent of its queue.
+// RunsNoCode reports whether the parts of a loop now only report what its members have done. They
+// need neither its token nor the consent of its queue.
 func (x *Step) RunsNoCode(level uint64) bool {
 	return level >= since.RequestedStores && (x.StoreInterval.Phase == record.Storing || x.StoreInterval.IsIn(record.ReportingFastPath))
 }
@@ -413,7 +419,8 @@ func (l *Store) TakesDespiteMemory(t *record.Task, used, limit, level uint64) bo
 	return true
 }
 
-// exitPlan has the facts with which a loop stores in time. It is zero below the level RequestedStores.
+// exitPlan has the facts with which a loop stores in time. It is zero below the level
+// RequestedStores.
 type exitPlan struct {
 	ordinaryUntil int64 // log time before which no round runs on working copies
 	lastStore     int64 // its duration; unlike LoopPace.Store, it never includes the code of a round

@@ -63,7 +63,8 @@ func (x *Step) NewPartID(position int) string {
 	return id
 }
 
-// SubmitLimits returns the greatest number of submissions in the report of a task, and their greatest size.
+// SubmitLimits returns the greatest number of submissions in the report of a task, and their
+// greatest size.
 func (l *Store) SubmitLimits(t *record.Task, level uint64) (count, bytes int) {
 	if l.Of(t).ReportsFastPath(t) {
 		return MaxUndelivered, MaxUndeliveredBytes
@@ -140,8 +141,8 @@ func (x *Step) CallOptions(isPart bool) *record.TaskOptions {
 	return &o
 }
 
-// admittedMembers returns the number of a loop's members for which a worker may get both parts and messages,
-// and reports whether it may get any part.
+// admittedMembers returns the number of a loop's members for which a worker may get both parts and
+// messages, and reports whether it may get any part.
 func admittedMembers(l *access.TokenList, w *record.Worker, x *Step) (count int, getsParts bool) {
 	token := l.ByID[w.By]
 	if token == nil || !token.LimitsWorkers() {

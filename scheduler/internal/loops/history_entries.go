@@ -213,7 +213,8 @@ const (
 	maxLoopHistoryBundles   = 100_000
 	// fileReserve is the part of MaxFileBytes that earlier rounds leave to the files of other work.
 	fileReserve = record.MaxFileBytes / 4
-	// extraRemovals is the number of old bundles that a store can remove, besides one for each new bundle.
+	// extraRemovals is the number of old bundles that a store can remove, besides one for each new
+	// bundle.
 	extraRemovals = 1024
 )
 
@@ -275,7 +276,8 @@ func (j *LoopHistory) StoreBundles(round uint64) {
 	}
 }
 
-// replaceNamesake removes the bundle whose files all have a newer version in the bundle with number n.
+// replaceNamesake removes the bundle whose files all have a newer version in the bundle with number
+// n.
 func (j *LoopHistory) replaceNamesake(b *record.LoopHistoryBundle, n uint64) {
 	if b.Names == "" {
 		return
@@ -379,14 +381,15 @@ func (j *LoopHistory) ReadBundles(v *record.LoopHistory, from uint64) {
 	})
 }
 
-// A token that applies to the group of a loop need not apply to all its tasks. A message can leave the
-// group, and a stored function can import another namespace, whose data it may then print or return.
-// So each entry and each value has the scope of its task, and a token sees it only if it would see that task.
+// A token that applies to the group of a loop need not apply to all its tasks. A message can leave
+// the group, and a stored function can import another namespace, whose data it may then print or
+// return. So each entry and each value has the scope of its task, and a token sees it only if it
+// would see that task.
 //
-// A value from below the level ScopedValues has no scope. But a part can use only the imports of its
-// namespace, and these stay there as items. So a token sees such a value if it applies to all of them.
-// If items were removed since the loop began, nobody knows the earlier imports. The token then sees only
-// the newest value, and only while the farm has its part.
+// A value from below the level ScopedValues has no scope. But a part can use only the imports of
+// its namespace, and these stay there as items. So a token sees such a value if it applies to all
+// of them. If items were removed since the loop began, nobody knows the earlier imports. The token
+// then sees only the newest value, and only while the farm has its part.
 
 // ValueFilter decides which values of one loop a token sees.
 type ValueFilter struct {

@@ -110,7 +110,8 @@ func (x *Step) DescribeStoreIntervals() record.StoreIntervalInfo {
 	if h.Every != 0 && h.Streak >= ExplainedStreak {
 		v.StoresBecause = storeCauses[h.Cause]
 	}
-	// The first reports of a round have the sizes of only some members, so the text waits for its end.
+	// The first reports of a round have the sizes of only some members, so the text waits for its
+	// end.
 	if h.Every != 0 && h.Shortage.Lasts() && h.Cause == record.ByShortage {
 		v.StoresBecause = h.Shortage.Text
 	}
@@ -123,7 +124,8 @@ func (x *Step) DescribeStoreIntervals() record.StoreIntervalInfo {
 //
 //   - a round that repeats could repeat an effect outside the farm;
 //   - the last round has needed a store of its own, because a store interval of one round only adds the tasks of that store;
-//   - the last round was longer than the interval, because a loss would then cost that round of all members.
+//   - the last round was longer than the interval, because a loss would then cost that round of all
+//     members.
 
 func readCadence(r *wire.Reader) record.Cadence {
 	return record.Cadence{HasDefault: r.Bool(), IsDefault: r.Bool(), HasNoticed: r.Bool(), Wasted: r.Int(), Changed: r.Uint(), Busy: r.Int(), Longest: r.Int()}
@@ -167,7 +169,8 @@ func (d *WorkingCopyHomes) MeasureRound(x *Step, at record.Moment) {
 	c.Changed, c.Busy, c.Longest = 0, 0, 0
 }
 
-// noticeWaste tells the user once if a setting keeps a loop with the default interval from most of its speed.
+// noticeWaste tells the user once if a setting keeps a loop with the default interval from most of
+// its speed.
 func (d *WorkingCopyHomes) noticeWaste(x *Step, took int64, at record.Moment) {
 	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
 	hasSetting := h.Cause == record.ByOpenWorker || (h.Cause == record.ByShortage && h.Shortage.Lasts())
@@ -237,8 +240,8 @@ func (x *Step) objectionTo(w *record.Worker) record.StoreCause {
 // StagedPrefix, the number of a store interval and a position make the key of a reported delta.
 const StagedPrefix = "Ss/"
 
-// StorePortions is the size of the largest store that one entry applies, in portions. No reader can see
-// such a store in part. A larger one keeps transactions waiting, see ReadsCommitting.
+// StorePortions is the size of the largest store that one entry applies, in portions. No reader can
+// see such a store in part. A larger one keeps transactions waiting, see ReadsCommitting.
 const StorePortions = 8
 
 func (x *Step) StagedKey(position int) string {
@@ -346,7 +349,8 @@ func earlyEffect(t *record.Task, c *record.Complete, at record.Moment) string {
 	return ""
 }
 
-// hasSource reports whether an encoded api.Work has source, and not only the call of a stored function.
+// hasSource reports whether an encoded api.Work has source, and not only the call of a stored
+// function.
 func hasSource(body []byte) (has bool) {
 	const sourceField = 1
 	record.ReadFields(body, func(field uint64, _ []byte, _ bool) { has = has || field == sourceField })
@@ -490,7 +494,8 @@ func (d *WorkingCopyHomes) outgrowsStoreInterval(x *Step, t *record.Task, c *rec
 	return meetsOwnMessage || !d.Workers.Get(t.Worker).KnowsFallbacks()
 }
 
-// DependsOnCall reports whether one of the subtasks in a report depends on a task of the loop that is not among them.
+// DependsOnCall reports whether one of the subtasks in a report depends on a task of the loop that
+// is not among them.
 func (x *Step) DependsOnCall(subtasks []*record.Submit) bool {
 	isEarlier := map[string]bool{}
 	isCall := func(id string) bool { return strings.HasPrefix(id, x.ID+"/") && !isEarlier[id] }

@@ -13,7 +13,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// A review begins with a survey of the workers that suit a loop. It needs no live task of that loop.
+// A review begins with a survey of the workers that suit a loop. It needs no live task of that
+// loop.
 
 // site is a worker on which a loop can have an allocation.
 type site struct {
@@ -97,7 +98,8 @@ func (f *SlotReservations) survey(x *Step, at record.Moment) *Division {
 	return d
 }
 
-// startsTaskOf reports whether a worker has a task of a loop that follows no other task in its namespace.
+// startsTaskOf reports whether a worker has a task of a loop that follows no other task in its
+// namespace.
 func (f *SlotReservations) startsTaskOf(x *Step, w *record.Worker) bool {
 	isFirst := func(t *record.Task) bool {
 		if t.Tenant() != x.AsTenant() || t.InAdvance() {
@@ -122,7 +124,8 @@ func (f *SlotReservations) countMembers(x *Step) (members, workingCopies map[*re
 	return members, workingCopies
 }
 
-// admitsGroup returns a function that reports whether the token of a worker applies to all parts of a loop.
+// admitsGroup returns a function that reports whether the token of a worker applies to all parts of
+// a loop.
 func (f *SlotReservations) admitsGroup(x *Step, probe *record.Task) func(*record.Worker) bool {
 	known := map[*record.Token]bool{}
 	return func(w *record.Worker) bool {
@@ -154,9 +157,9 @@ func (d *Division) isWorking() bool {
 }
 
 // A review divides the slots of the workers that suit a loop. The parties are the loops with its
-// priority, and the tokens whose tasks wait with that priority. Each has an equal share. A loop alone
-// still counts one other party, so that a new task gets the next free slot without a review. The loop
-// uses the slots beyond its share for as long as nobody else wants them.
+// priority, and the tokens whose tasks wait with that priority. Each has an equal share. A loop
+// alone still counts one other party, so that a new task gets the next free slot without a review.
+// The loop uses the slots beyond its share for as long as nobody else wants them.
 //
 // Suppose that a loop has working copies on four workers with one slot each, and a map arrives. The
 // loop's share is the first two workers. The other two are anchored: the map must wait for them,
@@ -235,8 +238,8 @@ func (d *Division) findCompetitors(p *placement.Placement, most int) {
 	}
 }
 
-// fairShare returns the number of slots that the loop may keep from work with the same priority, and
-// the number that all parties divide.
+// fairShare returns the number of slots that the loop may keep from work with the same priority,
+// and the number that all parties divide.
 func (d *Division) fairShare() (share, all int) {
 	type party struct {
 		loop  placement.Loop
@@ -271,7 +274,8 @@ func (d *Division) fairShare() (share, all int) {
 	return max(all/max(len(parties), 2), 1), all
 }
 
-// isCrowded reports whether the slots are too few to give each loop one, and a further one to the waiting tasks.
+// isCrowded reports whether the slots are too few to give each loop one, and a further one to the
+// waiting tasks.
 func (d *Division) isCrowded(slots int) bool {
 	if d.level < since.FirmAnchors {
 		return false
@@ -328,8 +332,8 @@ func (d *Division) fill(share, wanted int) {
 	d.findUsable()
 }
 
-// fillShare is the first part of fill. If loops outnumber the slots, each still gets a share of one,
-// and some take turns in the same slot.
+// fillShare is the first part of fill. If loops outnumber the slots, each still gets a share of
+// one, and some take turns in the same slot.
 func fillShare(order []*site, share int) {
 	left := share
 	raiseTo := func(slots func(*site) int) {
@@ -359,7 +363,8 @@ func raise(count *int, goal int, left *int) {
 	*left -= more
 }
 
-// findUsable counts the slots on which members could be laid out now. Waiting tasks get the last ones.
+// findUsable counts the slots on which members could be laid out now. Waiting tasks get the last
+// ones.
 func (d *Division) findUsable() {
 	if d.crowded {
 		return
@@ -390,8 +395,8 @@ func (d *Division) findUsable() {
 	}
 }
 
-// makeRoomFor lowers the ceiling of one site if the loops shut a waiting task out, and reports whether
-// it has. All loops choose the last site, so together they leave the same worker.
+// makeRoomFor lowers the ceiling of one site if the loops shut a waiting task out, and reports
+// whether it has. All loops choose the last site, so together they leave the same worker.
 func (d *Division) makeRoomFor(t *placement.Task) bool {
 	if !t.IsShutOut(t.Owner.(*record.Task).Tenant()) {
 		return false
@@ -447,8 +452,9 @@ func (d *Division) mustLeave() bool {
 // their home workers, in proportion to the usable slots of the allocations. Most messages go to a
 // neighbour in the group, so each worker gets a block of positions.
 //
-// New blocks would move about half of the members whenever a worker comes or goes. So the loop first
-// tries to repair the present layout, which moves only the members that some worker has too many:
+// New blocks would move about half of the members whenever a worker comes or goes. So the loop
+// first tries to repair the present layout, which moves only the members that some worker has too
+// many:
 //
 //	present   aaaaaaaaaaaa bbbbbbbbbbbb
 //	repaired  aaaaaaaacccc bbbbbbbbcccc
@@ -463,8 +469,8 @@ const (
 	// SpreadAfter is the age from which a store interval ends for a better layout. It limits the
 	// stores that a series of new workers or of short visitors can cause.
 	SpreadAfter = 30 * record.Second
-	// repayingFactor decides when large members are worth moving. The loop must use the new layout at
-	// least so many times as long as the move takes.
+	// repayingFactor decides when large members are worth moving. The loop must use the new layout
+	// at least so many times as long as the move takes.
 	repayingFactor = 10
 	// A repaired layout has at most maxRunsPerAllocation runs of neighbours for each allocation,
 	// and their mean length is at least minRun.
@@ -557,8 +563,9 @@ func (f *SlotReservations) blocksRepayMoves(x *Step, workers int) bool {
 	return bytes == 0 || (x.Superstep > 0 && uint64(rounds) <= x.Rounds-x.Done)
 }
 
-// quotasOf returns the number of members for each site, in proportion to its usable slots. Each member
-// that is left over goes where it adds the least time, and among equals to a site that holds it already.
+// quotasOf returns the number of members for each site, in proportion to its usable slots. Each
+// member that is left over goes where it adds the least time, and among equals to a site that holds
+// it already.
 func quotasOf(sites []*site, members int) []int {
 	slots := 0
 	for _, s := range sites {

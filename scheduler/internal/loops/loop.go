@@ -20,7 +20,8 @@ func (x *Step) HasFailed() bool   { return x.Failed > 0 && !x.defersFailure() }
 func (x *Step) NeedsRepair() bool { return x.HasFailed() || x.Refused }
 func (x *Step) LacksParts() bool  { return x.Created < uint64(len(x.Group)) }
 
-// StopsAfterRound reports whether a stop lets no further round begin. A loop first catches up to a failure.
+// StopsAfterRound reports whether a stop lets no further round begin. A loop first catches up to a
+// failure.
 func (x *Step) StopsAfterRound() bool { return x.Stopping && !x.IsCatchingUp() }
 
 // StoreRounds records that the namespaces show all rounds up to done.
@@ -85,8 +86,8 @@ func (l *Store) MayCreatePart(x *Step, r record.Result, now int64) bool {
 	return false
 }
 
-// LendOptions gives a message of a loop the timeout, the retries and the resources of the parts, unless
-// it has its own.
+// LendOptions gives a message of a loop the timeout, the retries and the resources of the parts,
+// unless it has its own.
 func (x *Step) LendOptions(t *record.Task, level uint64) {
 	if t.Namespace == "" {
 		return
@@ -128,9 +129,10 @@ func (l *Store) CountVote(t *record.Task, c *record.Complete) {
 	}
 }
 
-// A stop waits for the end of the round, and some rounds never end: a part hangs, two namespaces answer
-// each other for ever, or no worker has the label that the parts need. From the level CutRounds on, the
-// loop gives such a round up. It does so by itself if the round lacks a worker, and otherwise for CutRound.
+// A stop waits for the end of the round, and some rounds never end: a part hangs, two namespaces
+// answer each other for ever, or no worker has the label that the parts need. From the level
+// CutRounds on, the loop gives such a round up. It does so by itself if the round lacks a worker,
+// and otherwise for CutRound.
 //
 // Suppose that round 8 cannot end. In a store interval, the loop drops that round, catches up to
 // round 7, and is then stopped. So is a loop whose ordinary round 8 has not started. Otherwise some
@@ -205,8 +207,8 @@ func (r *RoundCutter) FollowStop(x *Step, at record.Moment) {
 	}
 }
 
-// FollowCommand lets the stopping loops notice that they have lost their last worker. It leaves a round
-// alone that is half done, because the workers may only restart.
+// FollowCommand lets the stopping loops notice that they have lost their last worker. It leaves a
+// round alone that is half done, because the workers may only restart.
 func (r *RoundCutter) FollowCommand(c record.Command, at record.Moment) {
 	switch c.(type) {
 	case *record.WorkerLost, *record.WorkerUp:
@@ -222,7 +224,8 @@ func (r *RoundCutter) tasksOf(x *Step) []*record.Task {
 	return r.Live.Where(func(t *record.Task) bool { return r.Steps.Of(t) == x })
 }
 
-// lacksWorker reports whether no task of a round runs, and one of them waits for a worker that the farm lacks.
+// lacksWorker reports whether no task of a round runs, and one of them waits for a worker that the
+// farm lacks.
 func (r *RoundCutter) lacksWorker(x *Step, at record.Moment) bool {
 	if at.Level < since.CutRounds || !x.isInRound() {
 		return false
@@ -235,8 +238,8 @@ func (r *RoundCutter) lacksWorker(x *Step, at record.Moment) bool {
 	return slices.ContainsFunc(list, isUnserved) && !slices.ContainsFunc(list, isRunning)
 }
 
-// dropIfHarmless returns a loop to its stored round if that loses no complete round, and leaves nothing
-// of the present one. It reports whether it has done that.
+// dropIfHarmless returns a loop to its stored round if that loses no complete round, and leaves
+// nothing of the present one. It reports whether it has done that.
 func (r *RoundCutter) dropIfHarmless(x *Step, at record.Moment) bool {
 	h := &x.StoreInterval
 	switch {
@@ -256,14 +259,15 @@ func (r *RoundCutter) dropIfHarmless(x *Step, at record.Moment) bool {
 	return true
 }
 
-// isUntouched reports whether all parts of an ordinary round still wait, and none has saved its progress.
+// isUntouched reports whether all parts of an ordinary round still wait, and none has saved its
+// progress.
 func (r *RoundCutter) isUntouched(x *Step) bool {
 	hasBegun := func(t *record.Task) bool { return t.State == record.Running || r.Checkpoints.Has(t.ID) }
 	return uint64(x.Parts) == x.Created && !slices.ContainsFunc(r.tasksOf(x), hasBegun)
 }
 
-// AdvanceCut continues the cut of a round. It reports whether the caller must cancel the tasks for which
-// IsCutOff is true.
+// AdvanceCut continues the cut of a round. It reports whether the caller must cancel the tasks for
+// which IsCutOff is true.
 //
 // The cut waits for a store, which only keeps finished work. It also waits for a fast-path run,
 // whose present round the state does not know. The leader ends a fast-path run soon after a stop.
@@ -286,7 +290,8 @@ func (r *RoundCutter) AdvanceCut(x *Step, at record.Moment) (mustCancel bool) {
 	return false
 }
 
-// isCutOver reports whether the round of a cut has ended or failed, or whether its user has continued the loop.
+// isCutOver reports whether the round of a cut has ended or failed, or whether its user has
+// continued the loop.
 func (r *RoundCutter) isCutOver(x *Step) bool {
 	isLaterRound := x.IsCatchingUp() && x.Round != x.Cut.round
 	if !x.Stopping || !x.isInRound() || isLaterRound {

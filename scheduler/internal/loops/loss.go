@@ -141,9 +141,10 @@ func (l *Store) LeaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 // DefaultStoreIntervals on, the loop then catches up: it computes the rounds before the failure
 // again, and stores them. So the members show what they would show after ordinary rounds.
 //
-// Suppose that the last store has round 10, and a task fails in round 17. That task stays as the failure of
-// the loop, because random code might not fail again. The loop repeats the rounds 11 to 16, and only then
-// counts as failed. Round 17 runs again, as an ordinary round, after a repair or if the task has a retry left.
+// Suppose that the last store has round 10, and a task fails in round 17. That task stays as the
+// failure of the loop, because random code might not fail again. The loop repeats the rounds 11 to
+// 16, and only then counts as failed. Round 17 runs again, as an ordinary round, after a repair or
+// if the task has a retry left.
 //
 // Random code can also fail while the loop catches up. That is a miss, and the first error stays.
 // Each miss halves the rounds up to the next store, and the loop gives up when a single round keeps
@@ -165,7 +166,8 @@ func readCatchUp(r *wire.Reader) record.Recovery {
 
 func (x *Step) IsCatchingUp() bool { return x.StoreInterval.CatchUp.Last > x.Done }
 
-// ReachedRound returns the newest round that a loop has begun, even if it has gone back to catch up.
+// ReachedRound returns the newest round that a loop has begun, even if it has gone back to catch
+// up.
 func (x *Step) ReachedRound(level uint64) uint64 {
 	if level >= since.DefaultStoreIntervals && x.Failed > 0 {
 		return max(x.Round, x.StoreInterval.FailedRound)

@@ -139,9 +139,9 @@ type overwrite struct {
 	namespace string
 }
 
-// findReset returns one of the overwritten variables if other work has given all variables of a loop
-// their first content, and a setup has run again. Otherwise it returns nil. It prefers a variable on
-// which the loop has built since.
+// findReset returns one of the overwritten variables if other work has given all variables of a
+// loop their first content, and a setup has run again. Otherwise it returns nil. It prefers a
+// variable on which the loop has built since.
 func (l *Store) findReset(x *Step, namespaces *namespaces.Store) (found *overwrite) {
 	for position, name := range x.Group {
 		m := MarkOf(l.MarksIn(name), x)
@@ -166,13 +166,14 @@ func (l *Store) findReset(x *Step, namespaces *namespaces.Store) (found *overwri
 	return found
 }
 
-// precedesLoop reports whether another loop has begun in the namespace of a variable since its reset.
+// precedesLoop reports whether another loop has begun in the namespace of a variable since its
+// reset.
 func (l *Store) precedesLoop(reset *overwrite) bool {
 	return slices.ContainsFunc(l.MarksIn(reset.namespace), func(m *record.LoopMark) bool { return m.Serial > reset.ResetAt })
 }
 
-// VariablesAllowRepeat refuses the command of a loop whose rounds other work has wiped out. hasEnded
-// means that the command would run no round.
+// VariablesAllowRepeat refuses the command of a loop whose rounds other work has wiped out.
+// hasEnded means that the command would run no round.
 //
 // A script can reset the variables on purpose between two loops, as after a warm-up. When it starts
 // again, it must get past the first loop to reach the second.

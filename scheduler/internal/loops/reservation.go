@@ -40,12 +40,14 @@ import (
 const (
 	// ReviewInterval is the shortest time between two regular reviews of a loop.
 	ReviewInterval = record.Second / 4
-	// reviewSpacing lengthens that time for each member and worker that the reviews of all loops examine.
+	// reviewSpacing lengthens that time for each member and worker that the reviews of all loops
+	// examine.
 	reviewSpacing = record.Second / 100_000
 	// SlotReservationTimeout lets a slot reservation outlast a short task of others, such as a cell
 	// that looks at a member.
 	SlotReservationTimeout = 3 * record.Second
-	// PauseWithSlots is the time for which a loop counts as running while it pauses for other work in its group.
+	// PauseWithSlots is the time for which a loop counts as running while it pauses for other work
+	// in its group.
 	PauseWithSlots = 30 * record.Second
 )
 
@@ -174,7 +176,8 @@ func (f *SlotReservations) settingsOf(x *Step) (s placement.Settings) {
 	return s
 }
 
-// mayKeep reports whether a loop runs, and waits neither for a person nor for the rate of its queue.
+// mayKeep reports whether a loop runs, and waits neither for a person nor for the rate of its
+// queue.
 func (f *SlotReservations) mayKeep(x *Step, at record.Moment) bool {
 	hasEnded := x.Ending || x.Undone || x.HasSucceeded()
 	if at.Level < since.ReservedSlots || at.Paused || hasEnded || x.IsStopped() || x.NeedsRepair() {
@@ -397,15 +400,16 @@ func (f *SlotReservations) liftAnchors(x *Step, at record.Moment) {
 	f.set(x, h)
 }
 
-// followLevel begins the rules of this file when the farm has reached their level, or has loaded its state.
+// followLevel begins the rules of this file when the farm has reached their level, or has loaded
+// its state.
 func (f *SlotReservations) followLevel() {
 	if f.Counters.Level >= since.FirmAnchors {
 		f.Placement.HoldAnchors()
 	}
 }
 
-// awaitsResumption reports whether a paused queue has stopped a loop within a round. No slot would bring
-// its store nearer, and anchors would block the work for which somebody has paused the queue.
+// awaitsResumption reports whether a paused queue has stopped a loop within a round. No slot would
+// bring its store nearer, and anchors would block the work for which somebody has paused the queue.
 func (f *SlotReservations) awaitsResumption(x *Step) bool {
 	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.StoreInterval.IsIn(record.OnFastPath)
 }
@@ -481,7 +485,8 @@ func (f *SlotReservations) KeepsLimitFrom(t *record.Task) (keeps bool) {
 	return keeps
 }
 
-// leaveLimitToOthers lets a loop without tasks run an ordinary round if other tasks wait within its limits.
+// leaveLimitToOthers lets a loop without tasks run an ordinary round if other tasks wait within its
+// limits.
 func (f *SlotReservations) leaveLimitToOthers(x *Step, at record.Moment) {
 	o := x.Task.Options
 	isAwaited := func(queue, key string) bool { return f.Placement.Queue(queue).HasCandidatesUnderLimit(key) }
@@ -491,8 +496,8 @@ func (f *SlotReservations) leaveLimitToOthers(x *Step, at record.Moment) {
 	}
 }
 
-// SkipCrowd follows a candidate that has found no worker. If its loop is in a crowd, the other members would
-// find none either, and each command would take quadratic time to learn that.
+// SkipCrowd follows a candidate that has found no worker. If its loop is in a crowd, the other
+// members would find none either, and each command would take quadratic time to learn that.
 func (f *SlotReservations) SkipCrowd(t *record.Task) {
 	isInCrowd := func(candidate *placement.Task) bool {
 		t := candidate.Owner.(*record.Task)

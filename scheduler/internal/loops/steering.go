@@ -24,13 +24,14 @@ import (
 //	                │ ▼  no task of the round can run
 //	           standingStill
 //
-// A change of the group must be complete before the pause, so that a client which dies changes nothing,
-// and stops nothing. A step is complete when all members have their parts. The sets of a group depend
-// on a rendezvous, which their client commits after the last of them. Work that a client submits during
-// a pause waits for the next one, so the loop gains a round between any two pauses.
+// A change of the group must be complete before the pause, so that a client which dies changes
+// nothing, and stops nothing. A step is complete when all members have their parts. The sets of a
+// group depend on a rendezvous, which their client commits after the last of them. Work that a
+// client submits during a pause waits for the next one, so the loop gains a round between any two
+// pauses.
 //
-// A round stands if it has failed, or if its tasks wait in farm.Wait or behind other work. Only other
-// work can then let it continue, so the gate is open.
+// A round stands if it has failed, or if its tasks wait in farm.Wait or behind other work. Only
+// other work can then let it continue, so the gate is open.
 //
 //	namespaces/holder.go      readers see the group after a whole round
 //	steering.go    the pause
@@ -46,7 +47,8 @@ const (
 	standingStill
 )
 
-// steering has the stored facts about other work in the group of a loop. It is zero in the phase unsteered.
+// steering has the stored facts about other work in the group of a loop. It is zero in the phase
+// unsteered.
 type steering struct {
 	phase     steerPhase
 	hasCopies bool  // members can have records with ShownPrefix
@@ -85,17 +87,18 @@ func (x *Step) IsSteerable() bool {
 	return x != nil && x.Steering.phase != unsteered && !(x.Steering.phase == standingStill && x.NeedsRepair())
 }
 
-// postponesSteering reports whether other work must wait for further rounds. A loop that catches up repeats
-// rounds that its user has seen, and a change there would alter the past.
+// postponesSteering reports whether other work must wait for further rounds. A loop that catches up
+// repeats rounds that its user has seen, and a change there would alter the past.
 func (x *Step) postponesSteering() bool { return x.Steering.phase == inRound && x.IsCatchingUp() }
 
-// ShowsWholeRounds reports whether the readers of a loop's group see the end of a round. In a round that
-// stands, they must see the work with which they try to make it continue.
+// ShowsWholeRounds reports whether the readers of a loop's group see the end of a round. In a round
+// that stands, they must see the work with which they try to make it continue.
 func (x *Step) ShowsWholeRounds() bool {
 	return x.IsSteerable() && !(x.Steering.phase == standingStill && x.Steering.isMixed)
 }
 
-// GroupGate decides when other work can enter the groups of loops. Its only record is a part of the loop's.
+// GroupGate decides when other work can enter the groups of loops. Its only record is a part of the
+// loop's.
 type GroupGate struct {
 	Steps         *Store
 	Namespaces    *namespaces.Store
@@ -111,8 +114,8 @@ func (l *Store) addSteered(x *Step) {
 	}
 }
 
-// steer lets a loop order the other work in its group, if its members show a whole round. A second loop in
-// the same namespaces has no such rounds.
+// steer lets a loop order the other work in its group, if its members show a whole round. A second
+// loop in the same namespaces has no such rounds.
 func (g *GroupGate) steer(x *Step, level uint64) {
 	isWhole := x.Round == x.Done || x.StoreInterval.CanBeLost()
 	if level < since.SteeredLoops || x.Steering.phase != unsteered || !isWhole {
@@ -158,8 +161,9 @@ func (g *GroupGate) offerTurns(x *Step) {
 	}
 }
 
-// loopAround returns the loop whose rounds a task must not interrupt, or nil. The tasks of other loops and
-// the transactions that change two groups have none, because two loops need never pause at the same time.
+// loopAround returns the loop whose rounds a task must not interrupt, or nil. The tasks of other
+// loops and the transactions that change two groups have none, because two loops need never pause
+// at the same time.
 func (l *Store) loopAround(t *record.Task) (loop *Step) {
 	if k := t.Link(); len(l.Steered) == 0 || t.FoldOf != "" || (k != nil && k.InLoop) {
 		return nil
@@ -245,7 +249,8 @@ func (l *Store) FollowWake(t *record.Task, now int64) {
 	}
 }
 
-// Review follows each advance of a step. isSettled means that no work of the step is left for a later entry.
+// Review follows each advance of a step. isSettled means that no work of the step is left for a
+// later entry.
 func (g *GroupGate) Review(x *Step, isSettled bool, at record.Moment) {
 	switch {
 	case !x.IsLoop():
@@ -269,7 +274,8 @@ func (g *GroupGate) Review(x *Step, isSettled bool, at record.Moment) {
 	}
 }
 
-// closeIfRunning closes the gate of a round that has continued. Only a settled loop can tell that its round stands.
+// closeIfRunning closes the gate of a round that has continued. Only a settled loop can tell that
+// its round stands.
 func (g *GroupGate) closeIfRunning(x *Step) {
 	if x.Steering.phase != standingStill {
 		return
@@ -301,7 +307,8 @@ func (g *GroupGate) reviewRound(x *Step, now int64) {
 	}
 }
 
-// judgeRound reports whether no task of a loop can run, and whether one of them waits for work outside the group.
+// judgeRound reports whether no task of a loop can run, and whether one of them waits for work
+// outside the group.
 func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 	willBegin := x.Round == x.Done && !x.NeedsRepair()
 	willCreate := willBegin || x.ResumeFrom != 0 || (x.LacksParts() && x.Refusal == "")
@@ -373,7 +380,8 @@ const (
 	pauseReview = record.Second
 )
 
-// loopPause describes the work for which a loop waits between two rounds. It is zero without a pause.
+// loopPause describes the work for which a loop waits between two rounds. It is zero without a
+// pause.
 type loopPause struct {
 	upTo        uint64   // Counters.Order at its beginning
 	began       int64    // log time
@@ -409,8 +417,9 @@ func (x *Step) admits(t *record.Task) bool {
 	return t.Order <= p.upTo || t.Parent != "" || p.awaitsStepOf(t) || x.replacesOutdated(t)
 }
 
-// replacesOutdated reports whether a task can be the next try of a set. A removal or a new type fits only one
-// version of its namespace, so the first try has always come too late if the round has changed that namespace.
+// replacesOutdated reports whether a task can be the next try of a set. A removal or a new type
+// fits only one version of its namespace, so the first try has always come too late if the round
+// has changed that namespace.
 func (x *Step) replacesOutdated(t *record.Task) bool {
 	position, inGroup := x.Positions[t.Namespace]
 	outdated := x.Steering.Pause.outdated
@@ -451,9 +460,10 @@ func (l *Store) FollowEnd(t *record.Task, now int64) {
 	l.Changed(x, now)
 }
 
-// BetweenRounds follows the end of a round, and each event of a pause. It reports whether the next round can
-// begin, and returns the tasks that must be cancelled. order is Counters.Order. isInforming means that a
-// later entry will release the further tasks that depend on one which has ended.
+// BetweenRounds follows the end of a round, and each event of a pause. It reports whether the next
+// round can begin, and returns the tasks that must be cancelled. order is Counters.Order.
+// isInforming means that a later entry will release the further tasks that depend on one which has
+// ended.
 func (g *GroupGate) BetweenRounds(x *Step, order uint64, isInforming bool, at record.Moment) (continues bool, abandoned []*record.Task) {
 	g.steer(x, at.Level)
 	h := &x.Steering
@@ -515,7 +525,8 @@ func changeOf(t *record.Task) (id string, isOfGroup bool) {
 	return t.ID, false
 }
 
-// survey finds the work that waits at the gate of a loop, and the steps that are under way in its group.
+// survey finds the work that waits at the gate of a loop, and the steps that are under way in its
+// group.
 func (g *GroupGate) survey(x *Step, now int64) (w waitingWork) {
 	lacksParts := map[*Step]bool{}
 	addStep := func(y *Step) {
@@ -559,8 +570,8 @@ func (g *GroupGate) survey(x *Step, now int64) (w waitingWork) {
 	return w
 }
 
-// abandon prepares the cancellation of a part whose step will never reach all members of a loop. The
-// same command runs the part again.
+// abandon prepares the cancellation of a part whose step will never reach all members of a loop.
+// The same command runs the part again.
 func (l *Store) abandon(t *record.Task, loop *Step) {
 	if t.Cancelling { // a transaction waits for several namespace queues
 		return
@@ -599,7 +610,8 @@ func (g *GroupGate) hasWork(x *Step, now int64) bool {
 //
 // The line is a part of the output, and the newest lines are also kept beside the warnings.
 
-// maxGroupChanges is the number of changes that a loop collects at once, and that it keeps beside its warnings.
+// maxGroupChanges is the number of changes that a loop collects at once, and that it keeps beside
+// its warnings.
 const maxGroupChanges = 8
 
 // namedChanges is the number of variables that the line of a change names.
@@ -622,8 +634,8 @@ func readGroupChange(r *wire.Reader) groupChange {
 	return groupChange{author: r.String(), when: r.String(), variables: record.ReadStrings(r), members: slices.Clone(r.Bytes())}
 }
 
-// authorOf returns the words for the work to which a task belongs. It returns "" for timers and for the
-// messages of single tasks, which can come in every round.
+// authorOf returns the words for the work to which a task belongs. It returns "" for timers and for
+// the messages of single tasks, which can come in every round.
 func authorOf(t *record.Task) string {
 	switch k := t.Link(); {
 	case k != nil && k.InLoop:

@@ -105,13 +105,14 @@ func (x *Step) createsParts() bool {
 	return !x.NeedsRepair() && !x.StopsAfterRound() && x.Round < x.Rounds
 }
 
-// NeedsItsToken reports whether a loop runs, or can go on when its failed tasks are retried. A stopped
-// loop continues only with an OpenStep, which gives it the token of that command.
+// NeedsItsToken reports whether a loop runs, or can go on when its failed tasks are retried. A
+// stopped loop continues only with an OpenStep, which gives it the token of that command.
 func (x *Step) NeedsItsToken() bool {
 	return !x.Undone && !x.Ending && !x.HasSucceeded() && !x.IsStopped()
 }
 
-// HowToStop returns the advice for a loop that stands in the way of a command, or "" for other work.
+// HowToStop returns the advice for a loop that stands in the way of a command, or "" for other
+// work.
 func (w *LastingWork) HowToStop() string {
 	switch {
 	case w.Kind != record.LastingLoop:
@@ -171,8 +172,8 @@ func TurnsIn(t *record.Task, side placement.Side, j *record.Job, x *Step, level 
 	return placement.Turns{OfOwner: t.ShareOf(cmp.Or(t.By, noToken)), Role: placement.Single, OfSide: t.ShareIn(side)}
 }
 
-// hasBegunWith reports whether a live task of the step follows the first parts of a loop. The answer
-// never changes, because the first round ends after its parts. x can be nil.
+// hasBegunWith reports whether a live task of the step follows the first parts of a loop. The
+// answer never changes, because the first round ends after its parts. x can be nil.
 func (x *Step) hasBegunWith(t *record.Task) bool {
 	isLoop := x != nil && x.IsLoop()
 	return isLoop && (x.Done > 0 || !t.IsPart())
@@ -196,8 +197,8 @@ func (x *Step) Owns(r *ledger.Receipt) bool {
 	return r.Order == x.Serial || (r.Rounds.Done == x.Done && x.Round == x.Done && !r.Rounds.IsTorn)
 }
 
-// PlanFork returns the change that copies another namespace, as its readers see it, to a namespace that
-// does not exist yet.
+// PlanFork returns the change that copies another namespace, as its readers see it, to a namespace
+// that does not exist yet.
 func PlanFork(d *namespaces.Store, n *record.Namespace, t *record.Task, gate *GroupGate) (record.Delta, record.Result) {
 	r := wire.NewReader(t.Body)
 	name := r.String()
@@ -221,13 +222,13 @@ func PlanFork(d *namespaces.Store, n *record.Namespace, t *record.Task, gate *Gr
 	return c, record.Result{Code: record.OK}
 }
 
-// A step runs one task in each namespace of a group. That task is the step's part in the namespace: a
-// cell, or the call of a method. Released names such as StepInfo.Cells say "cell" for both. The
-// namespaces of the group are its members. The step's messages are all descendants of its parts, except
-// for timers.
+// A step runs one task in each namespace of a group. That task is the step's part in the namespace:
+// a cell, or the call of a method. Released names such as StepInfo.Cells say "cell" for both. The
+// namespaces of the group are its members. The step's messages are all descendants of its parts,
+// except for timers.
 //
-// The method State.Step in scheduler/apply.go is unrelated. A job could not serve as the record of a step,
-// because a job has one program, takes no methods, and keeps all its tasks.
+// The method State.Step in scheduler/apply.go is unrelated. A job could not serve as the record of
+// a step, because a job has one program, takes no methods, and keeps all its tasks.
 //
 // The client of a plain step submits the parts, because each can have its own code, and because the
 // farm may lack space for all at once. A loop is a step whose parts the farm creates, once a round.
@@ -353,11 +354,12 @@ func (x *Step) IsLoop() bool { return x.Rounds > 0 }
 // not count: two steps whose clients have died could otherwise wait for each other for ever.
 func (x *Step) IsIdle() bool { return x.Parts == x.lateParts }
 
-// IsUndoneForGood reports whether a repeated step would skip parts whose work an undo has taken back.
+// IsUndoneForGood reports whether a repeated step would skip parts whose work an undo has taken
+// back.
 func (x *Step) IsUndoneForGood() bool { return x.Undone && (x.TookBack || x.Ending) }
 
-// PartID returns the ID of the part for a position. In a loop, that part belongs to the given round.
-// Its ID is never used again, because a late report must not pass for one of a later round.
+// PartID returns the ID of the part for a position. In a loop, that part belongs to the given
+// round. Its ID is never used again, because a late report must not pass for one of a later round.
 func (x *Step) PartID(round uint64, position int) string {
 	switch {
 	case x.IsLoop():
@@ -564,9 +566,10 @@ func (x *Step) MarkIfOvertaken(position int, message *record.Task, tasks active.
 }
 
 // The receivers of a step are the same program as its parts. So a message within the group gets the
-// arguments of the step, and its files are kept if those of the parts are. Both are fields of the body,
-// an api.Work. No message stores a copy: the leader puts the lent fields before the body of each
-// assignment. A decoder merges two encodings that follow each other, so the message's own fields prevail.
+// arguments of the step, and its files are kept if those of the parts are. Both are fields of the
+// body, an api.Work. No message stores a copy: the leader puts the lent fields before the body of
+// each assignment. A decoder merges two encodings that follow each other, so the message's own
+// fields prevail.
 //
 // A loop lends the fields of its task, and its history takes the files. A plain step has no task,
 // and its parts can expire before its messages. So it records their fields as its loan. Its
@@ -582,8 +585,9 @@ const (
 	fieldLeftovers       = 2461 // 0 or 1 for a program
 )
 
-// lentFields returns the arguments in a body and the request to keep files, each as an encoded api.Work.
-// Equal arguments give equal bytes. The default for files is no request, so it comes with the arguments.
+// lentFields returns the arguments in a body and the request to keep files, each as an encoded
+// api.Work. Equal arguments give equal bytes. The default for files is no request, so it comes with
+// the arguments.
 func lentFields(body []byte) (arguments, files []byte) {
 	var entries [][]byte
 	isValid := record.ReadFields(body, func(field uint64, content []byte, isSet bool) {
@@ -705,7 +709,8 @@ func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn map[string][]*record.T
 		"if it needs them, cancel the waiting tasks, and move their work into the receiver", blocked[0].ID)
 }
 
-// AwaitsWorkOutside reports whether a task depends on a live task outside its step, whose end can let it start.
+// AwaitsWorkOutside reports whether a task depends on a live task outside its step, whose end can
+// let it start.
 func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.TaskTable) bool {
 	return slices.ContainsFunc(t.Options.After, func(id string) bool {
 		other := tasks.ByID[id]
@@ -761,7 +766,8 @@ func (d *WorkingCopyHomes) CountReturnedFastPathMembers(w *record.Worker) {
 	}
 }
 
-// RecordRoute marks a new subtask outside all steps, if it may have to follow a message of its sender.
+// RecordRoute marks a new subtask outside all steps, if it may have to follow a message of its
+// sender.
 func (f *DeferredTasks) RecordRoute(t, parent *record.Task) {
 	r := record.Route{From: parent.Namespace, To: t.Namespace}
 	hasBuffered := len(f.OfSteps[r])+len(f.OfLoops[r]) > 0

@@ -40,8 +40,8 @@ func TakenByStep(t *record.Task) record.Result {
 	return record.Refuse(record.Conflict, "task %s belongs to another step: use another ID for this step", t.ID)
 }
 
-// HasOpenLoop reports whether a running, failed or stopped loop has an ID. No task can take that ID,
-// because "farm task wait" and "farm task cancel" would find the task, and miss the loop.
+// HasOpenLoop reports whether a running, failed or stopped loop has an ID. No task can take that
+// ID, because "farm task wait" and "farm task cancel" would find the task, and miss the loop.
 func (l *Store) HasOpenLoop(id string) bool {
 	x := l.Open[id]
 	return x != nil && x.IsLoop()
@@ -127,8 +127,9 @@ func (x *Step) BeginResume(order uint64) {
 	x.Resumed, x.ResumeFrom, x.Trace.RevivesOnly = order, 1, false
 }
 
-// ContinuesCheckpoint reports whether the failed part of a loop runs again with its checkpoint. Such a
-// part keeps its body. So corrected code or other arguments need a new part, which starts from the beginning.
+// ContinuesCheckpoint reports whether the failed part of a loop runs again with its checkpoint.
+// Such a part keeps its body. So corrected code or other arguments need a new part, which starts
+// from the beginning.
 func (x *Step) ContinuesCheckpoint(t *record.Task, checkpoints *blobs.CheckpointList, level uint64) bool {
 	return checkpoints.Has(t.ID) && (level < since.CorrectedParts || bytes.Equal(t.ReadBody(), x.Task.Body))
 }

@@ -100,9 +100,9 @@ func (f *DeferredTasks) closeGate(name string, x *Step) {
 
 // LivePart returns the live task with the ID of a plain step's part, or nil.
 //
-// Code can choose the ID of a subtask, so a message can have that of a part which has expired or was
-// never submitted. Only the events of real parts open a gate. Below the level GenuineParts, messages
-// that waited for such a namesake could therefore wait for ever.
+// Code can choose the ID of a subtask, so a message can have that of a part which has expired or
+// was never submitted. Only the events of real parts open a gate. Below the level GenuineParts,
+// messages that waited for such a namesake could therefore wait for ever.
 func (x *Step) LivePart(position int, tasks active.TaskTable, level uint64) *record.Task {
 	t := tasks.ByID[x.PartID(0, position)]
 	if level >= since.GenuineParts && !t.IsPart() {
@@ -151,7 +151,8 @@ func (l *Store) GateIsOpen(x *Step, position int, tasks active.TaskTable, namesp
 	return part.Link() == nil || part.IsOfOtherStep(x.ID) || part.Blocked()
 }
 
-// HoldsBackMessages reports whether a plain step is part of a script, which must give the same result after any interruption.
+// HoldsBackMessages reports whether a plain step is part of a script, which must give the same
+// result after any interruption.
 func (l *Store) HoldsBackMessages(x *Step) bool {
 	return l.Adoption.HasBegun() && record.IsChosen(x.ID)
 }
@@ -288,7 +289,8 @@ func comparePlaces(a, b *record.Task) int {
 // IsIdle reports whether no task could have to follow.
 func (f *DeferredTasks) IsIdle() bool { return len(f.ByLine)+len(f.Gates)+len(f.OfLoops) == 0 }
 
-// WaitsAside reports whether a task is behind the message of a loop. Loops order their own messages.
+// WaitsAside reports whether a task is behind the message of a loop. Loops order their own
+// messages.
 func (f *DeferredTasks) WaitsAside(t *record.Task) bool {
 	return !t.Sending().OfLoop && f.OfLoops.HasEarlier(t)
 }

@@ -206,8 +206,9 @@ func (l *Store) Close(x *Step, now int64) {
 	l.storeTotals()
 }
 
-// stoppedLoopKeep is so long that only maxClosedStepBytes displaces a stopped loop. farm has told the
-// user that the same command continues the loop, and that command would start again with round 1.
+// stoppedLoopKeep is so long that only maxClosedStepBytes displaces a stopped loop. farm has told
+// the user that the same command continues the loop, and that command would start again with
+// round 1.
 const stoppedLoopKeep = 50 * 365 * 24 * 3600 * record.Second
 
 // keep returns the time for which the farm remembers a closed step.
@@ -256,7 +257,8 @@ func (l *Store) removeClosed(expiryKey string) string {
 	return id
 }
 
-// Expire forgets some closed steps whose time is over, or the oldest ones of a class that is too large.
+// Expire forgets some closed steps whose time is over, or the oldest ones of a class that is too
+// large.
 func (l *Store) Expire(now int64) {
 	for class := range byte(stepClasses) {
 		total := &l.closed[class]

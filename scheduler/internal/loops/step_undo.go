@@ -18,8 +18,9 @@ func MembersToRestore(d *namespaces.Store, x *Step) []int {
 	return slices.DeleteFunc(x.PositionsWith(MemberChanged), isRemoved)
 }
 
-// OtherEndAllowed refuses a removal while the portions of an undo go on, and the other way round. These portions
-// would then follow the wrong rule. For example, they would remove the messages that the undo must keep.
+// OtherEndAllowed refuses a removal while the portions of an undo go on, and the other way round.
+// These portions would then follow the wrong rule. For example, they would remove the messages that
+// the undo must keep.
 func (x *Step) OtherEndAllowed(c *record.ChangeStep, level uint64) record.Result {
 	switch {
 	case level < since.SeparateEnds || !x.Ending:
@@ -66,7 +67,8 @@ func FinishUndo(d *namespaces.Store, n *record.Namespace, t *record.Task, steps 
 	x.Members[x.Positions[n.Name]] &^= MemberChanged
 }
 
-// WasReset reports whether a namespace of the group was set, restored or removed after the step had changed it.
+// WasReset reports whether a namespace of the group was set, restored or removed after the step had
+// changed it.
 func WasReset(d *namespaces.Store, x *Step, position int) bool {
 	flags, n := x.Members[position], d.GetOrEmpty(x.Group[position])
 	if flags&MemberChanged == 0 {
@@ -151,8 +153,8 @@ func (x *Step) KeepFailed(t *record.Task, rec record.Records) {
 // function. As other work, that would end the loop's place on the undo log. From the level
 // UndoneRepairs on, it counts as work of the loop instead, and an undo of the loop takes back both.
 //
-// A repair first gets an entry of its own behind the loop's entry, so that a plain step can still be
-// undone alone. The two entries become one when the loop changes the namespace again. Until the
+// A repair first gets an entry of its own behind the loop's entry, so that a plain step can still
+// be undone alone. The two entries become one when the loop changes the namespace again. Until the
 // loop has continued, the change may be no repair, and prevents the undo as any later work does.
 //
 // Methods, messages, timers and transactions are never repairs. They can be the work of customers,

@@ -192,8 +192,8 @@ func (d *Store) trimHistory(n *record.Namespace, size uint64) {
 	}
 }
 
-// planRestore returns the change that restores the items of an earlier version. It makes a new version,
-// so the history stays as it is.
+// planRestore returns the change that restores the items of an earlier version. It makes a new
+// version, so the history stays as it is.
 func (d *Store) planRestore(n *record.Namespace, t *record.Task, level uint64) (record.Delta, record.Result) {
 	r := wire.NewReader(t.Body)
 	to, expected := r.Uint(), n.Version

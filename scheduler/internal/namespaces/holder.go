@@ -17,16 +17,18 @@ import (
 // has capacity. The home worker gets the task in advance, and returns it when the task has waited
 // as long as a move would take. After MaxStays such attempts, the task goes to any worker.
 //
-// That rule alone could leave all large namespaces on one worker, where they wait for each other in every step.
-// So a namespace also moves if that spreads the large namespaces more evenly, and if the next steps will repay the
-// move. Each such move reduces the imbalance, so the namespaces stop moving.
+// That rule alone could leave all large namespaces on one worker, where they wait for each other in
+// every step. So a namespace also moves if that spreads the large namespaces more evenly, and if
+// the next steps will repay the move. Each such move reduces the imbalance, so the namespaces stop
+// moving.
 
 const (
 	MaxStays      = 2   // attempts of a task that wait on a busy home worker, without failed attempts
 	repayingSteps = 100 // steps whose saved waits must repay a move
 )
 
-// LostWith returns the namespaces whose placement ends with the loss of a worker. tasks are the tasks of that worker.
+// LostWith returns the namespaces whose placement ends with the loss of a worker. tasks are the
+// tasks of that worker.
 //
 // From the level LastingHomeWorkers, these are only the namespaces in which it runs tasks. The
 // others, which can be all namespaces, keep naming their home worker. No other incarnation matches
@@ -98,7 +100,8 @@ func (d *Store) spreadingPays(n *record.Namespace, o placement.Pool, from, to *r
 	return crowded && spreads && wait >= resources.MoveCost(int64(n.Bytes))/repayingSteps
 }
 
-// AdaptLarge sets the size from which namespaces are large at a feature level, and counts them again if that size changes.
+// AdaptLarge sets the size from which namespaces are large at a feature level, and counts them
+// again if that size changes.
 func (d *Store) AdaptLarge(level uint64) {
 	if level < since.SmallerStays || d.LargeBytes == resources.StayingBytes {
 		return
@@ -139,7 +142,8 @@ func (d *Store) countLarge(n *record.Namespace) {
 	}
 }
 
-// CannotLoad reports whether a task uses a namespace with a variable that is too large for the release of a worker.
+// CannotLoad reports whether a task uses a namespace with a variable that is too large for the
+// release of a worker.
 func (d *Store) CannotLoad(w *record.Worker, t *record.Task, level uint64) bool {
 	if level < since.LargeVariables || w.Node != "" || w.ServesHandlers() {
 		return false
@@ -155,10 +159,10 @@ func (d *Store) CannotLoad(w *record.Worker, t *record.Task, level uint64) bool 
 	return tooLarge(t.Namespace) || slices.ContainsFunc(t.Options.ImportNames(), tooLarge)
 }
 
-// The members of a loop pass through states that no reader should see: c0 has sent ten coins, and c1 has
-// yet to receive them. So before a round first changes an item, the namespace keeps a copy of its record.
-// Readers get these copies in place of the items, and the end of the round removes the copies of all
-// members at once. Nobody waits for a round, and the loop waits for no reader.
+// The members of a loop pass through states that no reader should see: c0 has sent ten coins, and
+// c1 has yet to receive them. So before a round first changes an item, the namespace keeps a copy
+// of its record. Readers get these copies in place of the items, and the end of the round removes
+// the copies of all members at once. Nobody waits for a round, and the loop waits for no reader.
 //
 // The history could not serve these readers, because it has only ten versions, and drops large
 // ones. The undo log has the content from before the first round. A store interval changes no item
@@ -229,8 +233,8 @@ func (d *Store) ShowPresent(name string) {
 	}
 }
 
-// Shown returns a store that has only the named namespaces, as their readers see them. It returns nil if
-// they see the present content. Nothing may change that store.
+// Shown returns a store that has only the named namespaces, as their readers see them. It returns
+// nil if they see the present content. Nothing may change that store.
 func (d *Store) Shown(names []string, isExposed func(string) bool) *Store {
 	records := shownRecords{Records: d.Rec, hasCopies: map[string]bool{}}
 	for _, name := range names {

@@ -16,8 +16,8 @@ func (d *Store) SumOfItem(namespace, key string) record.ContentSum {
 	return 0
 }
 
-// MarkOtherWork adds the change of another task to the mark of a loop, and reports whether the mark has changed.
-// order is Counters.Order.
+// MarkOtherWork adds the change of another task to the mark of a loop, and reports whether the mark
+// has changed. order is Counters.Order.
 func (d *Store) MarkOtherWork(m *record.LoopMark, n *record.Namespace, t *record.Task, c *record.Delta, order uint64) (hasChanged bool) {
 	resets := false
 	for i := range m.Variables {
@@ -64,8 +64,8 @@ func (d *Store) markResetVariables(m *record.LoopMark, n *record.Namespace, c *r
 
 // A loop also depends on variables that it only reads. If a script changes its interest rate and
 // starts again, the loop has the result for the old rate. The scheduler does not know what a part
-// reads, so from the level RecordedSetups on, a mark lists all variables that other work has changed.
-// No rule of these levels depends on that list.
+// reads, so from the level RecordedSetups on, a mark lists all variables that other work has
+// changed. No rule of these levels depends on that list.
 
 // MarkOtherVariables adds the changes of another task to LoopMark.Others, and reports whether that
 // list has changed. A variable leaves the list when it gets its content back.
@@ -103,15 +103,16 @@ func (d *Store) MarkOtherVariables(m *record.LoopMark, n *record.Namespace, t *r
 // empties the list with `samples = nil`, and asks for more rounds. The content is the same, but the
 // task is not.
 //
-// So from the level RecordedSetups on, a mark remembers the work that has prepared its namespace for
-// round 1. Only a task that repeats this work leads to a refusal. The history of the namespace is the
-// source, so a setup can be missing. Its repetition then gets a warning.
+// So from the level RecordedSetups on, a mark remembers the work that has prepared its namespace
+// for round 1. Only a task that repeats this work leads to a refusal. The history of the namespace
+// is the source, so a setup can be missing. Its repetition then gets a warning.
 
 // maxSetups limits LoopMark.Setups.
 const maxSetups = 64
 
-// FindSetups returns LoopMark.Setups for a loop that is about to change a namespace for the first time.
-// The search ends at the tasks of an earlier loop, whose own setup has prepared the namespace too.
+// FindSetups returns LoopMark.Setups for a loop that is about to change a namespace for the first
+// time. The search ends at the tasks of an earlier loop, whose own setup has prepared the namespace
+// too.
 func (d *Store) FindSetups(name string, marks []*record.LoopMark, tasks active.TaskTable) (sums []record.ContentSum) {
 	add := func(sum record.ContentSum) {
 		if len(sums) < maxSetups && !slices.Contains(sums, sum) {

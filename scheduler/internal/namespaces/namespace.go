@@ -163,7 +163,8 @@ func (d *Store) Footprint() uint64 {
 //	X                         see DroppedKey
 //
 // Only apply and clear change items. They keep the sizes in the Namespace, the undo records and the
-// references to chunks in step with them. Neither can fail, so a command checks all its changes first.
+// references to chunks in step with them. Neither can fail, so a command checks all its changes
+// first.
 //
 // A Namespace also has the namespace queue of its tasks and its home worker. Those belong to the
 // life of a task (see TaskState), which decides when a change has its turn.
@@ -330,7 +331,8 @@ func (d *Store) newItems(n *record.Namespace, c *record.Delta) (count uint64) {
 	return count
 }
 
-// Apply makes the next version of a namespace from the delta of a task. The delta must have been checked.
+// Apply makes the next version of a namespace from the delta of a task. The delta must have been
+// checked.
 func (d *Store) Apply(n *record.Namespace, task string, c *record.Delta, now int64) {
 	if !n.Exists() {
 		sorted.Put(&d.Existing, n.Name, struct{}{})
@@ -619,7 +621,8 @@ func (d *Store) FollowsPostponed(t *record.Task) bool {
 	return first != t && first.State == record.Running && first.IsPostponed()
 }
 
-// Acceptance returns the effect that answers the report of a running task, with the version that its namespace has now.
+// Acceptance returns the effect that answers the report of a running task, with the version that
+// its namespace has now.
 func (d *Store) Acceptance(t *record.Task) record.Effect {
 	e := record.Effect{Kind: record.ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
 	if n := d.Get(t.Home()); n != nil {
@@ -637,8 +640,8 @@ func (d *Store) CountAwaiting(t *record.Task, by int) {
 	}
 }
 
-// MarkOwnMessage marks a new subtask if a task sends it to its own namespace. The record of the parent expires long before
-// a yearly timer, so it cannot tell that later.
+// MarkOwnMessage marks a new subtask if a task sends it to its own namespace. The record of the
+// parent expires long before a yearly timer, so it cannot tell that later.
 func (d *Store) MarkOwnMessage(t, parent *record.Task, level uint64) {
 	if t.Namespace == "" || t.Namespace != parent.Namespace {
 		return
@@ -652,8 +655,8 @@ func (d *Store) MarkOwnMessage(t, parent *record.Task, level uint64) {
 	}
 }
 
-// OutlastsObject reports whether an object has sent a task to itself, and has been removed since. An object that has never
-// had items looks like a removed one, so the task records that difference.
+// OutlastsObject reports whether an object has sent a task to itself, and has been removed since.
+// An object that has never had items looks like a removed one, so the task records that difference.
 func (d *Store) OutlastsObject(t *record.Task) bool {
 	n := d.Get(t.Namespace)
 	isTheSame := n != nil && n.Exists() && n.Created <= t.Submitted
@@ -718,8 +721,9 @@ func (d *Store) CompleteContentVersions(t *record.Task, a *record.Access) {
 	}
 }
 
-// CompleteBasis does the same for the basis of a checkpoint. It returns the basis that the worker computes for a
-// transaction that was not assigned in advance, so that both kinds of attempt find the same checkpoints.
+// CompleteBasis does the same for the basis of a checkpoint. It returns the basis that the worker
+// computes for a transaction that was not assigned in advance, so that both kinds of attempt find
+// the same checkpoints.
 func (d *Store) CompleteBasis(t *record.Task, basis []byte) []byte {
 	var b []byte
 	for _, name := range t.Namespaces() {

@@ -115,7 +115,8 @@ func (d *Store) SavedItems(l *record.UndoLog, at int) []record.Item {
 	return nil
 }
 
-// ContentBefore returns the items that the entries from an index on have changed, as they were before.
+// ContentBefore returns the items that the entries from an index on have changed, as they were
+// before.
 func (d *Store) ContentBefore(l *record.UndoLog, from int) map[string]record.Item {
 	items := map[string]record.Item{}
 	for at := len(l.Steps) - 1; at >= from; at-- {

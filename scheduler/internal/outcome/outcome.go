@@ -1,7 +1,9 @@
-// Package outcome reads the results in the stored outcome of a task, which is an encoded api.Outcome.
+// Package outcome reads the results in the stored outcome of a task, which is an encoded
+// api.Outcome.
 //
-// Only pipelines need that: a later stage waits, is skipped or is reused because of single inputs of an earlier one. Package api
-// cannot serve, because what it decodes changes with each version, and replicas must agree. The fields here never change.
+// Only pipelines need that: a later stage waits, is skipped or is reused because of single inputs
+// of an earlier one. Package api cannot serve, because what it decodes changes with each version,
+// and replicas must agree. The fields here never change.
 package outcome
 
 import (

@@ -35,9 +35,9 @@ func (t *Task) competesWith(other *Task) bool {
 	return t.group() == other.group() || slices.ContainsFunc(other.group().workers, t.group().has)
 }
 
-// MustFollow reports whether a task must wait for an earlier task of another owner, instead of taking
-// turns with it. The reason is that both have the same key, limited queue or counted resource. See
-// mayPass.
+// MustFollow reports whether a task must wait for an earlier task of another owner, instead of
+// taking turns with it. The reason is that both have the same key, limited queue or counted
+// resource. See mayPass.
 func (t *Task) MustFollow(other *Task) bool {
 	own := t.shares()
 	return own.ofOwner != nil && own.mustFollow(other.shares()) && t.SharesLimit(other)

@@ -11,14 +11,15 @@ const (
 	jobMark          = ".job-"
 )
 
-// ShareAllocations lets the workers of "farm worker --slurm" meet the label of a job with their options.
-// UpdateServed must follow.
+// ShareAllocations lets the workers of "farm worker --slurm" meet the label of a job with their
+// options. UpdateServed must follow.
 func (p *Placement) ShareAllocations() {
 	p.sharesAllocations = true
 	p.AddWorkers(p.workers...)
 }
 
-// servesAllocation reports whether a need is that for the allocations of a job, and the worker can take their place.
+// servesAllocation reports whether a need is that for the allocations of a job, and the worker can
+// take their place.
 func (w *Worker) servesAllocation(need string) bool {
 	if w.in == nil || !w.in.sharesAllocations || !strings.HasPrefix(need, allocationPrefix) {
 		return false

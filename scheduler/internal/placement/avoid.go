@@ -8,12 +8,14 @@ import (
 	"farm/internal/work/resources"
 )
 
-// A task can avoid workers, for example those on which it has failed. Unlike a need, that never leaves it without a
-// worker. The rules apply in their order, and a rule is ignored while it would exclude all workers that remain. Only
-// workers count for that which are large enough, and which take tasks or are expected back.
+// A task can avoid workers, for example those on which it has failed. Unlike a need, that never
+// leaves it without a worker. The rules apply in their order, and a rule is ignored while it would
+// exclude all workers that remain. Only workers count for that which are large enough, and which
+// take tasks or are expected back.
 //
-// Tasks with the same needs, rules and resources share a needsSet, whose group lacks the avoided workers. So
-// such a task waits for a busy worker beside an idle one that it avoids, and costs other tasks nothing.
+// Tasks with the same needs, rules and resources share a needsSet, whose group lacks the avoided
+// workers. So such a task waits for a busy worker beside an idle one that it avoids, and costs
+// other tasks nothing.
 
 // Mark is a property that a worker has for some time. 0 is no mark.
 type Mark uint64
@@ -39,8 +41,9 @@ type avoidance struct {
 	rules       []Avoid
 	requirement *requirement // of one of the tasks; only its amounts count
 	heeded      []Avoid      // the rules that apply at present
-	// witnesses has a worker for each rule that remains after it, or nil if the rule is ignored. They show quickly
-	// that a change of a worker leaves heeded as it is, and influence no decision.
+	// witnesses has a worker for each rule that remains after it, or nil if the rule is ignored.
+	// They show quickly that a change of a worker leaves heeded as it is, and influence no
+	// decision.
 	witnesses []*Worker
 }
 
@@ -93,7 +96,8 @@ func (w *Worker) suits(needs []string, asked resources.Amounts) bool {
 	return asked.None() || w.offer.Covers(asked)
 }
 
-// remainsAfter reports whether a worker remains for a task after rule i, if the rules in heeded apply before it.
+// remainsAfter reports whether a worker remains for a task after rule i, if the rules in heeded
+// apply before it.
 func (a *avoidance) remainsAfter(i int, heeded []Avoid, needs []string, w *Worker) bool {
 	rule := a.rules[i]
 	if rule.excludes(w) || w.excludedBy(heeded) {
@@ -146,25 +150,27 @@ func (p *Placement) WouldAvoid(t *Task, rules []Avoid, w *Worker) bool {
 	return w.excludedBy(a.heeded)
 }
 
-// HasWorker reports whether accept returns true for a worker that could run a task, now or later. It ignores
-// the rules of the task, which must have joined.
+// HasWorker reports whether accept returns true for a worker that could run a task, now or later.
+// It ignores the rules of the task, which must have joined.
 func (p *Placement) HasWorker(t *Task, accept func(*Worker) bool) bool {
 	needs, r := t.bucket.subqueue.needs.needs, t.requirement()
 	return slices.ContainsFunc(p.workers, func(w *Worker) bool { return w.suits(needs, r.Amounts) && w.outlives(r, p.now) && accept(w) })
 }
 
-// AvoidingSets returns the number of different combinations of needs, rules and resources of the tasks that avoid workers.
+// AvoidingSets returns the number of different combinations of needs, rules and resources of the
+// tasks that avoid workers.
 func (p *Placement) AvoidingSets() int { return len(p.avoiding) }
 
-// SetAvoided replaces the rules of a task, unless it has not joined. It stays a candidate or booked if it was.
+// SetAvoided replaces the rules of a task, unless it has not joined. It stays a candidate or booked
+// if it was.
 func (p *Placement) SetAvoided(t *Task, rules []Avoid) {
 	if t.bucket != nil && !slices.Equal(t.bucket.subqueue.needs.rules(), rules) {
 		p.move(t, p.bucketAvoiding(t.bucket, rules))
 	}
 }
 
-// SetAllAvoided is SetAvoided for many tasks that have joined. It is fastest if the oldest task is the first, because
-// a heap loses its last items and gains later ones without sorting.
+// SetAllAvoided is SetAvoided for many tasks that have joined. It is fastest if the oldest task is
+// the first, because a heap loses its last items and gains later ones without sorting.
 func (p *Placement) SetAllAvoided(tasks []*Task, rulesOf func(*Task) []Avoid) {
 	var from, to *bucket // of the last task that has moved
 	var candidates []*Task
@@ -194,7 +200,8 @@ func (p *Placement) bucketAvoiding(b *bucket, rules []Avoid) *bucket {
 	return p.openBucket(subqueueKey{queue: sub.queue, needs: set, requirement: sub.requirement, job: sub.job, share: sub.share}, b.key)
 }
 
-// SetMarks replaces the marks of a worker. It reports whether UpdateServed must follow, which applies them.
+// SetMarks replaces the marks of a worker. It reports whether UpdateServed must follow, which
+// applies them.
 func (p *Placement) SetMarks(w *Worker, marks []Mark) (matters bool) {
 	if slices.Equal(w.marks, marks) {
 		return false
@@ -204,14 +211,16 @@ func (p *Placement) SetMarks(w *Worker, marks []Mark) (matters bool) {
 	return len(p.avoiding) > 0
 }
 
-// markAvoidanceChanged must follow each change of a worker that can change the result of remainsAfter.
+// markAvoidanceChanged must follow each change of a worker that can change the result of
+// remainsAfter.
 func (p *Placement) markAvoidanceChanged(w *Worker) {
 	if len(p.avoiding) > 0 {
 		p.changedWorkers = append(p.changedWorkers, w)
 	}
 }
 
-// updateAvoidance follows the calls of markAvoidanceChanged. It reports whether a subqueue has gained or lost its server.
+// updateAvoidance follows the calls of markAvoidanceChanged. It reports whether a subqueue has
+// gained or lost its server.
 func (p *Placement) updateAvoidance() (changed bool) {
 	workers := p.changedWorkers
 	if len(workers) == 0 {
@@ -231,7 +240,8 @@ func (p *Placement) updateAvoidance() (changed bool) {
 	return changed
 }
 
-// regroup moves a set to the group for the rules that apply now. It reports whether a subqueue has gained or lost its server.
+// regroup moves a set to the group for the rules that apply now. It reports whether a subqueue has
+// gained or lost its server.
 func (p *Placement) regroup(set *needsSet) (changed bool) {
 	g := p.groupFor(set)
 	if g == set.group {
@@ -247,8 +257,8 @@ func (p *Placement) regroup(set *needsSet) (changed bool) {
 	return changed
 }
 
-// insteadOf returns another worker for a candidate that prefers not to run on the chosen one, or else that one.
-// It takes the one with the most free slots, and the first by ID among equals.
+// insteadOf returns another worker for a candidate that prefers not to run on the chosen one, or
+// else that one. It takes the one with the most free slots, and the first by ID among equals.
 func (p *Placement) insteadOf(chosen *Worker, t *Task, prefer Preference) *Worker {
 	isUnwanted := func(w *Worker) bool { return w.end() < prefer.Until || slices.Contains(prefer.Unwanted, w.ID) }
 	if !isUnwanted(chosen) {
@@ -275,7 +285,8 @@ func (p *Placement) insteadOf(chosen *Worker, t *Task, prefer Preference) *Worke
 	return best
 }
 
-// describeAvoided returns the end of a reason for waiting if the set keeps its tasks from a worker, and otherwise "".
+// describeAvoided returns the end of a reason for waiting if the set keeps its tasks from a worker,
+// and otherwise "".
 func (set *needsSet) describeAvoided(workers []*Worker) string {
 	if set.avoids != nil && slices.ContainsFunc(workers, func(w *Worker) bool { return w.fits(set.needs) && !set.admits(w) }) {
 		return ", except for workers on which such tasks fail"

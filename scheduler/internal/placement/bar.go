@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A bar keeps a task from the workers of one owner. It is a need like any other: the task has it, and so
-// has every worker except those of that owner.
+// A bar keeps a task from the workers of one owner. It is a need like any other: the task has it,
+// and so has every worker except those of that owner.
 
 const barPrefix = "not-of:"
 
@@ -18,7 +18,8 @@ func isBar(need string) bool { return strings.HasPrefix(need, barPrefix) }
 // withoutBars returns the needs that users have stated.
 func withoutBars(needs []string) []string { return slices.DeleteFunc(slices.Clone(needs), isBar) }
 
-// NeedsChange replaces the needs of tasks, each at most once. It is valid until anything else changes the Placement.
+// NeedsChange replaces the needs of tasks, each at most once. It is valid until anything else
+// changes the Placement.
 type NeedsChange struct {
 	p        *Placement
 	from, to *bucket // of the last task, because consecutive tasks mostly take the same way
@@ -27,7 +28,8 @@ type NeedsChange struct {
 // ChangeNeeds begins a NeedsChange.
 func (p *Placement) ChangeNeeds() *NeedsChange { return &NeedsChange{p: p} }
 
-// Set replaces the needs of a task, unless it has not joined. It stays a candidate or booked if it was.
+// Set replaces the needs of a task, unless it has not joined. It stays a candidate or booked if it
+// was.
 func (c *NeedsChange) Set(t *Task, needs []string) {
 	p, from := c.p, t.bucket
 	if from == nil || slices.Equal(from.subqueue.needs.needs, needs) {
@@ -41,8 +43,8 @@ func (c *NeedsChange) Set(t *Task, needs []string) {
 	p.move(t, c.to)
 }
 
-// SetRequirement replaces the requirement of a task that has joined and is not booked. The amounts must stay the same
-// if it avoids workers.
+// SetRequirement replaces the requirement of a task that has joined and is not booked. The amounts
+// must stay the same if it avoids workers.
 func (p *Placement) SetRequirement(t *Task, r Requirement) {
 	sub := t.bucket.subqueue
 	p.move(t, p.openBucket(subqueueKey{queue: sub.queue, needs: sub.needs, requirement: p.openRequirement(&r), job: sub.job, share: sub.share}, t.bucket.key))

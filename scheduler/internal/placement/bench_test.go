@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// BenchmarkManyWorkers measures a task that is the only one with its needs, and a worker that comes and goes.
+// BenchmarkManyWorkers measures a task that is the only one with its needs, and a worker that comes
+// and goes.
 func BenchmarkManyWorkers(b *testing.B) {
 	for _, n := range []int{10, 6000} {
 		p := New(newMemoryStore())

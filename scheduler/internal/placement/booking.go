@@ -4,16 +4,16 @@ package placement
 type Booking struct {
 	Task   *Task
 	Worker *Worker
-	// Shared means that other booked attempts use the same slot, one after the other. The first Book
-	// and the last Release of such a series are not shared.
+	// Shared means that other booked attempts use the same slot, one after the other. The first
+	// Book and the last Release of such a series are not shared.
 	Shared bool
 
 	Loop Loop   // to which the task belongs
 	Line string // equal for the attempts of a loop that share a slot; can be empty
 }
 
-// Book counts an attempt for its worker and for the limits of its queue, key and job. Take or CanFollow
-// must have allowed it. The attempt takes the place of a claim.
+// Book counts an attempt for its worker and for the limits of its queue, key and job. Take or
+// CanFollow must have allowed it. The attempt takes the place of a claim.
 func (p *Placement) Book(b Booking) { p.book(b, p.startAttempt) }
 
 // LoadBooking is Book for an attempt that has started earlier, so it does not count for rates.
@@ -39,8 +39,8 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 	}
 }
 
-// Release is the opposite of Book. Unless served is 0, the key and the share of the task take their next turn as if they
-// had been enqueued with this order.
+// Release is the opposite of Book. Unless served is 0, the key and the share of the task take their
+// next turn as if they had been enqueued with this order.
 func (p *Placement) Release(b Booking, served uint64) {
 	p.endAttempt(&b.Task.bucket.subqueue.queue.limiter)
 	if j := b.Task.bucket.subqueue.job; j != nil {

@@ -6,7 +6,8 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// subqueue is the part of a queue whose tasks have the same needs, requirement, limit of a job and share.
+// subqueue is the part of a queue whose tasks have the same needs, requirement, limit of a job and
+// share.
 type subqueue struct {
 	queue       *Queue
 	needs       *needsSet
@@ -165,15 +166,15 @@ func (p *Placement) removeBucket(b *bucket) {
 	}
 }
 
-// maxSpareBuckets is the number of tokens whose bucket of ordinary single tasks stays while it is empty.
-// A client that submits one task after the other would otherwise allocate a bucket, a subqueue, a share
-// and an owner for each task.
+// maxSpareBuckets is the number of tokens whose bucket of ordinary single tasks stays while it is
+// empty. A client that submits one task after the other would otherwise allocate a bucket, a
+// subqueue, a share and an owner for each task.
 const maxSpareBuckets = 16
 
-// mayBeSpare reports whether an empty bucket can stay for reuse. A node that has just loaded its state
-// lacks that bucket, and must still make the same decisions. So the bucket stays only if it cannot
-// influence a turn: no job or loop takes turns, and the bucket's share has no record of an earlier
-// turn.
+// mayBeSpare reports whether an empty bucket can stay for reuse. A node that has just loaded its
+// state lacks that bucket, and must still make the same decisions. So the bucket stays only if it
+// cannot influence a turn: no job or loop takes turns, and the bucket's share has no record of an
+// earlier turn.
 func (p *Placement) mayBeSpare(b *bucket) bool {
 	ofOwner := b.subqueue.share.ofOwner
 	ordinary := p.defaultBucket.subqueue.key()
@@ -186,7 +187,8 @@ func (p *Placement) addSpareBucket(b *bucket) {
 	p.limitSpareBuckets(maxSpareBuckets)
 }
 
-// limitSpareBuckets gives up the oldest spare buckets. Those that have tasks again become ordinary ones.
+// limitSpareBuckets gives up the oldest spare buckets. Those that have tasks again become ordinary
+// ones.
 func (p *Placement) limitSpareBuckets(limit int) {
 	for len(p.spareBuckets) > limit {
 		if b := p.spareBuckets[0]; b.tasks == 0 {

@@ -2,14 +2,15 @@ package placement
 
 import "slices"
 
-// A claim keeps one start within the limits of a queue, key and job for a task that waits for something else. For the other
-// tasks it counts like an attempt that begins just now.
+// A claim keeps one start within the limits of a queue, key and job for a task that waits for
+// something else. For the other tasks it counts like an attempt that begins just now.
 //
-// No limit holds back the task itself, because it moves to a bucket of Placement.claimants. It still counts as a task of
-// its queue and key. The caller stores claims, and ends them before it changes the limits or lets the task leave.
+// No limit holds back the task itself, because it moves to a bucket of Placement.claimants. It
+// still counts as a task of its queue and key. The caller stores claims, and ends them before it
+// changes the limits or lets the task leave.
 
-// Limited reports whether a task that has joined has a paused queue, or limits of its queue, key or job. It returns false
-// while the task has a claim.
+// Limited reports whether a task that has joined has a paused queue, or limits of its queue, key or
+// job. It returns false while the task has a claim.
 func (t *Task) Limited() bool {
 	sub := t.bucket.subqueue
 	settings := &sub.queue.settings
@@ -25,10 +26,12 @@ func (t *Task) HasRate() bool {
 // HasClaim reports whether the task is between Claim and Unclaim or Book.
 func (t *Task) HasClaim() bool { return t.bucket != nil && t.bucket.subqueue.queue.name == "" }
 
-// Claim gives a claim to a task that is BelowLimits and not booked. The task stays a candidate if it was.
+// Claim gives a claim to a task that is BelowLimits and not booked. The task stays a candidate if
+// it was.
 func (p *Placement) Claim(t *Task) {
 	at := t.bucket.subqueue.key()
-	// This bucket keeps the job alive. It lacks the needs and the requirement of the task, which can change meanwhile.
+	// This bucket keeps the job alive. It lacks the needs and the requirement of the task, which
+	// can change meanwhile.
 	limits := p.openBucket(subqueueKey{queue: at.queue, needs: p.defaultBucket.subqueue.needs, job: at.job}, t.bucket.key)
 	limits.tasks++
 	p.claims[t] = limits

@@ -42,7 +42,8 @@ func (p *Placement) Obstacle(t *Task) Obstacle {
 	return NoWorker
 }
 
-// Describer explains why tasks wait. It remembers what it has found, so it is valid until the Placement changes.
+// Describer explains why tasks wait. It remembers what it has found, so it is valid until the
+// Placement changes.
 type Describer struct {
 	p       *Placement
 	reasons map[subqueueKey]waiting.Reason // without the queue
@@ -98,8 +99,8 @@ func (d Describer) Shortage(t *Task) waiting.Reason {
 	return r
 }
 
-// keptFrom reports whether the worker has a free slot and is large enough for a requirement, which can be nil, but has
-// a task that runs alone.
+// keptFrom reports whether the worker has a free slot and is large enough for a requirement, which
+// can be nil, but has a task that runs alone.
 func (w *Worker) keptFrom(r *requirement, now int64) bool {
 	if !w.Exclusive || w.capacity.Drain || w.freeSlots() <= 0 {
 		return false
@@ -151,8 +152,8 @@ func (set *needsSet) missing(workers []*Worker) string {
 	return fmt.Sprintf("a worker with %s, all are busy or draining", what)
 }
 
-// withoutCommonLevels leaves out each feature level that excludes none of the workers, because no task
-// waits for such a level.
+// withoutCommonLevels leaves out each feature level that excludes none of the workers, because no
+// task waits for such a level.
 func withoutCommonLevels(needs []string, workers []*Worker) []string {
 	others := slices.DeleteFunc(slices.Clone(needs), kinds.IsLevel)
 	return slices.DeleteFunc(slices.Clone(needs), func(need string) bool {
@@ -180,7 +181,8 @@ func (set *needsSet) cause(workers []*Worker) (cause waiting.Cause, remedy strin
 	case missingFolder(needs, workers) != "": // also if workers without its labels may see the folder
 		return waiting.Folder, "start a worker that sees the folder, or run the command without --here"
 	}
-	// A need counts as missing unless a worker has it together with the kind of work or the handler.
+	// A need counts as missing unless a worker has it together with the kind of work or the
+	// handler.
 	kind := slices.DeleteFunc(slices.Clone(needs), func(n string) bool { return allowedKind(n) == "" && !kinds.Hosted([]string{n}) })
 	allowed := ""
 	for _, n := range kind {
@@ -190,8 +192,9 @@ func (set *needsSet) cause(workers []*Worker) (cause waiting.Cause, remedy strin
 	return waiting.Lacking(slices.DeleteFunc(named, func(n string) bool { return offered(append(kind, n)...) }), allowed)
 }
 
-// missingPermission describes the first of these that no worker offers for a program or a command: the kind
-// of work, the architecture, and each grant. It adds the remedy. It returns "" if none is missing.
+// missingPermission describes the first of these that no worker offers for a program or a command:
+// the kind of work, the architecture, and each grant. It adds the remedy. It returns "" if none is
+// missing.
 func missingPermission(needs []string, workers []*Worker) string {
 	i := slices.IndexFunc(needs, func(n string) bool { return allowedKind(n) != "" })
 	if i < 0 {
@@ -220,7 +223,8 @@ func missingPermission(needs []string, workers []*Worker) string {
 	return ""
 }
 
-// allowedKind returns a word such as "programs" if a need names a kind of work that workers must allow.
+// allowedKind returns a word such as "programs" if a need names a kind of work that workers must
+// allow.
 func allowedKind(need string) string {
 	if name, ok := kinds.NameOf(need); ok && kinds.Of(string(name), "").Right == kinds.ByAllowance {
 		return name.Plural()
@@ -242,7 +246,8 @@ func describeNeeds(needs []string) string {
 	return strings.Join(out, ", ")
 }
 
-// missingFor describes which worker the tasks of a subqueue with a requirement wait for. Its group has workers.
+// missingFor describes which worker the tasks of a subqueue with a requirement wait for. Its group
+// has workers.
 func (d Describer) missingFor(sub *subqueue) waiting.Reason {
 	g, r := sub.needs.group, sub.requirement
 	worker, them := "a worker with ", "no worker"

@@ -1,5 +1,6 @@
 // Package placement finds the next task that can start, and its worker. It knows the capacity, the
-// labels and the offers of workers, the queues, keys and jobs with their limits, and the needs and requirements of tasks.
+// labels and the offers of workers, the queues, keys and jobs with their limits, and the needs and
+// requirements of tasks.
 //
 // It never reads a clock, depends on map order, encodes a record, refuses a command or knows a
 // feature level or a namespace. Package scheduler does the last four, and calls it in this order:
@@ -20,8 +21,8 @@
 // # The tree of heaps
 //
 // Next must find the best task that can start, however many others wait for a label or a limit.
-// Candidates with the same needs, queue, key and limit of a job (job.go) therefore share a bucket, and all of them can start
-// or none. The buckets are in a tree of heaps:
+// Candidates with the same needs, queue, key and limit of a job (job.go) therefore share a bucket,
+// and all of them can start or none. The buckets are in a tree of heaps:
 //
 //	Placement.readyGroups    worker groups that have capacity for the needs of waiting tasks
 //	  workerGroup.ready      subqueues whose queue and job are below their limits
@@ -35,14 +36,16 @@
 //
 // # Requirements
 //
-// Tasks that ask for resources or state a duration have a subqueue for each requirement. A worker can have capacity for
-// one requirement and not for another, so these subqueues are not in the heap of their group, but in
-// Placement.asking. Next searches that heap for the best one that has a worker (requirement.go), with an index over
-// the workers of each group (index.go). The time for this grows at worst with the number of different
-// requirements, but not with the number of tasks. reserve.go keeps large requirements from starving.
+// Tasks that ask for resources or state a duration have a subqueue for each requirement. A worker
+// can have capacity for one requirement and not for another, so these subqueues are not in the heap
+// of their group, but in Placement.asking. Next searches that heap for the best one that has a
+// worker (requirement.go), with an index over the workers of each group (index.go). The time for
+// this grows at worst with the number of different requirements, but not with the number of tasks.
+// reserve.go keeps large requirements from starving.
 //
 // The tree is not stored. Only queues, keys and shares have a durable part, which goes to a Store.
 //
-// Each command derives the reservations again. limiter.go has the limits of queues and keys, claim.go lets a
-// task keep a place within them, and describe.go and ahead.go explain why a task waits.
+// Each command derives the reservations again. limiter.go has the limits of queues and keys,
+// claim.go lets a task keep a place within them, and describe.go and ahead.go explain why a task
+// waits.
 package placement

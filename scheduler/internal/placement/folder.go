@@ -27,7 +27,8 @@ func (w *Worker) maySee(need string) bool {
 // maxNamed is the number of further workers that WhyUnseen names.
 const maxNamed = 8
 
-// WhyUnseen names the workers that have not seen the folder of a need, with the cause of the first one, or returns "".
+// WhyUnseen names the workers that have not seen the folder of a need, with the cause of the first
+// one, or returns "".
 func (p *Placement) WhyUnseen(need string) string { return whyUnseen(need, p.workers) }
 
 func whyUnseen(need string, workers []*Worker) (text string) {
@@ -50,7 +51,8 @@ func whyUnseen(need string, workers []*Worker) (text string) {
 	return text
 }
 
-// missingFolder describes the wait of tasks without a worker if some lack nothing but their folder, and otherwise returns "".
+// missingFolder describes the wait of tasks without a worker if some lack nothing but their folder,
+// and otherwise returns "".
 func missingFolder(needs []string, workers []*Worker) string {
 	need := kinds.FolderIn(needs)
 	if need == "" {

@@ -18,11 +18,12 @@ type needsSet struct {
 	served    bool // a worker of the group takes work, see UpdateServed
 }
 
-// maxSpareSets is the number of sets of needs that are kept after their last task. A new set must examine
-// every worker, and tasks that run one after the other would each need a new one.
+// maxSpareSets is the number of sets of needs that are kept after their last task. A new set must
+// examine every worker, and tasks that run one after the other would each need a new one.
 const maxSpareSets = 16
 
-// workerGroup is a set of workers that satisfy the same sets of needs. No two groups have the same workers and pool.
+// workerGroup is a set of workers that satisfy the same sets of needs. No two groups have the same
+// workers and pool.
 type workerGroup struct {
 	pool      Pool                   // of all its sets
 	workers   []*Worker              // by ID
@@ -63,7 +64,8 @@ func (p *Placement) openNeedsSet(needs []string, avoids *avoidance, o Pool) *nee
 	return set
 }
 
-// removeEmptyNeedsSet turns a set without tasks into a spare one, or removes it if it avoids workers.
+// removeEmptyNeedsSet turns a set without tasks into a spare one, or removes it if it avoids
+// workers.
 func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 	if len(set.subqueues) > 0 {
 		return
@@ -85,7 +87,8 @@ func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 	}
 }
 
-// groupFor finds or creates the worker group for a set of needs. It first decides which workers the set avoids.
+// groupFor finds or creates the worker group for a set of needs. It first decides which workers the
+// set avoids.
 func (p *Placement) groupFor(set *needsSet) *workerGroup {
 	if set.avoids != nil {
 		set.avoids.heed(set.needs, p.workers)
@@ -147,8 +150,8 @@ func (p *Placement) leaveGroup(set *needsSet) {
 	}
 }
 
-// joinGroups adds a worker to the groups whose needs it satisfies. If it satisfies only some sets of
-// a group, these get a new group.
+// joinGroups adds a worker to the groups whose needs it satisfies. If it satisfies only some sets
+// of a group, these get a new group.
 func (p *Placement) joinGroups(w *Worker) {
 	for _, g := range p.groups { // without the groups that the loop appends
 		fit := slices.DeleteFunc(slices.Clone(g.sets), func(set *needsSet) bool { return !set.admits(w) })
@@ -165,8 +168,8 @@ func (p *Placement) joinGroups(w *Worker) {
 	}
 }
 
-// leaveGroups takes a worker out of its groups, and merges each of them with a group that differed from it
-// only in this worker.
+// leaveGroups takes a worker out of its groups, and merges each of them with a group that differed
+// from it only in this worker.
 func (p *Placement) leaveGroups(w *Worker) {
 	for len(w.memberships) > 0 {
 		g := w.memberships[0].group

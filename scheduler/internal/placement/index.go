@@ -7,8 +7,8 @@ import (
 	"farm/internal/work/resources"
 )
 
-// extent is what a requirement needs or a worker has, in a form that is quick to compare. It does not tell
-// counted resources apart, so a worker with a sufficient extent can still lack something.
+// extent is what a requirement needs or a worker has, in a form that is quick to compare. It does
+// not tell counted resources apart, so a worker with a sufficient extent can still lack something.
 type extent [axes]int64
 
 const (
@@ -38,8 +38,9 @@ func (e *extent) widen(other *extent) {
 	}
 }
 
-// index is a binary tree over the workers of a group. Each node has the greatest extents of the workers below
-// it, so a search skips the parts without a suitable one. A group only has an index while requirements use it.
+// index is a binary tree over the workers of a group. Each node has the greatest extents of the
+// workers below it, so a search skips the parts without a suitable one. A group only has an index
+// while requirements use it.
 type index struct {
 	workers []*Worker
 	nodes   []node // the children of i are 2i and 2i+1, and the second half has the workers
@@ -113,7 +114,8 @@ func (x *index) merged(i int) node {
 // minUnused is the number of updates without a use that every index outlasts.
 const minUnused = 64
 
-// updateIndex follows a change of the worker. It drops an index whose updates have cost more than a new one.
+// updateIndex follows a change of the worker. It drops an index whose updates have cost more than a
+// new one.
 func (m *membership) updateIndex() {
 	x := m.group.index
 	x.unused++
@@ -130,7 +132,8 @@ func (m *membership) updateIndex() {
 	}
 }
 
-// firstFree returns the first worker below node i on which a task with the requirement can start, or nil.
+// firstFree returns the first worker below node i on which a task with the requirement can start,
+// or nil.
 func (x *index) firstFree(i int, needs *extent, r *requirement, now int64) *Worker {
 	switch {
 	case !x.nodes[i].free.covers(needs):
@@ -155,7 +158,8 @@ type search struct {
 	found int // the best leaf so far, or 0
 }
 
-// cheapest returns the suitable worker with the lowest cost, and the first by ID among equals. It returns nil if there is none.
+// cheapest returns the suitable worker with the lowest cost, and the first by ID among equals. It
+// returns nil if there is none.
 func (x *index) cheapest(s *search) *Worker {
 	x.visit(s, 1, x.leaves())
 	if s.found == 0 {

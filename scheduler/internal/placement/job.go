@@ -1,7 +1,8 @@
 package placement
 
-// The tasks of a job with a limit have subqueues of their own, which leave their heaps while the job is at its limit. A
-// job can span queues and keys. Jobs without a limit are unknown here, and no job has a durable part.
+// The tasks of a job with a limit have subqueues of their own, which leave their heaps while the
+// job is at its limit. A job can span queues and keys. Jobs without a limit are unknown here, and
+// no job has a durable part.
 
 // JobLimit is the limit that the tasks of a job share. The zero value is no limit.
 type JobLimit struct {
@@ -48,7 +49,8 @@ func (j *job) isHeld() bool { return j != nil && j.held }
 // heldByJob reports whether the subqueue belongs to a job that is at its limit.
 func (sub *subqueue) heldByJob() bool { return sub.job != nil && sub.job.limiter.blocked }
 
-// heldByJobs returns the number of candidates that the limit of their job holds back, and not that of their key.
+// heldByJobs returns the number of candidates that the limit of their job holds back, and not that
+// of their key.
 func (q *Queue) heldByJobs() (n int) {
 	for _, sub := range q.subqueues {
 		if sub.heldByJob() {
@@ -60,8 +62,8 @@ func (q *Queue) heldByJobs() (n int) {
 	return n
 }
 
-// SetJobLimit replaces the limit of a task that has joined. It stays a candidate if it was. A booked task counts for the
-// new limit, even if it exceeds it.
+// SetJobLimit replaces the limit of a task that has joined. It stays a candidate if it was. A
+// booked task counts for the new limit, even if it exceeds it.
 func (p *Placement) SetJobLimit(t *Task, limit JobLimit, booked bool) {
 	from, to := t.bucket.subqueue, p.openJob(limit)
 	if from.job == to {

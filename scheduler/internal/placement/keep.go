@@ -12,27 +12,29 @@ import (
 // loop is booked on it.
 //
 // Idle slots count as load for the tasks from which they are kept. These tasks also get nothing in
-// advance on a worker that would start them in the next free slot. keep_anchor.go has the other workers.
+// advance on a worker that would start them in the next free slot. keep_anchor.go has the other
+// workers.
 //
-// The heaps know nothing of this, so a farm without such loops pays nothing. Take looks for a worker
-// on which the candidate leaves the kept slots free (keep_choice.go). If there is none, Next skips
-// the candidate's subqueue for the rest of the round. keep_room.go has the figures from which the
-// caller divides the slots.
+// The heaps know nothing of this, so a farm without such loops pays nothing. Take looks for a
+// worker on which the candidate leaves the kept slots free (keep_choice.go). If there is none, Next
+// skips the candidate's subqueue for the rest of the round. keep_room.go has the figures from which
+// the caller divides the slots.
 
 // Loop names a loop. The zero value stands for the tasks outside loops.
 type Loop uint64
 
-// Keep is the part of a worker that a loop keeps. Tasks of a higher priority can use all but the anchor.
+// Keep is the part of a worker that a loop keeps. Tasks of a higher priority can use all but the
+// anchor.
 type Keep struct {
 	Priority int32
 	Each     resources.Amounts // what each task of the loop asks for
 	Slots    int               // kept from lower priorities
 	Share    int               // the part of Slots that is also kept from the same priority
-	// Anchored keeps one slot from the same priority even if Share is 0, and after HoldAnchors from all
-	// priorities. Other loops can plan with that slot, because this loop is ready to leave it.
+	// Anchored keeps one slot from the same priority even if Share is 0, and after HoldAnchors from
+	// all priorities. Other loops can plan with that slot, because this loop is ready to leave it.
 	Anchored bool
-	// Crowded means that the loop keeps its Share in common with the other such loops of its priority.
-	// Together they keep at most CrowdSlots.
+	// Crowded means that the loop keeps its Share in common with the other such loops of its
+	// priority. Together they keep at most CrowdSlots.
 	Crowded    bool
 	CrowdSlots int
 }
@@ -63,7 +65,8 @@ func (k *tenant) bookings() occupancy { return occupancy{k.used, k.booked} }
 
 // tenancy has the tenants of all workers.
 type tenancy struct {
-	// byWorker has the IDs of workers as keys. So a keep outlasts its worker, like the caller's record of it.
+	// byWorker has the IDs of workers as keys. So a keep outlasts its worker, like the caller's
+	// record of it.
 	byWorker map[string][]*tenant
 	keeps    int          // tenants that keep slots
 	used     map[Loop]int // booked slots on all workers
@@ -104,7 +107,8 @@ func (y *tenancy) removeIfUnused(worker string, k *tenant) {
 	}
 }
 
-// SetKeep replaces what a loop keeps of a worker, which need not exist. The zero Keep keeps nothing.
+// SetKeep replaces what a loop keeps of a worker, which need not exist. The zero Keep keeps
+// nothing.
 func (p *Placement) SetKeep(worker string, loop Loop, keep Keep) {
 	y := &p.tenancy
 	k := y.open(worker, loop)
@@ -156,7 +160,8 @@ func (w *Worker) IsUsedBy(loop Loop) bool {
 	return k != nil && k.used > 0
 }
 
-// LoopsKeepingFrom returns the loops that keep slots of the worker from the tasks with a priority, in ascending order.
+// LoopsKeepingFrom returns the loops that keep slots of the worker from the tasks with a priority,
+// in ascending order.
 func (w *Worker) LoopsKeepingFrom(priority int32) (loops []Loop) {
 	for _, k := range w.tenants() {
 		isKept := k.from(priority) > 0 || (k.isInCrowd(priority) && k.Share > 0)
@@ -168,8 +173,8 @@ func (w *Worker) LoopsKeepingFrom(priority int32) (loops []Loop) {
 	return loops
 }
 
-// OwesKeptSlot reports whether a loop waits for a slot that it keeps from the tasks with a priority.
-// No such task may then follow in a booked slot.
+// OwesKeptSlot reports whether a loop waits for a slot that it keeps from the tasks with a
+// priority. No such task may then follow in a booked slot.
 func (w *Worker) OwesKeptSlot(priority int32) bool {
 	if w.in.tenancy.keeps == 0 {
 		return false

@@ -4,8 +4,8 @@ import "slices"
 
 // This file decides whether a candidate fits beside kept slots once HoldAnchors has been called.
 //
-// A loop with unsaved work on a worker has an anchor there: room for one of its tasks, which no other
-// candidate gets, whatever its priority. The caller ends the anchor when that work is saved.
+// A loop with unsaved work on a worker has an anchor there: room for one of its tasks, which no
+// other candidate gets, whatever its priority. The caller ends the anchor when that work is saved.
 //
 // A worker with Capacity.Divides enforces these decisions itself, because each attempt tells it how
 // many slots the tasks outside loops may use (Allowance). They are the non-loop tasks. Suppose that
@@ -14,14 +14,16 @@ import "slices"
 // still gives the next free slot to a non-loop task. So the tasks that merely wait on such a worker
 // do not count as load.
 //
-// If loops outnumber their slots, a slot of its own would favour one loop over the others. They then form
-// a crowd, which keeps its slots in common, and whose members take turns in them like any other owners.
+// If loops outnumber their slots, a slot of its own would favour one loop over the others. They
+// then form a crowd, which keeps its slots in common, and whose members take turns in them like any
+// other owners.
 
 // NonLoopPool is the name under which SetAheadIn sets the non-loop tasks that a worker with kept
 // slots gets in advance. No pool has a space in its name.
 const NonLoopPool = "beside loops"
 
-// HoldAnchors makes all further decisions follow the rules of this file. No loop may keep a slot yet.
+// HoldAnchors makes all further decisions follow the rules of this file. No loop may keep a slot
+// yet.
 func (p *Placement) HoldAnchors() { p.tenancy.holdsAnchors = true }
 
 // HasKeeps reports whether any loop keeps a slot of the worker.
@@ -62,8 +64,9 @@ func (w *Worker) crowd(priority int32) (member *tenant, slots int) {
 	return member, min(slots, most)
 }
 
-// turnAt returns the turn that the end of a booking uses up for its shares, or 0. The first parts of a loop
-// are single tasks. Beside a crowd they use no turn, or all new loops of a token would share the turns of one.
+// turnAt returns the turn that the end of a booking uses up for its shares, or 0. The first parts
+// of a loop are single tasks. Beside a crowd they use no turn, or all new loops of a token would
+// share the turns of one.
 func (b Booking) turnAt(served uint64) uint64 {
 	if b.Loop == 0 || b.Task.shares().role != Single {
 		return served
@@ -74,7 +77,8 @@ func (b Booking) turnAt(served uint64) uint64 {
 	return served
 }
 
-// SkipAlike is Skip for the selected candidates that need the same workers and resources as one that Take has refused.
+// SkipAlike is Skip for the selected candidates that need the same workers and resources as one
+// that Take has refused.
 func (p *Placement) SkipAlike(t *Task, selects func(*Task) bool) {
 	own := t.bucket.subqueue
 	for _, sub := range own.needs.subqueues {
@@ -99,8 +103,8 @@ func (k *Keep) anchors() int {
 // yields reports whether the worker lets a non-loop task pass the booked tasks of a tenant.
 func (w *Worker) yields(k *tenant) bool { return w.capacity.Divides && k.Anchored && k.Each.None() }
 
-// takenByLoops returns what the other loops take of a worker: their bookings, their anchors, and the
-// selected slots.
+// takenByLoops returns what the other loops take of a worker: their bookings, their anchors, and
+// the selected slots.
 func (w *Worker) takenByLoops(loop Loop, kept keptSlots) (o occupancy) {
 	for _, k := range w.tenants() {
 		slots := max(kept(k), k.anchors())
@@ -202,14 +206,16 @@ func (w *Worker) admits(t *Task, prefer Preference) bool {
 	return mayQueue || w.hasRoomBesideKeeps(t, own, w.runningNonLoopTasks(lowest))
 }
 
-// givesTurnInAdvance reports whether a loop without a share can queue on a worker that others want. Short
-// tasks would never leave it a free slot there. It gets at most the share that a loop can have.
+// givesTurnInAdvance reports whether a loop without a share can queue on a worker that others want.
+// Short tasks would never leave it a free slot there. It gets at most the share that a loop can
+// have.
 func (w *Worker) givesTurnInAdvance(t *Task, own tenant) bool {
 	isOpen := !w.keepsFrom(t.priority, 0) && w.hasPlainCapacity()
 	return isOpen && w.in.tenancy.shares[own.loop] == 0 && own.used < max(int(w.capacity.Slots)/2, 1)
 }
 
-// tenantOrNone returns a tenant of the worker. For a loop that is none, the result keeps and uses nothing.
+// tenantOrNone returns a tenant of the worker. For a loop that is none, the result keeps and uses
+// nothing.
 func (w *Worker) tenantOrNone(loop Loop) tenant {
 	if k := w.in.tenancy.find(w.ID, loop); k != nil {
 		return *k
@@ -236,7 +242,8 @@ func (w *Worker) hasRoomBesideKeeps(t *Task, own tenant, nonLoopTasks occupancy)
 	return others.with(nonLoopTasks).with(own.bookings()).roomOn(w, t.requirement().Amounts) > 0
 }
 
-// leavesAnchors reports whether a further task of a loop leaves room for the anchors of the other loops.
+// leavesAnchors reports whether a further task of a loop leaves room for the anchors of the other
+// loops.
 func (w *Worker) leavesAnchors(t *Task, own tenant) bool {
 	if !w.hasAnchorBeside(own.loop) {
 		return true
@@ -245,8 +252,8 @@ func (w *Worker) leavesAnchors(t *Task, own tenant) bool {
 	return o.roomOn(w, t.requirement().Amounts) > 0
 }
 
-// isWantedByOthers reports whether a selected subqueue of other work waits for the worker, with at least
-// the priority of a loop's candidate. The loops of a crowd do not count.
+// isWantedByOthers reports whether a selected subqueue of other work waits for the worker, with at
+// least the priority of a loop's candidate. The loops of a crowd do not count.
 func (w *Worker) isWantedByOthers(t *Task, selects func(*subqueue) bool) bool {
 	own := t.bucket.subqueue
 	member, _ := w.crowd(t.priority)
@@ -267,8 +274,9 @@ func (s shares) hasOwnerOf(other shares) bool {
 	return s.ofOwner != nil && other.ofOwner != nil && s.ofOwner.owner == other.ofOwner.owner
 }
 
-// admitsBound reports whether a task that can run nowhere else may be booked on the worker now. Beyond
-// its loop's share, it waits on the worker only if it cannot take a slot there that other work needs.
+// admitsBound reports whether a task that can run nowhere else may be booked on the worker now.
+// Beyond its loop's share, it waits on the worker only if it cannot take a slot there that other
+// work needs.
 func (w *Worker) admitsBound(t *Task, prefer Preference) bool {
 	own := w.tenantOrNone(prefer.Loop)
 	switch {
@@ -285,8 +293,8 @@ func (w *Worker) admitsBound(t *Task, prefer Preference) bool {
 	return !w.isWantedByOthers(t, cannotPass) || (!w.isAwaitedByLarger && w.hasRoomBesideKeeps(t, own, w.nonLoopTasks()))
 }
 
-// AwaitsAnchor reports whether a candidate would fit on the worker if loops gave up their anchors there.
-// It counts an anchor of the size keep for the given loop, even if that loop has none yet.
+// AwaitsAnchor reports whether a candidate would fit on the worker if loops gave up their anchors
+// there. It counts an anchor of the size keep for the given loop, even if that loop has none yet.
 func (w *Worker) AwaitsAnchor(t *Task, loop Loop, keep Keep) bool {
 	kept := keptFrom(t.priority, 0)
 	without, anchors := w.nonLoopTasks(), occupancy{}.plus(keep.Each, 1)
@@ -303,14 +311,15 @@ func (w *Worker) AwaitsAnchor(t *Task, loop Loop, keep Keep) bool {
 	return without.roomOn(w, each) > 0 && without.with(anchors).roomOn(w, each) == 0
 }
 
-// Allowance tells a worker how an attempt shares its slots with loops. The zero value sets no limit.
+// Allowance tells a worker how an attempt shares its slots with loops. The zero value sets no
+// limit.
 type Allowance struct {
 	NonLoopSlots int // for a non-loop task: it starts only while fewer non-loop tasks run
 	Anchors      int // slots that it must leave to the loops with anchors
 }
 
-// AllowanceFor returns the Allowance of a booked task that belongs to no anchored loop. The task can use
-// the kept slots of the given loop.
+// AllowanceFor returns the Allowance of a booked task that belongs to no anchored loop. The task
+// can use the kept slots of the given loop.
 func (w *Worker) AllowanceFor(t *Task, priority int32, loop Loop) (a Allowance) {
 	if !w.DividesSlots() || !t.Pool().IsOrdinary() {
 		return a
@@ -326,15 +335,16 @@ func (w *Worker) AllowanceFor(t *Task, priority int32, loop Loop) (a Allowance) 
 	return a
 }
 
-// SharesLimitWith reports whether a limit applies both to a task and to the tasks with a queue and a key.
+// SharesLimitWith reports whether a limit applies both to a task and to the tasks with a queue and
+// a key.
 func (t *Task) SharesLimitWith(queue, key string) bool {
 	q, k := t.bucket.subqueue.queue, t.bucket.key
 	hasSameKey := k != nil && k.name == key && !q.settings.KeyLimits.none()
 	return q.name == queue && (hasSameKey || !q.settings.Limits.none())
 }
 
-// HasCandidatesUnderLimit reports whether a candidate shares a limit with the queue's tasks that have a key.
-// The key can be empty, and the queue can be nil.
+// HasCandidatesUnderLimit reports whether a candidate shares a limit with the queue's tasks that
+// have a key. The key can be empty, and the queue can be nil.
 func (q *Queue) HasCandidatesUnderLimit(key string) bool {
 	if q == nil {
 		return false

@@ -41,7 +41,8 @@ func (w *Worker) isKeptFrom(t *Task, prefer Preference) bool {
 	return w.isAwaitedByLarger || (w.hasKept(kept) && w.present().withIdle(w, kept).roomOn(w, t.requirement().Amounts) == 0)
 }
 
-// putsOff reports whether a candidate that is bound to the worker must leave the next slot to others.
+// putsOff reports whether a candidate that is bound to the worker must leave the next slot to
+// others.
 func (w *Worker) putsOff(t *Task, prefer Preference) bool {
 	if w.in.tenancy.holdsAnchors {
 		return !w.admitsBound(t, prefer)
@@ -49,14 +50,16 @@ func (w *Worker) putsOff(t *Task, prefer Preference) bool {
 	return w.owesNextSlot(t, prefer.Loop)
 }
 
-// owesNextSlot reports whether the worker is busy, although another loop has not got all slots that it keeps
-// from a candidate. If the candidate waited on the worker, that loop would never find a free slot.
+// owesNextSlot reports whether the worker is busy, although another loop has not got all slots that
+// it keeps from a candidate. If the candidate waited on the worker, that loop would never find a
+// free slot.
 func (w *Worker) owesNextSlot(t *Task, loop Loop) bool {
 	kept := keptFrom(t.priority, loop)
 	return w.freeSlots() <= 0 && w.hasKept(func(k *tenant) int { return kept(k) - k.used })
 }
 
-// LetsQueue reports whether the kept slots allow a task that Take has dequeued to wait on the worker.
+// LetsQueue reports whether the kept slots allow a task that Take has dequeued to wait on the
+// worker.
 func (w *Worker) LetsQueue(t *Task, loop Loop) bool {
 	if w.hasShareOf(loop) {
 		return w.leavesAnchors(t, w.tenantOrNone(loop))
@@ -74,8 +77,8 @@ func (w *Worker) unkept(t *Task, loop Loop) int {
 	return w.present().withIdle(w, kept).roomOn(w, t.requirement().Amounts)
 }
 
-// appeal orders the workers for a task without a requirement. Free slots that no loop keeps are best.
-// A kept slot, which the task may borrow, is still better than a wait on the worker.
+// appeal orders the workers for a task without a requirement. Free slots that no loop keeps are
+// best. A kept slot, which the task may borrow, is still better than a wait on the worker.
 func appeal(free, unkept int) int {
 	if free <= 0 {
 		return free - 1
@@ -83,7 +86,8 @@ func appeal(free, unkept int) int {
 	return unkept
 }
 
-// freestBesideKeeps is like chooseWorker. It examines only the workers that have more free slots than the result.
+// freestBesideKeeps is like chooseWorker. It examines only the workers that have more free slots
+// than the result.
 func (g *workerGroup) freestBesideKeeps(t *Task, prefer Preference) (best *Worker) {
 	takes := func(w *Worker) bool { return w.hasCapacity() && !w.isKeptFrom(t, prefer) }
 	appealOf := func(w *Worker) int { return appeal(w.freeSlots(), w.unkept(t, prefer.Loop)) }
@@ -138,9 +142,9 @@ func (p *Placement) firstBesideKeeps(t *Task, prefer Preference) *Worker {
 
 // await deals with a candidate for which no worker has room.
 //
-// A candidate with a requirement reserves a worker on which it will fit. But a reservation would also
-// hold back the loops that keep slots there. Such a worker only refuses all other candidates for the
-// rest of the round.
+// A candidate with a requirement reserves a worker on which it will fit. But a reservation would
+// also hold back the loops that keep slots there. Such a worker only refuses all other candidates
+// for the rest of the round.
 func (p *Placement) await(t *Task, loop Loop) {
 	var w *Worker
 	if t.requirement() != nothing {

@@ -86,7 +86,8 @@ type Room struct {
 	Excess int // by how many slots the shares of the other loops exceed the worker
 }
 
-// RoomFor returns the room for a loop whose tasks have the given priority, and ask for the given resources.
+// RoomFor returns the room for a loop whose tasks have the given priority, and ask for the given
+// resources.
 func (w *Worker) RoomFor(loop Loop, priority int32, each resources.Amounts) Room {
 	kept := keptFrom(priority, loop)
 	higher := func(k *tenant) int {
@@ -121,13 +122,14 @@ func (w *Worker) RoomFor(loop Loop, priority int32, each resources.Amounts) Room
 	return room
 }
 
-// RoomBeside returns the number of a loop's tasks that leave room on the worker for a candidate with
-// the same priority, and for the other loops.
+// RoomBeside returns the number of a loop's tasks that leave room on the worker for a candidate
+// with the same priority, and for the other loops.
 func (w *Worker) RoomBeside(t *Task, loop Loop, each resources.Amounts) int {
 	return occupancy{}.plus(t.requirement().Amounts, 1).withAll(w, keptFrom(t.priority, loop)).roomOn(w, each)
 }
 
-// Peers returns the loops with the given priority that keep slots of the worker, in no particular order.
+// Peers returns the loops with the given priority that keep slots of the worker, in no particular
+// order.
 func (w *Worker) Peers(priority int32) (loops []Loop) {
 	for _, k := range w.tenants() {
 		if k.Slots > 0 && k.Priority == priority {
@@ -147,8 +149,8 @@ func (w *Worker) Claimants(priority int32) (loops []Loop) {
 	return loops
 }
 
-// couldTake reports whether the kept slots leave room for a candidate once all other tasks have ended,
-// and the loops of lower priorities have left.
+// couldTake reports whether the kept slots leave room for a candidate once all other tasks have
+// ended, and the loops of lower priorities have left.
 func (w *Worker) couldTake(t *Task, loop Loop) bool {
 	kept := keptFrom(t.priority, loop)
 	o := occupancy{}.withAll(w, kept)
@@ -163,7 +165,8 @@ func (w *Worker) hasShareOf(loop Loop) bool {
 	return k != nil && k.Share > 0 && !k.Crowded
 }
 
-// IsShutOut reports whether the kept slots leave no room for a candidate on any worker that could run it.
+// IsShutOut reports whether the kept slots leave no room for a candidate on any worker that could
+// run it.
 func (t *Task) IsShutOut(loop Loop) bool {
 	return !slices.ContainsFunc(t.group().workers, func(w *Worker) bool { return w.Suits(t) && w.couldTake(t, loop) })
 }

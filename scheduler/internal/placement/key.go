@@ -97,8 +97,8 @@ type KeyState struct {
 	Running, Waiting int // booked attempts and candidates
 }
 
-// Busiest returns the n keys with the most booked attempts and candidates, and by name among equals. n
-// must be positive.
+// Busiest returns the n keys with the most booked attempts and candidates, and by name among
+// equals. n must be positive.
 func (q *Queue) Busiest(n int) (list []KeyState) {
 	busier := func(a, b KeyState) int {
 		return cmp.Or(cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting), strings.Compare(a.Name, b.Name))

@@ -35,8 +35,8 @@ func (r *Rate) Slack() int64 {
 
 func (b *Limits) none() bool { return b.Concurrency == 0 && b.Rate.Count == 0 }
 
-// limiter applies the limits of a queue, a key or a job. While a limit is reached, it is blocked, and
-// its buckets are not in their heaps.
+// limiter applies the limits of a queue, a key or a job. While a limit is reached, it is blocked,
+// and its buckets are not in their heaps.
 type limiter struct {
 	queue   *Queue // nil for a job
 	key     *key   // nil: limiter of the queue itself, or of a job
@@ -105,8 +105,8 @@ func (l *limiter) check(now int64) (blocked bool, until int64) {
 	return true, l.next - early
 }
 
-// IsWithinLimits reports whether the limits of its queue, key and job let a candidate start. It is for
-// a task whose worker the caller chooses itself, before the first Next of a command.
+// IsWithinLimits reports whether the limits of its queue, key and job let a candidate start. It is
+// for a task whose worker the caller chooses itself, before the first Next of a command.
 func (p *Placement) IsWithinLimits(t *Task) bool {
 	allows := func(l *limiter) bool {
 		blocked, _ := l.check(p.now)

@@ -8,9 +8,9 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// The heap workerGroup.open contains all workers of a group that have capacity, so the choice of a worker
-// does not depend on their number. It may also contain workers that have lost their capacity through
-// Exclusive or StopAhead. They leave it when they reach its top.
+// The heap workerGroup.open contains all workers of a group that have capacity, so the choice of a
+// worker does not depend on their number. It may also contain workers that have lost their capacity
+// through Exclusive or StopAhead. They leave it when they reach its top.
 
 // membership is the place of a worker in one group.
 type membership struct {
@@ -113,8 +113,8 @@ func (g *workerGroup) freest() *Worker {
 	return nil
 }
 
-// leastLoaded returns the worker with the lowest load among those that have capacity, or nil. It examines
-// each of them, because few tasks must run alone.
+// leastLoaded returns the worker with the lowest load among those that have capacity, or nil. It
+// examines each of them, because few tasks must run alone.
 func (g *workerGroup) leastLoaded() (best *Worker) {
 	for _, m := range g.open {
 		isLess := best == nil || cmp.Or(cmp.Compare(m.LoadIn(g.pool), best.LoadIn(g.pool)), cmp.Compare(m.ID, best.ID)) < 0

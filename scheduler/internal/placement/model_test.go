@@ -195,8 +195,9 @@ func (m *model) next(fair, exact bool) []*modelTask {
 	return []*modelTask{slices.MinFunc(list, m.byShare)}
 }
 
-// nextAmong returns the tasks of which one must start next. There are two only if a better candidate with a
-// key lacks a worker: it begins a turn of the keys unless Take has noticed that lack, or exact is set.
+// nextAmong returns the tasks of which one must start next. There are two only if a better
+// candidate with a key lacks a worker: it begins a turn of the keys unless Take has noticed that
+// lack, or exact is set.
 func (m *model) nextAmong(is func(*modelTask) bool, fair, exact bool) (list []*modelTask) {
 	allowed := m.where(func(t *modelTask) bool { return is(t) && t.candidate && m.obstacle(t) == NoWorker })
 	slices.SortFunc(allowed, byRank)
@@ -250,7 +251,8 @@ func (m *model) setQueue(name string, s Settings) {
 
 func always(*modelTask) bool { return true }
 
-// forgetKeys removes the keys without tasks whose rates no longer matter, and the shares without tasks.
+// forgetKeys removes the keys without tasks whose rates no longer matter, and the shares without
+// tasks.
 func (m *model) forgetKeys() {
 	maps.DeleteFunc(m.served, func(s Share, _ uint64) bool {
 		return len(m.where(func(t *modelTask) bool { return t.Turns.OfOwner == s })) == 0

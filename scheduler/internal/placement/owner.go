@@ -7,8 +7,8 @@ import (
 
 // Different owners take turns. An owner is a token, or a loop that has begun. Next asks each owner
 // for the candidate that would be next if that owner were alone, at the highest priority that can
-// start. It returns the candidate whose share has the turn (share.go). The turn also decides who may
-// reserve a worker. Candidates without an owner start as if there were no turns.
+// start. It returns the candidate whose share has the turn (share.go). The turn also decides who
+// may reserve a worker. Candidates without an owner start as if there were no turns.
 //
 // Users rely on two further orders, so an owner misses a turn that would break either:
 //
@@ -47,7 +47,8 @@ func (p *Placement) hasCompetitorOwner(t *Task) bool {
 	return t.shares().ofOwner != nil && len(p.owners) > 1 && p.ofJobsAndLoops > 0
 }
 
-// nextOfOwners returns the candidate of the owner whose turn it is. Without owners, first would be next.
+// nextOfOwners returns the candidate of the owner whose turn it is. Without owners, first would be
+// next.
 func (p *Placement) nextOfOwners(first *Task, fair bool) *Task {
 	for _, o := range p.owners { // only maxima
 		o.next = p.nextOf(o, first.priority, fair, p.isOpen)

@@ -72,8 +72,8 @@ func New(store Store) *Placement {
 func (p *Placement) SetTime(now int64) { p.now = now }
 
 // SetExact makes all further decisions independent of the groups that Take has found to be full. A
-// Placement that was just loaded does not know these, so only then it always decides like one that has
-// kept running. Tasks can only have requirements after it.
+// Placement that was just loaded does not know these, so only then it always decides like one that
+// has kept running. Tasks can only have requirements after it.
 func (p *Placement) SetExact() {
 	p.exact = true
 	for _, w := range p.workers {
@@ -82,7 +82,8 @@ func (p *Placement) SetExact() {
 }
 
 // Expire unblocks the queues and keys whose rates allow the next attempt. It also removes the keys
-// without tasks whose rates no longer matter. It reports whether time has changed a result of Task.Served.
+// without tasks whose rates no longer matter. It reports whether time has changed a result of
+// Task.Served.
 func (p *Placement) Expire() (unserved bool) {
 	for len(p.timers) > 0 && p.timers[0].until <= p.now {
 		p.updateLimiter(p.timers[0])
@@ -93,8 +94,8 @@ func (p *Placement) Expire() (unserved bool) {
 	return p.expireServers()
 }
 
-// NextDeadline returns the next time at which a rate allows a candidate to start, or at which a duration
-// becomes too long for all workers. It returns 0 if there is none.
+// NextDeadline returns the next time at which a rate allows a candidate to start, or at which a
+// duration becomes too long for all workers. It returns 0 if there is none.
 func (p *Placement) NextDeadline() (at int64) {
 	if len(p.timers) > 0 {
 		at = p.timers[0].until
@@ -105,8 +106,9 @@ func (p *Placement) NextDeadline() (at int64) {
 	return at
 }
 
-// Next returns the best candidate that the limits allow and for which a worker may have capacity, or
-// nil. Keys take turns if fair is set. Pass the candidate to Take, and continue until Next returns nil.
+// Next returns the best candidate that the limits allow and for which a worker may have capacity,
+// or nil. Keys take turns if fair is set. Pass the candidate to Take, and continue until Next
+// returns nil.
 func (p *Placement) Next(fair bool) *Task {
 	t := p.nextInOrder(fair)
 	if t == nil || !p.TakesTurns(t) || !p.isOpen(t.bucket.subqueue) {
@@ -154,9 +156,9 @@ type Preference struct {
 	Instant bool
 }
 
-// Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no worker
-// has capacity. Next then skips the tasks for these workers until one of them gains capacity. A task with a
-// requirement reserves a worker instead.
+// Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no
+// worker has capacity. Next then skips the tasks for these workers until one of them gains
+// capacity. A task with a requirement reserves a worker instead.
 func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
 	switch {
 	case p.tenancy.keeps == 0, !t.Pool().IsOrdinary():
@@ -211,8 +213,8 @@ func (g *workerGroup) chooseWorker(prefer Preference) *Worker {
 // Keys returns the number of keys of all queues.
 func (p *Placement) Keys() int { return p.keys }
 
-// NeedsSets returns the number of different sets of needs of the live tasks that avoid no worker. The empty
-// set always counts.
+// NeedsSets returns the number of different sets of needs of the live tasks that avoid no worker.
+// The empty set always counts.
 func (p *Placement) NeedsSets() int { return len(p.needsSets) - len(p.avoiding) }
 
 // HasNeeds reports whether NeedsSets counts a set of needs.

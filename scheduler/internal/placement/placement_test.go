@@ -158,7 +158,8 @@ func TestWaitsFor(t *testing.T) {
 	want(Demand{Queue: "q"}, Paused, "queue q, it is paused")
 }
 
-// A limiter without candidates has no timer, so nothing unblocks it when its rate allows the next task.
+// A limiter without candidates has no timer, so nothing unblocks it when its rate allows the next
+// task.
 func TestWaitNamesNoRateThatHasAllowedIt(t *testing.T) {
 	limits := Limits{Rate: Rate{Count: 1, Period: second}}
 	for _, settings := range []Settings{{Limits: limits}, {KeyLimits: limits}} {

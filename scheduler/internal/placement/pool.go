@@ -2,12 +2,13 @@ package placement
 
 import "strconv"
 
-// The tasks of a pool use slots that each worker has for them alone, beside its ordinary slots. They take nothing of the
-// worker's offer, so they neither wait for requirements and reservations nor delay them. A task with a requirement needs a part
-// of that offer, and therefore uses an ordinary slot even if its Demand names a pool.
+// The tasks of a pool use slots that each worker has for them alone, beside its ordinary slots.
+// They take nothing of the worker's offer, so they neither wait for requirements and reservations
+// nor delay them. A task with a requirement needs a part of that offer, and therefore uses an
+// ordinary slot even if its Demand names a pool.
 //
-// The pool is a part of a needsSet, and only sets with the same pool share a workerGroup. So a group is full
-// if the slots of its pool are, and its tasks then cost the others nothing.
+// The pool is a part of a needsSet, and only sets with the same pool share a workerGroup. So a
+// group is full if the slots of its pool are, and its tasks then cost the others nothing.
 
 // Pool names a number of slots on each worker. The zero value stands for the ordinary slots.
 type Pool struct {
@@ -94,7 +95,8 @@ func (w *Worker) SlotsIn(o Pool) int {
 
 func (w *Worker) freeIn(o Pool) int { return w.SlotsIn(o) - w.LoadIn(o) }
 
-// computingIn returns the number of a pool's attempts that the worker runs at once if they never wait.
+// computingIn returns the number of a pool's attempts that the worker runs at once if they never
+// wait.
 func (w *Worker) computingIn(o Pool) int { return int(min(o.Slots, w.capacity.Slots)) }
 
 // hasCapacityIn is hasCapacity for the slots of a pool.
@@ -119,7 +121,8 @@ func (g *workerGroup) keeps(homeWorker, best *Worker) bool {
 	return lead < homeWorker.computingIn(o)*(1+homeWorker.pools[o.Name].ahead)
 }
 
-// WaitingFor returns the next candidate of each subqueue that lacks only a slot of the pool, and could run on the worker.
+// WaitingFor returns the next candidate of each subqueue that lacks only a slot of the pool, and
+// could run on the worker.
 func (w *Worker) WaitingFor(o Pool) (list []*Task) {
 	for _, m := range w.memberships {
 		if m.group.pool != o {

@@ -19,7 +19,8 @@ const second = int64(1e9)
 var queueNames = []string{DefaultQueue, "q1", "q2"}
 
 // TestAgainstModel applies random changes to a Placement and to the model. Both must start the same
-// tasks on the same workers, and describe and store the same, also after the Placement is loaded again.
+// tasks on the same workers, and describe and store the same, also after the Placement is loaded
+// again.
 func TestAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := &driver{store: newMemoryStore(), rnd: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1)), fair: rapid.Bool().Draw(t, "fair"),
@@ -350,7 +351,8 @@ func (d *driver) compare() error {
 	return errors.Join(checkBuckets(d.p, live), checkGroups(d.p), checkLimiters(d.p), checkRequirements(d.p))
 }
 
-// settle sometimes checks the Store, and sometimes continues with a Placement that is loaded from it.
+// settle sometimes checks the Store, and sometimes continues with a Placement that is loaded from
+// it.
 func (d *driver) settle() error {
 	if !d.one(5) {
 		return nil

@@ -8,7 +8,8 @@ import (
 // DefaultQueue is the queue of tasks that name none. It always exists.
 const DefaultQueue = "default"
 
-// Queue is a named group of tasks with common limits. It exists while it has tasks, keys or settings.
+// Queue is a named group of tasks with common limits. It exists while it has tasks, keys or
+// settings.
 type Queue struct {
 	name      string
 	settings  Settings
@@ -44,7 +45,8 @@ type QueueState struct {
 // IsPaused reports whether the queue lets no task start.
 func (q *Queue) IsPaused() bool { return q.settings.Paused }
 
-// Restricts reports whether a pause or a limit applies to the tasks with a key, which can be empty. A nil queue has none.
+// Restricts reports whether a pause or a limit applies to the tasks with a key, which can be empty.
+// A nil queue has none.
 func (q *Queue) Restricts(key string) bool {
 	if q == nil {
 		return false
@@ -56,7 +58,8 @@ func (q *Queue) Restricts(key string) bool {
 // Settings returns the settings of the queue.
 func (q *Queue) Settings() Settings { return q.settings }
 
-// State describes the queue. Its time depends only on the keys of jobs that are at their limit, not on all keys.
+// State describes the queue. Its time depends only on the keys of jobs that are at their limit, not
+// on all keys.
 func (q *Queue) State() QueueState {
 	s := QueueState{QueueRecord: q.record(), Tasks: q.tasks, Running: q.limiter.running, Waiting: q.limiter.waiting, Deferred: q.deferred, Limited: q.keyHeld, Keys: len(q.keys)}
 	if q.limiter.blocked {
@@ -78,8 +81,8 @@ func (q *Queue) Tasks() int {
 // Keys returns QueueState.Keys.
 func (q *Queue) Keys() int { return len(q.keys) }
 
-// SetQueue changes the settings of a queue, and creates it if necessary. keysToo must be set if KeyLimits
-// may have changed.
+// SetQueue changes the settings of a queue, and creates it if necessary. keysToo must be set if
+// KeyLimits may have changed.
 func (p *Placement) SetQueue(name string, s Settings, keysToo bool) {
 	q := p.openQueue(name)
 	q.settings = s
@@ -141,8 +144,8 @@ func (p *Placement) removeIdleQueue(q *Queue) {
 	}
 }
 
-// Flows reports whether a new task with the queue, key and needs of a demand would start soon: no limit holds it back, and fewer
-// than a number of candidates wait for its workers.
+// Flows reports whether a new task with the queue, key and needs of a demand would start soon: no
+// limit holds it back, and fewer than a number of candidates wait for its workers.
 func (p *Placement) Flows(d Demand, few int) bool {
 	q := p.Queue(d.Queue)
 	if q == nil {

@@ -21,8 +21,8 @@ type Offer struct {
 	Ends int64 // log time at which the worker ends; 0: never
 }
 
-// EndMargin is the time by which a worker must outlive the duration of a task. It covers the way of the task
-// to the worker, which would return a task that has become too long.
+// EndMargin is the time by which a worker must outlive the duration of a task. It covers the way of
+// the task to the worker, which would return a task that has become too long.
 const EndMargin = int64(1e9)
 
 // RequirementKey is the same for equal requirements. The empty requirement has the zero value.
@@ -59,8 +59,8 @@ const (
 // nothing is the requirement of tasks that have none.
 var nothing = &requirement{}
 
-// Requirements returns the number of different requirements of live tasks, without the empty one. With keyed, only tasks
-// with a key count.
+// Requirements returns the number of different requirements of live tasks, without the empty one.
+// With keyed, only tasks with a key count.
 func (p *Placement) Requirements(keyed bool) int {
 	if keyed {
 		return p.keyedRequirements
@@ -155,8 +155,9 @@ func (w *Worker) canStart(r *requirement, now int64) bool {
 	return isOpen && w.outlives(r, now) && w.sum.Fits(w.offer.Amounts, int(w.capacity.Slots), r.Amounts)
 }
 
-// gains has the last workers that may have gained capacity. A subqueue for which no worker had capacity only needs
-// to examine those that have followed. That saves time, and influences no decision.
+// gains has the last workers that may have gained capacity. A subqueue for which no worker had
+// capacity only needs to examine those that have followed. That saves time, and influences no
+// decision.
 type gains struct {
 	workers [64]*Worker
 	count   int
@@ -170,8 +171,9 @@ func (p *Placement) recordGain(w *Worker) {
 	}
 }
 
-// firstWithCapacity returns the first worker by ID on which a task of a subqueue with a requirement can start, or nil.
-// Such tasks fill one worker after the other, so that others stay free for large ones.
+// firstWithCapacity returns the first worker by ID on which a task of a subqueue with a requirement
+// can start, or nil. Such tasks fill one worker after the other, so that others stay free for large
+// ones.
 func (p *Placement) firstWithCapacity(sub *subqueue) (w *Worker) {
 	g, r := sub.needs.group, sub.requirement
 	index, needs := g.openIndex(), r.needs(p.now)
@@ -247,10 +249,12 @@ func (p *Placement) markOfferChanged(w *Worker) {
 	}
 }
 
-// maxChangedOffers is the number of changed workers above which every subqueue searches its server again.
+// maxChangedOffers is the number of changed workers above which every subqueue searches its server
+// again.
 const maxChangedOffers = 8
 
-// updateServers follows the calls of markOfferChanged, and reports whether a subqueue has gained or lost its server.
+// updateServers follows the calls of markOfferChanged, and reports whether a subqueue has gained or
+// lost its server.
 func (p *Placement) updateServers() (changed bool) {
 	if len(p.changedOffers) == 0 {
 		return false
@@ -270,7 +274,8 @@ func (p *Placement) updateServers() (changed bool) {
 	return changed
 }
 
-// expireServers takes the server from the subqueues whose duration no worker has left. It reports whether there was one.
+// expireServers takes the server from the subqueues whose duration no worker has left. It reports
+// whether there was one.
 func (p *Placement) expireServers() (changed bool) {
 	for len(p.expiries) > 0 && p.expiries[0].sub.servedUntil < p.now {
 		changed = p.findServer(p.expiries[0].sub) || changed

@@ -159,7 +159,8 @@ func (d *driver) followReservation(t *modelTask) error {
 	return nil
 }
 
-// checkRequirements checks the indexes, and that nothing remains of a round or of requirements without tasks.
+// checkRequirements checks the indexes, and that nothing remains of a round or of requirements
+// without tasks.
 func checkRequirements(p *Placement) error {
 	subqueues := map[*requirement]int{}
 	for at := range p.subqueues {

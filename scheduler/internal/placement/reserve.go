@@ -2,19 +2,22 @@ package placement
 
 import "farm/scheduler/internal/heap"
 
-// A large requirement would never find capacity if smaller tasks took every gap. So a candidate with a requirement for
-// which no worker has capacity reserves a worker that is large enough, and the candidates after it cannot use that
-// worker. If the requirement has counted resources, they can still use the CPUs, memory and slots that it does not need.
+// A large requirement would never find capacity if smaller tasks took every gap. So a candidate
+// with a requirement for which no worker has capacity reserves a worker that is large enough, and
+// the candidates after it cannot use that worker. If the requirement has counted resources, they
+// can still use the CPUs, memory and slots that it does not need.
 //
-// Reservations last for one round, which ends when Next returns nil. Each round derives them again from the
-// workers and candidates, so they are not stored. The choice is stable nevertheless. It is the worker that is
-// expected to be empty first, and that time cannot rise while the worker is reserved.
+// Reservations last for one round, which ends when Next returns nil. Each round derives them again
+// from the workers and candidates, so they are not stored. The choice is stable nevertheless. It is
+// the worker that is expected to be empty first, and that time cannot rise while the worker is
+// reserved.
 
-// maxReservations is the number of reservations for each class of requirements. Each subqueue makes at most one. A
-// class gets at most half of the workers of a group, unless there is only one.
+// maxReservations is the number of reservations for each class of requirements. Each subqueue makes
+// at most one. A class gets at most half of the workers of a group, unless there is only one.
 const maxReservations = 8
 
-// Busy has the log times by which a worker is expected to have ended attempts. 0 means that there are none.
+// Busy has the log times by which a worker is expected to have ended attempts. 0 means that there
+// are none.
 type Busy struct {
 	All     int64
 	Counted int64 // those with counted resources
@@ -27,7 +30,8 @@ type reservation struct {
 	key    *key // can be nil
 }
 
-// nextOfAll is Next while candidates have requirements. The result can also be a candidate that will reserve a worker.
+// nextOfAll is Next while candidates have requirements. The result can also be a candidate that
+// will reserve a worker.
 func (p *Placement) nextOfAll(fair bool) *Task {
 	for len(p.readyGroups) > 0 && p.readyGroups[0].freest() == nil {
 		p.markFull(p.readyGroups[0])
@@ -80,7 +84,8 @@ func (sub *subqueue) nextAsking() *bucket {
 	return sub.next()
 }
 
-// canAct reports whether a candidate of a subqueue with a requirement can start or reserve a worker.
+// canAct reports whether a candidate of a subqueue with a requirement can start or reserve a
+// worker.
 func (p *Placement) canAct(sub *subqueue) bool {
 	if sub.server == nil || sub.reserves || sub.queue.limiter.blocked {
 		return false
@@ -106,9 +111,9 @@ func (p *Placement) toReserveAmong(sub *subqueue, selects func(*Worker) bool) *W
 
 // reserve reserves a worker for a candidate that can act, but cannot start.
 //
-// The candidate also keeps a place within the limits of its queue, key and job, because a round in which a limit
-// holds it back would give its worker away. And its key takes the last turn, so that the turn is this
-// candidate's when the worker is empty.
+// The candidate also keeps a place within the limits of its queue, key and job, because a round in
+// which a limit holds it back would give its worker away. And its key takes the last turn, so that
+// the turn is this candidate's when the worker is empty.
 func (p *Placement) reserve(t *Task, w *Worker) {
 	sub, k := t.bucket.subqueue, t.bucket.key
 	p.reservations = append(p.reservations, reservation{w, sub, k})
@@ -132,7 +137,8 @@ func (p *Placement) endRound() {
 	p.reservations, p.reserved = p.reservations[:0], [classes]int{}
 }
 
-// keepPlaces adds by to limiter.kept of the queue and the job of a subqueue, and of a key, which can be nil.
+// keepPlaces adds by to limiter.kept of the queue and the job of a subqueue, and of a key, which
+// can be nil.
 func (p *Placement) keepPlaces(sub *subqueue, k *key, by int) {
 	keep := func(l *limiter) {
 		l.kept += by
@@ -149,7 +155,8 @@ func (p *Placement) keepPlaces(sub *subqueue, k *key, by int) {
 	}
 }
 
-// wanted reports whether a worker is large enough for a candidate with a requirement, which may therefore reserve it.
+// wanted reports whether a worker is large enough for a candidate with a requirement, which may
+// therefore reserve it.
 func (p *Placement) wanted(w *Worker) bool {
 	for _, sub := range p.asking {
 		if !sub.queue.limiter.blocked && w.serves(sub.requirement, p.now) && sub.needs.group.has(w) {

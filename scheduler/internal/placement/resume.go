@@ -1,7 +1,7 @@
 package placement
 
-// CanResume reports whether an attempt that the worker has begun earlier can be booked again. It is no new start, so only
-// the needs of the task and the limits for concurrent attempts apply.
+// CanResume reports whether an attempt that the worker has begun earlier can be booked again. It is
+// no new start, so only the needs of the task and the limits for concurrent attempts apply.
 func (w *Worker) CanResume(t *Task) bool {
 	sub, k := t.bucket.subqueue, t.bucket.key
 	if sub.job != nil && !sub.job.limiter.hasPlace() {

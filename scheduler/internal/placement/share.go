@@ -4,7 +4,8 @@ package placement
 // share with the fewest running attempts, and among equals to the share that has waited longest.
 //
 // Only present attempts count, so nobody collects credit or debt. They count separately for each
-// share, because work on some workers or in one queue must not cost an owner its turn in another place.
+// share, because work on some workers or in one queue must not cost an owner its turn in another
+// place.
 
 // Share names the tasks of an owner or a side that compete for the same workers and limits. The
 // zero value takes no turns.

@@ -23,8 +23,9 @@ type Side uint8
 // The sides.
 const (
 	Awaited Side = iota + 1 // a client waits for the task
-	// Pulled tasks stand in the way of an awaited one. They are a side of their own, because they are
-	// older than the calls: one call behind 10,000 messages would take the turns of all other calls.
+	// Pulled tasks stand in the way of an awaited one. They are a side of their own, because they
+	// are older than the calls: one call behind 10,000 messages would take the turns of all other
+	// calls.
 	Pulled
 	Background // nobody waits for the task
 	sides
@@ -108,7 +109,8 @@ func (p *Placement) firstOfKey(t *Task) *Task {
 }
 
 // firstWithoutKey returns the earliest candidate of a side that has the priority, no key, and no
-// limit of its queue, or nil. Candidates with other keys need no such help, because keys take turns.
+// limit of its queue, or nil. Candidates with other keys need no such help, because keys take
+// turns.
 func (p *Placement) firstWithoutKey(s Side, priority int32, isOpen func(*subqueue) bool) *Task {
 	var first *Task
 	for _, sub := range p.sides[s].subqueues {
@@ -134,7 +136,8 @@ func (s shares) owesSide(competitor shares) bool {
 }
 
 // OwesSlot reports whether another side or owner has the next turn in the slot of a booked task. No
-// task with the given priority may then follow in that slot, or a long series would keep it to its end.
+// task with the given priority may then follow in that slot, or a long series would keep it to its
+// end.
 func (w *Worker) OwesSlot(booked *Task, priority int32) bool {
 	if !booked.Joined() || !w.in.TakesTurns(booked) {
 		return false

@@ -23,5 +23,6 @@ func (p *Placement) EndSkips() {
 // IsSkipped reports whether Next passes over a candidate because of Skip.
 func (t *Task) IsSkipped() bool { return t.bucket.subqueue.skipped }
 
-// isHeld reports whether the subqueue stays out of the heaps, whatever the limits of its queue allow.
+// isHeld reports whether the subqueue stays out of the heaps, whatever the limits of its queue
+// allow.
 func (sub *subqueue) isHeld() bool { return sub.skipped || sub.heldByJob() }

@@ -2,26 +2,30 @@ package placement
 
 import "slices"
 
-// A second attempt of a task may only use capacity that no candidate wants. These methods answer that for a given log
-// time. They change nothing, so queries can call them.
+// A second attempt of a task may only use capacity that no candidate wants. These methods answer
+// that for a given log time. They change nothing, so queries can call them.
 
 // HasFreeSlot reports whether the worker could start an attempt at once as far as its slots go.
 func (w *Worker) HasFreeSlot() bool { return w.hasSlot() }
 
-// BelowLimits reports whether the queue, key and job of a task that has joined allow one more attempt.
+// BelowLimits reports whether the queue, key and job of a task that has joined allow one more
+// attempt.
 func (t *Task) BelowLimits(now int64) bool {
 	return !slices.ContainsFunc(t.bucket.limiters(), func(l *limiter) bool { return l.blocksWithout(0, now) })
 }
 
-// CanSpare reports whether one more attempt of a task fits on the worker at once, and neither a candidate nor a loop wants that slot.
+// CanSpare reports whether one more attempt of a task fits on the worker at once, and neither a
+// candidate nor a loop wants that slot.
 func (w *Worker) CanSpare(t *Task, now int64) bool {
 	return t.group().has(w) && w.canStart(t.requirement(), now) && w.unkept(t, 0) > 0 && !w.obstructs(nil, now)
 }
 
-// Obstructs reports whether the booking of a task on the worker keeps a candidate waiting, for the worker or for a limit.
+// Obstructs reports whether the booking of a task on the worker keeps a candidate waiting, for the
+// worker or for a limit.
 func (w *Worker) Obstructs(booked *Task, now int64) bool { return w.obstructs(booked.bucket, now) }
 
-// obstructs is Obstructs for the bucket of the booking. With nil, it ignores candidates that wait for a limit.
+// obstructs is Obstructs for the bucket of the booking. With nil, it ignores candidates that wait
+// for a limit.
 func (w *Worker) obstructs(booked *bucket, now int64) bool {
 	p := w.in
 	for _, set := range p.needsList {
@@ -41,8 +45,8 @@ func (w *Worker) obstructs(booked *bucket, now int64) bool {
 	return false
 }
 
-// isAwaited reports whether the candidates of a bucket could use the worker or a place within a limit, if a booking
-// on that worker ended. booked can be nil.
+// isAwaited reports whether the candidates of a bucket could use the worker or a place within a
+// limit, if a booking on that worker ended. booked can be nil.
 func (w *Worker) isAwaited(b, booked *bucket, now int64) bool {
 	limited := false
 	for _, l := range b.limiters() {

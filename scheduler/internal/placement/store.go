@@ -97,8 +97,8 @@ func (p *Placement) LoadShare(r ShareRecord) {
 	p.shares[r.Share] = &share{ShareRecord: r, stored: true}
 }
 
-// Loaded blocks the queues, keys and jobs whose limits are reached. Call it when all records, tasks and
-// bookings are loaded.
+// Loaded blocks the queues, keys and jobs whose limits are reached. Call it when all records, tasks
+// and bookings are loaded.
 func (p *Placement) Loaded() {
 	for _, q := range p.queues {
 		p.updateLimiter(&q.limiter)

@@ -2,8 +2,8 @@ package placement
 
 import "farm/scheduler/internal/heap"
 
-// Task is the part of a task that a Placement keeps. The owner embeds it, so it needs no allocation.
-// The zero value has not joined, like a task that needs no worker.
+// Task is the part of a task that a Placement keeps. The owner embeds it, so it needs no
+// allocation. The zero value has not joined, like a task that needs no worker.
 type Task struct {
 	Owner any // for the caller, which gets the Task back from Next
 
@@ -80,8 +80,8 @@ func (p *Placement) bucketFor(d Demand) *bucket {
 	return p.openBucket(subqueueKey{queue: q, needs: set, requirement: r, job: j, share: s}, k)
 }
 
-// Leave is the opposite of Join. The task must be neither a candidate nor booked. Leave does nothing
-// if the task has not joined.
+// Leave is the opposite of Join. The task must be neither a candidate nor booked. Leave does
+// nothing if the task has not joined.
 func (p *Placement) Leave(t *Task) {
 	b := t.bucket
 	if b == nil {
@@ -106,8 +106,8 @@ func (t *Task) CountDeferred(by int) {
 	}
 }
 
-// Served reports whether a worker with the needs of the task accepts tasks, and could run this one when it has
-// capacity. The task must have joined.
+// Served reports whether a worker with the needs of the task accepts tasks, and could run this one
+// when it has capacity. The task must have joined.
 func (t *Task) Served() bool {
 	sub := t.bucket.subqueue
 	return (sub.needs.served && sub.requirement == nil) || sub.server != nil
@@ -120,8 +120,8 @@ func (t *Task) group() *workerGroup { return t.bucket.subqueue.needs.group }
 
 // ---- candidates ----
 
-// candidate is a task in the heap of its bucket. It does not embed the task, because the compiler would repeat all its methods
-// for the heap, in many packages.
+// candidate is a task in the heap of its bucket. It does not embed the task, because the compiler
+// would repeat all its methods for the heap, in many packages.
 type candidate struct{ Task *Task }
 
 // Before orders candidates by priority, then by place.
@@ -165,7 +165,8 @@ func (p *Placement) Dequeue(t *Task) {
 	p.countWaiting(b, -1)
 }
 
-// countWaiting adds by to the number of candidates that wait for the limiters of a bucket, and to its side.
+// countWaiting adds by to the number of candidates that wait for the limiters of a bucket, and to
+// its side.
 func (p *Placement) countWaiting(b *bucket, by int) {
 	p.sides[b.subqueue.side()].candidates += by
 	p.countWaitingFor(&b.subqueue.queue.limiter, by)

@@ -14,8 +14,9 @@ import "farm/scheduler/internal/heap"
 //	  workerGroup.turns    subqueues
 //	    subqueue.turns     buckets with keys
 //
-// A key can have hundreds of buckets with requirements, so a change of the key must be cheap for each. Subqueues with
-// a requirement are therefore in no heap by turns, and their own heaps ignore reservations. See nextTurn.
+// A key can have hundreds of buckets with requirements, so a change of the key must be cheap for
+// each. Subqueues with a requirement are therefore in no heap by turns, and their own heaps ignore
+// reservations. See nextTurn.
 
 // byTurn is an item in a heap that is ordered by the turns of keys.
 type byTurn[T ranked[T]] struct{ item T }
@@ -32,7 +33,8 @@ func (b byTurn[T]) Position() *heap.Position { return b.item.turnPosition() }
 
 func (b *bucket) turnBefore(o *bucket) bool { return b.before(o, b.subqueue.requirement == nil) }
 
-// before compares the turns of two buckets. With reservations, a key that has one comes last, see Placement.reserve.
+// before compares the turns of two buckets. With reservations, a key that has one comes last, see
+// Placement.reserve.
 func (b *bucket) before(o *bucket, reservations bool) bool {
 	mine, other := b.best().Task, o.best().Task
 	if mine.priority != other.priority {

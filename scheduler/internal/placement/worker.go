@@ -12,13 +12,14 @@ type Worker struct {
 	Owner any // for the caller, which gets the Worker back from Take
 	ID    string
 	Has   []string // labels and handlers, sorted; a change takes effect with AddWorkers
-	// Exclusive means that the worker has a task that runs alone, so it gets no other. A change to false
-	// takes effect when a slot is released or the capacity is set.
+	// Exclusive means that the worker has a task that runs alone, so it gets no other. A change to
+	// false takes effect when a slot is released or the capacity is set.
 	Exclusive bool
-	// Busy is for the choice of a worker to reserve. A change takes effect like one of Exclusive, or with Book.
+	// Busy is for the choice of a worker to reserve. A change takes effect like one of Exclusive,
+	// or with Book.
 	Busy Busy
-	// SeeksFolders means that the worker satisfies the needs for all folders except the Unseen ones. A change of
-	// either takes effect like one of Has.
+	// SeeksFolders means that the worker satisfies the needs for all folders except the Unseen
+	// ones. A change of either takes effect like one of Has.
 	SeeksFolders bool
 	Unseen       []Unseen
 
@@ -48,10 +49,12 @@ type Capacity struct {
 	Divides bool // it follows the Allowance of each attempt, see keep_anchor.go
 }
 
-// Load returns the number of booked slots. It exceeds Capacity.Slots if the worker has work in advance.
+// Load returns the number of booked slots. It exceeds Capacity.Slots if the worker has work in
+// advance.
 func (w *Worker) Load() int { return w.load }
 
-// Booked returns what the booked attempts have asked for. The next change of the Placement modifies its map.
+// Booked returns what the booked attempts have asked for. The next change of the Placement modifies
+// its map.
 func (w *Worker) Booked() resources.Amounts { return w.sum.Asked() }
 
 // HasHandlers reports whether the worker runs handlers instead of cells.
@@ -76,8 +79,9 @@ func (w *Worker) takes() bool { return !w.capacity.Drain && w.capacity.Slots > 0
 // accepts reports whether the worker takes new tasks at all.
 func (w *Worker) accepts() bool { return !w.capacity.Drain && !w.Exclusive }
 
-// hasCapacity reports whether one more slot of the worker can be booked for a task without a requirement, perhaps in
-// advance. Any such tasks fit into the offer together. Beside a requirement they may not, so nothing is booked in advance then.
+// hasCapacity reports whether one more slot of the worker can be booked for a task without a
+// requirement, perhaps in advance. Any such tasks fit into the offer together. Beside a requirement
+// they may not, so nothing is booked in advance then.
 func (w *Worker) hasCapacity() bool {
 	if w.hasPlainCapacity() {
 		return true
@@ -95,9 +99,10 @@ func (w *Worker) hasPlainCapacity() bool {
 
 func (w *Worker) freeSlots() int { return int(w.capacity.Slots) - w.load }
 
-// CanFollow reports whether a task can share a slot that is booked on the worker, see Booking.Shared.
-// The task does not wait for its turn as a candidate, so no limit may apply to it, and it must not keep the
-// slot from a candidate with a requirement. Neither it nor the others in the slot can have a requirement.
+// CanFollow reports whether a task can share a slot that is booked on the worker, see
+// Booking.Shared. The task does not wait for its turn as a candidate, so no limit may apply to it,
+// and it must not keep the slot from a candidate with a requirement. Neither it nor the others in
+// the slot can have a requirement.
 func (w *Worker) CanFollow(t *Task) bool {
 	unlimited := !t.Limited() && !t.HasClaim()
 	return unlimited && w.accepts() && t.group().has(w) && t.requirement() == nothing && !w.keepsFromRequirement(t)
@@ -108,8 +113,8 @@ func (w *Worker) keepsFromRequirement(t *Task) bool {
 	return t.Pool().IsOrdinary() && w.in.wanted(w)
 }
 
-// CanQueue reports whether a task that Take has dequeued can wait on the worker for a slot and for its requirement,
-// as one of at most ahead tasks for each slot.
+// CanQueue reports whether a task that Take has dequeued can wait on the worker for a slot and for
+// its requirement, as one of at most ahead tasks for each slot.
 func (w *Worker) CanQueue(t *Task, ahead int) bool {
 	return w.Suits(t) && w.reserved == nil && w.LoadIn(t.Pool()) < w.SlotsIn(t.Pool())*(1+ahead)
 }
@@ -131,7 +136,8 @@ func (w *Worker) Meets(needs []string) bool { return w.fits(needs) }
 
 // ---- changes ----
 
-// AddWorkers adds workers with different IDs. For one that it already has, it applies a change of Has.
+// AddWorkers adds workers with different IDs. For one that it already has, it applies a change of
+// Has.
 func (p *Placement) AddWorkers(workers ...*Worker) {
 	for _, w := range workers {
 		w.in, w.hasHandlers = p, kinds.Hosted(w.Has)

@@ -72,7 +72,8 @@ func (b *Book) adoptRecord(phase record.AdoptionPhase, id string) (cost int) {
 	return 1
 }
 
-// earlierAuthor returns the key and the home of a finished task of a client. The key is empty if it gets no receipt.
+// earlierAuthor returns the key and the home of a finished task of a client. The key is empty if it
+// gets no receipt.
 func (b *Book) earlierAuthor(t *record.Task) (key, home string, x *loops.Step) {
 	k := t.Link()
 	if k == nil {
@@ -164,7 +165,8 @@ func (b *Book) adoptSubtask(t *record.Task) {
 	}
 }
 
-// adoptLoop gives a loop its receipts. It has kept none of its messages, so any could have left its group.
+// adoptLoop gives a loop its receipts. It has kept none of its messages, so any could have left its
+// group.
 func (b *Book) adoptLoop(x *loops.Step) {
 	key, isOpen := b.StepKey(x), b.Steps.Open[x.ID] == x
 	for position, name := range x.Group {
@@ -219,8 +221,8 @@ func (b *Book) adoptMark(l *ledger.Ledger, n *record.Namespace, m *record.LoopMa
 	}
 }
 
-// adoptChanges passes on the names that work without an ID has changed since the newest receipt of a namespace,
-// as far as its history shows them. A loop has its mark for that.
+// adoptChanges passes on the names that work without an ID has changed since the newest receipt of
+// a namespace, as far as its history shows them. A loop has its mark for that.
 func (b *Book) adoptChanges(n *record.Namespace) {
 	l := b.Of(n.Name)
 	newest := l.Newest()

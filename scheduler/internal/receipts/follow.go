@@ -31,7 +31,8 @@ func (b *Book) hasExpired(r *ledger.Receipt) bool {
 	return r.Until != 0 && r.Until <= b.Counters.Clock
 }
 
-// findOrFree is find for work that takes effect. It removes an expired receipt, so that a new one can have its key.
+// findOrFree is find for work that takes effect. It removes an expired receipt, so that a new one
+// can have its key.
 func (b *Book) findOrFree(namespace, key string) *ledger.Receipt {
 	l := b.Of(namespace)
 	r := l.Find(key)
@@ -42,8 +43,8 @@ func (b *Book) findOrFree(namespace, key string) *ledger.Receipt {
 	return r
 }
 
-// begin prepares a receipt, after findOrFree has found none. It returns nil if the work is no setup,
-// and the farm has no memory for its ledger.
+// begin prepares a receipt, after findOrFree has found none. It returns nil if the work is no
+// setup, and the farm has no memory for its ledger.
 func (b *Book) begin(n *record.Namespace, r *ledger.Receipt, w ledger.Work, version uint64) *ledger.Receipt {
 	isSetup := w.Lasts || (len(w.Defines) > 0 && !w.IsSet)
 	if b.Of(n.Name) == nil && !isSetup && b.lacksMemory() {
@@ -55,7 +56,8 @@ func (b *Book) begin(n *record.Namespace, r *ledger.Receipt, w ledger.Work, vers
 	return r
 }
 
-// beginOwn is begin for a namespace in the group of a task's command. The task is a client's, a part, or a message of a step.
+// beginOwn is begin for a namespace in the group of a task's command. The task is a client's, a
+// part, or a message of a step.
 func (b *Book) beginOwn(n *record.Namespace, t *record.Task, key string, version uint64) *ledger.Receipt {
 	r, x := &ledger.Receipt{Key: key, Kind: ledger.Single, Order: t.Order}, b.Steps.Of(t)
 	var w ledger.Work
@@ -86,8 +88,9 @@ func (b *Book) beginOwn(n *record.Namespace, t *record.Task, key string, version
 	return b.begin(n, r, w, version)
 }
 
-// outsideReceipt returns the receipt for the work of a task outside the group of its command, or nil if
-// the namespace cannot have one. The objects of a deployment belong to a service, and not to a script.
+// outsideReceipt returns the receipt for the work of a task outside the group of its command, or
+// nil if the namespace cannot have one. The objects of a deployment belong to a service, and not to
+// a script.
 func (b *Book) outsideReceipt(n *record.Namespace, t *record.Task, key, home string) *ledger.Receipt {
 	author := ledger.Author(key, home)
 	if r := b.findOrFree(n.Name, author); r != nil {
@@ -117,8 +120,9 @@ func (b *Book) outsideReceipt(n *record.Namespace, t *record.Task, key, home str
 	return r
 }
 
-// overlaps reports whether the command of a new receipt has begun before that of the newest one, which can
-// be nil, or whether that one still runs in other namespaces. A replay could then ask for them in any order.
+// overlaps reports whether the command of a new receipt has begun before that of the newest one,
+// which can be nil, or whether that one still runs in other namespaces. A replay could then ask for
+// them in any order.
 func (b *Book) overlaps(newest, r *ledger.Receipt) bool {
 	if newest == nil {
 		return false
@@ -169,7 +173,8 @@ func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta
 	}
 }
 
-// FollowSuccess completes the receipt of a task that has just succeeded, before the farm stores that task.
+// FollowSuccess completes the receipt of a task that has just succeeded, before the farm stores
+// that task.
 func (b *Book) FollowSuccess(t *record.Task) {
 	if !b.IsOn() || t.Namespace == "" || t.IsVoid() {
 		return
@@ -216,7 +221,8 @@ func (b *Book) FollowSuccess(t *record.Task) {
 	}
 }
 
-// followFilesOfMessage lets the files of a plain step's message count as those of its receiver's part.
+// followFilesOfMessage lets the files of a plain step's message count as those of its receiver's
+// part.
 func (b *Book) followFilesOfMessage(t *record.Task) {
 	if t.OutputFiles() == nil {
 		return
@@ -274,8 +280,8 @@ func (b *Book) markEscapeOf(t *record.Task, key string) {
 	t.SetEscaped()
 }
 
-// markEscape records that a command has had an effect that no namespace shows, such as a handler that sends
-// a mail. No removal then frees its ID, for as long as the farm keeps its step or task.
+// markEscape records that a command has had an effect that no namespace shows, such as a handler
+// that sends a mail. No removal then frees its ID, for as long as the farm keeps its step or task.
 func (b *Book) markEscape(key string) {
 	id := strings.TrimSuffix(key, GroupMark)
 	if x := b.Steps.Find(id); x != nil && b.StepKey(x) == key {
@@ -295,8 +301,8 @@ func (b *Book) markEscape(key string) {
 	}
 }
 
-// FollowOwnRemoval precedes the success of a method that removes its namespace. That is the work of its
-// command, which must not take the missing receipt for a loss.
+// FollowOwnRemoval precedes the success of a method that removes its namespace. That is the work of
+// its command, which must not take the missing receipt for a loss.
 func (b *Book) FollowOwnRemoval(t *record.Task) {
 	if !b.IsOn() {
 		return
@@ -373,7 +379,8 @@ func (b *Book) mustImport(namespace string, exported []byte) {
 	b.Namespaces.ChangedBytes += uint64(len(exported))
 }
 
-// SaveRounds writes the figures and the last results of a loop to its receipts, before its record leaves the memory.
+// SaveRounds writes the figures and the last results of a loop to its receipts, before its record
+// leaves the memory.
 func (b *Book) SaveRounds(x *loops.Step) {
 	key := b.StepKey(x)
 	if !x.IsLoop() || key == "" || x.Undone {

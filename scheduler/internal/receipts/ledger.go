@@ -20,10 +20,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// An ID lives where its effect lives. A client's cell, call, set, step or loop with a chosen ID leaves a
-// receipt in each namespace of its group, in the commit of its effect. Its task or record expires, but the
-// receipt goes only with that effect. Package internal/ledger has the receipts of each namespace, and the
-// checks for a script that starts again. The files here connect it to tasks and steps:
+// An ID lives where its effect lives. A client's cell, call, set, step or loop with a chosen ID
+// leaves a receipt in each namespace of its group, in the commit of its effect. Its task or record
+// expires, but the receipt goes only with that effect. Package internal/ledger has the receipts of
+// each namespace, and the checks for a script that starts again. The files here connect it to tasks
+// and steps:
 //
 //	ledger.go         the work that has receipts, and their keys
 //	follow.go  changes and successes leave receipts, and restores take them away
@@ -34,15 +35,16 @@ import (
 //	scheduler/ledger.go  the advice for an edited command, and details of both
 //	adopt.go   the work from before the first receipt
 //
-// The messages, timers and writes of a command count as its work. Outside its group they leave receipts
-// too, by which the command knows whether an effect has outlived the removal of its own namespaces.
+// The messages, timers and writes of a command count as its work. Outside its group they leave
+// receipts too, by which the command knows whether an effect has outlived the removal of its own
+// namespaces.
 
 // passingPart divides the limit of the memory budget. Beyond that part, the ledgers displace the
 // receipts of single tasks, so that a service with IDs never fills the memory budget.
 const passingPart = 4
 
-// Book is the part of the state with the receipts of namespaces. It changes finished tasks and steps,
-// and only reads the other parts.
+// Book is the part of the state with the receipts of namespaces. It changes finished tasks and
+// steps, and only reads the other parts.
 type Book struct {
 	*ledger.Store
 	Rec         record.Records
@@ -81,8 +83,9 @@ func (b *Book) lacksMemory() bool {
 	return limit > 0 && b.Memory > limit/passingPart
 }
 
-// SplitSetID returns the two parts of the ID of a named set's task, or two empty texts. The first stands
-// for the user's ID, the namespace and the variable, and the second for the value. A try can follow them.
+// SplitSetID returns the two parts of the ID of a named set's task, or two empty texts. The first
+// stands for the user's ID, the namespace and the variable, and the second for the value. A try can
+// follow them.
 func SplitSetID(id string) (request, value string) {
 	const prefix, hashLength = "set-", 24
 	id, _, _ = strings.Cut(id, ".")
@@ -99,7 +102,8 @@ const (
 	setMark   = "=" // stands between the ID of a set and its variable
 )
 
-// TaskKey returns the key for the receipt of a client's task outside a step, or "" if it leaves none.
+// TaskKey returns the key for the receipt of a client's task outside a step, or "" if it leaves
+// none.
 func (b *Book) TaskKey(id, namespace string, kind record.Kind, o *record.TaskOptions, n record.Naming) string {
 	if !b.IsOn() || namespace == "" || n.NoReceipt {
 		return ""
@@ -130,7 +134,8 @@ func (b *Book) StepKey(x *loops.Step) string {
 	return x.ID + GroupMark
 }
 
-// authorOf returns the key and the home of the command whose work a live task does. The key is empty for other work.
+// authorOf returns the key and the home of the command whose work a live task does. The key is
+// empty for other work.
 func (b *Book) authorOf(t *record.Task) (key, home string) {
 	if x := b.Steps.Of(t); x != nil {
 		return b.StepKey(x), x.Group[0]
@@ -163,7 +168,8 @@ func title(kind ledger.Kind, key string) string {
 	return "task " + id
 }
 
-// requestOf returns the identity of the work of a task. As for a task that exists, its options do not count.
+// requestOf returns the identity of the work of a task. As for a task that exists, its options do
+// not count.
 func requestOf(id string, body []byte, o *record.TaskOptions) (q ledger.Request) {
 	work := make([]byte, 0, len(body))
 	var sorted [][]byte // the entries of maps, whose order is chance
@@ -201,9 +207,10 @@ func requestOf(id string, body []byte, o *record.TaskOptions) (q ledger.Request)
 // ID, or nil. If isAnswered is false, the usual rules go on with the returned holder, which is nil
 // if its ID is free again.
 //
-// A receipt revives its expired task, so that all calls which name the task find it as after its success.
-// A set needs no task. The leader asks for its receipt by a submission without a body, because the variable
-// may have another type by now. The code is Stale if it has taken the wrong one of these two ways.
+// A receipt revives its expired task, so that all calls which name the task find it as after its
+// success. A set needs no task. The leader asks for its receipt by a submission without a body,
+// because the variable may have another type by now. The code is Stale if it has taken the wrong
+// one of these two ways.
 func (b *Book) AnswerTask(c *record.Submit, homeWorker *record.Task, by *record.Token, at record.Moment) (r record.Result, _ *record.Task, isAnswered bool) {
 	key := b.submissionKey(c)
 	if key == "" {
@@ -241,7 +248,8 @@ func (b *Book) AnswerTask(c *record.Submit, homeWorker *record.Task, by *record.
 	return r, b.revive(c, receipt, by, at), false
 }
 
-// skipTask follows the skip of a single task, also in the namespaces that its messages have changed.
+// skipTask follows the skip of a single task, also in the namespaces that its messages have
+// changed.
 func (b *Book) skipTask(home string, r *ledger.Receipt) {
 	b.Of(home).Skip(r, b.Counters.Order)
 	author := ledger.Author(r.Key, home)
@@ -267,7 +275,8 @@ func (b *Book) submissionKey(c *record.Submit) string {
 	return b.StepKey(x)
 }
 
-// FindOfTask is find for a single task. request is that of a set, under which clients of release 0.11 keep it.
+// FindOfTask is find for a single task. request is that of a set, under which clients of release
+// 0.11 keep it.
 func (b *Book) FindOfTask(namespace, key, request string) *ledger.Receipt {
 	r := b.Find(namespace, key)
 	if r == nil && request != "" && request != key {
@@ -276,7 +285,8 @@ func (b *Book) FindOfTask(namespace, key, request string) *ledger.Receipt {
 	return r
 }
 
-// holderWithoutReceipt removes the task with the ID of a submission if its effect is gone. It returns the task otherwise.
+// holderWithoutReceipt removes the task with the ID of a submission if its effect is gone. It
+// returns the task otherwise.
 func (b *Book) holderWithoutReceipt(c *record.Submit, key string, homeWorker *record.Task, at record.Moment) *record.Task {
 	if homeWorker == nil || c.Step != "" || !b.HasLostReceipt(homeWorker) || b.Retention.Needed(homeWorker.ID, at) {
 		return homeWorker
@@ -292,7 +302,8 @@ func (b *Book) holderWithoutReceipt(c *record.Submit, key string, homeWorker *re
 	return nil
 }
 
-// HasLostReceipt reports whether a removal, undo or restore has taken away the receipt of a single task.
+// HasLostReceipt reports whether a removal, undo or restore has taken away the receipt of a single
+// task.
 func (b *Book) HasLostReceipt(t *record.Task) bool {
 	isNumberedPart := t.Link() != nil && t.Link().ID != t.ID
 	if !t.Facts.HasReceipt || isNumberedPart || b.Of(t.Namespace).MayHaveDisplaced(t.Order) {
@@ -303,7 +314,8 @@ func (b *Book) HasLostReceipt(t *record.Task) bool {
 	return key != "" && b.FindOfTask(t.Namespace, key, request) == nil
 }
 
-// outlives reports whether work of a command has had an effect outside its group, or may still have one. x is its step, or nil.
+// outlives reports whether work of a command has had an effect outside its group, or may still have
+// one. x is its step, or nil.
 func (b *Book) outlives(author string, x *loops.Step) bool {
 	if x != nil && (x.Trace.Escaped || x.Kept > 0 || (x.Live > 0 && !x.IsLoop())) {
 		return true
@@ -311,7 +323,8 @@ func (b *Book) outlives(author string, x *loops.Step) bool {
 	return b.Live.ByAuthor[author] > 0 || len(b.Outliving(author)) > 0
 }
 
-// revive creates the finished task that stands for a receipt. by is the token of the submission, or nil.
+// revive creates the finished task that stands for a receipt. by is the token of the submission, or
+// nil.
 func (b *Book) revive(c *record.Submit, r *ledger.Receipt, by *record.Token, at record.Moment) *record.Task {
 	b.Counters.Order++
 	t := &record.Task{ID: c.ID, Namespace: c.Namespace, Kind: record.Run, Body: bytes.Clone(c.Body), State: record.Succeeded,
@@ -335,7 +348,8 @@ func (b *Book) revive(c *record.Submit, r *ledger.Receipt, by *record.Token, at 
 	return t
 }
 
-// TakeReceipts takes the receipts out of the change of an import. The copy is nil if the change has none.
+// TakeReceipts takes the receipts out of the change of an import. The copy is nil if the change has
+// none.
 func (b *Book) TakeReceipts(c *record.Delta, chunks *blobs.ChunkStore) (*ledger.Copy, record.Result) {
 	isReceipts := func(it record.Item) bool { return it.Key == record.ReceiptsItem && it.Manifest != nil }
 	if c.At != 1 || !b.IsOn() || !slices.ContainsFunc(c.Put, isReceipts) {
@@ -347,7 +361,8 @@ func (b *Book) TakeReceipts(c *record.Delta, chunks *blobs.ChunkStore) (*ledger.
 	return record.DecodeReceipts(exported)
 }
 
-// FollowImport gives a namespace the result of TakeReceipts, after the first change, which is that of t.
+// FollowImport gives a namespace the result of TakeReceipts, after the first change, which is that
+// of t.
 func (b *Book) FollowImport(n *record.Namespace, t *record.Task, receipts *ledger.Copy, access *access.Control) {
 	if receipts == nil || !n.Exists() {
 		return

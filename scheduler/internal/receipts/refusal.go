@@ -8,8 +8,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// replayAllowed refuses a command that would not end as it does in an empty farm. isStuck means that
-// its effect is gone from some members, and that it cannot run again.
+// replayAllowed refuses a command that would not end as it does in an empty farm. isStuck means
+// that its effect is gone from some members, and that it cannot run again.
 func (p *Replay) replayAllowed(isStuck bool) record.Result {
 	cause := ""
 	if isStuck {
@@ -53,7 +53,8 @@ func (p *Replay) describeLoss() string {
 		p.title(), record.SomeOf(lost, " and "), remains)
 }
 
-// describeLostReceiver names the namespaces outside the group that have lost the effects of the command, or returns "".
+// describeLostReceiver names the namespaces outside the group that have lost the effects of the
+// command, or returns "".
 func (p *Replay) describeLostReceiver() string {
 	if p.found == 0 {
 		return ""
@@ -66,7 +67,8 @@ func (p *Replay) describeLostReceiver() string {
 	return fmt.Sprintf("a removal, undo or restore has taken the messages of %s out of %s, and they do not come again", p.title(), record.SomeOf(lost, " and "))
 }
 
-// describeHalfRun names the members in which the command has stopped at a point from which it cannot continue, or returns "".
+// describeHalfRun names the members in which the command has stopped at a point from which it
+// cannot continue, or returns "".
 func (p *Replay) describeHalfRun() string {
 	hasRecord := p.X != nil && !p.isInCopies()
 	var names []string
@@ -119,7 +121,8 @@ func (p *Replay) describeFinding() string {
 	return fmt.Sprintf("%s has changed %s in %s since %s ran", culprit, first.Name, where, p.title())
 }
 
-// Anew returns the group of the command, and the namespaces that the commands of this group have reached or will reach.
+// Anew returns the group of the command, and the namespaces that the commands of this group have
+// reached or will reach.
 func (p *Replay) Anew() *record.Anew {
 	a := &record.Anew{KeepsID: p.X != nil && (p.X.Trace.Escaped || p.X.Kept > 0), NeedsNewIDs: p.isInCopies()}
 	names := slices.Concat(p.C.Group, p.Group(), p.Outliving(p.author()), p.Outliving(p.lackedTask()))

@@ -11,7 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// The record of a step or loop is only a cache of its receipts. Its command meets one of these cases:
+// The record of a step or loop is only a cache of its receipts. Its command meets one of these
+// cases:
 //
 //	the receipts                                  the command
 //	exist, and the namespaces fit them            skips the step, or returns to the loop; it gets a new record if necessary
@@ -88,7 +89,8 @@ func (p *Replay) Group() []string {
 
 func (p *Replay) author() string { return ledger.Author(p.Key, p.Group()[0]) }
 
-// isInCopies reports whether the receipts stem from forks or imports, so that the record does not describe them.
+// isInCopies reports whether the receipts stem from forks or imports, so that the record does not
+// describe them.
 func (p *Replay) isInCopies() bool { return p.X != nil && p.X == p.original }
 
 func (p *Replay) FindOriginal() {
@@ -108,7 +110,8 @@ func (p *Replay) FindOriginal() {
 	p.original = p.X
 }
 
-// findLosses sets Replay.lost. Without a record, only the other receipts tell that a member must have had one.
+// findLosses sets Replay.lost. Without a record, only the other receipts tell that a member must
+// have had one.
 func (p *Replay) findLosses() {
 	hasRecord := p.X != nil && !p.isInCopies()
 	wasWhole := p.found > 0 && p.first().Kind != ledger.Single // the group of a single task can grow
@@ -126,7 +129,8 @@ func (p *Replay) findLosses() {
 	}
 }
 
-// partWithReceipt returns the part of a plain step at a position of Replay.Group, if it has left a receipt.
+// partWithReceipt returns the part of a plain step at a position of Replay.Group, if it has left a
+// receipt.
 func (p *Replay) partWithReceipt(position int) *record.Task {
 	id := group.TaskID(p.C.ID, position)
 	switch {
@@ -143,7 +147,8 @@ func (p *Replay) partWithReceipt(position int) *record.Task {
 	return t
 }
 
-// hasMessages reports whether the members may have changed each other, so that none can run again alone.
+// hasMessages reports whether the members may have changed each other, so that none can run again
+// alone.
 func (p *Replay) hasMessages() bool {
 	hasMessage := func(r *ledger.Receipt) bool { return r != nil && (r.Sent || r.Received) }
 	return (p.X != nil && p.X.Trace.HasSent) || slices.ContainsFunc(p.Receipts, hasMessage)
@@ -170,7 +175,8 @@ func (p *Replay) staying() []string {
 	return names
 }
 
-// canRunAgain reports whether the command can run again where its effect is gone, without a second effect anywhere.
+// canRunAgain reports whether the command can run again where its effect is gone, without a second
+// effect anywhere.
 func (p *Replay) canRunAgain() bool {
 	record := p.X
 	if p.isInCopies() {
@@ -230,7 +236,8 @@ func (p *Replay) isWindingUp() bool {
 	return p.X != nil && (p.X.Ending || (p.X.Undone && p.staying() != nil))
 }
 
-// workAllowed compares the command with receipts that have no record, and checks that new ones have room.
+// workAllowed compares the command with receipts that have no record, and checks that new ones have
+// room.
 func (p *Replay) workAllowed() record.Result {
 	for position, r := range p.Receipts {
 		name, id := p.C.Group[position], p.C.ID
@@ -253,7 +260,8 @@ func (p *Replay) workAllowed() record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// each calls fn for the receipts of the command, also those outside its group, until fn returns false.
+// each calls fn for the receipts of the command, also those outside its group, until fn returns
+// false.
 func (p *Replay) each(fn func(namespace string, l *ledger.Ledger, r *ledger.Receipt) bool) {
 	if p.found == 0 {
 		return
@@ -270,7 +278,8 @@ func (p *Replay) each(fn func(namespace string, l *ledger.Ledger, r *ledger.Rece
 	}
 }
 
-// gainsRounds reports whether the command asks a loop for rounds that it has not run, and whether it had ended.
+// gainsRounds reports whether the command asks a loop for rounds that it has not run, and whether
+// it had ended.
 func (p *Replay) gainsRounds() (gains, hadEnded bool) {
 	switch r := p.first(); {
 	case r == nil || r.Kind != ledger.Loop:
@@ -378,7 +387,8 @@ func (p *Replay) acceptLosses(at record.Moment) {
 	}
 }
 
-// replaceLostReceipts is acceptLosses for a command without a record. Its new receipts have no result.
+// replaceLostReceipts is acceptLosses for a command without a record. Its new receipts have no
+// result.
 func (p *Replay) replaceLostReceipts() {
 	pattern := ledger.Receipt{Key: p.Key, Kind: ledger.Step, Order: p.Counters.Order + 1, HasRun: true, Sent: true}
 	if p.isLoop() {
@@ -438,7 +448,8 @@ func (p *Replay) restoreRecord(by string, at record.Moment) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// HasLeftReceipts reports whether a member of the command's group has a receipt of it. p can be nil.
+// HasLeftReceipts reports whether a member of the command's group has a receipt of it. p can be
+// nil.
 func (p *Replay) HasLeftReceipts() bool { return p != nil && p.found > 0 }
 
 // Follow records that the farm has accepted the command. p can be nil.
@@ -499,7 +510,8 @@ func (p *Replay) followStep(x *loops.Step) {
 	}
 }
 
-// followLoop binds the receipts of a loop to its record, and revives the last parts of one that has ended.
+// followLoop binds the receipts of a loop to its record, and revives the last parts of one that has
+// ended.
 func (p *Replay) followLoop(x *loops.Step, token *record.Token, at record.Moment) {
 	for position, r := range p.Receipts {
 		if r == nil {

@@ -65,7 +65,8 @@ type RetentionClass struct {
 	Amount
 	Cut int64 // in a retention class of failed tasks: end of the newest one that was displaced, or 0
 
-	// head has the entries that expire first, and at least one. Its length differs between replicas.
+	// head has the entries that expire first, and at least one. Its length differs between
+	// replicas.
 	head      []ClassEntry
 	dirty     bool
 	heapIndex heap.Position
@@ -319,7 +320,8 @@ func (a *RetentionClasses) mostFailures(measure func(Amount) uint64) (most *Rete
 	return most
 }
 
-// TasksFrom returns up to limit tasks by their end and ID. It begins at a key, and stops after the time last.
+// TasksFrom returns up to limit tasks by their end and ID. It begins at a key, and stops after the
+// time last.
 func (a *RetentionClasses) TasksFrom(from string, last int64, limit int) (list []ClassEntry) {
 	a.rec.Scan(record.EndedTasks, from, func(key string, b []byte) bool {
 		e := MustClassEntry(key, b)
@@ -335,8 +337,9 @@ func (a *RetentionClasses) TasksFrom(from string, last int64, limit int) (list [
 // KeyAfter returns the first key that a task can have which follows the task of an entry.
 func KeyAfter(l *record.Listed) string { return l.EndKey() + "\x00" }
 
-// TasksBehind returns the tasks that follow one in the order of FinishedFrom: at least limit of them, or all. Records can only be
-// read forwards. So it goes back in spans of time, which become longer while they have few tasks.
+// TasksBehind returns the tasks that follow one in the order of FinishedFrom: at least limit of
+// them, or all. Records can only be read forwards. So it goes back in spans of time, which become
+// longer while they have few tasks.
 func (a *RetentionClasses) TasksBehind(ended int64, id string, limit int) []ClassEntry {
 	if len(a.ByName) == 0 {
 		return nil

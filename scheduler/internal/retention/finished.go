@@ -38,7 +38,8 @@ type finishedList struct {
 type listOutcomes struct {
 	outcomesFrom uint64 // number of the first entry whose kind tells whether it belongs to a job
 	results      Amount // the entries for which IsResult is true
-	// CutTasks is the end of the newest displaced task without a job, or 0. CutResults is that of jobs and their tasks.
+	// CutTasks is the end of the newest displaced task without a job, or 0. CutResults is that of
+	// jobs and their tasks.
 	CutTasks, CutResults int64
 	outcomesDirty        bool
 }
@@ -92,7 +93,8 @@ func (f *finishedList) settle() {
 // beginOutcomes records that the next entry is the first one of the level RetentionByOutcome.
 func (f *finishedList) beginOutcomes() { f.outcomesFrom, f.outcomesDirty = f.Next, true }
 
-// recordCut records in CutTasks or CutResults that an entry which has ended at a time was displaced.
+// recordCut records in CutTasks or CutResults that an entry which has ended at a time was
+// displaced.
 func (f *finishedList) recordCut(cut *int64, at int64) { *cut, f.outcomesDirty = max(*cut, at), true }
 
 // total returns the amount of all entries, including those of the kind ListedNothing.
@@ -191,7 +193,8 @@ func (f *finishedList) removeMin() {
 	f.First++
 }
 
-// FirstSince returns the number of an entry before which all have ended earlier than at. It is at most a page too low.
+// FirstSince returns the number of an entry before which all have ended earlier than at. It is at
+// most a page too low.
 func (f *finishedList) FirstSince(at int64) uint64 {
 	lo, hi := f.First/PageEntries, (f.Next+PageEntries-1)/PageEntries
 	for lo < hi { // find the first page that begins at this time or later
@@ -205,7 +208,8 @@ func (f *finishedList) FirstSince(at int64) uint64 {
 	return max(f.First, (max(lo, 1)-1)*PageEntries)
 }
 
-// remove removes a task or job. at is the time of its end. The entry becomes ListedNothing and remains until it is the oldest.
+// remove removes a task or job. at is the time of its end. The entry becomes ListedNothing and
+// remains until it is the oldest.
 func (f *finishedList) remove(kind byte, id string, at int64) {
 	if f.removeFrom(f.lastRemoval, kind, id) { // thousands of tasks can end at the same time, and go in their order
 		return
@@ -218,7 +222,8 @@ func (f *finishedList) remove(kind byte, id string, at int64) {
 	panic("scheduler: " + id + " is finished and is not listed")
 }
 
-// removeFrom is like remove, but looks only at one page. It reports whether that page had the entry.
+// removeFrom is like remove, but looks only at one page. It reports whether that page had the
+// entry.
 func (f *finishedList) removeFrom(page uint64, kind byte, id string) bool {
 	isListed := page >= f.First/PageEntries && page*PageEntries < f.Next
 	if !isListed || !bytes.Contains(f.pageReader(page).Rest(), []byte(id)) {
@@ -237,7 +242,8 @@ func (f *finishedList) removeFrom(page uint64, kind byte, id string) bool {
 	return false
 }
 
-// From the level RetentionByOutcome on, the outcome of a task decides which other tasks can displace it:
+// From the level RetentionByOutcome on, the outcome of a task decides which other tasks can
+// displace it:
 //
 //	class                   place                                    at its limit
 //	kept failures           a lastingRetentionClass per destination  their senders wait, see kept.go
@@ -253,14 +259,17 @@ func (f *finishedList) removeFrom(page uint64, kind byte, id string) bool {
 // do the tasks and jobs that have ended at a lower level. Tasks that got their own retention period
 // at a lower level stay in keptTasks, from which nothing is displaced any more.
 
-// Limits of finished tasks from the level RetentionByOutcome on. MaxFinished and MaxFinishedBytes apply separately to the
-// list of finished tasks, to the tasks of jobs, to jobs, and to the failed tasks of each queue.
+// Limits of finished tasks from the level RetentionByOutcome on. MaxFinished and MaxFinishedBytes
+// apply separately to the list of finished tasks, to the tasks of jobs, to jobs, and to the failed
+// tasks of each queue.
 const (
-	// MaxFailed and MaxFailedBytes limit the failed tasks of all queues. Beyond them, the queue with the most loses its oldest.
+	// MaxFailed and MaxFailedBytes limit the failed tasks of all queues. Beyond them, the queue
+	// with the most loses its oldest.
 	MaxFailed      = 2 * record.MaxFinished
 	MaxFailedBytes = 2 * record.MaxFinishedBytes
-	// MaxWithKeep and MaxWithKeepBytes are the amount of finished tasks with their own retention period from which submissions of
-	// such tasks are refused. Tasks that are live at that time are kept too.
+	// MaxWithKeep and MaxWithKeepBytes are the amount of finished tasks with their own retention
+	// period from which submissions of such tasks are refused. Tasks that are live at that time are
+	// kept too.
 	MaxWithKeep      = 2_000_000
 	MaxWithKeepBytes = 4 << 30
 )
@@ -277,7 +286,8 @@ func UsualRetentionLimits() RetentionLimits {
 	}
 }
 
-// BeginOutcomes prepares the tasks that have ended at a lower level. It reads at most MaxKept of them.
+// BeginOutcomes prepares the tasks that have ended at a lower level. It reads at most MaxKept of
+// them.
 func (r *Store) BeginOutcomes() {
 	r.Finished.beginOutcomes()
 	for _, k := range r.Kept.ByExpiry {
@@ -291,14 +301,15 @@ func (r *Store) BeginOutcomes() {
 	}
 }
 
-// Tasks that are kept for at most briefKeep can exceed the limits by 1/briefShare. Clients read some variables with such
-// tasks, which must not stop because others have asked for months.
+// Tasks that are kept for at most briefKeep can exceed the limits by 1/briefShare. Clients read
+// some variables with such tasks, which must not stop because others have asked for months.
 const (
 	briefKeep  = 60 * record.Second
 	briefShare = 4
 )
 
-// RoomToKeep refuses a submission with its own retention period if the farm cannot promise that period.
+// RoomToKeep refuses a submission with its own retention period if the farm cannot promise that
+// period.
 func (r *Store) RoomToKeep(o *record.TaskOptions) record.Result {
 	if o == nil || o.Keep == 0 {
 		return record.Result{Code: record.OK}
@@ -363,8 +374,8 @@ func (r *Store) crowdedFailures(own *RetentionClass) *RetentionClass {
 	return nil
 }
 
-// JobKeepPrefix begins the key of the record with the longest retention period of the tasks of a job. Only jobs for which
-// it exceeds Retention have one.
+// JobKeepPrefix begins the key of the record with the longest retention period of the tasks of a
+// job. Only jobs for which it exceeds Retention have one.
 const JobKeepPrefix = "FJ/"
 
 func (r *Store) keepOfJob(job string) int64 {
@@ -375,7 +386,8 @@ func (r *Store) keepOfJob(job string) int64 {
 	return int64(keep)
 }
 
-// extendKeepOfJob makes the job of a finished task stay as long as the task, because results are read through their job.
+// extendKeepOfJob makes the job of a finished task stay as long as the task, because results are
+// read through their job.
 func (r *Store) extendKeepOfJob(t *record.Task) {
 	if keep := t.Timing().Keep; t.Job != "" && keep > record.Retention && keep > r.keepOfJob(t.Job) {
 		r.rec.Put(JobKeepPrefix+t.Job, wire.AppendUint([]byte{record.RecordVersion}, uint64(keep)))
@@ -486,8 +498,8 @@ func (r *Store) unshelve(e ClassEntry, at record.Moment) bool {
 	return true
 }
 
-// NextExpiry returns the log time at which a finished task or job must go, or 0. The list expires in steps of a
-// minute, so that it needs few log entries.
+// NextExpiry returns the log time at which a finished task or job must go, or 0. The list expires
+// in steps of a minute, so that it needs few log entries.
 func (r *Store) NextExpiry(at record.Moment) int64 {
 	const minute = 60 * record.Second
 	var times [3]int64

@@ -10,17 +10,18 @@ import (
 )
 
 // A loop can fill the disks with files of which its user has long had a copy. So from the level
-// YieldingFiles on, a client reports the bundles that it has written (ReceiveFiles). The state does not
-// know the disks. When they are full, the leader asks for some bytes (FreeFiles), and the oldest received
-// bundles of all loops give way. A bundle that nobody has received stays.
+// YieldingFiles on, a client reports the bundles that it has written (ReceiveFiles). The state does
+// not know the disks. When they are full, the leader asks for some bytes (FreeFiles), and the
+// oldest received bundles of all loops give way. A bundle that nobody has received stays.
 //
 // A client writes the bundles in their order, so two numbers suffice. For example, in a loop
 // history with GaveWay 3 and received 7, the bundles 0 to 2 are gone, 3 to 6 can go, and the others
 // stay. A client that asks for the bundles from 0 on learns that its folder will be incomplete.
 //
-// The parts of a loop's last round hold their files too, so these bundles free nothing by themselves.
-// Such a part goes with its bundle, but only while the farm refuses work. A part with a value or with
-// standard output stays even then: a receipt says nothing about these, and a repeated command prints them.
+// The parts of a loop's last round hold their files too, so these bundles free nothing by
+// themselves. Such a part goes with its bundle, but only while the farm refuses work. A part with a
+// value or with standard output stays even then: a receipt says nothing about these, and a repeated
+// command prints them.
 
 const (
 	// freedBundles is the number of bundles that give way in one log entry.
@@ -133,8 +134,8 @@ func (r FileReclaimer) remove(b YieldingBundle) {
 	}
 }
 
-// ForgetPartsWithFiles removes a portion of the parts that would keep the last files of a removed loop.
-// It reports whether it has finished.
+// ForgetPartsWithFiles removes a portion of the parts that would keep the last files of a removed
+// loop. It reports whether it has finished.
 func (r *Store) ForgetPartsWithFiles(x *loops.Step, entry *record.WorkBudgetUse, workBudget uint64, at record.Moment) bool {
 	if at.Level < since.YieldingFiles {
 		return true

@@ -15,7 +15,8 @@ func (r *Store) MarkReplaced(t *record.Task, level uint64) {
 	}
 }
 
-// DismissFailure removes a task that its job keeps. The created files go, unless they belong to results.
+// DismissFailure removes a task that its job keeps. The created files go, unless they belong to
+// results.
 func (r *Store) DismissFailure(t *record.Task) {
 	if t.OutputFiles() != nil && t.InputsDone == 0 {
 		r.Blobs.Files.Release(t.Options.Files, 0)
@@ -32,7 +33,8 @@ func (r *Store) setHandling(t *record.Task, x record.Handling) {
 	r.announceChange(t)
 }
 
-// bodyBytesPerWork is the part of a large body that counts like a record, because the hash of the state needs its bytes.
+// bodyBytesPerWork is the part of a large body that counts like a record, because the hash of the
+// state needs its bytes.
 const bodyBytesPerWork = 16 << 10
 
 // RemoveListed searches one page of the list of finished tasks, and returns its work.
@@ -105,7 +107,8 @@ func (r *Store) RemoveKept(x *active.Removal, at record.Moment) (work int) {
 	return work
 }
 
-// removeWithJob removes a finished task and leaves no spare of its attachments. It returns the work for its chunks, history and body.
+// removeWithJob removes a finished task and leaves no spare of its attachments. It returns the work
+// for its chunks, history and body.
 func (r *Store) removeWithJob(id string, at record.Moment) (chunks int) {
 	t := r.removeFinished(id)
 	r.ReleaseFinished(t, at)
@@ -118,8 +121,8 @@ func (r *Store) removeWithJob(id string, at record.Moment) (chunks int) {
 	return chunks + t.History.Outcomes() + int(t.Separate.Bytes())/bodyBytesPerWork
 }
 
-// A job keeps the record of a removed failure (see record/job_end.go), but the user may have removed the
-// task to free its ID. So a new task with that ID replaces the record.
+// A job keeps the record of a removed failure (see record/job_end.go), but the user may have
+// removed the task to free its ID. So a new task with that ID replaces the record.
 //
 // For example, a map submits the subtasks row-1 to row-4, so that a second map imports no row
 // twice. commandSpec-3 fails, and the user removes it. From then on, whatever comes first runs the
@@ -127,8 +130,8 @@ func (r *Store) removeWithJob(id string, at record.Moment) (chunks int) {
 // failure, because the new task can do other work, or fail too. Its retry finds that task gone, and
 // repeats nothing.
 //
-// After the retry, the task row-3/r1 has the work, so row-3 keeps its ID, and the second map leaves that
-// row out. If the user removes row-3/r1, a new task row-3 replaces both records.
+// After the retry, the task row-3/r1 has the work, so row-3 keeps its ID, and the second map leaves
+// that row out. If the user removes row-3/r1, a new task row-3 replaces both records.
 //
 // A job cannot do without its batches and folds, or without results. Such a record stays, and other
 // work with its ID is refused. Below the level FreedIDs, each record keeps its ID.
@@ -162,7 +165,8 @@ func (r *Store) holdOfReplaced(t *record.Task, level uint64) record.IDHold {
 	if t.State == record.Failed && t.Handling == record.Unhandled { // it is parked
 		return record.Answering
 	}
-	// A cancelled task is never marked as Replaced. But a job that keeps it awaits its retry until that retry has happened.
+	// A cancelled task is never marked as Replaced. But a job that keeps it awaits its retry until
+	// that retry has happened.
 	isReplacedOrRemoved := t.Handling != record.Unhandled || r.Live.Jobs.JobKeeps(t, level)
 	x := r.replacementsOf(t)
 	switch {
@@ -220,9 +224,9 @@ func (r *Store) HolderOf(id string, level uint64) *record.Task {
 	return nil
 }
 
-// FindForClient returns the task that answers a client's submission, or else the record that the new
-// task replaces. Both can be nil. A script that starts again submits all tasks of its sealed job once
-// more. That job takes no new task, so its removed ones still answer.
+// FindForClient returns the task that answers a client's submission, or else the record that the
+// new task replaces. Both can be nil. A script that starts again submits all tasks of its sealed
+// job once more. That job takes no new task, so its removed ones still answer.
 func (r *Store) FindForClient(c *record.Submit, level uint64) (existing, replaced *record.Task) {
 	t := r.task(c.ID)
 	if !r.YieldsID(t, level) {

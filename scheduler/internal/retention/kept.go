@@ -28,7 +28,8 @@ type keptTasks struct {
 	WantedMemory uint64
 }
 
-// Limits of kept tasks. Below the level RetentionByOutcome, the tasks that would expire next are removed if one is exceeded.
+// Limits of kept tasks. Below the level RetentionByOutcome, the tasks that would expire next are
+// removed if one is exceeded.
 const (
 	MaxKept      = 100_000
 	MaxKeptBytes = 1 << 30
@@ -121,8 +122,9 @@ func (a *keptTasks) remove(k *Kept) {
 // full reports whether a limit is exceeded.
 func (a *keptTasks) full() bool { return len(a.ByID) > MaxKept || a.Bytes > MaxKeptBytes }
 
-// CanKeepForJob reports whether a further task of this size can be kept because of its job. Such tasks
-// leave a tenth of each limit to those with their own retention period. Wanted tasks take none of the space.
+// CanKeepForJob reports whether a further task of this size can be kept because of its job. Such
+// tasks leave a tenth of each limit to those with their own retention period. Wanted tasks take
+// none of the space.
 func (a *keptTasks) CanKeepForJob(size uint64) bool {
 	count, bytes := uint64(len(a.ByID))-a.Wanted.Count, a.Bytes-a.Wanted.Bytes
 	return count < MaxKept/10*9 && bytes+size <= MaxKeptBytes/10*9
@@ -150,8 +152,8 @@ func (a *keptTasks) extend(k *Kept, until int64) {
 // A failure from an earlier level moves to its retention class when it would have expired or been
 // displaced.
 
-// Limits of kept failures. Once all destinations together have crowdedFactor times as many, the limits
-// of each one sink to 1/crowdedShare. That spares the destinations with a few old failures.
+// Limits of kept failures. Once all destinations together have crowdedFactor times as many, the
+// limits of each one sink to 1/crowdedShare. That spares the destinations with a few old failures.
 const (
 	MaxKeptFailures     = 100_000
 	MaxKeptFailureBytes = 512 << 20
@@ -172,8 +174,8 @@ const (
 
 func IsLastingRetentionClass(name string) bool { return strings.HasPrefix(name, lastingRetentionClass) }
 
-// Lasts reports whether a finished task is a kept failure. A declined request is an answer even if its
-// sender is gone, and nobody can retry a named timer that its object has replaced.
+// Lasts reports whether a finished task is a kept failure. A declined request is an answer even if
+// its sender is gone, and nobody can retry a named timer that its object has replaced.
 func (r *Store) Lasts(t *record.Task, level uint64) bool {
 	if level < since.LastingFailures || !t.Parked() || t.Parent == "" || t.Job != "" {
 		return false
@@ -257,8 +259,9 @@ func (r *Store) IsFull(class string) bool {
 
 // WaitForRepairs returns nil unless a successful report submits a task for a full destination.
 //
-// A task that has just succeeded can always submit one task for its own destination. That adds nothing,
-// and the healthy series of timers continue. A loop stops at its first failure, so it never waits.
+// A task that has just succeeded can always submit one task for its own destination. That adds
+// nothing, and the healthy series of timers continue. A loop stops at its first failure, so it
+// never waits.
 func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *record.MemoryWait {
 	if len(children) == 0 || !r.RetentionClasses.Lasting.reaches(r.Limits.Lasting) {
 		return nil
@@ -351,14 +354,16 @@ func (p *parkedTasks) Queues() []string {
 	return out
 }
 
-// A Keep also applies to a failed task, because users rely on it to free an ID or to erase an input. If it is shorter than
-// Retention, the failure may go before anybody has seen it. So the state counts such tasks, and the status reports them
-// for as long as it would have reported the newest one.
+// A Keep also applies to a failed task, because users rely on it to free an ID or to erase an
+// input. If it is shorter than Retention, the failure may go before anybody has seen it. So the
+// state counts such tasks, and the status reports them for as long as it would have reported the
+// newest one.
 
 // ExpiredKey is the key of the record with all ExpiredFailures.
 const ExpiredKey = "FK"
 
-// MaxExpiredScopes is the number of ExpiredFailures in the state. A further one displaces the oldest.
+// MaxExpiredScopes is the number of ExpiredFailures in the state. A further one displaces the
+// oldest.
 const MaxExpiredScopes = 32
 
 // expiredFailures has the ExpiredFailures in the order of their last change.
@@ -367,7 +372,8 @@ type expiredFailures struct {
 	list []record.ExpiredFailures
 }
 
-// record counts a task that has just expired, if it has failed less than Retention ago and has a Keep.
+// record counts a task that has just expired, if it has failed less than Retention ago and has a
+// Keep.
 func (e *expiredFailures) record(t *record.Task, at record.Moment) {
 	if at.Level < since.RecordedExpiries || !t.Parked() || t.Timing().Keep == 0 || t.Finished+record.Retention <= at.Now {
 		return

@@ -32,7 +32,8 @@ type Observer interface {
 	Removed(id string, finished int64)
 }
 
-// hearingObserver is an Observer that also follows Hearing, Handling and Owes, which can change for a finished task.
+// hearingObserver is an Observer that also follows Hearing, Handling and Owes, which can change for
+// a finished task.
 type hearingObserver interface{ Heard(t *record.Task) }
 
 func (r *Store) announceChange(t *record.Task) {
@@ -48,7 +49,8 @@ func (NoObserver) Unassigned(*record.Task)                 {}
 func (NoObserver) Retained(*record.Task)                   {}
 func (NoObserver) Removed(string, int64)                   {}
 
-// eachRecord calls check for the records with a prefix, until a check of this or an earlier call has failed.
+// eachRecord calls check for the records with a prefix, until a check of this or an earlier call
+// has failed.
 type eachRecord func(prefix string, check func(key string, b []byte) error)
 
 // Check checks that the retention classes agree with their totals, and with the finished tasks and
@@ -109,7 +111,8 @@ func checkAmount(counted, found Amount) error {
 	return nil
 }
 
-// checkEnd checks that the task or job of an entry exists, and has ended at its time. Their records must be readable.
+// checkEnd checks that the task or job of an entry exists, and has ended at its time. Their records
+// must be readable.
 func (r *Store) checkEnd(l *record.Listed) error {
 	if record.IsFoldID(l.ID) { // see IsOverwritten; the backups of earlier releases must stay usable
 		return nil
@@ -139,8 +142,9 @@ func (r *Store) FreeFoldID(t *record.Task, at record.Moment) {
 	}
 }
 
-// IsOverwritten reports whether an entry of retention belongs to a fold task that has lost its record to another one.
-// A missing record needs no level, because earlier releases panic when they read it.
+// IsOverwritten reports whether an entry of retention belongs to a fold task that has lost its
+// record to another one. A missing record needs no level, because earlier releases panic when they
+// read it.
 func (r *Store) IsOverwritten(id string, ended int64, at record.Moment) bool {
 	if !record.IsFoldID(id) {
 		return false
@@ -152,8 +156,8 @@ func (r *Store) IsOverwritten(id string, ended int64, at record.Moment) bool {
 	return at.Level >= since.DistinctFolds && record.MustTask(entry).Finished != ended
 }
 
-// ReplacementIDAvailable refuses an ID that remains from an earlier task with the ID of t. createReplacement would
-// take that task for its own, and the job would succeed without the input.
+// ReplacementIDAvailable refuses an ID that remains from an earlier task with the ID of t.
+// createReplacement would take that task for its own, and the job would succeed without the input.
 func (r *Store) ReplacementIDAvailable(id string, t *record.Task, level uint64) record.Result {
 	if level < since.DistinctReplacements {
 		return record.Result{Code: record.OK}
@@ -168,8 +172,8 @@ func (r *Store) ReplacementIDAvailable(id string, t *record.Task, level uint64) 
 // heldExtension is the time after which the retention asks again whether a job is held.
 const heldExtension = 10 * 60 * record.Second
 
-// YieldsToReceipt reports whether a task can give its ID to the revival of a receipt, as in the fork of its
-// namespace. Its own receipt must be able to bring back all of it.
+// YieldsToReceipt reports whether a task can give its ID to the revival of a receipt, as in the
+// fork of its namespace. Its own receipt must be able to bring back all of it.
 func (r *Store) YieldsToReceipt(t *record.Task, namespace string, at record.Moment) bool {
 	if !t.State.Final() || t.Job != "" || r.Needed(t.ID, at) {
 		return false
@@ -178,8 +182,9 @@ func (r *Store) YieldsToReceipt(t *record.Task, namespace string, at record.Mome
 	return t.Namespace == namespace || (t.Facts.HasReceipt && !result.IsLarge && !result.HadFiles)
 }
 
-// Usages returns the usage of the limits of finished tasks. The output of loops stays for as long as
-// their last parts, so it counts among the kept bytes. It has its own limits, and RoomToKeep leaves it out.
+// Usages returns the usage of the limits of finished tasks. The output of loops stays for as long
+// as their last parts, so it counts among the kept bytes. It has its own limits, and RoomToKeep
+// leaves it out.
 func (r *Store) Usages(at record.Moment, loopOutput uint64) (list []record.LimitUsage) {
 	add := func(name string, used, limit Amount, expires bool) {
 		list = append(list,
@@ -215,8 +220,8 @@ type ListPosition struct {
 
 func (p ListPosition) String() string { return fmt.Sprintf("%d.%d.%s", p.Below, p.Ended, p.ID) }
 
-// UnlistedBehind returns the tasks behind a position that are not in the list, the newest first. It returns all of
-// them, or more than look. Only the first look are sure to have no gaps.
+// UnlistedBehind returns the tasks behind a position that are not in the list, the newest first. It
+// returns all of them, or more than look. Only the first look are sure to have no gaps.
 func (r *Store) UnlistedBehind(p ListPosition, look int) (list []record.Listed) {
 	order := func(a, b record.Listed) int { return cmp.Or(cmp.Compare(b.At, a.At), strings.Compare(a.ID, b.ID)) }
 	for _, e := range r.RetentionClasses.TasksBehind(p.Ended, p.ID, min(look, math.MaxInt-1)+1) {
@@ -337,10 +342,12 @@ func (r *Store) RetainJob(j *record.Job, size uint64, at record.Moment) {
 	r.expireClassEntries(displacedByOne, at)
 }
 
-// displacedByOne is the number of entries that the end of a task or job removes, to limit the work for a log entry.
+// displacedByOne is the number of entries that the end of a task or job removes, to limit the work
+// for a log entry.
 const displacedByOne = 2
 
-// retain appends a finished task or job to the list and removes the oldest ones that exceed a limit.
+// retain appends a finished task or job to the list and removes the oldest ones that exceed a
+// limit.
 func (r *Store) retain(kind byte, id string, size uint64, at record.Moment) {
 	l := &record.Listed{Kind: kind, At: at.Now, Size: size, ID: id}
 	r.Finished.add(l)
@@ -354,7 +361,8 @@ func (r *Store) retain(kind byte, id string, size uint64, at record.Moment) {
 	}
 }
 
-// listCrowded reports whether the list, which must not be empty, must lose its oldest entry whatever its age is.
+// listCrowded reports whether the list, which must not be empty, must lose its oldest entry
+// whatever its age is.
 func (r *Store) listCrowded() bool {
 	return r.Finished.min().Kind == record.ListedNothing || r.Finished.total().exceeds(r.Limits.Class)
 }
@@ -397,7 +405,8 @@ func (r *Store) dismiss(l *record.Listed, aged bool, at record.Moment) bool {
 		return true
 	}
 	var forJob int64
-	// A busy farm removes a task for each one that ends. It does not read the records of ordinary ones.
+	// A busy farm removes a task for each one that ends. It does not read the records of ordinary
+	// ones.
 	mayStay := aged || (l.IsLarge() && !r.task(l.ID).HasOnlyFurtherRecords())
 	if mayStay && r.Kept.CanKeepForJob(l.Size) {
 		forJob = r.keptForJob(l.ID, at)
@@ -419,7 +428,8 @@ func (r *Store) dismiss(l *record.Listed, aged bool, at record.Moment) bool {
 	return true
 }
 
-// expireJob removes the records of a finished job. It returns false if the next call must remove the rest.
+// expireJob removes the records of a finished job. It returns false if the next call must remove
+// the rest.
 func (r *Store) expireJob(id string, at record.Moment) bool {
 	if !r.unfinished.RemoveExpired(id) {
 		return false
@@ -446,8 +456,8 @@ func (r *Store) DeleteJob(id string, at record.Moment) {
 // removes more.
 const maxExpiredTasks = 1000
 
-// keptForJob returns the time until which a finished task remains because of its job, or 0. If the job has not
-// ended, the caller must ask again at that time.
+// keptForJob returns the time until which a finished task remains because of its job, or 0. If the
+// job has not ended, the caller must ask again at that time.
 func (r *Store) keptForJob(task string, at record.Moment) int64 {
 	if at.Level < since.WholeJobs {
 		return 0
@@ -470,7 +480,8 @@ func (r *Store) keptForJob(task string, at record.Moment) int64 {
 func (r *Store) expireKept(at record.Moment) {
 	for n := 0; n < maxExpiredTasks && len(r.Kept.ByExpiry) > 0 && r.Kept.ByExpiry[0].Until <= at.Now; n++ {
 		k := r.Kept.ByExpiry[0]
-		// Unlike in IsOverwritten, another end proves nothing, because k can be the only entry that is left.
+		// Unlike in IsOverwritten, another end proves nothing, because k can be the only entry that
+		// is left.
 		if record.IsFoldID(k.ID) && r.rec.Get("t/"+k.ID) == nil {
 			r.Kept.remove(k)
 			continue
@@ -483,8 +494,9 @@ func (r *Store) expireKept(at record.Moment) {
 	}
 }
 
-// listExpiresByTime reports whether time alone removes entries of the list. Below the level RetentionByOutcome only the
-// end of a task lets older ones expire, unless the farm has files, which are too large to wait for that.
+// listExpiresByTime reports whether time alone removes entries of the list. Below the level
+// RetentionByOutcome only the end of a task lets older ones expire, unless the farm has files,
+// which are too large to wait for that.
 func (r *Store) listExpiresByTime(at record.Moment) bool {
 	return at.Level >= since.RetentionByOutcome || r.Blobs.Files.Bytes > 0
 }
@@ -533,8 +545,8 @@ func (r *Store) expireTask(id string, at record.Moment) {
 	r.ReleaseFinished(t, at)
 }
 
-// removeFinished removes the record of a finished task, and returns the task. Unless a retry follows, the
-// caller must call ReleaseFinished.
+// removeFinished removes the record of a finished task, and returns the task. Unless a retry
+// follows, the caller must call ReleaseFinished.
 func (r *Store) removeFinished(id string) *record.Task {
 	t := record.MustTask(r.rec.Get("t/" + id))
 	r.Parked.add(t, -1)
@@ -542,7 +554,8 @@ func (r *Store) removeFinished(id string) *record.Task {
 	return t
 }
 
-// ReleaseFinished removes the body, history, checkpoints, attachments and output files of a removed task.
+// ReleaseFinished removes the body, history, checkpoints, attachments and output files of a removed
+// task.
 func (r *Store) ReleaseFinished(t *record.Task, at record.Moment) {
 	t.DeleteFurtherRecords(r.rec)
 	bindingRecords{r.rec}.release(t)
@@ -586,8 +599,8 @@ func (r *Store) RemoveEntry(kind byte, id string, ended int64) {
 }
 
 // A script that starts again skips its setup, because the tasks with those IDs exist. But a task
-// stays for a week, and a loop for months. On the ninth day the setup would reset the variables of a
-// loop that then continues.
+// stays for a week, and a loop for months. On the ninth day the setup would reset the variables of
+// a loop that then continues.
 //
 // So from the level RestartedScripts on, a named task of a client moves to the setupRetentionClass
 // instead of expiring, if a later loop has marked its namespace. It must not outlast that loop
@@ -621,15 +634,16 @@ func (r *Store) keepsSetup(l *record.Listed, at record.Moment) (until int64) {
 // error, and can still retry it.
 //
 // Both tasks have the same WorkFingerprint.Input, which leaves out the contents of files. Another
-// project can have the same command line and file names, so a failure that nobody has heard needs the
-// same whole fingerprint. A record lists each failed task with such a fingerprint:
+// project can have the same command line and file names, so a failure that nobody has heard needs
+// the same whole fingerprint. A record lists each failed task with such a fingerprint:
 //
 //	gi/<input><order>   its ID
 
 // maxRepaired is the number of failures that one success examines.
 const maxRepaired = 64
 
-// dismissRepaired dismisses the earlier failures of an input whose task has just ended, if that has succeeded.
+// dismissRepaired dismisses the earlier failures of an input whose task has just ended, if that has
+// succeeded.
 func (r *Store) dismissRepaired(t *record.Task, level uint64) {
 	f := t.Options.FingerprintOrNil()
 	if t.State != record.Succeeded || !f.HasInput() || len(r.Parked.ByQueue) == 0 {
@@ -697,8 +711,8 @@ func (r *Store) Hear(c *record.Hear) record.Result {
 	return record.Result{Code: record.OK, Order: t.Order}
 }
 
-// ExplainEndedSubtasks adds a cause to a successful task if it has submitted an ID under which nothing will run: its own,
-// or the ID of a failed or cancelled task.
+// ExplainEndedSubtasks adds a cause to a successful task if it has submitted an ID under which
+// nothing will run: its own, or the ID of a failed or cancelled task.
 func (r *Store) ExplainEndedSubtasks(t *record.Task, submits, children []*record.Submit, level uint64) {
 	if level < since.RecordedDrops || len(submits) == len(children) {
 		return

@@ -17,8 +17,9 @@ import (
 //	ot/<namespace> /<task>     the ID of a reply
 //	on/<namespace>             the number of these records
 //
-// The record outlasts a failure of its task. So a retry can tell whether the object has replaced the timer, or has been
-// removed, in the meantime. scheduler/subtask.go has the further rules of replies.
+// The record outlasts a failure of its task. So a retry can tell whether the object has replaced
+// the timer, or has been removed, in the meantime. scheduler/subtask.go has the further rules of
+// replies.
 
 // maxBindings is the number of named timers and replies of one namespace. Its removal deletes their
 // records together, like its items.
@@ -109,7 +110,8 @@ func (l ObservedBindings) Clear(namespace string) bool {
 	return true
 }
 
-// MarkEnded marks a finished task if its object has cancelled it. A healthy service has many such tasks, and selections leave them out.
+// MarkEnded marks a finished task if its object has cancelled it. A healthy service has many such
+// tasks, and selections leave them out.
 func (l bindingRecords) MarkEnded(t *record.Task) {
 	if t.State == record.Cancelled && t.Source().Bound() && !l.Holds(t) {
 		t.Options.Binding.Ended = true
@@ -136,9 +138,9 @@ func (r *Store) BindingAllowsRetry(t *record.Task) record.Result {
 // months, so it is much longer than NeededExtension.
 const WantedExtension = 3600 * record.Second
 
-// keptForObject reports whether a finished task is a failed named timer, or a failed or cancelled reply,
-// that its object still wants, or the request of such a reply.
-// Without the task the object would wait for ever, and unseen.
+// keptForObject reports whether a finished task is a failed named timer, or a failed or cancelled
+// reply, that its object still wants, or the request of such a reply. Without the task the object
+// would wait for ever, and unseen.
 func (r *Store) keptForObject(t *record.Task, at record.Moment) bool {
 	if at.Level < since.WantedFailures {
 		return false
@@ -152,8 +154,8 @@ func (r *Store) keptForObject(t *record.Task, at record.Moment) bool {
 	return t != nil && (t.State == record.Failed || t.IsOwed()) && bindingRecords{r.rec}.Holds(t)
 }
 
-// Only the report of a method makes a task a named timer, a request or a reply. No encoding of a Submit has these parts, so
-// no client, schedule, cell or handler can forge a reply.
+// Only the report of a method makes a task a named timer, a request or a reply. No encoding of a
+// Submit has these parts, so no client, schedule, cell or handler can forge a reply.
 
 // BoundSubmits checks the timers and replies of a report, and returns its submissions with their
 // bindings.
@@ -221,7 +223,8 @@ func bindReply(parent *record.Task, submits []*record.Submit, id string) bool {
 	return bindSubmit(parent, submits, reply.Binding.Request, &record.Binding{Reply: id, Sender: parent.Namespace}) != nil
 }
 
-// WithoutMovedTimers returns the subtasks of a task except those that replace a waiting timer, and so need no further memory.
+// WithoutMovedTimers returns the subtasks of a task except those that replace a waiting timer, and
+// so need no further memory.
 func (r *Store) WithoutMovedTimers(t *record.Task, children []*record.Submit) []*record.Submit {
 	return slices.DeleteFunc(slices.Clone(children), func(c *record.Submit) bool {
 		if c.Binding == nil || c.Binding.Timer == "" {

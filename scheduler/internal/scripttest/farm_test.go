@@ -52,9 +52,11 @@ type farm struct {
 	// patience is the number of submissions and reports until the client is interrupted.
 	patience int
 	isKilled bool // such a client cannot stop its work
-	// changers has the IDs of the commands that have changed each namespace, in the order of their first changes.
+	// changers has the IDs of the commands that have changed each namespace, in the order of their
+	// first changes.
 	changers map[string][]string
-	// releases counts how often the user has freed the ID of a loop without receipts, by removing the loop.
+	// releases counts how often the user has freed the ID of a loop without receipts, by removing
+	// the loop.
 	releases map[string]int
 }
 
@@ -371,7 +373,8 @@ func (f *farm) submitAll(c command, step string, names, ids []string) (values st
 			return "", &refusal{record.Result{Code: record.Conflict, Detail: "the task exists with different work"}}
 		}
 	}
-	// A skipped command waits for nothing, so the work of a killed client can outlast several of them.
+	// A skipped command waits for nothing, so the work of a killed client can outlast several of
+	// them.
 	isSkipped := !slices.ContainsFunc(ids, f.IsLive) && !c.has(pass) && !c.has(collect)
 	if !isSkipped {
 		if err := f.await(); err != nil {

@@ -101,7 +101,8 @@ func (h *history) play() (kind string) {
 	return ""
 }
 
-// start runs the script from its top, and returns the values of its named commands, and the index at which it has ended.
+// start runs the script from its top, and returns the values of its named commands, and the index
+// at which it has ended.
 func (f *farm) start() (values []string, end int, err error) {
 	for i, c := range f.script.all() {
 		value, err := f.exec(c, false)
@@ -141,9 +142,9 @@ func (h *history) start() (values []string, end int, err error) {
 	return values, end, err
 }
 
-// stopsBeforeNewestWork reports the one exception. The commands that the script repeats in a namespace end before
-// the newest work there, and no repeated step or loop follows which the farm could refuse. The script then
-// reads later values, itself or by a command with a new ID.
+// stopsBeforeNewestWork reports the one exception. The commands that the script repeats in a
+// namespace end before the newest work there, and no repeated step or loop follows which the farm
+// could refuse. The script then reads later values, itself or by a command with a new ID.
 func (h *history) stopsBeforeNewestWork() bool {
 	s := h.farm.script
 	lacksLast := func(namespace string) bool {
@@ -162,8 +163,9 @@ func (h *history) stopsBeforeNewestWork() bool {
 	})
 }
 
-// beginsWithOverruledSetup reports whether a new setup precedes all repeated commands, of which one defines the same
-// name again, or that follows other work. The farm sees the end of one script, and then the start of an older one that stops before it.
+// beginsWithOverruledSetup reports whether a new setup precedes all repeated commands, of which one
+// defines the same name again, or that follows other work. The farm sees the end of one script, and
+// then the start of an older one that stops before it.
 func (h *history) beginsWithOverruledSetup(repeated []string) bool {
 	s := h.farm.script
 	isDefined := map[string]bool{}

@@ -23,7 +23,8 @@ const (
 	look                   // the operand is the value of the cell
 )
 
-// statement is a line of a cell. The ledger reads its source, and the model of the worker runs its fields.
+// statement is a line of a cell. The ledger reads its source, and the model of the worker runs its
+// fields.
 type statement struct {
 	action  action
 	name    string
@@ -114,7 +115,8 @@ func (s script) allNamespaces() []string {
 	return slices.Concat(s.namespaces(inGroup), s.namespaces(inCollector))
 }
 
-// isGuard reports whether the farm can refuse a command, which it never does with single tasks and sets.
+// isGuard reports whether the farm can refuse a command, which it never does with single tasks and
+// sets.
 func (s script) isGuard(c command) bool {
 	return c.id != "" && !c.isSet && (c.rounds > 0 || len(s.namespaces(c.place)) > 1)
 }

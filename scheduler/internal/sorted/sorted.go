@@ -1,5 +1,5 @@
-// Package sorted is a map that keeps its keys in order. Its entries are in blocks of limited size, so a change moves only
-// the entries of one block, and rarely the list of the blocks.
+// Package sorted is a map that keeps its keys in order. Its entries are in blocks of limited size,
+// so a change moves only the entries of one block, and rarely the list of the blocks.
 package sorted
 
 import (
@@ -12,10 +12,11 @@ import (
 const maxBlock = 512
 
 // Map is an ordered map. The zero value is empty. Several goroutines can read it at the same time.
-// It has functions instead of methods, because Go compiles the methods of a generic type again in each package that can reach it.
+// It has functions instead of methods, because Go compiles the methods of a generic type again in
+// each package that can reach it.
 type Map[K cmp.Ordered, V any] struct {
-	// Only a single block can be empty. Two neighbours have more than maxBlock/2 entries together, so the memory follows
-	// the number of entries.
+	// Only a single block can be empty. Two neighbours have more than maxBlock/2 entries together,
+	// so the memory follows the number of entries.
 	blocks [][]entry[K, V]
 }
 
@@ -24,7 +25,8 @@ type entry[K cmp.Ordered, V any] struct {
 	key   K
 }
 
-// find returns the block of a key and its position there, or the place for a new entry with that key.
+// find returns the block of a key and its position there, or the place for a new entry with that
+// key.
 func find[K cmp.Ordered, V any](m *Map[K, V], key K) (block, at int, found bool) {
 	if len(m.blocks) == 0 {
 		return 0, 0, false
@@ -58,7 +60,8 @@ func Put[K cmp.Ordered, V any](m *Map[K, V], key K, value V) {
 		m.blocks[block] = entries
 		return
 	}
-	// Both halves are copies, because keys that arrive in order would leave each first half with twice the capacity.
+	// Both halves are copies, because keys that arrive in order would leave each first half with
+	// twice the capacity.
 	half := len(entries) / 2
 	m.blocks = slices.Replace(m.blocks, block, block+1, slices.Clone(entries[:half]), slices.Clone(entries[half:]))
 }
@@ -74,7 +77,8 @@ func Delete[K cmp.Ordered, V any](m *Map[K, V], key K) {
 	joinIfSmall(m, block-1)
 }
 
-// joinIfSmall joins a block with the next one if one of them is empty, or if they have few entries together.
+// joinIfSmall joins a block with the next one if one of them is empty, or if they have few entries
+// together.
 func joinIfSmall[K cmp.Ordered, V any](m *Map[K, V], block int) {
 	if block < 0 || block+1 >= len(m.blocks) {
 		return
@@ -98,7 +102,8 @@ func Max[K cmp.Ordered, V any](m *Map[K, V]) (key K) {
 	return last[len(last)-1].key
 }
 
-// Keys returns up to limit keys in ascending order. The first one is from, or the next one after it.
+// Keys returns up to limit keys in ascending order. The first one is from, or the next one after
+// it.
 func Keys[K cmp.Ordered, V any](m *Map[K, V], from K, limit int) (keys []K) {
 	block, at, _ := find(m, from)
 	for _, entries := range m.blocks[block:] {

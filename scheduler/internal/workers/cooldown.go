@@ -21,17 +21,19 @@ import (
 //	    │                       └─────────────────────────────────────────────────────┤
 //	    └──────────────────── the probe outlives the failures ────────────────────────┘
 //
-// The tasks of the job avoid a worker while it is cooling or probed. Any success on the worker ends its streak, and so
-// does the end of the job or of the worker. A cooldown only steers first attempts, so it repeats nothing.
+// The tasks of the job avoid a worker while it is cooling or probed. Any success on the worker ends
+// its streak, and so does the end of the job or of the worker. A cooldown only steers first
+// attempts, so it repeats nothing.
 //
-// The inputs can be bad instead of the worker. So the first pause is short, and all cooldowns of a job end when no worker is
-// left that does better.
+// The inputs can be bad instead of the worker. So the first pause is short, and all cooldowns of a
+// job end when no worker is left that does better.
 
 const (
 	FirstCooldown  = 3 * record.Second
 	CooldownGrowth = 10 // from one pause to the next, up to LongestPause
 
-	// An attempt has outlived the failures of a streak after outliveFactor times the longest of them, plus outliveMargin.
+	// An attempt has outlived the failures of a streak after outliveFactor times the longest of
+	// them, plus outliveMargin.
 	outliveFactor = 2
 	outliveMargin = record.Second
 
@@ -124,8 +126,8 @@ func (h *Health) OpenStreak(w *record.Worker, t *record.Task) *Streak {
 	return x
 }
 
-// FailsOnOtherProven reports whether a further worker with results in the job has just had a long streak. Two machines
-// seldom break together, so the job has then reached a run of bad inputs.
+// FailsOnOtherProven reports whether a further worker with results in the job has just had a long
+// streak. Two machines seldom break together, so the job has then reached a run of bad inputs.
 func (h *Health) FailsOnOtherProven(workers []*record.Worker, x *Streak) bool {
 	return slices.ContainsFunc(workers, func(w *record.Worker) bool {
 		o := h.StreakOf(w, x.Work)
@@ -139,7 +141,8 @@ func (h *Health) BeginCooldown(x *Streak, pause, now int64) {
 	h.enter(x, cooling, now+pause)
 }
 
-// enter begins a phase. until is its end, or 0. No worker cools down if too many works have workers that their tasks avoid.
+// enter begins a phase. until is its end, or 0. No worker cools down if too many works have workers
+// that their tasks avoid.
 func (h *Health) enter(x *Streak, phase streakPhase, until int64) {
 	if until != 0 && !h.listAside(x.Work, until+LongestPause) {
 		phase, until = Counting, 0
@@ -203,7 +206,8 @@ func (h *Health) endStreaks(w *record.Worker, matches func(*Streak) bool) {
 	h.StreaksChanged(w)
 }
 
-// ForgetJob removes the streaks of a job that has ended. Before a retry, its user may have removed their cause.
+// ForgetJob removes the streaks of a job that has ended. Before a retry, its user may have removed
+// their cause.
 func (h *Health) ForgetJob(workers []*record.Worker, job string) {
 	if len(h.Streaks) == 0 {
 		return
@@ -222,17 +226,21 @@ func (h *Health) StreaksChanged(w *record.Worker) {
 	}
 }
 
-// Several workers can run on one machine, as the nodes of a local farm do. They share its cores, so a second attempt among
-// them usually only slows down the first. A second attempt therefore prefers another machine.
+// Several workers can run on one machine, as the nodes of a local farm do. They share its cores, so
+// a second attempt among them usually only slows down the first. A second attempt therefore prefers
+// another machine.
 //
 // They also share its libraries and file servers. From the level SickMachines on, the failure
 // records and streaks of a worker therefore count against the other workers of its machine:
 //
-//   - A retry avoids the machines on which its task has failed, and then the machines on which other tasks have.
+//   - A retry avoids the machines on which its task has failed, and then the machines on which
+//     other tasks have.
 //   - Beside a worker that is quarantined, one task that succeeds elsewhere quarantines a worker.
-//   - Beside a worker with a long streak, the first failure of a worker without results is a long streak.
+//   - Beside a worker with a long streak, the first failure of a worker without results is a long
+//     streak.
 //
-// A worker can also be broken alone, for example by its GPU. So it keeps getting new tasks until it has failed itself.
+// A worker can also be broken alone, for example by its GPU. So it keeps getting new tasks until it
+// has failed itself.
 
 // Machines groups the workers by their hosts. It follows from the workers and their failure
 // records, so it has no record.
@@ -299,9 +307,10 @@ func (h *Health) MarkMachine(host uint64) {
 	}
 }
 
-// The tasks of a job with --here need the folder of their client. Only a worker can find out whether it sees that folder,
-// so each one counts as having the need until it ends an attempt as Elsewhere. That is no fault: the task uses no retry, and
-// the worker gets no mark. It only loses that need for a time, after which the folder may have been mounted.
+// The tasks of a job with --here need the folder of their client. Only a worker can find out
+// whether it sees that folder, so each one counts as having the need until it ends an attempt as
+// Elsewhere. That is no fault: the task uses no retry, and the worker gets no mark. It only loses
+// that need for a time, after which the folder may have been mounted.
 
 const (
 	// UnseenFor is the time for which a worker gets no tasks for a folder that it has not seen.
@@ -325,7 +334,8 @@ func (l *List) SeekFolders(level uint64) {
 	l.Placement.UpdateServed()
 }
 
-// SetUnseen replaces the folders that a worker has not seen, the oldest first. placement.UpdateServed must follow.
+// SetUnseen replaces the folders that a worker has not seen, the oldest first.
+// placement.UpdateServed must follow.
 func (l *List) SetUnseen(w *record.Worker, list []placement.Unseen) {
 	if len(list) == 0 && len(w.Place.Unseen) == 0 {
 		return

@@ -20,8 +20,8 @@ import (
 //	unfit     the worker could not start or store a task
 //	aside     tasks that failed there have succeeded elsewhere
 //
-// Only the last mark keeps new tasks away, and only it is shown. Failures alone never cause it, because the inputs can be bad.
-// They only let a worker cool down, see cooldown.go.
+// Only the last mark keeps new tasks away, and only it is shown. Failures alone never cause it,
+// because the inputs can be bad. They only let a worker cool down, see cooldown.go.
 //
 // Each mark ends by itself, see review. A success on the worker ends all but unfit, which may
 // concern only some inputs. A worker that is lost or starts again has no failure records.
@@ -185,8 +185,8 @@ func (h *Health) Succeeded(workers []*record.Worker, w *record.Worker, work reco
 	h.changed(w)
 }
 
-// dropEvidence forgets the failures of a work that has failed again and again, also on a worker on which it now succeeds.
-// Their cause was outside the workers, such as a database that was down.
+// dropEvidence forgets the failures of a work that has failed again and again, also on a worker on
+// which it now succeeds. Their cause was outside the workers, such as a database that was down.
 func (h *Health) dropEvidence(workers []*record.Worker, work record.WorkID) {
 	for _, w := range workers {
 		if d := h.Get(w, work); d != nil && d.since != 0 && !d.Unfit && d.Pause == 0 {
@@ -196,8 +196,8 @@ func (h *Health) dropEvidence(workers []*record.Worker, work record.WorkID) {
 	}
 }
 
-// Confirm records that a task has succeeded after a failure on a worker. differs means that it has done so on a
-// worker on which it had not failed.
+// Confirm records that a task has succeeded after a failure on a worker. differs means that it has
+// done so on a worker on which it had not failed.
 func (h *Health) Confirm(w *record.Worker, work record.WorkID, f record.FailedOn, differs bool, now int64) {
 	d := h.Get(w, work)
 	if d == nil || d.since == 0 || f.At < d.since {
@@ -288,8 +288,8 @@ func (h *Health) NextReview() (at int64) {
 // Review ends the marks whose time is over. A worker that was quarantined gets tasks again, and is
 // quarantined at once if one fails soon.
 //
-// The marks of failures last while other workers run tasks of the same job, up to LongestHold. A slot then
-// becomes free there before long, and a retry on the failing worker would be wasted.
+// The marks of failures last while other workers run tasks of the same job, up to LongestHold. A
+// slot then becomes free there before long, and a retry on the failing worker would be wasted.
 func (h *Health) Review(workers []*record.Worker, now int64) {
 	if at := h.NextReview(); at == 0 || at > now {
 		return

@@ -75,7 +75,8 @@ func (v *JobSurvey) Suspect(w *record.Worker, failureRecord int) {
 	}
 }
 
-// SwapAttempts exchanges the attempts of a task and of its copy. Their bookings are alike, and stay.
+// SwapAttempts exchanges the attempts of a task and of its copy. Their bookings are alike, and
+// stay.
 func (l *List) SwapAttempts(t *record.Task) {
 	a := t.SecondAttempt()
 	t.Attempt, a.Attempt = a.Attempt, t.Attempt
@@ -89,7 +90,8 @@ func (l *List) SwapAttempts(t *record.Task) {
 	l.Get(a.Worker).Tasks[a.WorkerIndex] = a
 }
 
-// RecordLost records attempts for TakeLost. It drops attempts of earlier entries, in case nobody takes them.
+// RecordLost records attempts for TakeLost. It drops attempts of earlier entries, in case nobody
+// takes them.
 func (l *List) RecordLost(begun []*record.Task, now int64) {
 	if len(l.Lost) > 0 && l.Lost[0].Ended != now {
 		l.Lost = nil
@@ -130,8 +132,8 @@ func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoi
 				rules = append(rules, placement.Avoid{Worker: f.Worker, Mark: work.Mark(grade)})
 			}
 		}
-		// The last failure comes first, so a task that has failed everywhere changes its worker. The others are
-		// sorted, so that more tasks share a set.
+		// The last failure comes first, so a task that has failed everywhere changes its worker.
+		// The others are sorted, so that more tasks share a set.
 		slices.SortFunc(rules[min(first+1, len(rules)):], func(a, b placement.Avoid) int { return strings.Compare(a.Worker, b.Worker) })
 	}
 	own(true, record.UnfitMark)
@@ -162,7 +164,8 @@ func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoi
 	return rules
 }
 
-// Hold makes a task that is no candidate wait for a better worker than w. It reports whether there is one.
+// Hold makes a task that is no candidate wait for a better worker than w. It reports whether there
+// is one.
 func (h *Health) Hold(t *record.Task, w *placement.Worker) bool {
 	x := t.FailedAttempts()
 	if len(x.List) == 0 || x.Hold != record.NotHeld || h.Placement.AvoidingSets() >= record.MaxAvoidingSets {
@@ -252,8 +255,8 @@ func smoothed(average, took int64) int64 {
 	return average + (took-average)/8
 }
 
-// MeasureReport calls measure for a report, unless the worker was at fault or lacked the folder. Such an attempt is short,
-// and must not earn the worker more tasks in advance.
+// MeasureReport calls measure for a report, unless the worker was at fault or lacked the folder.
+// Such an attempt is short, and must not earn the worker more tasks in advance.
 func (l *List) MeasureReport(t *record.Task, status record.Status, took int64) {
 	if !status.Faulted() && status != record.Elsewhere {
 		l.measureIn(l.Get(t.Worker), t.Placing.Pool(), took)
@@ -431,15 +434,16 @@ func (l *List) IsLaden(w *record.Worker, level uint64) bool {
 	return hasItsShare || w.Bytes >= record.MaxWorkerBytes
 }
 
-// IsExcessAdvance reports whether the placement has chosen a worker without a free slot that must get nothing in advance.
+// IsExcessAdvance reports whether the placement has chosen a worker without a free slot that must
+// get nothing in advance.
 func (l *List) IsExcessAdvance(t *record.Task, w *record.Worker, level uint64) bool {
 	hasEnough := l.IsLaden(w, level) || w.RunsOneAttempt(level)
 	o := t.Placing.Pool()
 	return hasEnough && w.Place.LoadIn(o) >= w.Place.SlotsIn(o) && w.AheadFor(t) > 0
 }
 
-// MachineAccessAllowed checks that a worker machine reports only on namespaces that it has received. It may
-// name others only to ask for them.
+// MachineAccessAllowed checks that a worker machine reports only on namespaces that it has
+// received. It may name others only to ask for them.
 func (l *List) MachineAccessAllowed(t *record.Task, c *record.Complete) record.Result {
 	if w := l.Get(t.Worker); w.By != "" && (c.Status != record.Incomplete || len(c.Access.Writes) > 0) {
 		if names := c.Access.NewNames(t); len(names) > 0 {
@@ -449,11 +453,13 @@ func (l *List) MachineAccessAllowed(t *record.Task, c *record.Complete) record.R
 	return record.Result{Code: record.OK}
 }
 
-// The order of an operator belongs to the name of a worker, so it outlasts the worker's record. A drain applies to each
-// later worker of that name, except that the restart of a node ends it, because scripts for maintenance rely on that.
-// A stop applies to one incarnation, which learns of it when it connects again.
+// The order of an operator belongs to the name of a worker, so it outlasts the worker's record. A
+// drain applies to each later worker of that name, except that the restart of a node ends it,
+// because scripts for maintenance rely on that. A stop applies to one incarnation, which learns of
+// it when it connects again.
 
-// MaxOrders limits the names with orders. Beyond it, the oldest order of an absent worker is removed.
+// MaxOrders limits the names with orders. Beyond it, the oldest order of an absent worker is
+// removed.
 const MaxOrders = 2 * record.MaxWorkers
 
 // StandingPrefix begins the keys of the records of orders.

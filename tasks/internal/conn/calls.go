@@ -35,8 +35,8 @@ type Call struct {
 }
 
 // Do makes a call and waits for its answer. If the reply contains an error, Do returns that error.
-// If long is true, the answer can take as long as a task runs, and only the time without a usable node
-// counts for the timeout.
+// If long is true, the answer can take as long as a task runs, and only the time without a usable
+// node counts for the timeout.
 func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, error) {
 	if r := c.overtake(ctx, msg); r != nil {
 		return r, nil
@@ -65,8 +65,9 @@ func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, er
 	}
 }
 
-// DoAll makes many short calls and waits for all answers. Submissions to the same namespace keep their order. It calls
-// each for every successful answer, one at a time, on any goroutine. The error is a *CallError for the first failed call.
+// DoAll makes many short calls and waits for all answers. Submissions to the same namespace keep
+// their order. It calls each for every successful answer, one at a time, on any goroutine. The
+// error is a *CallError for the first failed call.
 func (c *Conn) DoAll(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) error {
 	if shareNamespace(calls) {
 		return c.doInOrder(ctx, calls, each)
@@ -74,8 +75,8 @@ func (c *Conn) DoAll(ctx context.Context, calls []*api.Call, each func(i int, r 
 	return firstError(c.doAtOnce(ctx, calls, each), len(calls))
 }
 
-// doAtOnce is DoAll for calls that can take effect in any order. It returns the error or nil for each call, up to the
-// first one that it cannot start.
+// doAtOnce is DoAll for calls that can take effect in any order. It returns the error or nil for
+// each call, up to the first one that it cannot start.
 func (c *Conn) doAtOnce(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) []error {
 	var mu sync.Mutex
 	var left sync.WaitGroup
@@ -194,7 +195,8 @@ func (cl *Call) abandonError(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ContextError(ctx), cl.noRoom)
 }
 
-// addCall makes a new call pending, and enqueues it unless it is held back. The caller must hold mu.
+// addCall makes a new call pending, and enqueues it unless it is held back. The caller must hold
+// mu.
 func (c *Conn) addCall(cl *Call) {
 	c.seq++
 	cl.msg.Seq, cl.msg.LargeResults = c.seq, true

@@ -15,10 +15,12 @@ import (
 )
 
 const (
-	// maxUploading limits the bytes in the large messages of all uploads of a client. A node has received a message before it can
-	// refuse it, so a scatter over many namespaces would otherwise put its whole value into the leader's memory.
+	// maxUploading limits the bytes in the large messages of all uploads of a client. A node has
+	// received a message before it can refuse it, so a scatter over many namespaces would otherwise
+	// put its whole value into the leader's memory.
 	maxUploading = 4 * transfer.MaxMessageBytes
-	// minPacedBytes is the size from which a message counts as large. Smaller ones do not wait behind a long upload.
+	// minPacedBytes is the size from which a message counts as large. Smaller ones do not wait
+	// behind a long upload.
 	minPacedBytes = 1 << 20
 )
 

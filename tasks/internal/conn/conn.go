@@ -1,14 +1,15 @@
-// Package conn is the connection of a client to a farm. It carries calls over one stream to one node, and
-// hides that nodes fail.
+// Package conn is the connection of a client to a farm. It carries calls over one stream to one
+// node, and hides that nodes fail.
 //
-// A call is pending from Start until it has an answer, times out or is abandoned. When the stream breaks,
-// the connection opens one to another node, and sends all pending calls again in their order. That is safe,
-// because each call has an ID that the client chose. The connection asks its node for the members each
-// second. So it learns their addresses, moves to the leader, and notices a node that has stalled.
-// The first answer also tells whether the farm is too old for this client (floor.go).
+// A call is pending from Start until it has an answer, times out or is abandoned. When the stream
+// breaks, the connection opens one to another node, and sends all pending calls again in their
+// order. That is safe, because each call has an ID that the client chose. The connection asks its
+// node for the members each second. So it learns their addresses, moves to the leader, and notices
+// a node that has stalled. The first answer also tells whether the farm is too old for this client
+// (floor.go).
 //
-// Do, DoAll and Start make calls. Watches, backups, chunks and workers have streams of their own, for which
-// Current, Dial, WithCluster and WithChunkClient provide the nodes and the token.
+// Do, DoAll and Start make calls. Watches, backups, chunks and workers have streams of their own,
+// for which Current, Dial, WithCluster and WithChunkClient provide the nodes and the token.
 //
 // The package knows the messages of package api, but never the types of package tasks.
 package conn
@@ -82,7 +83,8 @@ const (
 // answer. It has four goroutines: run opens one stream after the other, write and read serve the
 // current stream, and checkTimeouts enforces the timeouts of all calls.
 type Conn struct {
-	// DefaultEngine is the engine of new work, or "". Set it before the first call. See taskopts.ChooseEngine.
+	// DefaultEngine is the engine of new work, or "". Set it before the first call. See
+	// taskopts.ChooseEngine.
 	DefaultEngine string
 
 	timeout       time.Duration
@@ -131,8 +133,9 @@ type Conn struct {
 	slowDials int // see connectLimit
 }
 
-// Open connects to the farm that has a node at one of the addresses, and returns when a node has accepted
-// the connection. timeout is how long Open, and each call, keeps trying while no node answers.
+// Open connects to the farm that has a node at one of the addresses, and returns when a node has
+// accepted the connection. timeout is how long Open, and each call, keeps trying while no node
+// answers.
 func Open(ctx context.Context, addrs []string, timeout time.Duration, d *Dialer) (*Conn, error) {
 	c := newConn(addrs, timeout, d)
 	anyNode := func() (bool, error) { return true, nil }
@@ -176,14 +179,14 @@ type Node struct {
 }
 
 // Current returns the node that has the stream, and waits for one if necessary. It returns
-// ErrUnavailable if there is none within the client's timeout. Like a call, it waits until the level
-// of the farm is known, and refuses a farm that is too old.
+// ErrUnavailable if there is none within the client's timeout. Like a call, it waits until the
+// level of the farm is known, and refuses a farm that is too old.
 func (c *Conn) Current(ctx context.Context) (Node, error) {
 	return c.awaitNode(ctx, func() (bool, error) { return c.hasFloor, c.refusal })
 }
 
-// awaitNode waits until there is a session and usable returns true. It gives up if usable returns an
-// error instead. It holds mu during each call of usable, and asks again after each setSession.
+// awaitNode waits until there is a session and usable returns true. It gives up if usable returns
+// an error instead. It holds mu during each call of usable, and asks again after each setSession.
 func (c *Conn) awaitNode(ctx context.Context, usable func() (bool, error)) (Node, error) {
 	timeout := time.NewTimer(c.timeout)
 	defer timeout.Stop()
@@ -215,7 +218,8 @@ func (c *Conn) awaitNode(ctx context.Context, usable func() (bool, error)) (Node
 	}
 }
 
-// Dial returns a new channel to any node, with the token of the connection. The caller must close it.
+// Dial returns a new channel to any node, with the token of the connection. The caller must close
+// it.
 func (c *Conn) Dial(addr string, options ...grpc.DialOption) (*credential.Channel, error) {
 	limit := grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: c.connectLimit()})
 	return c.dialer.Dial(addr, append([]grpc.DialOption{limit}, options...)...)

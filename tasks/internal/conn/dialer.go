@@ -26,7 +26,8 @@ type Dialer struct {
 	last atomic.Pointer[credential.Token] // a client that has had a token never returns to plain text
 }
 
-// NewDialer returns a dialer whose token comes from find. That function returns nil if there is no token.
+// NewDialer returns a dialer whose token comes from find. That function returns nil if there is no
+// token.
 func NewDialer(find func() (*credential.Token, error)) (*Dialer, error) {
 	t, err := find()
 	if err != nil {
@@ -49,8 +50,8 @@ func (d *Dialer) handshake(ctx context.Context, raw net.Conn) (net.Conn, error) 
 	return d.last.Load().Handshake(ctx, raw)
 }
 
-// checkAdmitted returns an error unless a node has accepted a new connection. The error is ErrDenied
-// if further attempts with the same token are pointless.
+// checkAdmitted returns an error unless a node has accepted a new connection. The error is
+// ErrDenied if further attempts with the same token are pointless.
 func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credential.Channel) error {
 	ctx, cancel := context.WithTimeout(c.WithCluster(ctx), c.connectLimit())
 	defer cancel()
@@ -78,7 +79,8 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 	return err
 }
 
-// CheckSuccessor returns ErrDenied if another farm has taken the place of the client's. A worker must end then.
+// CheckSuccessor returns ErrDenied if another farm has taken the place of the client's. A worker
+// must end then.
 func (c *Conn) CheckSuccessor() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,15 +95,16 @@ func (c *Conn) successorError() error {
 	return nil
 }
 
-// connectLimit returns how long a node may take for the handshakes of a connection. The time doubles while
-// all nodes exceed it, because an overloaded machine would otherwise never connect.
+// connectLimit returns how long a node may take for the handshakes of a connection. The time
+// doubles while all nodes exceed it, because an overloaded machine would otherwise never connect.
 func (c *Conn) connectLimit() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return connectTimeout << c.slowDials
 }
 
-// recordDials records how the attempts to connect with all nodes have ended. fastest is the time of the shortest one.
+// recordDials records how the attempts to connect with all nodes have ended. fastest is the time of
+// the shortest one.
 func (c *Conn) recordDials(connected bool, fastest time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,7 +120,8 @@ func (c *Conn) recordDials(connected bool, fastest time.Duration) {
 	}
 }
 
-// dialTCP opens a connection within connectTimeout. The operating system does that quickly, also under load.
+// dialTCP opens a connection within connectTimeout. The operating system does that quickly, also
+// under load.
 func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -5,8 +5,9 @@ import (
 	"sync"
 )
 
-// maxDials is the number of connections that the clients of one process open to one address at the same
-// time. Hundreds of simultaneous handshakes would all be so slow that they time out, and begin again.
+// maxDials is the number of connections that the clients of one process open to one address at the
+// same time. Hundreds of simultaneous handshakes would all be so slow that they time out, and begin
+// again.
 const maxDials = 32
 
 // dialLines holds a line for each address to which a client of this process is connecting.
@@ -20,8 +21,8 @@ type dialLine struct {
 	users int           // running and waiting dials
 }
 
-// AwaitDialTurn waits until the caller may connect to an address, or until ctx ends. The caller must then
-// call done.
+// AwaitDialTurn waits until the caller may connect to an address, or until ctx ends. The caller
+// must then call done.
 func AwaitDialTurn(ctx context.Context, addr string) (done func()) {
 	dialLines.Lock()
 	line := dialLines.byAddress[addr]

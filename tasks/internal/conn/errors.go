@@ -29,8 +29,9 @@ var (
 	ErrDataLost    = errors.New("data is lost")
 )
 
-// timeoutError matches context.DeadlineExceeded. It is the cause with which the context of a handler ends, and packages
-// such as net/http return that cause in the place of the context's error.
+// timeoutError matches context.DeadlineExceeded. It is the cause with which the context of a
+// handler ends, and packages such as net/http return that cause in the place of the context's
+// error.
 type timeoutError struct{}
 
 func (timeoutError) Error() string { return "timed out" }

@@ -16,13 +16,13 @@ import (
 // the members does. The level of a farm never falls, so that happens once. Questions for the status
 // are never held back, because an operator needs them for the upgrade.
 //
-// A lower level in that answer proves nothing. The node can be behind, and a farm that is new or has
-// just been upgraded raises its level a moment after its start. The connection then asks the leader,
-// and refuses calls only if the leader names a member that supports less than the floor. Otherwise the
-// calls wait for the level, as they would wait for an election.
+// A lower level in that answer proves nothing. The node can be behind, and a farm that is new or
+// has just been upgraded raises its level a moment after its start. The connection then asks the
+// leader, and refuses calls only if the leader names a member that supports less than the floor.
+// Otherwise the calls wait for the level, as they would wait for an election.
 
-// userAgent tells the nodes the level of a client or handler worker, so that a later release can refuse
-// it clearly. gRPC sends it once for each stream, and adds its own name and version.
+// userAgent tells the nodes the level of a client or handler worker, so that a later release can
+// refuse it clearly. gRPC sends it once for each stream, and adds its own name and version.
 var userAgent = fmt.Sprintf("farm-level/%d", api.NewestLevel)
 
 // oldFarmError is the refusal of a farm whose nodes cannot reach api.FloorLevel.
@@ -42,8 +42,8 @@ func (*oldFarmError) Unwrap() error { return errors.ErrUnsupported }
 // holdsBack reports whether a call must wait for the level of the farm. The caller must hold mu.
 func (c *Conn) holdsBack(cl *Call) bool { return !c.hasFloor && cl.msg.GetStatus() == nil }
 
-// noteLevel records the level that any node has stated, or 0 if a node has refused the question. The
-// caller must hold mu.
+// noteLevel records the level that any node has stated, or 0 if a node has refused the question.
+// The caller must hold mu.
 func (c *Conn) noteLevel(level uint64) {
 	c.level = max(c.level, level)
 	switch {
@@ -56,7 +56,8 @@ func (c *Conn) noteLevel(level uint64) {
 	}
 }
 
-// Level returns the highest feature level that a node has stated. The farm may have risen since. Level waits like Current.
+// Level returns the highest feature level that a node has stated. The farm may have risen since.
+// Level waits like Current.
 func (c *Conn) Level(ctx context.Context) (uint64, error) {
 	_, err := c.Current(ctx)
 	c.mu.Lock()
@@ -80,11 +81,12 @@ func (c *Conn) releaseCalls() {
 	c.setSession(c.session) // wakes up the callers of Current
 }
 
-// followLeaderLevel asks the leader for the level until the farm has the floor. It continues after a
-// refusal, so that a program which keeps its client notices the upgrade.
+// followLeaderLevel asks the leader for the level until the farm has the floor. It continues after
+// a refusal, so that a program which keeps its client notices the upgrade.
 func (c *Conn) followLeaderLevel() {
 	for try := 0; c.ctx.Err() == nil; try++ {
-		// With Own, the leader asks the members for their levels, but not for the hashes of their states.
+		// With Own, the leader asks the members for their levels, but not for the hashes of their
+		// states.
 		r, err := c.Do(c.ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
 		if c.judgeLevel(r.GetStatus(), err) {
 			return
@@ -93,8 +95,8 @@ func (c *Conn) followLeaderLevel() {
 	}
 }
 
-// judgeLevel releases or refuses the calls after an answer of the leader, or lets them wait. It reports
-// whether the farm has the floor.
+// judgeLevel releases or refuses the calls after an answer of the leader, or lets them wait. It
+// reports whether the farm has the floor.
 func (c *Conn) judgeLevel(st *api.Status, err error) bool {
 	c.mu.Lock()
 	c.noteLevel(st.GetLevel())
@@ -124,7 +126,8 @@ func (c *Conn) judgeLevel(st *api.Status, err error) bool {
 	return false
 }
 
-// membersBelowFloor returns the IDs of the members that answer and support less than api.FloorLevel.
+// membersBelowFloor returns the IDs of the members that answer and support less than
+// api.FloorLevel.
 func membersBelowFloor(st *api.Status) (ids []string) {
 	for _, n := range st.GetNodes() {
 		if n.Reachable && n.Level < api.FloorLevel {

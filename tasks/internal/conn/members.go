@@ -49,11 +49,12 @@ func (c *Conn) idle() bool {
 	return len(c.pending) == 0 || len(c.pending) == 1 && c.membersCall != nil && c.pending[c.membersCall.msg.Seq] == c.membersCall
 }
 
-// crowded reports whether the farm has so many workers that each handshake counts. The caller must hold mu.
+// crowded reports whether the farm has so many workers that each handshake counts. The caller must
+// hold mu.
 func (c *Conn) crowded() bool { return c.askAfter > memberInterval }
 
-// askInterval returns the time between two questions for the members. A farm with many workers makes
-// it longer for idle clients. The caller must hold mu.
+// askInterval returns the time between two questions for the members. A farm with many workers
+// makes it longer for idle clients. The caller must hold mu.
 func (c *Conn) askInterval() time.Duration {
 	if c.idle() {
 		return max(c.askAfter, memberInterval)
@@ -64,9 +65,10 @@ func (c *Conn) askInterval() time.Duration {
 // slowness returns the factor by which askInterval is longer than usual. The caller must hold mu.
 func (c *Conn) slowness() int { return int(c.askInterval() / memberInterval) }
 
-// answerTimeout returns the time that a node has to answer that question. It grows with the interval,
-// so that many idle clients do not leave a busy node together. For an idle client it also doubles with each
-// node that was too slow, because further handshakes would make a busy farm slower. The caller must hold mu.
+// answerTimeout returns the time that a node has to answer that question. It grows with the
+// interval, so that many idle clients do not leave a busy node together. For an idle client it also
+// doubles with each node that was too slow, because further handshakes would make a busy farm
+// slower. The caller must hold mu.
 func (c *Conn) answerTimeout() time.Duration {
 	if !c.idle() {
 		return memberTimeout
@@ -74,9 +76,10 @@ func (c *Conn) answerTimeout() time.Duration {
 	return (memberTimeout + (c.askInterval()-memberInterval)/2) << c.stalls
 }
 
-// updateMembers stores the addresses of the members. After the first answer of a session it changes to
-// the leader, at most once in a term, because the leader need not forward calls. In a farm with many workers,
-// a client does that only when it has calls, so that their idle clients spread over all nodes.
+// updateMembers stores the addresses of the members. After the first answer of a session it changes
+// to the leader, at most once in a term, because the leader need not forward calls. In a farm with
+// many workers, a client does that only when it has calls, so that their idle clients spread over
+// all nodes.
 func (c *Conn) updateMembers(s *session, st *api.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,9 +112,9 @@ func (c *Conn) updateMembers(s *session, st *api.Status) {
 	c.addrs = addrs
 }
 
-// WorkerAddresses returns the address of the client's node, at which a worker can look for the leader. In a farm with many
-// workers it also asks for the leader, which costs the nodes less than a connection that they refuse.
-// It returns the error of CheckSuccessor as soon as there is one.
+// WorkerAddresses returns the address of the client's node, at which a worker can look for the
+// leader. In a farm with many workers it also asks for the leader, which costs the nodes less than
+// a connection that they refuse. It returns the error of CheckSuccessor as soon as there is one.
 func (c *Conn) WorkerAddresses(ctx context.Context) (own, leader string, err error) {
 	node, err := c.awaitNode(ctx, func() (bool, error) { return c.hasFloor, cmp.Or(c.successorError(), c.refusal) })
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"farm/tasks/internal/fake"
 )
 
-// A client that may be dormant for an hour asks again as soon as a call waits, and so leaves a node that has stalled.
+// A client that may be dormant for an hour asks again as soon as a call waits, and so leaves a node
+// that has stalled.
 func TestCallWakesADormantClient(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		var questions atomic.Int64

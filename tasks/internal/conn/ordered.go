@@ -8,9 +8,10 @@ import (
 	"farm/internal/api"
 )
 
-// Unanswered calls can overtake each other when the leader changes or is overloaded, but a namespace
-// runs its tasks in the order of their submission. So each submission names the task that it follows
-// (ordered_chain.go), and the farm refuses one that comes too early. A further round repeats those.
+// Unanswered calls can overtake each other when the leader changes or is overloaded, but a
+// namespace runs its tasks in the order of their submission. So each submission names the task that
+// it follows (ordered_chain.go), and the farm refuses one that comes too early. A further round
+// repeats those.
 
 // sequence is a list of submissions of which some share a namespace.
 type sequence struct {

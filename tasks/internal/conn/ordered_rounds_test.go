@@ -67,7 +67,8 @@ func (f *modelFarm) play(t *testing.T, list string) (answers []string, rounds in
 	return answers, rounds
 }
 
-// parseList reads words such as a.1/key/queued: an ID that begins with its namespace, and a unique key.
+// parseList reads words such as a.1/key/queued: an ID that begins with its namespace, and a unique
+// key.
 func parseList(list string) (calls []*api.Call) {
 	for word := range strings.FieldsSeq(list) {
 		id, unique, hasKey := strings.Cut(word, "/")

@@ -6,8 +6,8 @@ import (
 	"farm/internal/api"
 )
 
-// A busy node stops reading a stream that brings inputs. The calls with which a user looks at the farm or relieves it must not wait
-// behind those inputs, so they travel as single calls.
+// A busy node stops reading a stream that brings inputs. The calls with which a user looks at the
+// farm or relieves it must not wait behind those inputs, so they travel as single calls.
 
 // largeCall is the size in bytes above which a node can let a call wait.
 const largeCall = 1 << 10
@@ -23,7 +23,8 @@ func isUrgent(msg *api.Call) bool {
 	return false
 }
 
-// congestedSession returns the current session if a new call may have to wait behind other calls, and otherwise nil.
+// congestedSession returns the current session if a new call may have to wait behind other calls,
+// and otherwise nil.
 func (c *Conn) congestedSession() *session {
 	hasCredit := c.pendingCredit.TryAcquire(callOverhead + largeCall)
 	if hasCredit {
@@ -37,8 +38,9 @@ func (c *Conn) congestedSession() *session {
 	return c.session
 }
 
-// overtake makes an urgent call outside a congested stream. It returns nil if the call must use the stream. That includes every
-// refusal, because the task or job that the farm does not know can still be on its way in the stream.
+// overtake makes an urgent call outside a congested stream. It returns nil if the call must use the
+// stream. That includes every refusal, because the task or job that the farm does not know can
+// still be on its way in the stream.
 func (c *Conn) overtake(ctx context.Context, msg *api.Call) *api.Reply {
 	if !isUrgent(msg) {
 		return nil

@@ -14,7 +14,8 @@ import (
 	"farm/tasks/internal/fake"
 )
 
-// Urgent calls pass a submission that the node leaves waiting. The cancellation of that very task follows it.
+// Urgent calls pass a submission that the node leaves waiting. The cancellation of that very task
+// follows it.
 func TestUrgentCallsOvertakeInputs(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		single := grpc.UnaryInterceptor(func(_ context.Context, q any, _ *grpc.UnaryServerInfo, _ grpc.UnaryHandler) (any, error) {

@@ -125,8 +125,9 @@ var dialOptions = []grpc.DialOption{
 
 // openAny opens a stream to the next node. If that node neither accepts nor refuses for a while,
 // openAny tries the other nodes at the same time, and returns the first stream that opens. It also
-// returns the number of known nodes. An error means that no node accepted. While some addresses stay silent, openAny
-// repeats the given ones that have failed, because the client may reach no others.
+// returns the number of known nodes. An error means that no node accepted. While some addresses
+// stay silent, openAny repeats the given ones that have failed, because the client may reach no
+// others.
 func (c *Conn) openAny() (s *session, round int, err error) {
 	type opened struct {
 		s    *session

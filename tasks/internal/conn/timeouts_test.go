@@ -127,7 +127,8 @@ func TestClientLeavesDeadNode(t *testing.T) {
 	})
 }
 
-// A call that was refused during an election waits behind the other inputs of its client, for longer than the timeout.
+// A call that was refused during an election waits behind the other inputs of its client, for
+// longer than the timeout.
 func TestRefusalExpiresWhenInputsAreAccepted(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		var refused atomic.Bool

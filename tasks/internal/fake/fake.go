@@ -16,8 +16,8 @@ import (
 	"farm/internal/base/net/hosts"
 )
 
-// Answer returns the reply to a call, or nil to send none now. A test can also answer later on the stream, in
-// any order. A returned status without a level gets api.FloorLevel.
+// Answer returns the reply to a call, or nil to send none now. A test can also answer later on the
+// stream, in any order. A returned status without a level gets api.FloorLevel.
 type Answer func(n *Node, st *Stream, c *api.Call) *api.Reply
 
 // Node is a node that records its calls. Set its fields before the first call.
@@ -139,7 +139,8 @@ func (n *Node) record(batch []*api.Call) {
 // Watch implements api.FarmServer.
 func (n *Node) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error { return n.OnWatch(q, g) }
 
-// Calls returns the calls that have arrived, without the reads of the status that a client makes by itself.
+// Calls returns the calls that have arrived, without the reads of the status that a client makes by
+// itself.
 func (n *Node) Calls() []*api.Call {
 	n.mu.Lock()
 	defer n.mu.Unlock()

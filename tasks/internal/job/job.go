@@ -1,4 +1,5 @@
-// Package job is the way of a job through its client. The command, the library, HTTP and the notebook all take it.
+// Package job is the way of a job through its client. The command, the library, HTTP and the
+// notebook all take it.
 //
 //	describe ─▶ check ─▶ send ─▶ read ─▶ deliver
 //
@@ -10,8 +11,8 @@
 //   - [read.Reader] turns finished tasks into the results of inputs.
 //   - [deliver.Delivery] writes the created files, and hands each result to the consumer.
 //
-// The stages use the messages of package api, and package record has the calls that they share. Package tasks translates
-// between them and its own types.
+// The stages use the messages of package api, and package record has the calls that they share.
+// Package tasks translates between them and its own types.
 package job
 
 import (
@@ -105,7 +106,8 @@ func HandOver(ctx context.Context, farm record.Farm, m *describe.Map, progress *
 	return sealed, nil
 }
 
-// Results takes an existing job through the stages from read on. With keepInputs, all results have their inputs.
+// Results takes an existing job through the stages from read on. With keepInputs, all results have
+// their inputs.
 func Results(ctx context.Context, farm record.Farm, id string, keepInputs bool, out Output) error {
 	job, err := farm.Job(ctx, id)
 	if err != nil {
@@ -121,7 +123,8 @@ func Results(ctx context.Context, farm record.Farm, id string, keepInputs bool, 
 	return err
 }
 
-// Preview returns a sentence for each input that a map with Here and Reuse would run. It changes nothing.
+// Preview returns a sentence for each input that a map with Here and Reuse would run. It changes
+// nothing.
 func Preview(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.Progress) ([]string, error) {
 	plan, err := check.Description(ctx, farm, m)
 	if err != nil {
@@ -130,7 +133,8 @@ func Preview(ctx context.Context, farm record.Farm, m *describe.Map, progress *s
 	return send.NewJob(farm, plan).Preview(ctx, progress)
 }
 
-// Compare returns ErrConflict if a job with the ID of a map exists, and has other work, files or inputs.
+// Compare returns ErrConflict if a job with the ID of a map exists, and has other work, files or
+// inputs.
 func Compare(ctx context.Context, farm record.Farm, m *describe.Map) error {
 	_, err := farm.Job(ctx, m.ID)
 	if errors.Is(err, conn.ErrNotFound) {

@@ -187,7 +187,8 @@ func (a Attachments) AddTo(msg *api.Submit) {
 	}
 }
 
-// RecordSent lets the task or job that has accepted the attachments write its files over the shared ones.
+// RecordSent lets the task or job that has accepted the attachments write its files over the shared
+// ones.
 func (a Attachments) RecordSent(receiver string) {
 	var sent bundle.Sent
 	for _, p := range a.Parcels {

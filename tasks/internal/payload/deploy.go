@@ -39,7 +39,8 @@ func (p *Program) Annotate(ctx context.Context, d *schema.Description) error {
 	return err
 }
 
-// MarkSpareTypes is like Annotate for the uses of the types in interfaces. It needs the folder as it was at the build.
+// MarkSpareTypes is like Annotate for the uses of the types in interfaces. It needs the folder as
+// it was at the build.
 func (p *Program) MarkSpareTypes(ctx context.Context, d *schema.Description) error {
 	s := p.source.(loadedSource)
 	if !slices.ContainsFunc(d.Types, func(t schema.Type) bool { return len(t.Holds) > 0 }) {

@@ -19,7 +19,8 @@ func (p *Parcel) IsLarge() bool {
 	return p.Size > bundle.MaxSmallSize
 }
 
-// AskForSize adds the need for large bundles to a task if one of its parcels is large. The parcels can be nil.
+// AskForSize adds the need for large bundles to a task if one of its parcels is large. The parcels
+// can be nil.
 func AskForSize(msg *api.Submit, parcels ...*Parcel) {
 	if slices.ContainsFunc(parcels, (*Parcel).IsLarge) {
 		msg.Needs = kinds.WithLevel(msg.Needs, kinds.LargeFilesLevel)

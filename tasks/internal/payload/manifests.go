@@ -15,16 +15,17 @@ import (
 	"farm/internal/chunk/bundle"
 )
 
-// Hashing a large bundle takes seconds. So the user's cache folder keeps its manifest, under a hash of the
-// names, sizes, inodes and times of its files. The cache only saves time, and its errors do not matter.
+// Hashing a large bundle takes seconds. So the user's cache folder keeps its manifest, under a hash
+// of the names, sizes, inodes and times of its files. The cache only saves time, and its errors do
+// not matter.
 
 const (
 	// cachedBundle is the size in bytes from which the manifest of a bundle is kept.
 	cachedBundle = 8 << 20
 	// maxManifests is the number of manifests in the cache.
 	maxManifests = 256
-	// settleTime is how long files must have been unchanged. A file system with a coarse clock could otherwise
-	// give a later change the same time.
+	// settleTime is how long files must have been unchanged. A file system with a coarse clock
+	// could otherwise give a later change the same time.
 	settleTime = 3 * time.Second
 )
 
@@ -60,7 +61,8 @@ func (p *Parcel) DescribeBundle(ctx context.Context) error {
 	return nil
 }
 
-// readManifest returns nil if the file is missing or damaged. A file has the hash of the manifest, and the manifest.
+// readManifest returns nil if the file is missing or damaged. A file has the hash of the manifest,
+// and the manifest.
 func readManifest(path string) *api.Manifest {
 	b, err := os.ReadFile(path)
 	m := &api.Manifest{}

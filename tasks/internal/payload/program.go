@@ -16,8 +16,8 @@ type Program struct {
 	source      programSource // nil for the program of a schedule
 }
 
-// programSource answers questions about the package of a program. It is an interface, so that only the
-// users of Client.Build link a parser.
+// programSource answers questions about the package of a program. It is an interface, so that only
+// the users of Client.Build link a parser.
 type programSource interface {
 	CheckCall(ctx context.Context, name string) error
 	CheckMethod(name string) error
@@ -28,7 +28,8 @@ type programSource interface {
 	origin(ctx context.Context, p *Program) Origin
 	OnceFault(ctx context.Context, method string) (string, error)
 	signature(ctx context.Context, function string) records.Signature
-	// asReleased returns the program that the last release would build from the source of p, or nil.
+	// asReleased returns the program that the last release would build from the source of p, or
+	// nil.
 	asReleased(ctx context.Context, p *Program) *Program
 }
 
@@ -64,7 +65,8 @@ func (p *Program) Size() (bytes int64) {
 	return bytes
 }
 
-// CheckCall returns an error unless a task can call this function. The empty name stands for main. p can be nil.
+// CheckCall returns an error unless a task can call this function. The empty name stands for main.
+// p can be nil.
 func (p *Program) CheckCall(ctx context.Context, name string) error {
 	switch {
 	case p == nil:
@@ -78,7 +80,8 @@ func (p *Program) CheckCall(ctx context.Context, name string) error {
 	return nil
 }
 
-// CheckVariables returns the refusal of a map whose function changes package variables, or nil. p can be nil.
+// CheckVariables returns the refusal of a map whose function changes package variables, or nil. p
+// can be nil.
 func (p *Program) CheckVariables(ctx context.Context, function string) (*api.Finding, error) {
 	if p == nil || p.source == nil {
 		return nil, nil
@@ -117,8 +120,8 @@ func (p *Program) Signature(ctx context.Context, function string) records.Signat
 	return p.source.signature(ctx, function)
 }
 
-// FoldSource returns the cell that declares a function of the program with all that it needs. The function must
-// fit the results of call.
+// FoldSource returns the cell that declares a function of the program with all that it needs. The
+// function must fit the results of call.
 func (p *Program) FoldSource(ctx context.Context, call, function string) (string, error) {
 	if p.source == nil {
 		return "", fmt.Errorf("%w: the program of a schedule has no source for the fold %s: give it in Source", conn.ErrInvalid, function)
@@ -133,9 +136,10 @@ func (p *Program) FoldSource(ctx context.Context, call, function string) (string
 	return source, nil
 }
 
-// OrReleased makes a request with the program, which can be nil. An executable contains code of the farm that has built it,
-// so the same source gives other bytes after an upgrade. If the request conflicts with existing work, OrReleased
-// therefore repeats it with the bytes that the last release would have built.
+// OrReleased makes a request with the program, which can be nil. An executable contains code of the
+// farm that has built it, so the same source gives other bytes after an upgrade. If the request
+// conflicts with existing work, OrReleased therefore repeats it with the bytes that the last
+// release would have built.
 func (p *Program) OrReleased(ctx context.Context, request func(*Program) error) error {
 	err := request(p)
 	if p == nil || p.source == nil || !errors.Is(err, conn.ErrConflict) {

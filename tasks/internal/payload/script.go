@@ -22,8 +22,9 @@ func CheckShell(command []string, sh, bash bool) error {
 	return nil
 }
 
-// ScriptPrograms returns the programs of a script that travel with it, and the script as the worker needs it. These are
-// the files with a relative path that this machine has. The script may create the others.
+// ScriptPrograms returns the programs of a script that travel with it, and the script as the worker
+// needs it. These are the files with a relative path that this machine has. The script may create
+// the others.
 func ScriptPrograms(command []string) (programs []string, script string) {
 	script = strings.Join(command, " ")
 	var renamed []shell.Program
@@ -54,8 +55,8 @@ func checkEnvironment(program string) error {
 // Travels reports whether the first word of a command line names a file that travels with the task.
 func Travels(name string) bool { return shell.IsRelative(name) }
 
-// nameInFolder returns the name that a command's own executable has in the private folder. A file outside the
-// current folder gets its basename.
+// nameInFolder returns the name that a command's own executable has in the private folder. A file
+// outside the current folder gets its basename.
 func nameInFolder(executable string) string {
 	if filepath.IsLocal(executable) {
 		return path.Clean(executable)

@@ -35,7 +35,8 @@ func (s Store) Source(name, from string) (bundle.Source, error) {
 	return bundle.Source{Name: name, Section: f.Content, Executable: f.Executable}, nil
 }
 
-// checkProgram returns an error unless a command finds the program that its first word names. s must not be nil.
+// checkProgram returns an error unless a command finds the program that its first word names. s
+// must not be nil.
 func (s Store) checkProgram(f Content, shared []bundle.Source) error {
 	if !Travels(f.Command) || f.provides(nil, f.Command) {
 		return nil

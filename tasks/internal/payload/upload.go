@@ -23,13 +23,14 @@ import (
 
 // Limits of uploads.
 const (
-	// MaxUploads is how often a request sends its parcels. The farm removes the chunks of an upload that has
-	// stalled for minutes, and the chunks of a task that is dropped.
+	// MaxUploads is how often a request sends its parcels. The farm removes the chunks of an upload
+	// that has stalled for minutes, and the chunks of a task that is dropped.
 	MaxUploads = 4
-	// maxUploadWait is how long an upload waits while the unused chunks of others fill the farm's limit. It is
-	// longer than the farm keeps those.
+	// maxUploadWait is how long an upload waits while the unused chunks of others fill the farm's
+	// limit. It is longer than the farm keeps those.
 	maxUploadWait = 11 * time.Minute
-	// largeParcel is the size in bytes from which the client asks for a parcel before it reads it again.
+	// largeParcel is the size in bytes from which the client asks for a parcel before it reads it
+	// again.
 	largeParcel = 1 << 20
 )
 
@@ -44,8 +45,8 @@ type Counts struct {
 type Carrier struct {
 	conn  *conn.Conn
 	owner string // name under which the farm counts the unused chunks of this client
-	// turn holds a token during an upload. Two large ones at once could fill the farm's limit for unused chunks,
-	// so that neither ends.
+	// turn holds a token during an upload. Two large ones at once could fill the farm's limit for
+	// unused chunks, so that neither ends.
 	turn chan struct{}
 
 	mu     sync.Mutex
@@ -60,7 +61,8 @@ func NewCarrier(to *conn.Conn, id string) *Carrier {
 // jobKey is the key of the context value that ForJob sets.
 type jobKey struct{}
 
-// ForJob returns a context whose uploads belong to a job. If they are interrupted, the removal of the job frees their space.
+// ForJob returns a context whose uploads belong to a job. If they are interrupted, the removal of
+// the job frees their space.
 func ForJob(ctx context.Context, job string) context.Context {
 	return context.WithValue(ctx, jobKey{}, job)
 }
@@ -173,8 +175,9 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-// withParcels calls request, which refers to parcels. If the farm lacks one, withParcels uploads them and calls
-// request again. So nothing is sent if the farm has it all, or refuses the request for another reason.
+// withParcels calls request, which refers to parcels. If the farm lacks one, withParcels uploads
+// them and calls request again. So nothing is sent if the farm has it all, or refuses the request
+// for another reason.
 func (c *Carrier) withParcels(ctx context.Context, parcels []*Parcel, request func() error) error {
 	for uploads := 0; ; uploads++ {
 		err := request()
@@ -239,7 +242,8 @@ func (c *Carrier) Upload(ctx context.Context, parcels []*Parcel, progress *Meter
 	return nil
 }
 
-// selectLacking leaves out the large parcels that the farm has. It returns an error if the others cannot fit.
+// selectLacking leaves out the large parcels that the farm has. It returns an error if the others
+// cannot fit.
 func (c *Carrier) selectLacking(ctx context.Context, parcels []*Parcel, progress *Meter) (lacking []*Parcel, err error) {
 	var bytes int64
 	for _, p := range parcels {
@@ -264,8 +268,8 @@ func (c *Carrier) selectLacking(ctx context.Context, parcels []*Parcel, progress
 	return lacking, c.CheckSpace(ctx, bytes)
 }
 
-// checkKept returns ErrNotFound if the farm lacks a parcel that the client cannot send. It reads the parcel,
-// because a deposed leader can answer an offer.
+// checkKept returns ErrNotFound if the farm lacks a parcel that the client cannot send. It reads
+// the parcel, because a deposed leader can answer an offer.
 func (c *Carrier) checkKept(ctx context.Context, p *Parcel) error {
 	r := transfer.NewReader(ctx, c.conn.GetChunks, p.Manifest)
 	defer r.Close()
@@ -276,7 +280,8 @@ func (c *Carrier) checkKept(ctx context.Context, p *Parcel) error {
 	return err
 }
 
-// lackingBytes estimates how much of a value the farm lacks. The result is 0 only if it has all of it.
+// lackingBytes estimates how much of a value the farm lacks. The result is 0 only if it has all of
+// it.
 func (c *Carrier) lackingBytes(ctx context.Context, m *api.Manifest) (int64, error) {
 	lacking := 0
 	for hashes := range slices.Chunk(m.Hashes, transfer.MaxHashes*chunk.HashBytes) {
@@ -320,8 +325,8 @@ func (c *Carrier) CheckSpace(ctx context.Context, bytes int64) error {
 // FileSpace returns the number of bytes that the farm can still store.
 func FileSpace(s *api.Status) int64 { return int64(min(s.GetFileRoom(), math.MaxInt64)) }
 
-// putChunks uploads chunks. It waits while the farm has no space for them, for example because of the unused
-// chunks of other clients.
+// putChunks uploads chunks. It waits while the farm has no space for them, for example because of
+// the unused chunks of other clients.
 func (c *Carrier) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	defer c.change(func(now *Counts) { now.Waiting = "" })
 	begun := time.Now()

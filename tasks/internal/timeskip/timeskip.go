@@ -1,4 +1,5 @@
-// Package timeskip lets the farm in memory of package taskstest move the clocks of the workers in its process.
+// Package timeskip lets the farm in memory of package taskstest move the clocks of the workers in
+// its process.
 package timeskip
 
 import (
@@ -8,15 +9,16 @@ import (
 	"time"
 )
 
-// Wait is the real time in which a handler must return, after its start and again after the end of its context, to
-// count as one that takes no time. A slower one counts as running throughout the skipped time.
+// Wait is the real time in which a handler must return, after its start and again after the end of
+// its context, to count as one that takes no time. A slower one counts as running throughout the
+// skipped time.
 const Wait = time.Second
 
 // BusyWait takes the place of Wait for as long as the process is Busy.
 const BusyWait = 10 * time.Second
 
-// Busy reports whether another goroutine of the process computes, or waits for a processor or a mutex. A handler may
-// then be slow only because the machine is loaded.
+// Busy reports whether another goroutine of the process computes, or waits for a processor or a
+// mutex. A handler may then be slow only because the machine is loaded.
 func Busy() bool {
 	stacks := make([]byte, 1<<18)
 	n := runtime.Stack(stacks, true)
@@ -47,9 +49,11 @@ type View struct {
 
 // Worker is a worker with handlers.
 type Worker interface {
-	// IsQuiescent reports whether the worker agrees with the farm, and each of its handlers has had its Wait.
+	// IsQuiescent reports whether the worker agrees with the farm, and each of its handlers has had
+	// its Wait.
 	IsQuiescent(View) bool
-	// NextDue returns the time until the worker must next act on a handler. It returns false if it never must.
+	// NextDue returns the time until the worker must next act on a handler. It returns false if it
+	// never must.
 	NextDue() (time.Duration, bool)
 	// Skip does what the worker would do if the given time had passed.
 	Skip(time.Duration)

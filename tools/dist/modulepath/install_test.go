@@ -129,7 +129,8 @@ func TestInstallRenamedModule(t *testing.T) {
 	testcmd.Contains(t, testcmd.Run(t, bin, "./farm", "exec", "desk", "Inbox.Take()"), "letter")
 }
 
-// The tests of package compat open the data and the backups of all releases, and continue their work.
+// The tests of package compat open the data and the backups of all releases, and continue their
+// work.
 func TestRenamedModuleOpensTheDataOfAllReleases(t *testing.T) {
 	if !*testcmd.Full {
 		t.Skip("it compiles all of farm again, so it needs -full")

@@ -1,10 +1,12 @@
-// Command modulepath gives the Go module of a Git checkout another path. "make module-path" runs it.
+// Command modulepath gives the Go module of a Git checkout another path. "make module-path" runs
+// it.
 //
 //	modulepath CHECKOUT example.com/team/farm
 //
-// It changes the paths of packages wherever they occur: in imports, strings, comments and pages. The
-// two packages that cells import, farm and farm/coord, keep their paths, because namespaces store source code and types with
-// them. Only the files that the plain go command compiles import these packages by their new paths.
+// It changes the paths of packages wherever they occur: in imports, strings, comments and pages.
+// The two packages that cells import, farm and farm/coord, keep their paths, because namespaces
+// store source code and types with them. Only the files that the plain go command compiles import
+// these packages by their new paths.
 package main
 
 import (
@@ -135,8 +137,9 @@ func (r *renamer) rewrite(name string, old []byte) []byte {
 	return text
 }
 
-// rewriteCellImports changes the imports of the packages that cells have too. Cells, which have a build constraint, get both
-// packages from farm. Test programs, which lie in a folder testdata, get only the package in the root from farm.
+// rewriteCellImports changes the imports of the packages that cells have too. Cells, which have a
+// build constraint, get both packages from farm. Test programs, which lie in a folder testdata, get
+// only the package in the root from farm.
 func (r *renamer) rewriteCellImports(name string, text []byte) []byte {
 	if bytes.HasPrefix(text, []byte("//go:build ")) {
 		return text

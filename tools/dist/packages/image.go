@@ -12,7 +12,8 @@ import (
 	oci "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// imageUser is the user and group of a container. The manifests for Kubernetes have the same number.
+// imageUser is the user and group of a container. The manifests for Kubernetes have the same
+// number.
 const imageUser = 65532
 
 // imageFiles returns the only layer of the image.
@@ -28,7 +29,8 @@ func imageFiles(files fileTree) fileTree {
 	return layer
 }
 
-// writeImage writes an archive of an OCI image layout. It also has the manifest.json of "docker save".
+// writeImage writes an archive of an OCI image layout. It also has the manifest.json of
+// "docker save".
 func (r *release) writeImage(p platform, files fileTree) error {
 	root, err := imageFiles(files).tar("", r.time)
 	if err != nil {

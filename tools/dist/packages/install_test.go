@@ -74,7 +74,8 @@ func (r rootFolder) lifecycle(install func(*release), remove func()) {
 	// The user turns on all settings that the file suggests.
 	a := freeAddresses(5)
 	turnOn := func(file string) string {
-		// This root has no /proc and no devices, which the sandbox needs. So it allows and grants nothing.
+		// This root has no /proc and no devices, which the sandbox needs. So it allows and grants
+		// nothing.
 		text := regexp.MustCompile(`(?m)^#(allow|grant) = .*`).ReplaceAllString(r.read(file), "$1 = []")
 		return regexp.MustCompile(`(?m)^#(\w)`).ReplaceAllString(text, "$1")
 	}

@@ -213,7 +213,8 @@ func TestKubernetesPodsFormAFarm(t *testing.T) {
 	probe(last, container.ReadinessProbe, http.StatusOK)
 	testcmd.Contains(t, testcmd.Output(t, command(last, "node", "list", "-o", "{{.id}}")), "farm-0", "farm-1", "farm-2")
 
-	// All pods but the first lose their volumes. The Job runs on that volume, and all pods start again.
+	// All pods but the first lose their volumes. The Job runs on that volume, and all pods start
+	// again.
 	testcmd.Output(t, command(pods[0], "set", "shop", "total", "42"))
 	probe(pods[0], container.ReadinessProbe, http.StatusOK) // it has applied the change
 	for _, stop := range stops {
@@ -234,7 +235,8 @@ func TestKubernetesPodsFormAFarm(t *testing.T) {
 	}
 	startAll()
 
-	// All pods stop, as after a panic. The Job saves their volumes, and they start in the restored folder.
+	// All pods stop, as after a panic. The Job saves their volumes, and they start in the restored
+	// folder.
 	for _, stop := range stops {
 		stop()
 	}
@@ -268,7 +270,8 @@ func (k *kubeObjects) readJob(t *testing.T, file string) core.PodSpec {
 	return pod.Spec
 }
 
-// salvageCommands returns the arguments of the containers in salvage.yaml, with the paths of this machine.
+// salvageCommands returns the arguments of the containers in salvage.yaml, with the paths of this
+// machine.
 func (k *kubeObjects) salvageCommands(t *testing.T, pods []localPod) (commands [][]string) {
 	job := k.readJob(t, "salvage.yaml")
 	folders := map[string]string{} // by the name of a volume
@@ -298,7 +301,8 @@ func (k *kubeObjects) salvageCommands(t *testing.T, pods []localPod) (commands [
 	return commands
 }
 
-// recoverArgs checks that the Job of recover.yaml fits a pod, and returns its arguments with the paths of this machine.
+// recoverArgs checks that the Job of recover.yaml fits a pod, and returns its arguments with the
+// paths of this machine.
 func (k *kubeObjects) recoverArgs(t *testing.T, remaining localPod) (args []string) {
 	job := k.readJob(t, "recover.yaml")
 	container := job.Containers[0]

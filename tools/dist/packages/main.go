@@ -1,6 +1,6 @@
 // Command packages builds the files of a release: an archive for each platform, a .deb, an .rpm and
-// an image for each Linux platform, and checksums. "make packages" runs it. The same commit, flags and
-// Go version give the same bytes.
+// an image for each Linux platform, and checksums. "make packages" runs it. The same commit, flags
+// and Go version give the same bytes.
 package main
 
 import (
@@ -63,7 +63,8 @@ func parsePlatforms(names string) (list []platform, err error) {
 	return list, nil
 }
 
-// output runs a program in dir with additional environment variables, and returns its standard output.
+// output runs a program in dir with additional environment variables, and returns its standard
+// output.
 func output(dir string, env []string, program string, args ...string) (string, error) {
 	var stderr bytes.Buffer
 	cmd := exec.Command(program, args...)

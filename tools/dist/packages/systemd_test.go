@@ -66,7 +66,8 @@ func systemCalls(t *testing.T, names []string) (calls []string) {
 	return calls
 }
 
-// checkCalls checks that a unit allows the system calls in a log of strace, and that these build a sandbox.
+// checkCalls checks that a unit allows the system calls in a log of strace, and that these build a
+// sandbox.
 func checkCalls(t *testing.T, unit, log string) {
 	var allowed []string
 	for _, filter := range unitValues(testcmd.Read(t, unpacked(t, "packaging/"+unit)), "SystemCallFilter") {
@@ -87,8 +88,8 @@ func checkCalls(t *testing.T, unit, log string) {
 	}
 }
 
-// Tests cannot start systemd, so strace records the calls that the units would deny. A node or worker would
-// still work without some of them, but its cells would lose a part of their sandbox.
+// Tests cannot start systemd, so strace records the calls that the units would deny. A node or
+// worker would still work without some of them, but its cells would lose a part of their sandbox.
 func TestUnitAllowsTheSandbox(t *testing.T) {
 	testcmd.Need(t, "systemd-analyze", "strace")
 	farm, a, log := unpacked(t, "farm"), freeAddresses(3), filepath.Join(t.TempDir(), "calls")

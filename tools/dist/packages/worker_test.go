@@ -21,7 +21,8 @@ import (
 	"farm/tools/dist/internal/testcmd"
 )
 
-// endReserve is the time that a worker needs after its --drain-timeout, as docs/workers.md states it.
+// endReserve is the time that a worker needs after its --drain-timeout, as docs/workers.md states
+// it.
 const endReserve = 5 * time.Second
 
 func TestKubernetesWorkerJoins(t *testing.T) {
@@ -112,7 +113,8 @@ func TestWorkerExtendsItsStopTimeout(t *testing.T) {
 	}
 }
 
-// The test of packaging/slurm runs the script on a real Slurm, which sets the variable only in some versions.
+// The test of packaging/slurm runs the script on a real Slurm, which sets the variable only in some
+// versions.
 func TestSlurmScript(t *testing.T) {
 	script, dir := unpacked(t, "packaging/slurm/worker.sh"), t.TempDir()
 	testcmd.Write(t, dir+"/squeue", "#!/bin/sh\necho 8 4000000008; echo 7 4000000007; echo 9 NONE\n")

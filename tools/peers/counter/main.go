@@ -1,4 +1,5 @@
-// Command counter serves the object of cmd/farm/internal/bench/testdata/counter as a virtual object of Restate. Its argument is its address.
+// Command counter serves the object of cmd/farm/internal/bench/testdata/counter as a virtual object
+// of Restate. Its argument is its address.
 package main
 
 import (

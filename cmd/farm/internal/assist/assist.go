@@ -1,6 +1,6 @@
 // Package assist helps people who type cells, at the prompt or in a notebook. It completes and
-// describes names, reports whether a cell is complete, checks it before it is submitted, and marks errors
-// in the source.
+// describes names, reports whether a cell is complete, checks it before it is submitted, and marks
+// errors in the source.
 //
 // An Assistant checks the unfinished cell with go/types, together with the declarations of its
 // namespace and the types of its variables. It never runs code or changes a namespace, and reads no
@@ -32,8 +32,8 @@ func (s clientStore) peek(ctx context.Context, namespace, variable string) (*tas
 }
 
 // Assistant serves the cells of one namespace. Each call reads the description of the namespace
-// again. If the farm does not answer before the context ends, the call uses the last description. An
-// Assistant is safe for concurrent use.
+// again. If the farm does not answer before the context ends, the call uses the last description.
+// An Assistant is safe for concurrent use.
 type Assistant struct {
 	store     store
 	namespace string

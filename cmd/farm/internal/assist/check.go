@@ -13,12 +13,12 @@ import (
 	"farm/tasks"
 )
 
-// MaxSource is the largest number of bytes that the command and the kernel read as source. Namespaces
-// accept fewer; their check reports the exact limit.
+// MaxSource is the largest number of bytes that the command and the kernel read as source.
+// Namespaces accept fewer; their check reports the exact limit.
 const MaxSource = 4 << 20
 
-// Check checks a cell against the items of a namespace as the farm would. It returns the *tasks.TaskError that the
-// task would have.
+// Check checks a cell against the items of a namespace as the farm would. It returns the
+// *tasks.TaskError that the task would have.
 func Check(items map[string][]byte, engine, source string) error {
 	return checkError(namespace.CheckForEngine(items, engine, source))
 }
@@ -29,8 +29,8 @@ func EngineIn(items map[string][]byte, explicit string) string {
 	return taskopts.ChooseEngine(explicit, taskopts.ConfiguredEngine(), len(items))
 }
 
-// checkError returns the *tasks.TaskError for an error of the compiler. It returns nil if the check itself has failed, so
-// that the farm decides.
+// checkError returns the *tasks.TaskError for an error of the compiler. It returns nil if the check
+// itself has failed, so that the farm decides.
 func checkError(err error) error {
 	if refusal := jobcode.OfCompiler(err); refusal != nil {
 		return &tasks.TaskError{Kind: refusal.Code, Message: refusal.Message}
@@ -41,9 +41,9 @@ func checkError(err error) error {
 // maxCheckedNamespaces is the number of namespaces that CheckIn reads.
 const maxCheckedNamespaces = 8
 
-// CheckIn checks a cell against the current content of a namespace and of its imports. ns is
-// empty for a private namespace. The farm decides instead if the namespaces are too large to read, or
-// if unfinished tasks can change them.
+// CheckIn checks a cell against the current content of a namespace and of its imports. ns is empty
+// for a private namespace. The farm decides instead if the namespaces are too large to read, or if
+// unfinished tasks can change them.
 func CheckIn(ctx context.Context, client *tasks.Client, ns, engine, source string) error {
 	var names []string
 	for _, im := range nsimport.List(source) {
@@ -81,8 +81,9 @@ func CheckIn(ctx context.Context, client *tasks.Client, ns, engine, source strin
 	}
 }
 
-// IsSkipped reports whether the cell with an ID, which can be empty, has already run in a namespace. It need
-// not pass CheckIn then, because later commands of its script can have changed or removed its variables.
+// IsSkipped reports whether the cell with an ID, which can be empty, has already run in a
+// namespace. It need not pass CheckIn then, because later commands of its script can have changed
+// or removed its variables.
 func IsSkipped(ctx context.Context, client *tasks.Client, ns, id string) bool {
 	if ns == "" || id == "" {
 		return false
@@ -91,7 +92,8 @@ func IsSkipped(ctx context.Context, client *tasks.Client, ns, id string) bool {
 	return hasRun
 }
 
-// IsLoopSkipped is IsSkipped for a loop. The resumption of an unfinished loop can bring new code, which needs the check.
+// IsLoopSkipped is IsSkipped for a loop. The resumption of an unfinished loop can bring new code,
+// which needs the check.
 func IsLoopSkipped(ctx context.Context, client *tasks.Client, ns, id string, isResumed bool) bool {
 	if l, err := client.Loop(ctx, id); isResumed && err == nil && l.State != tasks.Succeeded {
 		return false

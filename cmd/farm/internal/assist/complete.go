@@ -215,8 +215,8 @@ func memberNames(t types.Type, seen map[types.Type]bool) (names []string) {
 	return names
 }
 
-// literalFields returns the fields that a struct literal lacks, if the cursor is at one of its elements.
-// isKey reports that nothing else can stand there.
+// literalFields returns the fields that a struct literal lacks, if the cursor is at one of its
+// elements. isKey reports that nothing else can stand there.
 func (d *draft) literalFields() (fields []types.Object, isKey bool) {
 	name, parent := d.path[len(d.path)-1], d.path[len(d.path)-2]
 	if pair, ok := parent.(*ast.KeyValueExpr); ok && pair.Key == name {

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// mainPath is the path of every namespace's package. So cells see the private fields of imported ones.
+	// mainPath is the path of every namespace's package. So cells see the private fields of
+	// imported ones.
 	mainPath = "main"
 	// maxImportedNamespaces is the number of imported namespaces that one call reads.
 	maxImportedNamespaces = 8
@@ -141,8 +142,8 @@ func (d *draft) parseNamespace(info *tasks.NamespaceInfo) *contents {
 	return c
 }
 
-// parseCell fills d.pieces, and returns the piece that contains code[start:end]. If that piece is not
-// valid, it ends with this range, and farm completes its brackets.
+// parseCell fills d.pieces, and returns the piece that contains code[start:end]. If that piece is
+// not valid, it ends with this range, and farm completes its brackets.
 func (d *draft) parseCell(code string, start, end int) (current *piece) {
 	list, _ := scan(code)
 	for _, tokens := range split(list) {
@@ -163,8 +164,8 @@ func (d *draft) parseCell(code string, start, end int) (current *piece) {
 	return current
 }
 
-// repaired returns a piece that ends with code. The parser drops go and defer statements that do not end
-// with a call, so spaces replace these keywords.
+// repaired returns a piece that ends with code. The parser drops go and defer statements that do
+// not end with a call, so spaces replace these keywords.
 func repaired(code string, tokens []lexeme) string {
 	first := tokens[0].start
 	source := []byte(code[first:])
@@ -206,7 +207,8 @@ func declares(tokens []lexeme) bool {
 	return is(1, token.IDENT) || isMethod
 }
 
-// cellDecls returns the cell as declarations. Only the current piece keeps the body of its function.
+// cellDecls returns the cell as declarations. Only the current piece keeps the body of its
+// function.
 func (d *draft) cellDecls(current *piece) (decls []ast.Decl) {
 	var stmts []ast.Stmt
 	for _, p := range d.pieces {
@@ -223,8 +225,9 @@ func (d *draft) cellDecls(current *piece) (decls []ast.Decl) {
 	return append(decls, &ast.FuncDecl{Name: ast.NewIdent("_"), Type: &ast.FuncType{Params: &ast.FieldList{}}, Body: cellBody(stmts)})
 }
 
-// cellBody returns the statements as a block. A cell can define a variable again with another type, so such
-// a definition opens an inner block. Each of these makes lookups slower, which limits their number.
+// cellBody returns the statements as a block. A cell can define a variable again with another type,
+// so such a definition opens an inner block. Each of these makes lookups slower, which limits their
+// number.
 func cellBody(stmts []ast.Stmt) *ast.BlockStmt {
 	body, defined := &ast.BlockStmt{}, map[string]bool{}
 	block, depth := body, 0

@@ -13,8 +13,8 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// library has the packages that the cells of one engine can import. It asks the compiler of cells, so
-// it follows the same rules.
+// library has the packages that the cells of one engine can import. It asks the compiler of cells,
+// so it follows the same rules.
 type library struct {
 	compiler *cell.Compiler
 	paths    []string             // sorted

@@ -17,7 +17,8 @@ const (
 	Invalid    Status = "invalid"    // the cell has a syntax error, or exceeds a limit
 )
 
-// IsComplete returns the status of a cell, and the indentation of the next line of an incomplete one.
+// IsComplete returns the status of a cell, and the indentation of the next line of an incomplete
+// one.
 func IsComplete(code string) (status Status, indent string) {
 	if !withinLimits(code) {
 		return Invalid, ""

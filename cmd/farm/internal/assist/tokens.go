@@ -47,7 +47,8 @@ func scan(code string) (list []lexeme, inComment bool) {
 	}
 }
 
-// typed returns the tokens of the text before a cursor, without a semicolon for the end of the text.
+// typed returns the tokens of the text before a cursor, without a semicolon for the end of the
+// text.
 func typed(head string) (list []lexeme, inComment bool) {
 	list, inComment = scan(head)
 	if n := len(list); n > 0 && list[n-1].tok == token.SEMICOLON && list[n-1].start == len(head) {
@@ -59,7 +60,8 @@ func typed(head string) (list []lexeme, inComment bool) {
 func opens(t token.Token) bool  { return t == token.LPAREN || t == token.LBRACK || t == token.LBRACE }
 func closes(t token.Token) bool { return t == token.RPAREN || t == token.RBRACK || t == token.RBRACE }
 
-// hasHeader reports whether a keyword begins a statement in which semicolons can come before the block.
+// hasHeader reports whether a keyword begins a statement in which semicolons can come before the
+// block.
 func hasHeader(t token.Token) bool { return t == token.FOR || t == token.IF || t == token.SWITCH }
 
 // unclosed returns the indexes of the open brackets, the innermost last, and the greatest depth.
@@ -104,7 +106,8 @@ func split(list []lexeme) (pieces [][]lexeme) {
 	return slices.DeleteFunc(append(pieces, list[first:]), func(piece []lexeme) bool { return len(piece) == 0 })
 }
 
-// ending returns the text that completes the brackets, blocks and cases which the tokens have begun.
+// ending returns the text that completes the brackets, blocks and cases which the tokens have
+// begun.
 func ending(list []lexeme) string {
 	type level struct{ bracket, missing string }
 	levels := []level{{}}
@@ -133,7 +136,8 @@ func ending(list []lexeme) string {
 	return b.String()
 }
 
-// clamp returns the nearest position at or before cursor at which a character of code begins, or its end.
+// clamp returns the nearest position at or before cursor at which a character of code begins, or
+// its end.
 func clamp(code string, cursor int) int {
 	cursor = min(max(cursor, 0), len(code))
 	for cursor > 0 && cursor < len(code) && !utf8.RuneStart(code[cursor]) {

@@ -30,8 +30,8 @@ type nodeMetrics struct {
 
 // start returns a function that tells what the nodes have allocated since the call of start.
 //
-// The nodes allocate thousands of objects to send their metrics, which would distort a short run. start
-// therefore reads the metrics twice, and the result excludes the difference.
+// The nodes allocate thousands of objects to send their metrics, which would distort a short run.
+// start therefore reads the metrics twice, and the result excludes the difference.
 func (m nodeMetrics) start(ctx context.Context) (since func() (allocations, error)) {
 	first, err := m.read(ctx)
 	var second allocations

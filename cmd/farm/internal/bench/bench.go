@@ -67,8 +67,8 @@ type CaseResult struct {
 	Slowest float64 `json:"slowest_per_second"`
 	Fastest float64 `json:"fastest_per_second"`
 	// Allocations and AllocatedBytes are the number and size of the objects that all nodes together
-	// allocate on their Go heaps during the runs, divided by Calls. They include background work, but
-	// not child processes, the client or its handlers. They are 0 if a node serves no metrics.
+	// allocate on their Go heaps during the runs, divided by Calls. They include background work,
+	// but not child processes, the client or its handlers. They are 0 if a node serves no metrics.
 	Allocations    float64 `json:"allocations_per_call"`
 	AllocatedBytes float64 `json:"allocated_bytes_per_call"`
 }

@@ -46,7 +46,8 @@ func TestDescendants(t *testing.T) {
 }
 
 func TestProcessesAreCounted(t *testing.T) {
-	// The child holds 6.9 MB until its input ends. Before it prints its line, it may have no memory at all.
+	// The child holds 6.9 MB until its input ends. Before it prints its line, it may have no memory
+	// at all.
 	child := exec.Command("sh", "-c", "numbers=$(seq 1000000); echo; read -r end")
 	in, errIn := child.StdinPipe()
 	out, errOut := child.StdoutPipe()

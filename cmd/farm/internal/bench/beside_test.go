@@ -19,12 +19,13 @@ import (
 
 var besideFiles = flag.Int("files", 16, "`number` of files of 64 MiB in BenchmarkTasksBesideTransfer")
 
-// besideInterval is the time between two short tasks. They do not wait for each other, so a pause of the farm counts for all
-// tasks in it.
+// besideInterval is the time between two short tasks. They do not wait for each other, so a pause
+// of the farm counts for all tasks in it.
 const besideInterval = 5 * time.Millisecond
 
-// BenchmarkTasksBesideTransfer runs 200 handlers in each second on three nodes: first alone, and then while "farm run" sends
-// files and receives as many. It reports their times, and the number of elections.
+// BenchmarkTasksBesideTransfer runs 200 handlers in each second on three nodes: first alone, and
+// then while "farm run" sends files and receives as many. It reports their times, and the number of
+// elections.
 func BenchmarkTasksBesideTransfer(b *testing.B) {
 	binary, dir := buildFarm(b), b.TempDir()
 	cluster, err := localfarm.Start(b.Context(), localfarm.ClusterOptions{Dir: filepath.Join(dir, ".farm"), Binary: binary})

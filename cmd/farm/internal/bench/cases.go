@@ -42,7 +42,8 @@ func Cases() []string {
 	return out
 }
 
-// HasCase reports whether a case with this name exists: one of Cases, or "workers" (see WorkersResult).
+// HasCase reports whether a case with this name exists: one of Cases, or "workers" (see
+// WorkersResult).
 func HasCase(name string) bool { return name == workersCase || slices.Contains(Cases(), name) }
 
 func nothingToCheck(context.Context) error { return nil }

@@ -14,8 +14,8 @@ import (
 	"farm/localfarm"
 )
 
-// BenchmarkCommands runs /bin/true 2,000 times with "farm run" on three nodes, with GNU parallel and with
-// xargs, in turn. It reports the median number of runs per second of each.
+// BenchmarkCommands runs /bin/true 2,000 times with "farm run" on three nodes, with GNU parallel
+// and with xargs, in turn. It reports the median number of runs per second of each.
 func BenchmarkCommands(b *testing.B) {
 	const runs = 2000
 	binary, dir := startCommandFarm(b)
@@ -26,8 +26,8 @@ func BenchmarkCommands(b *testing.B) {
 	}
 }
 
-// BenchmarkHere copies 1,000 small files with "farm run --here" on three nodes and with GNU parallel, in turn. Both use
-// all processors. It reports the median time of each, and their ratio.
+// BenchmarkHere copies 1,000 small files with "farm run --here" on three nodes and with GNU
+// parallel, in turn. Both use all processors. It reports the median time of each, and their ratio.
 func BenchmarkHere(b *testing.B) {
 	const files = 1000
 	binary, dir := startCommandFarm(b)
@@ -53,7 +53,8 @@ func BenchmarkHere(b *testing.B) {
 	b.ReportMetric(seconds[0]/seconds[1], "farm/parallel")
 }
 
-// startCommandFarm builds farm, and starts three nodes in a new folder. It skips the benchmark without GNU parallel.
+// startCommandFarm builds farm, and starts three nodes in a new folder. It skips the benchmark
+// without GNU parallel.
 func startCommandFarm(b *testing.B) (binary, dir string) {
 	if _, err := exec.LookPath("parallel"); err != nil {
 		b.Skip("GNU parallel is not installed")
@@ -75,7 +76,8 @@ func startCommandFarm(b *testing.B) (binary, dir string) {
 	return binary, dir
 }
 
-// medianSeconds runs the command lines in turn in each iteration, and returns the median time of each.
+// medianSeconds runs the command lines in turn in each iteration, and returns the median time of
+// each.
 func medianSeconds(b *testing.B, dir, stdin string, lines [][]string) (medians []float64) {
 	times := make([][]float64, len(lines))
 	for b.Loop() {

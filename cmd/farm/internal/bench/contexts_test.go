@@ -10,7 +10,8 @@ import (
 	"farm/tasks"
 )
 
-// randomList is a cell that makes a list of the given number of bytes. No two of its chunks are equal.
+// randomList is a cell that makes a list of the given number of bytes. No two of its chunks are
+// equal.
 func randomList(bytes int) string {
 	return fmt.Sprintf("x := make([]float64, %d); for i := range x { x[i] = float64(i*i) / 7 }", bytes/8)
 }
@@ -54,7 +55,8 @@ func reportTimes(b *testing.B, times []float64, unit string) {
 	b.ReportMetric(median(times), unit)
 }
 
-// BenchmarkContextResume kills the node that holds a list of 256 MB, and measures the next change of that list.
+// BenchmarkContextResume kills the node that holds a list of 256 MB, and measures the next change
+// of that list.
 func BenchmarkContextResume(b *testing.B) {
 	cluster, client := startContexts(b, localfarm.ClusterOptions{})
 	last, _ := timeCell(b, client, "c", randomList(256e6))

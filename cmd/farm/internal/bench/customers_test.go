@@ -33,8 +33,9 @@ func homeOf(tx *tasks.Tx, customer int) tasks.Scope {
 	return tx.Namespace(fmt.Sprint("customer-", customer))
 }
 
-// BenchmarkCustomers measures three secured nodes with 100,000 namespaces and 10,000 waiting handlers. It logs the time
-// of each step, the processor time of all nodes, and the memory of the largest one:
+// BenchmarkCustomers measures three secured nodes with 100,000 namespaces and 10,000 waiting
+// handlers. It logs the time of each step, the processor time of all nodes, and the memory of the
+// largest one:
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Customers -benchtime 1x -v
 func BenchmarkCustomers(b *testing.B) {

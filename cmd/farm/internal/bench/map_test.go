@@ -25,8 +25,8 @@ func Add(n int) int {
 }
 `
 
-// BenchmarkMap measures "farm map" over a file of 1,000,000 numbers with a function of one line, on three secured
-// nodes. It checks the output, and reports the median time:
+// BenchmarkMap measures "farm map" over a file of 1,000,000 numbers with a function of one line, on
+// three secured nodes. It checks the output, and reports the median time:
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Map -benchtime 5x
 func BenchmarkMap(b *testing.B) {
@@ -68,8 +68,8 @@ func BenchmarkMap(b *testing.B) {
 	}
 }
 
-// startCommands starts a farm of three nodes for a benchmark. It returns a function that makes commands which run in
-// dir and use this farm.
+// startCommands starts a farm of three nodes for a benchmark. It returns a function that makes
+// commands which run in dir and use this farm.
 func startCommands(b *testing.B, dir, binary string) func(name, format string, args ...any) timedCommand {
 	b.Helper()
 	cluster, err := localfarm.Start(b.Context(), localfarm.ClusterOptions{Dir: b.TempDir(), Binary: binary})

@@ -9,7 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// BenchmarkMethods measures calls of compiled methods on a farm of three nodes. The metrics are medians:
+// BenchmarkMethods measures calls of compiled methods on a farm of three nodes. The metrics are
+// medians:
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Methods -benchtime 3s
 func BenchmarkMethods(b *testing.B) {

@@ -13,8 +13,9 @@ import (
 	"farm/tasks"
 )
 
-// BenchmarkObjects creates 100,000 objects of a deployment on three secured nodes, and calls them at random. It logs the rate, the
-// processor time of all nodes and their processes, and the peaks of their memory:
+// BenchmarkObjects creates 100,000 objects of a deployment on three secured nodes, and calls them
+// at random. It logs the rate, the processor time of all nodes and their processes, and the peaks
+// of their memory:
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Objects -benchtime 1x -v
 func BenchmarkObjects(b *testing.B) {

@@ -58,8 +58,8 @@ func main() {
 }
 `
 
-// BenchmarkPrograms measures whole commands on a farm of three nodes. Each iteration runs both sides of a
-// comparison in turn, and the metrics are medians:
+// BenchmarkPrograms measures whole commands on a farm of three nodes. Each iteration runs both
+// sides of a comparison in turn, and the metrics are medians:
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Programs -benchtime 5x
 func BenchmarkPrograms(b *testing.B) {

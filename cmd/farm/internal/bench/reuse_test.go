@@ -13,8 +13,9 @@ import (
 	"farm/localfarm"
 )
 
-// BenchmarkReuse counts the words of 1,000 new files with "farm run --reuse" on three nodes, and then does so again. It
-// reports the median time of both runs, and the median share of the second in the first.
+// BenchmarkReuse counts the words of 1,000 new files with "farm run --reuse" on three nodes, and
+// then does so again. It reports the median time of both runs, and the median share of the second
+// in the first.
 func BenchmarkReuse(b *testing.B) {
 	const files = 1000
 	binary, err := localfarm.Build(b.TempDir())

@@ -31,13 +31,14 @@ var shapes = []struct {
 	{"Log", []int{1_000_000}},
 }
 
-// BenchmarkShapes reads and changes large data of the common shapes, with methods and with cells. A name such as
-// Table/method/1000000 has the shape, the kind of task and the number of elements:
+// BenchmarkShapes reads and changes large data of the common shapes, with methods and with cells. A
+// name such as Table/method/1000000 has the shape, the kind of task and the number of elements:
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench 'Shapes/(Map|Table)/method' -benchtime 9x
 //
-// The times are medians. The other metrics are means for one change: the processor time of its task, the bytes that all three
-// nodes write to their disks, and the variables that are loaded or encoded as a whole.
+// The times are medians. The other metrics are means for one change: the processor time of its
+// task, the bytes that all three nodes write to their disks, and the variables that are loaded or
+// encoded as a whole.
 func BenchmarkShapes(b *testing.B) {
 	f := startShapes(b, localfarm.ClusterOptions{})
 	for _, shape := range shapes {
@@ -45,7 +46,8 @@ func BenchmarkShapes(b *testing.B) {
 	}
 }
 
-// BenchmarkSweep is BenchmarkShapes for 1,000 elements, 2,000, 4,000 and so on. No time should jump between two sizes.
+// BenchmarkSweep is BenchmarkShapes for 1,000 elements, 2,000, 4,000 and so on. No time should jump
+// between two sizes.
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Sweep/Matrix/cell -benchtime 5x -elements 5000000
 func BenchmarkSweep(b *testing.B) {
@@ -59,8 +61,8 @@ func BenchmarkSweep(b *testing.B) {
 	}
 }
 
-// BenchmarkMoves runs rounds of a PageRank in four namespaces on three workers with one slot each. It reports how many
-// namespaces change their worker in a round.
+// BenchmarkMoves runs rounds of a PageRank in four namespaces on three workers with one slot each.
+// It reports how many namespaces change their worker in a round.
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Moves -benchtime 12x
 func BenchmarkMoves(b *testing.B) {
@@ -157,7 +159,8 @@ func (f *shapeFarm) measure(b *testing.B, steps shapeTasks) {
 	}
 	_, fillTime := run(steps.fill)
 	run(steps.change) // the first step of each kind compiles its code
-	// The process now collects the garbage of its first encoding, which makes steps several times slower.
+	// The process now collects the garbage of its first encoding, which makes steps several times
+	// slower.
 	time.Sleep(time.Duration(fillTime/2) * time.Millisecond)
 	first, _ := run(steps.read)
 	want, err := strconv.Atoi(string(first.Value))
@@ -189,7 +192,8 @@ func (f *shapeFarm) measure(b *testing.B, steps shapeTasks) {
 	}
 }
 
-// writtenBytes returns the bytes that all nodes have written to their disks. It is 0 for a folder in memory.
+// writtenBytes returns the bytes that all nodes have written to their disks. It is 0 for a folder
+// in memory.
 func (f *shapeFarm) writtenBytes(b *testing.B) (total int64) {
 	for i := range f.cluster.Nodes() {
 		counters, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", f.cluster.PID(i)))

@@ -17,13 +17,14 @@ const (
 	sharingWarmUp = 2 * time.Second
 )
 
-// BenchmarkSharing lets a map arrive beside a loop on four workers. Rounds and inputs only sleep. A name such as
-// store=1m0s/members=4/priority=0/input=1s has the interval and the size of the loop, and the priority and the inputs of the map:
+// BenchmarkSharing lets a map arrive beside a loop on four workers. Rounds and inputs only sleep. A
+// name such as store=1m0s/members=4/priority=0/input=1s has the interval and the size of the loop,
+// and the priority and the inputs of the map:
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Sharing -benchtime 1x
 //
-// loop/alone is the part of its rate that the loop keeps. map/alone is the same for inputs of a second, and
-// the part of the slots that the map has for inputs of an hour.
+// loop/alone is the part of its rate that the loop keeps. map/alone is the same for inputs of a
+// second, and the part of the slots that the map has for inputs of an hour.
 func BenchmarkSharing(b *testing.B) {
 	_, client := startContexts(b, localfarm.ClusterOptions{Nodes: sharingWorkers, NodeSlots: func(int, int) int { return 1 }})
 	rows := []struct {

@@ -16,16 +16,17 @@ import (
 	"farm/localfarm"
 )
 
-// Budgets for the initialization of packages, which each command, node and child process repeats. Build large
-// tables and regular expressions at their first use, with sync.OnceValue.
+// Budgets for the initialization of packages, which each command, node and child process repeats.
+// Build large tables and regular expressions at their first use, with sync.OnceValue.
 const (
 	initObjects        = 13_000
 	initBytes          = 2_200_000
 	initPackageObjects = 1_600
 )
 
-// launcherPosition is the greatest number of initializers before the launcher, which each process of a program
-// runs. The order depends on the import paths, so a module path after "golang.org" can exceed it.
+// launcherPosition is the greatest number of initializers before the launcher, which each process
+// of a program runs. The order depends on the import paths, so a module path after "golang.org" can
+// exceed it.
 const launcherPosition = 60
 
 func TestInitializationIsCheap(t *testing.T) {
@@ -80,7 +81,8 @@ func BenchmarkSubmit(b *testing.B) {
 	})
 }
 
-// BenchmarkRestart measures the start of three nodes that store a million finished tasks, and the memory of one:
+// BenchmarkRestart measures the start of three nodes that store a million finished tasks, and the
+// memory of one:
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Restart -benchtime 3x
 func BenchmarkRestart(b *testing.B) {

@@ -10,9 +10,9 @@ import (
 	"farm/tasks"
 )
 
-// BenchmarkStragglers runs commands that sleep on three nodes with two slots each, which stand for three machines. It
-// reports the median time of a job with --speculate while n3 has a twentieth of the speed, and while it hangs. Both are
-// also given as a multiple of the time without n3.
+// BenchmarkStragglers runs commands that sleep on three nodes with two slots each, which stand for
+// three machines. It reports the median time of a job with --speculate while n3 has a twentieth of
+// the speed, and while it hangs. Both are also given as a multiple of the time without n3.
 func BenchmarkStragglers(b *testing.B) {
 	dir, binary, _ := startThreeMachines(b)
 	nap := func(onThird string, flags ...string) []string {
@@ -29,8 +29,9 @@ func BenchmarkStragglers(b *testing.B) {
 	}
 }
 
-// BenchmarkUnevenInputs runs inputs of 0.25 to 8 seconds on the same machines while all are healthy. It reports the median time
-// without and with --speculate, and the extra work of the last job as a share of the time of all inputs.
+// BenchmarkUnevenInputs runs inputs of 0.25 to 8 seconds on the same machines while all are
+// healthy. It reports the median time without and with --speculate, and the extra work of the last
+// job as a share of the time of all inputs.
 func BenchmarkUnevenInputs(b *testing.B) {
 	dir, binary, client := startThreeMachines(b)
 	var inputs strings.Builder
@@ -53,7 +54,8 @@ func BenchmarkUnevenInputs(b *testing.B) {
 	b.ReportMetric(jobs[0].ExtraTime.Seconds()/total, "extra/work")
 }
 
-// startThreeMachines builds farm, and starts three nodes in a new folder. The first two have the label healthy=yes.
+// startThreeMachines builds farm, and starts three nodes in a new folder. The first two have the
+// label healthy=yes.
 func startThreeMachines(b *testing.B) (dir, binary string, client *tasks.Client) {
 	binary, err := localfarm.Build(b.TempDir())
 	if err != nil {

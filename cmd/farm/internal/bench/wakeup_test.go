@@ -10,8 +10,8 @@ import (
 	"farm/tasks"
 )
 
-// BenchmarkWakeUp measures the log time from the entry that ends a sender to the entry that ends the
-// task which has waited for its message, and the log entries from the first to the second.
+// BenchmarkWakeUp measures the log time from the entry that ends a sender to the entry that ends
+// the task which has waited for its message, and the log entries from the first to the second.
 func BenchmarkWakeUp(b *testing.B) {
 	must := func(err error) {
 		b.Helper()

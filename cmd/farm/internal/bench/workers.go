@@ -15,17 +15,19 @@ import (
 	"farm/tasks"
 )
 
-// workersCase is the name of the case that measures many workers. It takes minutes, so it runs only if
-// Settings.Only names it.
+// workersCase is the name of the case that measures many workers. It takes minutes, so it runs only
+// if Settings.Only names it.
 const workersCase = "workers"
 
-// WorkersResult is the result of the case "workers" with one number of workers. Each worker has one slot, a
-// client and connections of its own, and a handler that sleeps. Processor times refer to the leader.
+// WorkersResult is the result of the case "workers" with one number of workers. Each worker has one
+// slot, a client and connections of its own, and a handler that sleeps. Processor times refer to
+// the leader.
 type WorkersResult struct {
 	Workers int     `json:"workers"`
 	Task    float64 `json:"task_seconds"`    // time for which each task sleeps
 	Connect float64 `json:"connect_seconds"` // from the simultaneous start until the leader has all workers
-	// IdleCPU is the share of one core, and IdleMemory the resident bytes, while there are no tasks.
+	// IdleCPU is the share of one core, and IdleMemory the resident bytes, while there are no
+	// tasks.
 	IdleCPU    float64 `json:"idle_cores"`
 	IdleMemory int64   `json:"idle_bytes"`
 	// Busy is the share of the time for which slots run tasks while enough of them wait.
@@ -128,7 +130,8 @@ func (f *fleet) connect(ctx context.Context, o *Settings, r *WorkersResult) erro
 	return nil
 }
 
-// await waits until all workers are connected and ready returns true. It returns the number of the leader.
+// await waits until all workers are connected and ready returns true. It returns the number of the
+// leader.
 func (f *fleet) await(ctx context.Context, what string, ready func() bool) (leader int, err error) {
 	for limit := time.Now().Add(phaseLimit); time.Now().Before(limit); {
 		status, err := f.client.Status(ctx)
@@ -247,7 +250,8 @@ func (f *fleet) tasksStarted() int {
 	return len(f.started)
 }
 
-// busyShare returns the share of a period for which the slots ran tasks. A sleep that ends late does not count longer.
+// busyShare returns the share of a period for which the slots ran tasks. A sleep that ends late
+// does not count longer.
 func (f *fleet) busyShare(from, to time.Time) float64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -32,7 +32,8 @@ func TestManyWorkersOutliveTheLeader(t *testing.T) {
 	if len(r.Results) > 0 || x.Connect <= 0 || x.IdleMemory <= 0 || x.Busy <= 0 || x.Recovery <= 0 {
 		t.Errorf("%+v", r)
 	}
-	// On a starved machine, workers can be away for longer than their lease, and then lose their tasks by right.
+	// On a starved machine, workers can be away for longer than their lease, and then lose their
+	// tasks by right.
 	const lease = 6 * time.Second
 	if x.Repeated != 0 && x.Recovery < lease.Seconds() {
 		t.Errorf("%d tasks have started twice, although all workers were back after %.1f s", x.Repeated, x.Recovery)

@@ -12,7 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// BenchmarkWrites stores large new values, on a local farm and on nodes that each keep their own files:
+// BenchmarkWrites stores large new values, on a local farm and on nodes that each keep their own
+// files:
 //
 //	go test ./cmd/farm/internal/bench -run XXX -bench Writes -benchtime 7x
 func BenchmarkWrites(b *testing.B) {
@@ -37,7 +38,8 @@ func BenchmarkWrites(b *testing.B) {
 	}
 }
 
-// separateFolders removes the file by which the nodes know that they can share their chunks with each other and with the client.
+// separateFolders removes the file by which the nodes know that they can share their chunks with
+// each other and with the client.
 func separateFolders(b *testing.B, cluster *localfarm.Cluster) {
 	if err := os.Remove(filepath.Join(filepath.Dir(cluster.LogPath(0)), "nodes.json")); err != nil {
 		b.Fatal(err)

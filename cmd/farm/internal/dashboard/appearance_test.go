@@ -43,8 +43,8 @@ func TestAppearance(t *testing.T) {
 	}
 }
 
-// audit checks the current page in both themes, at the greatest, a usual and the smallest width. It leaves
-// the window narrow, which is the cheapest to draw.
+// audit checks the current page in both themes, at the greatest, a usual and the smallest width. It
+// leaves the window narrow, which is the cheapest to draw.
 func (b *tab) audit(page string) {
 	script := must(os.ReadFile("testdata/audit.js"))(b.t)
 	widths := []int64{2560, 1280, 360}

@@ -164,7 +164,8 @@ func (b *tab) runCell(source string) {
 	b.t.Helper()
 	b.until("$('#prompt').ariaBusy != 'true'")
 	b.fill("#source", source)
-	// One event, as from a keyboard. chromedp.KeyEvent would type a newline although the page prevents that.
+	// One event, as from a keyboard. chromedp.KeyEvent would type a newline although the page
+	// prevents that.
 	must(chromedp.Call(b.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: "keyDown", Key: "Enter", Text: "\r", Modifiers: 8 /* Shift */}))(b.t)
 }
 

@@ -47,7 +47,8 @@ type tab struct {
 	home string
 }
 
-// newTab returns the shared tab. Exceptions and violations of the content security policy fail the test.
+// newTab returns the shared tab. Exceptions and violations of the content security policy fail the
+// test.
 func newTab(t *testing.T) (*tab, *sampleFarm) {
 	f, first := sharedFarm(t), chromium == nil
 	if first {

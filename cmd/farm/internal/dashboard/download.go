@@ -97,7 +97,8 @@ type resultError struct {
 	Stack   []string `json:"stack,omitempty"`
 }
 
-// encodingCopies is the size to which the buffer of encoding/json grows for a result, as a multiple of that result.
+// encodingCopies is the size to which the buffer of encoding/json grows for a result, as a multiple
+// of that result.
 const encodingCopies = 2
 
 func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Writer) error {
@@ -125,8 +126,8 @@ func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Wri
 	return nil
 }
 
-// unlessAllSent returns nil for the errors that follow a job's last result. The page shows that a job lacks the end of its input, and
-// the archive has a folder for files with the same name.
+// unlessAllSent returns nil for the errors that follow a job's last result. The page shows that a
+// job lacks the end of its input, and the archive has a folder for files with the same name.
 func unlessAllSent(err error) error {
 	if errors.Is(err, tasks.ErrFileConflict) || errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound) {
 		return nil

@@ -132,8 +132,8 @@ func firstLine(text string) string {
 	return clip(line, maxLine)
 }
 
-// failureLine is like firstLine for the whole text of a failure. That of a program or command also gets the last line of its
-// standard error, which usually has the cause.
+// failureLine is like firstLine for the whole text of a failure. That of a program or command also
+// gets the last line of its standard error, which usually has the cause.
 func failureLine(failure string) string {
 	cause, last := warning.SplitStandardError(failure)
 	if last == "" {
@@ -150,7 +150,8 @@ func labelTexts(labels map[string]string) (texts []string) {
 	return texts
 }
 
-// optionLines returns the options of a task, which can be nil, except for those with the given nouns.
+// optionLines returns the options of a task, which can be nil, except for those with the given
+// nouns.
 func optionLines(t *tasks.Task, except ...string) []taskopts.Line {
 	lines := taskopts.Of(t).Lines(except...)
 	for i, l := range lines {

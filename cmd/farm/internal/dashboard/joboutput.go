@@ -19,8 +19,8 @@ type taskOutput struct {
 	TooLarge       bool // the page has not read the task
 }
 
-// outputOfJob returns the output of some running tasks, and of the latest failed and succeeded ones.
-// It leaves out the tasks that have printed nothing.
+// outputOfJob returns the output of some running tasks, and of the latest failed and succeeded
+// ones. It leaves out the tasks that have printed nothing.
 func (v *visit) outputOfJob(ctx context.Context, j *tasks.Job) (all []taskOutput, err error) {
 	states := []tasks.State{tasks.Running, tasks.Failed, tasks.Succeeded}
 	if j.Running == 0 {

@@ -44,8 +44,9 @@ func newJobRow(j *tasks.Job, now time.Time) jobRow {
 // Runs returns the command line or the function of the job.
 func (r jobRow) Runs() string { return firstLine(cmp.Or(r.Command, r.Call)) }
 
-// Look returns the word for the state of the job. A job that a failure has stopped is cancelled, and one that is stuck
-// is running or open, but a reader must not take them for such. A stage in which no input has failed by itself is not the cause.
+// Look returns the word for the state of the job. A job that a failure has stopped is cancelled,
+// and one that is stuck is running or open, but a reader must not take them for such. A stage in
+// which no input has failed by itself is not the cause.
 func (r jobRow) Look() string {
 	switch hasEnded := !r.Finished.IsZero(); {
 	case hasEnded && r.Skipped > 0 && r.FailedTasks() == 0 && r.Disturbed == "":
@@ -111,7 +112,8 @@ func unfinishedJobs(ctx context.Context, v *visit) (rows []jobRow, more bool, er
 	return inStageOrder(rows[:min(len(rows), overviewJobs)]), len(rows) > overviewJobs, nil
 }
 
-// inStageOrder moves the earlier jobs of each stage in front of it. All other jobs keep their order.
+// inStageOrder moves the earlier jobs of each stage in front of it. All other jobs keep their
+// order.
 func inStageOrder(rows []jobRow) (ordered []jobRow) {
 	pending := map[string]jobRow{}
 	for _, r := range rows {

@@ -8,7 +8,8 @@ import (
 // StragglerRemedy returns the remedy for the oldest straggler of the job, which must have one.
 func (d *jobData) StragglerRemedy() string { return d.Stragglers()[0].Remedy() }
 
-// spoilage names the workers on which a job has only failed, and the command that finishes it elsewhere.
+// spoilage names the workers on which a job has only failed, and the command that finishes it
+// elsewhere.
 type spoilage struct{ Workers, Command string }
 
 // Spoilage returns nil unless the job has suspects.

@@ -11,12 +11,14 @@ import (
 const (
 	// maxPaces is the number of loops whose rates one login measures at the same time.
 	maxPaces = 64
-	// maxPaceGap is the longest time between two looks at a loop. In a longer gap, the loop may have stood still.
+	// maxPaceGap is the longest time between two looks at a loop. In a longer gap, the loop may
+	// have stood still.
 	maxPaceGap = 30 * time.Second
 )
 
 // loopPaces measures the rates of loops while their pages are open. The farm knows only when a loop
-// has started, so an average would include the time for which it was stopped. The zero value is ready.
+// has started, so an average would include the time for which it was stopped. The zero value is
+// ready.
 type loopPaces struct {
 	mu   sync.Mutex
 	byID map[string]*loopPace
@@ -27,7 +29,8 @@ type loopPace struct {
 	seen time.Time
 }
 
-// rate returns the rounds per second of a loop, or 0 if the loop does not run or the rate is not known yet.
+// rate returns the rounds per second of a loop, or 0 if the loop does not run or the rate is not
+// known yet.
 func (p *loopPaces) rate(d *loopData, now time.Time) float64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -21,7 +21,8 @@ const (
 	// logarithmicSpan is the ratio of the largest value to the smallest from which a chart shows
 	// logarithms. A residual would otherwise lie on the axis after a few rounds.
 	logarithmicSpan = 1000
-	// The widths of the two charts of a loop, in pixels. A phone would shrink the texts of the wide chart too far.
+	// The widths of the two charts of a loop, in pixels. A phone would shrink the texts of the wide
+	// chart too far.
 	wideChart, narrowChart = 720, 320
 )
 
@@ -112,8 +113,8 @@ func (d *loopData) Remaining() time.Duration {
 // Group returns the first namespaces.
 func (d *loopData) Group() []string { return d.Namespaces[:min(len(d.Namespaces), maxNamespaces)] }
 
-// loopPage shows the loop with an ID. It also takes the ID of one of its tasks, which begins with that
-// of the loop, because a loop keeps only the tasks of its newest round.
+// loopPage shows the loop with an ID. It also takes the ID of one of its tasks, which begins with
+// that of the loop, because a loop keeps only the tasks of its newest round.
 func loopPage(ctx context.Context, v *visit) (*screen, error) {
 	id := strings.TrimSpace(v.arg("id"))
 	loop, _, isTask := strings.Cut(id, "/")
@@ -188,8 +189,8 @@ func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, erro
 	return strings.ToValidUTF8(output, "\uFFFD"), nil
 }
 
-// stopLoop leaves a loop alone that is already stopping. Its page was then out of date, or has sent the
-// form twice, and the user has not agreed to cancel the round.
+// stopLoop leaves a loop alone that is already stopping. Its page was then out of date, or has sent
+// the form twice, and the user has not agreed to cancel the round.
 func stopLoop(ctx context.Context, v *visit) (next, done string, err error) {
 	l, err := v.client.Loop(ctx, v.arg("id"))
 	if err == nil && !l.Stopping {

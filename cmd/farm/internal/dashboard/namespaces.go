@@ -54,7 +54,8 @@ func patternFor(find string) string {
 	return "*" + anyCase.String() + "*"
 }
 
-// namespaceBatch is a part of the list of namespaces. The whole list could fill the memory of the node.
+// namespaceBatch is a part of the list of namespaces. The whole list could fill the memory of the
+// node.
 type namespaceBatch struct {
 	list []*tasks.NamespaceInfo
 	next string // cursor of the next part, or empty

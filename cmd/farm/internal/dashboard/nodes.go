@@ -11,8 +11,8 @@ import (
 const (
 	// leaderTimeout is the wait for the leader before a page shows the view of any node.
 	leaderTimeout = 4 * time.Second
-	// restartShown is the time for which pages tell of a node's restart. A node is often back before
-	// any page has missed it, so the node itself reports the restart.
+	// restartShown is the time for which pages tell of a node's restart. A node is often back
+	// before any page has missed it, so the node itself reports the restart.
 	restartShown = 10 * time.Minute
 )
 

@@ -39,7 +39,8 @@ func TestTypoLeavesNothingToRetry(t *testing.T) {
 		t.Errorf("the notebook does not show the error: %s", page)
 	}
 
-	// The first of these is the typo of a dashboard that was killed. The second belongs to a program.
+	// The first of these is the typo of a dashboard that was killed. The second belongs to a
+	// program.
 	for _, id := range []string{cellPrefix + ns, "batch-" + ns} {
 		if _, err := f.Run(t.Context(), tasks.Task{ID: id, Namespace: ns, Source: "balance -= fee"}); err == nil {
 			t.Fatal("the cell compiles")

@@ -73,7 +73,8 @@ type notice struct {
 	Form string // the encoded fields of a small form that has failed
 }
 
-// Field returns the text for an input: the one in the form that has failed, or else the stored value.
+// Field returns the text for an input: the one in the form that has failed, or else the stored
+// value.
 func (n notice) Field(name string, stored any) any {
 	typed, _ := url.ParseQuery(n.Form) // serveAction has encoded it
 	if typed.Has(name) {

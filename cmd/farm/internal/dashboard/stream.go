@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// MaxBars is the number of attempts in the task stream. It prefers running, failed and long ones.
+	// MaxBars is the number of attempts in the task stream. It prefers running, failed and long
+	// ones.
 	MaxBars = 500
 
 	maxIdleLanes   = 16 // rows of a worker up to which the task stream shows unused slots
@@ -170,7 +171,8 @@ func colourBars(bars []streamBar) (legend []streamBar) {
 }
 
 // packLanes puts each bar into the first free row, because farm does not record the slot of an
-// attempt. bars are sorted by start. slots is 0 for a worker that has left. idle adds rows for unused slots.
+// attempt. bars are sorted by start. slots is 0 for a worker that has left. idle adds rows for
+// unused slots.
 func packLanes(id string, slots int, bars []streamBar, idle bool) workerLanes {
 	var ends []time.Time
 	for i, b := range bars {

@@ -9,9 +9,10 @@ import (
 	"farm/tasks"
 )
 
-// A cell that does not compile is a typo. Its author corrects it and runs it again, so a retry of the
-// failed task would repeat the effect. The dashboard therefore removes the task, and keeps the cell
-// in its own memory. It cannot compile the cell first, because it can run in the process of a node.
+// A cell that does not compile is a typo. Its author corrects it and runs it again, so a retry of
+// the failed task would repeat the effect. The dashboard therefore removes the task, and keeps the
+// cell in its own memory. It cannot compile the cell first, because it can run in the process of a
+// node.
 
 const (
 	// cellPrefix begins the IDs of the tasks of notebooks. static/controls.js uses it too.
@@ -51,8 +52,8 @@ func (v *visit) removeOldTypos(ctx context.Context, namespace string) {
 	}
 }
 
-// withTypos adds the typos of a namespace to its cells. If the page omits older cells, it also omits
-// older typos.
+// withTypos adds the typos of a namespace to its cells. If the page omits older cells, it also
+// omits older typos.
 func (v *visit) withTypos(namespace string, cells []*notebookCell) []*notebookCell {
 	var since time.Time
 	if len(cells) >= notebookTasks {

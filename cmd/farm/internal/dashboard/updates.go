@@ -33,7 +33,8 @@ var haste time.Duration = 1
 // restart, although that has ended its login.
 var processID = sync.OnceValue(rand.Text)
 
-// isOfOtherProcess reports whether a request asks for updates of a page that another process has sent.
+// isOfOtherProcess reports whether a request asks for updates of a page that another process has
+// sent.
 func isOfOtherProcess(r *http.Request) bool {
 	id := r.URL.Query().Get("process")
 	return r.Header.Get("Accept") == eventStream && id != "" && id != processID()

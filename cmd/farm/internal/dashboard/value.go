@@ -95,8 +95,8 @@ func newGrid(first int, t *present.Table) *grid {
 	return g
 }
 
-// chartsOf returns a chart for a list of numbers, or for the numeric fields of a list of objects. The
-// positions begin at first. A chart needs two finite numbers.
+// chartsOf returns a chart for a list of numbers, or for the numeric fields of a list of objects.
+// The positions begin at first. A chart needs two finite numbers.
 func chartsOf(first int, list []json.RawMessage, height int) (charts []chart) {
 	const maxObjects = 10_000 // each field needs memory
 	if slices.ContainsFunc(list, func(v json.RawMessage) bool { return bytes.HasPrefix(v, []byte("{")) }) {

@@ -104,7 +104,8 @@ type valueData struct {
 	Pager pager
 }
 
-// valuePage shows a whole variable or result, or one of its elements. It has no live updates, because values can be large.
+// valuePage shows a whole variable or result, or one of its elements. It has no live updates,
+// because values can be large.
 func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	ns, name, task := v.arg("ns"), v.arg("name"), v.arg("task")
 	d := &valueData{Owner: anchor{"Namespace " + ns, address("namespace", "name", ns)}}

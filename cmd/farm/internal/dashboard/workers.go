@@ -11,7 +11,8 @@ import (
 
 var workerStates = []string{"ready", "draining", "away"}
 
-// workerTotals has the sums over the workers that are not away, and the number of workers in each state.
+// workerTotals has the sums over the workers that are not away, and the number of workers in each
+// state.
 type workerTotals struct {
 	Slots, Busy    int
 	Offers, Booked tasks.WorkerResources // without counted resources
@@ -61,8 +62,8 @@ func (f workerFilter) apply(workers []tasks.WorkerStatus) (out []workerRow) {
 
 type workerRow struct{ *tasks.WorkerStatus }
 
-// Measured reports whether the use of the worker is known. A worker with handlers does not measure it,
-// and neither does one that offers nothing.
+// Measured reports whether the use of the worker is known. A worker with handlers does not measure
+// it, and neither does one that offers nothing.
 func (w workerRow) Measured() bool {
 	return w.UsedCPUs > 0 || w.UsedMemory > 0 || w.State != "away" && len(w.Handlers) == 0 && w.Offers.CPUs > 0
 }
@@ -80,7 +81,8 @@ func (w workerRow) mentions(text string) bool {
 	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(word, text) })
 }
 
-// notableWorkers returns up to limit workers. If there are more, those that are not ready come first.
+// notableWorkers returns up to limit workers. If there are more, those that are not ready come
+// first.
 func notableWorkers(all []tasks.WorkerStatus, limit int) (out []tasks.WorkerStatus) {
 	if len(all) <= limit {
 		return all

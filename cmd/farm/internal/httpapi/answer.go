@@ -34,7 +34,8 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 	return nil
 }
 
-// largeValues keeps the large results and variables of an answer away from encoding/json, which would need four times their size.
+// largeValues keeps the large results and variables of an answer away from encoding/json, which
+// would need four times their size.
 type largeValues struct {
 	mark   json.RawMessage // a random text that stands for each value
 	values [][]byte        // in the order of the answer

@@ -18,8 +18,8 @@ import (
 	"farm/tasks"
 )
 
-// The files of a job travel in tar archives. The node copies their names and contents into one temporary file.
-// So no name in a request ever is a path on the node.
+// The files of a job travel in tar archives. The node copies their names and contents into one
+// temporary file. So no name in a request ever is a path on the node.
 
 const (
 	archiveType = "application/x-tar"
@@ -32,7 +32,8 @@ const (
 	// leastTransfer is the number of bytes of an archive that must arrive within transferTime.
 	leastTransfer = 1 << 20
 
-	// The memory that the files of an archive need: for each one, for each byte of a name, and at most for their contents.
+	// The memory that the files of an archive need: for each one, for each byte of a name, and at
+	// most for their contents.
 	memoryPerFile, memoryPerNameByte, transferMemory = 1 << 10, 4, 32 << 20
 )
 
@@ -44,7 +45,8 @@ func isArchive(r *http.Request) bool {
 // archive has the files of a request. The zero value has none.
 type archive struct {
 	spool *spool
-	// These fields describe the spool, which has an entryHead, the name and the content of each file.
+	// These fields describe the spool, which has an entryHead, the name and the content of each
+	// file.
 	end     int64
 	count   int // of files
 	folders int
@@ -227,7 +229,8 @@ func (a *archive) contents() (map[string][]byte, error) {
 	return contents, nil
 }
 
-// supply gives a map of a command its files, and no access to those of the node. The files of no input are shared.
+// supply gives a map of a command its files, and no access to those of the node. The files of no
+// input are shared.
 func (a *archive) supply(m *tasks.Map, inputs jsonList) error {
 	m.Supplied, m.Shared = map[string]tasks.SuppliedFile{}, map[string]string{}
 	for name, f := range a.files {

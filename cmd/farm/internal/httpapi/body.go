@@ -14,14 +14,14 @@ import (
 	"unicode/utf8"
 )
 
-// A large body arrives in a temporary file. Only then does its request reserve memory and decode it. So a slow sender
-// holds nothing that others need.
+// A large body arrives in a temporary file. Only then does its request reserve memory and decode
+// it. So a slow sender holds nothing that others need.
 
 const (
 	// directBytes is the size of a body that arrives in memory.
 	directBytes = 32 << 10
-	// memoryPerByte is the memory that one byte of a body can need until the farm has its work. A list of tiny
-	// elements needs the most.
+	// memoryPerByte is the memory that one byte of a body can need until the farm has its work. A
+	// list of tiny elements needs the most.
 	memoryPerByte = 48
 	// maxDiscarded is the number of bytes that a node reads of a body that it has refused.
 	maxDiscarded = 64 << 20
@@ -75,7 +75,8 @@ func bodyError(err error) error {
 	return badRequest("the body is incomplete: %v", err)
 }
 
-// receiveBody sets c.body, unless the route reads an archive itself. The node limits the size of the body.
+// receiveBody sets c.body, unless the route reads an archive itself. The node limits the size of
+// the body.
 func (c *call) receiveBody(rt route) error {
 	if rt.body == bodyOrArchive && isArchive(c.r) {
 		return nil
@@ -98,8 +99,9 @@ func (c *call) receiveBody(rt route) error {
 	return c.receiveLarge(io.MultiReader(bytes.NewReader(head), c.source))
 }
 
-// checkUnusedBody refuses a JSON object or form with a parameter of a route that reads only the query, because the
-// caller would get another answer than it has asked for. Any other body, such as the reason for a cancellation, does no harm.
+// checkUnusedBody refuses a JSON object or form with a parameter of a route that reads only the
+// query, because the caller would get another answer than it has asked for. Any other body, such as
+// the reason for a cancellation, does no harm.
 func checkUnusedBody(body []byte, parameters []string) error {
 	var fields map[string]json.RawMessage
 	_ = json.Unmarshal(body, &fields)       // another body has no fields
@@ -128,7 +130,8 @@ func (c *call) receiveLarge(body io.Reader) error {
 	return c.load(io.NewSectionReader(s, 0, size), size, 0)
 }
 
-// receiveInMemory is receiveLarge for a node without a temporary folder. A slow sender then holds the share of its token.
+// receiveInMemory is receiveLarge for a node without a temporary folder. A slow sender then holds
+// the share of its token.
 func (c *call) receiveInMemory(body io.Reader) error {
 	memory := int64(MaxRequestMemory)
 	if c.r.ContentLength > 0 {
@@ -145,7 +148,8 @@ func (c *call) receiveInMemory(body io.Reader) error {
 	return c.setBody(content)
 }
 
-// load reserves memory for a body that has arrived, and sets c.body. more is the memory that the request needs besides.
+// load reserves memory for a body that has arrived, and sets c.body. more is the memory that the
+// request needs besides.
 func (c *call) load(body io.Reader, size, more int64) error {
 	c.endReading()
 	if err := c.reserve(size*memoryPerByte + more); err != nil {
@@ -170,14 +174,16 @@ func (c *call) setBody(content []byte) error {
 // withoutMark removes the byte order mark of a text.
 func withoutMark(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\uFEFF")) }
 
-// endReading removes the deadline of a whole body, because the server would otherwise end a request that waits.
+// endReading removes the deadline of a whole body, because the server would otherwise end a request
+// that waits.
 func (c *call) endReading() {
 	if c.source.whole {
 		_ = http.NewResponseController(c.w).SetReadDeadline(time.Time{}) // a server without deadlines returns an error
 	}
 }
 
-// reserve waits for memory until dropBody. A whole request takes effect even if its sender leaves meanwhile.
+// reserve waits for memory until dropBody. A whole request takes effect even if its sender leaves
+// meanwhile.
 func (c *call) reserve(memory int64) error {
 	b := c.budgets.memory
 	if memory <= smallRequest {
@@ -199,8 +205,8 @@ func (c *call) dropBody() {
 	}
 }
 
-// refuseRequest answers with an error. It then discards the rest of the body, because many clients read the answer
-// only when they have sent all of it.
+// refuseRequest answers with an error. It then discards the rest of the body, because many clients
+// read the answer only when they have sent all of it.
 func refuseRequest(w http.ResponseWriter, r *http.Request, body *requestBody, err error) {
 	if r.ContentLength == 0 || body.whole || body.err != nil {
 		writeError(w, err)

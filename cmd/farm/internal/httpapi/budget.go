@@ -9,29 +9,34 @@ import (
 	"farm/internal/base/memory"
 )
 
-// A request reserves its share before using it. One token gets at most half of each budget, so neither its slow
-// nor its large requests hold up other tokens. A body costs no memory from a budget until it has arrived, see body.go.
+// A request reserves its share before using it. One token gets at most half of each budget, so
+// neither its slow nor its large requests hold up other tokens. A body costs no memory from a
+// budget until it has arrived, see body.go.
 
 // The budgets of a node.
 const (
-	// MaxRequestMemory is the memory for the large requests that a node decodes and hands to the farm.
+	// MaxRequestMemory is the memory for the large requests that a node decodes and hands to the
+	// farm.
 	MaxRequestMemory = 384 << 20
-	// MaxSmallRequestMemory is the memory for the requests that need at most smallRequest, so that they never wait
-	// behind a large one.
+	// MaxSmallRequestMemory is the memory for the requests that need at most smallRequest, so that
+	// they never wait behind a large one.
 	MaxSmallRequestMemory = 128 << 20
-	// MaxTransfers is the number of archives that a node receives at the same time, and the number of archives,
-	// tables and arrays that it sends.
+	// MaxTransfers is the number of archives that a node receives at the same time, and the number
+	// of archives, tables and arrays that it sends.
 	MaxTransfers = 8
-	// MaxReaders is the number of variables and pages of results that a node holds for answers at the same time.
+	// MaxReaders is the number of variables and pages of results that a node holds for answers at
+	// the same time.
 	MaxReaders = 8
-	// MaxLookups is the number of tasks and of pages of lists that it holds for answers at the same time.
+	// MaxLookups is the number of tasks and of pages of lists that it holds for answers at the same
+	// time.
 	MaxLookups = 32
 	// MaxResultMemory is the memory for the results of tasks that are on their way.
 	MaxResultMemory = 384 << 20
 	// MaxBudgetWait is the time for which a request waits for its turn.
 	MaxBudgetWait = 30 * time.Second
 
-	// A budget of memory is at most the node's memory divided by memoryParts, or by smallMemoryParts for small requests.
+	// A budget of memory is at most the node's memory divided by memoryParts, or by
+	// smallMemoryParts for small requests.
 	memoryParts, smallMemoryParts = 4, 16
 
 	smallRequest = 2 << 20
@@ -68,7 +73,8 @@ func newNamedBudget(size int64, what string) *namedBudget {
 	return &namedBudget{what, memory.NewBudget[tokenKey](size)}
 }
 
-// take waits until a token can have an amount, which is at most its whole share. release can be called repeatedly.
+// take waits until a token can have an amount, which is at most its whole share. release can be
+// called repeatedly.
 func (r *namedBudget) take(ctx context.Context, token tokenKey, amount int64) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, MaxBudgetWait)
 	defer cancel()

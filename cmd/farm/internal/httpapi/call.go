@@ -79,8 +79,8 @@ func (c *call) limit() (int, error) {
 	return n, nil
 }
 
-// requestID returns the ID of the task for the header Idempotency-Key, or "" without that header. A key
-// that is no valid ID stands for its hash.
+// requestID returns the ID of the task for the header Idempotency-Key, or "" without that header. A
+// key that is no valid ID stands for its hash.
 func (c *call) requestID() (string, error) {
 	keys := c.r.Header.Values("Idempotency-Key")
 	if len(keys) == 0 {
@@ -99,7 +99,8 @@ func (c *call) requestID() (string, error) {
 	return fmt.Sprintf("key-%.16x", sha256.Sum256([]byte(key))), nil
 }
 
-// chooseID returns the ID that the request gives its task or job, or "". field is the one in the body.
+// chooseID returns the ID that the request gives its task or job, or "". field is the one in the
+// body.
 func (c *call) chooseID(field string) (string, error) {
 	id, err := c.requestID()
 	if id != "" && field != "" && id != field {
@@ -108,8 +109,9 @@ func (c *call) chooseID(field string) (string, error) {
 	return cmp.Or(field, id), err
 }
 
-// await calls wait, which waits for the end of a task or job, for as long as the request asks. It is no
-// error if that time passes. The farm has the work of the request by then, so await drops its body.
+// await calls wait, which waits for the end of a task or job, for as long as the request asks. It
+// is no error if that time passes. The farm has the work of the request by then, so await drops its
+// body.
 func (c *call) await(wait func(context.Context) error) error {
 	c.dropBody()
 	if c.wait == 0 {
@@ -123,7 +125,8 @@ func (c *call) await(wait func(context.Context) error) error {
 	return nil
 }
 
-// answerLarge answers with what read returns, which can need much memory. It holds one unit of a budget meanwhile.
+// answerLarge answers with what read returns, which can need much memory. It holds one unit of a
+// budget meanwhile.
 func (c *call) answerLarge(b *namedBudget, read func() (any, error)) error {
 	release, err := b.take(c.ctx, c.token, 1)
 	if err != nil {

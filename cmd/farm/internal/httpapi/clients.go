@@ -122,8 +122,9 @@ func (p *clientPool) dial(lifetime context.Context, token string) (*tasks.Client
 	return farm, status.Security.Token, nil
 }
 
-// mayChange returns ErrDenied if the role of the token, which never changes, does not permit the change
-// of a route. The farm would refuse the request too, but only after this node has decoded it.
+// mayChange returns ErrDenied if the role of the token, which never changes, does not permit the
+// change of a route. The farm would refuse the request too, but only after this node has decoded
+// it.
 func (c *client) mayChange(rt route) error {
 	if c.token != nil && c.token.Role == tasks.RoleCall && rt.canCall() {
 		return nil
@@ -165,7 +166,8 @@ func (p *clientPool) forget(c *client) {
 	p.remove(c)
 }
 
-// remove takes a client out of the pool, and closes it unless it has users. The caller holds the lock.
+// remove takes a client out of the pool, and closes it unless it has users. The caller holds the
+// lock.
 func (p *clientPool) remove(c *client) {
 	if p.clients[c.key] == c {
 		delete(p.clients, c.key)
@@ -175,8 +177,8 @@ func (p *clientPool) remove(c *client) {
 	}
 }
 
-// closeOldest closes the client that has been unused for longest. It returns false if all have users.
-// The caller holds the lock.
+// closeOldest closes the client that has been unused for longest. It returns false if all have
+// users. The caller holds the lock.
 func (p *clientPool) closeOldest() bool {
 	var oldest *client
 	for _, c := range p.clients {

@@ -9,7 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// The pool serves a limited number of tokens at once. Another token takes the place of an unused one.
+// The pool serves a limited number of tokens at once. Another token takes the place of an unused
+// one.
 func TestLimitOfTokens(t *testing.T) {
 	tier.Nightly(t)
 	f := startFarm(t, localfarm.ClusterOptions{Nodes: 1})

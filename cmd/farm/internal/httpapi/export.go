@@ -21,7 +21,8 @@ import (
 	"farm/tasks/export"
 )
 
-// MaxExportBytes limits the stored values in a table or array, and also its rows. They wait in temporary files of the node.
+// MaxExportBytes limits the stored values in a table or array, and also its rows. They wait in
+// temporary files of the node.
 const MaxExportBytes = 2 << 30
 
 // exportTypes has the media types of the files of sendExport, by their last extension.
@@ -37,14 +38,17 @@ var exportTypes = map[string]string{
 	".zst":     "application/zstd",
 }
 
-// sendExport answers with the file that "farm get --out" or "farm gather --out" writes. The URL ends like the name of a
-// file, because pandas and DuckDB choose the format and the compression by it.
+// sendExport answers with the file that "farm get --out" or "farm gather --out" writes. The URL
+// ends like the name of a file, because pandas and DuckDB choose the format and the compression by
+// it.
 //
-// Each request reads a moment of its own, so parts of two answers would not fit together. The route therefore ignores
-// ranges, and HEAD states no length, after which DuckDB fetches the whole file once. Each answer has a new ETag: DuckDB
-// ignores Cache-Control, and would take the bytes of an earlier query from its cache, even for a file of another length.
+// Each request reads a moment of its own, so parts of two answers would not fit together. The route
+// therefore ignores ranges, and HEAD states no length, after which DuckDB fetches the whole file
+// once. Each answer has a new ETag: DuckDB ignores Cache-Control, and would take the bytes of an
+// earlier query from its cache, even for a file of another length.
 //
-// The answer begins only when the file is complete: a failure has its status, and a broken transfer falls short of its length.
+// The answer begins only when the file is complete: a failure has its status, and a broken transfer
+// falls short of its length.
 func sendExport(c *call) error {
 	ctx, cancel := context.WithTimeout(c.r.Context(), MaxWait)
 	defer cancel()
@@ -91,7 +95,8 @@ func sendExport(c *call) error {
 	return nil
 }
 
-// exportRequest returns the group and the content that the path and the query ask for. The name of the file lists the variables.
+// exportRequest returns the group and the content that the path and the query ask for. The name of
+// the file lists the variables.
 func (c *call) exportRequest(ctx context.Context, file string) (*tasks.View, *export.Request, error) {
 	command, selection := c.r.PathValue("command"), c.r.PathValue("selection")
 	list, extension, _ := strings.Cut(file, ".")
@@ -107,7 +112,8 @@ func (c *call) exportRequest(ctx context.Context, file string) (*tasks.View, *ex
 	case err != nil:
 		return nil, nil, badRequest("pages is %s, but must be true or false", names.Quote(c.query.Get("pages")))
 	}
-	// The names of a range need not exist, so a short path could fill the memory of the node with a million of them.
+	// The names of a range need not exist, so a short path could fill the memory of the node with a
+	// million of them.
 	if _, err := group.Expand(selection); errors.As(err, new(*group.LimitError)) {
 		return nil, nil, fmt.Errorf("%w: %w; a pattern with %%2A can select more", tasks.ErrLimit, err)
 	}
@@ -124,7 +130,8 @@ func (c *call) exportRequest(ctx context.Context, file string) (*tasks.View, *ex
 	return selected, request, nil
 }
 
-// reserveLargestValue returns a reserveValue that keeps the memory for the largest value so far. It is safe for concurrent use.
+// reserveLargestValue returns a reserveValue that keeps the memory for the largest value so far. It
+// is safe for concurrent use.
 func (c *call) reserveLargestValue() func(size int64) error {
 	var mutex sync.Mutex
 	var largest int64

@@ -16,7 +16,8 @@ import (
 	"farm/tasks"
 )
 
-// withRecords returns a job whose function takes a struct. Its records spell their keys and numbers as other programs do.
+// withRecords returns a job whose function takes a struct. Its records spell their keys and numbers
+// as other programs do.
 func (x trial) withRecords() generatedJob {
 	j := x.generate()
 	j.mistake = strings.NewReplacer("func F(n int) int {", "type Line struct{ ID, UnitPrice int }\nfunc F(l Line) int {\nn := l.UnitPrice")
@@ -28,8 +29,8 @@ func (x trial) withRecords() generatedJob {
 	return j
 }
 
-// The same records give the same total everywhere, and each way continues the job of another one. A key that a record
-// lacks stops the command, and gets a warning in Go.
+// The same records give the same total everywhere, and each way continues the job of another one. A
+// key that a record lacks stops the command, and gets a warning in Go.
 func (x trial) sameRecords() {
 	j := x.withRecords()
 	for i, w := range ways {
@@ -61,7 +62,8 @@ func (x trial) sameRecords() {
 	x.wantTotal(j, x.mapInNotebook(j))
 }
 
-// Each way names an input that will fail before anything runs. HTTP refuses it, unless the request expects failures.
+// Each way names an input that will fail before anything runs. HTTP refuses it, unless the request
+// expects failures.
 func (x trial) unfitInput() {
 	const message = "which does not fit int"
 	j := x.named(x.generate())
@@ -79,7 +81,8 @@ func (x trial) unfitInput() {
 	x.send("POST jobs", cell(j.source(), job), http.StatusCreated, warning.UnfitInput)
 }
 
-// Results show the original inputs, also after farm has divided a batch and retried an input, and when the job continues.
+// Results show the original inputs, also after farm has divided a batch and retried an input, and
+// when the job continues.
 func (x trial) ownInputs() {
 	const source = `import ("farm"; "strings")
 type Line struct{ OrderID, N int }
@@ -114,7 +117,8 @@ func F(l Line) int {
 	}
 }
 
-// Jobs and single tasks read a key with the words of a field. If its value does not fit, the input runs with a warning.
+// Jobs and single tasks read a key with the words of a field. If its value does not fit, the input
+// runs with a warning.
 func (x trial) similarKeys() {
 	const source = `import "time"
 type Line struct{ UnitPrice int; CreatedAt time.Time; RawData []byte; ShipTo struct{ Zip int } }
@@ -130,8 +134,8 @@ func F(l Line) int { return l.UnitPrice + 1000 }`
 	}
 }
 
-// A job continues as it has begun if its first client has not converted the inputs. The command converts them as it
-// reads them, so it has other inputs.
+// A job continues as it has begun if its first client has not converted the inputs. The command
+// converts them as it reads them, so it has other inputs.
 func (x trial) unconvertedJob() {
 	j := x.named(x.withRecords())
 	j.numbers, j.chunk = []int{5, 0}, 1
@@ -149,7 +153,8 @@ func (x trial) unconvertedJob() {
 	}
 }
 
-// Only the values tell whether the results of a handler, a command or a function that returns a map fill the fields of a fold.
+// Only the values tell whether the results of a handler, a command or a function that returns a map
+// fill the fields of a fold.
 func (x trial) unreadResults() {
 	const source = `type Sum struct{ NumReads int }
 var total int

@@ -15,10 +15,11 @@ import (
 	"farm/tasks"
 )
 
-// The command, the library, HTTP and the notebook are the oracles of each other, and a loop is the oracle of their totals.
-// interfaces_ways_test.go starts the jobs.
+// The command, the library, HTTP and the notebook are the oracles of each other, and a loop is the
+// oracle of their totals. interfaces_ways_test.go starts the jobs.
 
-// The parts of generated jobs. The function returns its input in some form, and the fold takes it from there.
+// The parts of generated jobs. The function returns its input in some form, and the fold takes it
+// from there.
 var (
 	someResults = [...]struct{ declaration, typ, value string }{
 		{"", "int", "n"},
@@ -92,7 +93,8 @@ func (j generatedJob) inputs() (all []any) {
 	return all
 }
 
-// total returns the total of a fold that takes the numbers in their order, and the positions at which it fails.
+// total returns the total of a fold that takes the numbers in their order, and the positions at
+// which it fails.
 func (j generatedJob) total() (total int, failed []uint64) {
 	for position, n := range j.numbers {
 		if j.unfoldable > 0 && n%j.unfoldable == 0 {
@@ -180,7 +182,8 @@ func (x trial) badSource() {
 	}
 }
 
-// compareFindings checks that all ways refuse a job for the same reason, or give it the same warning and its total.
+// compareFindings checks that all ways refuse a job for the same reason, or give it the same
+// warning and its total.
 func (x trial) compareFindings(j generatedJob, code string) {
 	refuses := code != "" && code != "fold-json"
 	var reason string
@@ -201,8 +204,8 @@ func (x trial) compareFindings(j generatedJob, code string) {
 	}
 }
 
-// An input that no task can have refuses the job. One of a wrong type fails, after the others are folded,
-// except in a file, which the command checks whole.
+// An input that no task can have refuses the job. One of a wrong type fails, after the others are
+// folded, except in a file, which the command checks whole.
 func (x trial) badLastInput() {
 	j := x.generate()
 	for _, w := range ways {
@@ -241,7 +244,8 @@ func (x trial) stoppedByFailure() {
 	x.wantTotal(j, x.mapInNotebook(j))
 }
 
-// The total does not depend on the moment at which a job is cancelled, or at which a loop leaves its results.
+// The total does not depend on the moment at which a job is cancelled, or at which a loop leaves
+// its results.
 func (x trial) cancelled() {
 	j := x.generate()
 	stops := []func(generatedJob){x.leaveResults}

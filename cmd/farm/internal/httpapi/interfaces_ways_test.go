@@ -32,7 +32,8 @@ type ending struct {
 	code      string // of the refusal or the warnings; the command shows none
 }
 
-// way is an interface whose jobs have an ID and a fold of the user's choice. Each job stops at its first failed input.
+// way is an interface whose jobs have an ID and a fold of the user's choice. Each job stops at its
+// first failed input.
 type way struct {
 	name   string
 	run    func(trial, generatedJob) ending // starts or continues a job, and waits for its end
@@ -154,7 +155,8 @@ func (x trial) viaCommand(j generatedJob) ending {
 	return ending{succeeded: true, total: decode[int](x.t, out), said: said}
 }
 
-// viaNotebook declares the source and the inputs of a job in the namespace with its ID, and calls mapInNotebook.
+// viaNotebook declares the source and the inputs of a job in the namespace with its ID, and calls
+// mapInNotebook.
 func (x trial) viaNotebook(j generatedJob) ending {
 	element := "int"
 	if j.last != nil {

@@ -105,7 +105,8 @@ func Count(all []int) int { return len(all) }`
 	u.send("POST jobs?wait=2m", `{"id":"stage3","command":["cat"],"from_all":["stage2"],"after":["stage1"]}`, 201, `"state":"succeeded"`)
 	u.send("GET jobs/stage3/results", "", 200, `"value":"2\n4\n"`)
 
-	// The retry of a job that has succeeded reaches its later stages, and its repetition does nothing.
+	// The retry of a job that has succeeded reaches its later stages, and its repetition does
+	// nothing.
 	u.send("POST jobs/stage1/retry", "", 409, "no failed inputs")
 	u.send("POST jobs?wait=2m", `{"id":"stage4","command":["false"],"from":["stage1"]}`, 201, `"state":"failed"`)
 	for range 2 {
@@ -310,7 +311,8 @@ func testRightsToJobs(t *testing.T, u user) {
 	u.send("GET jobs/stopped", "", 200, `"state":"cancelled"`)
 }
 
-// Paging shows each job once, although the reader removes those that it has seen and others add new ones.
+// Paging shows each job once, although the reader removes those that it has seen and others add new
+// ones.
 func testPagesOfJobs(t *testing.T, u user) {
 	start := func(id string) {
 		u.send("POST jobs?wait=2m", `{"id":"`+id+`","command":["true"],"inputs":[1]}`, 201, `"state":"succeeded"`)
@@ -336,7 +338,8 @@ func testPagesOfJobs(t *testing.T, u user) {
 	u.send("GET jobs?cursor=x", "", 400, "cursor")
 }
 
-// Half a request starts nothing. A whole one starts the whole job, although its sender leaves at once.
+// Half a request starts nothing. A whole one starts the whole job, although its sender leaves at
+// once.
 func testBrokenConnections(t *testing.T, u user) {
 	const inputs = 3000
 	body := pack(t, startName, `{"id":"left","handler":"absent","inputs":[0`+strings.Repeat(",0", inputs-1)+"]}")

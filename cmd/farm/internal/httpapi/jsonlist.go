@@ -9,14 +9,15 @@ import (
 	"strings"
 )
 
-// MaxElements is the number of elements that the lists and objects of a request can have together, apart from its inputs.
+// MaxElements is the number of elements that the lists and objects of a request can have together,
+// apart from its inputs.
 const MaxElements = 1_500_000
 
 // jsonSpace has the characters that JSON allows between its tokens.
 const jsonSpace = " \t\r\n"
 
-// jsonList is a JSON array that stays one text, because a slice of tiny elements needs many times their size. It is nil
-// if the request lacks it.
+// jsonList is a JSON array that stays one text, because a slice of tiny elements needs many times
+// their size. It is nil if the request lacks it.
 type jsonList []byte
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -59,8 +60,9 @@ func (l jsonList) compacted(yield func(json.RawMessage, error) bool) {
 	}
 }
 
-// parts yields the elements of the array, or the members of the object, with which a text begins. It yields nothing
-// for other values. It accepts any text, but the parts of invalid JSON have no meaning.
+// parts yields the elements of the array, or the members of the object, with which a text begins.
+// It yields nothing for other values. It accepts any text, but the parts of invalid JSON have no
+// meaning.
 func parts(text []byte) iter.Seq[json.RawMessage] {
 	return func(yield func(json.RawMessage) bool) {
 		text := bytes.TrimLeft(text, jsonSpace)
@@ -89,7 +91,8 @@ func parts(text []byte) iter.Seq[json.RawMessage] {
 	}
 }
 
-// endOfString returns the index of the quotation mark that ends the string at start, or of the last byte of the text.
+// endOfString returns the index of the quotation mark that ends the string at start, or of the last
+// byte of the text.
 func endOfString(text []byte, start int) int {
 	for i := start + 1; i < len(text); i++ {
 		switch text[i] {
@@ -132,7 +135,8 @@ func checkElements(object []byte) error {
 	return nil
 }
 
-// checkFieldsOnce refuses a JSON object with two different values for one field, because only the last would count.
+// checkFieldsOnce refuses a JSON object with two different values for one field, because only the
+// last would count.
 func checkFieldsOnce(object []byte) error {
 	seen := map[string]json.RawMessage{}
 	for name, value := range fields(object) {

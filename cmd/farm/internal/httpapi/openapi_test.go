@@ -31,7 +31,8 @@ func loadOpenAPI(t *testing.T) *openapi3.T {
 	return doc
 }
 
-// The file and the server have the same routes, with the same parameters. The other tests check each answer against the file.
+// The file and the server have the same routes, with the same parameters. The other tests check
+// each answer against the file.
 func TestRoutesAreThoseOfOpenAPI(t *testing.T) {
 	var served, described []string
 	for _, rt := range routes {

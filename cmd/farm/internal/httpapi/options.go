@@ -19,7 +19,8 @@ func readOptions(j *taskopts.JSON) (*taskopts.Values, error) {
 	return o, nil
 }
 
-// compareWithTask returns a conflict if the farm has the task with other options. The farm itself compares only the work.
+// compareWithTask returns a conflict if the farm has the task with other options. The farm itself
+// compares only the work.
 func (c *call) compareWithTask(t *tasks.Task) error {
 	info, err := c.getTask(t.ID)
 	defer c.dropResult()
@@ -30,8 +31,8 @@ func (c *call) compareWithTask(t *tasks.Task) error {
 	return compareOptions(what, info.Options, taskopts.Of(t), len(t.Command) > 0, func(_, _ *taskopts.Values) {})
 }
 
-// compareOptions returns a conflict if an existing task has other options than a request. what describes that task.
-// accept removes the differences that are no conflict.
+// compareOptions returns a conflict if an existing task has other options than a request. what
+// describes that task. accept removes the differences that are no conflict.
 func compareOptions(what string, existing *tasks.Task, asked *taskopts.Values, isCommand bool, accept func(has, wants *taskopts.Values)) error {
 	has, wants, err := view.ComparableOptions(existing, asked, isCommand)
 	if err != nil {

@@ -53,7 +53,8 @@ func TestOpenFarmRefusesWebPages(t *testing.T) {
 	})
 }
 
-// foreignPage tries to change and to read a farm. A browser sends both requests without asking the server first.
+// foreignPage tries to change and to read a farm. A browser sends both requests without asking the
+// server first.
 const foreignPage = `<!doctype html><meta name="referrer" content="no-referrer"><body><script>
 function send(method, path, body) {
 	const request = new XMLHttpRequest();

@@ -55,8 +55,9 @@ func readObject(c *call) error {
 
 // readWithinBudget calls read, and reserves the memory for its result until the request ends.
 //
-// The size is only known when the result has arrived. If requests waited with their results, a thousand
-// slow clients could hold 4 GiB. So a request without memory drops its result, waits, and reads again.
+// The size is only known when the result has arrived. If requests waited with their results, a
+// thousand slow clients could hold 4 GiB. So a request without memory drops its result, waits, and
+// reads again.
 func (c *call) readWithinBudget(read func() (*tasks.Info, error)) (*tasks.Info, error) {
 	info, err := read()
 	if err != nil || len(info.Value) <= directBytes {

@@ -14,11 +14,13 @@ import (
 	"farm/tasks"
 )
 
-// A repeated Idempotency-Key has no further effect. A request that creates a task or job has the key as its ID. Any other
-// request leaves a receipt in the farm, so that every node recognizes its repetition.
+// A repeated Idempotency-Key has no further effect. A request that creates a task or job has the
+// key as its ID. Any other request leaves a receipt in the farm, so that every node recognizes its
+// repetition.
 
-// receipt returns the note that the first request with this key, method and path has left. It stores the given note if
-// there is none, unless that note is empty. Without an Idempotency-Key it returns the given note.
+// receipt returns the note that the first request with this key, method and path has left. It
+// stores the given note if there is none, unless that note is empty. Without an Idempotency-Key it
+// returns the given note.
 func (c *call) receipt(note string) (string, error) {
 	id, err := c.requestID()
 	if err != nil || id == "" {
@@ -38,7 +40,8 @@ func (c *call) receipt(note string) (string, error) {
 	return first, err
 }
 
-// once calls change, unless an earlier request with the same Idempotency-Key has done that successfully.
+// once calls change, unless an earlier request with the same Idempotency-Key has done that
+// successfully.
 func (c *call) once(change func() error) error {
 	if note, err := c.receipt(""); err != nil || note != "" {
 		return err
@@ -50,7 +53,8 @@ func (c *call) once(change func() error) error {
 	return err
 }
 
-// jobRun identifies a job among those with its ID, and the retry in which it is. It is zero if there is no such job.
+// jobRun identifies a job among those with its ID, and the retry in which it is. It is zero if
+// there is no such job.
 type jobRun struct {
 	created int64
 	retries uint64 // see retriesOf
@@ -69,8 +73,9 @@ func retriesOf(job *tasks.Job) (sum uint64) {
 // jobRunNote is the format of a jobRun in a receipt.
 const jobRunNote = "%d %d"
 
-// jobAtFirstRequest returns the job in the path as the first request with this Idempotency-Key has found it, and as it is now.
-// A repetition must act only on the former. It can then complete a request that was interrupted, but cannot do more.
+// jobAtFirstRequest returns the job in the path as the first request with this Idempotency-Key has
+// found it, and as it is now. A repetition must act only on the former. It can then complete a
+// request that was interrupted, but cannot do more.
 func (c *call) jobAtFirstRequest() (first, now jobRun, err error) {
 	job, err := c.farm.InspectJob(c.ctx, c.r.PathValue("id"))
 	switch {
@@ -90,8 +95,8 @@ func noSuchJob(id string) error {
 	return refuse(http.StatusNotFound, "the job %s that this Idempotency-Key refers to does not exist", id)
 }
 
-// compareWithJob returns a conflict if the job of a request exists with other work, inputs or options. done reports that
-// the request is a repetition which has nothing left to do.
+// compareWithJob returns a conflict if the job of a request exists with other work, inputs or
+// options. done reports that the request is a repetition which has nothing left to do.
 func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *tasks.Map) (done bool, err error) {
 	if spec.ID == "" {
 		return false, nil
@@ -120,15 +125,17 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 	return done, compareOptions(warning.ExistingID("job", run.ID, job.State), existing, taskopts.Of(spec), len(spec.Command) > 0, accept)
 }
 
-// hasWholeRequest reports whether a job has got all that a request can give it: the inputs up to its end or its stop, and the limits.
+// hasWholeRequest reports whether a job has got all that a request can give it: the inputs up to
+// its end or its stop, and the limits.
 func hasWholeRequest(job *tasks.Job, spec *tasks.Map) bool {
 	has := func(limit, asked int) bool { return asked == 0 || max(asked, 0) == limit }
 	hasInputs := job.Incomplete == "" || job.Stopped != ""
 	return hasInputs && has(job.StopAfter, spec.StopAfter) && has(job.Concurrency, spec.Concurrency)
 }
 
-// acceptLimits copies those limits of a request to the options of its job that are no conflict. These are higher limits if
-// the request may raise them, and lower ones if a retry of the job may have raised them since the first request.
+// acceptLimits copies those limits of a request to the options of its job that are no conflict.
+// These are higher limits if the request may raise them, and lower ones if a retry of the job may
+// have raised them since the first request.
 func acceptLimits(has, wants *taskopts.Values, job *tasks.Job, mayRaise bool) {
 	isCommand := job.Command != ""
 	accepts := func(order int) bool {

@@ -151,7 +151,8 @@ func testRepetitions(t *testing.T, u user) {
 	first.send("POST tasks", cell("1", `"id":"other"`), 400, "differ")
 }
 
-// Each option is equal to itself in a repeated request, before and after the end of the task, and differs from its absence.
+// Each option is equal to itself in a repeated request, before and after the end of the task, and
+// differs from its absence.
 func testRepeatedOptions(t *testing.T, u user) {
 	u.send("POST tasks?wait=2m", cell("1", `"id":"earlier"`), 201)
 	for i, options := range []string{

@@ -1,6 +1,6 @@
-// Package httpapi serves the routes below /v1, for programs in other languages. It is a client of the
-// farm: it carries out each request through package tasks, with the token of that request. It never
-// grants a right, and never uses a token of the user who runs it.
+// Package httpapi serves the routes below /v1, for programs in other languages. It is a client of
+// the farm: it carries out each request through package tasks, with the token of that request. It
+// never grants a right, and never uses a token of the user who runs it.
 //
 // docs/reference/openapi.yaml describes the routes.
 package httpapi
@@ -34,7 +34,8 @@ const (
 // Setup configures a Server.
 type Setup struct {
 	Nodes []string // addresses of the farm
-	// Host is the name under which requests without a token can arrive, besides IP addresses and localhost.
+	// Host is the name under which requests without a token can arrive, besides IP addresses and
+	// localhost.
 	Host string
 }
 
@@ -119,7 +120,8 @@ func New(ctx context.Context, setup Setup) *Server {
 	return s
 }
 
-// withHead adds HEAD to the methods of a path if they include GET, because each such route serves both.
+// withHead adds HEAD to the methods of a path if they include GET, because each such route serves
+// both.
 func withHead(methods []string) []string {
 	i := slices.Index(methods, http.MethodGet)
 	if i < 0 {
@@ -140,8 +142,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mux.ServeHTTP(w, r)
 }
 
-// fromWebPage reports whether a browser sends a request on behalf of a page. A browser names the origin
-// of each request that can change something, or whose answer a page of another origin could read.
+// fromWebPage reports whether a browser sends a request on behalf of a page. A browser names the
+// origin of each request that can change something, or whose answer a page of another origin could
+// read.
 func fromWebPage(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	return r.Header["Origin"] != nil || r.Header["Referer"] != nil || site != "" && site != "none"
@@ -211,7 +214,8 @@ func (s *Server) knowsHost(host string) bool {
 	return err == nil || host == "localhost" || host != "" && host == s.host
 }
 
-// isPrivate reports whether a request has crossed no network in plain text, as far as a proxy tells.
+// isPrivate reports whether a request has crossed no network in plain text, as far as a proxy
+// tells.
 func isPrivate(r *http.Request) bool {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	return (r.TLS != nil || err == nil && from.Addr().IsLoopback()) && !strings.EqualFold(r.Header.Get("X-Forwarded-Proto"), "http")

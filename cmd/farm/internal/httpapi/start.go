@@ -58,7 +58,8 @@ type JobStart struct {
 }
 
 const (
-	// MaxStartTime is the time in which a node hands the inputs of a job to the farm. It can have to wait for a full queue.
+	// MaxStartTime is the time in which a node hands the inputs of a job to the farm. It can have
+	// to wait for a full queue.
 	MaxStartTime = 10 * time.Minute
 	// tasksPerJob is the number of tasks from which those of a function get several inputs each.
 	tasksPerJob = 1024
@@ -66,7 +67,8 @@ const (
 
 var optionsToMap = taskopts.NewCopier[tasks.Map, taskopts.Values]()
 
-// startJob reads the whole request before it begins. From then on the fate of the connection has no effect on the job.
+// startJob reads the whole request before it begins. From then on the fate of the connection has no
+// effect on the job.
 func startJob(c *call) error {
 	id, err := c.receiveJob()
 	if err != nil {
@@ -153,7 +155,8 @@ func (c *call) countInputs(spec *tasks.Map, own jsonList) int {
 	return int(earlier.Inputs)
 }
 
-// check refuses a request that would do nothing, or in which a field would have no effect. Package tasks checks the rest.
+// check refuses a request that would do nothing, or in which a field would have no effect. Package
+// tasks checks the rest.
 func (s *JobStart) check() error {
 	switch {
 	case s.Call == "" && s.Handler == "" && len(s.Command) == 0:

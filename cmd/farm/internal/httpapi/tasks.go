@@ -125,8 +125,8 @@ func (c *call) submit(t tasks.Task) error {
 	return writeJSON(c.w, http.StatusCreated, answer)
 }
 
-// maxLingeringBody limits the bodies that stay in memory while their submission waits for the task. Such a body needs
-// less than its connection, so it leaves the budget of the token.
+// maxLingeringBody limits the bodies that stay in memory while their submission waits for the task.
+// Such a body needs less than its connection, so it leaves the budget of the token.
 const maxLingeringBody = 1 << 10
 
 // send passes a task to the farm. If the request waits, a quick task can end before send returns.
@@ -138,8 +138,9 @@ func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
 	if c.wait == 0 {
 		return c.farm.Submit(ctx, t)
 	}
-	// An election repeats an unanswered submission, which would run a task again that has already expired.
-	// The repetition also finds its own task, so the first request with an ID would look like a second one.
+	// An election repeats an unanswered submission, which would run a task again that has already
+	// expired. The repetition also finds its own task, so the first request with an ID would look
+	// like a second one.
 	if t.Keep != 0 || t.ID != "" || len(c.body) > maxLingeringBody {
 		return c.farm.Submit(taskopts.Awaited(ctx), t)
 	}
@@ -151,7 +152,8 @@ func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
 	return h, err
 }
 
-// MaxTaskBytes is the size of the code, the inputs and the arguments of a task. The farm has the same limit.
+// MaxTaskBytes is the size of the code, the inputs and the arguments of a task. The farm has the
+// same limit.
 const MaxTaskBytes = 1 << 20
 
 func size(t tasks.Task) int {
@@ -165,8 +167,8 @@ func size(t tasks.Task) int {
 	return n
 }
 
-// awaitTask waits for a task if the request asks for that, and returns it. submittedCall is Task.Call if this request has
-// submitted the task.
+// awaitTask waits for a task if the request asks for that, and returns it. submittedCall is
+// Task.Call if this request has submitted the task.
 func (c *call) awaitTask(id, submittedCall string, wait func(context.Context) (*tasks.Info, error)) (*tasks.Info, error) {
 	var info *tasks.Info
 	err := c.await(func(ctx context.Context) (err error) {
@@ -200,7 +202,8 @@ func (c *call) answerAfterWait(id string) error {
 // errMustWait means that a request must first wait for its task.
 var errMustWait = errors.New("the request must wait for its task")
 
-// showTask reads a finished task within a budget, because its result can be large. A request that waits holds none.
+// showTask reads a finished task within a budget, because its result can be large. A request that
+// waits holds none.
 func showTask(c *call) error {
 	id := c.r.PathValue("id")
 	err := c.answerLarge(c.budgets.lookups, func() (any, error) {

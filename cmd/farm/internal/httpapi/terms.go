@@ -9,8 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// Nodes and package tasks word their remedies for the command line. An answer names
-// the fields of a request instead. Only whole phrases change, so the command lines of users stay as they are.
+// Nodes and package tasks word their remedies for the command line. An answer names the fields of a
+// request instead. Only whole phrases change, so the command lines of users stay as they are.
 
 // phrases has each phrase with its replacement.
 var phrases = sync.OnceValue(func() *strings.Replacer {

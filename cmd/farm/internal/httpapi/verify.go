@@ -22,7 +22,8 @@ type Warning struct {
 	Message string `json:"message" about:"text for people"`
 }
 
-// verify refuses a job whose code or inputs cannot work, before anything runs. It keeps the warnings for the answer.
+// verify refuses a job whose code or inputs cannot work, before anything runs. It keeps the
+// warnings for the answer.
 func (c *call) verify(run *tasks.MapRun, spec *tasks.Map) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), MaxStartTime)
 	defer cancel()
@@ -39,8 +40,8 @@ func (c *call) verify(run *tasks.MapRun, spec *tasks.Map) error {
 	return err
 }
 
-// toleratesUnfit reports whether an input that cannot fit gets a warning instead of status 400. That is the case if the
-// request has max_failures or stop_after, or if the job exists already.
+// toleratesUnfit reports whether an input that cannot fit gets a warning instead of status 400.
+// That is the case if the request has max_failures or stop_after, or if the job exists already.
 func (c *call) toleratesUnfit(ctx context.Context, id string, spec *tasks.Map) bool {
 	if spec.StopAfter != 0 {
 		return true

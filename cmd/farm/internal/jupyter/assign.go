@@ -8,13 +8,15 @@ import (
 	"farm/tasks"
 )
 
-// nextSuffix follows the name of a variable in the name of the temporary variable that receives its next value. An ID
-// ends that name, because another kernel can assign to the same variable at the same time.
+// nextSuffix follows the name of a variable in the name of the temporary variable that receives its
+// next value. An ID ends that name, because another kernel can assign to the same variable at the
+// same time.
 const nextSuffix = "Next_"
 
-// assign gives a value to a variable of the namespace that before describes, as a cell would. declaration is empty if
-// the variable keeps its type. set stores the value in a variable of that type, which shares no memory with others.
-// After a failure, the variable has its old type and value.
+// assign gives a value to a variable of the namespace that before describes, as a cell would.
+// declaration is empty if the variable keeps its type. set stores the value in a variable of that
+// type, which shares no memory with others. After a failure, the variable has its old type and
+// value.
 func (r *run) assign(before *scope, name, declaration string, set func(variable string) error) error {
 	switch {
 	case declaration != "":
@@ -25,7 +27,8 @@ func (r *run) assign(before *scope, name, declaration string, set func(variable 
 	return set(name)
 }
 
-// sharesMemory reports whether a variable shares memory with others, so that only a cell can change it.
+// sharesMemory reports whether a variable shares memory with others, so that only a cell can change
+// it.
 func (s *scope) sharesMemory(name string) bool {
 	_, err := namespace.SetJSON(s.items, name, []byte("null"))
 	return errors.Is(err, namespace.ErrNeedsEngine) && !errors.Is(err, namespace.ErrReadsItself)
@@ -54,8 +57,8 @@ func (r *run) declareAndSet(ns, name, declaration string, set func(variable stri
 	return err
 }
 
-// assignByCell is assign for a variable that shares memory. The value passes through a temporary variable, because a
-// new declaration would leave pointers and closures with the old variable.
+// assignByCell is assign for a variable that shares memory. The value passes through a temporary
+// variable, because a new declaration would leave pointers and closures with the old variable.
 func (r *run) assignByCell(before *scope, name string, set func(variable string) error) error {
 	ns, typ := before.namespace, before.source(before.typeOf(name))
 	next := name + nextSuffix + tasks.NewID()

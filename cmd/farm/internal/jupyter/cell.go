@@ -13,7 +13,8 @@ import (
 	"farm/tasks"
 )
 
-// runCode runs Go code in the notebook's namespace, and shows its output, its progress and its value.
+// runCode runs Go code in the notebook's namespace, and shows its output, its progress and its
+// value.
 func (r *run) runCode(s step) error {
 	printed, bar := console.NewOutput(r.io), r.out.progressBar()
 	source := assist.New(r.conn, r.name).Rasterize(r.work, s.code)
@@ -40,15 +41,16 @@ func (r *run) runCode(s step) error {
 	return r.recordCaches(s.code)
 }
 
-// runTask checks and runs a cell, and passes the events of its task to observe. It returns the finished
-// task if there is one, also with an error. The cell removes what no longer fits its declarations, because
-// later cells of the notebook declare that again.
+// runTask checks and runs a cell, and passes the events of its task to observe. It returns the
+// finished task if there is one, also with an error. The cell removes what no longer fits its
+// declarations, because later cells of the notebook declare that again.
 func (r *run) runTask(namespace, source string, observe func(tasks.Event)) (*tasks.Info, error) {
 	source = cell.Replacing(source)
 	if err := assist.CheckIn(r.work, r.conn, namespace, "", source); err != nil {
 		return nil, err
 	}
-	// An interrupt must not end the submission, because the task could then start after its cancellation.
+	// An interrupt must not end the submission, because the task could then start after its
+	// cancellation.
 	id := tasks.NewID()
 	if _, err := r.conn.Submit(taskopts.Awaited(r.wait), tasks.Task{ID: id, Namespace: namespace, Source: source, Timeout: r.timeout}); err != nil {
 		return nil, err
@@ -67,7 +69,8 @@ func (r *run) runTask(namespace, source string, observe func(tasks.Event)) (*tas
 	return nil, fmt.Errorf("%w: the connection ended before task %s", tasks.ErrUnavailable, id)
 }
 
-// runDeclaration runs a cell with which a magic declares a variable, and shows what the cell has removed.
+// runDeclaration runs a cell with which a magic declares a variable, and shows what the cell has
+// removed.
 func (r *run) runDeclaration(namespace, source string) error {
 	info, err := r.runTask(namespace, source, ignoreEvent)
 	if err != nil {

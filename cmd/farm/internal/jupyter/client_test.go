@@ -278,7 +278,8 @@ func (c *client) submitAndSee(code string) string {
 	return id
 }
 
-// ends waits for the end of a cell, whose reply must have a status, and whose output must contain the parts.
+// ends waits for the end of a cell, whose reply must have a status, and whose output must contain
+// the parts.
 func (c *client) ends(id, status string, parts ...string) outcome {
 	c.t.Helper()
 	o := c.outcome(id)

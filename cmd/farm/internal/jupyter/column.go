@@ -53,8 +53,9 @@ func (r *run) column(path string) (column, error) {
 	return c, nil
 }
 
-// labelType returns the type of the column's values, or nil. For a map it returns the type of the keys and reports
-// true, but only for numbers, whose order does not depend on their texts. variable is the type of the variable.
+// labelType returns the type of the column's values, or nil. For a map it returns the type of the
+// keys and reports true, but only for numbers, whose order does not depend on their texts. variable
+// is the type of the variable.
 func (c column) labelType(variable types.Type) (label types.Type, isKey bool) {
 	if variable == nil {
 		return nil, false

@@ -61,7 +61,8 @@ func (c codeRequest) goCode() string {
 	return string(code)
 }
 
-// assistant returns the assistant for the namespace in which the code would run, or nil if there is no farm.
+// assistant returns the assistant for the namespace in which the code would run, or nil if there is
+// no farm.
 func (k *kernel) assistant(ctx context.Context, code string) *assist.Assistant {
 	conn, err := k.link.Get()
 	if err != nil || len(code) > assist.MaxSource {

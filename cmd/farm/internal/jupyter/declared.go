@@ -12,11 +12,12 @@ import (
 	"farm/tasks"
 )
 
-// A type that the user declares can equal the one that %load has inferred, so the namespace does not show whose it is.
-// The memos do: %load adds its variable to memos.Inferred, and a cell that declares the type removes the variable.
+// A type that the user declares can equal the one that %load has inferred, so the namespace does
+// not show whose it is. The memos do: %load adds its variable to memos.Inferred, and a cell that
+// declares the type removes the variable.
 
-// recordDeclared records that the types which a successful cell declares are the user's. The cell has taken effect, so a
-// failure is only a message.
+// recordDeclared records that the types which a successful cell declares are the user's. The cell
+// has taken effect, so a failure is only a message.
 func (r *run) recordDeclared(code string) {
 	names := typedNames(code)
 	if len(names) == 0 {
@@ -55,8 +56,8 @@ func (r *run) changeInferred(change func(map[string]inferredMemo)) error {
 	})
 }
 
-// typedNames returns the types that a cell declares, and the variables whose type it spells out. These are x in
-// "var x T", "x := T{}" and "x := make(T)", but not in "x := x[1:]".
+// typedNames returns the types that a cell declares, and the variables whose type it spells out.
+// These are x in "var x T", "x := T{}" and "x := make(T)", but not in "x := x[1:]".
 func typedNames(code string) (names []string) {
 	for _, source := range topStatements(code) {
 		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func _() {"+source+"\n}", parser.SkipObjectResolution)
@@ -96,7 +97,8 @@ func typedIn(statement ast.Stmt) (names []string) {
 	return names
 }
 
-// spellsType reports whether value i exists, and is a composite literal, a call of make, or a conversion to a slice or map.
+// spellsType reports whether value i exists, and is a composite literal, a call of make, or a
+// conversion to a slice or map.
 func spellsType(values []ast.Expr, i int) bool {
 	if i >= len(values) {
 		return false
@@ -115,7 +117,8 @@ func spellsType(values []ast.Expr, i int) bool {
 	return false
 }
 
-// topStatements splits a cell at the semicolons and line ends that end a statement outside all brackets.
+// topStatements splits a cell at the semicolons and line ends that end a statement outside all
+// brackets.
 func topStatements(code string) (statements []string) {
 	var s scanner.Scanner
 	file := token.NewFileSet().AddFile("", -1, len(code))

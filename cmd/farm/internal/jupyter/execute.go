@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// abortDelay is the wait before the reply to a failed cell. The cells that "Run all" has sent with it
-	// arrive meanwhile, and do not run.
+	// abortDelay is the wait before the reply to a failed cell. The cells that "Run all" has sent
+	// with it arrive meanwhile, and do not run.
 	abortDelay = 100 * time.Millisecond
-	// endTimeout limits each of the calls with which an ending kernel cleans up. Jupyter kills a kernel
-	// five seconds after it has asked it to end.
+	// endTimeout limits each of the calls with which an ending kernel cleans up. Jupyter kills a
+	// kernel five seconds after it has asked it to end.
 	endTimeout = 2 * time.Second
 )
 
@@ -49,8 +49,8 @@ type run struct {
 	once    *onceMagic // nil unless a magic with --id runs
 	setters sync.Map   // *tasks.Namespace by name, see forEachTogether
 
-	// The first interrupt ends work, which cancels the tasks. The second one ends wait, the waiting for
-	// their outcome.
+	// The first interrupt ends work, which cancels the tasks. The second one ends wait, the waiting
+	// for their outcome.
 	work, wait       context.Context
 	endWork, endWait context.CancelCauseFunc
 }

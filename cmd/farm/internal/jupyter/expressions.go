@@ -11,8 +11,8 @@ import (
 	"farm/cmd/farm/internal/view/usage"
 )
 
-// evaluateAll returns the field user_expressions of a reply. As the protocol demands, each name has a
-// value or an error of its own, and no error changes the status of the request.
+// evaluateAll returns the field user_expressions of a reply. As the protocol demands, each name has
+// a value or an error of its own, and no error changes the status of the request.
 func (k *kernel) evaluateAll(r *run, expressions map[string]string) object {
 	answers := object{}
 	for _, name := range slices.Sorted(maps.Keys(expressions)) {

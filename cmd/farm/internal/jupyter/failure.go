@@ -57,8 +57,8 @@ func shorten(text string) string {
 	return console.Visible(text)
 }
 
-// explain returns the failure of a task with marks in the source of its cell, and in the declarations of
-// the namespace. It returns other errors unchanged.
+// explain returns the failure of a task with marks in the source of its cell, and in the
+// declarations of the namespace. It returns other errors unchanged.
 func (r *run) explain(err error, namespace, source string) error {
 	e, ok := errors.AsType[*tasks.TaskError](err)
 	switch {
@@ -77,8 +77,8 @@ func (r *run) explain(err error, namespace, source string) error {
 	return &cellError{kind: e.Kind, message: e.Message, text: text}
 }
 
-// markStack describes a failure with the line of source of each frame. It returns "" if the frames have no
-// exact positions, as on the engine yaegi.
+// markStack describes a failure with the line of source of each frame. It returns "" if the frames
+// have no exact positions, as on the engine yaegi.
 func (r *run) markStack(e *tasks.TaskError, namespace, cell string) string {
 	if len(e.Stack) == 0 {
 		return ""

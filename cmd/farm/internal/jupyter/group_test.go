@@ -15,7 +15,8 @@ import (
 	"farm/tasks"
 )
 
-// These tests are here because only this package reaches a farm through the library, the command and the notebook.
+// These tests are here because only this package reaches a farm through the library, the command
+// and the notebook.
 
 const groupFolder = "./testdata/group"
 
@@ -40,7 +41,8 @@ type testGroup struct {
 	kernel    *client
 }
 
-// A stepper runs a step with its messages. It calls disturb meanwhile, and completes the step if that interrupts it.
+// A stepper runs a step with its messages. It calls disturb meanwhile, and completes the step if
+// that interrupts it.
 type stepper func(id, function string, disturb func(interrupt func()))
 
 func proveGroups(t *testing.T, size int, ways ...string) {

@@ -40,7 +40,8 @@ func stemOf(path string) string {
 	return stem[:min(len(stem), maxStem)]
 }
 
-// ownName returns the name of the namespace, without the prefix, unless the catalog has another one.
+// ownName returns the name of the namespace, without the prefix, unless the catalog has another
+// one.
 func ownName(config protocol.Config) string {
 	if config.Notebook == "" {
 		return "tmp-" + kernelID(config)
@@ -105,8 +106,9 @@ func (n *notebook) localFarm() string {
 	return n.entry.Memos().Farm
 }
 
-// settle completes the notebook's entry with the facts that need the farm. localFarm is the folder of that farm,
-// or "". A blank notebook leaves a namespace that is older than its file, because that belongs to an earlier notebook.
+// settle completes the notebook's entry with the facts that need the farm. localFarm is the folder
+// of that farm, or "". A blank notebook leaves a namespace that is older than its file, because
+// that belongs to an earlier notebook.
 func (r *run) settle(localFarm string) error {
 	if r.entry == nil {
 		return nil

@@ -127,7 +127,8 @@ type book struct {
 	saves  int
 	value  int // 0 before its first kernel
 	kernel session
-	// These changes have happened while no kernel ran. Together they leave only the cells as evidence.
+	// These changes have happened while no kernel ran. Together they leave only the cells as
+	// evidence.
 	renamed, replaced bool
 }
 
@@ -149,7 +150,8 @@ func (h *history) next() int {
 	return h.count
 }
 
-// freePath returns a path without a file. There are few, so notebooks often get the path of an earlier one.
+// freePath returns a path without a file. There are few, so notebooks often get the path of an
+// earlier one.
 func (h *history) freePath() string {
 	for {
 		path := filepath.Join(h.root, []string{"a", "b", "a/sub"}[h.rnd.IntN(3)], fmt.Sprintf("Untitled%d.ipynb", h.rnd.IntN(2)))
@@ -169,14 +171,15 @@ func notebookFile(family, saves, output int) []byte {
 	return b
 }
 
-// holdInode keeps the file system from giving the inode of a file to a new one. The clock of a file system is so
-// coarse that a test, unlike a person, could create both at the same time.
+// holdInode keeps the file system from giving the inode of a file to a new one. The clock of a file
+// system is so coarse that a test, unlike a person, could create both at the same time.
 func (h *history) holdInode(path string) {
 	f := must(os.Open(path))(h.t)
 	h.t.Cleanup(func() { f.Close() })
 }
 
-// write writes a file that is newer than all earlier ones, although the clock of the file system is coarse.
+// write writes a file that is newer than all earlier ones, although the clock of the file system is
+// coarse.
 func (h *history) write(path string, content []byte) {
 	at := time.Unix(int64(h.next()), 0)
 	check(h.t, os.WriteFile(path, content, 0o600))
@@ -195,7 +198,8 @@ func (h *history) save(b *book, replace bool) {
 	check(h.t, os.Rename(b.path+".new", b.path))
 }
 
-// use runs a cell in an open notebook. Only a copy that has outlived its original is like a moved notebook.
+// use runs a cell in an open notebook. Only a copy that has outlived its original is like a moved
+// notebook.
 func (h *history) use(b *book) {
 	value := h.next()
 	got := b.kernel.swap(value)

@@ -8,9 +8,9 @@ import (
 	"farm/tasks"
 )
 
-// keepImports runs the allowed imports of a cell that has failed because of a refused package, so that
-// the other cells of the notebook work. It returns the error of the cell, which is failure or that of a
-// second check.
+// keepImports runs the allowed imports of a cell that has failed because of a refused package, so
+// that the other cells of the notebook work. It returns the error of the cell, which is failure or
+// that of a second check.
 func (r *run) keepImports(failure error, code string) error {
 	if e, ok := errors.AsType[*tasks.TaskError](failure); !ok || e.Kind != "not-allowed" {
 		return failure

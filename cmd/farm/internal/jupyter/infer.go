@@ -18,7 +18,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// rowSuffix follows the name of a variable in the name of the type that %load declares for its rows.
+// rowSuffix follows the name of a variable in the name of the type that %load declares for its
+// rows.
 const rowSuffix = "Row"
 
 // inferred is a type that %load has found for a variable.
@@ -45,7 +46,8 @@ func hashOfType(t types.Type) string {
 	return fmt.Sprintf("%x", hash[:8])
 }
 
-// infer reads files without a type, and returns a type for their content. It fills the survey, and changes nothing else.
+// infer reads files without a type, and returns a type for their content. It fills the survey, and
+// changes nothing else.
 func (r *run) infer(s step, name string, paths []string, survey *records.Survey) (*inferred, error) {
 	// The second reading prints the notes about the files.
 	value, _, err := openData(&console.Streams{In: r.io.In, Out: io.Discard, Err: io.Discard}, s, paths)
@@ -100,7 +102,8 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 	return found, nil
 }
 
-// assignInferred is assign for a variable with an inferred type. It also shows and records the declaration.
+// assignInferred is assign for a variable with an inferred type. It also shows and records the
+// declaration.
 func (r *run) assignInferred(before *scope, name string, found *inferred, set func(variable string) error) error {
 	declaration := found.declaration
 	if t := before.typeOf(name); t != nil && hashOfType(t) == found.memo.Hash {
@@ -121,7 +124,8 @@ func (r *run) assignInferred(before *scope, name string, found *inferred, set fu
 	})
 }
 
-// earlierType returns the type that the last %load has inferred for a variable, or nil if the namespace no longer has it.
+// earlierType returns the type that the last %load has inferred for a variable, or nil if the
+// namespace no longer has it.
 func (s *scope) earlierType(variable string, earlier inferredMemo) types.Type {
 	if t := s.typeOf(variable); t != nil && hashOfType(t) == earlier.Hash {
 		return t
@@ -132,7 +136,8 @@ func (s *scope) earlierType(variable string, earlier inferredMemo) types.Type {
 	return nil
 }
 
-// explainInferred adds a remedy to the failure of a cell that compiles only if the lists of %load have no inferred type.
+// explainInferred adds a remedy to the failure of a cell that compiles only if the lists of %load
+// have no inferred type.
 func (r *run) explainInferred(failure error, code string) error {
 	e, ok := errors.AsType[*cellError](failure)
 	if !ok || e.kind != "compile" {
@@ -178,7 +183,8 @@ func (s *scope) nameForImport(importPath, variable string) string {
 	})
 }
 
-// nameForRow returns the name for the type of a variable's rows. It replaces only the type that %load has declared.
+// nameForRow returns the name for the type of a variable's rows. It replaces only the type that
+// %load has declared.
 func (s *scope) nameForRow(variable string, earlier inferredMemo) string {
 	hasVariable := earlier.Row != "" && s.typeOf(variable) != nil
 	if hasVariable || s.hasRowType(earlier) {
@@ -187,7 +193,8 @@ func (s *scope) nameForRow(variable string, earlier inferredMemo) string {
 	return firstName(variable+rowSuffix, s.isFree)
 }
 
-// hasRowType reports whether the type of rows that %load has declared still exists, even if its variable does not.
+// hasRowType reports whether the type of rows that %load has declared still exists, even if its
+// variable does not.
 func (s *scope) hasRowType(earlier inferredMemo) bool {
 	row, ok := s.pkg.Scope().Lookup(earlier.Row).(*types.TypeName)
 	return ok && hashOfType(types.NewSlice(row.Type())) == earlier.Hash

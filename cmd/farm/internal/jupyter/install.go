@@ -20,8 +20,9 @@ type kernelSpec struct {
 	InterruptMode string   `json:"interrupt_mode"`
 }
 
-// Install registers a kernel in a Python environment, or for the user if the environment is "". Jupyter starts the
-// kernel with the given command, followed by the path of a connection file. Install returns the file that it has written.
+// Install registers a kernel in a Python environment, or for the user if the environment is "".
+// Jupyter starts the kernel with the given command, followed by the path of a connection file.
+// Install returns the file that it has written.
 func Install(name, environment string, command []string) (path string, err error) {
 	data, err := dataFolder(environment)
 	if err != nil {

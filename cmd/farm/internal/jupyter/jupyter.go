@@ -1,8 +1,8 @@
-// Package jupyter is the kernel that runs the cells of a Jupyter notebook in a namespace. The kernel keeps no
-// values itself: it reaches the farm through package tasks.
+// Package jupyter is the kernel that runs the cells of a Jupyter notebook in a namespace. The
+// kernel keeps no values itself: it reaches the farm through package tasks.
 //
-// Serve runs a kernel, and Install registers it with Jupyter. Package protocol has the sockets and the signed
-// messages, and package catalog recognizes a notebook that was renamed, moved or copied.
+// Serve runs a kernel, and Install registers it with Jupyter. Package protocol has the sockets and
+// the signed messages, and package catalog recognizes a notebook that was renamed, moved or copied.
 package jupyter
 
 import (
@@ -21,13 +21,15 @@ type Config struct {
 	Prefix         string           // the beginning of the names of the notebook's namespaces
 	Log            *console.Streams // goes to the log of Jupyter, and reports interrupts
 
-	// NewLink is called once. Its argument is the folder of the local farm that has the notebook's values, or "".
+	// NewLink is called once. Its argument is the folder of the local farm that has the notebook's
+	// values, or "".
 	NewLink func(home string) Link
 }
 
 // Link is the connection of a kernel to its farm. It must be safe for concurrent use.
 type Link interface {
-	// Get returns the client. It connects at the first use, and starts a local farm if that does not run.
+	// Get returns the client. It connects at the first use, and starts a local farm if that does
+	// not run.
 	Get() (*tasks.Client, error)
 	// GetRunning is like Get, but never starts a farm. It returns nil if no farm answers.
 	GetRunning(ctx context.Context) *tasks.Client

@@ -16,7 +16,8 @@ import (
 
 type object = protocol.Object
 
-// checkEvery is the interval at which the kernel checks its notebook, and the processes that it depends on.
+// checkEvery is the interval at which the kernel checks its notebook, and the processes that it
+// depends on.
 const checkEvery = time.Second
 
 // Causes of the end of a kernel.
@@ -152,7 +153,8 @@ func (k *kernel) interrupt() {
 	}
 }
 
-// followFile records the saves and renames of the notebook, of which Jupyter tells a kernel nothing.
+// followFile records the saves and renames of the notebook, of which Jupyter tells a kernel
+// nothing.
 func (k *kernel) followFile(ctx context.Context) {
 	every(ctx, checkEvery, func() {
 		if err := k.notebook.follow(); err != nil {

@@ -11,8 +11,8 @@ import (
 	"farm/tasks"
 )
 
-// The lists of %map, %scatter and %gather travel in the encoding of namespaces. The kernel divides and joins them
-// with a copy of the namespace, in which no code runs.
+// The lists of %map, %scatter and %gather travel in the encoding of namespaces. The kernel divides
+// and joins them with a copy of the namespace, in which no code runs.
 
 // copies lets one copy of a namespace exist at a time, because each can be large.
 var copies sync.Mutex
@@ -50,8 +50,8 @@ func (s *scope) join(listType string, parts [][]byte) (list []byte, err error) {
 	return list, err
 }
 
-// collect joins a part of each target into a list of the notebook. read returns the part for the target's variable, and
-// the type of its elements.
+// collect joins a part of each target into a list of the notebook. read returns the part for the
+// target's variable, and the type of its elements.
 func (r *run) collect(targets []string, list, variable string, read func(*scope) (element string, part []byte, err error)) error {
 	if err := r.warnOfMessages(targets); err != nil {
 		return err
@@ -107,7 +107,8 @@ func (r *run) storeParts(ns, name, listType string, parts [][]byte) error {
 	return r.storeEncoded(before, name, listType, list)
 }
 
-// storeEncoded sets a variable to an encoded value. It declares the variable, unless that has the given type.
+// storeEncoded sets a variable to an encoded value. It declares the variable, unless that has the
+// given type.
 func (r *run) storeEncoded(before *scope, name, typ string, encoded []byte) error {
 	if r.once != nil {
 		return r.storeOnce(before, name, typ, encoded)

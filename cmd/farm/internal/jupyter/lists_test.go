@@ -8,7 +8,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// Generated values that JSON would change return unchanged from %map, and from %scatter and %gather.
+// Generated values that JSON would change return unchanged from %map, and from %scatter and
+// %gather.
 func TestListsTravelExactly(t *testing.T) {
 	tier.Nightly(t)
 	const declarations = `import ("errors"; "fmt"; "math"; "math/rand/v2"; "time")

@@ -15,7 +15,8 @@ import (
 	"farm/tasks"
 )
 
-// maxLoadedJSON is the greatest size of the records of one %load as JSON, which repeats the names of the columns in each row.
+// maxLoadedJSON is the greatest size of the records of one %load as JSON, which repeats the names
+// of the columns in each row.
 const maxLoadedJSON = 256 << 20
 
 // load runs %load.
@@ -61,7 +62,8 @@ func (r *run) load(s step) error {
 	return r.assign(before, name, "", set)
 }
 
-// setLoaded stores the content of files in a variable that shares no memory with others. typ is nil if they were read without a type.
+// setLoaded stores the content of files in a variable that shares no memory with others. typ is nil
+// if they were read without a type.
 func (r *run) setLoaded(name string, value *datafile.Value, typ *records.Type) error {
 	switch {
 	case len(value.JSON) > tasks.MaxSetBytes && value.JSON[0] == '[' && typ != nil:
@@ -72,8 +74,8 @@ func (r *run) setLoaded(name string, value *datafile.Value, typ *records.Type) e
 	return r.namespace().SetJSONData(r.wait, name, value.JSON)
 }
 
-// setLargeList sets a declared variable to a list whose JSON is too large for the farm. The kernel sends the list in
-// the form in which a namespace stores it, which is much smaller.
+// setLargeList sets a declared variable to a list whose JSON is too large for the farm. The kernel
+// sends the list in the form in which a namespace stores it, which is much smaller.
 func (r *run) setLargeList(name string, value *datafile.Value) error {
 	s, err := r.scope(r.name)
 	if err != nil {
@@ -92,8 +94,9 @@ func (r *run) setLargeList(name string, value *datafile.Value) error {
 	return r.setList(r.namespace(), name, parts[0])
 }
 
-// declaredType returns the type that the user has given to a variable. It returns nil if the variable does not
-// exist, or if %load has inferred its type and the user has not declared that since.
+// declaredType returns the type that the user has given to a variable. It returns nil if the
+// variable does not exist, or if %load has inferred its type and the user has not declared that
+// since.
 func (r *run) declaredType(name string) (*records.Type, error) {
 	items, err := r.items(r.name)
 	if err != nil {
@@ -112,7 +115,8 @@ func (r *run) declaredType(name string) (*records.Type, error) {
 	return records.TypeOf(declared), nil
 }
 
-// openData prepares the reading of files with the flags of %load. It reports whether they can be read twice.
+// openData prepares the reading of files with the flags of %load. It reports whether they can be
+// read twice.
 func openData(streams *console.Streams, s step, paths []string) (value *datafile.Value, rereadable bool, err error) {
 	value = datafile.NewValue(streams, paths)
 	value.MaxBytes = maxLoadedJSON

@@ -139,7 +139,8 @@ func TestLoadReadsJSONAsMapDoes(t *testing.T) {
 	c.fails("%load rows lines.json", `line 2 has null at "temp"`)
 }
 
-// The oracle is Go's assignment: slices and elements keep the old rows, and pointers and closures follow the variable.
+// The oracle is Go's assignment: slices and elements keep the old rows, and pointers and closures
+// follow the variable.
 func TestLoadAssignsAsACellDoes(t *testing.T) {
 	tier.Nightly(t)
 	c := open(t)
@@ -227,7 +228,8 @@ func TestLoadKeepsATypeThatTheUserHasDeclared(t *testing.T) {
 	c.run("%undo") // the declaration
 	c.run(half, inferred)
 
-	// The type that %undo brings back is an inferred one, and a cell that only uses it declares nothing.
+	// The type that %undo brings back is an inferred one, and a cell that only uses it declares
+	// nothing.
 	c.run("%undo")
 	c.run("s := s[:1]\nfunc f() { var s []sRow; _ = s }")
 	c.fails("var s []sRow\npanic(1)")

@@ -20,7 +20,8 @@ const (
 	maxScanned = 16 << 20
 )
 
-// magic is a command of the kernel. One whose name begins with %% takes the rest of its cell as code.
+// magic is a command of the kernel. One whose name begins with %% takes the rest of its cell as
+// code.
 type magic struct {
 	name, usage, does string
 	least, most       int // number of arguments; a negative most allows any number
@@ -91,8 +92,8 @@ func (s step) run(r *run) error {
 // piece is the text of a step. A cell magic has both parts.
 type piece struct{ magicLine, code string }
 
-// splitCell splits a cell at its magics. A line that begins with % is one, unless it continues the code
-// before it, as in a raw string.
+// splitCell splits a cell at its magics. A line that begins with % is one, unless it continues the
+// code before it, as in a raw string.
 func splitCell(cell string) ([]piece, error) {
 	var pieces []piece
 	start, startLine := 0, 0 // beginning of the current code

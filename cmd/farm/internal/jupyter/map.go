@@ -21,14 +21,17 @@ import (
 
 // %map is a job that needs no kernel once it has its inputs:
 //
-//   - Its calls run with a copy of the notebook's namespace, so no later cell changes what they compute.
-//   - Its fold collects the results in a second namespace. With the last one, it submits the tasks that set the
-//     notebook's variable (mapprogram.go).
-//   - The memos name the job until a kernel has seen its success (mapmemo.go). Its ID contains a hash of all that
-//     it computes (mapdigest.go), so a cell with the same hash continues it. Any other %map for the variable ends it.
+//   - Its calls run with a copy of the notebook's namespace, so no later cell changes what they
+//     compute.
+//   - Its fold collects the results in a second namespace. With the last one, it submits the tasks
+//     that set the notebook's variable (mapprogram.go).
+//   - The memos name the job until a kernel has seen its success (mapmemo.go). Its ID contains a
+//     hash of all that it computes (mapdigest.go), so a cell with the same hash continues it. Any
+//     other %map for the variable ends it.
 
 const (
-	// tasksPerSlot is the number of tasks into which %map divides a short list, for each slot of the farm.
+	// tasksPerSlot is the number of tasks into which %map divides a short list, for each slot of
+	// the farm.
 	tasksPerSlot = 8
 )
 
@@ -36,7 +39,8 @@ const (
 var errMapNeedsVM = errors.New("%map needs the engine vm, but this namespace uses yaegi: " +
 	"use %scatter, %%px and %gather, or continue in a new namespace with %ns NAME")
 
-// mapNeedsVM returns errMapNeedsVM. It adds a step to the advice if a new namespace would use yaegi too.
+// mapNeedsVM returns errMapNeedsVM. It adds a step to the advice if a new namespace would use yaegi
+// too.
 func mapNeedsVM() error {
 	if taskopts.ConfiguredEngine() == "" {
 		return errMapNeedsVM
@@ -119,8 +123,8 @@ func (r *run) checkMap(m *mapping, namespace string) (err error) {
 	return nil
 }
 
-// explainCall describes the failure of a call, without the frame of the job's own program. The stack of a
-// panic is at the end of its message.
+// explainCall describes the failure of a call, without the frame of the job's own program. The
+// stack of a panic is at the end of its message.
 func (r *run) explainCall(failure *tasks.TaskError) *cellError {
 	e := *failure
 	if e.Kind == "compile" {
@@ -145,8 +149,8 @@ func (s *scope) functionType(function string) (types.Type, error) {
 	return t, nil
 }
 
-// mappable returns the signature of a function that takes one element, and returns a value and perhaps
-// an error.
+// mappable returns the signature of a function that takes one element, and returns a value and
+// perhaps an error.
 func (s *scope) mappable(function string, element types.Type) (*types.Signature, error) {
 	t, err := s.functionType(function)
 	if err != nil {
@@ -160,8 +164,8 @@ func (s *scope) mappable(function string, element types.Type) (*types.Signature,
 	return sig, nil
 }
 
-// runJob starts or continues the job, and shows its progress until it has all results. The first failure or an
-// interrupt cancels the job.
+// runJob starts or continues the job, and shows its progress until it has all results. The first
+// failure or an interrupt cancels the job.
 func (r *run) runJob(m *mapping, memo mapMemo, continued bool) (err error) {
 	bar, total := r.out.progressBar(), int64(m.total)
 	defer func() {
@@ -195,7 +199,8 @@ func (r *run) runJob(m *mapping, memo mapMemo, continued bool) (err error) {
 	return err
 }
 
-// submitJob hands all inputs to the farm. In a continued job, the inputs that have failed run again.
+// submitJob hands all inputs to the farm. In a continued job, the inputs that have failed run
+// again.
 func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 	status, err := r.conn.PeekStatus(r.work, false)
 	if err != nil {
@@ -207,7 +212,8 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 			slots += w.Slots
 		}
 	}
-	// Each task decodes the variables that the function uses, so it gets many inputs from the beginning.
+	// Each task decodes the variables that the function uses, so it gets many inputs from the
+	// beginning.
 	batch := min(max(m.total/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
 	spec := tasks.Map{ID: memo.Job, Call: mapCall, Chunk: batch, Timeout: r.timeout, StopAfter: 1, After: m.earlier.after}
 	if taskopts.ConfiguredEngine() != "" {
@@ -258,7 +264,8 @@ func (r *run) showProgress(bar *progressBar, id string, total int64) (stop func(
 	}
 }
 
-// explainJob names the element of a failed call, and tells the user about the results that the job has.
+// explainJob names the element of a failed call, and tells the user about the results that the job
+// has.
 func (r *run) explainJob(m *mapping, memo mapMemo, err error) error {
 	if job, _ := r.conn.JobHandle(memo.Job).Get(r.wait); job != nil && job.Done > 0 {
 		r.out.note("Job %s has some results. The same cell continues it, and \"%%partial values, positions = %s\" reads them.", memo.Job, m.result)
@@ -277,7 +284,8 @@ func (r *run) explainJob(m *mapping, memo mapMemo, err error) error {
 	return &cellError{kind: e.kind, message: where + ": " + e.message, text: where + ":\n" + e.text}
 }
 
-// awaitStore returns when the variable has the results of a finished job. An interrupt does not stop it.
+// awaitStore returns when the variable has the results of a finished job. An interrupt does not
+// stop it.
 func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
 	job, err := r.conn.JobHandle(memo.Job).Get(r.wait)
 	switch {

@@ -10,7 +10,8 @@ import (
 	"farm/tasks"
 )
 
-// drawing declares a function whose results name their job. Calls for 5 wait until the job's copy has open set.
+// drawing declares a function whose results name their job. Calls for 5 wait until the job's copy
+// has open set.
 const drawing = `import ("errors"; "farm"; "fmt")
 type Draw struct{ n int; job string }
 factor, numbers, open := 2, []int{0, 1, 2, 3, 4, 5}, false
@@ -24,7 +25,8 @@ func show(d []Draw) (s string) { for _, x := range d { s += fmt.Sprint(x.n, " ")
 
 const drawCell = "%map draws = draw numbers"
 
-// runningMap returns the memo of drawCell when its job is another one than before, has all inputs, and has begun.
+// runningMap returns the memo of drawCell when its job is another one than before, has all inputs,
+// and has begun.
 func (c *client) runningMap(notebook string, before mapMemo) mapMemo {
 	t, f := c.t, sharedFarm(c.t)
 	for {
@@ -64,13 +66,15 @@ func TestMapOutlivesItsKernel(t *testing.T) {
 	must(f.Wait(t.Context(), first.storeID()))(t)
 	c.shows("show(draws)", `"0 2 4 6 8 10 "`)
 
-	// The same cell takes the results, although the notebook has run from its top and has other new names.
+	// The same cell takes the results, although the notebook has run from its top and has other new
+	// names.
 	c.run(drawing)
 	c.run("draws := 0\nfunc unrelated() {}")
 	c.run(drawCell)
 	showsJob(first.Job)
 
-	// A cell that has succeeded computes again. It continues a job that still runs, or that was cancelled.
+	// A cell that has succeeded computes again. It continues a job that still runs, or that was
+	// cancelled.
 	second := c.killDuringMap(notebook, first)
 	must(f.JobHandle(second.Job).Cancel(t.Context()))(t)
 	must(f.JobHandle(second.Job).Wait(t.Context()))(t)

@@ -12,7 +12,8 @@ import (
 	"farm/internal/namespace"
 )
 
-// reach is the part of a namespace on which the calls of a function can depend. It can be larger than necessary.
+// reach is the part of a namespace on which the calls of a function can depend. It can be larger
+// than necessary.
 type reach struct {
 	items        namespace.Items
 	declarations []namespace.DeclInfo
@@ -20,7 +21,8 @@ type reach struct {
 	everything   bool            // a variable holds functions, which can use any name
 }
 
-// reachOf follows the names in a function, and in all types and methods, because a value in an interface can have any type.
+// reachOf follows the names in a function, and in all types and methods, because a value in an
+// interface can have any type.
 func reachOf(items namespace.Items, function string) (*reach, error) {
 	all, err := namespace.Declarations(items)
 	if err != nil {
@@ -72,7 +74,8 @@ func (r *reach) variables() []string {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// readInputs sets the inputs of a map, and the hash of all that decides its results and their place.
+// readInputs sets the inputs of a map, and the hash of all that decides its results and their
+// place.
 func (r *run) readInputs(m *mapping) error {
 	reached, err := reachOf(m.scope.items, m.function)
 	if err != nil {
@@ -106,7 +109,8 @@ func (r *run) readInputs(m *mapping) error {
 	return nil
 }
 
-// readList fetches some variables, and the list of a map if it has one. It returns the type of the elements.
+// readList fetches some variables, and the list of a map if it has one. It returns the type of the
+// elements.
 func (r *run) readList(m *mapping, variables []string) (element string, err error) {
 	if m.list == "" {
 		return "", r.fetch(m.scope, variables...)

@@ -22,7 +22,8 @@ const (
 	mapMark = engineMark + "map-"
 	// maxMemoMaps is the number of variables that can have a job of %map without a success.
 	maxMemoMaps = 100
-	// maxPartialBytes limits the results of %partial while each of them still has the description of its type.
+	// maxPartialBytes limits the results of %partial while each of them still has the description
+	// of its type.
 	maxPartialBytes = 512 << 20
 )
 
@@ -51,8 +52,9 @@ func mapPrefix(notebook, result string) string {
 	return fmt.Sprintf("%s%s%.4x-", notebook, mapMark, sha256.Sum256([]byte(result)))
 }
 
-// chooseJob reads the inputs of a map, and returns its job. That is the one in the memos if it computes the same.
-// A new job has a random part in its ID, because a cell that has succeeded before must compute again.
+// chooseJob reads the inputs of a map, and returns its job. That is the one in the memos if it
+// computes the same. A new job has a random part in its ID, because a cell that has succeeded
+// before must compute again.
 func (r *run) chooseJob(m *mapping) (memo mapMemo, continued bool, err error) {
 	random := strings.ToLower(rand.Text()[:8])
 	memo.Copy = mapPrefix(r.name, m.result) + random
@@ -88,7 +90,8 @@ func (r *run) chooseJob(m *mapping) (memo mapMemo, continued bool, err error) {
 	return memo, false, r.changeMemos(r.wait, func(n *memos) { n.Maps[m.result] = memo })
 }
 
-// rememberedJob returns the memo for a variable, and reports whether its job has an ID with a prefix and can continue.
+// rememberedJob returns the memo for a variable, and reports whether its job has an ID with a
+// prefix and can continue.
 func (r *run) rememberedJob(result, idPrefix string) (memo mapMemo, ok bool, err error) {
 	n, err := r.memos(r.work)
 	if err != nil || !strings.HasPrefix(n.Maps[result].Job, idPrefix) {
@@ -110,7 +113,8 @@ func (r *run) rememberedJob(result, idPrefix string) (memo mapMemo, ok bool, err
 	return memo, err == nil, err
 }
 
-// retryWithTimeout lets the inputs without a result run with the present timeout, and reports whether the job can continue.
+// retryWithTimeout lets the inputs without a result run with the present timeout, and reports
+// whether the job can continue.
 func (r *run) retryWithTimeout(job *tasks.Job) bool {
 	if r.timeout == 0 || job.Incomplete != "" {
 		return false
@@ -122,7 +126,8 @@ func (r *run) retryWithTimeout(job *tasks.Job) bool {
 	return err == nil || !errors.Is(err, tasks.ErrInvalid) && !errors.Is(err, tasks.ErrNotFound) // other errors are no reason to discard results
 }
 
-// forgetMap ends the job for a variable, and removes its memo and all namespaces for that variable but one.
+// forgetMap ends the job for a variable, and removes its memo and all namespaces for that variable
+// but one.
 func (r *run) forgetMap(result, but string) error {
 	if err := endMaps(r.wait, r.conn, r.name, mapPrefix(r.name, result), but); err != nil {
 		return err
@@ -130,8 +135,8 @@ func (r *run) forgetMap(result, but string) error {
 	return r.changeMemos(r.wait, func(n *memos) { delete(n.Maps, result) })
 }
 
-// endMaps removes the namespaces of %map whose names have a prefix, except for one. Their jobs no longer change the
-// notebook afterwards.
+// endMaps removes the namespaces of %map whose names have a prefix, except for one. Their jobs no
+// longer change the notebook afterwards.
 func endMaps(ctx context.Context, conn *tasks.Client, notebook, prefix, but string) error {
 	found, err := conn.Namespaces(ctx, prefix+"*")
 	found = slices.DeleteFunc(found, func(ns *tasks.NamespaceInfo) bool { return ns.Name == but })

@@ -15,14 +15,16 @@ const (
 	mapFold = "NotebookFold"
 )
 
-// mapElement is an input or a result of the job: a part of a list with one element, and its position.
+// mapElement is an input or a result of the job: a part of a list with one element, and its
+// position.
 type mapElement struct {
 	Position int
 	Part     []byte
 }
 
-// mapSource is the job's program. Each part begins with a description of its type, so the fold keeps only the
-// bytes in which a part differs from the first one. It keeps them in one slice, which each of its tasks must store.
+// mapSource is the job's program. Each part begins with a description of its type, so the fold
+// keeps only the bytes in which a part differs from the first one. It keeps them in one slice,
+// which each of its tasks must store.
 const mapSource = `import "farm"
 import "encoding/binary"
 
@@ -83,7 +85,8 @@ func eachResult(visit func(position int, part []byte)) {
 }
 `
 
-// storeSource is the cell that moves the results from the namespace of the fold into the notebook's variable.
+// storeSource is the cell that moves the results from the namespace of the fold into the notebook's
+// variable.
 const storeSource = `func() {
 	list := make([]«out», «total»)
 	eachResult(func(position int, part []byte) {

@@ -10,7 +10,8 @@ import (
 	"farm/internal/work/purity"
 )
 
-// recordCaches remembers the variables that a cell has marked as caches, because a namespace keeps no comments.
+// recordCaches remembers the variables that a cell has marked as caches, because a namespace keeps
+// no comments.
 func (r *run) recordCaches(code string) error {
 	marked := purity.Marked(code)
 	if len(marked) == 0 {

@@ -14,8 +14,9 @@ import (
 	"farm/tasks"
 )
 
-// With --from or --from-all, %map is a stage of a pipeline, and its function gets the results of earlier jobs in place of the
-// elements of a list. A call does not know its position, so no fold can sort the results: the kernel collects them.
+// With --from or --from-all, %map is a stage of a pipeline, and its function gets the results of
+// earlier jobs in place of the elements of a list. A call does not know its position, so no fold
+// can sort the results: the kernel collects them.
 
 // earlierJobs has the values of the flags of %map.
 type earlierJobs struct{ from, fromAll, after []string }
@@ -32,8 +33,8 @@ func mapFlags(f *flag.FlagSet, o *magicOptions) {
 // givesArguments reports whether the function gets results of these jobs.
 func (e earlierJobs) givesArguments() bool { return len(e.from)+len(e.fromAll) > 0 }
 
-// describeEarlier counts the inputs that a map takes from its earlier jobs. It returns a text that tells these jobs from all others,
-// which is empty without any.
+// describeEarlier counts the inputs that a map takes from its earlier jobs. It returns a text that
+// tells these jobs from all others, which is empty without any.
 func (r *run) describeEarlier(m *mapping) (description string, err error) {
 	e := m.earlier
 	if e.givesArguments() {
@@ -52,7 +53,8 @@ func (r *run) describeEarlier(m *mapping) (description string, err error) {
 	return description, nil
 }
 
-// stageFunction returns the signature of a function that returns a value and perhaps an error. Package tasks checks its parameters.
+// stageFunction returns the signature of a function that returns a value and perhaps an error.
+// Package tasks checks its parameters.
 func (s *scope) stageFunction(function string) (*types.Signature, error) {
 	t, err := s.functionType(function)
 	if err != nil {
@@ -101,7 +103,8 @@ func (m *mapping) stageProgram(memo mapMemo) string {
 // submitStage is the end of submitJob for a function that gets the results of earlier jobs.
 func (r *run) submitStage(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job, error) {
 	spec.Source, spec.From, spec.FromAll = m.stageProgram(memo), m.earlier.from, m.earlier.fromAll
-	// The farm cannot check a program whose types are in a namespace. Its results are encoded, so they have no type for later stages.
+	// The farm cannot check a program whose types are in a namespace. Its results are encoded, so
+	// they have no type for later stages.
 	encoded := types.NewTuple(types.NewParam(0, nil, "", types.NewSlice(types.Typ[types.Byte])))
 	sig := types.NewSignatureType(nil, nil, nil, m.signature.Params(), encoded, false)
 	ctx := records.WithSignature(taskopts.AfterCheck(taskopts.Awaited(r.work)), sig)

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// memosMark follows the notebook's namespace in the name of the namespace that has its memos. It is no
-	// longer than the ending of a numbered namespace.
+	// memosMark follows the notebook's namespace in the name of the namespace that has its memos.
+	// It is no longer than the ending of a numbered namespace.
 	memosMark = engineMark + "mem"
 	// memosVariable is the variable of that namespace: a string with the JSON of the memos.
 	memosVariable = "notes"
@@ -24,30 +24,35 @@ const (
 	maxMemoNames = 4 * maxTargets
 )
 
-// memos has the facts about earlier cells that magics depend on. The farm keeps them, so a magic does the
-// same in a restarted kernel. They have a namespace of their own, so %undo and %who do not see them.
+// memos has the facts about earlier cells that magics depend on. The farm keeps them, so a magic
+// does the same in a restarted kernel. They have a namespace of their own, so %undo and %who do not
+// see them.
 type memos struct {
 	Targets string   `json:"targets,omitempty"` // the last choice of TARGETS
 	Named   []string `json:"named,omitempty"`   // the targets so far that have no number
-	// Scattered has the TARGETS of each list, until %%px runs in other ones. They are empty if %scatter has
-	// not finished.
+	// Scattered has the TARGETS of each list, until %%px runs in other ones. They are empty if
+	// %scatter has not finished.
 	Scattered map[string]string `json:"scattered"`
 	// Inferred describes the types that %load has declared and the user has not, by variable.
 	Inferred map[string]inferredMemo `json:"inferred"`
-	// Maps has the jobs of %map whose success no kernel has seen, by the variable for their results.
+	// Maps has the jobs of %map whose success no kernel has seen, by the variable for their
+	// results.
 	Maps map[string]mapMemo `json:"maps,omitempty"`
 	// Caches has the variables that a cell has marked with //farm:cache.
 	Caches []string `json:"caches,omitempty"`
 
 	// Created identifies the namespace whose versions the following fields describe.
 	Created time.Time `json:"created"`
-	// For each version that a cell with magics has created, Before has the version before that cell. For each
-	// version that %undo has created, Restored has the version with the same content.
+	// For each version that a cell with magics has created, Before has the version before that
+	// cell. For each version that %undo has created, Restored has the version with the same
+	// content.
 	Before   map[uint64]uint64 `json:"before"`
 	Restored map[uint64]uint64 `json:"restored"`
-	// InferredBefore has the earlier content of Inferred, for each version at which that has changed.
+	// InferredBefore has the earlier content of Inferred, for each version at which that has
+	// changed.
 	InferredBefore map[uint64]map[string]inferredMemo `json:"inferredBefore,omitempty"`
-	// Remote is the last magic that has changed other namespaces, and RemoteAt the version at that time.
+	// Remote is the last magic that has changed other namespaces, and RemoteAt the version at that
+	// time.
 	Remote   string `json:"remote,omitempty"`
 	RemoteAt uint64 `json:"remoteAt,omitempty"`
 	// RemoteStep has the arguments with which %undo takes that magic back, if it is %%px.

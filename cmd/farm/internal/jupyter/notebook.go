@@ -48,7 +48,8 @@ func openNotebook(config protocol.Config, connectionFile, prefix string) *notebo
 	return n
 }
 
-// close ends the use of the notebook. Without a restart, it removes the things that only a restarted kernel would need.
+// close ends the use of the notebook. Without a restart, it removes the things that only a
+// restarted kernel would need.
 func (n *notebook) close(farm Link, restart bool) error {
 	for _, mark := range n.used {
 		defer mark.Release()
@@ -75,7 +76,8 @@ func (n *notebook) close(farm Link, restart bool) error {
 	return err
 }
 
-// prepare makes sure that the steps of a cell run in the right namespace. localFarm is the folder of the farm, or "".
+// prepare makes sure that the steps of a cell run in the right namespace. localFarm is the folder
+// of the farm, or "".
 func (r *run) prepare(localFarm string) error {
 	if r.trouble != nil && !r.temporary {
 		r.io.Message("the kernel knows this notebook only by its path, so a rename or a batch run can take its values: %v", r.trouble)
@@ -90,7 +92,8 @@ func (r *run) prepare(localFarm string) error {
 	return r.claim()
 }
 
-// dropWithEngines removes a namespace, its memos, and the namespaces that %%px and %map have created for it.
+// dropWithEngines removes a namespace, its memos, and the namespaces that %%px and %map have
+// created for it.
 func dropWithEngines(ctx context.Context, conn *tasks.Client, name string) error {
 	if err := endMaps(ctx, conn, name, name+mapMark, ""); err != nil {
 		return err
@@ -121,8 +124,8 @@ func contentText(info *tasks.NamespaceInfo) string {
 	return text
 }
 
-// greet tells the user before the kernel's first step if the namespace has content, unless that step
-// discards or leaves the namespace.
+// greet tells the user before the kernel's first step if the namespace has content, unless that
+// step discards or leaves the namespace.
 func (r *run) greet(first step) error {
 	if !r.greeted && first.magic.name != "%reset" && first.magic.name != "%ns" {
 		info, err := r.show(r.work)

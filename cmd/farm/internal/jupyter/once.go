@@ -28,8 +28,8 @@ type onceMagic struct {
 	parts map[string][]byte // the value for each target
 }
 
-// storeInTargets calls store for each target. With --id, it says in one line where the magic is skipped,
-// and returns one error for all conflicts.
+// storeInTargets calls store for each target. With --id, it says in one line where the magic is
+// skipped, and returns one error for all conflicts.
 func (r *run) storeInTargets(s step, targets []string, parts [][]byte, store func(i int) error) (isSkipped bool, _ error) {
 	if s.options.onceID == "" {
 		return false, r.forEachTogether(targets, store)
@@ -95,7 +95,8 @@ func (r *run) storeOnce(before *scope, name, typ string, encoded []byte) error {
 	return r.setterOf(ns).WithID(once.ID).SetJSON(once.Gather(r.wait), name, encoded)
 }
 
-// runOnce runs a cell of a magic with --id. isSkipped means that the cell stands for the value, and has run before.
+// runOnce runs a cell of a magic with --id. isSkipped means that the cell stands for the value, and
+// has run before.
 func (r *run) runOnce(ns, id, source string, isSkipped bool) error {
 	info, err := r.conn.Run(r.wait, tasks.Task{ID: id, Namespace: ns, Source: source, Timeout: r.timeout})
 	switch {
@@ -112,7 +113,8 @@ func (r *run) runOnce(ns, id, source string, isSkipped bool) error {
 	return nil
 }
 
-// emptyOldParts is removeOldParts for a %scatter with --id. It empties the lists, because only a set can have an ID.
+// emptyOldParts is removeOldParts for a %scatter with --id. It empties the lists, because only a
+// set can have an ID.
 func (r *run) emptyOldParts(id string, targets, engines []string, name string, isRepeated bool) error {
 	others, err := r.othersWithVariable(targets, engines, name)
 	if err != nil {

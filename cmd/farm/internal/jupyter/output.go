@@ -12,11 +12,13 @@ import (
 	"farm/tasks"
 )
 
-// Limits of a cell's output. They keep it below the rates at which a Jupyter server discards messages.
+// Limits of a cell's output. They keep it below the rates at which a Jupyter server discards
+// messages.
 const (
 	// maxPrinted is the number of printed bytes that the notebook shows of one cell.
 	maxPrinted = 1 << 20
-	// maxDisplayed is the number of bytes of tables, pictures and other values that it shows of one cell.
+	// maxDisplayed is the number of bytes of tables, pictures and other values that it shows of one
+	// cell.
 	maxDisplayed = 32 << 20
 	// flushEvery is the interval at which the kernel sends printed text and progress.
 	flushEvery = 100 * time.Millisecond
@@ -25,11 +27,13 @@ const (
 // streamNames are the streams in the order in which a flush sends them.
 var streamNames = [...]string{"stdout", "stderr"}
 
-// output collects the output of a cell, and publishes it in few messages. It is safe for concurrent use.
+// output collects the output of a cell, and publishes it in few messages. It is safe for concurrent
+// use.
 type output struct {
 	publish func(kind string, content object)
 	count   int // number of the cell
-	// In a batch run nobody watches. The messages then do not depend on time, so each run gives the same file.
+	// In a batch run nobody watches. The messages then do not depend on time, so each run gives the
+	// same file.
 	batch bool
 	stop  func()
 
@@ -77,7 +81,8 @@ func (o *output) isFull() bool {
 	return o.printed > maxPrinted
 }
 
-// flush sends the pending text and progress. Unless all is set, it keeps a character whose end is missing.
+// flush sends the pending text and progress. Unless all is set, it keeps a character whose end is
+// missing.
 func (o *output) flush(all bool) {
 	for _, name := range streamNames {
 		text := o.pending[name]

@@ -21,7 +21,8 @@ func (r *run) label(target string) string {
 	return "[" + target + "]"
 }
 
-// forEach calls do for all targets at once. It returns one error that has each different failure once.
+// forEach calls do for all targets at once. It returns one error that has each different failure
+// once.
 func (r *run) forEach(targets []string, do func(i int) error) error {
 	errs := make([]error, len(targets))
 	var all sync.WaitGroup
@@ -52,8 +53,8 @@ func (r *run) forEach(targets []string, do func(i int) error) error {
 	return e
 }
 
-// forEachTogether is forEach for a function that sets a variable in setterOf its target. A running loop gets
-// all these sets between the same two rounds.
+// forEachTogether is forEach for a function that sets a variable in setterOf its target. A running
+// loop gets all these sets between the same two rounds.
 func (r *run) forEachTogether(targets []string, do func(i int) error) error {
 	defer r.setters.Clear()
 	err := r.conn.View(targets...).Together(r.wait, func(_ context.Context, n *tasks.Namespace) error {

@@ -66,8 +66,8 @@ func (r *run) plot(s step) error {
 	return nil
 }
 
-// setX takes the horizontal axis of a chart from an argument: labels for bars, and else times or numbers.
-// It returns the X of the series.
+// setX takes the horizontal axis of a chart from an argument: labels for bars, and else times or
+// numbers. It returns the X of the series.
 func (r *run) setX(s step, chart *present.Chart, path string, c column) ([]float64, error) {
 	chart.XLabel = path
 	texts, isText := c.texts()
@@ -95,8 +95,8 @@ func (r *run) setX(s step, chart *present.Chart, path string, c column) ([]float
 	return nil, r.nameLabels(chart, c)
 }
 
-// nameLabels replaces the labels of bars by the texts of their method String, if they have one. Only a cell
-// can call that, so the texts come from the display of the variable.
+// nameLabels replaces the labels of bars by the texts of their method String, if they have one.
+// Only a cell can call that, so the texts come from the display of the variable.
 func (r *run) nameLabels(chart *present.Chart, c column) error {
 	if len(chart.Labels) > present.MaxBars {
 		return nil // SVG refuses the chart
@@ -129,7 +129,8 @@ func hasString(t types.Type) bool {
 	return method != nil && !types.IsInterface(t)
 }
 
-// addSeries adds the numbers of an argument to a chart. A bar chart without an X takes its labels from a map.
+// addSeries adds the numbers of an argument to a chart. A bar chart without an X takes its labels
+// from a map.
 func (r *run) addSeries(s step, chart *present.Chart, path string, c column, x []float64) error {
 	if chart.Kind == present.BarChart && chart.XLabel == "" {
 		labels, y, ok := present.BarsOf(c.value.JSON)
@@ -147,7 +148,8 @@ func (r *run) addSeries(s step, chart *present.Chart, path string, c column, x [
 	return err
 }
 
-// addEntries adds the values of a map to a chart. Except in a histogram, its keys are the horizontal axis.
+// addEntries adds the values of a map to a chart. Except in a histogram, its keys are the
+// horizontal axis.
 func addEntries(chart *present.Chart, axis *present.KeyAxis, path string, c column) error {
 	keys, values, ok := present.EntriesOf(c.value)
 	if !ok {

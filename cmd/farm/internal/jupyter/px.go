@@ -57,7 +57,8 @@ func pxFlags(f *flag.FlagSet, o *magicOptions) {
 	})
 }
 
-// parallel runs %%px. It shows the output of each namespace when that and all earlier ones have finished.
+// parallel runs %%px. It shows the output of each namespace when that and all earlier ones have
+// finished.
 func (r *run) parallel(s step) error {
 	targets, choice, err := r.findTargets(r.work, r.conn, s.args)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// pandas writes awkward tables in each format. They pass "farm map", and %load and %save, and DuckDB reads the results.
-// Each value is the same, or farm has named its column.
+// pandas writes awkward tables in each format. They pass "farm map", and %load and %save, and
+// DuckDB reads the results. Each value is the same, or farm has named its column.
 func TestRoundTripsWithPython(t *testing.T) {
 	tier.Nightly(t)
 	tier.Need(t, "Python's libraries for tables", exec.Command("python3", "-c", "import pyarrow, pandas, duckdb, openpyxl").Run())

@@ -75,7 +75,8 @@ func (r *run) save(s step) error {
 	return nil
 }
 
-// mapOf returns the map that a type is or points to. It returns nil for other types, and if a method writes the JSON.
+// mapOf returns the map that a type is or points to. It returns nil for other types, and if a
+// method writes the JSON.
 func mapOf(t types.Type) *types.Map {
 	if pointer, ok := t.Underlying().(*types.Pointer); ok {
 		t = pointer.Elem()
@@ -108,7 +109,8 @@ func fileRows(v value.Exported, t types.Type, content records.Output, rowPerKey 
 	return rows, row
 }
 
-// describeSaved returns the description of a type in a value, and its schema with the names of the columns.
+// describeSaved returns the description of a type in a value, and its schema with the names of the
+// columns.
 func describeSaved(t types.Type, v value.Exported) (*records.Type, *records.Schema) {
 	described, schema := records.TypeOf(t), records.SchemaOf(t)
 	if v.HasUnexported {
@@ -118,7 +120,8 @@ func describeSaved(t types.Type, v value.Exported) (*records.Type, *records.Sche
 	return described, schema
 }
 
-// pairRows returns a row for each entry of a map whose keys have no text, and the schema of these rows.
+// pairRows returns a row for each entry of a map whose keys have no text, and the schema of these
+// rows.
 func pairRows(v value.Exported, pairs []records.Pair, m *types.Map, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
 	var schemas [2]*records.Schema
 	for side, t := range []types.Type{m.Key(), m.Elem()} {
@@ -131,7 +134,8 @@ func pairRows(v value.Exported, pairs []records.Pair, m *types.Map, zeros *recor
 	return records.PairRows(pairs, schemas)
 }
 
-// savedRows returns the records of a value, and their schema: the elements of a list, or else the value itself.
+// savedRows returns the records of a value, and their schema: the elements of a list, or else the
+// value itself.
 func savedRows(whole json.RawMessage, s *records.Schema) (rows []json.RawMessage, row *records.Schema) {
 	if s.Kind != records.List && whole[0] != '[' {
 		return []json.RawMessage{whole}, s

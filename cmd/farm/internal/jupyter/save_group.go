@@ -40,8 +40,8 @@ func (r *run) gatherToFile(s step) (err error) {
 	return r.writeGroup(s, group, export.Gather(group, s.args[0]), s.options.out)
 }
 
-// selectGroup is like findTargets for a magic that only reads, and so takes any number of namespaces. isSingle reports
-// whether the choice is the name of one.
+// selectGroup is like findTargets for a magic that only reads, and so takes any number of
+// namespaces. isSingle reports whether the choice is the name of one.
 func (r *run) selectGroup(choice string) (group *tasks.View, isSingle bool, err error) {
 	selection, err := r.selectionOf(choice)
 	if err != nil {

@@ -108,7 +108,8 @@ func generateSaved(random *rand.Rand, engine, rowType string) (source string, co
 	for i := range rows {
 		rows[i] = form[1] + rowType + "{" + rows[i] + "}"
 	}
-	// If a method must run, %save gets JSON without the omitted zeros. It restores them from the row type, which a []any lacks.
+	// If a method must run, %save gets JSON without the omitted zeros. It restores them from the
+	// row type, which a []any lacks.
 	needsCell := slices.ContainsFunc(columns, func(c savedColumn) bool { return c.onlyVM })
 	for i, c := range columns {
 		omitsZero := c.option != "" && c.zero != "" && slices.Contains(c.chosen, 0)
@@ -130,8 +131,8 @@ func sameCell(cell string, shown json.RawMessage) bool {
 	return json.Unmarshal([]byte(cell), &a) == nil && json.Unmarshal(shown, &b) == nil && reflect.DeepEqual(a, b)
 }
 
-// Each cell that the display shows is in the saved file, and so is each zero that a tag omits, or a message names the
-// column. No message names a column that farm can write.
+// Each cell that the display shows is in the saved file, and so is each zero that a tag omits, or a
+// message names the column. No message names a column that farm can write.
 func TestSavedCellsAreShownOrNamed(t *testing.T) {
 	tier.Nightly(t)
 	for _, engine := range []string{namespace.EngineVM, namespace.EngineYaegi} {

@@ -12,8 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// export returns a variable for a file. The kernel writes the JSON from the stored value, unless that needs methods which
-// only a cell can call.
+// export returns a variable for a file. The kernel writes the JSON from the stored value, unless
+// that needs methods which only a cell can call.
 func (r *run) export(s *scope, name string, opt value.ExportOptions) (value.Exported, error) {
 	if err := r.fetch(s, name); err != nil {
 		return value.Exported{}, err
@@ -58,7 +58,8 @@ func (s *scope) export(name string, opt value.ExportOptions) (value.Exported, er
 	return exported, err
 }
 
-// hasText reports whether a type that the namespace declares or imports has the method String or Error.
+// hasText reports whether a type that the namespace declares or imports has the method String or
+// Error.
 func (s *scope) hasText(path, name string) bool {
 	packages := []*types.Package{s.pkg}
 	for i := 0; i < len(packages); i++ {

@@ -63,7 +63,8 @@ func (r *run) scopeIn(n *tasks.Namespace, cell string) (*scope, error) {
 	return s, err
 }
 
-// fetch gives a scope the whole values of some variables. Without it, a scope has only the beginning of large ones.
+// fetch gives a scope the whole values of some variables. Without it, a scope has only the
+// beginning of large ones.
 func (r *run) fetch(s *scope, variables ...string) (err error) {
 	for _, name := range variables {
 		if owner := namespace.Owner(s.items[variablePrefix+name]); owner != "" {

@@ -14,11 +14,12 @@ import (
 	"farm/internal/namespace"
 )
 
-// A value takes the declarations of its type to a namespace that lacks them. It never replaces a declaration there. A type
-// with methods stays behind, because its methods can depend on any function or variable of their namespace.
+// A value takes the declarations of its type to a namespace that lacks them. It never replaces a
+// declaration there. A type with methods stays behind, because its methods can depend on any
+// function or variable of their namespace.
 
-// prepareTargets makes each target ready for its part of a list with the given type of elements, and records the change. It checks
-// all targets before it changes one.
+// prepareTargets makes each target ready for its part of a list with the given type of elements,
+// and records the change. It checks all targets before it changes one.
 func (r *run) prepareTargets(s step, targets []string, choice string, from *scope, parts [][]byte, element string) error {
 	if err := r.refuseVariableAsTarget(s, from); err != nil {
 		return err
@@ -42,8 +43,9 @@ func (r *run) prepareTargets(s step, targets []string, choice string, from *scop
 	return r.forEach(targets, func(i int) error { return r.declareTypes(targets[i], declarations[i]) })
 }
 
-// missingTypes returns the scope of a target, and the cell that it needs to know a type of another namespace. That cell can be
-// empty. If no such cell exists, the error asks the user to declare the type in the given place.
+// missingTypes returns the scope of a target, and the cell that it needs to know a type of another
+// namespace. That cell can be empty. If no such cell exists, the error asks the user to declare the
+// type in the given place.
 func (r *run) missingTypes(from *scope, target, typ, place string) (to *scope, cell string, err error) {
 	if to, err = r.scope(target); err != nil {
 		return nil, "", err
@@ -65,7 +67,8 @@ func (r *run) declareTypes(target, cell string) error {
 	return r.runDeclaration(target, cell)
 }
 
-// declarationsFor returns the imports, types and constants that a declaration needs, and whose names are free in another scope.
+// declarationsFor returns the imports, types and constants that a declaration needs, and whose
+// names are free in another scope.
 func (s *scope) declarationsFor(declaration string, to *scope) string {
 	var imports, others strings.Builder
 	seen := map[string]bool{}
@@ -107,7 +110,8 @@ func (s *scope) canCopy(name string) bool {
 	return false
 }
 
-// usedNames returns the identifiers of a declaration, except the names of fields and of package members.
+// usedNames returns the identifiers of a declaration, except the names of fields and of package
+// members.
 func usedNames(declaration string) (names []string) {
 	file, err := parser.ParseFile(token.NewFileSet(), "", "package _\n"+declaration, parser.SkipObjectResolution)
 	if err != nil { // the compiler reports it

@@ -20,8 +20,8 @@ const (
 	maxTargets = 1000
 	// defaultTargets is their number until the user chooses.
 	defaultTargets = "4"
-	// engineMark stands between the notebook's namespace and a number in the name of a numbered namespace.
-	// ipyparallel calls such a namespace an engine.
+	// engineMark stands between the notebook's namespace and a number in the name of a numbered
+	// namespace. ipyparallel calls such a namespace an engine.
 	engineMark = ".px"
 )
 
@@ -44,8 +44,8 @@ func enginesOf(ctx context.Context, conn *tasks.Client, notebook string) ([]stri
 	return engines, err
 }
 
-// findTargets returns the namespaces of a magic, and the choice that selects them. args has their number or
-// selection, or is empty.
+// findTargets returns the namespaces of a magic, and the choice that selects them. args has their
+// number or selection, or is empty.
 func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []string) (targets []string, choice string, err error) {
 	choice = strings.Join(args, "")
 	if choice == "" {
@@ -82,8 +82,8 @@ func (n *notebook) selectionOf(choice string) (string, error) {
 	return fmt.Sprintf("%s%s{0..%d}", n.name, engineMark, count-1), nil
 }
 
-// recordChange records that %%px, %scatter or %push is about to change the targets of a choice. Only %%px has
-// the ID of a step.
+// recordChange records that %%px, %scatter or %push is about to change the targets of a choice.
+// Only %%px has the ID of a step.
 func (r *run) recordChange(s step, targets []string, choice, stepID string) error {
 	info, err := r.show(r.work)
 	if err != nil {
@@ -109,8 +109,9 @@ func (r *run) recordChange(s step, targets []string, choice, stepID string) erro
 	})
 }
 
-// refuseVariableAsTarget refuses a magic that would create a namespace with the name of a variable. The
-// user of "%push dt xs" can have meant two variables, and later %%px cells would run in the namespace xs.
+// refuseVariableAsTarget refuses a magic that would create a namespace with the name of a variable.
+// The user of "%push dt xs" can have meant two variables, and later %%px cells would run in the
+// namespace xs.
 func (r *run) refuseVariableAsTarget(s step, from *scope) error {
 	if len(s.args) < 2 {
 		return nil
@@ -156,8 +157,9 @@ func (r *run) othersWithVariable(targets, candidates []string, name string) ([]s
 	return others, nil
 }
 
-// removeOldParts removes a list from the numbered namespaces beyond the targets. A list that a function
-// needs becomes empty instead. id is that of the magic, and isRepeated means that it has run before.
+// removeOldParts removes a list from the numbered namespaces beyond the targets. A list that a
+// function needs becomes empty instead. id is that of the magic, and isRepeated means that it has
+// run before.
 func (r *run) removeOldParts(targets []string, name, id string, isRepeated bool) error {
 	if !isEngineOf(r.name, targets[0]) {
 		return nil

@@ -31,7 +31,8 @@ const (
 	example = root + "examples/notebook"
 )
 
-// jupyterEnv installs the kernel for the shared farm, and returns the environment in which Jupyter finds it.
+// jupyterEnv installs the kernel for the shared farm, and returns the environment in which Jupyter
+// finds it.
 func jupyterEnv(t *testing.T) []string {
 	env := sharedFarm(t).env()
 	for _, name := range []string{"JUPYTER_DATA_DIR", "JUPYTER_CONFIG_DIR", "JUPYTER_RUNTIME_DIR"} {

@@ -15,8 +15,8 @@ import (
 // maxUndoneNames is the number of names in the message of %undo.
 const maxUndoneNames = 10
 
-// asOneChange calls do, which runs the steps. If these create several versions, it records that one %undo
-// takes all of them back.
+// asOneChange calls do, which runs the steps. If these create several versions, it records that one
+// %undo takes all of them back.
 func (r *run) asOneChange(steps []step, do func() error) error {
 	if len(steps) == 1 && steps[0].magic.name == "" || slices.ContainsFunc(steps, func(s step) bool { return s.magic.changesHistory }) {
 		return do()

@@ -3,17 +3,20 @@ package remote
 import "time"
 
 const (
-	// maxRefusals limits the refused logins in a row after which farm only uses shared connections. Each of those can add one,
-	// because ssh logs in by itself if it finds that connection closed.
+	// maxRefusals limits the refused logins in a row after which farm only uses shared connections.
+	// Each of those can add one, because ssh logs in by itself if it finds that connection closed.
 	maxRefusals = 3
-	// The pauses after the first and the later refusals. The first suits a host that has not yet mounted the home folder. The
-	// second is longer than the time in which fail2ban and pam_faillock count failures by default.
+	// The pauses after the first and the later refusals. The first suits a host that has not yet
+	// mounted the home folder. The second is longer than the time in which fail2ban and
+	// pam_faillock count failures by default.
 	firstRefusalPause = 2 * time.Minute
 	laterRefusalPause = 20 * time.Minute
-	// sharedTimeout replaces answerTimeout for a login through a shared connection, if the host has lost its tunnel and
-	// another route is open. A connection that is dead in one direction ends the tunnel without any silence.
+	// sharedTimeout replaces answerTimeout for a login through a shared connection, if the host has
+	// lost its tunnel and another route is open. A connection that is dead in one direction ends
+	// the tunnel without any silence.
 	sharedTimeout = 10 * time.Second
-	// avoidTime is the time for which logins bypass a silent shared connection without success, before it gets another try.
+	// avoidTime is the time for which logins bypass a silent shared connection without success,
+	// before it gets another try.
 	avoidTime = 2 * time.Minute
 )
 

@@ -101,8 +101,8 @@ func TestSilentMasterIsBypassed(t *testing.T) {
 	}
 }
 
-// In any history, a host that takes no key refuses three logins and one for each shared connection at most, and a way that
-// works is found.
+// In any history, a host that takes no key refuses three logins and one for each shared connection
+// at most, and a way that works is found.
 func TestAccessInRandomNights(t *testing.T) {
 	states := []string{"works", "silent", "closed"}
 	for seed := range seeds.Range(300, 3000) {

@@ -42,7 +42,8 @@ type allocation struct {
 // worker returns the name of the worker of a granted allocation.
 func (a *allocation) worker() string { return a.Node() + "-" + a.ID() }
 
-// serve waits for the grant until ctx ends, runs the worker until that ends, and releases the allocation.
+// serve waits for the grant until ctx ends, runs the worker until that ends, and releases the
+// allocation.
 func (f *Fleet) serve(ctx context.Context, a *allocation) {
 	defer func() {
 		warn := func(err error) { f.notify(Notice{Level: slog.LevelWarn, Text: err.Error()}) }

@@ -16,9 +16,11 @@ import (
 )
 
 const (
-	// planEvery is the time between two looks at the waiting work. Each leads to one submission at most.
+	// planEvery is the time between two looks at the waiting work. Each leads to one submission at
+	// most.
 	planEvery = time.Second
-	// The time between two questions for the reason of a pending allocation grows with its age, between these limits.
+	// The time between two questions for the reason of a pending allocation grows with its age,
+	// between these limits.
 	firstReasonPause   = 3 * time.Second
 	longestReasonPause = 2 * time.Minute
 	// repeatAfter is the time after which the user hears the same notice again.
@@ -32,8 +34,9 @@ const (
 	// OptionsLabel keeps a job out of the allocations of other jobs.
 	// The scheduler knows this name, see its file task_allocation.go.
 	OptionsLabel = kinds.AllocationLabel
-	// OwnLabel has the value OwnValue with SlurmConfig.OneAttempt. It keeps such a job from the workers of "farm worker --slurm",
-	// and from the reuse of results that come from shared allocations. The scheduler knows this label too.
+	// OwnLabel has the value OwnValue with SlurmConfig.OneAttempt. It keeps such a job from the
+	// workers of "farm worker --slurm", and from the reuse of results that come from shared
+	// allocations. The scheduler knows this label too.
 	OwnLabel = "slurm-allocation"
 	OwnValue = "own"
 )
@@ -50,7 +53,8 @@ type SlurmConfig struct {
 	OnlyCommands bool // the workers allow commands, and no programs
 }
 
-// submitted returns the options for salloc. A worker passes the warning of --signal on only to commands.
+// submitted returns the options for salloc. A worker passes the warning of --signal on only to
+// commands.
 func (c *SlurmConfig) submitted() slurm.Options {
 	if warning, relayed := c.Options.Warning(); c.OnlyCommands || warning.ToScript {
 		return relayed
@@ -335,7 +339,8 @@ func (x *allocator) explain(pending []*allocation) {
 	}
 }
 
-// AwaitAccepted waits until Slurm has queued the first allocation. Otherwise it returns Slurm's refusal.
+// AwaitAccepted waits until Slurm has queued the first allocation. Otherwise it returns Slurm's
+// refusal.
 func (f *Fleet) AwaitAccepted(ctx context.Context) error {
 	select {
 	case <-ctx.Done():

@@ -10,14 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BatchMode does not reach the ssh that connects to a jump host. Without a terminal, that ssh answers each question for a
-// password with an empty one, which counts as a failed login. The environment does reach it, also through several hops and
-// through a ProxyCommand. So SSH_ASKPASS names this executable, which ends the asking ssh before it can answer.
+// BatchMode does not reach the ssh that connects to a jump host. Without a terminal, that ssh
+// answers each question for a password with an empty one, which counts as a failed login. The
+// environment does reach it, also through several hops and through a ProxyCommand. So SSH_ASKPASS
+// names this executable, which ends the asking ssh before it can answer.
 
 // askpassVariable has the path of the executable in the processes below ssh.
 const askpassVariable = "FARM_SSH_ASKPASS"
 
-// localQuestions are parts of the questions whose answers never reach a server. After a refusal, ssh tries its next key or gives up.
+// localQuestions are parts of the questions whose answers never reach a server. After a refusal,
+// ssh tries its next key or gives up.
 var localQuestions = []string{"Enter passphrase for", "Enter PIN for", "(yes/no", "Please type 'yes'"}
 
 // init takes over a process that ssh has started in order to ask the user.
@@ -34,7 +36,8 @@ func init() {
 	os.Exit(1)
 }
 
-// killAsker kills the parent of this process. If ssh has ended already, the new parent is outside its session, and stays.
+// killAsker kills the parent of this process. If ssh has ended already, the new parent is outside
+// its session, and stays.
 func killAsker() {
 	parent := os.Getppid()
 	own, ownErr := unix.Getsid(0)
@@ -50,7 +53,8 @@ func withoutPasswords(env []string) []string {
 	if err != nil {
 		self = fmt.Sprintf("/proc/%d/exe", os.Getpid())
 	}
-	// The value "force" would also break a ProxyCommand that gives its ssh a terminal, and OpenSSH before 8.4 ignores it.
+	// The value "force" would also break a ProxyCommand that gives its ssh a terminal, and OpenSSH
+	// before 8.4 ignores it.
 	env = append(env, "SSH_ASKPASS="+self, askpassVariable+"="+self, "SSH_ASKPASS_REQUIRE=")
 	if os.Getenv("DISPLAY") == "" { // without one, ssh starts no such program
 		env = append(env, "DISPLAY=none")

@@ -17,7 +17,8 @@ import (
 	"farm/cmd/farm/internal/remote/tunnel"
 )
 
-// binary is the executable of this process. Its file stays open, so an upgrade of farm does not change it.
+// binary is the executable of this process. Its file stays open, so an upgrade of farm does not
+// change it.
 type binary struct {
 	file   *os.File
 	size   int64
@@ -53,8 +54,8 @@ func (b *binary) pack() []byte {
 	return packed.Bytes()
 }
 
-// contentFor returns the step that installs the binary on a host, and the bytes that follow it. It waits for their compression
-// until ctx ends.
+// contentFor returns the step that installs the binary on a host, and the bytes that follow it. It
+// waits for their compression until ctx ends.
 func (b *binary) contentFor(ctx context.Context, g greeting) (step string, content *io.SectionReader) {
 	if g.hasGzip {
 		done := make(chan []byte, 1)
@@ -70,7 +71,8 @@ func (b *binary) contentFor(ctx context.Context, g greeting) (step string, conte
 	return stepInstall, io.NewSectionReader(b.file, 0, b.size)
 }
 
-// greetingWord begins the line in which a host describes itself. The user's shell can print others before it.
+// greetingWord begins the line in which a host describes itself. The user's shell can print others
+// before it.
 const greetingWord = "farm-host"
 
 // markWord begins the answer to stepMark.
@@ -85,13 +87,16 @@ const (
 	stepAttach  = "attach"  // the input of tunnel.Attach follows
 )
 
-// script is the program for the sh of a host. The user's shell reads it first, and may be csh or fish, so it becomes one line,
-// and has no single quote, backslash or exclamation mark. It writes nothing before the greeting, because the disk may hang.
+// script is the program for the sh of a host. The user's shell reads it first, and may be csh or
+// fish, so it becomes one line, and has no single quote, backslash or exclamation mark. It writes
+// nothing before the greeting, because the disk may hang.
 //
-// Hosts can share their folder. So the mark is a symbolic link, whose creation is atomic on NFS; ls makes NFS forget that the
-// binary was missing; and ln is better than mv, because another host may already run the binary.
+// Hosts can share their folder. So the mark is a symbolic link, whose creation is atomic on NFS; ls
+// makes NFS forget that the binary was missing; and ln is better than mv, because another host may
+// already run the binary.
 //
-// The worker inherits each exported variable that the script changes, and a job script gets it from there. So the names have a prefix.
+// The worker inherits each exported variable that the script changes, and a job script gets it from
+// there. So the names have a prefix.
 const script = `farm_dir="${XDG_CACHE_HOME:-$HOME/.cache}/farm/bin"; farm_file="$farm_dir/{name}";
 whole() { [ -x "$1" ] && [ $(wc -c <"$1") -eq {size} ]; };
 clean() { rm -f "$farm_part"; };

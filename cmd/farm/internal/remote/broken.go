@@ -14,7 +14,8 @@ import (
 const (
 	// attemptWindow is the time for which the allocator looks back at the attempts of the farm.
 	attemptWindow = 30 * time.Second
-	// maxAttempts limits these attempts. The farm lists the running ones first, and then the failed ones.
+	// maxAttempts limits these attempts. The farm lists the running ones first, and then the failed
+	// ones.
 	maxAttempts = 5000
 	// maxFailingJobs limits the jobs that a fleet for all work follows at once.
 	maxFailingJobs = 16
@@ -37,7 +38,8 @@ func (x *allocator) leaveBroken(ctx context.Context, j *tasks.Job) {
 	x.followDoubt(ctx, j)
 }
 
-// followFailingJobs calls leaveBroken for the jobs that have failed in the allocations of a fleet for all work.
+// followFailingJobs calls leaveBroken for the jobs that have failed in the allocations of a fleet
+// for all work.
 func (x *allocator) followFailingJobs(ctx context.Context) {
 	for _, span := range x.recentAttempts(ctx) {
 		isNew := span.Job != "" && x.failing[span.Job] == nil
@@ -61,7 +63,8 @@ func (x *allocator) followFailingJobs(ctx context.Context) {
 	}
 }
 
-// forgetJob stops following a job that has ended. A job without any result proves nothing against its doubted machine.
+// forgetJob stops following a job that has ended. A job without any result proves nothing against
+// its doubted machine.
 func (x *allocator) forgetJob(ctx context.Context, j *tasks.Job) {
 	state := x.failing[j.ID]
 	if state.doubted != "" && (j.Computed() == 0 || x.hasResultsOn(j, state.doubted)) {
@@ -70,7 +73,8 @@ func (x *allocator) forgetJob(ctx context.Context, j *tasks.Job) {
 	delete(x.failing, j.ID)
 }
 
-// recentAttempts returns the recent attempts in the live allocations. After an error it returns none, and the next plan asks again.
+// recentAttempts returns the recent attempts in the live allocations. After an error it returns
+// none, and the next plan asks again.
 func (x *allocator) recentAttempts(ctx context.Context) []tasks.AttemptSpan {
 	workers := map[string]bool{}
 	for _, a := range x.live {
@@ -101,7 +105,8 @@ func (x *allocator) nameOf(j *tasks.Job) string {
 	return "job " + j.ID
 }
 
-// findBroken avoids the machines on which an allocation stands idle because the job only fails there.
+// findBroken avoids the machines on which an allocation stands idle because the job only fails
+// there.
 func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
 	if !x.cfg.Slurm.Options.CanExclude() { // the idle allocation keeps a new worker from that machine
 		return
@@ -125,7 +130,8 @@ func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
 	}
 }
 
-// dismissBroken ends the allocations on broken machines that only fail, or whose workers are barred.
+// dismissBroken ends the allocations on broken machines that only fail, or whose workers are
+// barred.
 func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
 	for _, a := range x.live {
 		switch {

@@ -8,19 +8,22 @@ import (
 	"farm/tasks"
 )
 
-// Slurm packs small allocations onto one machine. If a job only fails there, no healthy machine shows whether the job or the
-// machine is broken. So the allocator doubts that machine, once for each job: it drains its workers, and the retries wait for another machine.
-// The attempts that run continue, and one success among them ends the doubt.
+// Slurm packs small allocations onto one machine. If a job only fails there, no healthy machine
+// shows whether the job or the machine is broken. So the allocator doubts that machine, once for
+// each job: it drains its workers, and the retries wait for another machine. The attempts that run
+// continue, and one success among them ends the doubt.
 
 const (
-	// triesBeforeDoubt is the number of attempts of an input after which its next retry needs another machine. The retry before
-	// it is cheaper than a wait in the queue, and cures a passing failure.
+	// triesBeforeDoubt is the number of attempts of an input after which its next retry needs
+	// another machine. The retry before it is cheaper than a wait in the queue, and cures a passing
+	// failure.
 	triesBeforeDoubt = 2
 	// sampledRetries is the number of the oldest retrying tasks at which the allocator looks.
 	sampledRetries = 32
 )
 
-// findDoubted doubts the machine of all workers, if the job only fails there and would use up its retries.
+// findDoubted doubts the machine of all workers, if the job only fails there and would use up its
+// retries.
 func (x *allocator) findDoubted(ctx context.Context, j *tasks.Job) {
 	i := slices.IndexFunc(x.live, func(a *allocation) bool { return onlyFails(j, a) })
 	state := x.failing[j.ID]
@@ -37,7 +40,8 @@ func (x *allocator) findDoubted(ctx context.Context, j *tasks.Job) {
 	x.tell(slog.LevelWarn, "%s: %s has only failed so far, so its retries wait for another machine", node, x.nameOf(j))
 }
 
-// needsAnotherMachine reports whether an input waits for its last retry, or has had triesBeforeDoubt attempts.
+// needsAnotherMachine reports whether an input waits for its last retry, or has had
+// triesBeforeDoubt attempts.
 func (x *allocator) needsAnotherMachine(ctx context.Context, j *tasks.Job) bool {
 	retrying, _ := x.farm.List(ctx, tasks.Filter{Job: j.ID, State: tasks.Retrying, Limit: sampledRetries}) // the next plan asks again
 	retrying = slices.DeleteFunc(retrying, func(t *tasks.Info) bool { return t.State != tasks.Queued })
@@ -99,7 +103,8 @@ func (x *allocator) drainWorker(ctx context.Context, a *allocation) {
 	}
 }
 
-// retire drains the worker of an allocation, and ends it when it is idle. After an error, the next plan tries again.
+// retire drains the worker of an allocation, and ends it when it is idle. After an error, the next
+// plan tries again.
 func (x *allocator) retire(ctx context.Context, a *allocation) {
 	if !a.ready.Load() {
 		x.dismiss(ctx, a)
@@ -112,9 +117,9 @@ func (x *allocator) retire(ctx context.Context, a *allocation) {
 	}
 }
 
-// hasWork reports whether the end of a worker would cut work short. A list of its running tasks would not
-// tell, because the rounds of a loop can run without tasks. During a drain, Assigned also counts the
-// namespaces that such a loop must still store.
+// hasWork reports whether the end of a worker would cut work short. A list of its running tasks
+// would not tell, because the rounds of a loop can run without tasks. During a drain, Assigned also
+// counts the namespaces that such a loop must still store.
 func hasWork(status *tasks.Status, worker string) bool {
 	return slices.ContainsFunc(status.Workers, func(w tasks.WorkerStatus) bool { return w.ID == worker && w.Assigned+w.Busy > 0 })
 }

@@ -31,15 +31,16 @@ func causeOf(err error) cause {
 	return otherCause
 }
 
-// OpenSSH has one exit code for all its errors, so only its words tell them apart. It never translates them.
+// OpenSSH has one exit code for all its errors, so only its words tell them apart. It never
+// translates them.
 var (
 	refusals = []string{"Permission denied (", "Permission denied, please", "Too many authentication failures", "Authentication failed",
 		"account has expired", "Host key verification failed"}
 	closures = []string{"_exchange_identification:", "Connection closed by", "Connection reset by"}
 )
 
-// loginFailure returns the error for the words with which ssh has given up a login. A refusal by a jump host also closes the
-// connection, so refusals come first.
+// loginFailure returns the error for the words with which ssh has given up a login. A refusal by a
+// jump host also closes the connection, so refusals come first.
 func loginFailure(words string) error {
 	said := func(phrase string) bool { return strings.Contains(words, phrase) }
 	switch {

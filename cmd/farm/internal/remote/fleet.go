@@ -21,12 +21,15 @@ import (
 )
 
 const (
-	// maxLogins limits the logins that begin within loginTime. By default, a jump host refuses some of more than ten.
+	// maxLogins limits the logins that begin within loginTime. By default, a jump host refuses some
+	// of more than ten.
 	maxLogins = 8
 	loginTime = 3 * time.Second
-	// stragglerTime is the time for which Await still waits for the other hosts when the first has a worker.
+	// stragglerTime is the time for which Await still waits for the other hosts when the first has
+	// a worker.
 	stragglerTime = 2 * time.Second
-	// stallTime is the time without a login or progress of a copy, after which work that can begin elsewhere does so.
+	// stallTime is the time without a login or progress of a copy, after which work that can begin
+	// elsewhere does so.
 	stallTime = 30 * time.Second
 )
 
@@ -35,11 +38,12 @@ type Config struct {
 	Hosts []string     // from ParseHosts
 	Slurm *SlurmConfig // takes the place of Hosts; can be nil
 	Flags []string     // of "farm worker", without those for the farm, the name and the format of the log
-	// NeedsSandbox refuses a host without the sandbox. Otherwise its worker does without, for the client's token only.
+	// NeedsSandbox refuses a host without the sandbox. Otherwise its worker does without, for the
+	// client's token only.
 	NeedsSandbox bool
 	NoSandbox    bool // the workers run the work of the client's token without the sandbox, and refuse all other programs and commands
-	// Notify gets each notice, and Ready the line with which a new worker says that it is ready. Ready can be nil.
-	// The calls never overlap.
+	// Notify gets each notice, and Ready the line with which a new worker says that it is ready.
+	// Ready can be nil. The calls never overlap.
 	Notify func(Notice)
 	Ready  func(host, line string)
 }
@@ -66,7 +70,8 @@ func (c Config) checkPrograms() error {
 	return nil
 }
 
-// Fleet has one worker on each of some hosts, or in each of some allocations of Slurm. Create it with Start.
+// Fleet has one worker on each of some hosts, or in each of some allocations of Slurm. Create it
+// with Start.
 type Fleet struct {
 	cfg     Config
 	binary  *binary
@@ -196,8 +201,8 @@ const (
 	OneAttemptFlag = "slurm-one-attempt" // see SlurmConfig
 )
 
-// secretFlags returns the flags with which a worker hides what one on this machine would hide. A host can share these
-// files, but its worker starts in another folder and with other variables.
+// secretFlags returns the flags with which a worker hides what one on this machine would hide. A
+// host can share these files, but its worker starts in another folder and with other variables.
 func secretFlags() (flags []string) {
 	for _, path := range credential.Places() {
 		if stored := credential.StoredPath(path); stored != "" {
@@ -210,7 +215,8 @@ func secretFlags() (flags []string) {
 	return flags
 }
 
-// takeTurn waits until another login may begin. The caller must call release when the host has answered.
+// takeTurn waits until another login may begin. The caller must call release when the host has
+// answered.
 func (f *Fleet) takeTurn(ctx context.Context) (release func(), err error) {
 	select {
 	case f.logins <- struct{}{}:
@@ -247,8 +253,9 @@ func (f *Fleet) recordProgress() {
 	}
 }
 
-// Await waits until a worker is ready, and then briefly for the others. It fails if no host can give one. For work that can
-// begin elsewhere, it gives up without an error if the hosts stall after a login.
+// Await waits until a worker is ready, and then briefly for the others. It fails if no host can
+// give one. For work that can begin elsewhere, it gives up without an error if the hosts stall
+// after a login.
 func (f *Fleet) Await(ctx context.Context, canBeginElsewhere bool) (gaveUp bool, err error) {
 	var stalled <-chan time.Time
 	for {
@@ -269,7 +276,8 @@ func (f *Fleet) Await(ctx context.Context, canBeginElsewhere bool) (gaveUp bool,
 	}
 }
 
-// awaitOthers waits briefly for the hosts that are not settled. It fails if all are settled without a worker.
+// awaitOthers waits briefly for the hosts that are not settled. It fails if all are settled without
+// a worker.
 func (f *Fleet) awaitOthers(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -296,7 +304,8 @@ func (f *Fleet) expect(host string, expected bool) {
 	}
 }
 
-// Expected returns the hosts whose workers the fleet is starting or connecting again, in alphabetical order.
+// Expected returns the hosts whose workers the fleet is starting or connecting again, in
+// alphabetical order.
 func (f *Fleet) Expected() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -309,7 +318,8 @@ func (f *Fleet) Drain() { f.drain() }
 // Ended returns a channel that is closed when no host has a worker any more.
 func (f *Fleet) Ended() <-chan struct{} { return f.ended }
 
-// Err returns an error if all hosts have failed, or if the submissions to Slurm have stopped. The fleet must have ended.
+// Err returns an error if all hosts have failed, or if the submissions to Slurm have stopped. The
+// fleet must have ended.
 func (f *Fleet) Err() error { return f.err }
 
 // UsesSlurm reports whether the workers run in allocations. f can be nil.

@@ -16,18 +16,22 @@ import (
 )
 
 const (
-	// The pause before another login doubles between these times. A worker that is ready or resumed resets it.
+	// The pause before another login doubles between these times. A worker that is ready or resumed
+	// resets it.
 	pauseMin = 200 * time.Millisecond
 	pauseMax = 10 * time.Second
 	// endTimeout is the time that a worker has to return its attempts and end.
 	endTimeout = 8 * time.Second
-	// readyTimeout is the time after which nobody waits for a first worker that has started but is not ready.
+	// readyTimeout is the time after which nobody waits for a first worker that has started but is
+	// not ready.
 	readyTimeout = 2 * time.Minute
 	// maxFirstLogins limits the logins to a host that has never had a worker.
 	maxFirstLogins = 6
-	// maxReasons limits the different errors that the user hears during one loss of the connection, apart from refusals.
+	// maxReasons limits the different errors that the user hears during one loss of the connection,
+	// apart from refusals.
 	maxReasons = 5
-	// lookEvery is the interval at which a host that refuses logins looks for a new shared connection.
+	// lookEvery is the interval at which a host that refuses logins looks for a new shared
+	// connection.
 	lookEvery = time.Second
 )
 
@@ -64,7 +68,8 @@ func (h *host) tell(level slog.Level, format string, args ...any) {
 	h.notify(Notice{h.name, level, fmt.Sprintf(format, args...)})
 }
 
-// needed returns the context that ends when another login has no purpose. A worker that exists must hear of the end.
+// needed returns the context that ends when another login has no purpose. A worker that exists must
+// hear of the end.
 func (h *host) needed() context.Context {
 	if h.started.IsZero() {
 		return h.draining
@@ -101,8 +106,9 @@ func (h *host) run() (failed bool) {
 	}
 }
 
-// survives tells the user about the error of a login, and reports whether another login follows. A host that has never had a
-// worker gets one only if the error says nothing about the host or the account.
+// survives tells the user about the error of a login, and reports whether another login follows. A
+// host that has never had a worker gets one only if the error says nothing about the host or the
+// account.
 func (h *host) survives(err error, logins int) bool {
 	o := outcome{route: h.route, accepted: h.accepted, cause: causeOf(err)}
 	h.troubled = h.troubled || o.cause == silent || !h.started.IsZero()
@@ -149,7 +155,8 @@ func (h *host) tellLoss(reason string) {
 	h.reasons = append(h.reasons, reason)
 }
 
-// tellRefusal warns that the host has refused a login. It reports whether farm will try to connect again.
+// tellRefusal warns that the host has refused a login. It reports whether farm will try to connect
+// again.
 func (h *host) tellRefusal(err error) (mayReturn bool) {
 	shares := h.target.controlPath() != ""
 	next := "makes no further login"
@@ -197,7 +204,8 @@ func (h *host) tellEnd(last tunnel.Event) {
 	}
 }
 
-// session connects to the worker, and returns its last event. After an error the worker may still run.
+// session connects to the worker, and returns its last event. After an error the worker may still
+// run.
 func (h *host) session() (last tunnel.Event, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -282,7 +290,8 @@ func (h *host) follow(e tunnel.Event) {
 	}
 }
 
-// tellOverdue ends the wait for a worker that is not ready. The worker can still join later, unless it uses up an allocation.
+// tellOverdue ends the wait for a worker that is not ready. The worker can still join later, unless
+// it uses up an allocation.
 func (h *host) tellOverdue() {
 	if !h.isBarred() {
 		h.tell(slog.LevelWarn, "its worker is not ready after %v; a disk of that host may hang", readyTimeout)

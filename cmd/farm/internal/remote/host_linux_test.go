@@ -16,7 +16,8 @@ import (
 	"time"
 )
 
-// standInSSH runs the command on this machine, after the file HOST.sh if there is one. The hosts labN share a home folder.
+// standInSSH runs the command on this machine, after the file HOST.sh if there is one. The hosts
+// labN share a home folder.
 const standInSSH = `#!/bin/sh
 here=${0%/*}
 options=
@@ -327,7 +328,8 @@ func drain(r io.Reader) error {
 	return err
 }
 
-// The shell stands for the ssh of a jump host, which would send an empty password after the failure of its SSH_ASKPASS.
+// The shell stands for the ssh of a jump host, which would send an empty password after the failure
+// of its SSH_ASKPASS.
 func TestQuestionsOfAJumpHost(t *testing.T) {
 	for question, goesOn := range map[string]bool{
 		"me@jump's password: ": false, "(me@jump) Verification code: ": false,

@@ -1,5 +1,6 @@
-// Package remote runs workers on other machines through the user's ssh or Slurm. It copies this binary to them, gives the workers
-// a short-lived token, and keeps their tunnels open. It never prints, and connects them only to the nodes of the farm.
+// Package remote runs workers on other machines through the user's ssh or Slurm. It copies this
+// binary to them, gives the workers a short-lived token, and keeps their tunnels open. It never
+// prints, and connects them only to the nodes of the farm.
 package remote
 
 import (
@@ -17,13 +18,14 @@ const (
 	maxHostBytes = 255
 )
 
-// destination matches the names that ssh cannot take for an option, and that no shell changes. The settings of ssh can
-// pass a name to one. The group is the host without the user.
+// destination matches the names that ssh cannot take for an option, and that no shell changes. The
+// settings of ssh can pass a name to one. The group is the host without the user.
 var destination = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:ssh://)?(?:\w[\w.+-]*@)*([[:alnum:]][\w.:-]*)$`)
 })
 
-// ParseHosts returns the hosts without repetitions. Its error continues the sentence "--ssh TEXT …".
+// ParseHosts returns the hosts without repetitions. Its error continues the sentence
+// "--ssh TEXT …".
 func ParseHosts(all []string) (hosts []string, err error) {
 	for _, name := range all {
 		switch {

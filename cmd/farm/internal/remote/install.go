@@ -14,13 +14,15 @@ import (
 )
 
 const (
-	// handOverTime is the time without progress after which a copy no longer holds up the other hosts of its folder.
+	// handOverTime is the time without progress after which a copy no longer holds up the other
+	// hosts of its folder.
 	handOverTime = 10 * time.Second
 	// pieceBytes is the part of a copy that counts as progress.
 	pieceBytes = 32 << 10
 )
 
-// folder is a place for the binary. Hosts with a shared home folder have the same one, and take turns until one has filled it.
+// folder is a place for the binary. Hosts with a shared home folder have the same one, and take
+// turns until one has filled it.
 type folder struct {
 	turn   chan struct{} // has an element while a host copies
 	filled chan struct{}
@@ -49,7 +51,8 @@ func (all *folders) find(mark string) *folder {
 	return f
 }
 
-// await waits until the folder is filled, or no other host copies to it. The caller must call release.
+// await waits until the folder is filled, or no other host copies to it. The caller must call
+// release.
 func (f *folder) await(ctx context.Context) (release func(), err error) {
 	select {
 	case f.turn <- struct{}{}:
@@ -61,8 +64,9 @@ func (f *folder) await(ctx context.Context) (release func(), err error) {
 	}
 }
 
-// provide gets the binary to a host that lacks it, and reports whether the copy has used up the login. A mark only decides who
-// waits: machines from one disk image have equal marks, so each host looks for the binary itself.
+// provide gets the binary to a host that lacks it, and reports whether the copy has used up the
+// login. A mark only decides who waits: machines from one disk image have equal marks, so each host
+// looks for the binary itself.
 func (h *host) provide(ctx context.Context, l *login) (copied bool, err error) {
 	mark, err := l.mark()
 	if err != nil {
@@ -118,7 +122,8 @@ func (l *login) look() (greeting, error) {
 	return l.greet()
 }
 
-// install copies the binary to a host that has greeted, and calls progress after each piece. It is the last use of the login.
+// install copies the binary to a host that has greeted, and calls progress after each piece. It is
+// the last use of the login.
 func (l *login) install(step string, content io.Reader, progress func()) error {
 	pieces := io.MultiReader(strings.NewReader(step+"\n"), content)
 	var err error

@@ -12,11 +12,11 @@ import (
 // maxJumps limits the jump hosts on the way to a host. The user's settings can form a circle.
 const maxJumps = 8
 
-// audibleJump returns the options with which a refusal by a jump host has its usual words, or nil if it needs
-// none. settings are those of the host behind the jump host.
+// audibleJump returns the options with which a refusal by a jump host has its usual words, or nil
+// if it needs none. settings are those of the host behind the jump host.
 //
-// ssh turns ProxyJump into a ProxyCommand that starts another ssh, but passes no option on. So if the user has made
-// that ssh quiet, farm writes the ProxyCommand itself.
+// ssh turns ProxyJump into a ProxyCommand that starts another ssh, but passes no option on. So if
+// the user has made that ssh quiet, farm writes the ProxyCommand itself.
 func audibleJump(ctx context.Context, settings map[string]string, jumpsLeft int) []string {
 	if rest, ok := strings.CutPrefix(settings["proxycommand"], "ssh "); ok {
 		return []string{"-o", "ProxyCommand=ssh -o " + usualLogLevel + " " + rest}

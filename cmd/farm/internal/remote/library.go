@@ -12,7 +12,8 @@ import (
 // staticBuild is the command that builds a farm which needs no C library.
 const staticBuild = `"CGO_ENABLED=0 go install ./cmd/farm"`
 
-// glibc is a version of the GNU C library, such as {2, 28}. It is nil if it is unknown, or not needed.
+// glibc is a version of the GNU C library, such as {2, 28}. It is nil if it is unknown, or not
+// needed.
 type glibc []int
 
 func parseGlibc(text string) (version glibc) {

@@ -7,8 +7,8 @@ import (
 	"farm/tasks"
 )
 
-// judgeMachines takes the place of leaveBroken with OneAttempt. A broken machine ends each allocation soon, so Slurm would
-// give it most inputs and their retries.
+// judgeMachines takes the place of leaveBroken with OneAttempt. A broken machine ends each
+// allocation soon, so Slurm would give it most inputs and their retries.
 func (x *allocator) judgeMachines() {
 	if !x.cfg.Slurm.Options.CanExclude() {
 		return
@@ -38,7 +38,8 @@ func (x *allocator) judgeMachines() {
 	x.retireAll(ctx, unwanted)
 }
 
-// recordFailure avoids a machine on which an attempt has failed, unless the input is the more likely cause.
+// recordFailure avoids a machine on which an attempt has failed, unless the input is the more
+// likely cause.
 func (x *allocator) recordFailure(ctx context.Context, node string, span tasks.AttemptSpan) {
 	t, err := x.farm.Get(ctx, span.Task)
 	hasRetry := err == nil && (t.Finished.IsZero() || t.Attempt > span.Number)

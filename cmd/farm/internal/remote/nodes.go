@@ -15,8 +15,8 @@ import (
 // askEvery is the shortest time between two questions for the members of the farm.
 const askEvery = time.Second
 
-// nodes connects workers with the nodes of one farm. It refuses every other address, so that a host cannot use its
-// tunnel to reach the network of this machine.
+// nodes connects workers with the nodes of one farm. It refuses every other address, so that a host
+// cannot use its tunnel to reach the network of this machine.
 type nodes struct {
 	client *tasks.Client
 
@@ -33,7 +33,8 @@ func (n *nodes) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return hosts.Dial(ctx, addr)
 }
 
-// isMember reports whether a member has the address. It asks the farm about an unknown one, because nodes can join.
+// isMember reports whether a member has the address. It asks the farm about an unknown one, because
+// nodes can join.
 func (n *nodes) isMember(ctx context.Context, addr string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

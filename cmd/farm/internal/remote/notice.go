@@ -22,7 +22,8 @@ func (n Notice) String() string {
 	return n.Host + ": " + n.Text
 }
 
-// logEntry matches a line of a worker's log. The groups are the level, the message, and the details after the worker's name.
+// logEntry matches a line of a worker's log. The groups are the level, the message, and the details
+// after the worker's name.
 var logEntry = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^time=\S+ level=(\w+) msg="(.*?)"(?: worker=\S+)?( .*)?$`)
 })

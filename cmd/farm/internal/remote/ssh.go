@@ -107,8 +107,8 @@ func (l *login) readUntil(isAnswer func(line string) bool) error {
 	return errors.New("its shell prints too much")
 }
 
-// attach makes a host that has greeted run tunnel.Attach. First it starts a guard: a shell that writes the farewell
-// into the tunnel if this process dies, because only then does its input end.
+// attach makes a host that has greeted run tunnel.Attach. First it starts a guard: a shell that
+// writes the farewell into the tunnel if this process dies, because only then does its input end.
 func (l *login) attach() error {
 	guard := exec.Command("/bin/sh", "-c", "read -r line; echo "+tunnel.Farewell)
 	guard.Stdout = l.input
@@ -135,7 +135,8 @@ func (l *login) Read(b []byte) (int, error) {
 func (l *login) Write(b []byte) (int, error)       { return l.input.Write(b) }
 func (l *login) SetReadDeadline(t time.Time) error { return l.output.SetReadDeadline(t) }
 
-// Close ends the reads. ssh keeps running until stop, so that it can explain why a session has ended.
+// Close ends the reads. ssh keeps running until stop, so that it can explain why a session has
+// ended.
 func (l *login) Close() error { return l.output.Close() }
 
 // leave lets tunnel.Attach end by itself, so that Slurm records a success.

@@ -12,19 +12,21 @@ import (
 	"time"
 )
 
-// settingsTimeout limits the time in which ssh prints its settings. These can run commands of the user.
+// settingsTimeout limits the time in which ssh prints its settings. These can run commands of the
+// user.
 const settingsTimeout = 10 * time.Second
 
-// usualLogLevel lets ssh print the words by which loginFailure knows a refusal. The level ERROR would omit the server's own
-// messages, such as that an account has expired.
+// usualLogLevel lets ssh print the words by which loginFailure knows a refusal. The level ERROR
+// would omit the server's own messages, such as that an account has expired.
 const usualLogLevel = "LogLevel=INFO"
 
-// sshOptions override the user's settings where these are meant for a login. The limits of time also end a process
-// whose client was killed while the network was down.
+// sshOptions override the user's settings where these are meant for a login. The limits of time
+// also end a process whose client was killed while the network was down.
 var sshOptions = []string{"-T", "-a", "-x", "-o", "BatchMode=yes", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",
 	"-o", "ControlMaster=no", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=10", "-o", "ServerAliveCountMax=3"}
 
-// laterOptions are like sshOptions, but OpenSSH before 8.7 refuses them. So ssh gets each only if it prints such a setting.
+// laterOptions are like sshOptions, but OpenSSH before 8.7 refuses them. So ssh gets each only if
+// it prints such a setting.
 var laterOptions = []struct{ keyword, value string }{{"stdinnull", "no"}, {"sessiontype", "default"}, {"forkafterauthentication", "no"}}
 
 // withPort matches HOST:PORT and USER@HOST:PORT, but no IPv6 address.
@@ -42,7 +44,8 @@ type target struct {
 	jump func() []string
 }
 
-// newTarget returns the target for a valid name. ssh does not know HOST:PORT, except as an alias in the user's settings.
+// newTarget returns the target for a valid name. ssh does not know HOST:PORT, except as an alias in
+// the user's settings.
 func newTarget(ctx context.Context, name string) *target {
 	t := &target{destination: name}
 	t.settings = sync.OnceValue(func() map[string]string { return t.readSettings(ctx) })
@@ -56,8 +59,8 @@ func newTarget(ctx context.Context, name string) *target {
 	return t
 }
 
-// ssh returns the process that runs a command on the host until ctx ends. It gets a session of its own, because Ctrl-C must
-// not cut the tunnel through which the worker learns of it.
+// ssh returns the process that runs a command on the host until ctx ends. It gets a session of its
+// own, because Ctrl-C must not cut the tunnel through which the worker learns of it.
 func (t *target) ssh(ctx context.Context, command string, options ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(sshOptions, t.options, options, []string{"--", t.destination, command})...)
 	cmd.Env = withoutPasswords(os.Environ())
@@ -94,7 +97,8 @@ func (t *target) readSettings(ctx context.Context) map[string]string {
 	return settings
 }
 
-// controlPath returns the place of the socket of a shared connection, or "" if the user shares none.
+// controlPath returns the place of the socket of a shared connection, or "" if the user shares
+// none.
 func (t *target) controlPath() string { return t.settings()["controlpath"] }
 
 // master returns the shared connection that ssh would use now.

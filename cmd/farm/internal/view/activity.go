@@ -35,7 +35,8 @@ func Activity(a *tasks.NamespaceActivity) *ActivityJSON {
 		Timers: brief(a.Timers), Unfinished: brief(a.Unfinished), Latest: brief(a.Latest), Failed: brief(a.Failed)}
 }
 
-// MethodText returns the method of a task with the version that has run it, such as "Account.Pay v3", or "".
+// MethodText returns the method of a task with the version that has run it, such as
+// "Account.Pay v3", or "".
 func MethodText(i *tasks.Info) string {
 	if i.DeploymentVersion == 0 {
 		return i.Method
@@ -43,7 +44,8 @@ func MethodText(i *tasks.Info) string {
 	return fmt.Sprintf("%s v%d", i.Method, i.DeploymentVersion)
 }
 
-// WorkText is like MethodText, but also names the work of other tasks, and adds the name of a timer.
+// WorkText is like MethodText, but also names the work of other tasks, and adds the name of a
+// timer.
 func WorkText(i *tasks.Info) string {
 	if i.Timer != "" {
 		return fmt.Sprintf("%s (timer %s)", MethodText(i), i.Timer)

@@ -67,7 +67,8 @@ func deployedVersion(i *tasks.DeploymentInfo) DeployedVersionJSON {
 	}
 }
 
-// DeploymentSettings calls line with the name and the text of each setting of a version. The text of an absent one is "".
+// DeploymentSettings calls line with the name and the text of each setting of a version. The text
+// of an absent one is "".
 func DeploymentSettings(i *tasks.DeploymentInfo, line func(name, text string)) {
 	line("program", SizeText(i.ProgramBytes)+" for "+strings.Join(i.Archs, " and "))
 	line("shared", SizeText(i.SharedBytes))

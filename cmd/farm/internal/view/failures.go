@@ -60,7 +60,8 @@ func failureText(e *tasks.NamespaceError) string {
 	return e.Error()
 }
 
-// receiverPhrase returns a text like " to a{1..3}", or "" if the list has no namespace. It changes the list.
+// receiverPhrase returns a text like " to a{1..3}", or "" if the list has no namespace. It changes
+// the list.
 func receiverPhrase(preposition string, names []string) string {
 	names = slices.DeleteFunc(names, func(name string) bool { return name == noReceiver })
 	if len(names) == 0 {

@@ -37,7 +37,8 @@ func unstoredSummary(l *tasks.Loop) string {
 	return fmt.Sprintf("loop %s %s round %d of %d; the namespaces show round %d", l.ID, verb, round, l.Rounds, l.Done)
 }
 
-// LoopStores describes the stores of a loop for "farm task show". It returns "" if each task stores.
+// LoopStores describes the stores of a loop for "farm task show". It returns "" if each task
+// stores.
 func LoopStores(l *tasks.Loop) string {
 	if l.StoreEvery == 0 {
 		return ""
@@ -65,7 +66,8 @@ const maxToldReasons = 10
 
 // LoopNews finds the new events of a loop for a user who waits for it. The zero value is ready.
 type LoopNews struct {
-	// OwnStop, unless it is nil, returns the line for a loop that is about to stop, or "" for the usual line.
+	// OwnStop, unless it is nil, returns the line for a loop that is about to stop, or "" for the
+	// usual line.
 	OwnStop func(*tasks.Loop) string
 
 	hasBegun bool
@@ -75,7 +77,8 @@ type LoopNews struct {
 	told     map[string]bool // see Untold
 }
 
-// Next returns the lines for the events since the last call. Losses before the first call are no news.
+// Next returns the lines for the events since the last call. Losses before the first call are no
+// news.
 func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
 	if !n.hasBegun {
 		n.hasBegun, n.losses, n.reasons = true, l.Losses, map[string]bool{}

@@ -11,8 +11,8 @@ import (
 	"farm/tasks"
 )
 
-// ComparableOptions returns the options of an existing task and of a request that repeats its ID, both in the form in which the
-// farm keeps them. The error is about the options of the request.
+// ComparableOptions returns the options of an existing task and of a request that repeats its ID,
+// both in the form in which the farm keeps them. The error is about the options of the request.
 func ComparableOptions(existing *tasks.Task, asked *taskopts.Values, isCommand bool) (has, wants *taskopts.Values, err error) {
 	var request api.Submit
 	if err := asked.FillRequest(&request); err != nil { // fills in the defaults
@@ -24,8 +24,8 @@ func ComparableOptions(existing *tasks.Task, asked *taskopts.Values, isCommand b
 	return keptOptions(*taskopts.Of(existing)), keptOptions(taskopts.FromRequest(&request)), nil
 }
 
-// keptOptions returns options in the form in which the farm keeps them. It forgets the start of a task when that
-// has come, and moves a deadline with its calendar.
+// keptOptions returns options in the form in which the farm keeps them. It forgets the start of a
+// task when that has come, and moves a deadline with its calendar.
 func keptOptions(o taskopts.Values) *taskopts.Values {
 	o.Delay, o.At, o.Deadline = 0, time.Time{}, time.Time{}
 	o.Queue, o.AfterWhen = cmp.Or(o.Queue, tasks.DefaultQueue), cmp.Or(o.AfterWhen, string(tasks.AllSucceeded))

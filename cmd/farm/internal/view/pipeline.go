@@ -43,7 +43,8 @@ func Pipeline(stages []*tasks.Job) (p PipelineJSON) {
 	return p
 }
 
-// EarlierText names the earlier jobs of a stage, as in "from a, b; after c". It returns "" for other jobs.
+// EarlierText names the earlier jobs of a stage, as in "from a, b; after c". It returns "" for
+// other jobs.
 func EarlierText(j *tasks.Job) string {
 	var parts []string
 	add := func(use string, jobs []string) {
@@ -66,10 +67,12 @@ func WaitsText(j *tasks.Job) string {
 	return "waits for " + j.Waiting.Text
 }
 
-// MissingTexts returns texts such as "2 failed" for the work of a job that has ended without a result.
+// MissingTexts returns texts such as "2 failed" for the work of a job that has ended without a
+// result.
 func MissingTexts(j *tasks.Job) []string { return missingTexts(j, false) }
 
-// missingTexts is MissingTexts. With namesTasks it tells the counts of tasks from that of the skipped inputs.
+// missingTexts is MissingTexts. With namesTasks it tells the counts of tasks from that of the
+// skipped inputs.
 func missingTexts(j *tasks.Job, namesTasks bool) (texts []string) {
 	add := func(n uint64, namesTasks bool, what string) {
 		switch {
@@ -89,7 +92,8 @@ func missingTexts(j *tasks.Job, namesTasks bool) (texts []string) {
 // maxStageWork is the greatest length of a stage's command line in a table, in bytes.
 const maxStageWork = 30
 
-// PrintStages prints a line for each stage of a pipeline. The lines explain themselves, because a pipe gets no headings.
+// PrintStages prints a line for each stage of a pipeline. The lines explain themselves, because a
+// pipe gets no headings.
 func PrintStages(io *console.Streams, stages []*tasks.Job) {
 	t := io.Table("STAGE", "STATE", "PROGRESS", "EARLIER", "RUNS").KeepReadable("PROGRESS", "RUNS", "EARLIER")
 	for _, j := range stages {

@@ -33,10 +33,12 @@ func StepOutcome(r *tasks.StepReport) string {
 	return strings.Join(parts, "; ")
 }
 
-// NoNamespaces is the value of --resume for a step of which only messages are left. No namespace has this name.
+// NoNamespaces is the value of --resume for a step of which only messages are left. No namespace
+// has this name.
 const NoNamespaces = "{}"
 
-// StepResumeValue returns the value of --resume that completes a step, or "" for a loop that has not failed.
+// StepResumeValue returns the value of --resume that completes a step, or "" for a loop that has
+// not failed.
 func StepResumeValue(r *tasks.StepReport) string {
 	if r.Loop != nil && r.Loop.State != tasks.Failed {
 		return ""
@@ -55,8 +57,8 @@ func IsComplete(r *tasks.StepReport) bool {
 	return len(r.Unchanged)+len(r.Unknown)+len(r.Messages.Failed)+r.Messages.Due == 0
 }
 
-// IsIDConflict reports whether the farm has refused a task, because its ID belongs to other work. No
-// interface may then advise --resume, which would complete the earlier step with other code.
+// IsIDConflict reports whether the farm has refused a task, because its ID belongs to other work.
+// No interface may then advise --resume, which would complete the earlier step with other code.
 func IsIDConflict(err error) bool {
 	_, hasRun := errors.AsType[*tasks.TaskError](err)
 	isOfOtherToken := errors.Is(err, tasks.ErrDenied) && warning.IsUsedID(err)
@@ -82,9 +84,10 @@ func MessageProgress(due, failed int) string {
 	return fmt.Sprintf("messages: %d unfinished, %d failed", due, failed)
 }
 
-// MessageWarning returns one line for the reader of namespaces with an unfinished step or loop, or with due or failed messages, or "".
-// For one namespace, the line suggests the given command for running steps. The warning is only advice, so the
-// function fails only if the farm does not answer.
+// MessageWarning returns one line for the reader of namespaces with an unfinished step or loop, or
+// with due or failed messages, or "". For one namespace, the line suggests the given command for
+// running steps. The warning is only advice, so the function fails only if the farm does not
+// answer.
 func MessageWarning(ctx context.Context, v *tasks.View, command string) (string, error) {
 	m, err := v.Messages(ctx)
 	if errors.Is(err, tasks.ErrUnavailable) {

@@ -41,8 +41,8 @@ func usageJSON(u tasks.Usage) UsageJSON {
 	return UsageJSON{float64(u.CPU) / float64(time.Second), u.PeakMemory}
 }
 
-// EarlierUsage returns the attempts before the last one whose usage is known. Info.Earlier also has the
-// last attempt of a task that waits for a retry.
+// EarlierUsage returns the attempts before the last one whose usage is known. Info.Earlier also has
+// the last attempt of a task that waits for a retry.
 func EarlierUsage(i *tasks.Info) (list []tasks.EarlierAttempt) {
 	for _, e := range i.Earlier {
 		if e.Number < i.Attempt && e.Usage != (tasks.Usage{}) {

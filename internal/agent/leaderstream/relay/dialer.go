@@ -19,8 +19,9 @@ import (
 const (
 	// headStart is how long a direct connection can take before a relay is tried too.
 	headStart = 250 * time.Millisecond
-	// deathWait is how long no relay is tried after an address has stopped working. Its node has probably
-	// died, and the others need their time for the election, not for the handshakes of all workers.
+	// deathWait is how long no relay is tried after an address has stopped working. Its node has
+	// probably died, and the others need their time for the election, not for the handshakes of all
+	// workers.
 	deathWait = time.Second
 )
 
@@ -28,7 +29,8 @@ const (
 type Config struct {
 	// Connect returns a direct channel to a node, with the worker's token.
 	Connect func(addr string, options ...grpc.DialOption) (*credential.Channel, error)
-	// WithCluster adds the ID of the worker's farm to the context of a call, as soon as it is known.
+	// WithCluster adds the ID of the worker's farm to the context of a call, as soon as it is
+	// known.
 	WithCluster func(context.Context) context.Context
 	Log         *slog.Logger
 }
@@ -39,8 +41,8 @@ type Dialer struct {
 
 	mu   sync.Mutex
 	hint hint
-	// reached has the addresses that have accepted a direct connection. The value is the time of the first
-	// failure since then, or zero.
+	// reached has the addresses that have accepted a direct connection. The value is the time of
+	// the first failure since then, or zero.
 	reached map[string]time.Time
 	warned  time.Time
 }
@@ -55,16 +57,18 @@ type hint struct {
 // NewDialer returns a dialer that knows no relay yet.
 func NewDialer(cfg Config) *Dialer { return &Dialer{cfg: cfg, reached: map[string]time.Time{}} }
 
-// Named records that the node at via does not lead, and has named the leader's address. This permits one
-// attempt to relay. Both addresses are equal if a port with the leader's address is forwarded to another node.
+// Named records that the node at via does not lead, and has named the leader's address. This
+// permits one attempt to relay. Both addresses are equal if a port with the leader's address is
+// forwarded to another node.
 func (d *Dialer) Named(via, leader string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.hint = hint{leader: leader, via: via, misleads: via == leader || d.hint.leader == leader && d.hint.misleads}
 }
 
-// Failed records that the first call on a connection has failed. If the leader's address has accepted
-// that connection, it may belong to something else on the worker's network, so a relay comes first next time.
+// Failed records that the first call on a connection has failed. If the leader's address has
+// accepted that connection, it may belong to something else on the worker's network, so a relay
+// comes first next time.
 func (d *Dialer) Failed(addr string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -73,8 +77,9 @@ func (d *Dialer) Failed(addr string) {
 	}
 }
 
-// Dial connects to a node. It suits grpc.WithContextDialer. If the node was named as the leader, and a direct
-// connection fails or is slow, Dial also tries a relay. A relayed connection ends when a direct one becomes possible.
+// Dial connects to a node. It suits grpc.WithContextDialer. If the node was named as the leader,
+// and a direct connection fails or is slow, Dial also tries a relay. A relayed connection ends when
+// a direct one becomes possible.
 func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if via := d.takeDetour(addr); via != "" {
 		if conn, err := d.openTunnel(ctx, via, addr); err == nil {
@@ -84,8 +89,9 @@ func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.race(ctx, addr)
 }
 
-// race returns the first connection that opens, or the first error. If the relay has lost this leader too,
-// race does not wait for the direct connection, so that the worker can look for the next leader.
+// race returns the first connection that opens, or the first error. If the relay has lost this
+// leader too, race does not wait for the direct connection, so that the worker can look for the
+// next leader.
 func (d *Dialer) race(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -153,7 +159,8 @@ func (d *Dialer) takeDetour(addr string) (via string) {
 	return via
 }
 
-// takeRelay records that an address fails or is slow. It returns the node that can relay to it now, or "".
+// takeRelay records that an address fails or is slow. It returns the node that can relay to it now,
+// or "".
 func (d *Dialer) takeRelay(addr string) (via string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -7,7 +7,8 @@ import (
 	"farm/internal/api"
 )
 
-// pieceBytes is the size of the largest piece. It is small, so that a slow link shows its progress often.
+// pieceBytes is the size of the largest piece. It is small, so that a slow link shows its progress
+// often.
 const pieceBytes = 16 << 10
 
 // Stream is either side of a call of api.RelayServer.Carry.
@@ -16,9 +17,9 @@ type Stream interface {
 	Recv() (*api.Piece, error)
 }
 
-// Pump copies bytes between a connection and a stream, in both directions. It returns when the connection has
-// ended and all its bytes are sent. It closes the connection when the stream has ended and all its bytes are
-// written. The caller must then end both.
+// Pump copies bytes between a connection and a stream, in both directions. It returns when the
+// connection has ended and all its bytes are sent. It closes the connection when the stream has
+// ended and all its bytes are written. The caller must then end both.
 func Pump(conn net.Conn, s Stream) {
 	go receive(conn, s)
 	buffer := make([]byte, pieceBytes)

@@ -37,7 +37,8 @@ func pumped(e end) net.Conn {
 	return near
 }
 
-// The leader's last bytes have the reason why it closes the connection. They must arrive although the worker still writes.
+// The leader's last bytes have the reason why it closes the connection. They must arrive although
+// the worker still writes.
 func TestPumpDeliversAllBytesBeforeTheEnd(t *testing.T) {
 	for seed := range seeds.Range(20, 200) {
 		r := rand.New(rand.NewPCG(seed, 0))

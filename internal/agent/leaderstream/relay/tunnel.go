@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// recheckEvery is the longest time between two attempts of a relayed worker to reach the leader directly.
+	// recheckEvery is the longest time between two attempts of a relayed worker to reach the leader
+	// directly.
 	recheckEvery   = time.Minute
 	recheckTimeout = 5 * time.Second
 	warnEvery      = 10 * time.Second
@@ -37,7 +38,8 @@ type address string
 func (address) Network() string  { return "relay" }
 func (a address) String() string { return "via " + string(a) }
 
-// openTunnel connects to the leader through the node at via. ctx limits only the time until it returns.
+// openTunnel connects to the leader through the node at via. ctx limits only the time until it
+// returns.
 func (d *Dialer) openTunnel(ctx context.Context, via, leader string) (net.Conn, error) {
 	channel, err := d.cfg.Connect(via)
 	if err != nil {
@@ -84,7 +86,8 @@ func (d *Dialer) awaitDirectWay(ctx context.Context, leader string) {
 	}
 }
 
-// leadsAt reports whether a direct connection to an address reaches the leader of the worker's farm.
+// leadsAt reports whether a direct connection to an address reaches the leader of the worker's
+// farm.
 func (d *Dialer) leadsAt(ctx context.Context, addr string) bool {
 	channel, err := d.cfg.Connect(addr)
 	if err != nil {

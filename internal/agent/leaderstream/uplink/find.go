@@ -21,8 +21,8 @@ import (
 const (
 	askNextAfter = 200 * time.Millisecond // wait for a node before the next one is asked too
 	askTimeout   = 20 * time.Second       // a busy node lets handshakes wait
-	// The pause between two questions to a node doubles up to pauseMax, which leaves time to reach a new
-	// leader within a lease. After slowAfter all leases are over, and pauseSlow applies.
+	// The pause between two questions to a node doubles up to pauseMax, which leaves time to reach
+	// a new leader within a lease. After slowAfter all leases are over, and pauseSlow applies.
 	pauseMin  = 100 * time.Millisecond
 	pauseMax  = 600 * time.Millisecond
 	slowAfter = time.Minute
@@ -31,8 +31,9 @@ const (
 	warnEvery = 10 * time.Second
 	// refreshEvery is the longest time between two questions to a leader for the members.
 	refreshEvery = time.Minute
-	// levelWait is the time that a leader has to raise its farm to api.FloorLevel. A new farm begins at level 1, and a
-	// leader of the last release raises the level only after all members have answered.
+	// levelWait is the time that a leader has to raise its farm to api.FloorLevel. A new farm
+	// begins at level 1, and a leader of the last release raises the level only after all members
+	// have answered.
 	levelWait = 10 * time.Second
 )
 
@@ -46,8 +47,9 @@ type answer struct {
 	channel  *credential.Channel // only if the node is a leader that the worker can use; the receiver must close it
 }
 
-// search is one search for the leader. It asks one node first, and more when that one does not lead to the goal.
-// So a node that hangs delays it little, and a worker rarely connects to more than two nodes.
+// search is one search for the leader. It asks one node first, and more when that one does not lead
+// to the goal. So a node that hangs delays it little, and a worker rarely connects to more than two
+// nodes.
 type search struct {
 	*Link
 	ctx     context.Context
@@ -61,7 +63,8 @@ type search struct {
 	successor credential.Successor
 }
 
-// findLeader returns a connection to the leader. It fails only if ctx ends, or with an error for Refusal.
+// findLeader returns a connection to the leader. It fails only if ctx ends, or with an error for
+// Refusal.
 func (l *Link) findLeader(ctx context.Context) (*route, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -108,8 +111,9 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 	}
 }
 
-// known returns the ID of the farm, and the addresses to ask in random order. The last leader comes last,
-// because its stream has ended. The node that has named it comes first, because the worker may reach no other.
+// known returns the ID of the farm, and the addresses to ask in random order. The last leader comes
+// last, because its stream has ended. The node that has named it comes first, because the worker
+// may reach no other.
 func (l *Link) known() (cluster string, addrs []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -130,8 +134,8 @@ func (l *Link) remember(at *api.Location) {
 	l.cluster, l.nodes = at.Cluster, at.Nodes
 }
 
-// followMembers keeps the addresses of the members up to date until ctx ends. All other nodes may be
-// replaced under one leader.
+// followMembers keeps the addresses of the members up to date until ctx ends. All other nodes may
+// be replaced under one leader.
 func (l *Link) followMembers(ctx context.Context, r *route) {
 	for {
 		select {
@@ -254,9 +258,9 @@ func olderFarm(evidence string) error {
 		"and start them without --hold-level", evidence, api.FloorLevel)
 }
 
-// refusalIn returns an error if an answer makes the search pointless. Once the worker has found its farm, only
-// that farm can refuse it: another one may have taken the address of a node. But the search also ends if only another
-// farm has answered for some time.
+// refusalIn returns an error if an answer makes the search pointless. Once the worker has found its
+// farm, only that farm can refuse it: another one may have taken the address of a node. But the
+// search also ends if only another farm has answered for some time.
 func (s *search) refusalIn(a answer) error {
 	first := s.cluster == ""
 	if a.err == nil && a.location.Cluster != "" {

@@ -1,6 +1,6 @@
-// Package uplink connects a worker machine with the leader of its farm. It finds the leader through any node,
-// and carries the worker's stream and its chunks over one connection, which another node may relay. It never
-// makes the calls of a client.
+// Package uplink connects a worker machine with the leader of its farm. It finds the leader through
+// any node, and carries the worker's stream and its chunks over one connection, which another node
+// may relay. It never makes the calls of a client.
 package uplink
 
 import (
@@ -68,7 +68,8 @@ func New(cfg Config) *Link {
 
 var dialOptions = []grpc.DialOption{
 	grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
-	// The stream notices a silent leader by its heartbeats, which takes up to 24 s. gRPC must not be faster.
+	// The stream notices a silent leader by its heartbeats, which takes up to 24 s. gRPC must not
+	// be faster.
 	grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 20 * time.Second}),
 	grpc.WithIdleTimeout(0),
 	grpc.WithInitialWindowSize(4 << 20),
@@ -88,7 +89,8 @@ func (l *Link) withCluster(ctx context.Context) context.Context {
 	return l.outgoing(ctx, l.cluster)
 }
 
-// Dial is a leaderstream.Dialer. It waits until it has found the leader, or until the farm refuses the worker.
+// Dial is a leaderstream.Dialer. It waits until it has found the leader, or until the farm refuses
+// the worker.
 func (l *Link) Dial(ctx context.Context) (leaderstream.Stream, error) {
 	r, err := l.findLeader(ctx)
 	if err != nil {
@@ -112,7 +114,8 @@ func (l *Link) outgoing(ctx context.Context, cluster string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, api.WorkerKey, l.cfg.Worker)
 }
 
-// stream adds the worker's feature level and addresses to its first message, and reports the leader's first answer.
+// stream adds the worker's feature level and addresses to its first message, and reports the
+// leader's first answer.
 type stream struct {
 	api.Workers_AttachClient
 	*slowlink.Probe
@@ -140,8 +143,8 @@ func (s *stream) Recv() (*api.ToWorker, error) {
 	return m, err
 }
 
-// Refusal returns the reason why the farm refuses the worker for good, or nil if err is no such reason. err comes
-// from Dial or from a stream.
+// Refusal returns the reason why the farm refuses the worker for good, or nil if err is no such
+// reason. err comes from Dial or from a stream.
 func Refusal(err error) error {
 	switch s := status.Convert(err); s.Code() {
 	case codes.Unauthenticated, codes.PermissionDenied, codes.InvalidArgument:

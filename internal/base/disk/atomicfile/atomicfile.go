@@ -36,7 +36,8 @@ type File struct {
 func Create(path string, perm fs.FileMode) (*File, error) { return Data.Create(path, perm) }
 
 // Create begins to write a file of this kind at path. An existing file must pass CheckReplace and
-// keeps its permissions; a new one gets perm, less the umask. The caller must call Commit or Discard.
+// keeps its permissions; a new one gets perm, less the umask. The caller must call Commit or
+// Discard.
 func (k Kind) Create(path string, perm fs.FileMode) (*File, error) {
 	old, err := os.Stat(path)
 	switch {

@@ -4,5 +4,6 @@ package atomicfile
 
 import "io/fs"
 
-// copyAttributes reports that the temporary file cannot get the rights of the old file on this system.
+// copyAttributes reports that the temporary file cannot get the rights of the old file on this
+// system.
 func (*File) copyAttributes(fs.FileInfo) bool { return false }

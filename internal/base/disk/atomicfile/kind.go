@@ -95,7 +95,8 @@ func kindOf(path string) (Kind, error) {
 	return found, nil
 }
 
-// decompressStart returns the beginning of the content of a Zstandard file, as far as it is readable.
+// decompressStart returns the beginning of the content of a Zstandard file, as far as it is
+// readable.
 func decompressStart(r io.Reader) []byte {
 	content, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 	if err != nil {

@@ -6,9 +6,10 @@ import (
 	"os"
 )
 
-// MakePrivate prepares an output for a secret. If the output is a regular file, MakePrivate gives it the
-// mode 600, because a shell creates the file of a redirection for all users to read. It accepts the file
-// of another user only if that is private already, as with "sudo -u farm farm backup - >FILE" and umask 077.
+// MakePrivate prepares an output for a secret. If the output is a regular file, MakePrivate gives
+// it the mode 600, because a shell creates the file of a redirection for all users to read. It
+// accepts the file of another user only if that is private already, as with "sudo -u farm farm
+// backup - >FILE" and umask 077.
 func MakePrivate(w io.Writer) error {
 	f, isFile := w.(*os.File)
 	if !isFile {

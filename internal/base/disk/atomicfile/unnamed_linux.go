@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openUnnamed creates a file that appears at path only after giveName. It reports whether that is possible.
+// openUnnamed creates a file that appears at path only after giveName. It reports whether that is
+// possible.
 func openUnnamed(path string, perm fs.FileMode) (*os.File, bool) {
 	fd, err := unix.Open(filepath.Dir(path), unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, uint32(perm.Perm()))
 	if err != nil {

@@ -15,15 +15,16 @@ import (
 // ErrDamaged means that bbolt's own data in a file is wrong.
 var ErrDamaged = errors.New("the structure of a bbolt file is damaged")
 
-// A page begins with a header: its number, 8 bytes; its kind and the number of its elements, 2 bytes each; the
-// number of further pages that belong to it, 4 bytes. The elements follow, and then their keys and values
-// without gaps.
+// A page begins with a header: its number, 8 bytes; its kind and the number of its elements, 2
+// bytes each; the number of further pages that belong to it, 4 bytes. The elements follow, and then
+// their keys and values without gaps.
 //
 //	branch element   distance to the key and its size, 4 bytes each; the page of the child, 8 bytes
 //	leaf element     flags, distance to the key, size of the key, size of the value, 4 bytes each
 //	free list        the number of a page, 8 bytes
 //
-// The value of a bucket has its root page and a counter, 8 bytes each. If the root page is 0, a leaf follows.
+// The value of a bucket has its root page and a counter, 8 bytes each. If the root page is 0, a
+// leaf follows.
 const (
 	headerBytes  = 16
 	elementBytes = 16
@@ -42,13 +43,14 @@ const (
 
 var native = binary.NativeEndian
 
-// Check reads the structure of a whole file, and returns ErrDamaged or ErrShort if bbolt would misread the file
-// or damage it further. bbolt trusts its pages: it frees a page under the number and length in its header, and
-// overwrites each page on the free list. So one wrong bit can destroy other data many commits later.
+// Check reads the structure of a whole file, and returns ErrDamaged or ErrShort if bbolt would
+// misread the file or damage it further. bbolt trusts its pages: it frees a page under the number
+// and length in its header, and overwrites each page on the free list. So one wrong bit can destroy
+// other data many commits later.
 //
-// Check reads the first page of each branch and leaf. It does not read values, and it finds a changed key only
-// if the key is out of order. It accepts pages that are neither used nor free, because they do no harm. Nothing
-// may write to the file during the call.
+// Check reads the first page of each branch and leaf. It does not read values, and it finds a
+// changed key only if the key is out of order. It accepts pages that are neither used nor free,
+// because they do no harm. Nothing may write to the file during the call.
 func Check(ctx context.Context, path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -86,8 +88,9 @@ func (c *checker) read(b []byte, offset uint64) error {
 
 // checkHead checks what bbolt reads to open a file: the meta pages and the free list.
 //
-// bbolt ignores a meta page with a wrong checksum, and so can silently lose the last transaction. A crash does
-// not cause such a page, because its content lies in one sector. checkHead therefore requires both.
+// bbolt ignores a meta page with a wrong checksum, and so can silently lose the last transaction. A
+// crash does not cause such a page, because its content lies in one sector. checkHead therefore
+// requires both.
 func checkHead(f *os.File) (*checker, error) {
 	c := &checker{file: f}
 	var newest []byte
@@ -206,8 +209,8 @@ func (c *checker) checkFreeList(number uint64) error {
 // subtree describes what the parent of a page expects from it.
 type subtree struct {
 	page uint64
-	// first is the first key, or nil for the root of a bucket. A lower bound would not do: bbolt finds the
-	// element of a changed page in its parent by that key.
+	// first is the first key, or nil for the root of a bucket. A lower bound would not do: bbolt
+	// finds the element of a changed page in its parent by that key.
 	first       []byte
 	limit       []byte // all keys are less, unless it is nil
 	onlyBuckets bool
@@ -258,7 +261,8 @@ func (c *checker) element(p page, i, keyAt uint64) (e element, err error) {
 	return e, err
 }
 
-// checkPage checks a branch or leaf and everything below it. It returns the size of the page's content.
+// checkPage checks a branch or leaf and everything below it. It returns the size of the page's
+// content.
 func (c *checker) checkPage(ctx context.Context, p page, t subtree) (size uint64, err error) {
 	if p.kind() != branchKind && p.kind() != leafKind {
 		return 0, c.damaged("page %d is neither a branch nor a leaf", p.number)

@@ -29,8 +29,9 @@ type Running struct {
 	Host  string            `json:"host,omitempty"`
 }
 
-// Attach describes the farm that another process runs in dir, and returns a lock that keeps a command from stopping it. If
-// the farm is starting, Attach waits. It returns ErrNotRunning if there is none.
+// Attach describes the farm that another process runs in dir, and returns a lock that keeps a
+// command from stopping it. If the farm is starting, Attach waits. It returns ErrNotRunning if
+// there is none.
 func Attach(ctx context.Context, dir string) (*Running, *os.File, error) {
 	for {
 		if _, err := os.Stat(filepath.Join(dir, "lock")); errors.Is(err, fs.ErrNotExist) {

@@ -1,5 +1,5 @@
-// Package datafolder recognizes the folders in which farms keep their data and keys, so that the files of jobs stay out
-// of them. For that it looks only at names, and never opens a file.
+// Package datafolder recognizes the folders in which farms keep their data and keys, so that the
+// files of jobs stay out of them. For that it looks only at names, and never opens a file.
 //
 // It also finds the folder of a local farm, and the farm that runs in it.
 package datafolder
@@ -39,7 +39,8 @@ func OfLocalFarm(dir string) bool {
 // localEntries are the entries of a local or embedded farm besides those of its nodes.
 var localEntries = []string{"secret", "running", "lock", "users", "nodes.json", "cluster.json", "embedded.json"}
 
-// Uses reports whether a local or embedded farm in a folder uses a name there. Such a folder can have other files too.
+// Uses reports whether a local or embedded farm in a folder uses a name there. Such a folder can
+// have other files too.
 func Uses(dir, name string) bool {
 	name = strings.ToLower(name)
 	number, prefixed := strings.CutPrefix(strings.TrimSuffix(name, ".log"), "n")

@@ -7,8 +7,9 @@ import (
 	"farm/internal/base/disk"
 )
 
-// FindLocal returns the path of the local farm for the current folder. The farm can be in this folder or in one above; the nearest
-// one wins. If there is none, found is false, and path is the place for a new farm.
+// FindLocal returns the path of the local farm for the current folder. The farm can be in this
+// folder or in one above; the nearest one wins. If there is none, found is false, and path is the
+// place for a new farm.
 func FindLocal() (path string, found bool) {
 	if info, err := os.Stat(Local); err == nil && info.IsDir() {
 		return Local, true
@@ -26,8 +27,8 @@ func FindLocal() (path string, found bool) {
 	return Local, false
 }
 
-// IsTrusted reports whether FindLocal may use the local farm of a folder above the current one. It may not if another user
-// could have put the farm there, as into /tmp.
+// IsTrusted reports whether FindLocal may use the local farm of a folder above the current one. It
+// may not if another user could have put the farm there, as into /tmp.
 func IsTrusted(dir string) bool { return isGuarded(filepath.Dir(dir)) && isGuarded(dir) }
 
 func isGuarded(dir string) bool {

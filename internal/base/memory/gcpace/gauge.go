@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Phase is what the process of a namespace does. Its memory limit depends on that. The numbers are part of the
-// protocol of programs.
+// Phase is what the process of a namespace does. Its memory limit depends on that. The numbers are
+// part of the protocol of programs.
 type Phase byte
 
 // The phases.
@@ -25,19 +25,22 @@ const (
 
 	maxUnmeasured = 64 << 20 // see Gauge.measure
 
-	// Small steps allocate too little to start a collection, so the garbage of a large step would stay for minutes.
+	// Small steps allocate too little to start a collection, so the garbage of a large step would
+	// stay for minutes.
 	largeStepBytes = 16 << 20    // allocated by a large step
 	tidyDelay      = time.Second // time without a large step after which the process returns its garbage
 )
 
-// WithGarbage returns the memory that a process can use for held bytes before its Gauge collects the garbage.
+// WithGarbage returns the memory that a process can use for held bytes before its Gauge collects
+// the garbage.
 func WithGarbage(held int64) int64 { return held + held/2 }
 
-// Gauge measures the memory that a process holds for its namespace: the stored form, the values, and the records
-// that find their changes. The worker adds that memory to the limit of each task. Use NewGauge.
-// The methods whose names begin with Before accept a nil Gauge.
+// Gauge measures the memory that a process holds for its namespace: the stored form, the values,
+// and the records that find their changes. The worker adds that memory to the limit of each task.
+// Use NewGauge. The methods whose names begin with Before accept a nil Gauge.
 type Gauge struct {
-	// announce tells the worker that a phase begins, and returns the memory limit for the Go runtime.
+	// announce tells the worker that a phase begins, and returns the memory limit for the Go
+	// runtime.
 	announce func(p Phase, held int64) (goal int64)
 
 	memory    int64 // of the present task
@@ -82,8 +85,9 @@ func (g *Gauge) read() reading {
 	return reading{retained: retained, inUse: retained - value(2), allocated: value(3)}
 }
 
-// measure updates the measurement. A collection takes time for all objects, so it waits until the heap has grown by
-// a part of its size, and by more than the worker tolerates beside the memory of a task.
+// measure updates the measurement. A collection takes time for all objects, so it waits until the
+// heap has grown by a part of its size, and by more than the worker tolerates beside the memory of
+// a task.
 func (g *Gauge) measure() reading {
 	r := g.read()
 	tolerated := min(16<<20+g.memory/32, maxUnmeasured)
@@ -156,8 +160,8 @@ func (g *Gauge) BeforeStoring() {
 	}
 }
 
-// fitGoal returns the garbage to the system if the process exceeds its goal, and reports whether it did.
-// The Go runtime would notice a lower goal only after the next large allocation.
+// fitGoal returns the garbage to the system if the process exceeds its goal, and reports whether it
+// did. The Go runtime would notice a lower goal only after the next large allocation.
 func (g *Gauge) fitGoal() bool {
 	exceeds := g.goal > 0 && g.read().retained > g.goal
 	if exceeds {

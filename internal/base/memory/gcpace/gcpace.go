@@ -1,4 +1,5 @@
-// Package gcpace sets the pace of the garbage collector, and measures the memory that a process holds (see [Gauge]).
+// Package gcpace sets the pace of the garbage collector, and measures the memory that a process
+// holds (see [Gauge]).
 //
 // Nodes, and the child processes that run cells, allocate a lot of short-lived memory and
 // keep little of it. By default, Go collects garbage each time the heap has doubled, so a
@@ -31,8 +32,8 @@ const (
 	minFreeable   = 16 << 20 // bytes allocated since memory was last returned, below which returning it again is useless
 )
 
-// Setting is the entry for the environment of a process that will call AdjustEachCycle. Without it, the
-// process collects garbage while it initializes its packages.
+// Setting is the entry for the environment of a process that will call AdjustEachCycle. Without it,
+// the process collects garbage while it initializes its packages.
 var Setting = fmt.Sprint("GOGC=", maxPercent)
 
 // AdjustEachCycle sets GOGC after each collection, based on the live heap. It costs nothing
@@ -43,11 +44,12 @@ func AdjustEachCycle(garbageBytes uint64) {
 	runtime.SetFinalizer(&cycle{f}, (*cycle).collected)
 }
 
-// firstPercent is GOGC until the first collection after DelayFirst, which then comes at a heap of 16 MiB.
+// firstPercent is GOGC until the first collection after DelayFirst, which then comes at a heap of
+// 16 MiB.
 const firstPercent = 400
 
-// DelayFirst lets a short command end without a collection. Afterwards the pace is the usual one, unless the
-// process has set another. It does nothing if the environment sets GOGC.
+// DelayFirst lets a short command end without a collection. Afterwards the pace is the usual one,
+// unless the process has set another. It does nothing if the environment sets GOGC.
 func DelayFirst() {
 	if os.Getenv("GOGC") != "" {
 		return

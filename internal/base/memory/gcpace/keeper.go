@@ -7,8 +7,9 @@ import "runtime/debug"
 // kinds of garbage:
 //
 //   - Unreachable objects, which Go would keep until the heap has doubled.
-//   - Objects that the variables had at the last encoding. The records that find changes refer to them.
-//     After "u = next", these records keep the old u alive. Without them, the next store encodes everything.
+//   - Objects that the variables had at the last encoding. The records that find changes refer to
+//     them. After "u = next", these records keep the old u alive. Without them, the next store
+//     encodes everything.
 
 // keptChanges is the part of a Gauge for such a process.
 type keptChanges struct {
@@ -17,23 +18,24 @@ type keptChanges struct {
 	since        int64 // allocated bytes at the end of the last phase Loading or Storing
 }
 
-// leavePhase records that the variables equal their encoding, if the process has just loaded or stored them.
+// leavePhase records that the variables equal their encoding, if the process has just loaded or
+// stored them.
 func (g *Gauge) leavePhase(allocated int64) {
 	if g.phase != Running {
 		g.kept.since, g.kept.hasForgotten = allocated, false
 	}
 }
 
-// Keep records that a task has left its changes unencoded. forget drops the records that find changes.
-// Keep accepts a nil Gauge.
+// Keep records that a task has left its changes unencoded. forget drops the records that find
+// changes. Keep accepts a nil Gauge.
 func (g *Gauge) Keep(forget func()) {
 	if g != nil {
 		g.kept.forget = forget
 	}
 }
 
-// Collect measures the process exactly and returns its garbage, unless it has hardly more memory than
-// at its last measurement. It does nothing unless the task has called Keep.
+// Collect measures the process exactly and returns its garbage, unless it has hardly more memory
+// than at its last measurement. It does nothing unless the task has called Keep.
 func (g *Gauge) Collect() {
 	const toleratedPart, toleratedBytes = 16, 1 << 20
 	if g == nil || g.kept.forget == nil {

@@ -9,16 +9,17 @@ import (
 // leastTrimmed is the garbage in bytes that is worth a collection.
 const leastTrimmed = 8 << 20
 
-// Trimmer keeps the garbage of a process within a limit that changes from moment to moment. The zero
-// value is ready, and is safe for concurrent use.
+// Trimmer keeps the garbage of a process within a limit that changes from moment to moment. The
+// zero value is ready, and is safe for concurrent use.
 type Trimmer struct {
 	mu        sync.Mutex
 	allocated int64 // at the last collection
 	mostLive  int64 // since then
 }
 
-// Trim returns the garbage to the system if the process has more than limit bytes. live is the part of
-// them that the caller knows to be in use. A fall of that number shows garbage without allocations.
+// Trim returns the garbage to the system if the process has more than limit bytes. live is the part
+// of them that the caller knows to be in use. A fall of that number shows garbage without
+// allocations.
 func (t *Trimmer) Trim(limit, live int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,11 +1,12 @@
 // Package headroom refuses large allocations that would end a node.
 //
-// Go ends a process that runs out of memory. Budgets limit how many values a node holds at a time, but the memory for
-// converting one value depends on its structure, and can be a hundred times its size. So the code that loads and converts
-// values makes its large allocations through this package, which asks the node first.
+// Go ends a process that runs out of memory. Budgets limit how many values a node holds at a time,
+// but the memory for converting one value depends on its structure, and can be a hundred times its
+// size. So the code that loads and converts values makes its large allocations through this
+// package, which asks the node first.
 //
-// The outcome depends on the node and the moment. The state machine must not use this package, and callers must pass
-// on an *Error instead of choosing another result.
+// The outcome depends on the node and the moment. The state machine must not use this package, and
+// callers must pass on an *Error instead of choosing another result.
 package headroom
 
 import (
@@ -21,7 +22,8 @@ var (
 	check func(size int64) *Error
 )
 
-// SetCheck sets the function that decides about the large allocations of this process. With the default nil, nothing is refused.
+// SetCheck sets the function that decides about the large allocations of this process. With the
+// default nil, nothing is refused.
 func SetCheck(f func(size int64) *Error) {
 	mu.Lock()
 	defer mu.Unlock()
@@ -44,8 +46,8 @@ func IsRefusal(err error) bool {
 	return ok
 }
 
-// Use calls allocate, which takes about size bytes, or returns an *Error. Other large allocations of a node wait meanwhile, so
-// allocate must neither block nor call this package.
+// Use calls allocate, which takes about size bytes, or returns an *Error. Other large allocations
+// of a node wait meanwhile, so allocate must neither block nor call this package.
 func Use(size int64, allocate func()) error {
 	if size < LargeBytes {
 		allocate()

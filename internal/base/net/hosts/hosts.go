@@ -159,7 +159,8 @@ func (b *book) refresh(ctx context.Context, address string) error {
 	return nil
 }
 
-// addresses returns the addresses of a host: a current answer if it comes soon, or the previous one.
+// addresses returns the addresses of a host: a current answer if it comes soon, or the previous
+// one.
 func (b *book) addresses(ctx context.Context, host string) ([]netip.Addr, error) {
 	n := b.begin(host)
 	if b.read(n).addrs != nil {

@@ -29,7 +29,8 @@ func (s *slowServer) resolve(context.Context, string) ([]netip.Addr, error) {
 	return []netip.Addr{netip.MustParseAddr(s.answer)}, nil
 }
 
-// ask returns the addresses or the error for a caller that waits for a second, and the time it took.
+// ask returns the addresses or the error for a caller that waits for a second, and the time it
+// took.
 func ask(b *book) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

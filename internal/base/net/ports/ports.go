@@ -66,8 +66,8 @@ func (c *Claim) Release() {
 	c.locks = nil
 }
 
-// lock locks the file that stands for the port of an address. Processes with different values of TMPDIR
-// share their ports, so the file does not depend on that variable.
+// lock locks the file that stands for the port of an address. Processes with different values of
+// TMPDIR share their ports, so the file does not depend on that variable.
 func (c *Claim) lock(addr string) error {
 	_, port, _ := net.SplitHostPort(addr)
 	dir := filepath.Join("/tmp", fmt.Sprint("farm-ports-", os.Getuid()))
@@ -84,8 +84,8 @@ func (c *Claim) lock(addr string) error {
 
 // IsFree reports whether nothing listens on an address.
 func IsFree(addr string) bool {
-	// A child that is forked now would keep the listener open until its exec, and the node could not
-	// bind the port. On macOS, Listen takes this lock itself.
+	// A child that is forked now would keep the listener open until its exec, and the node could
+	// not bind the port. On macOS, Listen takes this lock itself.
 	if runtime.GOOS == "linux" {
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()

@@ -19,8 +19,9 @@ func EndsOf(stream context.Context) Ends {
 	return Ends{p.LocalAddr.String(), p.Addr.String()}
 }
 
-// Relayed reports whether a tunnel or proxy lies between a server and its client. Such a relay can close the connection
-// while the client lives. A router that only replaces the client's address is no relay.
+// Relayed reports whether a tunnel or proxy lies between a server and its client. Such a relay can
+// close the connection while the client lives. A router that only replaces the client's address is
+// no relay.
 func Relayed(server, client Ends) bool {
 	own, peer := parseEnd(server.Local), parseEnd(server.Remote)
 	switch {
@@ -32,7 +33,8 @@ func Relayed(server, client Ends) bool {
 	return parseEnd(client.Remote) != own
 }
 
-// parseEnd returns an address in the form that is the same on both sides, or the zero value if it is invalid.
+// parseEnd returns an address in the form that is the same on both sides, or the zero value if it
+// is invalid.
 func parseEnd(address string) netip.AddrPort {
 	a, _ := netip.ParseAddrPort(address)
 	return netip.AddrPortFrom(a.Addr().Unmap().WithZone(""), a.Port())

@@ -123,8 +123,8 @@ func NewProbe(stream context.Context) *Probe {
 	return p
 }
 
-// Await waits until bytes arrive that may begin a large message, so that an idle connection needs no
-// timer. Await returns false if ctx ends first.
+// Await waits until bytes arrive that may begin a large message, so that an idle connection needs
+// no timer. Await returns false if ctx ends first.
 func (p *Probe) Await(ctx context.Context) bool {
 	arrived := make(chan struct{})
 	for own := &arrived; !p.awaited.CompareAndSwap(nil, own); {

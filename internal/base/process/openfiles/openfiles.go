@@ -1,5 +1,6 @@
-// Package openfiles divides the files that a node may open (ulimit -n) among their uses. A node ends
-// if it cannot open the next file of its log, so connections and processes must leave descriptors for it.
+// Package openfiles divides the files that a node may open (ulimit -n) among their uses. A node
+// ends if it cannot open the next file of its log, so connections and processes must leave
+// descriptors for it.
 package openfiles
 
 // Least is the smallest limit with which a node works, not counting the segments of its log.
@@ -15,34 +16,40 @@ const (
 )
 
 const (
-	// filesPerProcess counts the four pipes of a process for cells, its handle and its file in /proc.
+	// filesPerProcess counts the four pipes of a process for cells, its handle and its file in
+	// /proc.
 	filesPerProcess = 6
-	// leastOwn is the least number of descriptors for the data folder, a growing log, and outgoing connections.
+	// leastOwn is the least number of descriptors for the data folder, a growing log, and outgoing
+	// connections.
 	leastOwn = 160
-	// leastFree is what the smallest limit leaves for clients and processes. They also get it beside
-	// a very long log, at the expense of the other ports, which are rarely full.
+	// leastFree is what the smallest limit leaves for clients and processes. They also get it
+	// beside a very long log, at the expense of the other ports, which are rarely full.
 	leastFree = 192
 )
 
 // Files of a slot that also runs programs or commands.
 const (
-	// PerProgram counts the four pipes of a program's process, its handle, its two files in /proc and the
-	// notifications of its seccomp filter. A running command has fewer.
+	// PerProgram counts the four pipes of a program's process, its handle, its two files in /proc
+	// and the notifications of its seccomp filter. A running command has fewer.
 	PerProgram = 8
 	// IdlePrograms is the number of processes that can wait for a task.
 	IdlePrograms = 2
 	// MaxReceivers is the greatest result of Limit.Receivers.
 	MaxReceivers = 64
-	// maxContexts is the greatest result of Limit.Contexts, and contextsAbove the highest limit that permits none.
+	// maxContexts is the greatest result of Limit.Contexts, and contextsAbove the highest limit
+	// that permits none.
 	maxContexts   = 1024
 	contextsAbove = 4096
-	// maxSlotProcesses is the greatest result of Limit.SlotProcesses. Each needs up to two threads of the worker, and Go permits 10,000.
+	// maxSlotProcesses is the greatest result of Limit.SlotProcesses. Each needs up to two threads
+	// of the worker, and Go permits 10,000.
 	maxSlotProcesses = 2048
-	// Bundles is the number of bundles that can wait on disk for their upload, in each of the two lanes.
+	// Bundles is the number of bundles that can wait on disk for their upload, in each of the two
+	// lanes.
 	Bundles = 4
 	// perSupervisor counts the connection to the supervisor of commands, and its handle.
 	perSupervisor = 2
-	// perStart counts the files that are open only while a process starts, or while the worker fills a folder.
+	// perStart counts the files that are open only while a process starts, or while the worker
+	// fills a folder.
 	perStart = 8
 
 	perSandboxedSlot = (1+IdlePrograms)*PerProgram + 2*Bundles + perSupervisor + perStart
@@ -63,20 +70,21 @@ func (l Limit) Handshakes() int { return l.share(8, MaxHandshakes) }
 // Peers returns the greatest number of admitted connections at the raft port.
 func (l Limit) Peers() int { return l.share(16, MaxPeers) }
 
-// Relays returns the greatest number of connections that a node opens to the leader for workers. They are
-// part of the descriptors for outgoing connections.
+// Relays returns the greatest number of connections that a node opens to the leader for workers.
+// They are part of the descriptors for outgoing connections.
 func (l Limit) Relays() int { return l.share(32, MaxRelays) }
 
-// Receivers returns the number of waiting processes that can hold a namespace, beyond IdlePrograms for each slot. Their
-// files are a sixty-fourth of the limit.
+// Receivers returns the number of waiting processes that can hold a namespace, beyond IdlePrograms
+// for each slot. Their files are a sixty-fourth of the limit.
 func (l Limit) Receivers() int { return l.share(64*PerProgram, MaxReceivers) }
 
-// Contexts returns the number of waiting processes with a namespace beyond Receivers, for a worker with
-// spare memory. Their files are at most a quarter of the limit, and Grant sets them aside.
+// Contexts returns the number of waiting processes with a namespace beyond Receivers, for a worker
+// with spare memory. Their files are at most a quarter of the limit, and Grant sets them aside.
 func (l Limit) Contexts() int { return min(max(int(l)-contextsAbove, 0)/(4*PerProgram), maxContexts) }
 
-// SlotProcesses returns the number of processes for the slots of all deployments. Their open files count against the node's
-// own part, as with Receivers. They take at most a sixteenth of the limit, so a low limit permits very few processes.
+// SlotProcesses returns the number of processes for the slots of all deployments. Their open files
+// count against the node's own part, as with Receivers. They take at most a sixteenth of the limit,
+// so a low limit permits very few processes.
 func (l Limit) SlotProcesses() int { return (l - 2*Least).share(16*PerProgram, maxSlotProcesses) }
 
 func (l Limit) share(parts, most int) int { return min(max(int(l)/parts, 1), most) }

@@ -54,7 +54,8 @@ func (c *calls) writeSome(parts [][]byte) (int, error) {
 	return c.transfer(c.raw.Write, syscall.SYS_WRITEV, unsafe.Pointer(&vectors[0]), len(vectors))
 }
 
-// transfer repeats a system call until it has transferred something or failed, or the deadline has passed.
+// transfer repeats a system call until it has transferred something or failed, or the deadline has
+// passed.
 func (c *calls) transfer(when func(func(uintptr) bool) error, trap uintptr, data unsafe.Pointer, length int) (int, error) {
 	c.trap, c.data, c.length = trap, data, length
 	err := when(c.try)

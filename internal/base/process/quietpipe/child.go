@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// yieldInterval is the time after which a Reader calls the Go scheduler. If a goroutine runs for 10 ms without
-// such a call, the monitor takes away its processor in each read, and then uses much processor time itself.
+// yieldInterval is the time after which a Reader calls the Go scheduler. If a goroutine runs for 10
+// ms without such a call, the monitor takes away its processor in each read, and then uses much
+// processor time itself.
 const yieldInterval = 5 * time.Millisecond
 
-// Reader is the pipe from which a child for cells reads. Unlike a Pipe, it blocks in the kernel, because the
-// poller would need three more system calls for each request.
+// Reader is the pipe from which a child for cells reads. Unlike a Pipe, it blocks in the kernel,
+// because the poller would need three more system calls for each request.
 type Reader struct {
 	file      *os.File
 	lastYield time.Time
@@ -47,8 +48,9 @@ func (w *Writer) WriteAll(parts [][]byte) (int, error) {
 	return w.pipe.WriteAll(parts)
 }
 
-// afterWrite wakes the monitor if the write has waited. The monitor of an idle process sleeps for up to a minute,
-// and the poller does not wake it. Until then, nothing would preempt a tight loop in the user's code.
+// afterWrite wakes the monitor if the write has waited. The monitor of an idle process sleeps for
+// up to a minute, and the poller does not wake it. Until then, nothing would preempt a tight loop
+// in the user's code.
 func (w *Writer) afterWrite() {
 	if w.pipe.hasWaited() {
 		wakeMonitor()

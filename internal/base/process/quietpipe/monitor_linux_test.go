@@ -37,8 +37,8 @@ func needPreemption() {
 	}
 }
 
-// The pauses let the monitor of a child with one processor fall asleep: before the deadline of the reader, after
-// it, and during a write.
+// The pauses let the monitor of a child with one processor fall asleep: before the deadline of the
+// reader, after it, and during a write.
 func TestTightLoopIsPreemptedAfterAWait(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Second) // the monitor wakes by itself after a minute
 	defer cancel()

@@ -9,12 +9,13 @@ import (
 // napTime is the longest time for which the monitor can sleep while a child works.
 const napTime = 50 * time.Millisecond
 
-// PollingReader is like Reader, but waits in the poller. That is cheaper if many children take turns, as
-// the programs of a large group do, because each of them waits long enough for its monitor to fall asleep.
+// PollingReader is like Reader, but waits in the poller. That is cheaper if many children take
+// turns, as the programs of a large group do, because each of them waits long enough for its
+// monitor to fall asleep.
 //
-// The monitor also preempts tight loops, and the poller does not wake it. So while requests keep coming,
-// a deadline wakes it. After a whole napTime without data, the deadline goes, so that an idle child costs
-// nothing. The reader then wakes the monitor itself when data arrives.
+// The monitor also preempts tight loops, and the poller does not wake it. So while requests keep
+// coming, a deadline wakes it. After a whole napTime without data, the deadline goes, so that an
+// idle child costs nothing. The reader then wakes the monitor itself when data arrives.
 type PollingReader struct {
 	pipe        *Pipe
 	hasDeadline bool

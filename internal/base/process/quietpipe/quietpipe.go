@@ -2,8 +2,9 @@
 // monitor thread of the Go runtime.
 //
 // An ordinary system call after a short idle time wakes that thread, which then looks for blocked
-// calls every 20 µs. For a process with many short requests, this costs more than the requests.
-// So a Pipe never blocks in the kernel, hides its calls from the runtime, and waits in the runtime's poller.
+// calls every 20 µs. For a process with many short requests, this costs more than the requests. So
+// a Pipe never blocks in the kernel, hides its calls from the runtime, and waits in the runtime's
+// poller.
 //
 // Programs contain this package, so it can only use the standard library.
 package quietpipe

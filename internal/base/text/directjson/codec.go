@@ -1,7 +1,9 @@
-// Package directjson converts between JSON and variables of the usual types, with one look at the type for many values.
+// Package directjson converts between JSON and variables of the usual types, with one look at the
+// type for many values.
 //
-// It is a shortcut for the inputs and results of a batch, and has no rules of its own. It never reports an error: for
-// an unusual type, text or value it gives up, and the caller uses package value.
+// It is a shortcut for the inputs and results of a batch, and has no rules of its own. It never
+// reports an error: for an unusual type, text or value it gives up, and the caller uses package
+// value.
 package directjson
 
 import (
@@ -15,7 +17,8 @@ import (
 )
 
 const (
-	// maxTypes limits the types that one type mentions, with repetitions. It also excludes recursive types.
+	// maxTypes limits the types that one type mentions, with repetitions. It also excludes
+	// recursive types.
 	maxTypes = 256
 	// maxFields is the number of fields of a struct. Each has a bit in a uint64.
 	maxFields = 64
@@ -43,9 +46,9 @@ type field struct {
 
 var timeCodec = &codec{kind: reflect.Struct, lossy: true}
 
-// codecOf returns the codec of a type that consists of booleans, numbers, texts, times, slices, arrays, maps, pointers,
-// structs and any. It returns nil for other types, and if methods, embedded or private fields, or other options than
-// omitempty can affect the JSON.
+// codecOf returns the codec of a type that consists of booleans, numbers, texts, times, slices,
+// arrays, maps, pointers, structs and any. It returns nil for other types, and if methods, embedded
+// or private fields, or other options than omitempty can affect the JSON.
 func codecOf(t reflect.Type) *codec {
 	b := builder{}
 	return b.codec(t)

@@ -22,7 +22,8 @@ type row = struct {
 	}
 }
 
-// checkResult compares the JSON of a variable with that of package value, and reports whether there is one.
+// checkResult compares the JSON of a variable with that of package value, and reports whether there
+// is one.
 func checkResult(t *testing.T, v reflect.Value) bool {
 	t.Helper()
 	got := NewResults(v.Type(), false).JSON(v)
@@ -40,7 +41,8 @@ func checkResult(t *testing.T, v reflect.Value) bool {
 	return true
 }
 
-// Each text that differs in one byte from a usual one is refused, or read as package value reads it.
+// Each text that differs in one byte from a usual one is refused, or read as package value reads
+// it.
 func TestAgreesWithPackageValue(t *testing.T) {
 	for text, example := range map[string]any{
 		`-120`: int8(0), `18446744073709551615`: uint64(0), `10.25e10`: 0.0, `-0.5`: float32(0), `"<é>"`: "", `true`: false, `[[1, 0],[]]`: [][]int{},

@@ -34,8 +34,8 @@ func NewArguments(vars []reflect.Value) *Arguments {
 	return a
 }
 
-// Set sets a single variable from a value, or several from an array. It never writes to memory to which they have
-// referred. If it reports false, they can have any values. a can be nil.
+// Set sets a single variable from a value, or several from an array. It never writes to memory to
+// which they have referred. If it reports false, they can have any values. a can be nil.
 func (a *Arguments) Set(input []byte) bool {
 	if a == nil {
 		return false

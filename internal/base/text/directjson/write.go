@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// MaxBytes limits the JSON of one value. Larger values gain little, and can exceed other limits.
+	// MaxBytes limits the JSON of one value. Larger values gain little, and can exceed other
+	// limits.
 	MaxBytes = 16 << 10
 	// maxBlock is the greatest size of a piece of memory that many results share.
 	maxBlock = 32 << 10
@@ -30,7 +31,8 @@ type Results struct {
 	depth int                     // interfaces around the current value
 }
 
-// NewResults returns nil if the type has no codec, or if exact is set and its JSON can lack something.
+// NewResults returns nil if the type has no codec, or if exact is set and its JSON can lack
+// something.
 func NewResults(t reflect.Type, exact bool) *Results {
 	c := codecOf(t)
 	if c == nil || exact && c.lossy {

@@ -1,10 +1,13 @@
-// Package jsonfields decides which fields of a struct encoding/json writes and reads, and under which names. It works
-// with any description of types: from reflect, from go/types, or from a stored value.
+// Package jsonfields decides which fields of a struct encoding/json writes and reads, and under
+// which names. It works with any description of types: from reflect, from go/types, or from a
+// stored value.
 //
-// Stored JSON must keep its meaning, so a tag such as `json:"Amount (€)"` leaves the name of the field as its key, as
-// in Go 1.26. Later versions of encoding/json take the tag, which is therefore an alias that all readers accept.
+// Stored JSON must keep its meaning, so a tag such as `json:"Amount (€)"` leaves the name of the
+// field as its key, as in Go 1.26. Later versions of encoding/json take the tag, which is therefore
+// an alias that all readers accept.
 //
-// It never looks at methods. A type with MarshalJSON has no fields in this sense, and callers must check that first.
+// It never looks at methods. A type with MarshalJSON has no fields in this sense, and callers must
+// check that first.
 package jsonfields
 
 import (
@@ -77,8 +80,9 @@ func Of[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
 	return slices.DeleteFunc(All(t, shape), func(f Field[T]) bool { return f.Fate != Shown })
 }
 
-// All is like Of, but also returns the fields that JSON lacks. It lists the fields of a struct that is embedded in
-// several places only for the first two places, so that the result is never much larger than the declarations.
+// All is like Of, but also returns the fields that JSON lacks. It lists the fields of a struct that
+// is embedded in several places only for the first two places, so that the result is never much
+// larger than the declarations.
 func All[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
 	var all []Field[T]
 	first, isRepeated := map[T]*embedding[T]{}, map[T]bool{}
@@ -130,8 +134,8 @@ func (e *embedding[T]) isInside(t T) bool {
 	return false
 }
 
-// Read applies the tag of a field, without regard to other fields. promotes reports whether the fields of the struct
-// inner take its place.
+// Read applies the tag of a field, without regard to other fields. promotes reports whether the
+// fields of the struct inner take its place.
 func Read[T comparable](d Declared[T], shape func(T) Shape[T]) (f Field[T], inner T, promotes bool) {
 	f, inner = Field[T]{Declared: d, Key: d.Name}, d.Type
 	target := shape(inner)
@@ -162,8 +166,8 @@ func Read[T comparable](d Declared[T], shape func(T) Shape[T]) (f Field[T], inne
 	return f, inner, (embedsStruct || asksToEmbed) && !f.Tagged
 }
 
-// aliasIn returns what encoding/json takes from the name in a tag. If that has a quote or a backslash, it is only the
-// identifier at its beginning.
+// aliasIn returns what encoding/json takes from the name in a tag. If that has a quote or a
+// backslash, it is only the identifier at its beginning.
 func aliasIn(name string) string {
 	if !strings.ContainsAny(name, "\\'\"`") {
 		return name
@@ -189,7 +193,8 @@ func IsValidKey(key string) bool {
 	})
 }
 
-// settleKeys decides between fields with the same key. The outermost field wins, and among those the one with a tag.
+// settleKeys decides between fields with the same key. The outermost field wins, and among those
+// the one with a tag.
 func settleKeys[T comparable](all []Field[T]) {
 	rank := func(f *Field[T]) int {
 		if f.Tagged {
@@ -235,7 +240,8 @@ func Find[T comparable](fields []Field[T], key string) *Field[T] {
 	return best
 }
 
-// Match tells how well a key of an object fits a field. The key fills the first field with the greatest Match.
+// Match tells how well a key of an object fits a field. The key fills the first field with the
+// greatest Match.
 type Match byte
 
 // The matches.

@@ -22,7 +22,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// generatedTypes returns the source of the structs T0, T1 and so on, with few names, so that these often collide.
+// generatedTypes returns the source of the structs T0, T1 and so on, with few names, so that these
+// often collide.
 func generatedTypes(r *rand.Rand, count int) string {
 	const family = 5 // the structs of a family embed each other
 	tags := []string{"", "", "", "", "-", "-,", "A", "B", "a", "x y", "1'st", ",string", "B,omitempty,string", "T1", ",embed", "B,embed"}
@@ -51,7 +52,8 @@ func generatedTypes(r *rand.Rand, count int) string {
 	return b.String()
 }
 
-// oracle is the rest of a program that prints the JSON of each struct. Each number in a struct is the path of its field.
+// oracle is the rest of a program that prints the JSON of each struct. Each number in a struct is
+// the path of its field.
 const oracle = `package main
 
 import (
@@ -92,7 +94,8 @@ func add(name string, v any) bool {
 func main() {}
 `
 
-// membersOf returns "key=value" for each member of an object, in order. It gives nested structs no value.
+// membersOf returns "key=value" for each member of an object, in order. It gives nested structs no
+// value.
 func membersOf(t *testing.T, object []byte) (members []string) {
 	d := json.NewDecoder(bytes.NewReader(object))
 	if _, err := d.Token(); err != nil {
@@ -132,7 +135,8 @@ func predicted[T comparable](fields []Field[T], isStruct func(T) bool) (members 
 	return members
 }
 
-// Only a compiler can make structs with unexported, embedded and recursive fields, so the test runs a program.
+// Only a compiler can make structs with unexported, embedded and recursive fields, so the test runs
+// a program.
 func TestGeneratedStructsHaveTheFieldsOfEncodingJSON(t *testing.T) {
 	tier.Gate(t)
 	const count = 400

@@ -21,7 +21,8 @@ func Reflected(t reflect.Type) (s Shape[reflect.Type]) {
 	return s
 }
 
-// MayShow reports whether JSON has field i of a struct, or the fields that it embeds, unless other fields take their names.
+// MayShow reports whether JSON has field i of a struct, or the fields that it embeds, unless other
+// fields take their names.
 func MayShow(t reflect.Type, i int) bool {
 	d := t.Field(i)
 	f, inner, promotes := Read(Declared[reflect.Type]{Name: d.Name, Tag: string(d.Tag), Embedded: d.Anonymous, Type: d.Type}, Reflected)

@@ -1,5 +1,5 @@
-// Package jsonfit tells from Go types what JSON does to their values: which fields of a result it omits, and whether
-// the results of one function reach the parameters of another.
+// Package jsonfit tells from Go types what JSON does to their values: which fields of a result it
+// omits, and whether the results of one function reach the parameters of another.
 package jsonfit
 
 import (
@@ -19,8 +19,8 @@ type field struct {
 	isOptional bool // it can do without a key: it is a pointer, lies behind one, or has the tag option omitempty or omitzero
 }
 
-// fieldsOf returns the fields that the JSON of a struct has, those that their names or tags hide, and those that
-// hide each other because they have the same name.
+// fieldsOf returns the fields that the JSON of a struct has, those that their names or tags hide,
+// and those that hide each other because they have the same name.
 func fieldsOf(s *types.Struct) (shown, hidden, clashing []field) {
 	for _, x := range jsonfields.OfChecked(s) {
 		way := jsonfields.Vars(s, x.Path)
@@ -58,8 +58,9 @@ func target(t types.Type) types.Type {
 	return types.Unalias(t)
 }
 
-// method looks for the method that writes or reads the JSON of a type. verb is "Marshal" or "Unmarshal". If the method
-// belongs to an embedded field, it also returns that field and the first other one, which JSON then omits.
+// method looks for the method that writes or reads the JSON of a type. verb is "Marshal" or
+// "Unmarshal". If the method belongs to an embedded field, it also returns that field and the first
+// other one, which JSON then omits.
 func method(t types.Type, verb string) (found bool, embedded, omitted *types.Var) {
 	for _, name := range []string{verb + "JSON", verb + "Text"} {
 		m, path, _ := types.LookupFieldOrMethod(t, true, nil, name)
@@ -90,6 +91,6 @@ func text(t types.Type) string {
 	})
 }
 
-// id returns a type with import paths. The types of two signatures come from different runs of the type checker, so
-// only their texts can be equal.
+// id returns a type with import paths. The types of two signatures come from different runs of the
+// type checker, so only their texts can be equal.
 func id(t types.Type) string { return types.TypeString(types.Unalias(t), nil) }

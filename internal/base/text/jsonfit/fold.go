@@ -18,8 +18,9 @@ type Function struct {
 
 // CheckFold returns an error if the results of call do not fit the parameters of fold.
 //
-// One result reaches a parameter of its own type exactly. All others pass through JSON, and then fit unless the fold
-// would miss a part of them. The warning is not empty if a value can change or fail on that way.
+// One result reaches a parameter of its own type exactly. All others pass through JSON, and then
+// fit unless the fold would miss a part of them. The warning is not empty if a value can change or
+// fail on that way.
 func CheckFold(call, fold Function) (warning string, err error) {
 	results := valueTypes(call.Signature)
 	var parameters []types.Type
@@ -154,7 +155,8 @@ func (c *comparison) underlying(from, to types.Type) error {
 	return fmt.Errorf("%s does not fit %s", text(from), text(to))
 }
 
-// holds reports whether a basic type reads the JSON of another one. An integer that is too large fails its fold.
+// holds reports whether a basic type reads the JSON of another one. An integer that is too large
+// fails its fold.
 func holds(to, from *types.Basic) bool {
 	const class = types.IsBoolean | types.IsInteger | types.IsFloat | types.IsComplex | types.IsString
 	switch {
@@ -191,8 +193,8 @@ func (c *comparison) structToMap(from *types.Struct, to *types.Map) error {
 	return nil
 }
 
-// structs compares two structs. The fold may omit fields or have further ones, but both together look like a wrong name.
-// It may have hidden fields of its own.
+// structs compares two structs. The fold may omit fields or have further ones, but both together
+// look like a wrong name. It may have hidden fields of its own.
 func (c *comparison) structs(from, to types.Type) error {
 	given, withheld, _ := fieldsOf(from.Underlying().(*types.Struct))
 	wanted, hidden, clashing := fieldsOf(to.Underlying().(*types.Struct))

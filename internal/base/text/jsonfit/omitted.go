@@ -5,8 +5,8 @@ import (
 	"go/types"
 )
 
-// Omitted describes an exported field that the JSON of a function's results lacks, although no tag asks for that. It
-// returns "" if there is none.
+// Omitted describes an exported field that the JSON of a function's results lacks, although no tag
+// asks for that. It returns "" if there is none.
 func Omitted(sig *types.Signature) string {
 	seen := map[types.Type]bool{}
 	for _, t := range valueTypes(sig) {

@@ -14,8 +14,8 @@ func Values(sig *types.Signature) []*types.Var {
 	return list
 }
 
-// ConcreteError returns the type of the final error of a function if it is no interface, such as *MyError. Otherwise it
-// returns nil.
+// ConcreteError returns the type of the final error of a function if it is no interface, such as
+// *MyError. Otherwise it returns nil.
 func ConcreteError(sig *types.Signature) types.Type {
 	n := len(Values(sig))
 	if n == sig.Results().Len() || types.IsInterface(sig.Results().At(n).Type()) {
@@ -24,14 +24,15 @@ func ConcreteError(sig *types.Signature) types.Type {
 	return sig.Results().At(n).Type()
 }
 
-// isError reports whether a type is an error that can be nil, such as error or *MyError. The callers of cells and
-// programs have the same rule.
+// isError reports whether a type is an error that can be nil, such as error or *MyError. The
+// callers of cells and programs have the same rule.
 func isError(t types.Type) bool {
 	switch t.Underlying().(type) {
 	case *types.Basic, *types.Struct, *types.Array:
 		return false
 	}
-	// types.Implements would accept a type with invalid parts, which the signatures of programs can have.
+	// types.Implements would accept a type with invalid parts, which the signatures of programs can
+	// have.
 	method := types.NewMethodSet(t).Lookup(nil, "Error")
 	plain := types.Universe.Lookup("error").Type().Underlying().(*types.Interface)
 	return method != nil && types.Identical(method.Type(), plain.Method(0).Type())

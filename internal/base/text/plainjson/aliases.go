@@ -13,8 +13,8 @@ import (
 // Unmarshal is json.Unmarshal for JSON that farm may have written.
 func Unmarshal(j []byte, v any) error { return json.Unmarshal(WithAliases(j, reflect.TypeOf(v)), v) }
 
-// WithAliases returns JSON in which each field with a [jsonfields.Field.Alias] has the one of its two keys that
-// encoding/json expects for the type. It returns invalid JSON unchanged.
+// WithAliases returns JSON in which each field with a [jsonfields.Field.Alias] has the one of its
+// two keys that encoding/json expects for the type. It returns invalid JSON unchanged.
 func WithAliases(j []byte, t reflect.Type) []byte {
 	if !HasAlias(t) {
 		return j

@@ -63,7 +63,8 @@ func plainPrefix[S ~string | ~[]byte](s S) (n int) {
 	const ones, highBits = 0x0101010101010101, 0x8080808080808080
 	for ; n+8 <= len(s); n += 8 {
 		w := binary.LittleEndian.Uint64([]byte(s[n : n+8]))
-		// A subtraction sets the high bit of the first byte that is less than the subtrahend, and the XOR makes an equal byte zero.
+		// A subtraction sets the high bit of the first byte that is less than the subtrahend, and
+		// the XOR makes an equal byte zero.
 		if (w|(w-' '*ones)|((w^'"'*ones)-ones)|((w^'\\'*ones)-ones))&highBits != 0 {
 			break
 		}

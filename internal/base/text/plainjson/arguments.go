@@ -1,6 +1,7 @@
 package plainjson
 
-// Arguments returns the input for a call: null without arguments, the value of a single argument, or an array.
+// Arguments returns the input for a call: null without arguments, the value of a single argument,
+// or an array.
 func Arguments(args []any) ([]byte, error) {
 	switch len(args) {
 	case 0:

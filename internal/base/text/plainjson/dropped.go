@@ -12,8 +12,8 @@ import (
 	"farm/internal/base/text/jsonfields"
 )
 
-// JSON leaves out some fields of a struct, above all the unexported ones. This file finds the data that is lost in that way.
-// Each value must have JSON, and so no cycle.
+// JSON leaves out some fields of a struct, above all the unexported ones. This file finds the data
+// that is lost in that way. Each value must have JSON, and so no cycle.
 
 // CheckWritten returns an error if the JSON of a value lacks a field with data.
 func CheckWritten(v reflect.Value) error { return unwritten.check(v, "JSON would drop") }
@@ -21,7 +21,8 @@ func CheckWritten(v reflect.Value) error { return unwritten.check(v, "JSON would
 // CheckArguments is CheckWritten for the arguments of a call.
 func CheckArguments(args []any) error { return CheckWritten(reflect.ValueOf(args)) }
 
-// CheckResult returns an error if j, which is the JSON of a result, has nothing but {} for a struct with data.
+// CheckResult returns an error if j, which is the JSON of a result, has nothing but {} for a struct
+// with data.
 func CheckResult(v reflect.Value, j []byte) error {
 	if !bytes.Contains(j, []byte("{}")) {
 		return nil
@@ -29,8 +30,8 @@ func CheckResult(v reflect.Value, j []byte) error {
 	return emptied.check(v, "the JSON of the result would have only {} for")
 }
 
-// CheckDecoded returns an error if a value that JSON has set has a field that JSON cannot set. Nothing tells
-// whether the original had data there.
+// CheckDecoded returns an error if a value that JSON has set has a field that JSON cannot set.
+// Nothing tells whether the original had data there.
 func CheckDecoded(v any) error { return unread.check(reflect.ValueOf(v), "JSON cannot set") }
 
 func (s lossSearch) check(v reflect.Value, problem string) error {
@@ -102,7 +103,8 @@ func (s lossSearch) findInStruct(v reflect.Value) string {
 // knownFields has the results of FieldsOf by their types.
 var knownFields sync.Map
 
-// FieldsOf is jsonfields.All with the declared tags, and without the state of embedded locks. Callers must not change the list.
+// FieldsOf is jsonfields.All with the declared tags, and without the state of embedded locks.
+// Callers must not change the list.
 func FieldsOf(t reflect.Type) []jsonfields.Field[reflect.Type] {
 	fields, known := knownFields.Load(t)
 	if !known {
@@ -138,7 +140,8 @@ func hasParts(t reflect.Type) bool {
 	}
 }
 
-// writesItself reports whether encoding/json calls a method for a value. It finds the methods of a pointer only with an address.
+// writesItself reports whether encoding/json calls a method for a value. It finds the methods of a
+// pointer only with an address.
 func writesItself(v reflect.Value) bool {
 	t := v.Type()
 	if v.CanAddr() && v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
@@ -147,7 +150,8 @@ func writesItself(v reflect.Value) bool {
 	return WritesItself(t)
 }
 
-// hasFormInResults is writesItself for the JSON of results, which also has the text of an error and the digits of a big.Int.
+// hasFormInResults is writesItself for the JSON of results, which also has the text of an error and
+// the digits of a big.Int.
 func hasFormInResults(v reflect.Value) bool {
 	p := reflect.PointerTo(v.Type())
 	return writesItself(v) || WritesItself(p) || p.Implements(reflect.TypeFor[error]()) || v.Type() == reflect.TypeFor[strings.Builder]()

@@ -13,7 +13,8 @@ import (
 	"farm/internal/base/text/jsonfields"
 )
 
-// MarshalExact is like Marshal, but returns an error for text that is not valid UTF-8. Marshal replaces its bytes.
+// MarshalExact is like Marshal, but returns an error for text that is not valid UTF-8. Marshal
+// replaces its bytes.
 func MarshalExact(v any) ([]byte, error) {
 	j, err := Marshal(v)
 	if err != nil || Replacements(j) == 0 {
@@ -25,8 +26,8 @@ func MarshalExact(v any) ([]byte, error) {
 	return j, nil
 }
 
-// Replacements returns how often a JSON text has the character U+FFFD, which encoding/json puts in the place of
-// invalid text.
+// Replacements returns how often a JSON text has the character U+FFFD, which encoding/json puts in
+// the place of invalid text.
 func Replacements(j []byte) int {
 	n := bytes.Count(j, []byte("\ufffd"))
 	for r, rest := nextEscape(j); r >= 0; r, rest = nextEscape(rest) {
@@ -37,8 +38,8 @@ func Replacements(j []byte) int {
 	return n
 }
 
-// ValidText reports whether encoding/json reads all strings of a JSON text unchanged: it is valid UTF-8, and each
-// escaped surrogate belongs to a pair.
+// ValidText reports whether encoding/json reads all strings of a JSON text unchanged: it is valid
+// UTF-8, and each escaped surrogate belongs to a pair.
 func ValidText(j []byte) bool {
 	for r, rest := nextEscape(j); r >= 0; r, rest = nextEscape(rest) {
 		if !utf16.IsSurrogate(r) {
@@ -56,8 +57,8 @@ func ValidText(j []byte) bool {
 	return utf8.Valid(j)
 }
 
-// nextEscape returns the code of the first escape \uXXXX in a JSON text, and the text after it. The code is -1 if there
-// is none.
+// nextEscape returns the code of the first escape \uXXXX in a JSON text, and the text after it. The
+// code is -1 if there is none.
 func nextEscape(j []byte) (code rune, rest []byte) {
 	const size = len(`\u0000`)
 	for {
@@ -73,7 +74,8 @@ func nextEscape(j []byte) (code rune, rest []byte) {
 	}
 }
 
-// invalidText returns a text in the JSON of v that is not valid UTF-8. Marshal must have accepted v, so that v has no cycle.
+// invalidText returns a text in the JSON of v that is not valid UTF-8. Marshal must have accepted
+// v, so that v has no cycle.
 func invalidText(v reflect.Value) (text string, found bool) {
 	refers := v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface
 	if !v.IsValid() || (refers && v.IsNil()) {

@@ -71,8 +71,9 @@ func OrNull(j []byte) []byte {
 	return j
 }
 
-// MayDiffer reports whether farm's own JSON for a result may differ from j, the output of Marshal. Marshal writes an empty
-// object for unexported data, replaces invalid UTF-8, and uses the alias of a field as its key.
+// MayDiffer reports whether farm's own JSON for a result may differ from j, the output of Marshal.
+// Marshal writes an empty object for unexported data, replaces invalid UTF-8, and uses the alias of
+// a field as its key.
 func MayDiffer(result any, j []byte) bool {
 	return bytes.Contains(j, []byte("{}")) || HasReplacement(j) || HasAlias(reflect.TypeOf(result))
 }

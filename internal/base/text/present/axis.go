@@ -63,15 +63,15 @@ func stepFor(e extent, n int) step {
 	}
 }
 
-// times returns the float64 that is nearest to a multiple of the step. Multiplication would add errors,
-// as in 3 × 0.1.
+// times returns the float64 that is nearest to a multiple of the step. Multiplication would add
+// errors, as in 3 × 0.1.
 func (s step) times(k int64) float64 {
 	v, _ := strconv.ParseFloat(fmt.Sprintf("%de%d", k*int64(s.digit), s.exponent), 64) // an overflow gives an infinity
 	return v
 }
 
-// cover returns consecutive multiples of the step, from the last that is at most low to the first that
-// is at least high. The greatest finite numbers replace multiples that overflow.
+// cover returns consecutive multiples of the step, from the last that is at most low to the first
+// that is at least high. The greatest finite numbers replace multiples that overflow.
 func (s step) cover(low, high float64) (multiples []float64) {
 	k := int64(math.Floor(low/s.times(1))) + 1
 	for s.times(k) > low {
@@ -109,7 +109,8 @@ type tick struct {
 	label string
 }
 
-// newAxis returns an axis with about n ticks or fewer. Unless it is tight, it begins and ends at a tick.
+// newAxis returns an axis with about n ticks or fewer. Unless it is tight, it begins and ends at a
+// tick.
 func newAxis(e extent, n int, tight bool) *axis {
 	e = e.widened()
 	s := stepFor(e, max(n, 3))

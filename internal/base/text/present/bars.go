@@ -5,8 +5,8 @@ import "fmt"
 // MaxBars is the greatest number of labels of a bar chart.
 const MaxBars = 40
 
-// TextsOf returns the texts of a list, or of one field in a list of structs. A missing text is empty.
-// TextsOf reports false if there is no text, or a value of another kind.
+// TextsOf returns the texts of a list, or of one field in a list of structs. A missing text is
+// empty. TextsOf reports false if there is no text, or a value of another kind.
 func TextsOf(list []byte, field string) (texts []string, ok bool) {
 	if !isList(list) {
 		return nil, false
@@ -32,7 +32,8 @@ func TextsOf(list []byte, field string) (texts []string, ok bool) {
 	return texts, ok
 }
 
-// BarsOf returns the keys and the numbers of a map, with numeric keys in their order. It reports false for any other value.
+// BarsOf returns the keys and the numbers of a map, with numeric keys in their order. It reports
+// false for any other value.
 func BarsOf(object []byte) (labels []string, y []float64, ok bool) {
 	if !isObject(object) {
 		return nil, nil, isNull(object)

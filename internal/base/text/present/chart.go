@@ -108,8 +108,8 @@ func (c Chart) check() error {
 	return nil
 }
 
-// SVG returns the chart as an SVG element with a transparent background. A page that contains it can
-// change the colours of the elements text and .series.
+// SVG returns the chart as an SVG element with a transparent background. A page that contains it
+// can change the colours of the elements text and .series.
 func (c Chart) SVG() (string, error) {
 	if err := c.check(); err != nil {
 		return "", err
@@ -132,7 +132,8 @@ func (c Chart) SVG() (string, error) {
 		noMath, d.width, height, html.EscapeString(c.Text()), fontSize, ink, d.body.String()), nil
 }
 
-// drawing is a chart that is being drawn, from top to bottom. Titles, legends and notes add to its height.
+// drawing is a chart that is being drawn, from top to bottom. Titles, legends and notes add to its
+// height.
 type drawing struct {
 	Chart
 	width, plotHeight float64
@@ -178,7 +179,8 @@ func (d *drawing) measure() {
 	}
 }
 
-// textWidth estimates the pixels of a text. The font of the reader is unknown, so the estimate is high.
+// textWidth estimates the pixels of a text. The font of the reader is unknown, so the estimate is
+// high.
 func textWidth(text string) float64 { return float64(Columns(text)) * charWidth }
 
 const charWidth = 7.5

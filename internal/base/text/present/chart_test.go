@@ -101,7 +101,8 @@ var (
 	chartSize  = regexp.MustCompile(`viewBox="0 0 (\d+) (\d+)"`)
 )
 
-// checkChart returns the texts of a chart, and the rows of pixels in which its series have vertices.
+// checkChart returns the texts of a chart, and the rows of pixels in which its series have
+// vertices.
 func checkChart(t *testing.T, c Chart) (texts string, rows map[float64]bool) {
 	t.Helper()
 	svg, err := c.SVG()

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// EntriesOf returns the keys of a map in ascending order, and its values as a list in that order. It reports false
-// unless all keys are times or all are numbers. It also reports false for a map of lists, in which each key names a series.
+// EntriesOf returns the keys of a map in ascending order, and its values as a list in that order.
+// It reports false unless all keys are times or all are numbers. It also reports false for a map of
+// lists, in which each key names a series.
 func EntriesOf(v Value) (keys []string, values Value, ok bool) {
 	type entry struct {
 		key   string
@@ -42,8 +43,8 @@ func EntriesOf(v Value) (keys []string, values Value, ok bool) {
 	return keys, Value{JSON: slices.Concat([]byte("["), bytes.Join(list, []byte(",")), []byte("]"))}, true
 }
 
-// KeyAxis places the keys of several maps on one horizontal axis. The first key decides whether the axis has times or
-// numbers, and gives the times their zone.
+// KeyAxis places the keys of several maps on one horizontal axis. The first key decides whether the
+// axis has times or numbers, and gives the times their zone.
 type KeyAxis struct{ first string }
 
 // IsTime reports whether the axis has times.

@@ -70,8 +70,8 @@ func excerptOf(v Value) *excerpt {
 	return e
 }
 
-// pickRows returns the members before position head and those from position tail on, with their keys or
-// positions.
+// pickRows returns the members before position head and those from position tail on, with their
+// keys or positions.
 func pickRows(data []byte, head, tail int) (labels []string, rows []json.RawMessage) {
 	i := 0
 	for key, row := range shownMembers(data) {

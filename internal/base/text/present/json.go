@@ -16,8 +16,8 @@ import (
 // memory than its JSON.
 const MaxElements = 1_000_000
 
-// Elements returns the elements of a list, or nil for another value, a list without its end, or one with more
-// than MaxElements.
+// Elements returns the elements of a list, or nil for another value, a list without its end, or one
+// with more than MaxElements.
 func Elements(value json.RawMessage) (list []json.RawMessage) {
 	if n, whole := valueLength(value); !isList(value) || !whole || n < len(value) || length(value) > MaxElements {
 		return nil
@@ -140,7 +140,8 @@ func unquote(value []byte, limit int) string {
 	return Clip(string(head), limit)
 }
 
-// number returns the value of a number, or NaN and false. JSON has NaN and the infinities as strings.
+// number returns the value of a number, or NaN and false. JSON has NaN and the infinities as
+// strings.
 func number(value []byte) (float64, bool) {
 	switch string(value) {
 	case `"NaN"`:

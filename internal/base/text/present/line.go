@@ -12,8 +12,8 @@ const (
 	maxLineMembers = 100 // members of each list or object in a line
 )
 
-// Line returns a value on one line of at most limit bytes, and a mark if the value was cut. Long lists
-// end with the number of omitted elements.
+// Line returns a value on one line of at most limit bytes, and a mark if the value was cut. Long
+// lists end with the number of omitted elements.
 func Line(v Value, limit int) string {
 	const endBytes = len(", … 1,000,000 more]")
 	w := lineWriter{limit: max(limit-endBytes, limit/2), floats: hasOnlyFloats(v.Type)}

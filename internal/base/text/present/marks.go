@@ -83,8 +83,8 @@ func linePath(s *Series, xAxis, yAxis *axis) (p path, ok bool) {
 	return p, p.vertices <= maxVertices
 }
 
-// dotPath returns at most limit dots for a series. Each square of a grid gets one dot if it has any point,
-// so no outlier disappears. side is the size of these squares in pixels.
+// dotPath returns at most limit dots for a series. Each square of a grid gets one dot if it has any
+// point, so no outlier disappears. side is the size of these squares in pixels.
 func dotPath(s *Series, xAxis, yAxis *axis, limit int) (p path, side int) {
 	for side = 1; ; side += 1 + side/4 {
 		columns, rows := int(xAxis.to)/side+2, int(yAxis.from)/side+2
@@ -106,7 +106,8 @@ func dotPath(s *Series, xAxis, yAxis *axis, limit int) (p path, side int) {
 	}
 }
 
-// binEdges returns the edges of n equal bins, or for 0 of a suitable number of bins with round edges.
+// binEdges returns the edges of n equal bins, or for 0 of a suitable number of bins with round
+// edges.
 func binEdges(values extent, n int) (edges []float64) {
 	e := values.widened()
 	if n > 0 {
@@ -129,8 +130,8 @@ func binEdges(values extent, n int) (edges []float64) {
 	return edges
 }
 
-// countBins returns the number of finite values in each bin. A bin includes its lower edge, and the last
-// one also its upper edge.
+// countBins returns the number of finite values in each bin. A bin includes its lower edge, and the
+// last one also its upper edge.
 func countBins(values, edges []float64) []int {
 	counts, inner := make([]int, len(edges)-1), edges[1:len(edges)-1]
 	for _, v := range values {

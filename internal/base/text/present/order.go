@@ -7,8 +7,9 @@ import (
 	"slices"
 )
 
-// orderedMembers is like partialMembers, but orders the members of an object whose keys are all numbers by these
-// numbers. JSON orders them as texts, in which 10 comes before 2. A member that lacks its end stays the last one.
+// orderedMembers is like partialMembers, but orders the members of an object whose keys are all
+// numbers by these numbers. JSON orders them as texts, in which 10 comes before 2. A member that
+// lacks its end stays the last one.
 func orderedMembers(value []byte) iter.Seq[member] {
 	type numbered struct {
 		member
@@ -58,7 +59,8 @@ func keyNumber(key []byte) (float64, bool) {
 	return number(key[1 : len(key)-1])
 }
 
-// compareIntegers compares two keys that have the same float64. It returns 0 unless both are integers.
+// compareIntegers compares two keys that have the same float64. It returns 0 unless both are
+// integers.
 func compareIntegers(a, b []byte) int {
 	x, okX := new(big.Int).SetString(string(a[1:len(a)-1]), 10)
 	y, okY := new(big.Int).SetString(string(b[1:len(b)-1]), 10)

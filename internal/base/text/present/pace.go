@@ -3,7 +3,8 @@ package present
 import "time"
 
 const (
-	// MaxTimeLeft is the longest remaining time that is worth showing. A loop with more rounds relies on a vote.
+	// MaxTimeLeft is the longest remaining time that is worth showing. A loop with more rounds
+	// relies on a vote.
 	MaxTimeLeft = 1000 * time.Hour
 	// paceWindow is the least time over which a Pace measures, once a loop has run so long.
 	paceWindow = 10 * time.Second
@@ -22,7 +23,8 @@ type roundMark struct {
 	at     time.Time // zero if the Pace has not seen this round end
 }
 
-// Rate takes the number of rounds so far. It returns rounds per second, or 0 until it has seen two rounds end.
+// Rate takes the number of rounds so far. It returns rounds per second, or 0 until it has seen two
+// rounds end.
 func (m *Pace) Rate(rounds int, now time.Time) float64 {
 	switch {
 	case !m.hasSeen || rounds < m.newest.rounds: // a loss has dropped rounds

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// rasterSource is a Go expression that reads the image EXPR through its methods. It imports nothing,
-// and takes every k-th pixel of a large image.
+// rasterSource is a Go expression that reads the image EXPR through its methods. It imports
+// nothing, and takes every k-th pixel of a large image.
 const rasterSource = `func() (out *struct{Pix []uint8; Stride int; Rect struct{Max struct{X, Y int}}; RasterOf struct{X, Y int}}) {
 	__m := EXPR
 	GUARD
@@ -25,9 +25,9 @@ const rasterSource = `func() (out *struct{Pix []uint8; Stride int; Rect struct{M
 	return
 }()`
 
-// Raster returns a Go expression for the pixels of expr, which is an expression for any image.Image.
-// PictureOf accepts its value. This serves images that compute their pixels, or whose type the JSON
-// does not show. The result has as many lines as expr. A nil interface gives nil.
+// Raster returns a Go expression for the pixels of expr, which is an expression for any
+// image.Image. PictureOf accepts its value. This serves images that compute their pixels, or whose
+// type the JSON does not show. The result has as many lines as expr. A nil interface gives nil.
 func Raster(expr string, isInterface bool) string {
 	guard := ""
 	if isInterface {

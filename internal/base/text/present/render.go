@@ -24,7 +24,8 @@ type Value struct {
 	Missing string // the reason why JSON is empty
 }
 
-// forPeople returns the form of the value that shows the most, and reports whether its end is missing.
+// forPeople returns the form of the value that shows the most, and reports whether its end is
+// missing.
 func (v Value) forPeople() (data []byte, cut bool) {
 	if v.Shown == "" {
 		return v.JSON, false
@@ -43,8 +44,8 @@ type Output struct {
 	ImageType string // media type of Image
 }
 
-// Render returns a value in the forms that suit it. Lists of structs, matrices and maps are tables, and
-// images are pictures. The Output is empty if there is no value.
+// Render returns a value in the forms that suit it. Lists of structs, matrices and maps are tables,
+// and images are pictures. The Output is empty if there is no value.
 func Render(v Value) Output {
 	if v.Missing != "" {
 		return Output{Text: strings.TrimPrefix(Line(v, maxLineBytes)+"\nThe value is not complete: "+oneLine(Clip(v.Missing, maxLineBytes/2)), "\n")}

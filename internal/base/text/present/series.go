@@ -68,8 +68,8 @@ func SeriesOf(name string, v Value) ([]Series, error) {
 	return list, nil
 }
 
-// FieldSeries returns a series for each of the first MaxColumns fields of the values that have numbers.
-// Values without fields form a series without a name.
+// FieldSeries returns a series for each of the first MaxColumns fields of the values that have
+// numbers. Values without fields form a series without a name.
 func FieldSeries(list []json.RawMessage) []Series {
 	var c columns
 	for _, row := range list {

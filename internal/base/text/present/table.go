@@ -47,7 +47,8 @@ func NewTable(list []json.RawMessage) *Table {
 	return t
 }
 
-// eachField calls do for the fields of an object, in the order of displays. Any other value is one field.
+// eachField calls do for the fields of an object, in the order of displays. Any other value is one
+// field.
 func eachField(value []byte, do func(key, field []byte)) {
 	if !isObject(value) {
 		if len(value) > 0 {
@@ -60,8 +61,8 @@ func eachField(value []byte, do func(key, field []byte)) {
 	}
 }
 
-// NewMatrix returns a table with up to limit columns for rows that are equally long lists of numbers,
-// strings or booleans. It returns nil for other values.
+// NewMatrix returns a table with up to limit columns for rows that are equally long lists of
+// numbers, strings or booleans. It returns nil for other values.
 func NewMatrix(rows []json.RawMessage, limit int) *Table {
 	if len(rows) == 0 {
 		return nil

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// TimesOf returns texts in the JSON form of time.Time as the X of a chart with XTime. The chart shows them
-// in the zone of the first one. An empty text becomes NaN. TimesOf reports false for any other text, and if
-// there is no time.
+// TimesOf returns texts in the JSON form of time.Time as the X of a chart with XTime. The chart
+// shows them in the zone of the first one. An empty text becomes NaN. TimesOf reports false for any
+// other text, and if there is no time.
 func TimesOf(texts []string) (x []float64, ok bool) {
 	offset := 0
 	for _, text := range texts {

@@ -8,8 +8,8 @@ import (
 	"unicode"
 )
 
-// TestAllCharacters compares the answers for the four planes in which Unicode adds characters with a
-// hash of the answers of Go 1.26.
+// TestAllCharacters compares the answers for the four planes in which Unicode adds characters with
+// a hash of the answers of Go 1.26.
 func TestAllCharacters(t *testing.T) {
 	const want = "d7f7f659c01b85c4891372a5b52d3890a04c4bd066e48aeeb9fd39b87d65c76d"
 	ours, standard := sha256.New(), sha256.New()

@@ -1,19 +1,20 @@
-// Package changes has what the tracker and the worker share, so that a small change of a large variable costs
-// little. Package farm/internal/value/internal/track explains the whole mechanism.
+// Package changes has what the tracker and the worker share, so that a small change of a large
+// variable costs little. Package farm/internal/value/internal/track explains the whole mechanism.
 package changes
 
 import "farm/internal/base/memory/gcpace"
 
 // Storing adapts the way in which a live namespace stores its variables to the child of a worker.
 type Storing struct {
-	// InPlace lets a run overwrite the items that it patches, including their spare capacity. An item is then
-	// valid only until the next run.
+	// InPlace lets a run overwrite the items that it patches, including their spare capacity. An
+	// item is then valid only until the next run.
 	InPlace bool
 	// Gauge, if set, hears when a run loads variables, runs code, and stores variables.
 	Gauge *gcpace.Gauge
 	// Notes gets the large variables that a run loads or encodes as a whole.
 	Notes Notes
-	// OmitsJSON, if set, reports whether the receivers of the present run's messages can do without the JSON of arguments.
+	// OmitsJSON, if set, reports whether the receivers of the present run's messages can do without
+	// the JSON of arguments.
 	OmitsJSON func() bool
 }
 
@@ -21,10 +22,11 @@ type Storing struct {
 var (
 	// BlockBytes is the size of a block of memory, and of the smallest unit that gets an outline.
 	BlockBytes = 16 << 10
-	// Verifying makes trackers also encode everything, and panic if a patched unit differs from that.
+	// Verifying makes trackers also encode everything, and panic if a patched unit differs from
+	// that.
 	Verifying = false
 )
 
-// Verify turns Verifying on, and makes blocks so small that nearly every variable has an outline with
-// several pieces. Tests call it before they run cells.
+// Verify turns Verifying on, and makes blocks so small that nearly every variable has an outline
+// with several pieces. Tests call it before they run cells.
 func Verify() { BlockBytes, Verifying = 16, true }

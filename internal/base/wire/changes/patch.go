@@ -11,12 +11,12 @@ type Edit struct {
 	Bytes    []byte
 }
 
-// Patch turns a value, its base, into another value. Its edits are in ascending order and do not overlap.
-// All offsets refer to the base.
+// Patch turns a value, its base, into another value. Its edits are in ascending order and do not
+// overlap. All offsets refer to the base.
 type Patch []Edit
 
-// Replace adds an edit that replaces old, which the base has at an offset, unless the new bytes are equal.
-// The edit refers to the memory of the new bytes.
+// Replace adds an edit that replaces old, which the base has at an offset, unless the new bytes are
+// equal. The edit refers to the memory of the new bytes.
 func (p *Patch) Replace(offset int, old, now []byte) {
 	if bytes.Equal(old, now) {
 		return
@@ -66,10 +66,12 @@ func (p Patch) NewBytes() (n int) {
 	return n
 }
 
-// Overwrite is like Apply, but uses the memory of base, which must have the capacity for the result.
+// Overwrite is like Apply, but uses the memory of base, which must have the capacity for the
+// result.
 func (p Patch) Overwrite(base []byte) []byte {
 	out := base[:len(base)+p.Growth()]
-	// The bytes between the edits move first, in an order in which no move overwrites the source of a later move.
+	// The bytes between the edits move first, in an order in which no move overwrites the source of
+	// a later move.
 	moveAfter := func(i, shift int) {
 		end := len(base)
 		if i+1 < len(p) {
@@ -97,7 +99,8 @@ func (p Patch) Overwrite(base []byte) []byte {
 	return out
 }
 
-// Fits reports whether a patch from an untrusted process is valid for a base of the given size, and leaves some bytes.
+// Fits reports whether a patch from an untrusted process is valid for a base of the given size, and
+// leaves some bytes.
 func (p Patch) Fits(size int) bool {
 	done := 0
 	for _, e := range p {

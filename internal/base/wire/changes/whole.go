@@ -12,9 +12,9 @@ const (
 	MaxWholes  = 8       // records of one attempt
 )
 
-// Cause is the reason why a task has loaded or encoded a whole variable. Stored tasks and released programs contain these
-// words, so they never change their meaning. Package internal/work/warning explains them to users, and adds the causes that only a
-// worker knows.
+// Cause is the reason why a task has loaded or encoded a whole variable. Stored tasks and released
+// programs contain these words, so they never change their meaning. Package internal/work/warning
+// explains them to users, and adds the causes that only a worker knows.
 type Cause string
 
 // The causes that the process of a task knows.

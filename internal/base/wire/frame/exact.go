@@ -7,10 +7,12 @@ import (
 	"farm/internal/base/wire"
 )
 
-// This file lists the parts of a call's arguments that also travel in farm's own encoding, because JSON lacks
-// something of them. The receiver first decodes the JSON, and then replaces each part that has the type of its unit.
+// This file lists the parts of a call's arguments that also travel in farm's own encoding, because
+// JSON lacks something of them. The receiver first decodes the JSON, and then replaces each part
+// that has the type of its unit.
 
-// AppendExact adds a unit of package value to a list. path has the index of a parameter, and then those of elements.
+// AppendExact adds a unit of package value to a list. path has the index of a parameter, and then
+// those of elements.
 func AppendExact(list []byte, path []int, unit []byte) []byte {
 	list = wire.AppendUint(list, uint64(len(path)))
 	for _, index := range path {
@@ -27,7 +29,8 @@ type ExactTarget struct {
 	Depth     int // number of lists between the parameter and Value
 }
 
-// ExactTargets returns the places of a list's units. It omits those that the parameters do not have.
+// ExactTargets returns the places of a list's units. It omits those that the parameters do not
+// have.
 func ExactTargets(list []byte, parameters []reflect.Value) iter.Seq[ExactTarget] {
 	return func(yield func(ExactTarget) bool) {
 		for r := wire.NewReader(list); len(r.Rest()) > 0 && r.Err() == nil; {

@@ -1,5 +1,6 @@
-// Package frame has the messages between a worker and the processes of cells and programs. A frame consists
-// of its length without this field (4 bytes, little endian), a type byte, and a body in the encoding of package wire.
+// Package frame has the messages between a worker and the processes of cells and programs. A frame
+// consists of its length without this field (4 bytes, little endian), a type byte, and a body in
+// the encoding of package wire.
 //
 // Programs contain this package, and run on later workers. So the encoding never changes.
 package frame
@@ -44,8 +45,8 @@ func Read(r io.Reader, limit uint32) (t byte, body []byte, err error) {
 	return ReadWith(r, limit, func(int) ([]byte, error) { return nil, nil })
 }
 
-// ReadWith is like Read, but calls reserve with the length of the body before it
-// reads the body. reserve returns a buffer of that length, or nil for one that grows as the bytes arrive.
+// ReadWith is like Read, but calls reserve with the length of the body before it reads the body.
+// reserve returns a buffer of that length, or nil for one that grows as the bytes arrive.
 func ReadWith(r io.Reader, limit uint32, reserve func(n int) ([]byte, error)) (t byte, body []byte, err error) {
 	var head [HeaderBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -76,8 +77,9 @@ func ReadWith(r io.Reader, limit uint32, reserve func(n int) ([]byte, error)) (t
 	return head[4], body, nil
 }
 
-// ReadTrusted is like Read for a process that trusts its worker. The body uses buf if that has a similar
-// size. Otherwise it gets some spare capacity, so that it can serve as buf for a slightly larger frame.
+// ReadTrusted is like Read for a process that trusts its worker. The body uses buf if that has a
+// similar size. Otherwise it gets some spare capacity, so that it can serve as buf for a slightly
+// larger frame.
 func ReadTrusted(r io.Reader, buf []byte) (t byte, body []byte, err error) {
 	return ReadWith(r, MaxBytes, func(n int) ([]byte, error) {
 		if n <= cap(buf) && n >= cap(buf)/4 {

@@ -11,8 +11,8 @@ import (
 // gatheredBytes is the size from which a Gather does not copy a byte slice.
 const gatheredBytes = 4 << 10
 
-// Gather builds a frame whose large byte slices stay where they are, until one system call writes all
-// parts. A nil Gather copies them instead.
+// Gather builds a frame whose large byte slices stay where they are, until one system call writes
+// all parts. A nil Gather copies them instead.
 type Gather struct {
 	gaps  []gap
 	parts [][]byte
@@ -61,8 +61,8 @@ func CopiedBytes(list [][]byte) (n int) {
 	return n
 }
 
-// End is like the function End for the frame that begins at b[start]. It returns the parts of all of b, which
-// are valid until Reset.
+// End is like the function End for the frame that begins at b[start]. It returns the parts of all
+// of b, which are valid until Reset.
 func (g *Gather) End(b []byte, start int) (parts [][]byte, err error) {
 	n, from := len(b)-start-HeaderBytes+1, 0
 	for _, x := range g.gaps {

@@ -6,7 +6,8 @@ import (
 	"farm/internal/base/wire"
 )
 
-// trustedCount is the number of elements for which a reader allocates memory before it has read them.
+// trustedCount is the number of elements for which a reader allocates memory before it has read
+// them.
 const trustedCount = 1 << 12
 
 // AppendItems appends items in any order, because the reader puts them into a map.

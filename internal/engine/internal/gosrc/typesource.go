@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// CheckWritable returns an error if the source of a type cannot be written at package level of self.
+// CheckWritable returns an error if the source of a type cannot be written at package level of
+// self.
 func CheckWritable(t types.Type, self *types.Package) error {
 	return checkWritable(t, self, map[types.Type]bool{})
 }

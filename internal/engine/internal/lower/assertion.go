@@ -14,8 +14,8 @@ import (
 // Yaegi often decides wrongly whether a type implements an interface that the cell declares. It
 // accepts a value if only the pointer has the methods, and it rejects a pointer if the value has
 // them. The front end knows the types, so it replaces an assertion to such an interface by a
-// generated function. The function decides by the name of the value's type. If the name is not known, it asks yaegi
-// first, and then tests the types for which yaegi is wrong.
+// generated function. The function decides by the name of the value's type. If the name is not
+// known, it asks yaegi first, and then tests the types for which yaegi is wrong.
 
 // isCellInterface reports whether a type is an interface with methods that the cell declares or
 // writes as a literal.
@@ -23,7 +23,8 @@ func (l *lowerer) isCellInterface(t types.Type) bool {
 	return t != nil && isDeclaredInterface(t, l.pkg)
 }
 
-// lowerAssertion replaces an assertion to an interface by a call. For a concrete type it checks the name.
+// lowerAssertion replaces an assertion to an interface by a call. For a concrete type it checks the
+// name.
 func (l *lowerer) lowerAssertion(cur *astutil.Cursor, n *ast.TypeAssertExpr) {
 	from, to := l.typeOf(n.X), l.typeOf(n.Type)
 	kind, panicsFor := "to", from
@@ -49,7 +50,8 @@ func (l *lowerer) lowerAssertion(cur *astutil.Cursor, n *ast.TypeAssertExpr) {
 	cur.Replace(x)
 }
 
-// assertEmptyFunc is assertFunc for an empty interface, to which yaegi asserts no value without methods.
+// assertEmptyFunc is assertFunc for an empty interface, to which yaegi asserts no value without
+// methods.
 func (l *lowerer) assertEmptyFunc(kind string, from, to types.Type) string {
 	value := "x"
 	if convert, ok := l.converterFunc(from, to, false); ok {
@@ -63,7 +65,8 @@ func (l *lowerer) assertEmptyFunc(kind string, from, to types.Type) string {
 	return l.generate(kind, code, from, to)
 }
 
-// hasAssignableTwins reports whether values of other types are often assignable to t, as a json.RawMessage is to []byte.
+// hasAssignableTwins reports whether values of other types are often assignable to t, as a
+// json.RawMessage is to []byte.
 func hasAssignableTwins(t types.Type) bool {
 	switch t.Underlying().(type) {
 	case *types.Slice, *types.Map, *types.Chan:
@@ -72,7 +75,8 @@ func hasAssignableTwins(t types.Type) bool {
 	return false
 }
 
-// assertExactFunc is assertFunc for such a type, because yaegi accepts each value that is assignable.
+// assertExactFunc is assertFunc for such a type, because yaegi accepts each value that is
+// assignable.
 func (l *lowerer) assertExactFunc(kind string, to types.Type) string {
 	text, same := l.typeSource(to), hostName+".SameType(x, v)"
 	if kind == "is" {
@@ -87,13 +91,14 @@ func conversionPanic(text string) string {
 	return fmt.Sprintf("panic(%s.Conversion(%q))", hostName, text)
 }
 
-// assertsToStandard reports whether assertFunc replaces an assertion because its type is a standard interface.
+// assertsToStandard reports whether assertFunc replaces an assertion because its type is a standard
+// interface.
 func (l *lowerer) assertsToStandard(from, to types.Type) bool {
 	return from != nil && l.isStandardInterface(to)
 }
 
-// namedCases returns code that ends an assertion of x if the host knows the name of its type. yes is the statement that
-// returns v, and no returns the statement for an error text.
+// namedCases returns code that ends an assertion of x if the host knows the name of its type. yes
+// is the statement that returns v, and no returns the statement for an error text.
 func (l *lowerer) namedCases(from, to types.Type, yes string, no func(text string) string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\tvar held interface{} = x\n\tname := %s.NameOf(held)\n\t_ = name\n", hostName)
@@ -119,8 +124,8 @@ func (l *lowerer) namedCases(from, to types.Type, yes string, no func(text strin
 	return b.String()
 }
 
-// isAssertedByForm reports whether an assertion to a standard interface must recognise values of type t without a name.
-// A variable can store a struct that only inherits methods in that way.
+// isAssertedByForm reports whether an assertion to a standard interface must recognise values of
+// type t without a name. A variable can store a struct that only inherits methods in that way.
 func (l *lowerer) isAssertedByForm(t, from, to types.Type) bool {
 	if !isEmpty(from) || !l.isStandardInterface(to) || !types.AssignableTo(t, to) {
 		return false

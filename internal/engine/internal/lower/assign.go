@@ -61,8 +61,8 @@ func (s *stmtLowerer) defineStmt(x *ast.AssignStmt) []ast.Stmt {
 // isRedeclared reports whether the left side of a definition names a variable that exists already.
 func (s *stmtLowerer) isRedeclared(x ast.Expr) bool { return s.l.info.Uses[x.(*ast.Ident)] != nil }
 
-// redeclare replaces a definition by one statement for each variable. Yaegi would make a second variable for one that
-// exists already, such as a named result.
+// redeclare replaces a definition by one statement for each variable. Yaegi would make a second
+// variable for one that exists already, such as a named result.
 func (s *stmtLowerer) redeclare(x *ast.AssignStmt) (list []ast.Stmt) {
 	values := x.Rhs
 	if len(values) == 1 {
@@ -135,8 +135,8 @@ func declareVars(vs *ast.ValueSpec) ast.Stmt {
 	return &ast.DeclStmt{Decl: &ast.GenDecl{TokPos: vs.Pos(), Tok: token.VAR, Specs: []ast.Spec{vs}}}
 }
 
-// skipsValues reports whether yaegi would skip some values of a definition. It stores a call's result, a composite
-// literal or a received value directly, and then drops the whole statement.
+// skipsValues reports whether yaegi would skip some values of a definition. It stores a call's
+// result, a composite literal or a received value directly, and then drops the whole statement.
 func (s *stmtLowerer) skipsValues(values []ast.Expr) bool {
 	storesDirectly := slices.ContainsFunc(values, s.isFuncCall) || slices.ContainsFunc(values, isLitOrDereference) || receivesFromChan(values)
 	return len(values) > 1 && storesDirectly
@@ -224,7 +224,8 @@ func (s *stmtLowerer) assignThroughTemps(x *ast.AssignStmt) (list []ast.Stmt) {
 	return append(append(list, &y), after...)
 }
 
-// evaluateValues replaces the values that can change by new variables, and returns their definitions.
+// evaluateValues replaces the values that can change by new variables, and returns their
+// definitions.
 func (s *stmtLowerer) evaluateValues(values []ast.Expr) (pre []ast.Stmt) {
 	for i, r := range values {
 		if !s.l.isConstant(r) && s.l.declaredFunc(r) == nil {
@@ -270,7 +271,8 @@ func (s *stmtLowerer) needsTemps(x *ast.AssignStmt) bool {
 	return !ok || s.captured[v] || v.Parent() == s.l.pkg.Scope()
 }
 
-// mayNameResult reports whether the called function can have a named result. That would be the target itself, even after the call.
+// mayNameResult reports whether the called function can have a named result. That would be the
+// target itself, even after the call.
 func (l *lowerer) mayNameResult(call *ast.CallExpr) bool {
 	f := l.namedFunc(call.Fun)
 	if f == nil {

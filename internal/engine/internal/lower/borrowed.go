@@ -8,8 +8,9 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// For "type D time.Duration", yaegi uses the run-time type time.Duration. The packages fmt and json then find methods
-// that D does not have. This file finds the operands that the host must examine for that reason.
+// For "type D time.Duration", yaegi uses the run-time type time.Duration. The packages fmt and json
+// then find methods that D does not have. This file finds the operands that the host must examine
+// for that reason.
 
 // findDefinitions returns the type from which each declared type of a file is defined.
 func findDefinitions(file *ast.File, info *types.Info) map[types.Type]types.Type {
@@ -22,8 +23,9 @@ func findDefinitions(file *ast.File, info *types.Info) map[types.Type]types.Type
 	return from
 }
 
-// writeStruct replaces the name in "type B A" by the fields of A if that is a struct of the cell. Yaegi finds no fields
-// in B if A is local or is declared later. A struct that contains a recursive one stays, because it would get another form.
+// writeStruct replaces the name in "type B A" by the fields of A if that is a struct of the cell.
+// Yaegi finds no fields in B if A is local or is declared later. A struct that contains a recursive
+// one stays, because it would get another form.
 func (l *lowerer) writeStruct(n *ast.TypeSpec) {
 	o := l.info.Defs[n.Name]
 	if o == nil || n.Assign.IsValid() {

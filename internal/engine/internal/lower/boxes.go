@@ -11,18 +11,21 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// Yaegi keeps a value with methods in a box when it is in an empty interface or in an interface of the cell. Compiled
-// code and the operator == would see the box, so this file lets the host open it. Operands reach the host through
-// generated functions, because yaegi drops the box of a call's result when it calls compiled code.
+// Yaegi keeps a value with methods in a box when it is in an empty interface or in an interface of
+// the cell. Compiled code and the operator == would see the box, so this file lets the host open
+// it. Operands reach the host through generated functions, because yaegi drops the box of a call's
+// result when it calls compiled code.
 
-// openers maps functions of the packages json and template to the function of the host that prepares their operand.
+// openers maps functions of the packages json and template to the function of the host that
+// prepares their operand.
 var openers = map[string]string{
 	"encoding/json.Marshal": "Encoded", "encoding/json.MarshalIndent": "Encoded", "encoding/json.Encoder.Encode": "Encoded",
 	"encoding/json.Unmarshal": "Decoded", "encoding/json.Decoder.Decode": "Decoded",
 	"text/template.Template.Execute": "Opened", "text/template.Template.ExecuteTemplate": "Opened",
 }
 
-// openBoxes passes an operand that can hold boxes through a function of the host. texts are for doubtText.
+// openBoxes passes an operand that can hold boxes through a function of the host. texts are for
+// doubtText.
 func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 	if use == "Encoded" && l.isStandardInterface(l.typeOf(x)) {
 		l.doubtWrapper(&x, "DoubtEncoded")
@@ -42,8 +45,9 @@ func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 	return callFunc(l.operandFunc(use), x, x.Pos())
 }
 
-// hasDoubtfulField reports whether t contains a field that the host must examine for a use. Package fmt would call the methods
-// of an unexported field, and package json would miss the method IsZero, and the methods of map keys.
+// hasDoubtfulField reports whether t contains a field that the host must examine for a use. Package
+// fmt would call the methods of an unexported field, and package json would miss the method IsZero,
+// and the methods of map keys.
 func (l *lowerer) hasDoubtfulField(t types.Type, use string, seen map[types.Type]bool) bool {
 	isDoubtful := func(s *types.Struct, i int) bool {
 		field := s.Field(i)
@@ -71,7 +75,8 @@ func (l *lowerer) hasDoubtfulField(t types.Type, use string, seen map[types.Type
 	})
 }
 
-// mayHaveCompiledText reports whether a value of type t can contain a value that compiled code prints with a method.
+// mayHaveCompiledText reports whether a value of type t can contain a value that compiled code
+// prints with a method.
 func (l *lowerer) mayHaveCompiledText(t types.Type, seen map[types.Type]bool) bool {
 	hasText := !l.needsTag(t) && slices.ContainsFunc([]string{"String", "Error", "Format"}, func(name string) bool { return hasMethod(t, name) })
 	if hasText || types.IsInterface(t) {
@@ -96,7 +101,8 @@ func partTypes(t types.Type) (list []types.Type) {
 	return list
 }
 
-// operandFunc returns the name of a generated function that passes its argument through a function of the host.
+// operandFunc returns the name of a generated function that passes its argument through a function
+// of the host.
 func (l *lowerer) operandFunc(use string) string {
 	find := l.methodFinder(token.NoPos)
 	name, h := helperName("open", use)
@@ -104,8 +110,8 @@ func (l *lowerer) operandFunc(use string) string {
 	return name
 }
 
-// methodFinder returns a generated function that returns a method of a boxed value. Yaegi finds such a method by its
-// name alone, and the result has the method's own signature.
+// methodFinder returns a generated function that returns a method of a boxed value. Yaegi finds
+// such a method by its name alone, and the result has the method's own signature.
 func (l *lowerer) methodFinder(pos token.Pos) *ast.Ident {
 	methods, cases := "", ""
 	for _, m := range []string{"Error", "String", "Format", "GoString", "MarshalJSON", "MarshalText", "UnmarshalJSON", "UnmarshalText"} {
@@ -118,7 +124,8 @@ func (l *lowerer) methodFinder(pos token.Pos) *ast.Ident {
 	return ident(name, pos)
 }
 
-// holdsBox reports whether a value of type t can contain a box. Types of other packages are not searched.
+// holdsBox reports whether a value of type t can contain a box. Types of other packages are not
+// searched.
 func (l *lowerer) holdsBox(t types.Type, seen map[types.Type]bool) bool {
 	if t == nil || seen[t] {
 		return false
@@ -146,7 +153,8 @@ func (l *lowerer) holdsBox(t types.Type, seen map[types.Type]bool) bool {
 	return false
 }
 
-// compareBoxes lets the host compare two empty interfaces, or one with a value whose type it can confuse with another.
+// compareBoxes lets the host compare two empty interfaces, or one with a value whose type it can
+// confuse with another.
 func (l *lowerer) compareBoxes(n *ast.BinaryExpr) {
 	x, y := l.typeOf(n.X), l.typeOf(n.Y)
 	bothEmpty := isEmpty(x) && isEmpty(y)
@@ -163,7 +171,8 @@ func (l *lowerer) compareParts(n *ast.BinaryExpr) {
 	}
 }
 
-// hasEmptyPart reports whether t is a struct or an array whose comparison compares empty interfaces.
+// hasEmptyPart reports whether t is a struct or an array whose comparison compares empty
+// interfaces.
 func hasEmptyPart(t types.Type) bool {
 	if t == nil {
 		return false

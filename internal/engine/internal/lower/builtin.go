@@ -57,7 +57,8 @@ func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string
 	}
 }
 
-// copyPanicValue copies the operand of panic if it is a variable or a part of one, which a deferred call can change.
+// copyPanicValue copies the operand of panic if it is a variable or a part of one, which a deferred
+// call can change.
 func (l *lowerer) copyPanicValue(x *ast.Expr) {
 	switch t := l.typeOf(*x); {
 	case !l.info.Types[*x].Addressable() || hasNoState(t):
@@ -68,8 +69,8 @@ func (l *lowerer) copyPanicValue(x *ast.Expr) {
 	}
 }
 
-// checkPanicValue replaces a nil operand of panic by the run-time error that Go has for it. A defer or go statement delays
-// the panic, so its operand must be able to hold that error.
+// checkPanicValue replaces a nil operand of panic by the run-time error that Go has for it. A defer
+// or go statement delays the panic, so its operand must be able to hold that error.
 func (l *lowerer) checkPanicValue(x *ast.Expr, isDelayed bool) {
 	t := l.typeOf(*x)
 	if l.info.Types[*x].IsNil() {
@@ -92,7 +93,8 @@ func (l *lowerer) checkPanicValue(x *ast.Expr, isDelayed bool) {
 	l.setType(*x, t)
 }
 
-// keepPrecision converts a result of complex, real or imag with single precision, which yaegi would give double precision.
+// keepPrecision converts a result of complex, real or imag with single precision, which yaegi would
+// give double precision.
 func (l *lowerer) keepPrecision(cur *astutil.Cursor, n *ast.CallExpr) {
 	t, ok := l.typeOf(n).(*types.Basic)
 	if ok && (t.Kind() == types.Float32 || t.Kind() == types.Complex64) {
@@ -100,9 +102,9 @@ func (l *lowerer) keepPrecision(cur *astutil.Cursor, n *ast.CallExpr) {
 	}
 }
 
-// lowerAppend calls a generated function where yaegi would append wrong values. It writes the first value before it reads
-// the next, possibly from the same array. It also takes a single value for all values if that is a list of elements.
-// It cannot append a declared function.
+// lowerAppend calls a generated function where yaegi would append wrong values. It writes the first
+// value before it reads the next, possibly from the same array. It also takes a single value for
+// all values if that is a list of elements. It cannot append a declared function.
 func (l *lowerer) lowerAppend(cur *astutil.Cursor, n *ast.CallExpr) {
 	l.refuseTupleArgs(n, "append")
 	s, ok := l.info.TypeOf(n).Underlying().(*types.Slice)
@@ -155,8 +157,8 @@ func (l *lowerer) lowerDelete(n *ast.CallExpr) {
 	}
 }
 
-// lowerNew replaces new(value) by a call of a generated function. It does the same for an interface of the cell, which
-// yaegi would initialise with a value that is not nil.
+// lowerNew replaces new(value) by a call of a generated function. It does the same for an interface
+// of the cell, which yaegi would initialise with a value that is not nil.
 func (l *lowerer) lowerNew(cur *astutil.Cursor, n *ast.CallExpr) {
 	t := l.info.TypeOf(n).(*types.Pointer).Elem()
 	switch {

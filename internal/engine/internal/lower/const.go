@@ -63,8 +63,9 @@ func isTypedConstant(o types.Object) bool {
 	return named
 }
 
-// isConvertedThroughInt reports whether yaegi would give a literal its default type first: as a result, a sent value or a case.
-// It reports true for each integer that does not fit into that type.
+// isConvertedThroughInt reports whether yaegi would give a literal its default type first: as a
+// result, a sent value or a case. It reports true for each integer that does not fit into that
+// type.
 func isConvertedThroughInt(cur *astutil.Cursor) bool {
 	switch cur.Parent().(type) {
 	case *ast.ReturnStmt, *ast.SendStmt, *ast.CaseClause:
@@ -96,7 +97,8 @@ func isStructKey(parent ast.Node, info *types.Info) bool {
 	return ok && v.IsField()
 }
 
-// constantLiteral returns a literal for a constant of a basic type, or of a type that is defined from one.
+// constantLiteral returns a literal for a constant of a basic type, or of a type that is defined
+// from one.
 func (l *lowerer) constantLiteral(t types.Type, v constant.Value, pos token.Pos) ast.Expr {
 	basic := t.Underlying().(*types.Basic)
 	var lit ast.Expr

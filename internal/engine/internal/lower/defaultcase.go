@@ -8,10 +8,12 @@ import (
 	"strconv"
 )
 
-// Yaegi exchanges the default clause of a switch with the last clause. That changes the order in which it tests the cases,
-// and the targets of fallthrough. This file leaves no default clause in front of another clause.
+// Yaegi exchanges the default clause of a switch with the last clause. That changes the order in
+// which it tests the cases, and the targets of fallthrough. This file leaves no default clause in
+// front of another clause.
 
-// earlyDefault returns the index of the default clause, or -1 if there is none or it is the last clause.
+// earlyDefault returns the index of the default clause, or -1 if there is none or it is the last
+// clause.
 func earlyDefault(body *ast.BlockStmt) int {
 	i := slices.IndexFunc(body.List, func(c ast.Stmt) bool { return c.(*ast.CaseClause).List == nil })
 	if i == len(body.List)-1 {
@@ -42,7 +44,8 @@ func fallsThrough(clause ast.Stmt) bool {
 	return last != nil && isFallthrough(*last)
 }
 
-// lastStmt returns the place of the last statement that is not empty, behind its labels. It returns nil if there is none.
+// lastStmt returns the place of the last statement that is not empty, behind its labels. It returns
+// nil if there is none.
 func lastStmt(list []ast.Stmt) (last *ast.Stmt) {
 	for i := range slices.Backward(list) {
 		last = &list[i]
@@ -61,8 +64,8 @@ func isFallthrough(s ast.Stmt) bool {
 	return ok && branch.Tok == token.FALLTHROUGH
 }
 
-// numberClauses replaces the value of a switch by the call of a function literal that tests the cases, and returns the
-// index of a clause. Each clause becomes the case for its index.
+// numberClauses replaces the value of a switch by the call of a function literal that tests the
+// cases, and returns the index of a clause. Each clause becomes the case for its index.
 func (l *lowerer) numberClauses(s *ast.SwitchStmt, defaultIndex int) {
 	pos, intType := s.Body.Lbrace, types.Typ[types.Int]
 	if s.Tag != nil {

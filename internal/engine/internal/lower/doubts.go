@@ -13,8 +13,9 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// A value in an empty interface can lack its tag: see tags.go. This file shows the host each operand whose type decides
-// a result, so that the host can refuse the cell if the name of that type is lost.
+// A value in an empty interface can lack its tag: see tags.go. This file shows the host each
+// operand whose type decides a result, so that the host can refuse the cell if the name of that
+// type is lost.
 
 // place returns a position as an argument for the host.
 func (l *lowerer) place(pos token.Pos) *ast.BasicLit {
@@ -26,16 +27,17 @@ func stringLiteral(text string, pos token.Pos) *ast.BasicLit {
 	return &ast.BasicLit{Kind: token.STRING, ValuePos: pos, Value: strconv.Quote(text)}
 }
 
-// doubt passes an operand through a generated function that shows it to a function of the host, with its place and
-// further texts.
+// doubt passes an operand through a generated function that shows it to a function of the host,
+// with its place and further texts.
 func (l *lowerer) doubt(x *ast.Expr, check string, texts ...string) {
 	if len(l.declaredTypes()) > 0 {
 		l.showToHost(x, check, texts...)
 	}
 }
 
-// refuseAtStart refuses each cell that can reach a node before it runs, through a function of the host. RefuseHidden takes the
-// name of a type that compiled code sees wrongly as its detail, and RefuseResult takes what yaegi does.
+// refuseAtStart refuses each cell that can reach a node before it runs, through a function of the
+// host. RefuseHidden takes the name of a type that compiled code sees wrongly as its detail, and
+// RefuseResult takes what yaegi does.
 func (l *lowerer) refuseAtStart(n ast.Node, refuse, result, detail string) {
 	l.usesHelpers = true // each cell that reaches this code must see it again
 	l.refusals = append(l.refusals, fmt.Sprintf("%s.%s(%s, %q, %q)", hostName, refuse, l.place(n.Pos()).Value, result, detail))
@@ -76,8 +78,8 @@ func (l *lowerer) declaredTypes() []types.Type {
 	return l.declared
 }
 
-// pinDeclaredForms adds a definition without code if the declarations lowered so far depend on declaredTypes. Its hash
-// changes with their code, so that an engine loads them again.
+// pinDeclaredForms adds a definition without code if the declarations lowered so far depend on
+// declaredTypes. Its hash changes with their code, so that an engine loads them again.
 func (l *lowerer) pinDeclaredForms() {
 	if l.declared == nil {
 		return
@@ -92,7 +94,8 @@ func (l *lowerer) pinDeclaredForms() {
 	l.addHelper(gosrc.Reserved+"forms", gosrc.HashOf(append([]string{"forms"}, slices.Sorted(maps.Keys(forms))...)...), "")
 }
 
-// isFormOfDeclared reports whether a value of a type of the namespace can look like one of the concrete type t.
+// isFormOfDeclared reports whether a value of a type of the namespace can look like one of the
+// concrete type t.
 func (l *lowerer) isFormOfDeclared(t types.Type) bool {
 	if n, isNamed := types.Unalias(t).(*types.Named); t == nil || (isNamed && n.Obj().Pkg() == l.pkg) {
 		return false
@@ -106,7 +109,8 @@ func (l *lowerer) isFormOfDeclared(t types.Type) bool {
 	return false
 }
 
-// doubtAssertion rewrites the operand of an assertion or a type switch that tests for the listed types.
+// doubtAssertion rewrites the operand of an assertion or a type switch that tests for the listed
+// types.
 func (l *lowerer) doubtAssertion(n *ast.TypeAssertExpr, list []ast.Expr) {
 	if !isEmpty(l.typeOf(n.X)) {
 		return
@@ -144,12 +148,14 @@ func (l *lowerer) doubtTypeSwitch(s *ast.TypeSwitchStmt) {
 	}
 }
 
-// comparesWithForm reports whether x is an empty interface, and y can look like a type of the namespace.
+// comparesWithForm reports whether x is an empty interface, and y can look like a type of the
+// namespace.
 func (l *lowerer) comparesWithForm(x, y types.Type) bool {
 	return isEmpty(x) && l.isFormOfDeclared(y)
 }
 
-// doubtText rewrites an operand for package fmt, json or template. use is the function of the host that prepares it.
+// doubtText rewrites an operand for package fmt, json or template. use is the function of the host
+// that prepares it.
 func (l *lowerer) doubtText(x *ast.Expr, use string, texts ...string) {
 	if t := l.typeOf(*x); isEmpty(t) || !types.IsInterface(t) || use == "Opened" {
 		l.doubt(x, "Doubt"+use, texts...)
@@ -164,7 +170,8 @@ func (l *lowerer) doubtList(list *ast.Expr, format ast.Expr) {
 	}
 }
 
-// doubtKeyParts rewrites a key of a map whose keys are structs or arrays with empty interfaces inside.
+// doubtKeyParts rewrites a key of a map whose keys are structs or arrays with empty interfaces
+// inside.
 func (l *lowerer) doubtKeyParts(x *ast.Expr, key types.Type) {
 	if !hasEmptyPart(key) || len(l.declaredTypes()) == 0 {
 		return

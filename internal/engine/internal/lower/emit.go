@@ -35,8 +35,8 @@ func isHostCall(call *ast.CallExpr) bool {
 	return ok && id.Name == hostName
 }
 
-// sourceEmitter produces source code for yaegi from one cell. Specialization replaces the trees, Pkg
-// and Info of its copy of the cell.
+// sourceEmitter produces source code for yaegi from one cell. Specialization replaces the trees,
+// Pkg and Info of its copy of the cell.
 type sourceEmitter struct {
 	Cell
 	byName       map[string]*Decl   // by declared name
@@ -140,7 +140,8 @@ func (se *sourceEmitter) print(n ast.Node) *Code {
 	if err := cfg.Fprint(&b, se.Fset, n); err != nil {
 		panic(fmt.Sprintf("lower: print: %v", err)) // the tree was generated here
 	}
-	// Yaegi finds an import only from code whose file has the same base name, which the file of generated nodes lacks.
+	// Yaegi finds an import only from code whose file has the same base name, which the file of
+	// generated nodes lacks.
 	code := strings.ReplaceAll(b.String(), "//line "+se.Fset.Position(se.NoPos).Filename+":1\n", "//line "+se.GeneratedFile+":1\n")
 	return &Code{code: code, imports: se.importsOf(n)}
 }

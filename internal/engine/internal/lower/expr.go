@@ -90,8 +90,9 @@ func (l *lowerer) lowerAssignedValues(n *ast.AssignStmt) {
 	}
 }
 
-// convertDeclaredFuncs turns the declared functions among the values of new variables into function values. Such a variable
-// would share its type with the declaration, and yaegi damages that type when a function returns the variable.
+// convertDeclaredFuncs turns the declared functions among the values of new variables into function
+// values. Such a variable would share its type with the declaration, and yaegi damages that type
+// when a function returns the variable.
 func (l *lowerer) convertDeclaredFuncs(values []ast.Expr) {
 	for i, x := range values {
 		if f := l.declaredFunc(x); f != nil {

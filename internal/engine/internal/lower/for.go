@@ -7,7 +7,8 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// forStmt lowers the parts of a for statement, and gives each iteration its own copy of captured loop variables.
+// forStmt lowers the parts of a for statement, and gives each iteration its own copy of captured
+// loop variables.
 func (s *stmtLowerer) forStmt(x *ast.ForStmt) []ast.Stmt {
 	s.funcLiterals(x.Cond)
 	s.loopDepth++
@@ -37,8 +38,8 @@ func (s *stmtLowerer) forStmt(x *ast.ForStmt) []ast.Stmt {
 	return []ast.Stmt{x}
 }
 
-// lowerPost lowers the post statement. If that takes several statements, they move into the body with the condition, and
-// lowerPost returns the definition of a variable:
+// lowerPost lowers the post statement. If that takes several statements, they move into the body
+// with the condition, and lowerPost returns the definition of a variable:
 //
 //	for again := false; ; again = true { if again { post }; if !(cond) { break }; { body } }
 func (s *stmtLowerer) lowerPost(x *ast.ForStmt) []ast.Stmt {
@@ -71,8 +72,8 @@ func not(x ast.Expr) ast.Expr {
 	return &ast.UnaryExpr{OpPos: x.Pos(), Op: token.NOT, X: &ast.ParenExpr{Lparen: x.Pos(), X: x, Rparen: x.Pos()}}
 }
 
-// copyPerIteration renames a loop variable in the clause, and defines a copy with its old name in the body. The value
-// returns through a pointer, because the body can hide that name.
+// copyPerIteration renames a loop variable in the clause, and defines a copy with its old name in
+// the body. The value returns through a pointer, because the body can hide that name.
 func (s *stmtLowerer) copyPerIteration(x *ast.ForStmt, id *ast.Ident) {
 	o := s.l.info.Defs[id]
 	outer := s.l.newTemp(id.Pos())

@@ -9,8 +9,8 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// The host needs the format of a call to prepare each operand. This file lets lowered code read a format again without
-// evaluating it twice.
+// The host needs the format of a call to prepare each operand. This file lets lowered code read a
+// format again without evaluating it twice.
 
 // printerOf returns the entry of printers for the function of a call.
 func (l *lowerer) printerOf(n *ast.CallExpr) (at [2]int, ok bool) {
@@ -26,7 +26,8 @@ func (l *lowerer) printerOf(n *ast.CallExpr) (at [2]int, ok bool) {
 	return at, ok && slices.Contains([]string{"fmt", "log", "farm"}, f.Pkg().Path())
 }
 
-// keepFormat copies a format with effects to a new variable of the innermost of the functions around the call.
+// keepFormat copies a format with effects to a new variable of the innermost of the functions
+// around the call.
 func (l *lowerer) keepFormat(n *ast.CallExpr, around []ast.Node) {
 	at, ok := l.printerOf(n)
 	if !ok || at[0] < 0 || len(n.Args) <= at[1] {

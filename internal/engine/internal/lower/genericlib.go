@@ -16,7 +16,8 @@ import (
 //go:embed lib/slices.go.txt lib/maps.go.txt lib/cmp.go.txt
 var libFiles embed.FS
 
-// libraryMin is a function in lib/ whose instances stand for the built-in function min, which a namespace can hide.
+// libraryMin is a function in lib/ whose instances stand for the built-in function min, which a
+// namespace can hide.
 const libraryMin = gosrc.Reserved + "min"
 
 type libPackage struct {

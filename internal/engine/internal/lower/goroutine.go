@@ -78,8 +78,9 @@ func (s *stmtLowerer) deferStmt(x *ast.DeferStmt) []ast.Stmt {
 	return slices.Concat(pre, s.deferEvaluated(x, recoversInVain), after)
 }
 
-// restoreReceiver returns the statement that must follow a deferred call of a cell's method, or nil. In a loop, yaegi
-// would give each call the receiver of the last iteration, so another deferred call puts the right one there first.
+// restoreReceiver returns the statement that must follow a deferred call of a cell's method, or
+// nil. In a loop, yaegi would give each call the receiver of the last iteration, so another
+// deferred call puts the right one there first.
 func (s *stmtLowerer) restoreReceiver(c *ast.CallExpr) []ast.Stmt {
 	method := s.l.namedFunc(c.Fun)
 	if !s.mayRepeat() || method == nil || method.Pkg() != s.l.pkg {
@@ -138,8 +139,8 @@ func (s *stmtLowerer) deferEvaluated(x *ast.DeferStmt, recoversInVain bool) (pre
 	return append(pre, define(t, lit), x)
 }
 
-// refusePanics lets the host refuse the cell if a deferred function literal panics. Yaegi would skip the remaining
-// deferred calls.
+// refusePanics lets the host refuse the cell if a deferred function literal panics. Yaegi would
+// skip the remaining deferred calls.
 func refusePanics(lit *ast.FuncLit) {
 	lit.Body.List = slices.Insert(lit.Body.List, 0, deferCheck("CheckDeferred", lit.Pos()))
 }
@@ -150,8 +151,8 @@ func deferCheck(function string, pos token.Pos) ast.Stmt {
 	return &ast.DeferStmt{Defer: pos, Call: check.(*ast.CallExpr)}
 }
 
-// markRecoverers records the variables and fields that get a function literal which calls recover. In yaegi, that call
-// returns nil unless the literal stands in the defer statement.
+// markRecoverers records the variables and fields that get a function literal which calls recover.
+// In yaegi, that call returns nil unless the literal stands in the defer statement.
 func (l *lowerer) markRecoverers(target, value ast.Expr) {
 	lit, ok := ast.Unparen(value).(*ast.FuncLit)
 	if !ok || l.namedVar(target) == nil {
@@ -166,7 +167,8 @@ func (l *lowerer) markRecoverers(target, value ast.Expr) {
 	})
 }
 
-// onlyPanicsAgain reports whether a node has the form "if r := recover(); r != nil { panic(r) }", which stops no panic.
+// onlyPanicsAgain reports whether a node has the form "if r := recover(); r != nil { panic(r) }",
+// which stops no panic.
 func (l *lowerer) onlyPanicsAgain(n ast.Node) bool {
 	x, ok := n.(*ast.IfStmt)
 	if !ok || x.Else != nil || len(x.Body.List) != 1 {
@@ -196,8 +198,8 @@ func (l *lowerer) namedVar(x ast.Expr) (v *types.Var) {
 	return v
 }
 
-// evaluateCallParts evaluates the function value, the receiver and the arguments of a call in front of a defer
-// statement.
+// evaluateCallParts evaluates the function value, the receiver and the arguments of a call in front
+// of a defer statement.
 func (s *stmtLowerer) evaluateCallParts(c *ast.CallExpr) []ast.Stmt {
 	var pre []ast.Stmt
 	now := func(x ast.Expr) ast.Expr {

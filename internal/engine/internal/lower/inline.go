@@ -8,10 +8,11 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// An instance is a declaration of the package, so it cannot mention a type that is declared in a function. For such a type,
-// a function in lib/ becomes a function literal at the place of its use.
+// An instance is a declaration of the package, so it cannot mention a type that is declared in a
+// function. For such a type, a function in lib/ becomes a function literal at the place of its use.
 
-// inline returns that literal for the use of a generic function, or nil if the function needs or has none.
+// inline returns that literal for the use of a generic function, or nil if the function needs or
+// has none.
 func (m *specializer) inline(id *ast.Ident, sc *sourceScope) ast.Expr {
 	o := sc.info.Uses[id]
 	typeArgs := slices.Collect(sc.info.Instances[id].TypeArgs.Types())
@@ -38,8 +39,8 @@ func (m *specializer) inline(id *ast.Ident, sc *sourceScope) ast.Expr {
 	return lit
 }
 
-// inlinedName returns a reserved name for a variable or a package in such a literal, so that it neither hides a type of the
-// cell nor is hidden. It returns "" for other identifiers.
+// inlinedName returns a reserved name for a variable or a package in such a literal, so that it
+// neither hides a type of the cell nor is hidden. It returns "" for other identifiers.
 func (m *specializer) inlinedName(id *ast.Ident, sc *sourceScope) string {
 	if !sc.inlined || id.Name == "_" {
 		return ""

@@ -14,12 +14,15 @@ import (
 
 // Yaegi makes two mistakes when it puts a value of a cell's type into an interface:
 //
-//   - It keeps the memory of the operand instead of a copy, so the interface sees later assignments.
-//   - It turns a nil pointer, slice, map, function or channel into a nil interface of the standard library.
+//   - It keeps the memory of the operand instead of a copy, so the interface sees later
+//     assignments.
+//   - It turns a nil pointer, slice, map, function or channel into a nil interface of the standard
+//     library.
 //
-// This file replaces such an operand x by a call of a generated function. For a standard interface, the function
-// returns the interface. Otherwise it returns the address of a copy, and x becomes *f(x). That operand keeps its type,
-// so the conversion stays the same. For an empty interface, the function returns the value with a tag: see tags.go.
+// This file replaces such an operand x by a call of a generated function. For a standard interface,
+// the function returns the interface. Otherwise it returns the address of a copy, and x becomes
+// *f(x). That operand keeps its type, so the conversion stays the same. For an empty interface, the
+// function returns the value with a tag: see tags.go.
 
 // copyIntoInterfaces rewrites the operands under a node that become values of interfaces.
 func (l *lowerer) copyIntoInterfaces(root ast.Node) {
@@ -79,7 +82,8 @@ func (l *lowerer) underlying(x ast.Expr) types.Type {
 	return nil
 }
 
-// enclosingResults returns the result types of the innermost of the functions around a node, or nil.
+// enclosingResults returns the result types of the innermost of the functions around a node, or
+// nil.
 func (l *lowerer) enclosingResults(around []ast.Node) []types.Type {
 	for _, n := range slices.Backward(around) {
 		var f ast.Expr
@@ -136,7 +140,8 @@ func (l *lowerer) copyValues(values []ast.Expr, targets []types.Type) {
 	}
 }
 
-// omitUnconvertedTags omits the tags of the results that convertResults has not converted, where spreadResults cannot.
+// omitUnconvertedTags omits the tags of the results that convertResults has not converted, where
+// spreadResults cannot.
 func (l *lowerer) omitUnconvertedTags(values []ast.Expr, targets []types.Type) {
 	if len(values) != 1 {
 		return
@@ -187,8 +192,8 @@ func (l *lowerer) copyArguments(n *ast.CallExpr) {
 	}
 }
 
-// paramType returns the type to which argument i of a call is assigned, and whether the argument is an element of a
-// variadic parameter.
+// paramType returns the type to which argument i of a call is assigned, and whether the argument is
+// an element of a variadic parameter.
 func paramType(sig *types.Signature, i int, ellipsis bool) (t types.Type, isElement bool) {
 	last := sig.Params().Len() - 1
 	t = sig.Params().At(min(i, last)).Type()
@@ -208,8 +213,8 @@ func (l *lowerer) callsKeeper(n *ast.CallExpr) bool {
 	return true
 }
 
-// keepListWhole hides the type of a list that is one element of a variadic parameter. Yaegi would take the list for all
-// elements.
+// keepListWhole hides the type of a list that is one element of a variadic parameter. Yaegi would
+// take the list for all elements.
 func (l *lowerer) keepListWhole(x *ast.Expr) {
 	if list, ok := l.underlying(*x).(*types.Slice); !ok || !isEmpty(list.Elem()) {
 		return
@@ -281,8 +286,8 @@ func (l *lowerer) copied(x ast.Expr, t types.Type) ast.Expr {
 	return out
 }
 
-// toStandardInterface returns a call that converts a value of a cell's type to a standard interface. It reports false
-// for other types.
+// toStandardInterface returns a call that converts a value of a cell's type to a standard
+// interface. It reports false for other types.
 func (l *lowerer) toStandardInterface(x ast.Expr, from, to types.Type) (ast.Expr, bool) {
 	name, ok := l.wrapperFunc(from, to)
 	if !ok {
@@ -313,8 +318,8 @@ func (l *lowerer) converted(x ast.Expr, from, to types.Type) ast.Expr {
 	return x
 }
 
-// converterFunc returns the name of a generated function that converts a value to a standard or an empty interface. It
-// reports false if the assignment needs none. For unboxed, see markUnboxed.
+// converterFunc returns the name of a generated function that converts a value to a standard or an
+// empty interface. It reports false if the assignment needs none. For unboxed, see markUnboxed.
 func (l *lowerer) converterFunc(from, to types.Type, unboxed bool) (name string, ok bool) {
 	if isEmpty(to) {
 		return l.tagFunc(from, unboxed)
@@ -322,9 +327,10 @@ func (l *lowerer) converterFunc(from, to types.Type, unboxed bool) (name string,
 	return l.wrapperFunc(from, to)
 }
 
-// wrapperSource returns the signature and body of a function that converts a value of type t, whose source is from, to
-// the standard interface whose source is to. The methods of yaegi's wrapper read their receiver from the wrapped
-// variable at each call. So for nil, the function wraps another value and then sets the variable to nil.
+// wrapperSource returns the signature and body of a function that converts a value of type t, whose
+// source is from, to the standard interface whose source is to. The methods of yaegi's wrapper read
+// their receiver from the wrapped variable at each call. So for nil, the function wraps another
+// value and then sets the variable to nil.
 func wrapperSource(t types.Type, from, to string) string {
 	other := ""
 	switch t.Underlying().(type) {
@@ -343,8 +349,9 @@ func wrapperSource(t types.Type, from, to string) string {
 	return fmt.Sprintf("(%s) %s { %sreturn v }", param, to, start)
 }
 
-// convertResults passes the results of a call through a generated function if one of them becomes the value of a standard
-// or empty interface, because yaegi forwards results without converting them. targets has the types to which they are assigned.
+// convertResults passes the results of a call through a generated function if one of them becomes
+// the value of a standard or empty interface, because yaegi forwards results without converting
+// them. targets has the types to which they are assigned.
 func (l *lowerer) convertResults(x *ast.Expr, targets []types.Type) {
 	results, ok := l.typeOf(*x).(*types.Tuple)
 	if _, isCall := ast.Unparen(*x).(*ast.CallExpr); !ok || !isCall || results.Len() != len(targets) {
@@ -382,8 +389,9 @@ func (l *lowerer) convertResults(x *ast.Expr, targets []types.Type) {
 	l.setType(*x, types.NewTuple(converted...))
 }
 
-// spreadResults does the work of convertResults in statements. It returns these statements and a variable for each
-// result, or nil if no result needs a conversion. The statements do not assign to the targets.
+// spreadResults does the work of convertResults in statements. It returns these statements and a
+// variable for each result, or nil if no result needs a conversion. The statements do not assign to
+// the targets.
 func (l *lowerer) spreadResults(values []ast.Expr, targets []types.Type) (list []ast.Stmt, temps []ast.Expr) {
 	if len(values) != 1 {
 		return nil, nil
@@ -410,7 +418,8 @@ func (l *lowerer) spreadResults(values []ast.Expr, targets []types.Type) (list [
 	return append([]ast.Stmt{call}, list...), temps
 }
 
-// assignSpread replaces an assignment or definition whose results need spreadResults. It returns nil for other ones.
+// assignSpread replaces an assignment or definition whose results need spreadResults. It returns
+// nil for other ones.
 func (l *lowerer) assignSpread(x *ast.AssignStmt) []ast.Stmt {
 	list, temps := l.spreadResults(x.Rhs, targetTypes(l, x.Lhs))
 	for i, t := range temps {
@@ -423,14 +432,16 @@ func (l *lowerer) assignSpread(x *ast.AssignStmt) []ast.Stmt {
 	return list
 }
 
-// isFresh reports whether an expression is a constant or a literal of a struct, for which yaegi makes new memory.
+// isFresh reports whether an expression is a constant or a literal of a struct, for which yaegi
+// makes new memory.
 func (l *lowerer) isFresh(x ast.Expr) bool {
 	_, literal := ast.Unparen(x).(*ast.CompositeLit)
 	_, isStruct := l.underlying(x).(*types.Struct)
 	return (literal && isStruct) || l.info.Types[x].Value != nil
 }
 
-// hasCellMethods reports whether t is a concrete type of the cell, or a pointer to one, and has methods.
+// hasCellMethods reports whether t is a concrete type of the cell, or a pointer to one, and has
+// methods.
 func (l *lowerer) hasCellMethods(t types.Type) bool {
 	base := types.Unalias(t)
 	if p, ok := base.(*types.Pointer); ok {

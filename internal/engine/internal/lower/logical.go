@@ -10,14 +10,16 @@ import (
 
 // Yaegi makes two mistakes with the left operand of && and ||:
 //
-//   - If the first node that it evaluates there does nothing, it takes that node for the whole operand and branches on
-//     its value. Such nodes are parentheses, the type of a literal, and a key with its value.
+//   - If the first node that it evaluates there does nothing, it takes that node for the whole
+//     operand and branches on its value. Such nodes are parentheses, the type of a literal, and a
+//     key with its value.
 //   - Some operations cannot branch, so it evaluates the right operand in any case.
 //
-// It makes neither mistake with a right operand. So this file replaces a left operand x by true && x.
+// It makes neither mistake with a right operand. So this file replaces a left operand x by true &&
+// x.
 
-// guardConditions rewrites the operators && and || under a node, also those that lowering has made, and the conditions of
-// statements that cannot branch.
+// guardConditions rewrites the operators && and || under a node, also those that lowering has made,
+// and the conditions of statements that cannot branch.
 func (l *lowerer) guardConditions(root ast.Node) {
 	astutil.Apply(root, nil, func(cur *astutil.Cursor) bool {
 		switch n := cur.Node().(type) {
@@ -55,7 +57,8 @@ func (l *lowerer) guarded(x ast.Expr) ast.Expr {
 	return &ast.BinaryExpr{X: l.trueLike(x), OpPos: x.Pos(), Op: token.LAND, Y: x}
 }
 
-// trueLike returns true in the type of x, because yaegi gives the result the type of the left operand.
+// trueLike returns true in the type of x, because yaegi gives the result the type of the left
+// operand.
 func (l *lowerer) trueLike(x ast.Expr) ast.Expr {
 	yes := ident("true", x.Pos())
 	named, ok := types.Unalias(l.typeOf(x)).(*types.Named)
@@ -79,7 +82,8 @@ func branchesCorrectly(x ast.Expr) bool {
 	return false
 }
 
-// hasOnlyOperations reports whether each node of x is a name, a basic literal or an operation on them.
+// hasOnlyOperations reports whether each node of x is a name, a basic literal or an operation on
+// them.
 func hasOnlyOperations(x ast.Expr) bool {
 	for n := range ast.Preorder(x) {
 		switch n.(type) {

@@ -103,7 +103,8 @@ func assign(lhs, rhs ast.Expr) ast.Stmt {
 func copyIdent(id *ast.Ident) *ast.Ident { return &ast.Ident{Name: id.Name, NamePos: id.NamePos} }
 
 // capturedVars returns the variables that function literals capture, and those whose address is
-// taken: a pointer keeps a variable alive after its iteration, too. The skipped literals capture nothing.
+// taken: a pointer keeps a variable alive after its iteration, too. The skipped literals capture
+// nothing.
 func (l *lowerer) capturedVars(n ast.Node, skipped map[*ast.FuncLit]bool) map[types.Object]bool {
 	out := map[types.Object]bool{}
 	for n := range ast.Preorder(n) {
@@ -128,7 +129,8 @@ func (l *lowerer) capturedVars(n ast.Node, skipped map[*ast.FuncLit]bool) map[ty
 	return out
 }
 
-// addressed returns the operand whose address a node takes, or nil. Slices of arrays and methods of pointers do that too.
+// addressed returns the operand whose address a node takes, or nil. Slices of arrays and methods of
+// pointers do that too.
 func (l *lowerer) addressed(n ast.Node) ast.Expr {
 	switch n := n.(type) {
 	case *ast.UnaryExpr:
@@ -153,7 +155,8 @@ func (l *lowerer) addressed(n ast.Node) ast.Expr {
 	return nil
 }
 
-// rootVar returns the variable that an expression is, or of which it is a field or an element. It returns nil for others.
+// rootVar returns the variable that an expression is, or of which it is a field or an element. It
+// returns nil for others.
 func (l *lowerer) rootVar(x ast.Expr) *types.Var {
 	switch x := ast.Unparen(x).(type) {
 	case *ast.SelectorExpr:

@@ -2,7 +2,8 @@ package lower
 
 import "farm/internal/engine/typeinfo"
 
-// wrongMembers maps the members of allowed packages that yaegi lacks or executes wrongly to the reason.
+// wrongMembers maps the members of allowed packages that yaegi lacks or executes wrongly to the
+// reason.
 var wrongMembers = map[string]string{
 	"sync.WaitGroup.Go":   "the engine yaegi cannot stop its goroutines: use Add, a go statement and Done",
 	"sync/atomic.Pointer": cannotRun,

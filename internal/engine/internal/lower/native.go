@@ -81,7 +81,8 @@ func (l *lowerer) lowerPackageCall(n *ast.CallExpr, sel *ast.SelectorExpr) {
 	}
 }
 
-// checkFarmCall examines the operands of a function of package farm, which can fill the interfaces behind a pointer.
+// checkFarmCall examines the operands of a function of package farm, which can fill the interfaces
+// behind a pointer.
 func (l *lowerer) checkFarmCall(n *ast.CallExpr, full string) {
 	for _, a := range n.Args {
 		if full == "farm.Input" {
@@ -335,7 +336,8 @@ func (l *lowerer) openForAnyFormat(n *ast.CallExpr, formatIndex, i int, x ast.Ex
 	return l.openForVerb(x, n.Args[formatIndex], i)
 }
 
-// doubtPrintedWrapper lets the host examine an operand in a standard interface, if the verb prints its value.
+// doubtPrintedWrapper lets the host examine an operand in a standard interface, if the verb prints
+// its value.
 func (l *lowerer) doubtPrintedWrapper(x *ast.Expr, t types.Type, v verb) {
 	if l.isStandardInterface(t) && v.char != 'T' && v.char != 'p' {
 		l.doubtWrapper(x, "DoubtPrintedWrapper", v.String())
@@ -347,7 +349,8 @@ var basicVerbs = map[types.BasicInfo]string{
 	types.IsBoolean: "t", types.IsInteger: "bcdoOqxXU", types.IsFloat: "beEfFgGxX", types.IsComplex: "beEfFgGxX", types.IsString: "sqxX",
 }
 
-// doubtVerb refuses the cell if operand i has a wrong verb or none, because the note of package fmt about that names its type.
+// doubtVerb refuses the cell if operand i has a wrong verb or none, because the note of package fmt
+// about that names its type.
 func (l *lowerer) doubtVerb(x ast.Expr, verbs []verb, i int) {
 	t := l.typeOf(x)
 	if l.needsTag(t) && (i >= len(verbs) || l.rejectsVerb(t, verbs[i].char, map[types.Type]bool{})) {
@@ -443,9 +446,9 @@ func (l *lowerer) errorTypeOf(x ast.Expr) types.Type {
 	return nil
 }
 
-// keepFormatMethod rewrites an operand whose methods yaegi would not give to fmt: the result of a call, a pointer,
-// which may be nil, or a value with a method Format, or with a method String or Error that returns no text. The functions of
-// fmt that append get no methods at all.
+// keepFormatMethod rewrites an operand whose methods yaegi would not give to fmt: the result of a
+// call, a pointer, which may be nil, or a value with a method Format, or with a method String or
+// Error that returns no text. The functions of fmt that append get no methods at all.
 func (l *lowerer) keepFormatMethod(x ast.Expr, t types.Type, appends bool) ast.Expr {
 	if name, ok := l.printedPointerFunc(t); ok {
 		return callFunc(name, x, x.Pos())
@@ -463,8 +466,9 @@ func (l *lowerer) keepFormatMethod(x ast.Expr, t types.Type, appends bool) ast.E
 	return x
 }
 
-// printedPointerFunc returns the name of a generated function that turns a pointer with a method Error or String into
-// an operand for fmt. It assigns the pointer to an interface with that method, because yaegi then always makes a box.
+// printedPointerFunc returns the name of a generated function that turns a pointer with a method
+// Error or String into an operand for fmt. It assigns the pointer to an interface with that method,
+// because yaegi then always makes a box.
 func (l *lowerer) printedPointerFunc(t types.Type) (name string, ok bool) {
 	if _, isPointer := t.(*types.Pointer); !isPointer || !l.isGlobal(t) { // a local type declares no methods
 		return "", false
@@ -484,7 +488,8 @@ func (l *lowerer) printedPointerFunc(t types.Type) (name string, ok bool) {
 	return "", false
 }
 
-// refuseFormattedResults refuses the results of a call as operands if fmt would miss the methods of one of them.
+// refuseFormattedResults refuses the results of a call as operands if fmt would miss the methods of
+// one of them.
 func (l *lowerer) refuseFormattedResults(call ast.Expr, results *types.Tuple) {
 	for v := range results.Variables() {
 		if l.hasFormatMethod(v.Type()) {
@@ -493,8 +498,8 @@ func (l *lowerer) refuseFormattedResults(call ast.Expr, results *types.Tuple) {
 	}
 }
 
-// stringOperand replaces a string of a cell's type by the text of its method Error or String. Print adds no spaces
-// around strings, but yaegi would pass the value in a struct.
+// stringOperand replaces a string of a cell's type by the text of its method Error or String. Print
+// adds no spaces around strings, but yaegi would pass the value in a struct.
 func (l *lowerer) stringOperand(x ast.Expr, t types.Type) ast.Expr {
 	b, ok := t.Underlying().(*types.Basic)
 	if !ok || b.Kind() != types.String || !l.hasFormatMethod(t) {
@@ -600,8 +605,8 @@ func (l *lowerer) formatElements(a ast.Expr, t types.Type, v verb) ast.Expr {
 	return callFunc(fn, a, a.Pos())
 }
 
-// printsRenamedField reports whether package fmt can reach an unexported field of the cell in a value of type t. Yaegi
-// gives such a field another name.
+// printsRenamedField reports whether package fmt can reach an unexported field of the cell in a
+// value of type t. Yaegi gives such a field another name.
 func (l *lowerer) printsRenamedField(t types.Type) bool {
 	seen := map[types.Type]bool{}
 	var search func(types.Type) bool

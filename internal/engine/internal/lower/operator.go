@@ -41,7 +41,8 @@ func (l *lowerer) lowerIncDec(cur *astutil.Cursor, n *ast.IncDecStmt) {
 	cur.Replace(&ast.AssignStmt{Lhs: []ast.Expr{n.X}, TokPos: n.TokPos, Tok: op, Rhs: []ast.Expr{one}})
 }
 
-// checkShiftCount lets the host panic if the count of a shift is negative. Yaegi would take it for a large one.
+// checkShiftCount lets the host panic if the count of a shift is negative. Yaegi would take it for
+// a large one.
 func (l *lowerer) checkShiftCount(count *ast.Expr) {
 	b, ok := l.underlying(*count).(*types.Basic)
 	if !ok || b.Info()&(types.IsUnsigned|types.IsUntyped) != 0 || l.isConstant(*count) {
@@ -51,7 +52,8 @@ func (l *lowerer) checkShiftCount(count *ast.Expr) {
 	l.setType(*count, types.Typ[types.Uint64])
 }
 
-// hideZero passes a divisor through a function if it is zero, because yaegi rejects that for floating-point numbers too.
+// hideZero passes a divisor through a function if it is zero, because yaegi rejects that for
+// floating-point numbers too.
 func (l *lowerer) hideZero(divisor *ast.Expr) {
 	lit, ok := ast.Unparen(*divisor).(*ast.BasicLit)
 	if !ok {
@@ -145,7 +147,8 @@ func (l *lowerer) lowerAddressOf(cur *astutil.Cursor, n *ast.UnaryExpr) {
 	}
 }
 
-// checkIndirection checks a pointer to a string or to an interface of the cell, which yaegi would read even if it is nil.
+// checkIndirection checks a pointer to a string or to an interface of the cell, which yaegi would
+// read even if it is nil.
 func (l *lowerer) checkIndirection(cur *astutil.Cursor, n *ast.StarExpr) {
 	tv := l.info.Types[n]
 	if !tv.IsValue() || cur.Name() == "Lhs" {
@@ -164,7 +167,8 @@ func (l *lowerer) checkedPointer(p ast.Expr, t types.Type) ast.Expr {
 	return call
 }
 
-// writeIndirection replaces p[i] by (*p)[i], because yaegi cannot take the address of the short form.
+// writeIndirection replaces p[i] by (*p)[i], because yaegi cannot take the address of the short
+// form.
 func (l *lowerer) writeIndirection(n *ast.IndexExpr) {
 	if p, ok := l.underlying(n.X).(*types.Pointer); ok {
 		n.X = &ast.ParenExpr{Lparen: n.X.Pos(), X: &ast.StarExpr{Star: n.X.Pos(), X: n.X}, Rparen: n.X.End()}
@@ -172,7 +176,8 @@ func (l *lowerer) writeIndirection(n *ast.IndexExpr) {
 	}
 }
 
-// checkMapValues passes the values *p of a map literal through a function. For a nil pointer, yaegi would omit the entry.
+// checkMapValues passes the values *p of a map literal through a function. For a nil pointer, yaegi
+// would omit the entry.
 func (l *lowerer) checkMapValues(n *ast.CompositeLit) {
 	m, ok := l.underlying(n).(*types.Map)
 	if !ok || types.IsInterface(m.Elem()) {
@@ -186,7 +191,8 @@ func (l *lowerer) checkMapValues(n *ast.CompositeLit) {
 	}
 }
 
-// writeAddressOf writes the omitted &T of an element of type *T, which yaegi understands only for structs.
+// writeAddressOf writes the omitted &T of an element of type *T, which yaegi understands only for
+// structs.
 func (l *lowerer) writeAddressOf(cur *astutil.Cursor, n *ast.CompositeLit) {
 	p, ok := l.underlying(n).(*types.Pointer)
 	if !ok {
@@ -225,8 +231,8 @@ func (l *lowerer) lowerInterfaceConversion(cur *astutil.Cursor, n *ast.CallExpr)
 	}
 }
 
-// compareInHost lets the host compare the values of a standard interface. Yaegi wraps the values of the cell's types
-// in structs that cannot be compared.
+// compareInHost lets the host compare the values of a standard interface. Yaegi wraps the values of
+// the cell's types in structs that cannot be compared.
 func (l *lowerer) compareInHost(n *ast.BinaryExpr) {
 	iface := l.typeOf(n.X)
 	if !l.isStandardInterface(iface) {
@@ -249,7 +255,8 @@ func (l *lowerer) compareInHost(n *ast.BinaryExpr) {
 	l.compareByCall(n, hostCall("Equal", operands...))
 }
 
-// compareByCall replaces the operands of a comparison by a call that reports whether they are equal.
+// compareByCall replaces the operands of a comparison by a call that reports whether they are
+// equal.
 func (l *lowerer) compareByCall(n *ast.BinaryExpr, equal ast.Expr) {
 	n.X, n.Y = equal, ident("true", n.X.Pos())
 	l.setType(n.X, types.Typ[types.Bool])

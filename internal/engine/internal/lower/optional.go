@@ -11,8 +11,9 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// In a standard interface, a value of the cell has only the methods of that interface. Some compiled functions look for
-// further methods, and give another result without them. This file lets the host refuse that.
+// In a standard interface, a value of the cell has only the methods of that interface. Some
+// compiled functions look for further methods, and give another result without them. This file lets
+// the host refuse that.
 
 // extensions maps a method of an interface to the optional methods of its values.
 var extensions = map[string][]string{
@@ -27,8 +28,8 @@ var extensions = map[string][]string{
 
 var fileSystemMethods = []string{"Glob", "ReadDir", "ReadFile", "ReadLink", "Stat", "Sub"}
 
-// seekers maps a function, or else its package, to the optional methods that it looks for in its operands. The list comes
-// from the type assertions in the allowed packages.
+// seekers maps a function, or else its package, to the optional methods that it looks for in its
+// operands. The list comes from the type assertions in the allowed packages.
 var seekers = map[string][]string{
 	"archive/tar":      append([]string{"Seek"}, fileSystemMethods...),
 	"archive/zip":      fileSystemMethods,
@@ -61,7 +62,8 @@ var seekers = map[string][]string{
 	"text/template":    fileSystemMethods,
 }
 
-// indirectSeekers maps a function to a method and an optional method that it looks for in a value other than its operands.
+// indirectSeekers maps a function to a method and an optional method that it looks for in a value
+// other than its operands.
 var indirectSeekers = map[string][2]string{
 	"crypto/cipher.StreamWriter.Close": {"Write", "Close"},
 	"io/fs.Glob":                       {"Stat", "ReadDir"},
@@ -72,7 +74,8 @@ var indirectSeekers = map[string][2]string{
 	"net/url.Error.Timeout":            {"Error", "Timeout"},
 }
 
-// optionalMethods returns the methods that a compiled function looks for in an operand of the type t.
+// optionalMethods returns the methods that a compiled function looks for in an operand of the type
+// t.
 func optionalMethods(f *types.Func, t types.Type) (list []string) {
 	sought, ok := seekers[f.Pkg().Path()+"."+gosrc.MemberName(f)]
 	if !ok {
@@ -92,7 +95,8 @@ func optionalMethods(f *types.Func, t types.Type) (list []string) {
 	return list
 }
 
-// doubtOptional examines the use of a compiled function. call is nil if the function becomes a value.
+// doubtOptional examines the use of a compiled function. call is nil if the function becomes a
+// value.
 func (l *lowerer) doubtOptional(n *ast.SelectorExpr, call *ast.CallExpr) {
 	f, ok := l.info.Uses[n.Sel].(*types.Func)
 	if !ok || f.Pkg() == nil || f.Pkg() == l.pkg {
@@ -118,7 +122,8 @@ func (l *lowerer) doubtOptional(n *ast.SelectorExpr, call *ast.CallExpr) {
 	}
 }
 
-// doubtDeclared refuses a function whose operands are not known if a declared type that fits has one of the methods.
+// doubtDeclared refuses a function whose operands are not known if a declared type that fits has
+// one of the methods.
 func (l *lowerer) doubtDeclared(n *ast.SelectorExpr, methods []string, fits func(types.Type) bool) {
 	if len(methods) == 0 {
 		return

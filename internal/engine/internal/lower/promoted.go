@@ -9,11 +9,13 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// For a value in an interface, yaegi takes the first promoted method that it finds, even if another one hides it. It
-// looks for a method of an embedded standard type in the wrong field. This file declares such methods for the outer
-// type, and refuses the conversion to an interface where it cannot.
+// For a value in an interface, yaegi takes the first promoted method that it finds, even if another
+// one hides it. It looks for a method of an embedded standard type in the wrong field. This file
+// declares such methods for the outer type, and refuses the conversion to an interface where it
+// cannot.
 
-// forwarders returns the source of the methods that a type of the package gets in addition to its own.
+// forwarders returns the source of the methods that a type of the package gets in addition to its
+// own.
 func (l *lowerer) forwarders(name string) string {
 	o, ok := l.pkg.Scope().Lookup(name).(*types.TypeName)
 	if !ok || o.IsAlias() {
@@ -61,8 +63,8 @@ func embeddedPath(t types.Type, m *types.Selection) (path string) {
 	return path
 }
 
-// canWritePath reports whether yaegi accepts the fields that lead to a promoted member. It takes a field for ambiguous if
-// a deeper member has its name.
+// canWritePath reports whether yaegi accepts the fields that lead to a promoted member. It takes a
+// field for ambiguous if a deeper member has its name.
 func canWritePath(t types.Type, m *types.Selection) bool {
 	for _, i := range m.Index()[:len(m.Index())-1] {
 		f := structOf(t).Field(i)
@@ -86,8 +88,8 @@ func withoutPointer(t types.Type) types.Type {
 	return types.Unalias(t)
 }
 
-// isForwarded reports whether forwarders declares the method m for t, or for the type that t points to. A method of a
-// standard type must mention no package except io, because yaegi may lack it.
+// isForwarded reports whether forwarders declares the method m for t, or for the type that t points
+// to. A method of a standard type must mention no package except io, because yaegi may lack it.
 func (l *lowerer) isForwarded(t types.Type, m *types.Selection) bool {
 	n, ok := withoutPointer(t).(*types.Named)
 	if !ok || n.Obj().Parent() != l.pkg.Scope() || len(m.Index()) < 2 || !canWritePath(t, m) {
@@ -106,7 +108,8 @@ func (l *lowerer) isForwarded(t types.Type, m *types.Selection) bool {
 	return f.Exported() && isAllowed && !mentionsPackage
 }
 
-// missedMethod returns a method of an interface that yaegi would not find for a value of type t, or "".
+// missedMethod returns a method of an interface that yaegi would not find for a value of type t, or
+// "".
 func (l *lowerer) missedMethod(t, iface types.Type) string {
 	if !l.needsTag(t) {
 		return ""
@@ -124,7 +127,8 @@ func (l *lowerer) missedMethod(t, iface types.Type) string {
 	return ""
 }
 
-// findsHidden reports whether yaegi would take a method of an earlier field for the promoted method m.
+// findsHidden reports whether yaegi would take a method of an earlier field for the promoted method
+// m.
 func (l *lowerer) findsHidden(t types.Type, m *types.Selection) bool {
 	for _, i := range m.Index()[:len(m.Index())-1] {
 		s := structOf(t)
@@ -139,14 +143,15 @@ func (l *lowerer) findsHidden(t types.Type, m *types.Selection) bool {
 	return false
 }
 
-// missesField reports whether yaegi would look for a method of a standard type in the last field of a struct, while it
-// belongs to another one.
+// missesField reports whether yaegi would look for a method of a standard type in the last field of
+// a struct, while it belongs to another one.
 func (l *lowerer) missesField(t types.Type, m *types.Selection) bool {
 	_, isPointer := t.Underlying().(*types.Pointer)
 	return m.Obj().Pkg() != l.pkg && !isPointer && m.Index()[0] != structOf(t).NumFields()-1
 }
 
-// refuseMissedMethod refuses the conversion of a value to an interface if yaegi would not find a method.
+// refuseMissedMethod refuses the conversion of a value to an interface if yaegi would not find a
+// method.
 func (l *lowerer) refuseMissedMethod(pos token.Pos, t, iface types.Type) {
 	if name := l.missedMethod(t, iface); name != "" {
 		l.refuse(pos, "the promoted method "+name+" of this struct in an interface",

@@ -10,8 +10,8 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// rangeStmt lowers a range statement. It evaluates a channel or calls in the range expression once, before the
-// loop, because yaegi would repeat that.
+// rangeStmt lowers a range statement. It evaluates a channel or calls in the range expression once,
+// before the loop, because yaegi would repeat that.
 func (s *stmtLowerer) rangeStmt(x *ast.RangeStmt) []ast.Stmt {
 	s.funcLiterals(x.X)
 	t := s.l.typeOf(x.X)
@@ -173,8 +173,9 @@ func (s *stmtLowerer) rangeString(x *ast.RangeStmt) []ast.Stmt {
 	return append(pre, x)
 }
 
-// rangeByKeys ranges over the keys only if the elements are channels, or values of a list in an interface of the cell. Yaegi
-// would range over the channels themselves, and over a copy of the values. It returns nil for other types.
+// rangeByKeys ranges over the keys only if the elements are channels, or values of a list in an
+// interface of the cell. Yaegi would range over the channels themselves, and over a copy of the
+// values. It returns nil for other types.
 func (s *stmtLowerer) rangeByKeys(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 	c, ok := withoutPointer(t).Underlying().(interface{ Elem() types.Type })
 	if _, isChan := t.Underlying().(*types.Chan); !ok || isChan || x.Value == nil {

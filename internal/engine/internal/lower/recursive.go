@@ -10,9 +10,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// Yaegi makes the run-time type of a struct when it first needs it. If the struct refers to itself and is first needed as
-// a part of another struct, some of its fields keep a placeholder as their type. This file declares a variable directly
-// after such a struct, so that the struct is first needed by itself.
+// Yaegi makes the run-time type of a struct when it first needs it. If the struct refers to itself
+// and is first needed as a part of another struct, some of its fields keep a placeholder as their
+// type. This file declares a variable directly after such a struct, so that the struct is first
+// needed by itself.
 
 // firstUses returns the source of these variables for the named types of the package.
 func (l *lowerer) firstUses(names ...string) (code string) {
@@ -43,8 +44,9 @@ func (l *lowerer) localFirstUses(g *ast.GenDecl) (list []ast.Stmt) {
 	return list
 }
 
-// needsFirstUse reports whether a struct gets such a variable. Yaegi repairs a placeholder in a function type by making the
-// types in it again, and it never repairs one in the key of a map. The variable would do harm to both structs.
+// needsFirstUse reports whether a struct gets such a variable. Yaegi repairs a placeholder in a
+// function type by making the types in it again, and it never repairs one in the key of a map. The
+// variable would do harm to both structs.
 func (l *lowerer) needsFirstUse(o *types.TypeName) bool {
 	if !refersOnlyToItself(o) {
 		return false
@@ -59,7 +61,8 @@ func (l *lowerer) needsFirstUse(o *types.TypeName) bool {
 	})
 }
 
-// isHarmedBy reports whether the struct other refers to itself, and has a field that mentions t in one of these places.
+// isHarmedBy reports whether the struct other refers to itself, and has a field that mentions t in
+// one of these places.
 func isHarmedBy(t, other types.Type) bool {
 	s, ok := other.Underlying().(*types.Struct)
 	if !ok || !leadsTo(s, other) || !leadsTo(t.Underlying(), t) {
@@ -92,7 +95,8 @@ func structsBehind(from types.Type) []types.Type {
 	return list
 }
 
-// refersOnlyToItself reports whether a struct refers to itself, and no other struct that it mentions refers back to it.
+// refersOnlyToItself reports whether a struct refers to itself, and no other struct that it
+// mentions refers back to it.
 func refersOnlyToItself(o *types.TypeName) bool {
 	if _, isStruct := o.Type().Underlying().(*types.Struct); !isStruct || o.IsAlias() {
 		return false
@@ -104,7 +108,8 @@ func refersOnlyToItself(o *types.TypeName) bool {
 	return !slices.ContainsFunc(parts, func(t types.Type) bool { return t != o.Type() && leadsTo(t, o.Type()) })
 }
 
-// mentionedStructs returns the named structs of the namespace that a type mentions, except through one of them.
+// mentionedStructs returns the named structs of the namespace that a type mentions, except through
+// one of them.
 func mentionedStructs(t types.Type) (list []types.Type) {
 	seen := map[*types.Named]bool{}
 	w := &gosrc.TypeWriter{Param: func(*gosrc.TypeWriter, *types.TypeParam) {}, Bad: func(types.Type) {}}

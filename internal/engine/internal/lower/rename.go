@@ -8,8 +8,9 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// Generated code mentions types, packages and predeclared names wherever it needs them. So this file renames the local
-// variables and types that would hide them. It also renames labels, because yaegi confuses them with variables.
+// Generated code mentions types, packages and predeclared names wherever it needs them. So this
+// file renames the local variables and types that would hide them. It also renames labels, because
+// yaegi confuses them with variables.
 
 // rename gives an identifier the name that its object has in lowered code.
 func (l *lowerer) rename(id *ast.Ident) {
@@ -60,7 +61,8 @@ func (l *lowerer) nameOf(o types.Object) string {
 	return name
 }
 
-// namesExportedField reports whether a type is embedded under an exported name, which compiled code can show.
+// namesExportedField reports whether a type is embedded under an exported name, which compiled code
+// can show.
 func (l *lowerer) namesExportedField(o types.Object) bool {
 	if !o.Exported() {
 		return false

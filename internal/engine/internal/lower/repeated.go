@@ -9,8 +9,8 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// Yaegi has one piece of memory for each expression in a call of a function. This file corrects the expressions that
-// need new memory when they run again.
+// Yaegi has one piece of memory for each expression in a call of a function. This file corrects the
+// expressions that need new memory when they run again.
 
 // renewLiterals replaces &T{…} by &[]T{T{…}}[0] under a node, unless T is a struct.
 func (l *lowerer) renewLiterals(root ast.Node) {
@@ -35,8 +35,8 @@ func (l *lowerer) renewLiterals(root ast.Node) {
 	}
 }
 
-// zeroMisses follows each definition v, ok := m[k] or v, ok := x.(T) in a list by a statement that sets v to zero unless
-// ok is true. Yaegi would leave the last value that it has found.
+// zeroMisses follows each definition v, ok := m[k] or v, ok := x.(T) in a list by a statement that
+// sets v to zero unless ok is true. Yaegi would leave the last value that it has found.
 func (s *stmtLowerer) zeroMisses(list []ast.Stmt) (out []ast.Stmt) {
 	if !s.mayRepeat() {
 		return list
@@ -60,8 +60,8 @@ func (s *stmtLowerer) zeroMisses(list []ast.Stmt) (out []ast.Stmt) {
 	return out
 }
 
-// commaOK returns the parts of a statement that defines two variables by an index or an assertion. They are nil for other
-// statements.
+// commaOK returns the parts of a statement that defines two variables by an index or an assertion.
+// They are nil for other statements.
 func commaOK(st ast.Stmt) (value, found *ast.Ident, source ast.Expr) {
 	switch x := st.(type) {
 	case *ast.AssignStmt:

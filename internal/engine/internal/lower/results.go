@@ -11,11 +11,12 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// Yaegi forwards the results of a call as a whole, which is right only if they need no conversion. Otherwise a return
-// statement loses results, and a call converts all arguments or none, as its first parameter demands.
+// Yaegi forwards the results of a call as a whole, which is right only if they need no conversion.
+// Otherwise a return statement loses results, and a call converts all arguments or none, as its
+// first parameter demands.
 
-// passesWrongly reports whether yaegi would convert the results of a call wrongly for the parameters of a function, even
-// after convertResults.
+// passesWrongly reports whether yaegi would convert the results of a call wrongly for the
+// parameters of a function, even after convertResults.
 func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool {
 	hasFloat := slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return holdsFloat(v.Type()) })
 	staysUnconverted := hasFloat || l.isCellInterface(results.At(0).Type())
@@ -32,7 +33,8 @@ func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool
 	return false
 }
 
-// separateArguments replaces f(g()) by func() R { a, b := g(); return f(a, b) }() where yaegi would pass wrong values.
+// separateArguments replaces f(g()) by func() R { a, b := g(); return f(a, b) }() where yaegi would
+// pass wrong values.
 func (l *lowerer) separateArguments(n *ast.CallExpr) {
 	sig, ok := l.underlying(n.Fun).(*types.Signature)
 	if !ok || len(n.Args) != 1 || !l.hasSeveralResults(n.Args[0]) || !l.info.Types[n.Fun].IsValue() {
@@ -60,7 +62,8 @@ func (l *lowerer) separateArguments(n *ast.CallExpr) {
 	n.Fun, n.Args = lit, nil
 }
 
-// evaluateResults turns f(g()) into f(a, b). It returns the statements that make the calls in f, and define a and b.
+// evaluateResults turns f(g()) into f(a, b). It returns the statements that make the calls in f,
+// and define a and b.
 func (l *lowerer) evaluateResults(call *ast.CallExpr) (list []ast.Stmt) {
 	pos, results := call.Pos(), l.typeOf(call.Args[0]).(*types.Tuple)
 	call.Fun = l.replaceCalls(call.Fun, func(x ast.Expr) ast.Expr {
@@ -77,7 +80,8 @@ func (l *lowerer) evaluateResults(call *ast.CallExpr) (list []ast.Stmt) {
 	return append(list, all)
 }
 
-// separateDelayedArguments replaces defer f(g()) by { a, b := g(); defer f(a, b) }, and does the same for go statements.
+// separateDelayedArguments replaces defer f(g()) by { a, b := g(); defer f(a, b) }, and does the
+// same for go statements.
 func (l *lowerer) separateDelayedArguments(root ast.Node) {
 	astutil.Apply(root, nil, func(cur *astutil.Cursor) bool {
 		var call *ast.CallExpr
@@ -95,7 +99,8 @@ func (l *lowerer) separateDelayedArguments(root ast.Node) {
 	})
 }
 
-// checkedTemp returns the definition and a use of a new variable, as the type checker would have recorded them.
+// checkedTemp returns the definition and a use of a new variable, as the type checker would have
+// recorded them.
 func (l *lowerer) checkedTemp(pos token.Pos, t types.Type) (name, use *ast.Ident) {
 	name = l.newTemp(pos)
 	use = copyIdent(name)
@@ -104,8 +109,8 @@ func (l *lowerer) checkedTemp(pos token.Pos, t types.Type) (name, use *ast.Ident
 	return name, use
 }
 
-// encloseResults puts parentheses around the arguments that are calls with a result in an interface of the cell. Otherwise
-// yaegi puts that interface into a second one, which is never nil.
+// encloseResults puts parentheses around the arguments that are calls with a result in an interface
+// of the cell. Otherwise yaegi puts that interface into a second one, which is never nil.
 func (l *lowerer) encloseResults(root ast.Node) {
 	for n := range ast.Preorder(root) {
 		call, ok := n.(*ast.CallExpr)
@@ -120,7 +125,8 @@ func (l *lowerer) encloseResults(root ast.Node) {
 	}
 }
 
-// convertsResults reports whether a return statement forwards several results to targets of other types.
+// convertsResults reports whether a return statement forwards several results to targets of other
+// types.
 func (s *stmtLowerer) convertsResults(x *ast.ReturnStmt, targets []types.Type) bool {
 	if len(x.Results) != 1 || len(targets) < 2 {
 		return false
@@ -142,8 +148,8 @@ func (s *stmtLowerer) separateResults(x *ast.ReturnStmt) []ast.Stmt {
 	return []ast.Stmt{all, x}
 }
 
-// separateValues replaces var a, b T = g() by c, d := g(); var a, b T = c, d, because yaegi would ignore T. It returns
-// the definitions.
+// separateValues replaces var a, b T = g() by c, d := g(); var a, b T = c, d, because yaegi would
+// ignore T. It returns the definitions.
 func (s *stmtLowerer) separateValues(vs *ast.ValueSpec) []ast.Stmt {
 	all := &ast.AssignStmt{TokPos: vs.Pos(), Tok: token.DEFINE, Rhs: vs.Values}
 	list := []ast.Stmt{all}

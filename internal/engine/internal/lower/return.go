@@ -30,8 +30,8 @@ func (l *lowerer) zeroResults(ft *ast.FuncType) (list []ast.Stmt) {
 	return list
 }
 
-// nameResults names the results that a function can return without setting them, so that they are zero: blank ones, and
-// all of them if a deferred call can recover from a panic.
+// nameResults names the results that a function can return without setting them, so that they are
+// zero: blank ones, and all of them if a deferred call can recover from a panic.
 func (l *lowerer) nameResults(ft *ast.FuncType, body *ast.BlockStmt) {
 	if ft.Results == nil || body == nil {
 		return
@@ -48,8 +48,9 @@ func (l *lowerer) nameResults(ft *ast.FuncType, body *ast.BlockStmt) {
 	}
 }
 
-// isolateResults moves the body of a declared function into a literal if a closure or a pointer can outlive the call with a
-// named result. In yaegi, that result is a variable of the caller, which the next call uses again. A literal has its own.
+// isolateResults moves the body of a declared function into a literal if a closure or a pointer can
+// outlive the call with a named result. In yaegi, that result is a variable of the caller, which
+// the next call uses again. A literal has its own.
 func (l *lowerer) isolateResults(n ast.Decl) {
 	d, ok := n.(*ast.FuncDecl)
 	if !ok || d.Recv != nil || d.Body == nil {
@@ -76,7 +77,8 @@ func (l *lowerer) isolateResults(n ast.Decl) {
 	d.Body = &ast.BlockStmt{Lbrace: pos, List: []ast.Stmt{&ast.ReturnStmt{Return: pos, Results: []ast.Expr{call}}}, Rbrace: d.Body.Rbrace}
 }
 
-// resultEscapes reports whether a function takes the address of a named result, or uses one in a literal that is not deferred.
+// resultEscapes reports whether a function takes the address of a named result, or uses one in a
+// literal that is not deferred.
 func (l *lowerer) resultEscapes(body *ast.BlockStmt, sig *types.Signature) bool {
 	if sig.Results().Len() == 0 || sig.Results().At(0).Name() == "" {
 		return false
@@ -92,7 +94,8 @@ func (l *lowerer) resultEscapes(body *ast.BlockStmt, sig *types.Signature) bool 
 	return slices.ContainsFunc(slices.Collect(sig.Results().Variables()), func(v *types.Var) bool { return captured[v] })
 }
 
-// callsRecover reports whether a function itself calls recover, which would have no effect in a literal.
+// callsRecover reports whether a function itself calls recover, which would have no effect in a
+// literal.
 func (l *lowerer) callsRecover(body *ast.BlockStmt) (found bool) {
 	ast.Inspect(body, func(n ast.Node) bool {
 		id, isName := n.(*ast.Ident)
@@ -184,16 +187,17 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 	return append(pre, x)
 }
 
-// showsResults reports whether other code can see the results before the function has returned: through a closure or a
-// pointer, or after a recovered panic. In yaegi, the call in a return statement uses them for its own results.
+// showsResults reports whether other code can see the results before the function has returned:
+// through a closure or a pointer, or after a recovered panic. In yaegi, the call in a return
+// statement uses them for its own results.
 func (s *stmtLowerer) showsResults() bool {
 	isCaptured := func(v *types.Var) bool { return s.captured[v] }
 	return s.mayHaveDeferred() || (s.sig != nil && slices.ContainsFunc(slices.Collect(s.sig.Results().Variables()), isCaptured))
 }
 
-// isStoredWrongly reports whether one of several results must not be computed in its place, as yaegi does with calls and
-// operations. A deferred call could see it there after a panic in a later result, and an operation takes its place for an
-// interface if the first result is one.
+// isStoredWrongly reports whether one of several results must not be computed in its place, as
+// yaegi does with calls and operations. A deferred call could see it there after a panic in a later
+// result, and an operation takes its place for an interface if the first result is one.
 func (s *stmtLowerer) isStoredWrongly(x ast.Expr) bool {
 	switch ast.Unparen(x).(type) {
 	case *ast.BinaryExpr, *ast.UnaryExpr, *ast.CallExpr:
@@ -202,8 +206,8 @@ func (s *stmtLowerer) isStoredWrongly(x ast.Expr) bool {
 	return false
 }
 
-// isBuiltinCall reports whether an expression calls a built-in function. In a return statement, yaegi stores its value as
-// the first result.
+// isBuiltinCall reports whether an expression calls a built-in function. In a return statement,
+// yaegi stores its value as the first result.
 func (s *stmtLowerer) isBuiltinCall(x ast.Expr) bool {
 	c, ok := ast.Unparen(x).(*ast.CallExpr)
 	return ok && s.l.info.Types[c.Fun].IsBuiltin()
@@ -240,8 +244,9 @@ func (s *stmtLowerer) needsEarlyEvaluation(x ast.Expr) bool {
 	return found && !s.l.info.Types[x].IsNil()
 }
 
-// isOperationToInterface reports whether the result of an operator is converted to an interface. Yaegi computes it in
-// the type of its destination, and ends the function silently if that type lacks the operator.
+// isOperationToInterface reports whether the result of an operator is converted to an interface.
+// Yaegi computes it in the type of its destination, and ends the function silently if that type
+// lacks the operator.
 func isOperationToInterface(x ast.Expr, t types.Type) bool {
 	return t != nil && types.IsInterface(t) && isOperation(x)
 }

@@ -2,8 +2,8 @@
 // refuses the cell. The steps are:
 //
 //  1. Replace generic declarations by one instance for each list of type arguments (specializer).
-//  2. Rewrite ("lower") code that yaegi executes wrongly, or refuse it (lowerer). Each construct has
-//     its own file.
+//  2. Rewrite ("lower") code that yaegi executes wrongly, or refuse it (lowerer). Each construct
+//     has its own file.
 //  3. Print the declarations that the cell reaches, and one function with its statements
 //     (sourceEmitter).
 //
@@ -77,7 +77,8 @@ type Code struct {
 type Unit struct {
 	Code string // source of Cell.Func
 	Defs []Def  // everything that Code needs, in loading order
-	// Tagged has the types whose values the code puts into empty interfaces, by the names in their tags.
+	// Tagged has the types whose values the code puts into empty interfaces, by the names in their
+	// tags.
 	Tagged map[string][]types.Type
 }
 
@@ -99,6 +100,6 @@ type RefusedError struct {
 
 func (e *RefusedError) Error() string { return e.What + ": " + e.Why }
 
-// Rewrite returns the source of a cell for yaegi, or a *RefusedError. It modifies the functions of c
-// and the declarations that are marked for rewriting.
+// Rewrite returns the source of a cell for yaegi, or a *RefusedError. It modifies the functions of
+// c and the declarations that are marked for rewriting.
 func Rewrite(c Cell) (Unit, error) { return newSourceEmitter(c).emit() }

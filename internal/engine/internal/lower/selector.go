@@ -13,9 +13,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// writeEmbeddedFields writes the embedded fields on the path to a promoted field, because yaegi also searches the fields
-// that are not embedded. For a method it writes them if the name occurs more than once, for a method value, which binds the
-// field, and for a call that would go through a generated method.
+// writeEmbeddedFields writes the embedded fields on the path to a promoted field, because yaegi
+// also searches the fields that are not embedded. For a method it writes them if the name occurs
+// more than once, for a method value, which binds the field, and for a call that would go through a
+// generated method.
 func (l *lowerer) writeEmbeddedFields(cur *astutil.Cursor, n *ast.SelectorExpr) {
 	sel := l.info.Selections[n]
 	if sel == nil || sel.Kind() == types.MethodExpr {
@@ -56,7 +57,8 @@ func (l *lowerer) writeEmbeddedFields(cur *astutil.Cursor, n *ast.SelectorExpr) 
 	}
 }
 
-// hasInOtherField reports whether a field that precedes the path to a promoted member has a member of the same name.
+// hasInOtherField reports whether a field that precedes the path to a promoted member has a member
+// of the same name.
 func hasInOtherField(sel *types.Selection) bool {
 	t := sel.Recv()
 	for _, i := range sel.Index()[:len(sel.Index())-1] {
@@ -108,8 +110,9 @@ func hidesMember(t types.Type, name string) bool {
 	return count > 1
 }
 
-// keepMethodsOfField converts a field of a function type with methods to its own type, because yaegi would take it for a
-// function without methods. Calls of the field and assignments to it need no methods.
+// keepMethodsOfField converts a field of a function type with methods to its own type, because
+// yaegi would take it for a function without methods. Calls of the field and assignments to it need
+// no methods.
 func (l *lowerer) keepMethodsOfField(cur *astutil.Cursor, n *ast.SelectorExpr) {
 	sel := l.info.Selections[n]
 	if sel == nil || sel.Kind() != types.FieldVal || cur.Name() == "Fun" || cur.Name() == "Lhs" {
@@ -178,8 +181,8 @@ func (l *lowerer) lowerMethodValue(cur *astutil.Cursor, n *ast.SelectorExpr) {
 	cur.Replace(out)
 }
 
-// bindCompiled binds the receiver x of type t to a method of another package. For a pointer, the host makes the method
-// value, because yaegi can count the receiver among its parameters.
+// bindCompiled binds the receiver x of type t to a method of another package. For a pointer, the
+// host makes the method value, because yaegi can count the receiver among its parameters.
 func (l *lowerer) bindCompiled(cur *astutil.Cursor, n *ast.SelectorExpr, x ast.Expr, t types.Type) {
 	named, ok := types.Unalias(withoutPointer(t)).(*types.Named)
 	if !ok || named.Obj().Pkg() == l.pkg || l.addressed(n) != nil {
@@ -200,7 +203,8 @@ func (l *lowerer) bindCompiled(cur *astutil.Cursor, n *ast.SelectorExpr, x ast.E
 	cur.Replace(out)
 }
 
-// hasNoState reports whether t is a struct whose values are all equal, such as the type of binary.BigEndian.
+// hasNoState reports whether t is a struct whose values are all equal, such as the type of
+// binary.BigEndian.
 func hasNoState(t types.Type) bool {
 	s, ok := t.Underlying().(*types.Struct)
 	return ok && !slices.ContainsFunc(slices.Collect(s.Fields()), func(f *types.Var) bool { return !hasNoState(f.Type()) })
@@ -232,8 +236,8 @@ func (l *lowerer) boundReceiver(n *ast.SelectorExpr, sel *types.Selection) (ast.
 	return n.X, t
 }
 
-// funcLiteralFor returns a function literal that calls a declared function. Yaegi cannot call the result of a call that
-// returns a declared function.
+// funcLiteralFor returns a function literal that calls a declared function. Yaegi cannot call the
+// result of a call that returns a declared function.
 func (l *lowerer) funcLiteralFor(id *ast.Ident, sig *types.Signature) ast.Expr {
 	params, args := l.paramList(sig)
 	return forwardingLiteral(params, l.resultList(sig), id.Name+"("+args+")", id.Pos())

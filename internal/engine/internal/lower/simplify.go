@@ -15,9 +15,11 @@ import (
 //   - In a switch without a value, yaegi evaluates only the first condition of each case.
 //     simplify joins the conditions of a case with ||.
 //   - When a method is called through an interface, yaegi passes the receiver in an unnamed
-//     parameter, and it has no memory for an unnamed variadic one. simplify names such parameters "_".
+//     parameter, and it has no memory for an unnamed variadic one. simplify names such parameters
+//     "_".
 //   - Yaegi misplaces a default clause that is not the last one: see defaultcase.go.
-//   - Yaegi misunderstands parentheses around the target of an assignment, and around a declared function.
+//   - Yaegi misunderstands parentheses around the target of an assignment, and around a declared
+//     function.
 //   - Some names would hide those that generated code needs: see rename.go.
 func (l *lowerer) simplify(n ast.Node) {
 	ast.Inspect(n, func(n ast.Node) bool {
@@ -79,15 +81,16 @@ func (l *lowerer) simplify(n ast.Node) {
 	})
 }
 
-// unparenTuple removes the parentheses around one value for several targets, which yaegi does not understand.
+// unparenTuple removes the parentheses around one value for several targets, which yaegi does not
+// understand.
 func unparenTuple(targets int, values []ast.Expr) {
 	if targets > 1 && len(values) == 1 {
 		values[0] = ast.Unparen(values[0])
 	}
 }
 
-// simplifyIndexes writes the indexes in a literal of an array as plain numbers, because yaegi finds the length for
-// [...] only from those.
+// simplifyIndexes writes the indexes in a literal of an array as plain numbers, because yaegi finds
+// the length for [...] only from those.
 func (l *lowerer) simplifyIndexes(n *ast.CompositeLit) {
 	if _, isArray := l.underlying(n).(*types.Array); !isArray {
 		return
@@ -103,8 +106,8 @@ func (l *lowerer) simplifyIndexes(n *ast.CompositeLit) {
 	}
 }
 
-// writeKeys gives the elements of a literal their keys where needed. Yaegi determines the type of an element without a key
-// too early, and then takes *p for a type, for example.
+// writeKeys gives the elements of a literal their keys where needed. Yaegi determines the type of
+// an element without a key too early, and then takes *p for a type, for example.
 func (l *lowerer) writeKeys(n *ast.CompositeLit) {
 	if !slices.ContainsFunc(n.Elts, l.isTypedTooEarly) {
 		return
@@ -144,7 +147,8 @@ func (l *lowerer) indexOf(key ast.Expr) int64 {
 	return index
 }
 
-// isTypedTooEarly reports whether an element without a key contains an indirection, an index of a pointer or a member of a result.
+// isTypedTooEarly reports whether an element without a key contains an indirection, an index of a
+// pointer or a member of a result.
 func (l *lowerer) isTypedTooEarly(element ast.Expr) bool {
 	switch element.(type) {
 	case *ast.KeyValueExpr, *ast.CompositeLit, *ast.FuncLit:
@@ -167,7 +171,8 @@ func (l *lowerer) isTypedTooEarly(element ast.Expr) bool {
 	return false
 }
 
-// fillSwitch gives a switch without clauses a default clause, because yaegi would skip its init statement and its value.
+// fillSwitch gives a switch without clauses a default clause, because yaegi would skip its init
+// statement and its value.
 func fillSwitch(body *ast.BlockStmt) {
 	if len(body.List) == 0 {
 		nothing := &ast.BlockStmt{Lbrace: body.Lbrace, Rbrace: body.Lbrace}

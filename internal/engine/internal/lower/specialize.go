@@ -99,7 +99,8 @@ func (se *sourceEmitter) specialize() error {
 	return nil
 }
 
-// replaceInDecls returns copies without generic code of the declarations that the engine needs, or of the others.
+// replaceInDecls returns copies without generic code of the declarations that the engine needs, or
+// of the others.
 func (m *specializer) replaceInDecls(sc *sourceScope, needed bool) (decls []ast.Decl) {
 	for _, d := range m.cell.Decls {
 		if d.isGeneric() || needed != (d.Reached || d.Rewrite) {

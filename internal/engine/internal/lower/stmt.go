@@ -88,7 +88,8 @@ func (s *stmtLowerer) jumpsBackOver(pos token.Pos) bool {
 	return false
 }
 
-// mayHaveDeferred reports whether a defer statement of the function can run before the current statement.
+// mayHaveDeferred reports whether a defer statement of the function can run before the current
+// statement.
 func (s *stmtLowerer) mayHaveDeferred() bool { return s.hasDeferred || (s.defers && s.mayRepeat()) }
 
 // funcLiterals lowers the function literals in an expression or simple statement.
@@ -187,7 +188,8 @@ func (s *stmtLowerer) labeledStmt(x *ast.LabeledStmt) []ast.Stmt {
 	return append([]ast.Stmt{x}, r[1:]...)
 }
 
-// encloseLabels puts the statements of a case into a block if one of them has a label. Yaegi finds labels only in blocks.
+// encloseLabels puts the statements of a case into a block if one of them has a label. Yaegi finds
+// labels only in blocks.
 func encloseLabels(root ast.Node) {
 	for n := range ast.Preorder(root) {
 		c, ok := n.(*ast.CaseClause)

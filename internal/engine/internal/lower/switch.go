@@ -82,9 +82,10 @@ func (s *stmtLowerer) needsComparisons(t types.Type) bool {
 	return !ok || b.Info()&(types.IsInteger|types.IsString) == 0 || b.Kind() == types.Uint64 || b.Kind() == types.Uint || b.Kind() == types.Uintptr
 }
 
-// skipsOperand reports whether yaegi would use an operand of a switch without computing it: the value after an init
-// statement, or a later value of a case. It would also read the value again after a call in a case has changed it.
-// skipsOperand must see the constants before foldConstant does.
+// skipsOperand reports whether yaegi would use an operand of a switch without computing it: the
+// value after an init statement, or a later value of a case. It would also read the value again
+// after a call in a case has changed it. skipsOperand must see the constants before foldConstant
+// does.
 func (l *lowerer) skipsOperand(x *ast.SwitchStmt) bool {
 	isComputed := func(e ast.Expr) bool {
 		_, isName := e.(*ast.Ident)
@@ -101,7 +102,8 @@ func (l *lowerer) skipsOperand(x *ast.SwitchStmt) bool {
 	})
 }
 
-// inBlock returns a block with statements and a switch or loop, so that the variables of its init statement end with it.
+// inBlock returns a block with statements and a switch or loop, so that the variables of its init
+// statement end with it.
 func inBlock(pre []ast.Stmt, x ast.Stmt) []ast.Stmt {
 	return []ast.Stmt{&ast.BlockStmt{Lbrace: x.Pos(), List: append(pre, x), Rbrace: x.End()}}
 }
@@ -129,8 +131,8 @@ func (s *stmtLowerer) typeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 	return s.liftInit(&x.Init, x)
 }
 
-// bindWholeValue defines the variable of a type switch again in each clause where it can be nil. Yaegi would leave the
-// last value that was not nil.
+// bindWholeValue defines the variable of a type switch again in each clause where it can be nil.
+// Yaegi would leave the last value that was not nil.
 func (s *stmtLowerer) bindWholeValue(x *ast.TypeSwitchStmt, guard *ast.AssignStmt) []ast.Stmt {
 	var pre []ast.Stmt
 	if x.Init != nil {
@@ -211,8 +213,9 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 	return inBlock(append(pre, define(t, value), define(k, find)), out)
 }
 
-// yaegiFindsCase reports whether yaegi is right about a type switch without types of the cell. It misses nil in an interface
-// with methods. Without a variable, it misses most composite types. Without a case, it skips the value.
+// yaegiFindsCase reports whether yaegi is right about a type switch without types of the cell. It
+// misses nil in an interface with methods. Without a variable, it misses most composite types.
+// Without a case, it skips the value.
 func (s *stmtLowerer) yaegiFindsCase(x *ast.TypeSwitchStmt, from types.Type) bool {
 	_, hasVariable := x.Assign.(*ast.AssignStmt)
 	isMissed := func(e ast.Expr) bool {

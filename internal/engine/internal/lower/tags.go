@@ -10,14 +10,15 @@ import (
 	"strings"
 )
 
-// The run-time types of yaegi have no names and no methods. So an empty interface cannot tell C(5) from 5, and an
-// assertion compares only the form of two types. This file lets the host put a tag with the name of the type on each such
-// value that enters an empty interface. Assertions, comparisons and package fmt read the tag. Other compiled code gets
-// the value without it.
+// The run-time types of yaegi have no names and no methods. So an empty interface cannot tell C(5)
+// from 5, and an assertion compares only the form of two types. This file lets the host put a tag
+// with the name of the type on each such value that enters an empty interface. Assertions,
+// comparisons and package fmt read the tag. Other compiled code gets the value without it.
 
 var anyType = types.NewInterfaceType(nil, nil)
 
-// keepers lists the packages that store operands of type any and give them back, and so get them with their tags.
+// keepers lists the packages that store operands of type any and give them back, and so get them
+// with their tags.
 var keepers = []string{"container/heap", "container/list", "container/ring", "context", "sync", "sync/atomic"}
 
 // everyType is the name for omitTags that stands for all types.
@@ -70,8 +71,8 @@ func (l *lowerer) declaredFunc(x ast.Expr) *types.Func {
 	return f
 }
 
-// tagFunc returns the name of a generated function that converts a value of type t to an empty interface. It reports
-// false if the value gets no tag. For unboxed, see markUnboxed.
+// tagFunc returns the name of a generated function that converts a value of type t to an empty
+// interface. It reports false if the value gets no tag. For unboxed, see markUnboxed.
 func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 	if l.isCellInterface(t) {
 		return l.operandFunc("TagContent"), true
@@ -239,7 +240,8 @@ func rangeValues(t types.Type) (values []types.Type) {
 	return []types.Type{t}
 }
 
-// readsOperands reports whether f is a compiled function that inspects an operand of type any and knows no tags.
+// readsOperands reports whether f is a compiled function that inspects an operand of type any and
+// knows no tags.
 func (l *lowerer) readsOperands(f *types.Func) bool {
 	if f.Pkg() == nil || f.Pkg() == l.pkg || slices.Contains(keepers, f.Pkg().Path()) {
 		return false
@@ -253,7 +255,8 @@ func (l *lowerer) readsOperands(f *types.Func) bool {
 	})
 }
 
-// omitTagsForFuncValue omits tags if a compiled function that knows no tags becomes a value, because its calls are not known.
+// omitTagsForFuncValue omits tags if a compiled function that knows no tags becomes a value,
+// because its calls are not known.
 func (l *lowerer) omitTagsForFuncValue(n *ast.SelectorExpr, parent ast.Node) {
 	if call, ok := parent.(*ast.CallExpr); ok && call.Fun == ast.Expr(n) {
 		return
@@ -297,9 +300,9 @@ func (l *lowerer) untagOperands(n *ast.CallExpr, f *types.Func) {
 	}
 }
 
-// onlyFunc returns the name of a generated function that opens an interface for an assertion to t. The assertion
-// fails for the function's result if the value has another type. If from is not nil, the function panics instead, as
-// an assertion from that interface does.
+// onlyFunc returns the name of a generated function that opens an interface for an assertion to t.
+// The assertion fails for the function's result if the value has another type. If from is not nil,
+// the function panics instead, as an assertion from that interface does.
 func (l *lowerer) onlyFunc(t, from types.Type) string {
 	l.usesTags = true
 	source := ""
@@ -310,7 +313,8 @@ func (l *lowerer) onlyFunc(t, from types.Type) string {
 	return l.generate("only", code)
 }
 
-// assertedOperand returns the source of the operand x for an assertion to the concrete type t with two results.
+// assertedOperand returns the source of the operand x for an assertion to the concrete type t with
+// two results.
 func (l *lowerer) assertedOperand(x string, t types.Type) string {
 	if !l.needsTag(t) {
 		return x

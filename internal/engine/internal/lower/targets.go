@@ -9,11 +9,13 @@ import (
 	"golang.org/x/tools/go/ast/astutil"
 )
 
-// Yaegi finds the memory of all targets of a multiple assignment before it assigns a value. In Go, a nil pointer or an
-// index out of range panics only after the earlier targets have their values. Yaegi also reads maps and keys too late,
-// stores computed values too early, and converts no value. So most multiple assignments become several simple ones.
+// Yaegi finds the memory of all targets of a multiple assignment before it assigns a value. In Go,
+// a nil pointer or an index out of range panics only after the earlier targets have their values.
+// Yaegi also reads maps and keys too late, stores computed values too early, and converts no value.
+// So most multiple assignments become several simple ones.
 
-// isPlainAssignment reports whether yaegi is right about a multiple assignment, as for a swap of two elements.
+// isPlainAssignment reports whether yaegi is right about a multiple assignment, as for a swap of
+// two elements.
 func (s *stmtLowerer) isPlainAssignment(x *ast.AssignStmt) bool {
 	for i, target := range x.Lhs {
 		isRead := slices.ContainsFunc(x.Rhs, func(r ast.Expr) bool { return types.ExprString(r) == types.ExprString(target) })
@@ -25,7 +27,8 @@ func (s *stmtLowerer) isPlainAssignment(x *ast.AssignStmt) bool {
 	return true
 }
 
-// isPlainValue reports whether a value is a variable, a part of one or an operation, and needs no conversion to a type.
+// isPlainValue reports whether a value is a variable, a part of one or an operation, and needs no
+// conversion to a type.
 func (s *stmtLowerer) isPlainValue(x ast.Expr, to types.Type) bool {
 	from := s.l.typeOf(x)
 	if from == nil || to == nil || !types.Identical(from, to) || types.IsInterface(to) {
@@ -44,7 +47,8 @@ func (s *stmtLowerer) isMapElement(x ast.Expr) bool {
 	return isMap
 }
 
-// assignOneByOne evaluates the operands of all targets and all values, and then assigns each in its own statement.
+// assignOneByOne evaluates the operands of all targets and all values, and then assigns each in its
+// own statement.
 func (s *stmtLowerer) assignOneByOne(x *ast.AssignStmt) []ast.Stmt {
 	if len(x.Lhs) == 1 {
 		return []ast.Stmt{x}
@@ -75,8 +79,8 @@ func (l *lowerer) isPackage(id *ast.Ident) bool {
 	return ok
 }
 
-// fixTargets evaluates the pointers, slices, maps and indexes in the targets of an assignment, so that no assigned
-// value can change another target.
+// fixTargets evaluates the pointers, slices, maps and indexes in the targets of an assignment, so
+// that no assigned value can change another target.
 func (s *stmtLowerer) fixTargets(x *ast.AssignStmt) (pre []ast.Stmt) {
 	for i, target := range x.Lhs {
 		x.Lhs[i] = s.fixTarget(&pre, target)
@@ -111,7 +115,8 @@ func (s *stmtLowerer) fixTarget(pre *[]ast.Stmt, target ast.Expr) ast.Expr {
 	return target
 }
 
-// callInTargetFirst makes the calls and receive operations in the target of a single assignment before those in its value.
+// callInTargetFirst makes the calls and receive operations in the target of a single assignment
+// before those in its value.
 func (s *stmtLowerer) callInTargetFirst(x *ast.AssignStmt) (pre []ast.Stmt) {
 	valueActs := containsCall(x.Rhs[0]) || receivesFromChan(x.Rhs)
 	if len(x.Lhs) > 1 || !valueActs {
@@ -125,7 +130,8 @@ func (s *stmtLowerer) callInTargetFirst(x *ast.AssignStmt) (pre []ast.Stmt) {
 	return pre
 }
 
-// replaceCalls replaces the outermost calls, receive operations and logical operations of an expression, in their order.
+// replaceCalls replaces the outermost calls, receive operations and logical operations of an
+// expression, in their order.
 func (l *lowerer) replaceCalls(x ast.Expr, replace func(ast.Expr) ast.Expr) ast.Expr {
 	return astutil.Apply(x, func(cur *astutil.Cursor) bool {
 		acts := false

@@ -9,8 +9,8 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// typeArgsPrefix begins the name of a variable whose parameters are the type arguments of an instance. The name of the
-// instance follows. Only the type checker sees these variables.
+// typeArgsPrefix begins the name of a variable whose parameters are the type arguments of an
+// instance. The name of the instance follows. Only the type checker sees these variables.
 const typeArgsPrefix = gosrc.Reserved + "typeArgs"
 
 // typeName returns the text that %T prints for a type in compiled Go.

@@ -11,11 +11,12 @@ import (
 	"farm/internal/engine/typeinfo/packages"
 )
 
-// Many rewritings must write a type. None of them can give up for lack of its name: typeSource either returns the name or
-// refuses the cell. It can write local types, types whose names are hidden (see rename.go), and types of packages that the
-// namespace does not import.
+// Many rewritings must write a type. None of them can give up for lack of its name: typeSource
+// either returns the name or refuses the cell. It can write local types, types whose names are
+// hidden (see rename.go), and types of packages that the namespace does not import.
 
-// typeSource returns the source of a type for the place that is being lowered. It refuses the cell if there is none.
+// typeSource returns the source of a type for the place that is being lowered. It refuses the cell
+// if there is none.
 func (l *lowerer) typeSource(t types.Type) string {
 	text, hidden, _ := l.writeType(t)
 	if hidden != nil {
@@ -39,7 +40,8 @@ func (l *lowerer) isGlobal(list ...types.Type) bool {
 	})
 }
 
-// writeType returns the source of a type, a part of it that has no source or nil, and whether it mentions a local type.
+// writeType returns the source of a type, a part of it that has no source or nil, and whether it
+// mentions a local type.
 func (l *lowerer) writeType(t types.Type) (text string, hidden types.Type, local bool) {
 	w := &gosrc.TypeWriter{
 		Param: func(_ *gosrc.TypeWriter, t *types.TypeParam) { hidden = t },
@@ -86,7 +88,8 @@ var pathToName = strings.NewReplacer("/", "_", ".", "_")
 
 func reservedName(path string) string { return reservedPrefix + pathToName.Replace(path) }
 
-// reservedPath returns the path of the allowed package for a result of reservedName, or "" for another name.
+// reservedPath returns the path of the allowed package for a result of reservedName, or "" for
+// another name.
 func reservedPath(name string) string {
 	if !strings.HasPrefix(name, reservedPrefix) {
 		return ""
@@ -97,8 +100,9 @@ func reservedPath(name string) string {
 	return ""
 }
 
-// generate returns an expression for a function whose source, after the keyword, is code. It is the name of a new
-// declaration, or a function literal if one of the types that the code mentions is local.
+// generate returns an expression for a function whose source, after the keyword, is code. It is the
+// name of a new declaration, or a function literal if one of the types that the code mentions is
+// local.
 func (l *lowerer) generate(what, code string, mentioned ...types.Type) string {
 	if !l.isGlobal(mentioned...) {
 		return "func" + code

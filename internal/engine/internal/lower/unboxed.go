@@ -6,12 +6,14 @@ import (
 	"go/types"
 )
 
-// Released workers put no tags on values. For them, yaegi decides by the place of an operand whether its value gets a box
-// in an empty interface. Their maps and package json miss a value with a box, and their assertions miss the methods of a
-// value without one. So a variable stores each value in the form that such a worker would have given it. This file finds
-// the operands that get no box.
+// Released workers put no tags on values. For them, yaegi decides by the place of an operand
+// whether its value gets a box in an empty interface. Their maps and package json miss a value with
+// a box, and their assertions miss the methods of a value without one. So a variable stores each
+// value in the form that such a worker would have given it. This file finds the operands that get
+// no box.
 
-// markUnboxed records these operands among the children of a node. It must see the children before they are rewritten.
+// markUnboxed records these operands among the children of a node. It must see the children before
+// they are rewritten.
 func (l *lowerer) markUnboxed(n ast.Node) {
 	mark := func(test func(ast.Expr) bool, list ...ast.Expr) {
 		for _, x := range list {
@@ -43,8 +45,8 @@ func (l *lowerer) markUnboxed(n ast.Node) {
 	}
 }
 
-// literalAmongNils returns the literal of an assignment such as v, err = T{}, nil, or nil for other assignments. Released
-// workers assign the nils apart, and then build the literal in its variable.
+// literalAmongNils returns the literal of an assignment such as v, err = T{}, nil, or nil for other
+// assignments. Released workers assign the nils apart, and then build the literal in its variable.
 func (l *lowerer) literalAmongNils(n *ast.AssignStmt) (lit ast.Expr) {
 	if len(n.Rhs) == 1 {
 		return nil
@@ -63,7 +65,8 @@ func (l *lowerer) literalAmongNils(n *ast.AssignStmt) (lit ast.Expr) {
 	return lit
 }
 
-// isComputed reports whether yaegi writes the value of an expression directly into the target of its assignment.
+// isComputed reports whether yaegi writes the value of an expression directly into the target of
+// its assignment.
 func (l *lowerer) isComputed(x ast.Expr) bool {
 	if l.info.Types[x].Value != nil {
 		return false
@@ -88,7 +91,8 @@ func (l *lowerer) isBuiltInPlace(x ast.Expr) bool {
 	return false
 }
 
-// isFunctionCall reports whether an expression calls a function in lowered code, which has functions for min and max.
+// isFunctionCall reports whether an expression calls a function in lowered code, which has
+// functions for min and max.
 func (l *lowerer) isFunctionCall(x ast.Expr) bool {
 	call, ok := x.(*ast.CallExpr)
 	if !ok {

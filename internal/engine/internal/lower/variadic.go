@@ -10,8 +10,9 @@ import (
 	"golang.org/x/tools/go/ast/astutil"
 )
 
-// lowerVariadic corrects the call of a variadic function. Without variadic arguments, yaegi gives a method or a function
-// value an empty list instead of nil. With "...", it does not convert the other arguments to their parameters' types.
+// lowerVariadic corrects the call of a variadic function. Without variadic arguments, yaegi gives a
+// method or a function value an empty list instead of nil. With "...", it does not convert the
+// other arguments to their parameters' types.
 func (l *lowerer) lowerVariadic(cur *astutil.Cursor, n *ast.CallExpr) {
 	sig, ok := l.underlying(n.Fun).(*types.Signature)
 	if !ok || !sig.Variadic() || l.info.Types[n.Fun].IsType() {
@@ -60,7 +61,8 @@ func (l *lowerer) hasSeveralResults(x ast.Expr) bool {
 	return ok
 }
 
-// convertArguments converts the first arguments of a call explicitly to interfaces and function values.
+// convertArguments converts the first arguments of a call explicitly to interfaces and function
+// values.
 func (l *lowerer) convertArguments(args []ast.Expr, sig *types.Signature) {
 	for i, a := range args {
 		to, from := sig.Params().At(i).Type(), l.typeOf(a)
@@ -77,8 +79,8 @@ func (l *lowerer) identityFunc(t types.Type) string {
 	return l.generate("as", fmt.Sprintf("(v %[1]s) %[1]s { return v }", l.typeSource(t)), t)
 }
 
-// deferWithList rewrites a deferred call with "...", because yaegi would pass the list as one argument. It returns the
-// statements that must precede the defer statement.
+// deferWithList rewrites a deferred call with "...", because yaegi would pass the list as one
+// argument. It returns the statements that must precede the defer statement.
 func (s *stmtLowerer) deferWithList(x *ast.DeferStmt) (pre []ast.Stmt) {
 	c := x.Call
 	if lit, ok := ast.Unparen(c.Fun).(*ast.FuncLit); ok {

@@ -9,9 +9,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// When yaegi calls a declared function, it skips each argument that equals zero, and so a negative zero loses its sign.
-// It does not do that for an interface, a variadic parameter, a method or a function value. So the body of a function
-// with floating-point parameters moves to a second function, which has interfaces in their place:
+// When yaegi calls a declared function, it skips each argument that equals zero, and so a negative
+// zero loses its sign. It does not do that for an interface, a variadic parameter, a method or a
+// function value. So the body of a function with floating-point parameters moves to a second
+// function, which has interfaces in their place:
 //
 //	func f(x float64) { __exact_f(x) }
 //	func __exact_f(__p0 interface{}) { x := __p0.(float64); … }
@@ -28,8 +29,8 @@ func losesSigns(sig *types.Signature) bool {
 	return slices.ContainsFunc(slices.Collect(sig.Params().Variables()), func(v *types.Var) bool { return holdsFloat(v.Type()) })
 }
 
-// moveToExactFunc turns a lowered function into its second function, and returns the source of the first. It returns ""
-// for other declarations.
+// moveToExactFunc turns a lowered function into its second function, and returns the source of the
+// first. It returns "" for other declarations.
 func (l *lowerer) moveToExactFunc(decl ast.Decl) string {
 	n, ok := decl.(*ast.FuncDecl)
 	if !ok {
@@ -85,8 +86,8 @@ func (l *lowerer) isConstant(x ast.Expr) bool {
 	return literal || l.info.Types[x].Value != nil
 }
 
-// exactParam returns the parameter and the first statement of a generated function that receives its argument in the
-// variable v.
+// exactParam returns the parameter and the first statement of a generated function that receives
+// its argument in the variable v.
 func exactParam(t types.Type, text string) (param, start string) {
 	if holdsFloat(t) {
 		return "list ..." + text, "v := list[0]; "

@@ -18,7 +18,8 @@ func TestAssumptionsHold(t *testing.T) {
 	}
 }
 
-// A new version of Go fails here until somebody has compared its calls with signature.go and entry.go.
+// A new version of Go fails here until somebody has compared its calls with signature.go and
+// entry.go.
 func TestCallsAreKnown(t *testing.T) {
 	if !usesSignatures {
 		t.Errorf("direct calls work only with %v, so all calls of libraries use package reflect", callVersions)

@@ -12,9 +12,9 @@
 //     registers and number registers are separate memory, and why a pointer never becomes a number
 //     and then a pointer again. Only a Signature holds pointers in the registers of the processor
 //     as numbers, and explains why that is safe.
-//  2. Memory that a program can access has a run-time type that describes it exactly. Each write has
-//     the width of the scalar, and pointers are written as pointers, so that the Go compiler adds
-//     write barriers.
+//  2. Memory that a program can access has a run-time type that describes it exactly. Each write
+//     has the width of the scalar, and pointers are written as pointers, so that the Go compiler
+//     adds write barriers.
 //  3. A run-time type never changes after it is complete, and it is never freed, because caches of
 //     the Go runtime store its address as a number. Its method entries can be released when no
 //     values of the type exist any more.

@@ -19,8 +19,8 @@ type WordCaller interface {
 	CallWithWords(f *Func, w *Words)
 }
 
-// NewWordFuncMaker is like NewFuncMaker, but the function values call CallWithWords if possible. s is
-// the signature of t, or nil. The bodies of all function values must be WordCallers.
+// NewWordFuncMaker is like NewFuncMaker, but the function values call CallWithWords if possible. s
+// is the signature of t, or nil. The bodies of all function values must be WordCallers.
 func NewWordFuncMaker(t reflect.Type, s *Signature) *FuncMaker {
 	if s == nil || wordEntryCode == 0 {
 		return NewFuncMaker(t)
@@ -38,11 +38,12 @@ var wordEntryCode = func() uintptr {
 	return wordEntry()
 }()
 
-// enterWithWords executes a call of f from native code. r has the arguments, and receives the results.
+// enterWithWords executes a call of f from native code. r has the arguments, and receives the
+// results.
 //
-// The garbage collector does not see the pointers in r. But the runtime stops a goroutine neither in
-// machine code nor in a function that cannot split the stack. So the function must call nothing but
-// the body, and must hold all pointers in w during that call.
+// The garbage collector does not see the pointers in r. But the runtime stops a goroutine neither
+// in machine code nor in a function that cannot split the stack. So the function must call nothing
+// but the body, and must hold all pointers in w during that call.
 //
 //go:nosplit
 //go:norace

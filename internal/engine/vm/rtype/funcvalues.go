@@ -40,7 +40,8 @@ type callbackClosure struct {
 
 // makeFuncCode is the address of the machine code that all function values of reflect.MakeFunc
 // share. callbackCode is the same for the closures of newCallback. A function value that uses
-// package reflect must begin with makeFuncCode: the Go runtime verifies this when it inspects the stack.
+// package reflect must begin with makeFuncCode: the Go runtime verifies this when it inspects the
+// stack.
 var makeFuncCode, callbackCode = funcCodes()
 
 func funcCodes() (makeFunc, back uintptr) {

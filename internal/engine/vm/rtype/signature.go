@@ -28,7 +28,8 @@ func isCallVersion(goVersion string) bool {
 	return slices.Contains(callVersions, version.Lang(release))
 }
 
-// The numbers of processor registers that a Signature may use. amd64 and arm64 have at least as many.
+// The numbers of processor registers that a Signature may use. amd64 and arm64 have at least as
+// many.
 const (
 	maxIntWords   = 9
 	maxFloatWords = 8
@@ -48,10 +49,12 @@ type Signature struct {
 	shortArgs [shortWords]wordPlace // the unused ones name the first pointer register
 }
 
-// shortWords is the greatest number of words in the arguments, or the results, of a short signature.
+// shortWords is the greatest number of words in the arguments, or the results, of a short
+// signature.
 const shortWords = 5
 
-// wordList has the words of all arguments or all results, in the order of the processor's registers.
+// wordList has the words of all arguments or all results, in the order of the processor's
+// registers.
 type wordList struct{ ints, floats []wordPlace }
 
 // wordPlace is the register of the VM that corresponds to one register of the processor.
@@ -170,8 +173,8 @@ type shortFunc func(a, b, c, d, e uint64) (_, _, _, _, _ uint64)
 // registers from which the operands count.
 //
 // Returned pointers are plain numbers until Call has stored them. The garbage collector still finds
-// them, because Call calls nothing in that time: the runtime can then stop the goroutine only with a
-// signal, after which it treats every word of the interrupted frame as a possible pointer. So the
+// them, because Call calls nothing in that time: the runtime can then stop the goroutine only with
+// a signal, after which it treats every word of the interrupted frame as a possible pointer. So the
 // second half of Call must remain free of calls, also in builds without inlining or with checks.
 //
 //go:norace

@@ -35,8 +35,8 @@ var ss [][]int
 var ts []*T
 var fs []func() int`
 
-// sequenceType is the type of the cases. sequenceFuncs are their functions, in which @ stands before
-// each variable of the namespace.
+// sequenceType is the type of the cases. sequenceFuncs are their functions, in which @ stands
+// before each variable of the namespace.
 const (
 	sequenceType  = "type T struct{ N int }\nfunc (t *T) Add(n int) *T { t.N += n; return t }\n"
 	sequenceFuncs = "func next() int { @x++; return @x }\nfunc sum() int { return @x + @y + @a[1] + @t.N }\nfunc at() *int { return &@y }\n"
@@ -116,7 +116,8 @@ func randomCell(r *rand.Rand, choice []statement) (cell []statement) {
 	return cell
 }
 
-// Redeclarations returns the generated cases that an engine can run, with the answers of compiled Go.
+// Redeclarations returns the generated cases that an engine can run, with the answers of compiled
+// Go.
 func Redeclarations(engine string) (list []Case) {
 	answers := strings.Split(redeclarationsWant, "\n")
 	first := "import \"fmt\"\n" + sequenceType + sequenceShow + strings.ReplaceAll(sequenceFuncs, "@", "") + sequenceStart

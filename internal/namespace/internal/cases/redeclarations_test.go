@@ -12,7 +12,8 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// TestRedeclarationsAreGos compares the stored answers with those of compiled Go. With -update it writes them.
+// TestRedeclarationsAreGos compares the stored answers with those of compiled Go. With -update it
+// writes them.
 func TestRedeclarationsAreGos(t *testing.T) {
 	tier.Gate(t)
 	file := filepath.Join(t.TempDir(), "main.go")

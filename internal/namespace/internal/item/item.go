@@ -81,7 +81,8 @@ func (d Decl) Encode() []byte {
 
 // Encode encodes a variable.
 func (v Var) Encode() []byte {
-	// The runtime cannot interrupt a copy. A long one would stop a whole node at its next collection, and cause an election.
+	// The runtime cannot interrupt a copy. A long one would stop a whole node at its next
+	// collection, and cause an election.
 	const step = 4 << 20
 	b, rest := v.header(len(v.Data)), v.Data
 	for ; len(rest) > step; rest = rest[step:] {

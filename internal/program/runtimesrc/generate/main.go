@@ -65,7 +65,8 @@ func write() error {
 	return os.WriteFile("source.zip", b.Bytes(), 0o644)
 }
 
-// collect returns the files of the public packages and of all that they import from the module in root.
+// collect returns the files of the public packages and of all that they import from the module in
+// root.
 func collect(root string) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	for folders, i := slices.Clone(public), 0; i < len(folders); i++ {
@@ -102,7 +103,8 @@ func place(folder string) string {
 	return path.Join(below, strings.ReplaceAll(folder, "internal/", ""))
 }
 
-// rewrite returns a file with the import paths of the archive, and the folders of the module that it imports.
+// rewrite returns a file with the import paths of the archive, and the folders of the module that
+// it imports.
 func rewrite(name string) (source []byte, folders []string, err error) {
 	if source, err = os.ReadFile(name); err != nil {
 		return nil, nil, err

@@ -9,16 +9,18 @@ import (
 	"slices"
 )
 
-// A node stores units that clients have made, so it must know that Decode will accept them. It has neither their Go types nor
-// the memory for their values. Check therefore follows the rules of the decoder with the descriptions of the types alone, and
-// sees the bytes through a window. It steps over floats and bytes, of which any bits are valid, so it never fetches most
-// pieces of an array of numbers.
+// A node stores units that clients have made, so it must know that Decode will accept them. It has
+// neither their Go types nor the memory for their values. Check therefore follows the rules of the
+// decoder with the descriptions of the types alone, and sees the bytes through a window. It steps
+// over floats and bytes, of which any bits are valid, so it never fetches most pieces of an array
+// of numbers.
 //
-// The rules are stricter than those of Decode, and accept only what a client can encode: one root, no functions, and in
-// interfaces only the types that every process can find.
+// The rules are stricter than those of Decode, and accept only what a client can encode: one root,
+// no functions, and in interfaces only the types that every process can find.
 
-// Check returns a *CorruptError unless the pieces that next returns are a unit of the given size that Decode accepts for
-// the types in its header. It also returns the errors of next, and a *headroom.Error.
+// Check returns a *CorruptError unless the pieces that next returns are a unit of the given size
+// that Decode accepts for the types in its header. It also returns the errors of next, and a
+// *headroom.Error.
 func Check(size int, next func() ([]byte, error)) error {
 	c := checker{window: window{size: size, next: next, keptFrom: noKey}}
 	err := Caught(c.unit)
@@ -31,7 +33,8 @@ func Check(size int, next func() ([]byte, error)) error {
 	return err
 }
 
-// HasOnlyData reports whether the types of a unit exclude the kinds for which Check is stricter than Decode.
+// HasOnlyData reports whether the types of a unit exclude the kinds for which Check is stricter
+// than Decode.
 func HasOnlyData(unit []byte) (only bool) {
 	_ = Caught(func() { // whoever reads the value reports a damaged unit
 		descs, _ := (&Reader{Data: unit}).ReadHeader()
@@ -103,7 +106,8 @@ func (w *window) bytes(n int) []byte {
 	return w.Bytes(n)
 }
 
-// uint reads a varint. In a map key it must have its shortest form, so that equal keys have equal bytes.
+// uint reads a varint. In a map key it must have its shortest form, so that equal keys have equal
+// bytes.
 func (w *window) uint() uint64 {
 	if at := w.Offset; at < len(w.Data) && w.Data[at] < 0x80 {
 		w.Offset++
@@ -311,7 +315,8 @@ func (c *checker) elements(typ, n, depth int) {
 	}
 }
 
-// varintBits has the size of the kinds whose varints can be too large. A zigzag varint has the same limit as an unsigned one.
+// varintBits has the size of the kinds whose varints can be too large. A zigzag varint has the same
+// limit as an unsigned one.
 var varintBits = [kindEnd]uint8{Int16: 16, Uint16: 16, Int32: 32, Uint32: 32}
 
 func (c *checker) value(t *checkedType, depth int) {
@@ -454,7 +459,8 @@ func (c *checker) slice(t *checkedType, tag byte) bool {
 	return tag == TagInterior && capacity > 0 && c.interior(t.Elem, capacity)
 }
 
-// interior is like decoder.interior. It reports whether the steps lead to a value of the target type, or to n elements.
+// interior is like decoder.interior. It reports whether the steps lead to a value of the target
+// type, or to n elements.
 func (c *checker) interior(target, n int) bool {
 	o, steps := c.object(), c.below(maxSteps+1, "the number of steps")
 	if o.form == FormMap || (o.form == FormArray && steps == 0) {

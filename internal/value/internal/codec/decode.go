@@ -28,7 +28,8 @@ func (c Codec) Decode(data []byte, roots []Root) error {
 	return err
 }
 
-// decode is Decode that also returns its decoder. The decoder is nil for a small value of a basic type.
+// decode is Decode that also returns its decoder. The decoder is nil for a small value of a basic
+// type.
 func (c Codec) decode(data []byte, roots []Root) (d *decoder, err error) {
 	lim := WithDefaults(c.Limits)
 	if len(data) > lim.MaxBytes {
@@ -102,8 +103,8 @@ type decoder struct {
 
 	blankBytes int // the memory that blank has returned
 
-	// atEnd has the changes that need the content of all objects. They get the decoder as an argument, because a closure over
-	// it would move each short-lived decoder to the heap.
+	// atEnd has the changes that need the content of all objects. They get the decoder as an
+	// argument, because a closure over it would move each short-lived decoder to the heap.
 	atEnd []func(*decoder)
 }
 
@@ -166,8 +167,9 @@ func (d *decoder) bodies(instead []reflect.Value) {
 	}
 }
 
-// bodiesInPlace decodes the roots at their own addresses, because UnmarshalBinary can keep the address of its receiver,
-// for example in a callback. The spare values keep the old roots in case of an error.
+// bodiesInPlace decodes the roots at their own addresses, because UnmarshalBinary can keep the
+// address of its receiver, for example in a callback. The spare values keep the old roots in case
+// of an error.
 func (d *decoder) bodiesInPlace(roots []Root, spare []reflect.Value) {
 	for i, root := range roots {
 		spare[i].Set(root.Value)
@@ -584,9 +586,10 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 	return nil
 }
 
-// mayBlank reports whether pointers and slices may get new zero values if their struct was empty and has
-// gained a field. The unit does not record which pointers were equal, so each pointer gets a separate value.
-// Only a program accepts that, because it is already deployed. A cell refuses the edit, and keeps its type.
+// mayBlank reports whether pointers and slices may get new zero values if their struct was empty
+// and has gained a field. The unit does not record which pointers were equal, so each pointer gets
+// a separate value. Only a program accepts that, because it is already deployed. A cell refuses the
+// edit, and keeps its type.
 func (d *decoder) mayBlank(pl *Plan) bool {
 	_, inProgram := d.codec.Engine.(ProgramEngine)
 	return inProgram && pl.MinSize == 0
@@ -670,7 +673,8 @@ func (d *decoder) interfaceValue(pl *Plan, p unsafe.Pointer, depth int) {
 	}
 }
 
-// withName returns the content of an interface for a value that was stored without a box. See Boxer.Unboxed.
+// withName returns the content of an interface for a value that was stored without a box. See
+// Boxer.Unboxed.
 func (d *decoder) withName(pl, dyn *Plan, v reflect.Value) reflect.Value {
 	yaegi, onYaegi := d.codec.Engine.(*Boxer)
 	if !onYaegi || !isDeclared(dyn.Static) {

@@ -7,8 +7,9 @@ import (
 	"unsafe"
 )
 
-// A decoded protobuf message must look as if the present code had read it from the wire, although other code may have
-// stored it. The stored types do not show all such edits, so the decoder examines each message.
+// A decoded protobuf message must look as if the present code had read it from the wire, although
+// other code may have stored it. The stored types do not show all such edits, so the decoder
+// examines each message.
 
 // messageLayout has the fields of a generated message that the decoder examines.
 type messageLayout struct {
@@ -39,8 +40,9 @@ func layoutOfMessage(rt reflect.Type) *messageLayout {
 	return layout
 }
 
-// needsBit reports whether a field belongs to messageLayout.needBits. Only its descriptor has the answer. The names of
-// the methods are constants, because the linker would otherwise keep all methods of the program.
+// needsBit reports whether a field belongs to messageLayout.needBits. Only its descriptor has the
+// answer. The names of the methods are constants, because the linker would otherwise keep all
+// methods of the program.
 func needsBit(rt reflect.Type, f MessageField) bool {
 	message := reflect.New(rt).MethodByName("ProtoReflect").Call(nil)[0]
 	fields := message.MethodByName("Descriptor").Call(nil)[0].MethodByName("Fields").Call(nil)[0]
@@ -59,7 +61,8 @@ func (f MessageField) at(message unsafe.Pointer) reflect.Value {
 	return reflect.NewAt(f.Field.Plan.Type, unsafe.Add(message, f.Field.Offset)).Elem()
 }
 
-// finishMessage adapts a decoded message to its code. A field that has gained explicit presence gets its bit.
+// finishMessage adapts a decoded message to its code. A field that has gained explicit presence
+// gets its bit.
 func (d *decoder) finishMessage(pl *Plan, p unsafe.Pointer) {
 	layout := layoutOfMessage(pl.Type)
 	for _, f := range layout.needBits {

@@ -5,12 +5,14 @@ import (
 	"unsafe"
 )
 
-// The rows of a table or of a JSON file are values of the type map[string]any. This file decodes them without reflection.
+// The rows of a table or of a JSON file are values of the type map[string]any. This file decodes
+// them without reflection.
 
 // maxSharedKeys limits the keys that a record takes from the one before it.
 const maxSharedKeys = 256
 
-// record decodes the entries of a map[string]any. It reports false if the map needs the general way.
+// record decodes the entries of a map[string]any. It reports false if the map needs the general
+// way.
 func (d *decoder) record(o *Object, m map[string]any) bool {
 	elem := o.Plan.Elem
 	if elem.Kind != Interface || o.Plan.Key.Encoding != nil || d.retyped {

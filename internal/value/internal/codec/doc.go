@@ -12,14 +12,15 @@
 // Encode refuses a value that it cannot store with *UnserializableError, which has the variable's
 // name and the path to the value. It never copies or drops anything silently, except for two
 // properties of times: a time.Time loses its monotonic reading, and a time in the zone Local of
-// another machine keeps its offset and abbreviation instead of the zone, but is stored as local again.
+// another machine keeps its offset and abbreviation instead of the zone, but is stored as local
+// again.
 //
 // # Parts
 //
-// A [Plan] describes a type in memory, and a [TypeDesc] describes a type in bytes. Encode first walks the
-// [Graph] of the variables, which finds their objects and refuses what cannot be stored, and then writes
-// the objects. A [UnitReader] reads any value of a unit without its Go type. A [PartWriter] encodes some
-// objects of a unit again.
+// A [Plan] describes a type in memory, and a [TypeDesc] describes a type in bytes. Encode first
+// walks the [Graph] of the variables, which finds their objects and refuses what cannot be stored,
+// and then writes the objects. A [UnitReader] reads any value of a unit without its Go type. A
+// [PartWriter] encodes some objects of a unit again.
 //
 // # Assumptions
 //
@@ -43,24 +44,27 @@
 //
 // # Invariants
 //
-//   - Bytes that a release has written stay readable. So the numbers of kinds, forms and tags never change.
-//   - A finished Plan never changes, and goroutines share it. The package's exported tables are only read.
-//   - Encode and Decode call a method of a user's type only through an [Encoding] that package gotypes has put into a Plan.
-//     Decode also calls the generated code of protobuf messages.
-//   - Malformed data causes a *CorruptError, and the memory for reading is bounded by a multiple of the data's length.
-//     Reader, UnitReader and DescPlanner panic with that error, so their callers defer [RecoverError]. That function must know
-//     the errors of all four packages, so they are all declared here.
-//   - The package imports no interpreter, and none of the packages that build on it. It reaches them through
-//     [Engine], [ProgramEngine] and [ObjectIndex].
+//   - Bytes that a release has written stay readable. So the numbers of kinds, forms and tags never
+//     change.
+//   - A finished Plan never changes, and goroutines share it. The package's exported tables are
+//     only read.
+//   - Encode and Decode call a method of a user's type only through an [Encoding] that package
+//     gotypes has put into a Plan. Decode also calls the generated code of protobuf messages.
+//   - Malformed data causes a *CorruptError, and the memory for reading is bounded by a multiple of
+//     the data's length. Reader, UnitReader and DescPlanner panic with that error, so their callers
+//     defer [RecoverError]. That function must know the errors of all four packages, so they are
+//     all declared here.
+//   - The package imports no interpreter, and none of the packages that build on it. It reaches
+//     them through [Engine], [ProgramEngine] and [ObjectIndex].
 //
 // # Canonical encoding
 //
 // Equal states have equal encodings. The order of the roots, the history of maps and memory
-// addresses do not matter. Objects are numbered in the order in which they are first mentioned.
-// Map entries are ordered by their encoded keys. Pointers as map keys are ordered by the numbers
-// of their objects, or else by the contents that they lead to (see keyorder.go). Encode refuses a
-// map if two of these keys look equal. Only package track numbers objects and types in other orders, and all readers
-// accept them.
+// addresses do not matter. Objects are numbered in the order in which they are first mentioned. Map
+// entries are ordered by their encoded keys. Pointers as map keys are ordered by the numbers of
+// their objects, or else by the contents that they lead to (see keyorder.go). Encode refuses a map
+// if two of these keys look equal. Only package track numbers objects and types in other orders,
+// and all readers accept them.
 //
 // # Format
 //
@@ -113,5 +117,6 @@
 // The roots are the objects with the first numbers, from 0. An opaque value is the result of its
 // method MarshalBinary, GobEncode or MarshalText, in this order of preference. The exceptions are
 // time.Time (see appendTime), strings.Builder (its text), locks (no bytes) and reflect.Value (see
-// reflectValueEncoding). An interface of type reflect.Type holds a sample of the type (see sampleField).
+// reflectValueEncoding). An interface of type reflect.Type holds a sample of the type (see
+// sampleField).
 package codec

@@ -163,7 +163,8 @@ func (g *Graph) units() ([]Unit, error) {
 	return units, nil
 }
 
-// usualSize estimates the size of a unit with all regions, if most of their values have a fixed size.
+// usualSize estimates the size of a unit with all regions, if most of their values have a fixed
+// size.
 func (g *Graph) usualSize() (size int) {
 	const reference = 16 // to a region, with its entry in the table of objects
 	for _, r := range g.memory {

@@ -7,10 +7,12 @@ import (
 	"farm/internal/base/memory/headroom"
 )
 
-// Nodes convert values, and must survive a value that is too large for them. So the lists and buffers whose size depends on
-// the value grow through these functions. In a node they can panic with a *headroom.Error.
+// Nodes convert values, and must survive a value that is too large for them. So the lists and
+// buffers whose size depends on the value grow through these functions. In a node they can panic
+// with a *headroom.Error.
 
-// spareBytes is the capacity that a large buffer keeps for the short, unchecked appends between two calls of GrowBuffer.
+// spareBytes is the capacity that a large buffer keeps for the short, unchecked appends between two
+// calls of GrowBuffer.
 const spareBytes = 64 << 10
 
 // Grow is like slices.Grow.
@@ -34,8 +36,8 @@ func GrowTwice[T any](list []T) []T {
 	return Grow(list, max(len(list), 4))
 }
 
-// growIfFull doubles the capacity of a full list. append adds only a quarter to a long list, and so leaves four times its
-// size as garbage.
+// growIfFull doubles the capacity of a full list. append adds only a quarter to a long list, and so
+// leaves four times its size as garbage.
 func growIfFull[T any](list []T) []T {
 	if len(list) < cap(list) {
 		return list

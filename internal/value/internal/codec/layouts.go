@@ -5,13 +5,16 @@ import (
 	"slices"
 )
 
-// A unit describes each type once, and so gets one plan for it. But after a change of the declarations, two places that had the
-// same type can have different ones. This file keeps that plan from writing into memory of another type.
+// A unit describes each type once, and so gets one plan for it. But after a change of the
+// declarations, two places that had the same type can have different ones. This file keeps that
+// plan from writing into memory of another type.
 
-// layouts has the pairs of plans that agree, or whose comparison is under way. It is useless after a pair has disagreed.
+// layouts has the pairs of plans that agree, or whose comparison is under way. It is useless after
+// a pair has disagreed.
 type layouts map[[2]*Plan]bool
 
-// agree reports whether the memory that one plan fills is an equal value for the other. Both can be nil.
+// agree reports whether the memory that one plan fills is an equal value for the other. Both can be
+// nil.
 func (l layouts) agree(old, now *Plan) bool {
 	pair := [2]*Plan{old, now}
 	if old == now || l[pair] || old.Kind == Refused { // no value of a refused type was stored
@@ -46,7 +49,8 @@ func (l layouts) fieldsAgree(old, now *Plan) bool {
 	return true
 }
 
-// differOnlyInNames reports whether two types are the same function or interface, apart from their names and parameter names.
+// differOnlyInNames reports whether two types are the same function or interface, apart from their
+// names and parameter names.
 func differOnlyInNames(a, b types.Type) bool {
 	if a == nil || b == nil {
 		return false
@@ -69,8 +73,8 @@ func sizedKind(k Kind) Kind {
 	return k
 }
 
-// mayRefer is sameType for a reference that is decoded. It panics with a *ChangedError if the two types were the same only
-// when the value was encoded.
+// mayRefer is sameType for a reference that is decoded. It panics with a *ChangedError if the two
+// types were the same only when the value was encoded.
 func (d *decoder) mayRefer(memory, target *Plan) bool {
 	if !d.retyped || memory.ID != target.ID {
 		return sameType(memory, target)

@@ -8,7 +8,8 @@ import (
 	"farm/internal/value/internal/valuetest"
 )
 
-// A client's only limit is the size of a value, so a codec with that limit must accept all its references.
+// A client's only limit is the size of a value, so a codec with that limit must accept all its
+// references.
 func TestReferencesReachTheLimitOfBytesFirst(t *testing.T) {
 	type optional struct{ Value *float32 }
 	type row struct {

@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// farm stores a protobuf message by its fields, like any other struct. But protobuf identifies a field by its number,
-// which is in the field's tag, and so in each stored unit. This file reads those tags. Programs contain this package, so
-// it cannot import the library of their messages, and calls that library through reflection.
+// farm stores a protobuf message by its fields, like any other struct. But protobuf identifies a
+// field by its number, which is in the field's tag, and so in each stored unit. This file reads
+// those tags. Programs contain this package, so it cannot import the library of their messages, and
+// calls that library through reflection.
 
 // The fields that protoc-gen-go adds to a message.
 const (
@@ -26,7 +27,8 @@ const PresenceWord = 32
 // MaxMessageDepth limits the nesting of messages, as proto.Unmarshal does.
 const MaxMessageDepth = 10000
 
-// IsMessageState reports whether a field has the caches of a protobuf message, which its library fills when it needs them.
+// IsMessageState reports whether a field has the caches of a protobuf message, which its library
+// fills when it needs them.
 func IsMessageState(f reflect.StructField) bool {
 	return f.Type.Name() == "MessageState" && f.Type.PkgPath() == "google.golang.org/protobuf/internal/impl"
 }
@@ -41,7 +43,8 @@ func (pl *Plan) FieldIndex(name string) int {
 	return slices.IndexFunc(pl.Fields, func(f Field) bool { return f.Name == name })
 }
 
-// HasMessageFields reports whether a type has the fields of a message. Unlike Plan.IsMessage, it needs no generated code.
+// HasMessageFields reports whether a type has the fields of a message. Unlike Plan.IsMessage, it
+// needs no generated code.
 func (pl *Plan) HasMessageFields() bool {
 	return pl.FieldIndex(UnknownField) >= 0 && pl.FieldIndex(SizeField) >= 0
 }
@@ -75,7 +78,8 @@ func ParseProtoTag(tag, key string) (t ProtoTag) {
 // ProtoNumber returns the number in the tag of a field, or 0.
 func ProtoNumber(tag string) int { return ParseProtoTag(tag, "protobuf").Number }
 
-// MessageField is a field that the author of a message has declared. A whole oneof has the number 0.
+// MessageField is a field that the author of a message has declared. A whole oneof has the
+// number 0.
 type MessageField struct {
 	ProtoTag
 	Field Field
@@ -96,8 +100,9 @@ func MessageFields(fields []Field) (list []MessageField) {
 	return list
 }
 
-// NamesKeepMeaning reports whether fields with the same name also have the same protobuf number and the same presence
-// bit in two versions of a struct. That is true for all structs that do not come from protoc-gen-go.
+// NamesKeepMeaning reports whether fields with the same name also have the same protobuf number and
+// the same presence bit in two versions of a struct. That is true for all structs that do not come
+// from protoc-gen-go.
 func NamesKeepMeaning(old, now *Plan) bool {
 	isWrapper := len(old.Fields) == 1 && strings.Contains(old.Fields[0].Tag, ",oneof")
 	if !isWrapper && !old.HasMessageFields() {
@@ -128,7 +133,8 @@ func MergeIntoMessage(pointer reflect.Value, b []byte) (err error) {
 	return err
 }
 
-// CallMessage calls a function of a message's protoiface.Methods with the given fields in its input.
+// CallMessage calls a function of a message's protoiface.Methods with the given fields in its
+// input.
 func CallMessage(pointer reflect.Value, function string, fields map[string]any) (reflect.Value, error) {
 	message := pointer.MethodByName("ProtoReflect").Call(nil)[0]
 	call := message.MethodByName("ProtoMethods").Call(nil)[0].Elem().FieldByName(function)
@@ -142,7 +148,8 @@ func CallMessage(pointer reflect.Value, function string, fields map[string]any) 
 	return results[0], err
 }
 
-// HasMessageCode reports whether a struct is a message with its methods, which "type Own pb.Order" would lack.
+// HasMessageCode reports whether a struct is a message with its methods, which "type Own pb.Order"
+// would lack.
 func HasMessageCode(rt reflect.Type) bool {
 	if rt == nil || !IsMessage(rt) {
 		return false

@@ -6,9 +6,10 @@ import (
 	"unsafe"
 )
 
-// PartWriter encodes some objects of a unit again, or parts of them, and keeps the numbers of all others.
-// A writer relies on a walk that has refused all values that cannot be stored. So the caller first passes all the memory
-// to Walk, then calls EndWalk, and then passes the same memory to Write.
+// PartWriter encodes some objects of a unit again, or parts of them, and keeps the numbers of all
+// others. A writer relies on a walk that has refused all values that cannot be stored. So the
+// caller first passes all the memory to Walk, then calls EndWalk, and then passes the same memory
+// to Write.
 type PartWriter struct {
 	w writer
 }
@@ -19,7 +20,8 @@ type ObjectIndex interface {
 	ObjectAt(p unsafe.Pointer) (x *Object, number int)
 }
 
-// NewPartWriter returns a writer for the unit of the named variables. It adds new types to the table of the placement.
+// NewPartWriter returns a writer for the unit of the named variables. It adds new types to the
+// table of the placement.
 func NewPartWriter(c Codec, names []string, placed Placement, index ObjectIndex) *PartWriter {
 	g := &Graph{
 		engine: c.Engine, host: c.Host, lim: WithDefaults(c.Limits),
@@ -30,8 +32,8 @@ func NewPartWriter(c Codec, names []string, placed Placement, index ObjectIndex)
 
 var errKeysWithObjects = errors.New("the order of a map's keys depends on the whole unit")
 
-// Walk visits an object or a part of it, and the new objects that it leads to. depth is at least the nesting of the part.
-// admit gets each new object first, and its error ends the walk.
+// Walk visits an object or a part of it, and the new objects that it leads to. depth is at least
+// the nesting of the part. admit gets each new object first, and its error ends the walk.
 func (p *PartWriter) Walk(x *Object, depth int, admit func(Object) error) (err error) {
 	if x.Form != FormMap && !x.Plan.HasRefs {
 		return nil
@@ -68,7 +70,8 @@ func (p *PartWriter) EndWalk() ([]Object, error) {
 // Reset begins a new output with the given capacity.
 func (p *PartWriter) Reset(capacity int) { p.w.out = make([]byte, 0, capacity) }
 
-// Write adds the body of an object or of a part of it to the output. It sets the count of a map to its present length.
+// Write adds the body of an object or of a part of it to the output. It sets the count of a map to
+// its present length.
 func (p *PartWriter) Write(x *Object) error {
 	r := x.region()
 	p.w.g.current = r
@@ -80,7 +83,8 @@ func (p *PartWriter) Write(x *Object) error {
 // Bytes returns the output since the last Reset.
 func (p *PartWriter) Bytes() []byte { return p.w.out }
 
-// AppendMentioned extends the list of the unit's objects by the new objects that Write has numbered.
+// AppendMentioned extends the list of the unit's objects by the new objects that Write has
+// numbered.
 func (p *PartWriter) AppendMentioned(objects []Object) []Object {
 	for _, mentioned := range p.w.objs[len(objects)-p.w.firstNumber:] {
 		objects = append(objects, mentioned.object())
@@ -103,7 +107,8 @@ func (g *Graph) isKnown(p unsafe.Pointer, size uintptr) bool {
 	return x != nil && uintptr(p)+size <= uintptr(x.Addr)+x.Size()
 }
 
-// knownRegion returns the object of the index that contains p, or nil. The next call overwrites the result.
+// knownRegion returns the object of the index that contains p, or nil. The next call overwrites the
+// result.
 func (g *Graph) knownRegion(p unsafe.Pointer) *region {
 	x, number := g.known.ObjectAt(p)
 	if x == nil {

@@ -13,8 +13,8 @@ type Placement struct {
 	extended bool       // the types may include extendedTypes
 }
 
-// DecodeAndPlace is Codec.Decode that also returns the placement. That is nil for a unit that is too small for patches, and for
-// values of changed types, because their bytes must be replaced.
+// DecodeAndPlace is Codec.Decode that also returns the placement. That is nil for a unit that is
+// too small for patches, and for values of changed types, because their bytes must be replaced.
 func DecodeAndPlace(c Codec, data []byte, roots []Root) (*Placement, error) {
 	d, err := c.decode(data, roots)
 	if err != nil || len(data) < changes.BlockBytes || d.retyped {
@@ -27,7 +27,8 @@ func DecodeAndPlace(c Codec, data []byte, roots []Root) (*Placement, error) {
 	return &Placement{Objects: d.objs, Types: types, extended: d.extended}, nil
 }
 
-// EachUnit encodes each group of roots that share memory, and passes the unit and its placement to use.
+// EachUnit encodes each group of roots that share memory, and passes the unit and its placement to
+// use.
 func (g *Graph) EachUnit(use func(Unit, Placement)) error {
 	sizes := g.leastBytes()
 	for _, roots := range g.rootGroups() {
@@ -55,8 +56,8 @@ func (w *writer) placement() Placement {
 	return Placement{Objects: objects, Types: w.dynamic, extended: extended}
 }
 
-// leastBytes estimates the encoded size of each group of roots, indexed by its first root. The estimate suffices for
-// floats and bytes, and is too low for most other values.
+// leastBytes estimates the encoded size of each group of roots, indexed by its first root. The
+// estimate suffices for floats and bytes, and is too low for most other values.
 func (g *Graph) leastBytes() []int {
 	const typeBytes, entryBytes = 4 << 10, 16 // for the table of types, and for the entry of an object and a reference to it
 	sizes := slices.Repeat([]int{typeBytes}, len(g.roots))

@@ -264,7 +264,8 @@ type planBuilder struct {
 	namesStructs bool
 }
 
-// recursiveID is the id of a type that mentions itself although it has no name, as the recursive types of yaegi do.
+// recursiveID is the id of a type that mentions itself although it has no name, as the recursive
+// types of yaegi do.
 const recursiveID = "recursive"
 
 // WithNamedStructs returns a plan that can encode such types. It returns other plans unchanged.
@@ -278,8 +279,8 @@ func WithNamedStructs(pl *Plan) *Plan {
 	return pl
 }
 
-// anchorWithin returns the type behind a pointer, slice, array or map type through which that type can mention
-// itself, or nil.
+// anchorWithin returns the type behind a pointer, slice, array or map type through which that type
+// can mention itself, or nil.
 func (b *planBuilder) anchorWithin(t reflect.Type) reflect.Type {
 	for range MaxTypeDepth {
 		k := t.Kind()
@@ -353,8 +354,8 @@ const DeclaredPath = "main"
 // libraryPath is the import path of the library whose types the engine makes in the same way.
 const libraryPath = "farm/coord"
 
-// IsLibrary reports whether a package belongs to the standard library or to gonum. Stored values describe its types, so
-// their plans must not change.
+// IsLibrary reports whether a package belongs to the standard library or to gonum. Stored values
+// describe its types, so their plans must not change.
 func IsLibrary(pkg string) bool { return IsStdPackage(pkg) || strings.HasPrefix(pkg, "gonum.org/") }
 
 // isLocal reports whether a type is declared inside a function.
@@ -505,8 +506,8 @@ func (b *planBuilder) fillReflected(p *Plan) {
 	}
 }
 
-// FinishAll finishes new plans, each after the components that it contains. That cannot happen while they are built,
-// because a component of a recursive type can still be incomplete.
+// FinishAll finishes new plans, each after the components that it contains. That cannot happen
+// while they are built, because a component of a recursive type can still be incomplete.
 func FinishAll[K comparable](made map[K]*Plan) {
 	waiting := make(map[*Plan]bool, len(made))
 	for _, p := range made {

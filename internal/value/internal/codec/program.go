@@ -7,12 +7,15 @@ import (
 	"unsafe"
 )
 
-// ProgramEngine is the Engine of a compiled program. Its values are plain Go values, so it boxes none.
+// ProgramEngine is the Engine of a compiled program. Its values are plain Go values, so it boxes
+// none.
 type ProgramEngine interface {
 	Engine
-	// CheckPointer returns the reason to refuse a pointer in a variable, or "". elem is the type of its target.
+	// CheckPointer returns the reason to refuse a pointer in a variable, or "". elem is the type of
+	// its target.
 	CheckPointer(variable string, elem *Plan, q unsafe.Pointer) (reason string)
-	// DeclareHeld declares the types of decoded values in interfaces, and reports whether Encode would use the same types.
+	// DeclareHeld declares the types of decoded values in interfaces, and reports whether Encode
+	// would use the same types.
 	DeclareHeld(held []*Plan) bool
 	// Warn records a suspicion that a stored value could behave differently in another process.
 	Warn(text string)
@@ -32,7 +35,8 @@ func (t CompiledType) Underlying() types.Type { return t }
 
 func (t CompiledType) String() string { return t.Plan.ID }
 
-// LibraryPlan returns the plan of a type that cells can import. Unlike their plan, it can store a recursive type of gonum.
+// LibraryPlan returns the plan of a type that cells can import. Unlike their plan, it can store a
+// recursive type of gonum.
 func LibraryPlan(rt reflect.Type) *Plan {
 	p := PlanOfReflect(rt)
 	if IsStdPackage(p.Pkg) {

@@ -6,7 +6,8 @@ import (
 	"math"
 )
 
-// Reader reads encoded bytes. Its methods panic with a *CorruptError, which RecoverError turns into an error.
+// Reader reads encoded bytes. Its methods panic with a *CorruptError, which RecoverError turns into
+// an error.
 type Reader struct {
 	Data   []byte
 	Offset int

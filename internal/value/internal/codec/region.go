@@ -8,8 +8,9 @@ import (
 	"unsafe"
 )
 
-// This file finds the region that has an address. A large variable has millions of regions, and each look at one misses the
-// processor's caches. So the lists here repeat the addresses, and searches look only at the region that they find.
+// This file finds the region that has an address. A large variable has millions of regions, and
+// each look at one misses the processor's caches. So the lists here repeat the addresses, and
+// searches look only at the region that they find.
 
 // region is a piece of memory that values refer to: a root variable, the target of a pointer, the
 // array behind a slice, or a map.
@@ -55,8 +56,8 @@ type located struct {
 	*region
 }
 
-// regionSet is a hash table of regions, with linear probing. A Go map with such keys is slower and twice as large.
-// The zero value is empty.
+// regionSet is a hash table of regions, with linear probing. A Go map with such keys is slower and
+// twice as large. The zero value is empty.
 type regionSet struct {
 	slots []located // with the addresses of the keys; the length is 0 or a power of two
 	count int
@@ -189,7 +190,8 @@ func sameType(a, b *Plan) bool {
 	return a == b || ((a.ID == b.ID || a.Type == b.Type) && a.Size == b.Size)
 }
 
-// regionAt returns the outermost region that contains the value at p, or nil. elem and n are as for keyOf.
+// regionAt returns the outermost region that contains the value at p, or nil. elem and n are as for
+// keyOf.
 func (g *Graph) regionAt(p unsafe.Pointer, elem *Plan, n int) *region {
 	if g.known != nil {
 		if r := g.knownRegion(p); r != nil {

@@ -12,7 +12,8 @@ type SingleOptions struct {
 	AllowUnfindable bool              // interfaces may hold types that a decoder cannot find
 }
 
-// EncodeSingle encodes a value without a static type as a unit with one root. Slices lose the capacity beyond their length.
+// EncodeSingle encodes a value without a static type as a unit with one root. Slices lose the
+// capacity beyond their length.
 func EncodeSingle(v reflect.Value, opt SingleOptions) ([]byte, error) {
 	if !v.IsValid() {
 		v = reflect.Zero(AnyType)
@@ -37,8 +38,8 @@ func EncodeSingle(v reflect.Value, opt SingleOptions) ([]byte, error) {
 	return units[0].Data, nil
 }
 
-// encodeFlat encodes a value without references, or a slice of such values, in a single buffer. It reports false for
-// other values and after an error.
+// encodeFlat encodes a value without references, or a slice of such values, in a single buffer. It
+// reports false for other values and after an error.
 func encodeFlat(pl *Plan, p unsafe.Pointer, lim Limits) ([]byte, bool) {
 	const framing = 64 // more than the bytes between the header and the elements
 	elem, s := pl, sliceLayout{data: p, len: 1}
@@ -71,8 +72,9 @@ func (w *writer) beginFlat(pl *Plan, n int) {
 	w.uint(1)
 }
 
-// EncodeInPlace returns the unit of a slice in two parts, of which the second is the memory of the slice itself. That is possible
-// for floats, complex numbers, bytes and arrays of these, if no type has a name. Otherwise both parts are nil.
+// EncodeInPlace returns the unit of a slice in two parts, of which the second is the memory of the
+// slice itself. That is possible for floats, complex numbers, bytes and arrays of these, if no type
+// has a name. Otherwise both parts are nil.
 func EncodeInPlace(v reflect.Value) (beginning, elements []byte) {
 	if v.Kind() != reflect.Slice || v.Type().Name() != "" || v.Len() == 0 || !littleEndian {
 		return nil, nil

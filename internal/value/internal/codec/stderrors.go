@@ -19,9 +19,9 @@ import (
 	"unsafe"
 )
 
-// ErrorTypes returns further errors of the standard library that a decoding process finds by name, and the types
-// of their fields. They are encoded field by field, like extendedTypes. Releases that lack this table report that they
-// cannot find the types, unless their engine does.
+// ErrorTypes returns further errors of the standard library that a decoding process finds by name,
+// and the types of their fields. They are encoded field by field, like extendedTypes. Releases that
+// lack this table report that they cannot find the types, unless their engine does.
 var ErrorTypes = sync.OnceValue(func() map[string]reflect.Type {
 	list := []error{
 		&json.UnmarshalTypeError{}, &json.InvalidUnmarshalError{}, &json.UnsupportedTypeError{}, &json.UnsupportedValueError{},
@@ -45,9 +45,9 @@ var (
 	reflectValue = reflect.TypeFor[reflect.Value]()
 )
 
-// A reflect.Type that denotes T is stored as the zero value of struct{ Of *T `json:"-"` }. So the bytes describe T like
-// any other type, and their JSON is {}, like that of a reflect.Type. The struct does not implement reflect.Type, so a
-// release without this rule refuses to decode it.
+// A reflect.Type that denotes T is stored as the zero value of struct{ Of *T `json:"-"` }. So the
+// bytes describe T like any other type, and their JSON is {}, like that of a reflect.Type. The
+// struct does not implement reflect.Type, so a release without this rule refuses to decode it.
 const (
 	sampleField = "Of"
 	sampleTag   = `json:"-"`
@@ -67,7 +67,8 @@ func samplePlan(pointer *Plan) *Plan {
 	return p
 }
 
-// typeOfSample returns the reflect.Type that a sample stands for. It returns any other value unchanged.
+// typeOfSample returns the reflect.Type that a sample stands for. It returns any other value
+// unchanged.
 func typeOfSample(v reflect.Value) reflect.Value {
 	if v.Kind() != reflect.Struct || v.NumField() != 1 || v.Field(0).Kind() != reflect.Pointer {
 		return v
@@ -75,8 +76,8 @@ func typeOfSample(v reflect.Value) reflect.Value {
 	return reflect.ValueOf(v.Field(0).Type().Elem())
 }
 
-// reflectValueEncoding stores the NaN or infinity that package json has refused, as the 4 or 8 bytes of the number.
-// The zero Value has no bytes.
+// reflectValueEncoding stores the NaN or infinity that package json has refused, as the 4 or 8
+// bytes of the number. The zero Value has no bytes.
 var reflectValueEncoding = &Encoding{
 	Check: func(p unsafe.Pointer) string {
 		v := *(*reflect.Value)(p)

@@ -65,14 +65,15 @@ var StdTypes = func() map[string]reflect.Type {
 	return m
 }()
 
-// addressTypes have encodings of their own, and cells can import them. They are not among StdTypes, so only an engine finds
-// them in an interface.
+// addressTypes have encodings of their own, and cells can import them. They are not among StdTypes,
+// so only an engine finds them in an interface.
 var addressTypes = map[string]reflect.Type{
 	"net/netip.Addr": reflect.TypeFor[netip.Addr](), "net/netip.AddrPort": reflect.TypeFor[netip.AddrPort](),
 	"net/netip.Prefix": reflect.TypeFor[netip.Prefix](),
 }
 
-// CompiledStdType returns the type of the standard library with an id, or nil if this package does not contain that type.
+// CompiledStdType returns the type of the standard library with an id, or nil if this package does
+// not contain that type.
 func CompiledStdType(id string) reflect.Type {
 	return cmp.Or(StdTypes[id], ErrorTypes()[id], addressTypes[id])
 }

@@ -38,7 +38,8 @@ type TypeTable struct {
 	Header []byte
 }
 
-// NewTable returns an empty table that continues the numbering of the given table, which can be nil.
+// NewTable returns an empty table that continues the numbering of the given table, which can be
+// nil.
 func NewTable(base *TypeTable) *TypeTable {
 	t := &TypeTable{Base: base, index: map[string]int{}}
 	if base != nil {
@@ -260,7 +261,8 @@ func (r *Reader) readType() TypeDesc {
 }
 
 // checkTypes checks that all mentioned types exist and that no type contains itself in place. It
-// computes the least size of encoded values, which is limit+1 for all types that need more than limit bytes.
+// computes the least size of encoded values, which is limit+1 for all types that need more than
+// limit bytes.
 func (r *Reader) checkTypes(descs []TypeDesc, limit int) {
 	ok := func(i int) {
 		if i >= len(descs) {

@@ -6,9 +6,10 @@ import (
 	"unsafe"
 )
 
-// Go compares times as keys by the addresses of their zones, which bytes cannot show. So two keys can have equal encodings.
-// Encode refuses such a map. But old releases have stored some, and no entry of those may be lost: Decode gives each
-// repeated key a twin of its zone, and Encode writes the twins in their order again.
+// Go compares times as keys by the addresses of their zones, which bytes cannot show. So two keys
+// can have equal encodings. Encode refuses such a map. But old releases have stored some, and no
+// entry of those may be lost: Decode gives each repeated key a twin of its zone, and Encode writes
+// the twins in their order again.
 
 // TimeType is the type time.Time.
 var TimeType = reflect.TypeFor[time.Time]()
@@ -38,8 +39,8 @@ func timeIn(key *Plan, p unsafe.Pointer) *time.Time {
 // twinNumber returns the number of the twin that a time has as its zone, or 0 for any other zone.
 func twinNumber(t time.Time) int { return markOf(t.Location()).twin }
 
-// separateKey changes the time t inside a key until the map lacks that key. It tries the twins after the given number
-// first, and returns the number that it has used.
+// separateKey changes the time t inside a key until the map lacks that key. It tries the twins
+// after the given number first, and returns the number that it has used.
 func (d *decoder) separateKey(m, key reflect.Value, t *time.Time, after int) (twin int) {
 	original := *t
 	for m.MapIndex(key).IsValid() {
@@ -66,8 +67,8 @@ func (w *writer) checkKeyZone(t time.Time) error {
 	return nil
 }
 
-// withoutMonotonic returns the address of the struct at p. For a type such as "type Date time.Time" it returns a copy
-// without the monotonic reading, which has no meaning in another process.
+// withoutMonotonic returns the address of the struct at p. For a type such as "type Date time.Time"
+// it returns a copy without the monotonic reading, which has no meaning in another process.
 func withoutMonotonic(pl *Plan, p unsafe.Pointer) unsafe.Pointer {
 	const timeFields = 3
 	mayBeTime := len(pl.Fields) == timeFields && pl.Fields[0].Name == "wall"

@@ -12,7 +12,8 @@ import (
 	"farm/internal/value/internal/valuetest"
 )
 
-// A process in another zone must not take the mark from a local time, also if it computes with the time.
+// A process in another zone must not take the mark from a local time, also if it computes with the
+// time.
 func TestLocalTimeStaysLocalElsewhere(t *testing.T) {
 	const offset = 5*3600 + 17*60 // no machine has it
 	start := time.Date(2026, 3, 20, 9, 0, 0, 0, time.FixedZone("ABC", offset))

@@ -83,8 +83,9 @@ func markOfTime(t time.Time) zoneMark {
 	return zoneMark{kind: zoneNamed, name: loc.String()}
 }
 
-// marked has the zones that Decode has made in place of a zone that this process cannot have, such as the local zone
-// of another machine. Their times are encoded as they were decoded. No entry is ever removed.
+// marked has the zones that Decode has made in place of a zone that this process cannot have, such
+// as the local zone of another machine. Their times are encoded as they were decoded. No entry is
+// ever removed.
 var marked = struct {
 	sync.RWMutex
 	zones map[markedKey]*time.Location
@@ -106,7 +107,8 @@ func markOf(loc *time.Location) zoneMark {
 	return marked.marks[loc]
 }
 
-// markedZone returns a copy of a zone that is encoded with a mark. It returns nil if there are too many.
+// markedZone returns a copy of a zone that is encoded with a mark. It returns nil if there are too
+// many.
 func markedZone(rules *time.Location, mark zoneMark) *time.Location {
 	marked.Lock()
 	defer marked.Unlock()
@@ -195,7 +197,8 @@ func decodedZone(t time.Time, zone byte, off int, abbr, name string) (*time.Loca
 		if a, o := t.Local().Zone(); a == abbr && o == off {
 			return time.Local, nil
 		}
-		// The local zone differs on this machine. The time keeps its offset, and stays local for the machines where it fits.
+		// The local zone differs on this machine. The time keeps its offset, and stays local for
+		// the machines where it fits.
 		fixed := fixedZone(abbr, off)
 		return cmp.Or(markedZone(fixed, zoneMark{kind: zoneLocal, name: name}), fixed), nil
 	case zoneFixed:

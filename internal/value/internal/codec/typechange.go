@@ -110,7 +110,8 @@ func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 }
 
 // misfit is the result of plan for a type whose form has changed. It panics with a *ChangedError if
-// the namespace declares the type. Otherwise it returns nil, so that an outer type reports the change.
+// the namespace declares the type. Otherwise it returns nil, so that an outer type reports the
+// change.
 func (e *oldTypePlanner) misfit(d *TypeDesc, now *Plan) *Plan {
 	if d.Pkg == DeclaredPath {
 		w := typeWriter{known: e.known, descs: e.descs}
@@ -127,7 +128,8 @@ func (e *oldTypePlanner) needsConversion(i int, now *Plan) bool {
 	return e.inProgram && e.known[i].ID != now.ID
 }
 
-// fieldPlan is plan for a field. A known struct need not fill it, because the outer struct decides the size.
+// fieldPlan is plan for a field. A known struct need not fill it, because the outer struct decides
+// the size.
 func (e *oldTypePlanner) fieldPlan(i int, now *Plan) *Plan {
 	areStructs := i < len(e.known) && e.known[i].Kind == Struct && now.Kind == Struct
 	mayStay := areStructs && now.Name == "" && !e.needsConversion(i, now)

@@ -144,8 +144,9 @@ func canMake(desc *TypeDesc) bool {
 	return true
 }
 
-// part returns the plan that type i has as a part of a declared type, or nil if it is no such part. That is the only way to
-// find the type of some fields, such as a function or an instance of a generic type.
+// part returns the plan that type i has as a part of a declared type, or nil if it is no such part.
+// That is the only way to find the type of some fields, such as a function or an instance of a
+// generic type.
 func (m *typeMaker) part(i int) *Plan {
 	if m.parts != nil || m.d.codec.Engine == nil {
 		return m.parts[i]

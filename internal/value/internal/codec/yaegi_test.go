@@ -29,7 +29,8 @@ type session struct {
 	pkg *types.Package
 }
 
-// symbols has the names that the programs below import. Yaegi's own list takes long to compile and link.
+// symbols has the names that the programs below import. Yaegi's own list takes long to compile and
+// link.
 var symbols = interp.Exports{
 	"errors/errors":   {"New": reflect.ValueOf(errors.New)},
 	"math/big/big":    {"Int": reflect.ValueOf((*big.Int)(nil)), "NewInt": reflect.ValueOf(big.NewInt)},

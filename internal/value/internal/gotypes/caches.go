@@ -7,17 +7,18 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// A cache is a field with the tag `farm:"-"`, in a receiver or in any struct that its stored fields lead to.
-// This file empties the caches without decoding the stored fields again. It visits only values whose types
-// can lead to a cache, and leaves the inside of a type that stores itself to that type.
+// A cache is a field with the tag `farm:"-"`, in a receiver or in any struct that its stored fields
+// lead to. This file empties the caches without decoding the stored fields again. It visits only
+// values whose types can lead to a cache, and leaves the inside of a type that stores itself to
+// that type.
 
 // Caches has the values that Receiver.TakeCaches has removed.
 type Caches []takenCache
 
 type takenCache struct{ field, value reflect.Value }
 
-// Restore puts the values back. The caches of structs that a map or an interface holds by value stay
-// empty, because such a struct has no address.
+// Restore puts the values back. The caches of structs that a map or an interface holds by value
+// stay empty, because such a struct has no address.
 func (c Caches) Restore() {
 	for _, cache := range c {
 		cache.field.Set(cache.value)
@@ -152,8 +153,8 @@ func (s *cacheSweep) visitElements(v reflect.Value) {
 	}
 }
 
-// visitCopy is visit for a value without an address. If the value itself contains a filled cache, the result
-// is a copy with empty caches. Otherwise the result is invalid.
+// visitCopy is visit for a value without an address. If the value itself contains a filled cache,
+// the result is a copy with empty caches. Otherwise the result is invalid.
 func (s *cacheSweep) visitCopy(v reflect.Value) reflect.Value {
 	if !v.IsValid() || !s.leadsToCache(v.Type()) {
 		return reflect.Value{}

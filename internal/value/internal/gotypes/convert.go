@@ -15,9 +15,10 @@ import (
 	"farm/internal/value/schema"
 )
 
-// Convert encodes the first root of a unit with the type of the first root of sample. The fields of structs match
-// by their Go names, or else as in JSON. The error is a *codec.MismatchError, a *codec.LimitError, a *codec.MethodError or a *codec.CorruptError.
-// The result can share the memory of unit.
+// Convert encodes the first root of a unit with the type of the first root of sample. The fields of
+// structs match by their Go names, or else as in JSON. The error is a *codec.MismatchError, a
+// *codec.LimitError, a *codec.MethodError or a *codec.CorruptError. The result can share the memory
+// of unit.
 func (m Mode) Convert(sample, unit []byte, opt valuejson.ReadOptions) ([]byte, error) {
 	return (&converter{mode: m}).convertLike(sample, 0, unit, opt)
 }
@@ -25,8 +26,8 @@ func (m Mode) Convert(sample, unit []byte, opt valuejson.ReadOptions) ([]byte, e
 // maxIgnored limits the ignored fields that a conversion names.
 const maxIgnored = 8
 
-// ConvertKnownFields is Convert that ignores the fields for which the type has no place. It returns the first of their names.
-// Only clients of release 0.11 ask for it.
+// ConvertKnownFields is Convert that ignores the fields for which the type has no place. It returns
+// the first of their names. Only clients of release 0.11 ask for it.
 func (m Mode) ConvertKnownFields(sample, unit []byte, opt valuejson.ReadOptions) (data []byte, ignored []string, err error) {
 	c := converter{mode: m, lenient: true}
 	data, err = c.convertLike(sample, 0, unit, opt)
@@ -52,13 +53,14 @@ func (c *converter) convertLike(sample []byte, index int, unit []byte, opt value
 	return c.root(p, to), nil
 }
 
-// Decode converts a root of a unit to the type of a variable, and sets that variable. Its static type can be nil.
-// After an error, the variable is unchanged.
+// Decode converts a root of a unit to the type of a variable, and sets that variable. Its static
+// type can be nil. After an error, the variable is unchanged.
 func (m Mode) Decode(c codec.Codec, unit []byte, index int, to codec.Root) error {
 	return m.DecodeAndWarn(c, unit, index, to, nil)
 }
 
-// DecodeAndWarn is Decode for a client. It calls warn, which can be nil, if the value may surprise its user.
+// DecodeAndWarn is Decode for a client. It calls warn, which can be nil, if the value may surprise
+// its user.
 func (m Mode) DecodeAndWarn(c codec.Codec, unit []byte, index int, to codec.Root, warn func(message string)) (err error) {
 	defer codec.RecoverError(&err)
 	p := openRoot(unit, index, valuejson.MarshalOptions{})
@@ -86,7 +88,8 @@ func (m Mode) decode(c codec.Codec, p part, to codec.Root, warn func(string)) er
 	return c.Decode(x.root(p, codec.ExtendedPlanOf(to.Type, to.Value.Type())), []codec.Root{to})
 }
 
-// convert returns a unit with the value of a part and another type. It panics with the errors of Convert.
+// convert returns a unit with the value of a part and another type. It panics with the errors of
+// Convert.
 func (m Mode) convert(p part, to *codec.Plan) []byte {
 	return (&converter{mode: m}).root(p, to)
 }
@@ -146,7 +149,8 @@ type converter struct {
 
 	lenient bool     // ignore the fields that have no place
 	ignored []string // their names
-	// meetsJSONType reports whether one side can have got its type from JSON, as a map[string]any for a struct has.
+	// meetsJSONType reports whether one side can have got its type from JSON, as a map[string]any
+	// for a struct has.
 	meetsJSONType bool
 
 	copying bool // see needsCopies
@@ -194,7 +198,8 @@ func (c *converter) fail(format string, args ...any) {
 
 func (c *converter) uint(n int) { c.out = binary.AppendUvarint(c.out, uint64(n)) }
 
-// refer writes the number of an object. It adds the object unless the same value has become one before.
+// refer writes the number of an object. It adds the object unless the same value has become one
+// before.
 func (c *converter) refer(id identity, o convertedObject) {
 	if id.exists() {
 		id.to = cached(&c.types, id.to.ID, func() *codec.Plan { return id.to })
@@ -345,8 +350,9 @@ func (c *converter) direct(p part, to *codec.Plan) {
 	}
 }
 
-// checkBase64 refuses a value that byText has converted between text and bytes, if both sides have the types of a Go
-// program. A program that has only changed the type of a field does not mean base64.
+// checkBase64 refuses a value that byText has converted between text and bytes, if both sides have
+// the types of a Go program. A program that has only changed the type of a field does not mean
+// base64.
 func (c *converter) checkBase64(p part, to *codec.Plan) {
 	toBytes := p.kind() == codec.String && to.Kind == codec.Slice
 	toText := p.isList() && to.Kind == codec.String
@@ -356,7 +362,8 @@ func (c *converter) checkBase64(p part, to *codec.Plan) {
 	}
 }
 
-// byText converts between a text and the value for which it stands in JSON, such as a time or bytes in base64.
+// byText converts between a text and the value for which it stands in JSON, such as a time or bytes
+// in base64.
 func (c *converter) byText(p part, to *codec.Plan) {
 	if !p.survivesJSON() {
 		c.fail("a %s does not fit %s", codec.ShortID(p.plan()), valuejson.DescribeType(to))
@@ -411,8 +418,9 @@ func (c *converter) pointer(p part, to *codec.Plan) {
 	c.refer(id, convertedObject{from: p, to: to.Elem, count: 1})
 }
 
-// share writes a pointer or slice so that it still shares its memory with others. Outside linkedUnit, it does so only for the
-// elements of an array. It reports false if it has written nothing.
+// share writes a pointer or slice so that it still shares its memory with others. Outside
+// linkedUnit, it does so only for the elements of an array. It reports false if it has written
+// nothing.
 func (c *converter) share(p part, to *codec.Plan) bool {
 	if c.keepsLinksOf(p) {
 		return c.link(p, to)
@@ -584,7 +592,8 @@ func (c *converter) structValue(p part, to *codec.Plan) {
 	c.members(given, to)
 }
 
-// checkExcluded refuses to lose a filled field with the tag `json:"-"` in the mode Exact. Such a field has no name in a map.
+// checkExcluded refuses to lose a filled field with the tag `json:"-"` in the mode Exact. Such a
+// field has no name in a map.
 func (c *converter) checkExcluded(p part, to *codec.Plan) {
 	if c.mode != Exact {
 		return
@@ -599,8 +608,9 @@ func (c *converter) checkExcluded(p part, to *codec.Plan) {
 	}
 }
 
-// otherVersion writes a struct as another version of its type. It reports false if a filled field has no place under its Go
-// name, but the types have different names, so that the names of JSON may match.
+// otherVersion writes a struct as another version of its type. It reports false if a filled field
+// has no place under its Go name, but the types have different names, so that the names of JSON may
+// match.
 func (c *converter) otherVersion(p part, to *codec.Plan) bool {
 	given, lost := p.placed(p.placesIn(to), make([]givenMember, 0, len(to.Fields)))
 	switch {

@@ -195,7 +195,8 @@ func TestInferUnit(t *testing.T) {
 	}
 }
 
-// Running programs with an earlier library name no mode, and must survive the upgrade of their farm.
+// Running programs with an earlier library name no mode, and must survive the upgrade of their
+// farm.
 func TestClientWithoutMode(t *testing.T) {
 	unit, _ := FromGo(struct {
 		A, B  float64
@@ -230,7 +231,8 @@ func TestWholeFloatsStayFloats(t *testing.T) {
 	}
 }
 
-// A struct whose fields all stay behind has no memory at its receiver, so no reference to it can name an object.
+// A struct whose fields all stay behind has no memory at its receiver, so no reference to it can
+// name an object.
 func TestReferencesToStructsWithoutData(t *testing.T) {
 	type hooks struct {
 		Done func() `json:"-"`
@@ -259,8 +261,9 @@ func TestReferencesToStructsWithoutData(t *testing.T) {
 	}
 }
 
-// A node converts what clients send. So for any pair of types, and for damaged bytes, a conversion must end with an error or
-// with a unit. The unit of an intact value must be one that Decode accepts.
+// A node converts what clients send. So for any pair of types, and for damaged bytes, a conversion
+// must end with an error or with a unit. The unit of an intact value must be one that Decode
+// accepts.
 func TestConvertBetweenAnyTypes(t *testing.T) {
 	converted := 0
 	for seed := range seeds.Range(2_000, 20_000) {

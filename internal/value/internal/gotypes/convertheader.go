@@ -17,8 +17,8 @@ import (
 // number. If Price float64 becomes Price Euros, the number of float64 comes to mean Euros, also
 // for a weight in a map[string]any. So each type that an interface holds must keep its identity.
 
-// keepsBodies reports whether a part is a whole unit that needs only another header. Its types and the types of
-// the table may differ only in their names and tags.
+// keepsBodies reports whether a part is a whole unit that needs only another header. Its types and
+// the types of the table may differ only in their names and tags.
 func (m Mode) keepsBodies(p part, table *codec.TypeTable) bool {
 	if !p.isRoot() || staticTypes(p.Data) != len(table.Plans) {
 		return false

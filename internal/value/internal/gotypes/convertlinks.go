@@ -7,12 +7,13 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// A pointer or slice can lead into another value, as the last element of a container/list leads to a field of its list. This
-// file keeps such references between two versions of a type.
+// A pointer or slice can lead into another value, as the last element of a container/list leads to
+// a field of its list. This file keeps such references between two versions of a type.
 //
-// Only a reference tells the new type of its target, and the converter can meet the inner reference first. So a first pass
-// gives that reference a copy, and records all targets. A second pass leads each reference into the outermost target that
-// still has its value. A value in a discarded field has no such target, and remains an object of its own.
+// Only a reference tells the new type of its target, and the converter can meet the inner reference
+// first. So a first pass gives that reference a copy, and records all targets. A second pass leads
+// each reference into the outermost target that still has its value. A value in a discarded field
+// has no such target, and remains an object of its own.
 
 // links is the state of a converter that keeps all references.
 type links struct {
@@ -49,7 +50,8 @@ type linkTarget struct {
 
 const unnumbered = -1
 
-// askForLinks records that the value needs linkedUnit, or refuses it if its two types are no versions of each other.
+// askForLinks records that the value needs linkedUnit, or refuses it if its two types are no
+// versions of each other.
 func (c *converter) askForLinks() {
 	if root := c.objects[0]; !root.from.isRoot() || !root.from.isVersionOf(root.to) {
 		c.fail("a reference into another part of the value needs types with the same fields on both sides")
@@ -84,7 +86,8 @@ func (c *converter) linkedUnit(old *openUnit, roots []convertedObject, table *co
 	return pass()
 }
 
-// link writes a pointer or slice that is not nil. It reports false if one of the versions has no memory behind it.
+// link writes a pointer or slice that is not nil. It reports false if one of the versions has no
+// memory behind it.
 func (c *converter) link(p part, to *codec.Plan) bool {
 	r, want := p.ref(), to.Elem
 	isEmpty := want.MinSize == 0 && want.Size == 0 // a struct of caches has memory, but no bytes
@@ -147,7 +150,8 @@ func (c *converter) referInto(t *linkTarget, steps []int) {
 	}
 }
 
-// outermost returns the outermost target in which the value of a reference has a type, or nil, and the new steps to that value.
+// outermost returns the outermost target in which the value of a reference has a type, or nil, and
+// the new steps to that value.
 func (c *converter) outermost(r codec.Reference, want *codec.Plan) (*linkTarget, []int) {
 	for depth := range len(r.Steps) + 1 {
 		for _, f := range []codec.Form{codec.FormSingle, codec.FormArray} {
@@ -165,7 +169,8 @@ func (c *converter) outermost(r codec.Reference, want *codec.Plan) (*linkTarget,
 	return nil, nil
 }
 
-// add makes a target of the value of a reference. For an element it takes the whole array, which other references can share.
+// add makes a target of the value of a reference. For an element it takes the whole array, which
+// other references can share.
 func (l *links) add(r codec.Reference, to *codec.Plan) (t *linkTarget, steps []int) {
 	t = &linkTarget{to: to, number: unnumbered}
 	outer := r.Steps
@@ -195,7 +200,8 @@ func (l *links) leadsToElement(r codec.Reference) bool {
 	return l.unit.Descs[typ].Kind == codec.Array
 }
 
-// follow returns the new steps and the new type of the value behind some old steps. The type is nil if the target lacks that value.
+// follow returns the new steps and the new type of the value behind some old steps. The type is nil
+// if the target lacks that value.
 func (c *converter) follow(t *linkTarget, old []int, want *codec.Plan) (steps []int, to *codec.Plan) {
 	if t.form == codec.FormArray {
 		if len(old) == 0 {
@@ -262,7 +268,8 @@ func pathsToEmbedded(pl *codec.Plan, want *codec.Plan) (paths [][]int) {
 	return paths
 }
 
-// keepsLinksOf reports whether a part belongs to a unit whose references the converter keeps. byText reads other units.
+// keepsLinksOf reports whether a part belongs to a unit whose references the converter keeps.
+// byText reads other units.
 func (c *converter) keepsLinksOf(p part) bool { return c.links != nil && c.links.unit == p.openUnit }
 
 // checkMapType warns if a map gets two new types.
@@ -272,8 +279,8 @@ func (c *converter) checkMapType(p part, to *codec.Plan) {
 	}
 }
 
-// warnOfSplit names the new types of two references to one value. Go cannot share memory between them. A refusal would
-// strand the object, because the check of a deployment sees only types.
+// warnOfSplit names the new types of two references to one value. Go cannot share memory between
+// them. A refusal would strand the object, because the check of a deployment sees only types.
 func (c *converter) warnOfSplit(one, other string) {
 	if c.warn != nil {
 		c.warn("two places that shared their memory now have the types " + codec.DeclaredName(one) + " and " + codec.DeclaredName(other) +
@@ -281,7 +288,8 @@ func (c *converter) warnOfSplit(one, other string) {
 	}
 }
 
-// recordRewritten records the pointer in a field of a message that reaches its new place through the wire format.
+// recordRewritten records the pointer in a field of a message that reaches its new place through
+// the wire format.
 func (c *converter) recordRewritten(v messageValue) {
 	if v.target != nil && c.keepsLinksOf(v.value) && v.value.hasPointee() {
 		c.links.rewritten[v.value.ref().Object] = v.Name

@@ -9,7 +9,8 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// reloaded fills a receiver, and loads its fields into another version. It also returns the warnings.
+// reloaded fills a receiver, and loads its fields into another version. It also returns the
+// warnings.
 func reloaded[Now, Old any](t *testing.T, fill func(*Old), adopt bool) (*Now, string) {
 	t.Helper()
 	ok := func(err error) {

@@ -11,13 +11,15 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// This file converts between two versions of a protobuf message, whose fields match by name or number. A field that has
-// kept its shape stays a field, with all its sharing. Any other one joins the unknown fields in the wire format, from which
-// the decoder takes what the new version knows (see learnFields).
+// This file converts between two versions of a protobuf message, whose fields match by name or
+// number. A field that has kept its shape stays a field, with all its sharing. Any other one joins
+// the unknown fields in the wire format, from which the decoder takes what the new version knows
+// (see learnFields).
 
-// isMessageVersion reports whether a type is another version of a part's message. Each can be the text with which a
-// message stores itself. Two messages with different names can have nothing in common, so their fields must agree.
-// They need not if the user has replaced one by the other in a receiver.
+// isMessageVersion reports whether a type is another version of a part's message. Each can be the
+// text with which a message stores itself. Two messages with different names can have nothing in
+// common, so their fields must agree. They need not if the user has replaced one by the other in a
+// receiver.
 func (p part) isMessageVersion(to *codec.Plan, inReceiver bool) bool {
 	if !isNamedString(to) && !to.HasMessageFields() {
 		return false
@@ -45,7 +47,8 @@ func (p part) isMessageVersion(to *codec.Plan, inReceiver bool) bool {
 
 func isNamedString(pl *codec.Plan) bool { return pl.Kind == codec.String && pl.Name != "" }
 
-// haveSameName reports whether two types have the same name, apart from the additions of programTypes.nameOf.
+// haveSameName reports whether two types have the same name, apart from the additions of
+// programTypes.nameOf.
 func haveSameName(a, b *codec.Plan) bool {
 	x, y := "_"+strings.TrimSuffix(a.Name, "Type"), "_"+strings.TrimSuffix(b.Name, "Type")
 	return strings.HasSuffix(x, y) || strings.HasSuffix(y, x)
@@ -80,7 +83,8 @@ func (c *converter) convertsByNumbers(p part, to *codec.Plan) bool {
 // hasMessageText reports whether a type is a message that stores itself.
 func hasMessageText(pl *codec.Plan) bool { return codec.StoresItself(pl) && codec.IsMessage(pl.Type) }
 
-// haveSameShape reports whether two fields of messages have their pointers, lists and maps at the same places.
+// haveSameShape reports whether two fields of messages have their pointers, lists and maps at the
+// same places.
 func haveSameShape(from, to *codec.Plan) bool {
 	const maxLevels = 4 // as in *[]*Item
 	isNumber := func(pl *codec.Plan) bool { return isReal(pl.Kind) && pl.Kind != codec.Uint8 }
@@ -100,7 +104,8 @@ func haveSameShape(from, to *codec.Plan) bool {
 	return false
 }
 
-// fieldsOfMessage returns the declared fields of a message. Generated code also reveals the members of its oneofs.
+// fieldsOfMessage returns the declared fields of a message. Generated code also reveals the members
+// of its oneofs.
 func (c *converter) fieldsOfMessage(pl *codec.Plan) []codec.MessageField {
 	return cached(&c.messages.fields, pl, func() (list []codec.MessageField) {
 		for _, f := range codec.MessageFields(pl.Fields) {
@@ -132,8 +137,8 @@ var oneofWrappers = sync.OnceValue(func() []reflect.Type {
 	})
 })
 
-// targetOf returns the field of a message that receives a stored field, or nil. A field that keeps its name and its type
-// keeps its value, as in any struct. Each other field follows its number.
+// targetOf returns the field of a message that receives a stored field, or nil. A field that keeps
+// its name and its type keeps its value, as in any struct. Each other field follows its number.
 func (c *converter) targetOf(f codec.MessageField, to *codec.Plan) *codec.MessageField {
 	targets := c.fieldsOfMessage(to)
 	i := slices.IndexFunc(targets, func(g codec.MessageField) bool { return g.Name == f.Name && keepsFieldType(f.Field.Plan, g.Field.Plan) })
@@ -146,7 +151,8 @@ func (c *converter) targetOf(f codec.MessageField, to *codec.Plan) *codec.Messag
 	return &targets[i]
 }
 
-// keepsFieldType reports whether two fields have the same shape apart from "optional", and no messages with different names.
+// keepsFieldType reports whether two fields have the same shape apart from "optional", and no
+// messages with different names.
 func keepsFieldType(from, to *codec.Plan) bool {
 	from, to = behindPointer(from), behindPointer(to)
 	if !haveSameShape(from, to) {
@@ -158,8 +164,8 @@ func keepsFieldType(from, to *codec.Plan) bool {
 	return from.Kind != codec.Struct || haveSameName(from, to)
 }
 
-// checkTarget handles a field whose name and number lead to different fields. The types do not tell whether the author
-// has renumbered the fields or renamed them.
+// checkTarget handles a field whose name and number lead to different fields. The types do not tell
+// whether the author has renumbered the fields or renamed them.
 func (c *converter) checkTarget(v messageValue, from, to *codec.Plan) {
 	keepsTarget := func(f codec.MessageField) bool { return f.Name == v.target.Name && c.targetOf(f, to) == v.target }
 	hasOldNumber := func(g codec.MessageField) bool { return g.Number == v.Number }
@@ -227,7 +233,8 @@ func (c *converter) staysField(v messageValue, to *codec.Plan) bool {
 	case sameShape, to.IsMessage:
 		return sameShape
 	}
-	// The type in a namespace need not change for a field that has gained or lost "optional", unless it would lose a zero.
+	// The type in a namespace need not change for a field that has gained or lost "optional",
+	// unless it would lose a zero.
 	x := v.value.resolved()
 	return !x.isZero() && haveSameShape(x.plan(), behindPointer(v.target.Field.Plan))
 }
@@ -263,7 +270,8 @@ type messageValue struct {
 	undecoded []byte              // instead of value: the wire format of a lazy field
 }
 
-// readMessage returns the known and the unknown fields of a stored message, with their places in another type.
+// readMessage returns the known and the unknown fields of a stored message, with their places in
+// another type.
 func (c *converter) readMessage(p part, to *codec.Plan) (values []messageValue, unknown []byte) {
 	if p.kind() == codec.String {
 		wire, err := protobufFormat.bytesOf(p.read().Text())
@@ -295,7 +303,8 @@ func (c *converter) readMessage(p part, to *codec.Plan) (values []messageValue, 
 	return values, slices.Clone(p.fieldNamed(codec.UnknownField).byteContent())
 }
 
-// messageValue returns a field of a message, and reports whether it is set. The presence bits can be absent.
+// messageValue returns a field of a message, and reports whether it is set. The presence bits can
+// be absent.
 func (p part) messageValue(f codec.MessageField, container, bits part) (v messageValue, isSet bool) {
 	v = messageValue{MessageField: f, container: container, value: container, marked: !bits.exists() || bits.hasBit(f.Bit)}
 	switch {
@@ -317,7 +326,8 @@ func (p part) messageValue(f codec.MessageField, container, bits part) (v messag
 	return v, true
 }
 
-// fieldNamed returns a field of a struct, also behind a pointer. The struct and the field can be absent.
+// fieldNamed returns a field of a struct, also behind a pointer. The struct and the field can be
+// absent.
 func (p part) fieldNamed(name string) part {
 	if !p.exists() {
 		return p

@@ -13,7 +13,8 @@ func isIntegerKind(k codec.Kind) bool { return k >= codec.Int && k <= codec.Uint
 func isFloatKind(k codec.Kind) bool   { return k == codec.Float32 || k == codec.Float64 }
 func isReal(k codec.Kind) bool        { return isIntegerKind(k) || isFloatKind(k) }
 
-// integer returns the sign and the magnitude of a real number. It reports false if the number has no such form.
+// integer returns the sign and the magnitude of a real number. It reports false if the number has
+// no such form.
 func (p part) integer() (negative bool, size uint64, ok bool) {
 	var n int64
 	switch k := p.kind(); {
@@ -119,8 +120,9 @@ func isNumberKind(k codec.Kind) bool  { return isReal(k) || isComplexKind(k) }
 // componentKind returns the kind of the real and the imaginary part of a complex kind.
 func componentKind(k codec.Kind) codec.Kind { return k - codec.Complex64 + codec.Float32 }
 
-// bitwiseNumber writes a number of an array, for the mode Exact with ReadOptions.Strict. Such a number was never written
-// in decimal digits, so only its binary value counts: the float32 0.1 is the float64 0.10000000149, and -0 is no integer.
+// bitwiseNumber writes a number of an array, for the mode Exact with ReadOptions.Strict. Such a
+// number was never written in decimal digits, so only its binary value counts: the float32 0.1 is
+// the float64 0.10000000149, and -0 is no integer.
 func (c *converter) bitwiseNumber(p part, to *codec.Plan) {
 	var re, im float64
 	fits := true

@@ -10,8 +10,9 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// This file writes the fields of a stored protobuf message in the wire format. The code of that message is gone, so the
-// tags of the stored type decide. Unlike protobuf, it refuses a value that the receiving field would cut or ignore.
+// This file writes the fields of a stored protobuf message in the wire format. The code of that
+// message is gone, so the tags of the stored type decide. Unlike protobuf, it refuses a value that
+// the receiving field would cut or ignore.
 
 // The wire types of protobuf, which are the lowest bits of a record's key.
 const (
@@ -82,7 +83,8 @@ func (c *converter) appendField(b []byte, v messageValue, depth int) []byte {
 	return b
 }
 
-// elementOfField returns the type of one record of a field. The record of a map is a message with a key and a value.
+// elementOfField returns the type of one record of a field. The record of a map is a message with a
+// key and a value.
 func elementOfField(f codec.MessageField) *codec.Plan {
 	pl := behindPointer(f.Field.Plan)
 	switch {

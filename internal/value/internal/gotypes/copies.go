@@ -10,9 +10,10 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// Without a declaration, exported data travels as a tree, as it would in JSON. So two rows that begin with the same slice
-// can change independently. The mode Loose copies slices, and the mode Plain also copies pointers and maps. A value with
-// a cycle has no tree, and unexported fields have no JSON, so both keep their references. So does a value whose tree is too large.
+// Without a declaration, exported data travels as a tree, as it would in JSON. So two rows that
+// begin with the same slice can change independently. The mode Loose copies slices, and the mode
+// Plain also copies pointers and maps. A value with a cycle has no tree, and unexported fields have
+// no JSON, so both keep their references. So does a value whose tree is too large.
 
 // maxCopiedBytes limits the size that copies add to a value. No release has stored a larger tree.
 const maxCopiedBytes = 128 << 20
@@ -28,7 +29,8 @@ func (m Mode) needsCopies(p part) bool {
 	return w.hasTree && w.shares
 }
 
-// sharingWarning returns the warning about a sent unit of a type if cells may expect other sharing than they get, or "".
+// sharingWarning returns the warning about a sent unit of a type if cells may expect other sharing
+// than they get, or "".
 func (m Mode) sharingWarning(unit []byte, rt reflect.Type) string {
 	var w sharingWalk
 	var used arrayRanges
@@ -50,8 +52,8 @@ func (m Mode) sharingWarning(unit []byte, rt reflect.Type) string {
 	return ""
 }
 
-// arrayRanges has the elements of arrays to which references lead. Most slices of one array do not overlap, and then nobody
-// notices their copies.
+// arrayRanges has the elements of arrays to which references lead. Most slices of one array do not
+// overlap, and then nobody notices their copies.
 type arrayRanges []arrayRange
 
 type arrayRange struct{ object, first, end int }
@@ -191,7 +193,8 @@ func (w *sharingWalk) spend(bytes int) bool {
 	return w.remaining >= 0
 }
 
-// targetBytes estimates the size of a copy of a reference's target, without the objects that the target refers to.
+// targetBytes estimates the size of a copy of a reference's target, without the objects that the
+// target refers to.
 func (p part) targetBytes(r codec.Reference) int {
 	const objectBytes = 16 // keeps the number of copies within maxConvertedObjects
 	o, end := p.Objects[r.Object], len(p.Data)

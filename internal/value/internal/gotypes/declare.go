@@ -31,8 +31,8 @@ type TypeScope interface {
 	MarkGoForm(name string) error
 }
 
-// Declare declares the types of a unit's first root in a scope. It returns the value with these types, and the source
-// of its type. The error is one of Convert or of the scope.
+// Declare declares the types of a unit's first root in a scope. It returns the value with these
+// types, and the source of its type. The error is one of Convert or of the scope.
 func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, err error) {
 	defer codec.RecoverError(&err)
 	p := openRoot(unit, 0, valuejson.MarshalOptions{})
@@ -43,7 +43,8 @@ func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, er
 	return m.convert(p, root.plan), root.source, nil
 }
 
-// DeclareTypes is Declare for the beginning of a unit. It returns the static header of the converted value.
+// DeclareTypes is Declare for the beginning of a unit. It returns the static header of the
+// converted value.
 func DeclareTypes(unit []byte, scope TypeScope) (header []byte, typ string, err error) {
 	defer codec.RecoverError(&err)
 	own, err := valuejson.PlanOfSample(valuejson.ReadOptions{}, unit, 0)
@@ -126,8 +127,9 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 	return d.named[from]
 }
 
-// isLibraryType reports whether the description of a type agrees with the type of a library. A variable that is declared
-// with that type could not load otherwise. seen has the named types so far.
+// isLibraryType reports whether the description of a type agrees with the type of a library. A
+// variable that is declared with that type could not load otherwise. seen has the named types so
+// far.
 func (d *declarer) isLibraryType(pl *codec.Plan, seen map[*codec.Plan]bool) bool {
 	if rt := codec.CompiledStdType(pl.ID); rt != nil {
 		return hasTypesOf(pl, rt)
@@ -178,8 +180,9 @@ func (d *declarer) describes(pl *codec.Plan, t types.Type, seen map[*codec.Plan]
 	return pl.Kind == codec.Interface || pl.Kind == codec.Function || pl.Kind == codec.Chan
 }
 
-// freeName returns the name of a type in the namespace. The first type with a name keeps it. A type of another package
-// becomes payment_Status, and a further instance of a generic type gets a checksum.
+// freeName returns the name of a type in the namespace. The first type with a name keeps it. A type
+// of another package becomes payment_Status, and a further instance of a generic type gets a
+// checksum.
 func (d *declarer) freeName(from *codec.Plan) string {
 	plain := identifierOf(from.Name)
 	name := d.scope.Name(plain)
@@ -258,7 +261,8 @@ func canEmbed(pl *codec.Plan) bool {
 	return pl.Name == "" && pl.Elem.Kind != codec.Pointer && pl.Elem.Kind != codec.Interface
 }
 
-// identifierOf returns an identifier for the name of a type: Pair_int_Item for Pair[int,example.com/shop.Item].
+// identifierOf returns an identifier for the name of a type: Pair_int_Item for
+// Pair[int,example.com/shop.Item].
 func identifierOf(name string) string {
 	words := strings.FieldsFunc(name, func(c rune) bool {
 		return !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune("_./-", c)

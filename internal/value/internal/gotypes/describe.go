@@ -12,10 +12,12 @@ import (
 	"farm/internal/value/schema"
 )
 
-// This file describes types for the check before a deployment, which follows the rules of evolve.go.
+// This file describes types for the check before a deployment, which follows the rules of
+// evolve.go.
 
-// Describe adds the types of the fields to a description, and sets Fields and Declared of a struct. isOwn reports
-// whether a package belongs to the program's module. Afterwards the receiver serves no namespace.
+// Describe adds the types of the fields to a description, and sets Fields and Declared of a struct.
+// isOwn reports whether a package belongs to the program's module. Afterwards the receiver serves
+// no namespace.
 func (r *Receiver) Describe(to *schema.Description, s *schema.Struct, isOwn func(pkg string) bool) {
 	s.Declared = declaredNames(r.Schema())
 	d := describer{to: to, refs: map[describedKey]schema.Ref{}, receiver: r, isOwn: isOwn}
@@ -27,7 +29,8 @@ func (r *Receiver) Describe(to *schema.Description, s *schema.Struct, isOwn func
 	s.Fields = to.Add(variables)
 }
 
-// DescribeParameters adds the types of parameters to a description, and returns them by their Go types.
+// DescribeParameters adds the types of parameters to a description, and returns them by their Go
+// types.
 func DescribeParameters(to *schema.Description, list []reflect.Type) map[reflect.Type]schema.Ref {
 	d := describer{to: to, refs: map[describedKey]schema.Ref{}}
 	refs := map[reflect.Type]schema.Ref{}
@@ -175,8 +178,9 @@ func (d *describer) addFields(t *schema.Type, p *codec.Plan) {
 	}
 }
 
-// held describes the storable types that implement an interface. With onlyOwn it leaves out the types of other
-// modules, because thousands of them implement any, and each upgrade of a library changes some.
+// held describes the storable types that implement an interface. With onlyOwn it leaves out the
+// types of other modules, because thousands of them implement any, and each upgrade of a library
+// changes some.
 func (d *describer) held(rt reflect.Type, onlyOwn bool) (refs []schema.Ref) {
 	types := d.receiver.types
 	candidates := linkedTypes()

@@ -9,11 +9,12 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// This file relates two versions of a program's type. Types can have other names, numbers can have other kinds, and structs
-// can have other fields. A conversion between the versions fails unless it keeps each value.
+// This file relates two versions of a program's type. Types can have other names, numbers can have
+// other kinds, and structs can have other fields. A conversion between the versions fails unless it
+// keeps each value.
 
-// IsVersionOf reports whether the type of a sent unit is another version of the type of a variable. The sample needs only the
-// variable's types.
+// IsVersionOf reports whether the type of a sent unit is another version of the type of a variable.
+// The sample needs only the variable's types.
 func IsVersionOf(sample, unit []byte) (is bool) {
 	err := codec.Caught(func() {
 		var opt valuejson.ReadOptions
@@ -24,7 +25,8 @@ func IsVersionOf(sample, unit []byte) (is bool) {
 	return is && err == nil
 }
 
-// IsZero reports whether a root of a unit has the zero value, so that no data is lost with it. It reports false for an incomplete unit.
+// IsZero reports whether a root of a unit has the zero value, so that no data is lost with it. It
+// reports false for an incomplete unit.
 func IsZero(unit []byte, root int) (is bool) {
 	err := codec.Caught(func() { is = openRoot(unit, root, valuejson.MarshalOptions{}).isZero() })
 	return is && err == nil
@@ -66,7 +68,8 @@ func (p part) compareVersions(to *codec.Plan) bool {
 	return to.Elem == nil || p.part(d.Elem, 0).isVersionOf(to.Elem)
 }
 
-// comparePlaces reports whether another struct has a place for some field, and whether all such fields are versions of each other.
+// comparePlaces reports whether another struct has a place for some field, and whether all such
+// fields are versions of each other.
 func (p part) comparePlaces(places []place, to *codec.Plan) (paired, agree bool) {
 	for i, at := range places {
 		x := p.part(p.desc().Fields[i].Type, 0)
@@ -87,14 +90,16 @@ func fieldByPath(pl *codec.Plan, path []int) *codec.Plan {
 	return pl
 }
 
-// place says where a field is in another version of its struct. The zero place belongs to a field that is gone.
+// place says where a field is in another version of its struct. The zero place belongs to a field
+// that is gone.
 type place struct {
 	path      []int   // through embedded structs
 	inner     []place // instead of path: the places of the fields of an embedded struct
 	discarded bool    // the other version has the field with the tag `farm:"-"`
 }
 
-// placesIn returns the places of the fields of a struct. Fields match by their Go names, and can move into or out of embedded structs.
+// placesIn returns the places of the fields of a struct. Fields match by their Go names, and can
+// move into or out of embedded structs.
 func (p part) placesIn(to *codec.Plan) []place {
 	return cached(&p.places, typePair{p.typ, to}, func() []place {
 		f := placeFinder{to: to, homeless: map[string][]*place{}, pointers: map[string]*codec.Plan{}}
@@ -127,7 +132,8 @@ func (f *placeFinder) visit() {
 	}
 }
 
-// keep returns the places of the fields that have not moved. in is the struct's other version, which path leads to, or nil.
+// keep returns the places of the fields that have not moved. in is the struct's other version,
+// which path leads to, or nil.
 func (f *placeFinder) keep(p part, in *codec.Plan, path []int) []place {
 	places := make([]place, len(p.desc().Fields))
 	for i, from := range p.plan().Fields {
@@ -198,8 +204,9 @@ func (f *placeFinder) placeRenamedPointers(free map[string][][]int) {
 	}
 }
 
-// embedsPointer reports whether a field is an embedded pointer to a program's struct with fields.
-// A receiver stores an embedded *geo.Point as the field Point *geo_Point, so there only the name shows it.
+// embedsPointer reports whether a field is an embedded pointer to a program's struct with fields. A
+// receiver stores an embedded *geo.Point as the field Point *geo_Point, so there only the name
+// shows it.
 func embedsPointer(pl *codec.Plan, f codec.Field) bool {
 	elem := f.Plan.Elem
 	if f.Plan.Kind != codec.Pointer || len(elem.Fields) == 0 || codec.IsLibrary(elem.Pkg) {
@@ -225,20 +232,22 @@ func goField(pl *codec.Plan, name string) (f reflect.StructField) {
 	return f
 }
 
-// discardsField reports whether a struct of this process has a field with the tag `farm:"-"`. The plan can be nil.
+// discardsField reports whether a struct of this process has a field with the tag `farm:"-"`. The
+// plan can be nil.
 func discardsField(pl *codec.Plan, name string) bool { return isNeverStored(goField(pl, name).Tag) }
 
 func isNeverStored(tag reflect.StructTag) bool { return tag.Get("farm") == "-" }
 
 const emptyStruct = "struct{}"
 
-// isRemoved reports whether a field only keeps the name of a removed field. A receiver stores such a field, so that the
-// empty value replaces the old one.
+// isRemoved reports whether a field only keeps the name of a removed field. A receiver stores such
+// a field, so that the empty value replaces the old one.
 func isRemoved(f reflect.StructField) bool {
 	return isNeverStored(f.Tag) && f.Type == reflect.TypeFor[struct{}]()
 }
 
-// placed appends the fields of a struct with their places. lost is the name of a filled field without a place, or "".
+// placed appends the fields of a struct with their places. lost is the name of a filled field
+// without a place, or "".
 func (p part) placed(places []place, given []givenMember) (all []givenMember, lost string) {
 	for i, x := range p.structFields() {
 		switch at := places[i]; {

@@ -7,8 +7,8 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// The fields of a receiver can share memory, and their interfaces can hold the program's types. This file extends the
-// converter, so that such fields keep all of that when their types change.
+// The fields of a receiver can share memory, and their interfaces can hold the program's types.
+// This file extends the converter, so that such fields keep all of that when their types change.
 
 // evolution is the state of a converter that writes the fields of a receiver.
 type evolution struct {
@@ -16,7 +16,8 @@ type evolution struct {
 	structs map[*codec.Plan]*codec.Plan // results of presentStruct
 }
 
-// evolve returns a unit with the present types of its fields. It has the results of Receiver.convert.
+// evolve returns a unit with the present types of its fields. It has the results of
+// Receiver.convert.
 func (r *Receiver) evolve(unit []byte, roots []codec.Root) ([]byte, error) {
 	u := openRoot(unit, len(roots)-1, valuejson.MarshalOptions{}).openUnit
 	if u.roots != len(roots) {
@@ -43,7 +44,8 @@ func (r *Receiver) evolve(unit []byte, roots []codec.Root) ([]byte, error) {
 	return c.linkedUnit(u, c.objects, table, header), nil
 }
 
-// evolvedInterface writes an interface that is not nil, with the present version of its content's type.
+// evolvedInterface writes an interface that is not nil, with the present version of its content's
+// type.
 func (c *converter) evolvedInterface(p part) {
 	x := p.content()
 	held := c.presentType(x.plan())
@@ -81,11 +83,13 @@ func (c *converter) presentType(stored *codec.Plan) *codec.Plan {
 		now.MinSize = now.Len * now.Elem.MinSize
 	}
 	now.ID = codec.UnnamedID(now)
-	// The converter remembers its decisions for each plan, so all values of a type need the same one.
+	// The converter remembers its decisions for each plan, so all values of a type need the same
+	// one.
 	return cached(&c.types, now.ID, func() *codec.Plan { return now })
 }
 
-// presentStruct is presentType for a struct without a name, whose fields can have the program's types.
+// presentStruct is presentType for a struct without a name, whose fields can have the program's
+// types.
 func (c *converter) presentStruct(stored *codec.Plan) *codec.Plan {
 	return cached(&c.evolution.structs, stored, func() *codec.Plan {
 		now := &codec.Plan{Kind: codec.Struct}

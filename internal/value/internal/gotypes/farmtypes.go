@@ -10,21 +10,24 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// A program also links the types of farm's runtime, and a namespace names a type only by the last part of its package's path.
-// This file keeps the names in a namespace independent of the way in which package value is divided.
+// A program also links the types of farm's runtime, and a namespace names a type only by the last
+// part of its package's path. This file keeps the names in a namespace independent of the way in
+// which package value is divided.
 
 var codecPath = reflect.TypeFor[codec.Codec]().PkgPath()
 
 // machineryPaths has the packages below this one.
 var machineryPaths = []string{codecPath, reflect.TypeFor[track.Tracker]().PkgPath(), reflect.TypeFor[valuejson.Document]().PkgPath()}
 
-// isCodecError reports whether a type is an error of package codec. A method can get such an error from farm, and store it.
+// isCodecError reports whether a type is an error of package codec. A method can get such an error
+// from farm, and store it.
 func isCodecError(rt reflect.Type) bool {
 	return rt.PkgPath() == codecPath && reflect.PointerTo(rt).Implements(codec.ErrorType)
 }
 
-// isMachinery reports whether a type only serves the packages below this one. The user's code never gets its values, so
-// it must not compete for a name with a type such as the user's own track.Tracker.
+// isMachinery reports whether a type only serves the packages below this one. The user's code never
+// gets its values, so it must not compete for a name with a type such as the user's own
+// track.Tracker.
 func isMachinery(rt reflect.Type) bool {
 	return slices.Contains(machineryPaths, rt.PkgPath()) && !isCodecError(rt)
 }

@@ -17,17 +17,18 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// The JSON methods of a type with the mark InGoForm exist only in its program. The JSON that farm writes and reads for
-// such a type is foreign to it: 1200 where the program says 12, or {} for a decimal. This file has the warning for
-// readers of that JSON, and the check for writers.
+// The JSON methods of a type with the mark InGoForm exist only in its program. The JSON that farm
+// writes and reads for such a type is foreign to it: 1200 where the program says 12, or {} for a
+// decimal. This file has the warning for readers of that JSON, and the check for writers.
 
-// hasOwnJSON reports whether a declared type needs the mark InGoForm: it has JSON methods, or stores itself.
+// hasOwnJSON reports whether a declared type needs the mark InGoForm: it has JSON methods, or
+// stores itself.
 func hasOwnJSON(pl *codec.Plan) bool {
 	return pl.Encoding != nil || valuejson.ImplementsMarshaler(pl.Type) || valuejson.ImplementsUnmarshaler(pl.Type)
 }
 
-// ForeignJSON returns a warning if the JSON of a root differs from what the methods of its types would write, and
-// otherwise "". methods is like valuejson.MarshalOptions.Methods.
+// ForeignJSON returns a warning if the JSON of a root differs from what the methods of its types
+// would write, and otherwise "". methods is like valuejson.MarshalOptions.Methods.
 func ForeignJSON(unit []byte, index int, methods func(name, method string) bool) string {
 	isForeign := func(d codec.TypeDesc) bool { return writesOwnJSON(d, methods) }
 	var descs []codec.TypeDesc
@@ -53,14 +54,16 @@ func writesOwnJSON(d codec.TypeDesc, methods func(name, method string) bool) boo
 	return d.Pkg == codec.DeclaredPath && slices.ContainsFunc([]string{InGoForm, "MarshalJSON", "MarshalText"}, hasMethod)
 }
 
-// search visits the parts of one unit, except for the fields with the tag `json:"-"`. It visits each part once.
+// search visits the parts of one unit, except for the fields with the tag `json:"-"`. It visits
+// each part once.
 type search struct {
 	skips  func(part) bool // excludes a part with its content; can be nil
 	seen   map[identity]bool
 	fields map[int][]jsonfields.Field[int] // by type number
 }
 
-// findIn is find for a root. It finds nothing in a unit that it cannot read, which whoever writes the JSON reports.
+// findIn is find for a root. It finds nothing in a unit that it cannot read, which whoever writes
+// the JSON reports.
 func (s *search) findIn(unit []byte, index int, test func(part) *codec.MismatchError) (found *codec.MismatchError) {
 	_ = codec.Caught(func() { found = s.find(openRoot(unit, index, valuejson.MarshalOptions{}), test, 0) })
 	return found
@@ -116,7 +119,8 @@ func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *
 	return nil
 }
 
-// mayListTypes reports whether the part is a list whose elements can be or contain texts, or types of the namespace.
+// mayListTypes reports whether the part is a list whose elements can be or contain texts, or types
+// of the namespace.
 func (p part) mayListTypes() bool {
 	if !p.isList() {
 		return false
@@ -142,12 +146,13 @@ func within(step pathStep, found *codec.MismatchError) *codec.MismatchError {
 	return found
 }
 
-// Replacement is a value from JSON that is about to replace a stored value of the same type. Both have one root.
+// Replacement is a value from JSON that is about to replace a stored value of the same type. Both
+// have one root.
 type Replacement struct {
 	Stored []byte // can be only the beginning of a large unit
 	JSON   []byte
-	// Given was made from JSON with the Options, whose Methods must not be nil. Given and Gaps are nil if the methods of
-	// the type have yet to read the JSON.
+	// Given was made from JSON with the Options, whose Methods must not be nil. Given and Gaps are
+	// nil if the methods of the type have yet to read the JSON.
 	Given   []byte
 	Options valuejson.ReadOptions
 	Reset   string // a cell that gives the variable its zero value
@@ -155,8 +160,9 @@ type Replacement struct {
 
 // Check returns a *codec.MismatchError if the JSON would clear data about which it says nothing.
 //
-// It also refuses to misread a value of a marked type. Nobody can tell whether a 13 is in the form of the type's methods or
-// in farm's form. So JSON can only repeat such a value in its place, or remove it. See mayChange for the exceptions.
+// It also refuses to misread a value of a marked type. Nobody can tell whether a 13 is in the form
+// of the type's methods or in farm's form. So JSON can only repeat such a value in its place, or
+// remove it. See mayChange for the exceptions.
 func (r Replacement) Check(hasMarks bool) (err error) {
 	defer codec.RecoverError(&err)
 	mayClear := !r.Options.Gaps.IsEmpty()

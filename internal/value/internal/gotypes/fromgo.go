@@ -17,37 +17,43 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// Mode selects the rules by which a Go value travels to another type. The numbers are part of farm's API.
+// Mode selects the rules by which a Go value travels to another type. The numbers are part of
+// farm's API.
 type Mode uint32
 
 // The modes.
 const (
-	// Loose lets JSON methods and tags define the form of a value. An empty interface receives a struct as a map, a slice
-	// as a []any and a number as a float64, unless the value comes from an interface and has a predeclared type.
+	// Loose lets JSON methods and tags define the form of a value. An empty interface receives a
+	// struct as a map, a slice as a []any and a number as a float64, unless the value comes from an
+	// interface and has a predeclared type.
 	Loose Mode = 4
 	// Plain is Loose without the exception for values from interfaces.
 	Plain Mode = 1
-	// Exact ignores JSON methods, and keeps the types in interfaces. Only this mode refuses to round a float.
+	// Exact ignores JSON methods, and keeps the types in interfaces. Only this mode refuses to
+	// round a float.
 	Exact Mode = 2
 	// Argument is for the arguments of messages. The receiver's type must have all exported fields.
 	Argument Mode = 3
-	// unstated is Loose for clients that name no mode. They rely on two rules of JSON: a struct ignores unknown fields, and
-	// a map lacks the unexported fields of a struct that also has exported ones.
+	// unstated is Loose for clients that name no mode. They rely on two rules of JSON: a struct
+	// ignores unknown fields, and a map lacks the unexported fields of a struct that also has
+	// exported ones.
 	unstated Mode = 0
 )
 
-// maxSentBytes limits a value on its way from Go to Go, in bytes. It is the limit of a variable; messages have a lower limit.
+// maxSentBytes limits a value on its way from Go to Go, in bytes. It is the limit of a variable;
+// messages have a lower limit.
 const maxSentBytes = 513 << 20
 
 var sentLimits = codec.WithDefaults(codec.Limits{MaxBytes: maxSentBytes})
 
-// FromGo encodes a plain Go value as a unit with a single root. It encodes structs of any package by their
-// fields, so interfaces can contain types that Decode cannot find. A slice loses the capacity beyond its length.
-// The error is an *codec.UnserializableError or a *codec.LimitError.
+// FromGo encodes a plain Go value as a unit with a single root. It encodes structs of any package
+// by their fields, so interfaces can contain types that Decode cannot find. A slice loses the
+// capacity beyond its length. The error is an *codec.UnserializableError or a *codec.LimitError.
 func FromGo(v any) (data []byte, err error) { return Argument.Encode(reflect.ValueOf(v)) }
 
-// Encode is FromGo for a mode. All modes except Argument leave out the fields that are no data, see leavesOut.
-// The mode Exact encodes an argument or a result; a declared variable needs EncodeAndWarn.
+// Encode is FromGo for a mode. All modes except Argument leave out the fields that are no data, see
+// leavesOut. The mode Exact encodes an argument or a result; a declared variable needs
+// EncodeAndWarn.
 func (m Mode) Encode(v reflect.Value) ([]byte, error) {
 	if m == Exact {
 		return encodeByFields(v)
@@ -102,7 +108,8 @@ type sentKey struct {
 	byValue bool // the type has JSON methods that need a pointer, and there is none
 }
 
-// plan returns the plan for a type. As in encoding/json, only the values behind pointers and in slices are addressable.
+// plan returns the plan for a type. As in encoding/json, only the values behind pointers and in
+// slices are addressable.
 func (s *sentPlanner) plan(from *codec.Plan, addressable bool) *codec.Plan {
 	key := sentKey{from, !s.exact && !addressable && containsPointerMarshaler(from)}
 	switch marshal := s.marshaler(from, addressable); {
@@ -143,7 +150,8 @@ func (s *sentPlanner) plan(from *codec.Plan, addressable bool) *codec.Plan {
 	return to
 }
 
-// marshaler returns the function that writes the JSON of a type, or nil if the type travels without JSON.
+// marshaler returns the function that writes the JSON of a type, or nil if the type travels without
+// JSON.
 func (s *sentPlanner) marshaler(pl *codec.Plan, addressable bool) func(reflect.Value) ([]byte, error) {
 	switch {
 	case s.exact || !travelsAsJSON(pl):
@@ -156,8 +164,8 @@ func (s *sentPlanner) marshaler(pl *codec.Plan, addressable bool) func(reflect.V
 	return nil
 }
 
-// isPointerMarshaler reports whether only a pointer to a type has its JSON method. A struct without exported fields does
-// not count, because its JSON would be empty without the method.
+// isPointerMarshaler reports whether only a pointer to a type has its JSON method. A struct without
+// exported fields does not count, because its JSON would be empty without the method.
 func isPointerMarshaler(pl *codec.Plan) bool {
 	if !travelsAsJSON(pl) || plainjson.WritesItself(pl.Type) {
 		return false
@@ -165,7 +173,8 @@ func isPointerMarshaler(pl *codec.Plan) bool {
 	return pl.Type.Kind() != reflect.Struct || len(valuejson.Fields(pl, valuejson.PlanShape)) > 0
 }
 
-// containsPointerMarshaler is isPointerMarshaler for a type, its fields and the elements of its arrays.
+// containsPointerMarshaler is isPointerMarshaler for a type, its fields and the elements of its
+// arrays.
 func containsPointerMarshaler(pl *codec.Plan) bool {
 	if isPointerMarshaler(pl) || (pl.Kind == codec.Array && containsPointerMarshaler(pl.Elem)) {
 		return true
@@ -173,8 +182,8 @@ func containsPointerMarshaler(pl *codec.Plan) bool {
 	return slices.ContainsFunc(pl.Fields, func(f codec.Field) bool { return containsPointerMarshaler(f.Plan) })
 }
 
-// marshalByValue returns the JSON of a value without the method of its pointer. It refuses JSON from which the type's
-// UnmarshalJSON would read another value without an error.
+// marshalByValue returns the JSON of a value without the method of its pointer. It refuses JSON
+// from which the type's UnmarshalJSON would read another value without an error.
 func marshalByValue(v reflect.Value) ([]byte, error) {
 	j, err := plainjson.MarshalExact(v.Interface())
 	if err != nil {
@@ -233,8 +242,9 @@ func tagOmits(options []string, v reflect.Value) bool {
 	return (empty && slices.Contains(options, "omitempty")) || (v.IsZero() && slices.Contains(options, "omitzero"))
 }
 
-// leavesOut reports whether a field stays behind, as locks and fields with the tag `farm:"-"` always do. The mode Exact also leaves
-// out resources with the tag `json:"-"`. The other modes leave out all fields with that tag, and unexported resources.
+// leavesOut reports whether a field stays behind, as locks and fields with the tag `farm:"-"`
+// always do. The mode Exact also leaves out resources with the tag `json:"-"`. The other modes
+// leave out all fields with that tag, and unexported resources.
 func (s *sentPlanner) leavesOut(f codec.Field) bool {
 	in := f.Plan
 	if in.Kind == codec.Pointer {
@@ -254,8 +264,8 @@ func (s *sentPlanner) leavesOut(f codec.Field) bool {
 	return tagged || (!token.IsExported(f.Name) && isResource(f.Plan))
 }
 
-// isResource reports whether a type belongs to its process and is no data: a function, channel, context, stream or
-// connection, the internal state of a protocol buffer, or a collection of these.
+// isResource reports whether a type belongs to its process and is no data: a function, channel,
+// context, stream or connection, the internal state of a protocol buffer, or a collection of these.
 func isResource(pl *codec.Plan) bool {
 	for range codec.DefaultMaxDepth { // a type can be its own element
 		switch {
@@ -312,8 +322,8 @@ func marshaledPlan(from *codec.Plan, marshal func(reflect.Value) ([]byte, error)
 	return pl
 }
 
-// marshalWhole returns the JSON of an addressable value. It refuses a struct that has only inherited its method from an
-// embedded field, and would lose another field.
+// marshalWhole returns the JSON of an addressable value. It refuses a struct that has only
+// inherited its method from an embedded field, and would lose another field.
 func marshalWhole(v reflect.Value) ([]byte, error) {
 	j, err := plainjson.MarshalExact(v.Addr().Interface())
 	if err != nil || v.Kind() != reflect.Struct {
@@ -340,7 +350,8 @@ func marshalWhole(v reflect.Value) ([]byte, error) {
 	return j, nil
 }
 
-// settable returns an addressable value in a form that can be used although it is an unexported field.
+// settable returns an addressable value in a form that can be used although it is an unexported
+// field.
 func settable(v reflect.Value) reflect.Value {
 	if v.CanSet() {
 		return v

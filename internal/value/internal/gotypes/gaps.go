@@ -14,9 +14,11 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// This file looks for data in the gaps of a JSON text. Such data would be missing in a file, or would be cleared by a set.
+// This file looks for data in the gaps of a JSON text. Such data would be missing in a file, or
+// would be cleared by a set.
 
-// MayHaveGaps reports whether JSON can lack a part of a unit. It needs only the beginning of the unit.
+// MayHaveGaps reports whether JSON can lack a part of a unit. It needs only the beginning of the
+// unit.
 func MayHaveGaps(unit []byte) (may bool) {
 	_ = codec.Caught(func() { // whoever reads the value reports a damaged unit
 		descs, _ := (&codec.Reader{Data: unit}).ReadHeader()
@@ -34,7 +36,8 @@ func mayHaveGaps(d codec.TypeDesc) bool {
 	})
 }
 
-// dataIn returns a test for search.find that finds data in a gap. ignores, which can be nil, excludes fields.
+// dataIn returns a test for search.find that finds data in a gap. ignores, which can be nil,
+// excludes fields.
 func dataIn(gaps valuejson.Gaps, ignores func(part, jsonfields.Field[int]) bool) func(part) *codec.MismatchError {
 	type typeGaps struct {
 		fields  []jsonfields.Field[int]
@@ -59,7 +62,8 @@ func dataIn(gaps valuejson.Gaps, ignores func(part, jsonfields.Field[int]) bool)
 	}
 }
 
-// hasAnyMethod returns a function for search.skips. It reports whether a type of the namespace has one of the methods.
+// hasAnyMethod returns a function for search.skips. It reports whether a type of the namespace has
+// one of the methods.
 func hasAnyMethod(methods func(name, method string) bool, names ...string) func(part) bool {
 	return func(p part) bool {
 		name, _, _ := strings.Cut(p.desc().Name, "[")
@@ -67,9 +71,9 @@ func hasAnyMethod(methods func(name, method string) bool, names ...string) func(
 	}
 }
 
-// CheckShown examines j, which is the JSON of a root, and was written with the options. Nil Gaps stand for the JSON of
-// encoding/json. The warning names data that j lacks. If j has only {} for that data, CheckShown returns a
-// *codec.MismatchError instead.
+// CheckShown examines j, which is the JSON of a root, and was written with the options. Nil Gaps
+// stand for the JSON of encoding/json. The warning names data that j lacks. If j has only {} for
+// that data, CheckShown returns a *codec.MismatchError instead.
 func CheckShown(unit []byte, index int, j []byte, opt valuejson.MarshalOptions) (warning string, err error) {
 	if !MayHaveGaps(unit) || (opt.Gaps != nil && opt.Gaps.IsEmpty()) {
 		return "", nil
@@ -96,8 +100,9 @@ func CheckShown(unit []byte, index int, j []byte, opt valuejson.MarshalOptions) 
 	return "", emptied
 }
 
-// CompleteJSON adds the unexported fields to j, which is the JSON of a result with the given options. It returns j if a method
-// has written it, or if those fields close a cycle, need a method or exceed the limit.
+// CompleteJSON adds the unexported fields to j, which is the JSON of a result with the given
+// options. It returns j if a method has written it, or if those fields close a cycle, need a method
+// or exceed the limit.
 func CompleteJSON(unit, j []byte, opt valuejson.MarshalOptions) []byte {
 	if !MayHaveGaps(unit) {
 		return j

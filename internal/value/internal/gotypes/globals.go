@@ -9,10 +9,12 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// This file recognises pointers from a Receiver to the package-level data of its program. Another process would decode
-// such a pointer as a copy, so comparisons such as errors.Is would depend on the process.
+// This file recognises pointers from a Receiver to the package-level data of its program. Another
+// process would decode such a pointer as a copy, so comparisons such as errors.Is would depend on
+// the process.
 
-// maxExecutable is the greatest distance between two addresses in the data of an executable, in bytes.
+// maxExecutable is the greatest distance between two addresses in the data of an executable, in
+// bytes.
 const maxExecutable = 1 << 31
 
 // inExecutable has an address in the data of the executable.
@@ -26,11 +28,13 @@ func (r *Receiver) RefuseGlobal(name string, pointer reflect.Value) {
 	r.types.globals[pointer.UnsafePointer()] = name
 }
 
-// maxSharedValues limits the values that WatchGlobal visits in one variable, so that a process starts quickly.
+// maxSharedValues limits the values that WatchGlobal visits in one variable, so that a process
+// starts quickly.
 const maxSharedValues = 2000
 
-// WatchGlobal makes the codec warn of the pointers in a package-level variable. Decoded times get the zones in it.
-// With deep, it follows pointers, and nothing may change their targets during the call.
+// WatchGlobal makes the codec warn of the pointers in a package-level variable. Decoded times get
+// the zones in it. With deep, it follows pointers, and nothing may change their targets during the
+// call.
 func (r *Receiver) WatchGlobal(name string, variable reflect.Value, deep bool) {
 	queue := []reflect.Value{variable}
 	add := func(v reflect.Value) bool {
@@ -129,7 +133,8 @@ func isStatic(q unsafe.Pointer) bool {
 	if max(a, b)-min(a, b) > maxExecutable {
 		return false
 	}
-	// The heap can be that near too. The runtime registers no cleanup for memory that it never frees.
+	// The heap can be that near too. The runtime registers no cleanup for memory that it never
+	// frees.
 	cleanup := runtime.AddCleanup((*byte)(q), func(int) {}, 0)
 	cleanup.Stop()
 	return cleanup == runtime.Cleanup{}

@@ -10,14 +10,17 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// A type with JSON methods has two forms. The mode Exact stores its Go form, such as 1200 cents. The other modes store
-// its JSON, such as 12 dollars. The bytes do not show the form, so a namespace marks the types whose Go form it holds.
-// The checks in this file keep one form from being read as the other.
+// A type with JSON methods has two forms. The mode Exact stores its Go form, such as 1200 cents.
+// The other modes store its JSON, such as 12 dollars. The bytes do not show the form, so a
+// namespace marks the types whose Go form it holds. The checks in this file keep one form from
+// being read as the other.
 
-// InGoForm is the name of that mark. The functions Methods in the options of package valuejson report it like a method of the type.
+// InGoForm is the name of that mark. The functions Methods in the options of package valuejson
+// report it like a method of the type.
 const InGoForm = "InGoForm"
 
-// bypassedPrefix begins the package path of a type whose JSON methods the mode Exact has bypassed. No variable has such a type.
+// bypassedPrefix begins the package path of a type whose JSON methods the mode Exact has bypassed.
+// No variable has such a type.
 const bypassedPrefix = "bypassed.json/"
 
 func isBypassed(pkg string) bool { return strings.HasPrefix(pkg, bypassedPrefix) }
@@ -42,7 +45,8 @@ func errJSONForm() error {
 		"read it without the declaration, delete it, and set it with the declaration"}
 }
 
-// checkWrittenForm returns an error if a sent value has another form than a variable of the given type.
+// checkWrittenForm returns an error if a sent value has another form than a variable of the given
+// type.
 func checkWrittenForm(opt valuejson.ReadOptions, p part, to *codec.Plan) error {
 	if p.hasGoForm() && hasNoNames(to) {
 		return errJSONForm()
@@ -59,7 +63,8 @@ func checkWrittenForm(opt valuejson.ReadOptions, p part, to *codec.Plan) error {
 	return nil
 }
 
-// checkReadForm returns an error if the mode Exact could take the JSON form of a type for its Go form.
+// checkReadForm returns an error if the mode Exact could take the JSON form of a type for its Go
+// form.
 func checkReadForm(p part, to reflect.Type) error {
 	if (hasNoNames(p.plan()) || p.hasJSONForm()) && ReadsJSON(reflect.Zero(to).Interface()) {
 		return errJSONForm()
@@ -67,7 +72,8 @@ func checkReadForm(p part, to reflect.Type) error {
 	return nil
 }
 
-// storesGoForm reports whether a part has the Go form of a type that has UnmarshalJSON or UnmarshalText.
+// storesGoForm reports whether a part has the Go form of a type that has UnmarshalJSON or
+// UnmarshalText.
 func storesGoForm(p part, to *codec.Plan) bool {
 	d := p.desc()
 	if d.Kind != to.Kind || d.Name == "" {

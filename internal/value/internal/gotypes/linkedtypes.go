@@ -5,13 +5,14 @@ import (
 	"unsafe"
 )
 
-// typelinks returns the types without names, as offsets in sections. Go promises to keep this function for other packages.
+// typelinks returns the types without names, as offsets in sections. Go promises to keep this
+// function for other packages.
 //
 //go:linkname typelinks reflect.typelinks
 func typelinks() (sections []unsafe.Pointer, offsets [][]int32)
 
-// linkedTypes returns the named types of all linked packages. It finds them through their pointer types, which the linker
-// keeps for each type that an interface can hold.
+// linkedTypes returns the named types of all linked packages. It finds them through their pointer
+// types, which the linker keeps for each type that an interface can hold.
 func linkedTypes() (named []reflect.Type) {
 	sections, offsets := typelinks()
 	for i, section := range sections {

@@ -15,16 +15,16 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// This file chooses the types of values that nobody has declared: of new variables, and of the contents of interfaces.
-// A value gets the type of its JSON if that type holds it.
+// This file chooses the types of values that nobody has declared: of new variables, and of the
+// contents of interfaces. A value gets the type of its JSON if that type holds it.
 
 var bytesPlan = codec.PlanOfReflect(reflect.TypeFor[[]byte]())
 
 // InferUnit is Infer of the zero Mode.
 func InferUnit(unit []byte) (data []byte, typ string, err error) { return unstated.Infer(unit) }
 
-// Infer converts the first root of a unit to the type that valuejson.InferJSON would choose. But whole floats stay floats, and bytes
-// stay bytes. It returns the errors of Convert.
+// Infer converts the first root of a unit to the type that valuejson.InferJSON would choose. But
+// whole floats stay floats, and bytes stay bytes. It returns the errors of Convert.
 func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 	defer codec.RecoverError(&err)
 	p := openRoot(unit, 0, valuejson.MarshalOptions{})
@@ -44,11 +44,12 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 	return m.convert(p, to), strings.Replace(to.ID, "uint8", "byte", 1), nil
 }
 
-// Widen converts a struct for a variable with a type such as map[string]int, which Infer has chosen for an earlier value of
-// the struct. It returns no data for other values and types, and the errors of Convert.
+// Widen converts a struct for a variable with a type such as map[string]int, which Infer has chosen
+// for an earlier value of the struct. It returns no data for other values and types, and the errors
+// of Convert.
 //
-// The new type is any, and holds a map[string]any. With the type map[string]any, a cell such as x["n"] == 1 would still
-// compile, but would always be false.
+// The new type is any, and holds a map[string]any. With the type map[string]any, a cell such as
+// x["n"] == 1 would still compile, but would always be false.
 func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, err error) {
 	ok := false
 	for _, narrow := range valuejson.MapPlans {
@@ -100,7 +101,8 @@ func (p part) variableType() *codec.Plan {
 	return pl
 }
 
-// scalarType is valuejson.Document.ScalarType for a resolved part. FitsFloat is false for an integer that a float64 cannot hold.
+// scalarType is valuejson.Document.ScalarType for a resolved part. FitsFloat is false for an
+// integer that a float64 cannot hold.
 func (p part) scalarType() (pl *codec.Plan, fitsFloat bool) {
 	switch k := p.kind(); {
 	case p.isText():
@@ -121,7 +123,8 @@ func (p part) scalarType() (pl *codec.Plan, fitsFloat bool) {
 	return valuejson.AnyPlan, true
 }
 
-// looseType returns the type that a resolved part gets in an empty interface. It returns nil for nil.
+// looseType returns the type that a resolved part gets in an empty interface. It returns nil for
+// nil.
 func (p part) looseType() *codec.Plan {
 	switch {
 	case p.isNil():
@@ -163,7 +166,8 @@ func (m Mode) keepsType(p part) bool {
 	return m != Plain && p.kind() == codec.Interface && consistsOf(x.plan(), isOwn, false)
 }
 
-// isStdState reports whether a resolved part is a struct of the standard library with unexported fields, such as an error.
+// isStdState reports whether a resolved part is a struct of the standard library with unexported
+// fields, such as an error.
 func (p part) isStdState() bool {
 	isPrivate := func(f codec.FieldDesc) bool { return !token.IsExported(f.Name) }
 	return codec.IsStdPackage(p.desc().Pkg) && slices.ContainsFunc(p.desc().Fields, isPrivate)
@@ -179,7 +183,8 @@ func stdType(pl *codec.Plan) reflect.Type {
 	return cmp.Or(codec.StdTypes[pl.ID], codec.ErrorTypes()[pl.ID])
 }
 
-// consistsOf reports whether a type consists of predeclared types and accepted named ones, and perhaps of structs.
+// consistsOf reports whether a type consists of predeclared types and accepted named ones, and
+// perhaps of structs.
 func consistsOf(pl *codec.Plan, accept func(*codec.Plan) bool, structs bool) bool {
 	switch {
 	case pl == nil:
@@ -209,8 +214,9 @@ func implementsInterface(p part, to *codec.Plan) bool {
 	return to.ID == "error" && rt != nil && rt.Implements(codec.ErrorType)
 }
 
-// survivesJSON reports whether the value can be read back from its JSON. For a time, the instant and the offset count.
-// For a big.Float, the digits count, and the precision only in the mode Exact.
+// survivesJSON reports whether the value can be read back from its JSON. For a time, the instant
+// and the offset count. For a big.Float, the digits count, and the precision only in the mode
+// Exact.
 func (p part) survivesJSON() bool {
 	if p.kind() != codec.Opaque || valuejson.IsMarshaled(p.desc()) {
 		return p.lostInJSON(map[identity]bool{}, 0) == nil
@@ -235,7 +241,8 @@ func (p part) survivesJSON() bool {
 	return err == nil && bytes.Equal(again, encoded)
 }
 
-// CheckJSON returns a *codec.MismatchError if the JSON of a root would lack the value of an unexported field, or would change a text.
+// CheckJSON returns a *codec.MismatchError if the JSON of a root would lack the value of an
+// unexported field, or would change a text.
 func CheckJSON(unit []byte, index int) (err error) {
 	defer codec.RecoverError(&err)
 	if lost := openRoot(unit, index, valuejson.MarshalOptions{}).lostInJSON(map[identity]bool{}, 0); lost != nil {
@@ -287,8 +294,8 @@ func (p part) lostInJSON(seen map[identity]bool, depth int) *codec.MismatchError
 	return lost
 }
 
-// HasStructure reports whether the type of a variable differs from that of a unit with one root only in names of types,
-// in tags, in the order of fields, and by further fields.
+// HasStructure reports whether the type of a variable differs from that of a unit with one root
+// only in names of types, in tags, in the order of fields, and by further fields.
 func HasStructure(unit []byte, v codec.Root) (has bool) {
 	err := codec.Caught(func() {
 		p := openRoot(unit, 0, valuejson.MarshalOptions{})
@@ -297,7 +304,8 @@ func HasStructure(unit []byte, v codec.Root) (has bool) {
 	return has && err == nil
 }
 
-// fitsStructure is HasStructure for a type of the unit. A nil plan stands for a component that neither type has.
+// fitsStructure is HasStructure for a type of the unit. A nil plan stands for a component that
+// neither type has.
 func (u *openUnit) fitsStructure(typ int, to *codec.Plan, seen map[typePair]bool) bool {
 	if to == nil || seen[typePair{typ, to}] {
 		return true
@@ -322,8 +330,9 @@ func (u *openUnit) fitsStructure(typ int, to *codec.Plan, seen map[typePair]bool
 	return true
 }
 
-// SharesUnexported reports whether the root of a unit and a variable have an unexported field at the same place, which a
-// conversion through JSON can lose. A struct that has UnmarshalJSON and further fields does not count: the method fills it.
+// SharesUnexported reports whether the root of a unit and a variable have an unexported field at
+// the same place, which a conversion through JSON can lose. A struct that has UnmarshalJSON and
+// further fields does not count: the method fills it.
 func SharesUnexported(unit []byte, v codec.Root) (shares bool) {
 	err := codec.Caught(func() {
 		p := openRoot(unit, 0, valuejson.MarshalOptions{})

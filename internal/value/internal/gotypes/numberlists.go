@@ -8,7 +8,8 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// isPlainList reports whether a type of Numbers consists of nested slices around numbers, or around arrays of numbers.
+// isPlainList reports whether a type of Numbers consists of nested slices around numbers, or around
+// arrays of numbers.
 func isPlainList(rt reflect.Type) bool {
 	if rt.Kind() != reflect.Slice {
 		return false

@@ -8,9 +8,10 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// Numbers returns a root as a Go value whose types have no names. It returns a *codec.MismatchError unless the type of the
-// root consists of booleans and numbers in slices, arrays, pointers and interfaces. A matrix of gonum gives its rows.
-// The result can share the memory of the unit, so it is only for reading.
+// Numbers returns a root as a Go value whose types have no names. It returns a *codec.MismatchError
+// unless the type of the root consists of booleans and numbers in slices, arrays, pointers and
+// interfaces. A matrix of gonum gives its rows. The result can share the memory of the unit, so it
+// is only for reading.
 func Numbers(unit []byte, index int) (v reflect.Value, err error) {
 	defer codec.RecoverError(&err)
 	descs, roots := (&codec.Reader{Data: unit}).ReadHeader()

@@ -7,8 +7,8 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// ReadsJSON reports whether encoding/json would call a method to write or read a Go value. Methods of
-// the standard library do not count.
+// ReadsJSON reports whether encoding/json would call a method to write or read a Go value. Methods
+// of the standard library do not count.
 func ReadsJSON(v any) bool {
 	o := ownJSON{types: map[reflect.Type]bool{}, seen: map[visit]bool{}}
 	return v != nil && o.value(reflect.ValueOf(v), 0)

@@ -37,7 +37,8 @@ type typePair struct {
 	to   *codec.Plan
 }
 
-// part is a value in a unit. The zero part stands for a value that is absent. Its methods panic with a *codec.CorruptError.
+// part is a value in a unit. The zero part stands for a value that is absent. Its methods panic
+// with a *codec.CorruptError.
 type part struct {
 	*openUnit
 	typ, at int // type number and offset
@@ -107,8 +108,9 @@ func (p part) end(n int) int {
 // json returns the JSON of the part, which is valid until the next call for the unit.
 func (p part) json() []byte { return p.read().ValueJSON(p.typ) }
 
-// jsonFor is json for a reader of a type, which can be nil. An integer without a declaration can be stored as a float,
-// whose usual JSON lacks digits. So a big.Int gets all digits, and so do the integers in a struct with UnmarshalJSON.
+// jsonFor is json for a reader of a type, which can be nil. An integer without a declaration can be
+// stored as a float, whose usual JSON lacks digits. So a big.Int gets all digits, and so do the
+// integers in a struct with UnmarshalJSON.
 func (p part) jsonFor(rt reflect.Type) []byte {
 	switch {
 	case rt == reflect.TypeFor[big.Int]():
@@ -120,7 +122,8 @@ func (p part) jsonFor(rt reflect.Type) []byte {
 	return p.json()
 }
 
-// content returns the value in an interface. It returns a nil interface and all other parts unchanged.
+// content returns the value in an interface. It returns a nil interface and all other parts
+// unchanged.
 func (p part) content() part {
 	if p.kind() == codec.Interface {
 		if t, ok := p.read().InterfaceType(); ok {
@@ -194,8 +197,9 @@ func (p part) span() (first part, n int) {
 	return p.part(d.Elem, p.Offset), r.Len
 }
 
-// run yields n consecutive values, of which p is the first. The iterators of part avoid iter.Seq2, for which the compiler
-// would repeat the methods of part's embedded field in each package that imports this one.
+// run yields n consecutive values, of which p is the first. The iterators of part avoid iter.Seq2,
+// for which the compiler would repeat the methods of part's embedded field in each package that
+// imports this one.
 func (p part) run(n int) func(func(int, part) bool) {
 	return func(yield func(int, part) bool) {
 		for i := 0; i < n && yield(i, p); i++ {
@@ -291,7 +295,8 @@ func membersOf(pl *codec.Plan) (list []member) {
 	return list
 }
 
-// findMember returns the member that receives a value, or nil. Only the names of JSON match in any case.
+// findMember returns the member that receives a value, or nil. Only the names of JSON match in any
+// case.
 func findMember(list []member, x namedPart) *member {
 	i := slices.IndexFunc(list, func(m member) bool { return m.Name == x.name })
 	if i < 0 {
@@ -312,8 +317,8 @@ type namedPart struct {
 	hidden bool
 }
 
-// named returns the content of a part for which hasNames is true. It lacks the fields that their tags omit. It
-// also lacks the hidden fields if all of them are zero and the struct has others.
+// named returns the content of a part for which hasNames is true. It lacks the fields that their
+// tags omit. It also lacks the hidden fields if all of them are zero and the struct has others.
 func (p part) named() (list []namedPart) {
 	if p.kind() == codec.Map {
 		for key, value := range p.entries() {
@@ -396,8 +401,9 @@ func (p part) match(to *codec.Plan) *fieldMatch {
 	})
 }
 
-// copiesTo reports whether the part has no references, and its bytes mean the same for another type. Such bytes
-// have no numbers of types or objects, so they depend only on the kinds and on the order of the fields.
+// copiesTo reports whether the part has no references, and its bytes mean the same for another
+// type. Such bytes have no numbers of types or objects, so they depend only on the kinds and on the
+// order of the fields.
 func (p part) copiesTo(to *codec.Plan) bool {
 	d := p.desc()
 	switch {

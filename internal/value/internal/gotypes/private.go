@@ -12,14 +12,16 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// Without a declaration, farm cannot know whether an unexported field is data, or a cache, a secret or a dependency of its
-// process. So it refuses such a field in the user's own types. The user cannot tag the fields of a library, so those travel.
+// Without a declaration, farm cannot know whether an unexported field is data, or a cache, a secret
+// or a dependency of its process. So it refuses such a field in the user's own types. The user
+// cannot tag the fields of a library, so those travel.
 
 func isPrivateField(name string, embedded bool) bool { return !embedded && !token.IsExported(name) }
 
-// EncodeAndWarn is Encode for a client. Without a declaration, it returns a *codec.MismatchError if an unexported field of
-// the user's own types has data. If such a field of a library has a value that cannot be stored, only plain ones travel, and it
-// calls warn. It also calls warn if the stored value shares less memory than v.
+// EncodeAndWarn is Encode for a client. Without a declaration, it returns a *codec.MismatchError if
+// an unexported field of the user's own types has data. If such a field of a library has a value
+// that cannot be stored, only plain ones travel, and it calls warn. It also calls warn if the
+// stored value shares less memory than v.
 func (m Mode) EncodeAndWarn(v reflect.Value, warn func(message string)) ([]byte, error) {
 	if m == Exact {
 		return encodeDeclared(v, warn)
@@ -81,8 +83,8 @@ func (s *privateSearch) check(root reflect.Value) error {
 	return nil
 }
 
-// guardedFields returns the unexported fields of the user's own code that have no tag, and can hold data. It returns none for a
-// type whose JSON method decides what is stored.
+// guardedFields returns the unexported fields of the user's own code that have no tag, and can hold
+// data. It returns none for a type whose JSON method decides what is stored.
 func (s *privateSearch) guardedFields(sent *codec.Plan) []reflect.StructField {
 	if sent.Kind != codec.Struct || codec.IsMessage(sent.Type) {
 		return nil
@@ -101,8 +103,9 @@ func (s *privateSearch) guardedFields(sent *codec.Plan) []reflect.StructField {
 	})
 }
 
-// isOwnPackage reports whether the user can edit a package: it belongs to the main module, to the workspace, or to a module that
-// go.mod replaces by a folder. The executable of a test lists only its main module.
+// isOwnPackage reports whether the user can edit a package: it belongs to the main module, to the
+// workspace, or to a module that go.mod replaces by a folder. The executable of a test lists only
+// its main module.
 func isOwnPackage(pkg string) bool {
 	modules := linkedModules()
 	host, _, _ := strings.Cut(pkg, "/")
@@ -165,7 +168,8 @@ func (s *privateSearch) pushParts(v plannedValue) {
 	}
 }
 
-// isFirstVisit reports whether a pointer, slice or map leads to elements that a search has not seen.
+// isFirstVisit reports whether a pointer, slice or map leads to elements that a search has not
+// seen.
 func isFirstVisit(seen map[visit]int, v reflect.Value, length int) bool {
 	at := visit{v.Pointer(), v.Type()}
 	before := seen[at]
@@ -173,7 +177,8 @@ func isFirstVisit(seen map[visit]int, v reflect.Value, length int) bool {
 	return length > before
 }
 
-// hasExportedField reports whether JSON shows a field of a struct, or of the struct behind a pointer.
+// hasExportedField reports whether JSON shows a field of a struct, or of the struct behind a
+// pointer.
 func hasExportedField(pl *codec.Plan) bool {
 	if pl.Kind == codec.Pointer {
 		pl = pl.Elem

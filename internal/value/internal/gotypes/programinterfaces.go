@@ -14,7 +14,8 @@ import (
 
 // This file lets the interfaces of a program hold the types of all linked packages.
 
-// Unbox implements Engine. It accepts each storable type that a new process would find, and declares it.
+// Unbox implements Engine. It accepts each storable type that a new process would find, and
+// declares it.
 func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
 	p, known := t.held[v.Type()]
 	if !known {
@@ -34,8 +35,8 @@ func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect
 	return codec.CompiledType{Plan: p}, v, nil
 }
 
-// DeclareHeld declares the types of decoded values in interfaces, as encoding them would. It reports whether the
-// encoder would use the same types.
+// DeclareHeld declares the types of decoded values in interfaces, as encoding them would. It
+// reports whether the encoder would use the same types.
 func (t *programTypes) DeclareHeld(held []*codec.Plan) bool {
 	for _, p := range held {
 		own, _, err := t.Unbox(nil, reflect.Zero(p.Type))
@@ -46,7 +47,8 @@ func (t *programTypes) DeclareHeld(held []*codec.Plan) bool {
 	return true
 }
 
-// planOfHeld returns the plan for a type in an interface. It returns nil if the codec needs no engine.
+// planOfHeld returns the plan for a type in an interface. It returns nil if the codec needs no
+// engine.
 func (t *programTypes) planOfHeld(rt reflect.Type) (*codec.Plan, error) {
 	base := rt
 	for base.Name() == "" && (base.Kind() == reflect.Pointer || base.Kind() == reflect.Slice) {
@@ -102,8 +104,9 @@ func (t *programTypes) Named(pkg, name string) (types.Type, reflect.Type, error)
 	}
 }
 
-// indexLinked returns a function that lists the types of the executable by their ids. A type that cells cannot import has
-// its names in the namespace, and also its own id, because a type of their libraries can contain it.
+// indexLinked returns a function that lists the types of the executable by their ids. A type that
+// cells cannot import has its names in the namespace, and also its own id, because a type of their
+// libraries can contain it.
 func (t *programTypes) indexLinked() func() map[string][]reflect.Type {
 	return sync.OnceValue(func() map[string][]reflect.Type {
 		index := map[string][]reflect.Type{}

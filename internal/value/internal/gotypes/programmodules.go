@@ -21,7 +21,8 @@ var linkedModules = sync.OnceValue(func() []*debug.Module {
 // inFolder is the version of a module whose source is in a local folder.
 const inFolder = "(devel)"
 
-// libraryOf returns the module of a package. It returns nil for the user's modules and for the standard library.
+// libraryOf returns the module of a package. It returns nil for the user's modules and for the
+// standard library.
 func libraryOf(pkg string) (found *debug.Module) {
 	for _, m := range linkedModules() {
 		isCloser := found == nil || len(m.Path) > len(found.Path)
@@ -37,7 +38,8 @@ func libraryOf(pkg string) (found *debug.Module) {
 
 func isUsersPackage(pkg string) bool { return !codec.IsStdPackage(pkg) && libraryOf(pkg) == nil }
 
-// definingPackage returns the package that decides the content of a type. For "type Units apd.BigInt" that is apd.
+// definingPackage returns the package that decides the content of a type. For
+// "type Units apd.BigInt" that is apd.
 func definingPackage(rt reflect.Type) string {
 	if rt.Kind() == reflect.Struct {
 		for f := range rt.Fields() {

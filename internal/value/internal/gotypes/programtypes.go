@@ -12,8 +12,9 @@ import (
 	"farm/internal/value/schema"
 )
 
-// programTypes plans the types of a compiled program as a namespace declares them, so that the program and cells write the
-// same bytes. Each named type that cells cannot import becomes a type of the namespace. It is the Engine of a Receiver.
+// programTypes plans the types of a compiled program as a namespace declares them, so that the
+// program and cells write the same bytes. Each named type that cells cannot import becomes a type
+// of the namespace. It is the Engine of a Receiver.
 type programTypes struct {
 	importable []string // packages of cells
 	reserved   []string // names of the variables
@@ -106,8 +107,9 @@ func (t *programTypes) build(rt reflect.Type) *codec.Plan {
 	return p
 }
 
-// needsChecksum reports whether a name would be ambiguous. All processes plan the receiver in the same order, so there
-// the first type keeps the name. They meet the types in interfaces in any order.
+// needsChecksum reports whether a name would be ambiguous. All processes plan the receiver in the
+// same order, so there the first type keeps the name. They meet the types in interfaces in any
+// order.
 func (t *programTypes) needsChecksum(name string) bool {
 	if t.started {
 		return len(t.linked()[codec.DeclaredPath+"."+name]) > 1
@@ -142,8 +144,8 @@ func (t *programTypes) cellsImport(pkg, name string) bool {
 	return slices.Contains(t.importable, pkg) && token.IsIdentifier(name) && token.IsExported(name)
 }
 
-// nameOf returns the name of a type in the namespace: Point, geo_Point for another package, and PointType beside a
-// variable Point.
+// nameOf returns the name of a type in the namespace: Point, geo_Point for another package, and
+// PointType beside a variable Point.
 func (t *programTypes) nameOf(rt reflect.Type) string {
 	pkg, name := codec.StoredName(rt)
 	name = identifierOf(name)
@@ -156,7 +158,8 @@ func (t *programTypes) nameOf(rt reflect.Type) string {
 	return name
 }
 
-// obstacle returns the reason why a namespace cannot declare a type, whatever its components are, or "".
+// obstacle returns the reason why a namespace cannot declare a type, whatever its components are,
+// or "".
 func (t *programTypes) obstacle(p *codec.Plan) string {
 	pkg, _ := codec.StoredName(p.Type)
 	switch {
@@ -193,8 +196,8 @@ func (t *programTypes) buildComponents(p *codec.Plan) {
 	}
 }
 
-// findUnstorable returns the path to a part of a type that no namespace can keep, and a description of that part. The
-// description is empty if there is no such part.
+// findUnstorable returns the path to a part of a type that no namespace can keep, and a description
+// of that part. The description is empty if there is no such part.
 func findUnstorable(p *codec.Plan, seen map[*codec.Plan]bool) (path, reason string) {
 	if p == nil || seen[p] || codec.IsZone(p) {
 		return "", ""
@@ -237,7 +240,8 @@ func (t *programTypes) use(p *codec.Plan) string {
 	return t.declaredName(p)
 }
 
-// declaredName returns the name of a type in a schema. It is an identifier, also if the namespace keeps the generic type.
+// declaredName returns the name of a type in a schema. It is an identifier, also if the namespace
+// keeps the generic type.
 func (t *programTypes) declaredName(p *codec.Plan) string {
 	for _, name := range t.instances {
 		if t.declared[name] == p {
@@ -247,7 +251,8 @@ func (t *programTypes) declaredName(p *codec.Plan) string {
 	return p.Name
 }
 
-// underlying is like use for the underlying type. An interface loses its methods, because cells may not have their code.
+// underlying is like use for the underlying type. An interface loses its methods, because cells may
+// not have their code.
 func (t *programTypes) underlying(p *codec.Plan) string {
 	switch p.Kind {
 	case codec.Pointer:
@@ -272,8 +277,9 @@ func (t *programTypes) underlying(p *codec.Plan) string {
 	return codec.KindNames[p.Kind]
 }
 
-// hasCacheBelow reports whether a used struct other than the given one has a field that could keep data of a failed call.
-// Blank fields and the state of a protobuf message are not stored either, but have no such data.
+// hasCacheBelow reports whether a used struct other than the given one has a field that could keep
+// data of a failed call. Blank fields and the state of a protobuf message are not stored either,
+// but have no such data.
 func (t *programTypes) hasCacheBelow(top *codec.Plan) bool {
 	isCache := func(f reflect.StructField) bool { return f.Name != "_" && isLeftOut(f) }
 	for p := range t.used {

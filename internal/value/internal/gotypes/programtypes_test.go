@@ -55,7 +55,8 @@ func wantRefusal[T any](t *testing.T, v T, want string) {
 	}
 }
 
-// Empty structs have no stored bytes, so only the limit bounds the memory that they need once they have a cache.
+// Empty structs have no stored bytes, so only the limit bounds the memory that they need once they
+// have a cache.
 func TestEmptyStructsWithNewCachesHaveOneLimit(t *testing.T) {
 	store := func(length int) codec.Unit {
 		type page struct{}

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// TakeWarnings returns the new suspicions that a stored value could behave differently in another process. It returns each text once.
+// TakeWarnings returns the new suspicions that a stored value could behave differently in another
+// process. It returns each text once.
 func (r *Receiver) TakeWarnings() (texts []string) {
 	r.checkSharing()
 	for _, text := range slices.Sorted(maps.Keys(r.types.warnings)) {

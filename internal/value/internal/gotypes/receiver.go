@@ -14,8 +14,8 @@ import (
 	"farm/internal/value/schema"
 )
 
-// Receiver is a struct of a compiled program whose fields are variables of a namespace. It serves farm's runtime for
-// programs. It is not safe for concurrent use.
+// Receiver is a struct of a compiled program whose fields are variables of a namespace. It serves
+// farm's runtime for programs. It is not safe for concurrent use.
 type Receiver struct {
 	Pointer reflect.Value // to the struct
 	Roots   []codec.Root  // the stored fields
@@ -28,14 +28,15 @@ type Receiver struct {
 	others []reflect.Type  // as in NewReceiver
 }
 
-// NewReceiver returns a zero struct. The other types have priority over linked types with the same name. importable lists the packages of cells. The
-// error is an *codec.UnserializableError for a field whose type no namespace can keep.
+// NewReceiver returns a zero struct. The other types have priority over linked types with the same
+// name. importable lists the packages of cells. The error is an *codec.UnserializableError for a
+// field whose type no namespace can keep.
 func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, lim codec.Limits) (*Receiver, error) {
 	return newReceiver(rt, others, newProgramTypes(importable, nil), lim)
 }
 
-// WithInstances returns a zero struct of the same type that stores some instances of generic types as a cell does.
-// names is schema.Binding.Instances.
+// WithInstances returns a zero struct of the same type that stores some instances of generic types
+// as a cell does. names is schema.Binding.Instances.
 func (r *Receiver) WithInstances(names []string) (*Receiver, error) {
 	t := newProgramTypes(r.types.importable, nil)
 	t.instances = names
@@ -69,8 +70,9 @@ func newReceiver(rt reflect.Type, others []reflect.Type, t *programTypes, lim co
 	return r, nil
 }
 
-// Another returns a zero struct of the same type, without planning the types again. It starts with the schema of r, and
-// types in interfaces extend only the schema of the struct that holds them. The two must not be used concurrently.
+// Another returns a zero struct of the same type, without planning the types again. It starts with
+// the schema of r, and types in interfaces extend only the schema of the struct that holds them.
+// The two must not be used concurrently.
 func (r *Receiver) Another() *Receiver { return r.At(reflect.New(r.plan.Type)) }
 
 // At is like Another for an existing struct.
@@ -85,8 +87,8 @@ func (r *Receiver) At(pointer reflect.Value) *Receiver {
 	return other
 }
 
-// Schema returns the declarations of the fields. Its types grow when the codec finds a further type in an interface.
-// The caller must not change them.
+// Schema returns the declarations of the fields. Its types grow when the codec finds a further type
+// in an interface. The caller must not change them.
 func (r *Receiver) Schema() schema.Receiver {
 	if len(r.schema.Types) != len(r.types.decls) {
 		r.schema = r.declarations()
@@ -118,8 +120,8 @@ func (r *Receiver) declarations() schema.Receiver {
 	return s
 }
 
-// Decode sets the fields of a unit. Their types can be other versions of the stored types. With adopt, a single field
-// also takes a value of another type that it can hold without a loss.
+// Decode sets the fields of a unit. Their types can be other versions of the stored types. With
+// adopt, a single field also takes a value of another type that it can hold without a loss.
 func (r *Receiver) Decode(u codec.Unit, adopt bool) (err error) {
 	defer codec.RecoverError(&err)
 	var roots []codec.Root
@@ -145,12 +147,13 @@ func (r *Receiver) Decode(u codec.Unit, adopt bool) (err error) {
 	return err
 }
 
-// convert returns a unit with the types of its fields. It returns neither a unit nor an error if the error of the decoder
-// explains the difference better. It panics with the errors of Convert.
+// convert returns a unit with the types of its fields. It returns neither a unit nor an error if
+// the error of the decoder explains the difference better. It panics with the errors of Convert.
 func (r *Receiver) convert(unit []byte, roots []codec.Root, adopt bool) ([]byte, error) {
 	if len(roots) == 1 && !discardsField(r.plan, roots[0].Name) {
 		stored, to := openRoot(unit, 0, valuejson.MarshalOptions{}), codec.PlanOf(roots[0].Type, nil)
-		// All fields of a renamed receiver are adopted, and only evolve knows the types in their interfaces.
+		// All fields of a renamed receiver are adopted, and only evolve knows the types in their
+		// interfaces.
 		if adopt && stored.isVersionOf(to) {
 			var evolved []byte
 			_ = codec.Caught(func() { evolved, _ = r.evolve(unit, roots) }) // the conversion below accepts more, or has the error

@@ -22,9 +22,10 @@ type CellResult struct {
 	Shown []byte // from valuejson.Display
 }
 
-// Decode sets the variable that v points to. A variable with the structure of the result gets it exactly. Any other
-// variable gets what json.Unmarshal would give it, and the unexported fields too. It can lack fields of the result,
-// unless one of its own fields stays unfilled, because the two then seem to have different names for one field.
+// Decode sets the variable that v points to. A variable with the structure of the result gets it
+// exactly. Any other variable gets what json.Unmarshal would give it, and the unexported fields
+// too. It can lack fields of the result, unless one of its own fields stays unfilled, because the
+// two then seem to have different names for one field.
 func (r CellResult) Decode(v any) error {
 	to := reflect.ValueOf(v)
 	if to.Kind() != reflect.Pointer || to.IsNil() {
@@ -38,7 +39,8 @@ func (r CellResult) Decode(v any) error {
 	if err != nil {
 		return err
 	}
-	// A type with JSON methods takes the fields of a cell's type of the same name. It reads any other type as JSON.
+	// A type with JSON methods takes the fields of a cell's type of the same name. It reads any
+	// other type as JSON.
 	var withMethods []string
 	for _, pl := range plans {
 		if isBypassed(pl.Pkg) {
@@ -74,7 +76,8 @@ func (r CellResult) Decode(v any) error {
 	return errors.Join(checkFilled(r.Unit, to.Type()), ToGo(r.Unit, 0, v, asGo)) // it also reads NaN
 }
 
-// hasUsersPrivateField reports whether a type of the user has a field that json.Unmarshal cannot fill.
+// hasUsersPrivateField reports whether a type of the user has a field that json.Unmarshal cannot
+// fill.
 func hasUsersPrivateField(pl *codec.Plan) bool {
 	isPrivate := func(f codec.Field) bool { return isPrivateField(f.Name, f.Embedded) }
 	return !codec.IsLibrary(pl.Pkg) && !isBypassed(pl.Pkg) && slices.ContainsFunc(pl.Fields, isPrivate)
@@ -128,8 +131,8 @@ func decodeJSON(j []byte, to reflect.Value, plans []*codec.Plan) error {
 	return ToGo(unit, 0, to.Interface(), valuejson.MarshalOptions{}) // the keys of a map can have the names of those fields
 }
 
-// checkFilled returns a *codec.MismatchError if a struct in a type has a field that a unit does not fill, beside data that
-// fills no field.
+// checkFilled returns a *codec.MismatchError if a struct in a type has a field that a unit does not
+// fill, beside data that fills no field.
 func checkFilled(unit []byte, rt reflect.Type) (err error) {
 	defer codec.RecoverError(&err)
 	if found := new(search).unfilled(openRoot(unit, 0, valuejson.MarshalOptions{}), codec.PlanOfReflect(rt), 0); found != nil {

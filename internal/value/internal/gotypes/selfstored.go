@@ -12,9 +12,10 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// A type whose fields cannot be copied can store itself. A namespace declares it as a string, so every release, cell and
-// JSON document keeps its values. The string is empty for the zero value. Otherwise it has the name of a format, a colon,
-// and the bytes in base64. The plan of such a type has the kind codec.String and an opaque encoding.
+// A type whose fields cannot be copied can store itself. A namespace declares it as a string, so
+// every release, cell and JSON document keeps its values. The string is empty for the zero value.
+// Otherwise it has the name of a format, a colon, and the bytes in base64. The plan of such a type
+// has the kind codec.String and an opaque encoding.
 
 // remedyWrap is the advice for a type that neither farm nor the type itself can store.
 const remedyWrap = "store plain data, or wrap it in a struct that has the methods MarshalBinary and UnmarshalBinary, " +
@@ -37,8 +38,8 @@ var binaryFormat = selfFormat{
 	},
 }
 
-// selfEncoding returns the encoding with which a type stores itself, or nil if its fields are stored. It calls
-// fieldsFail only for a type that has the choice.
+// selfEncoding returns the encoding with which a type stores itself, or nil if its fields are
+// stored. It calls fieldsFail only for a type that has the choice.
 func selfEncoding(rt reflect.Type, fieldsFail func() bool) *codec.Encoding {
 	switch {
 	case codec.IsMessage(rt) && fieldsFail():
@@ -49,8 +50,8 @@ func selfEncoding(rt reflect.Type, fieldsFail func() bool) *codec.Encoding {
 	return nil
 }
 
-// hasOwnBinaryMethods reports whether a type has MarshalBinary and UnmarshalBinary. Methods that could come from an
-// embedded field do not count, because they would lose the other fields.
+// hasOwnBinaryMethods reports whether a type has MarshalBinary and UnmarshalBinary. Methods that
+// could come from an embedded field do not count, because they would lose the other fields.
 func hasOwnBinaryMethods(rt reflect.Type) bool {
 	has := func(t, methods reflect.Type) bool {
 		return t.Implements(methods) || reflect.PointerTo(t).Implements(methods)
@@ -81,7 +82,8 @@ func (f selfFormat) encoding(rt reflect.Type) *codec.Encoding {
 	}
 }
 
-// encode also decodes its result, because a namespace with bytes that no process can load would be lost.
+// encode also decodes its result, because a namespace with bytes that no process can load would be
+// lost.
 func (f selfFormat) encode(pointer reflect.Value) (text []byte, err error) {
 	defer recoverMethod(&err)
 	if pointer.Elem().IsZero() {
@@ -147,7 +149,8 @@ var protobufFormat = selfFormat{
 	unmarshal: codec.MergeIntoMessage,
 }
 
-// selfStoredPlan returns the plan with which the mode Exact sends a type that stores itself, or nil for any other type.
+// selfStoredPlan returns the plan with which the mode Exact sends a type that stores itself, or nil
+// for any other type.
 func (s *sentPlanner) selfStoredPlan(from *codec.Plan) *codec.Plan {
 	if !s.exact || codec.IsLibrary(from.Pkg) {
 		return nil

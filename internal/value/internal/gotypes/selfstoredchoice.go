@@ -8,20 +8,21 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// A MarshalBinary without the tag `farm:"binary"` may have been written for another purpose, such as a cache, and may
-// lack fields. A variable needs one form for all values of its type. An argument or a result does not, so it uses such a
-// method only if its fields cannot travel.
+// A MarshalBinary without the tag `farm:"binary"` may have been written for another purpose, such
+// as a cache, and may lack fields. A variable needs one form for all values of its type. An
+// argument or a result does not, so it uses such a method only if its fields cannot travel.
 //
-// Programs and clients of release 0.7 read a value in which all such types use their methods, or in which no type
-// stores itself. So a value mixes the two forms only if the methods would lose a field.
+// Programs and clients of release 0.7 read a value in which all such types use their methods, or in
+// which no type stores itself. So a value mixes the two forms only if the methods would lose a
+// field.
 
 // storesItselfUnasked reports whether a plan uses a MarshalBinary for which no tag asks.
 func storesItselfUnasked(pl *codec.Plan) bool {
 	return codec.StoresItself(pl) && !codec.IsMessage(pl.Type) && !asksForBinary(pl.Type)
 }
 
-// lostField returns the path to a field of the user's struct that has data before MarshalBinary, and none after
-// UnmarshalBinary, or "". Functions, channels and locks are no data.
+// lostField returns the path to a field of the user's struct that has data before MarshalBinary,
+// and none after UnmarshalBinary, or "". Functions, channels and locks are no data.
 func lostField(before, after reflect.Value) string {
 	if before.Kind() != reflect.Struct || !isUsersPackage(definingPackage(before.Type())) {
 		return ""
@@ -72,7 +73,8 @@ func encodeByFields(v reflect.Value) ([]byte, error) {
 	return data, nil
 }
 
-// encodeMostByFields uses the fields of each type whose values allow that. It also returns those types.
+// encodeMostByFields uses the fields of each type whose values allow that. It also returns those
+// types.
 func encodeMostByFields(v reflect.Value) (data []byte, chosen []reflect.Type, err error) {
 	encode := func(isChosen func(*codec.Plan) bool) ([]byte, error) {
 		var sent map[*codec.Plan]*codec.Plan
@@ -109,8 +111,8 @@ type lossSearch struct {
 	seen   map[visit]bool
 }
 
-// losesField reports whether a filled field arrives as zero. Other differences are no proof of a loss, because a time or
-// a decimal has several forms.
+// losesField reports whether a filled field arrives as zero. Other differences are no proof of a
+// loss, because a time or a decimal has several forms.
 func (s lossSearch) losesField(pl *codec.Plan, sent, arrived reflect.Value) bool {
 	if !arrived.IsValid() {
 		return false
@@ -165,8 +167,8 @@ func (p part) lacksText(pl *codec.Plan) bool {
 	return !slices.ContainsFunc(p.Descs, func(d codec.TypeDesc) bool { return d.Kind == codec.String && d.Name == pl.Name })
 }
 
-// decodeSelfStored is Mode.decode for a variable whose type can contain types that store themselves. The values of
-// each such type can also arrive as fields.
+// decodeSelfStored is Mode.decode for a variable whose type can contain types that store
+// themselves. The values of each such type can also arrive as fields.
 func (m Mode) decodeSelfStored(c codec.Codec, p part, to codec.Root, warn func(string)) (err error) {
 	mismatch := codec.Caught(func() { err = m.decode(c, p, to, warn) })
 	switch {

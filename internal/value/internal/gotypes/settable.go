@@ -13,9 +13,10 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// JSON cannot change a value with the mark InGoForm, because a 13 could be in either form. Many types with JSON methods
-// have no such doubt: an enum writes names, so a number can only be its stored form. Only the program can tell. So it
-// asks for a second mark, such as StatusSettableInGoForm.
+// JSON cannot change a value with the mark InGoForm, because a 13 could be in either form. Many
+// types with JSON methods have no such doubt: an enum writes names, so a number can only be its
+// stored form. Only the program can tell. So it asks for a second mark, such as
+// StatusSettableInGoForm.
 
 // settableSuffix follows the name of a type in that mark.
 const settableSuffix = "Settable"
@@ -23,7 +24,8 @@ const settableSuffix = "Settable"
 // settablePrefix is bypassedPrefix for a type that gets both marks.
 const settablePrefix = bypassedPrefix + "settable.json/"
 
-// bypassedPath returns the package path with which the mode Exact sends a type that has JSON methods.
+// bypassedPath returns the package path with which the mode Exact sends a type that has JSON
+// methods.
 func bypassedPath(pl *codec.Plan) string {
 	if isSettable(pl.Type) {
 		return settablePrefix + pl.Pkg
@@ -31,7 +33,8 @@ func bypassedPath(pl *codec.Plan) string {
 	return bypassedPrefix + pl.Pkg
 }
 
-// marksOf returns the names that get the mark InGoForm for a sent type with the given name in the namespace.
+// marksOf returns the names that get the mark InGoForm for a sent type with the given name in the
+// namespace.
 func marksOf(sent *codec.Plan, name string) []string {
 	switch {
 	case strings.HasPrefix(sent.Pkg, settablePrefix):
@@ -42,7 +45,8 @@ func marksOf(sent *codec.Plan, name string) []string {
 	return nil
 }
 
-// isSettable reports whether nobody can mistake the JSON that a type with methods writes for another stored value.
+// isSettable reports whether nobody can mistake the JSON that a type with methods writes for
+// another stored value.
 func isSettable(rt reflect.Type) bool {
 	isHidden := func(f reflect.StructField) bool { return !f.IsExported() || f.Anonymous || f.Tag.Get("json") == "-" }
 	switch k := codec.ReflectKinds[rt.Kind()]; {
@@ -73,15 +77,17 @@ func isEnum(rt reflect.Type) bool {
 	return is
 }
 
-// writesItsText reports whether a string type leaves a sample as it is. A method that encodes, masks, trims or folds its
-// text changes the sample. A method that refuses the sample may translate the texts that it knows, such as "p" to "paid".
+// writesItsText reports whether a string type leaves a sample as it is. A method that encodes,
+// masks, trims or folds its text changes the sample. A method that refuses the sample may translate
+// the texts that it knows, such as "p" to "paid".
 func writesItsText(rt reflect.Type) bool {
 	const sample = " Sample text_1"
 	j, err := jsonOfSample(rt, sample)
 	return err == nil && string(j) == `"`+sample+`"`
 }
 
-// writesNames reports whether an integer type writes names. Amounts such as "12.00", "$0" and "EUR 0,00" are no names.
+// writesNames reports whether an integer type writes names. Amounts such as "12.00", "$0" and
+// "EUR 0,00" are no names.
 func writesNames(rt reflect.Type) bool {
 	j, err := jsonOfSample(rt, 0)
 	if err != nil || string(j) == "null" { // many enums begin with 1

@@ -9,8 +9,9 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// A type that stores itself makes new memory when it is loaded. This file warns if the rest of a receiver or of a declared
-// variable has a pointer that such a value has too, as a map beside a tree of the same items does.
+// A type that stores itself makes new memory when it is loaded. This file warns if the rest of a
+// receiver or of a declared variable has a pointer that such a value has too, as a map beside a
+// tree of the same items does.
 
 // keeper is the part of a receiver or variable that holds a value.
 type keeper struct {
@@ -34,7 +35,8 @@ type typedPointer struct {
 	typ     reflect.Type
 }
 
-// checkSharing searches the first values of each field. It does nothing unless some type stores itself.
+// checkSharing searches the first values of each field. It does nothing unless some type stores
+// itself.
 func (r *Receiver) checkSharing() {
 	for p := range r.types.used {
 		if !codec.StoresItself(p) {
@@ -76,7 +78,8 @@ func encodeDeclared(v reflect.Value, warn func(string)) ([]byte, error) {
 	return data, nil
 }
 
-// checkDeclaredSharing is checkSharing for the value of a declared variable. selfStored has the types in it that store themselves.
+// checkDeclaredSharing is checkSharing for the value of a declared variable. selfStored has the
+// types in it that store themselves.
 func checkDeclaredSharing(v reflect.Value, selfStored []reflect.Type, warn func(string)) {
 	v = reflect.Indirect(v)
 	if !v.IsValid() || slices.Contains(selfStored, v.Type()) {

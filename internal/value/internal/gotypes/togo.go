@@ -18,10 +18,11 @@ import (
 	"farm/internal/value/internal/valuejson"
 )
 
-// ToGo sets the Go variable that v points to from root index of a unit. It matches names, calls methods and keeps
-// the parts that the unit does not have as json.Unmarshal does. It also sets all that JSON lacks: unexported fields, NaN,
-// any bytes in strings, and maps with any keys. Pointers with the same target have the same target again, even in a cycle.
-// Exported slices are copies, unless the copies would exceed maxCopiedBytes. ToGo never writes to memory that an unexported
+// ToGo sets the Go variable that v points to from root index of a unit. It matches names, calls
+// methods and keeps the parts that the unit does not have as json.Unmarshal does. It also sets all
+// that JSON lacks: unexported fields, NaN, any bytes in strings, and maps with any keys. Pointers
+// with the same target have the same target again, even in a cycle. Exported slices are copies,
+// unless the copies would exceed maxCopiedBytes. ToGo never writes to memory that an unexported
 // field of the variable refers to, except to an embedded struct with exported fields.
 func ToGo(data []byte, index int, v any, opt valuejson.MarshalOptions) error {
 	to := reflect.ValueOf(v)
@@ -42,9 +43,10 @@ func ToGo(data []byte, index int, v any, opt valuejson.MarshalOptions) error {
 // errTooManyCopies ends the work of a goSetter whose copies exceed maxCopiedBytes.
 var errTooManyCopies = errors.New("too many copies of shared slices")
 
-// Elements lets a caller decode a slice into memory of its choice. It returns the length of a root, and a function that fills
-// a slice of that length and the given type. The function is nil if the root is empty, or needs ToGo or Decode because its
-// elements have references, methods or another structure.
+// Elements lets a caller decode a slice into memory of its choice. It returns the length of a root,
+// and a function that fills a slice of that length and the given type. The function is nil if the
+// root is empty, or needs ToGo or Decode because its elements have references, methods or another
+// structure.
 func (m Mode) Elements(unit []byte, index int, slice reflect.Type, opt valuejson.MarshalOptions) (n int, fill func(reflect.Value) error) {
 	_ = codec.Caught(func() { // ToGo and Decode report a corrupt unit
 		p, elem := openRoot(unit, index, opt), new(goSetter).typeOf(slice.Elem())
@@ -133,15 +135,15 @@ func (g *goSetter) fieldStep(s pathStep, p part, f codec.Field, to reflect.Value
 	return g.step(s, p, to)
 }
 
-// hidesFromJSON reports whether json.Unmarshal sets nothing in a field of this process. It does set the exported fields
-// of an embedded struct whose name is unexported, also behind a pointer.
+// hidesFromJSON reports whether json.Unmarshal sets nothing in a field of this process. It does set
+// the exported fields of an embedded struct whose name is unexported, also behind a pointer.
 func hidesFromJSON(f codec.Field) bool {
 	promotes := f.Embedded && (f.Plan.Kind == codec.Struct || hasExportedField(f.Plan))
 	return !token.IsExported(f.Name) && !promotes
 }
 
-// detach ends the sharing of memory between a private value and the rest of its process. A pointer to a struct gets a copy, which
-// keeps the fields that the unit lacks.
+// detach ends the sharing of memory between a private value and the rest of its process. A pointer
+// to a struct gets a copy, which keeps the fields that the unit lacks.
 func (g *goSetter) detach(t goType, to reflect.Value) {
 	switch {
 	case t.Kind == codec.Pointer && !to.IsNil() && t.Elem.Kind == codec.Struct && !codec.IsLibrary(t.Elem.Pkg):
@@ -165,8 +167,8 @@ func copyWithoutLocks(t *codec.Plan, to, from reflect.Value) {
 	}
 }
 
-// setDependency sets a private interface with methods. Only an error of the standard library can come back from a unit, so any
-// other content of the variable stays.
+// setDependency sets a private interface with methods. Only an error of the standard library can
+// come back from a unit, so any other content of the variable stays.
 func setDependency(p part, to reflect.Value) error {
 	if to.Type() != codec.ErrorType {
 		return nil
@@ -220,18 +222,21 @@ func (g *goSetter) set(p part, to reflect.Value) error {
 	return g.setContent(x, t.Plan, to)
 }
 
-// inheritsStdMethod reports whether a struct has the JSON of an embedded type of the standard library, such as a time.
+// inheritsStdMethod reports whether a struct has the JSON of an embedded type of the standard
+// library, such as a time.
 func (p part) inheritsStdMethod() bool {
 	path, own, ok := p.FindMethod(p.typ, true, "MarshalJSON")
 	return ok && !own && len(path) > 0
 }
 
-// decodeRun decodes n consecutive values, for which copiesTo is true, into the memory that begins with first.
+// decodeRun decodes n consecutive values, for which copiesTo is true, into the memory that begins
+// with first.
 func decodeRun(p part, n int, pl *codec.Plan, first reflect.Value) {
 	p.read().DecodeFlat(pl, first.Addr().UnsafePointer(), n, sentLimits)
 }
 
-// setByText lets encoding/json set a value. It calls methods, reads the texts of times and bytes, and describes a mismatch.
+// setByText lets encoding/json set a value. It calls methods, reads the texts of times and bytes,
+// and describes a mismatch.
 func setByText(p part, to reflect.Value) error {
 	j, target := p.jsonFor(to.Type()), to.Addr().Interface()
 	if f, ok := target.(*big.Float); ok && f.Prec() == 0 {
@@ -240,7 +245,8 @@ func setByText(p part, to reflect.Value) error {
 	return plainjson.Unmarshal(j, target)
 }
 
-// precisionFor returns a precision with which a big.Float keeps all digits of a JSON text, or 0 if its default does.
+// precisionFor returns a precision with which a big.Float keeps all digits of a JSON text, or 0 if
+// its default does.
 func precisionFor(j []byte) uint {
 	const defaultDigits, bitsPerDigit = 21, 4 // 64 bits never print more digits
 	mantissa, _, _ := strings.Cut(string(j), "e")
@@ -293,7 +299,8 @@ func setNumber(p part, k codec.Kind, to reflect.Value) bool {
 	return true
 }
 
-// reuse sets a reference to the Go value that the same part has become before. It reports false if there is none.
+// reuse sets a reference to the Go value that the same part has become before. It reports false if
+// there is none.
 func (g *goSetter) reuse(id identity, to reflect.Value) bool {
 	was, known := g.shared[id]
 	if known {
@@ -318,8 +325,8 @@ func (g *goSetter) setPointer(p part, t *codec.Plan, to reflect.Value) error {
 	return g.set(p, to.Elem())
 }
 
-// isFilled reports whether the target of an existing pointer or map has received another part already. That happens
-// if an earlier call has made two references equal.
+// isFilled reports whether the target of an existing pointer or map has received another part
+// already. That happens if an earlier call has made two references equal.
 func (g *goSetter) isFilled(reference reflect.Value) bool {
 	at := visit{reference.Pointer(), reference.Type()}
 	filled := g.filled[at]
@@ -327,7 +334,8 @@ func (g *goSetter) isFilled(reference reflect.Value) bool {
 	return filled
 }
 
-// setInterface gives an empty interface the type that json.Unmarshal would choose, if that type holds the value.
+// setInterface gives an empty interface the type that json.Unmarshal would choose, if that type
+// holds the value.
 func (g *goSetter) setInterface(p part, to reflect.Value) error {
 	if old := to.Elem(); old.Kind() == reflect.Pointer && !old.IsNil() && to.Type() != codec.ErrorType {
 		return g.set(p, old.Elem())
@@ -388,7 +396,8 @@ func (g *goSetter) setList(p part, t *codec.Plan, to reflect.Value) error {
 	return nil
 }
 
-// hasSpecial reports whether a method writes the JSON of a part without references, or of something in it.
+// hasSpecial reports whether a method writes the JSON of a part without references, or of something
+// in it.
 func (p part) hasSpecial() bool {
 	if p.IsSpecial(p.typ) || (p.kind() == codec.Array && p.part(p.desc().Elem, 0).hasSpecial()) {
 		return true
@@ -502,7 +511,8 @@ func (g *goSetter) setMap(p part, t *codec.Plan, to reflect.Value) error {
 	return nil
 }
 
-// setKey sets the key of a map. A key in an interface keeps its type, so that different keys stay different.
+// setKey sets the key of a map. A key in an interface keeps its type, so that different keys stay
+// different.
 func (g *goSetter) setKey(p part, key reflect.Value) error {
 	if key.Kind() == reflect.Interface {
 		return Exact.decode(codec.Codec{}, p, codec.Root{Value: key}, nil)

@@ -343,7 +343,8 @@ func checkHistory(t *testing.T, seed uint64) {
 	}
 }
 
-// Two outlines must not keep the same new object, and variables that stop sharing memory must get units of their own.
+// Two outlines must not keep the same new object, and variables that stop sharing memory must get
+// units of their own.
 func TestPatchesFollowSharing(t *testing.T) {
 	type state struct{ A, B []*int }
 	setBlockBytes(t, 16)
@@ -366,7 +367,8 @@ func TestPatchesFollowSharing(t *testing.T) {
 	}
 }
 
-// A notebook finds its running job by a hash of the variables, also after it has run all its cells again.
+// A notebook finds its running job by a hash of the variables, also after it has run all its cells
+// again.
 func TestSameStepsGiveSameBytes(t *testing.T) {
 	run := func(loads bool) (data []byte) {
 		s := grownReceiver(t, growingShapes[1].add, 3000)
@@ -563,7 +565,8 @@ func grownReceiver(t testing.TB, add func(*growingState, int), size int) *stored
 	return s
 }
 
-// The sizes cross the numbers at which the count of objects gets a further byte, and at which tables split.
+// The sizes cross the numbers at which the count of objects gets a further byte, and at which
+// tables split.
 func TestGrowingStateIsPatched(t *testing.T) {
 	for _, shape := range growingShapes {
 		t.Run(shape.name, func(t *testing.T) {

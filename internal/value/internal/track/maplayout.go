@@ -14,10 +14,11 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// This file reads the memory of Go's maps. A map has a directory of tables, and a table has groups. Each group has a
-// control word and eight slots. A small map has one group and no table.
+// This file reads the memory of Go's maps. A map has a directory of tables, and a table has groups.
+// Each group has a control word and eight slots. A small map has one group and no table.
 
-// mapVersions has the versions of Go whose package internal/runtime/maps was compared with this file.
+// mapVersions has the versions of Go whose package internal/runtime/maps was compared with this
+// file.
 var mapVersions = []string{"go1.27"}
 
 // mapHeader is the beginning of the runtime's type Map.
@@ -69,7 +70,8 @@ func (f slotField) at(group unsafe.Pointer, slot int) unsafe.Pointer {
 	return p
 }
 
-// layoutOfMap returns the layout of a map type, or nil if this process cannot read the memory of such maps.
+// layoutOfMap returns the layout of a map type, or nil if this process cannot read the memory of
+// such maps.
 func layoutOfMap(pl *codec.Plan) *mapLayout {
 	if !readsMaps() {
 		return nil
@@ -93,7 +95,8 @@ var readsMaps = sync.OnceValue(func() bool {
 		hasLayout(func(i int) (large, large) { return large{i}, large{1, i} }, 20)
 })
 
-// hasLayout fills a map with n entries and empties it. It reports whether the layout always shows the map's entries.
+// hasLayout fills a map with n entries and empties it. It reports whether the layout always shows
+// the map's entries.
 func hasLayout[K, V comparable](entry func(int) (K, V), n int) bool {
 	m := map[K]V{}
 	layout := findLayout(reflect.TypeOf(m))
@@ -129,8 +132,8 @@ func hasLayout[K, V comparable](entry func(int) (K, V), n int) bool {
 // typeWord returns the place of the address of the runtime's description in a type.
 func typeWord(t *reflect.Type) *unsafe.Pointer { return &(*[2]unsafe.Pointer)(unsafe.Pointer(t))[1] }
 
-// findLayout reads a layout from the struct type that the runtime has for the groups of a map. It returns nil if
-// that type has an unknown form.
+// findLayout reads a layout from the struct type that the runtime has for the groups of a map. It
+// returns nil if that type has an unknown form.
 func findLayout(rt reflect.Type) *mapLayout {
 	key, elem, group := rt.Key(), rt.Elem(), rt
 	described := (*mapDescriptor)(*typeWord(&rt))

@@ -9,8 +9,8 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// mapWatch finds the keys that were set or deleted in a large map. It has a record of each table. A table whose hash has
-// changed is compared with its record, slot by slot.
+// mapWatch finds the keys that were set or deleted in a large map. It has a record of each table. A
+// table whose hash has changed is compared with its record, slot by slot.
 type mapWatch struct {
 	addr   unsafe.Pointer
 	plan   *codec.Plan
@@ -64,8 +64,8 @@ func (w *mapWatch) keyOf(e recordedEntry) []byte {
 	return e.table.keys[e.index*size:][:size]
 }
 
-// written returns the encoded keys that may have been set or deleted since the last call, in ascending order. It reports
-// false if they could be more than limit. The watch is then useless.
+// written returns the encoded keys that may have been set or deleted since the last call, in
+// ascending order. It reports false if they could be more than limit. The watch is then useless.
 func (w *mapWatch) written(h *memoryHash, lim codec.Limits, limit int) (keys [][]byte, ok bool) {
 	var before, now []recordedEntry // entries that are not in the same slot on the other side
 	present := slices.AppendSeq(make([]tableMemory, 0, len(w.tables)), w.layout.tables(w.addr))
@@ -130,7 +130,8 @@ func compareSlots(old, fresh *tableRecord, before, now []recordedEntry) (_, _ []
 	return before, now
 }
 
-// withoutMoved returns the entries of both lists, except for the entries that a growing table has only moved.
+// withoutMoved returns the entries of both lists, except for the entries that a growing table has
+// only moved.
 func (w *mapWatch) withoutMoved(before, now []recordedEntry) (changed []recordedEntry) {
 	bySum := make(map[uint64]int, len(before))
 	for i, e := range before {

@@ -12,11 +12,13 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// This file hashes memory, and finds the values that must stay alive so that equal hashes mean equal values.
+// This file hashes memory, and finds the values that must stay alive so that equal hashes mean
+// equal values.
 
 var outlineSeed = maphash.MakeSeed()
 
-// Short stretches of memory are collected before they are hashed, because each call of the hash function has a price.
+// Short stretches of memory are collected before they are hashed, because each call of the hash
+// function has a price.
 const (
 	longMemoryBytes = 256
 	collectedBytes  = 4 << 10
@@ -64,14 +66,16 @@ func (h *memoryHash) take() (sum uint64) {
 	return sum
 }
 
-// One core cannot use the whole bandwidth of the memory, so several goroutines hash a large variable.
+// One core cannot use the whole bandwidth of the memory, so several goroutines hash a large
+// variable.
 const (
 	partsPerHasher = 256 // a further goroutine pays off from so many parts, which have a few megabytes
 	partsPerTurn   = 16  // taken at once, so a goroutine that waits for a busy core leaves its share to the others
 	maxHashers     = 4
 )
 
-// eachPart calls hash for the numbers below n, perhaps in several goroutines. Each call must take its sum.
+// eachPart calls hash for the numbers below n, perhaps in several goroutines. Each call must take
+// its sum.
 func (h *memoryHash) eachPart(n int, hash func(h *memoryHash, i int)) {
 	var taken atomic.Int64
 	work := func(h *memoryHash) {
@@ -123,7 +127,8 @@ func (h *memoryHash) addObject(x *codec.Object) {
 	}
 }
 
-// addDigits adds the digits of the big numbers in n consecutive values. Their signs and lengths are in the memory of the values.
+// addDigits adds the digits of the big numbers in n consecutive values. Their signs and lengths are
+// in the memory of the values.
 func (h *memoryHash) addDigits(pl *codec.Plan, first unsafe.Pointer, n int) {
 	for i := range n {
 		switch p := unsafe.Add(first, uintptr(i)*pl.Size); {
@@ -148,8 +153,9 @@ func (h *memoryHash) addWords(words []big.Word) {
 	h.add(unsafe.Pointer(unsafe.SliceData(words)), uintptr(len(words))*unsafe.Sizeof(big.Word(0)))
 }
 
-// pins keeps the immutable values alive whose addresses are in hashed memory: the bytes of strings, the contents of
-// interfaces, and the zones of times. Otherwise another value could get such an address, and the hash would stay the same.
+// pins keeps the immutable values alive whose addresses are in hashed memory: the bytes of strings,
+// the contents of interfaces, and the zones of times. Otherwise another value could get such an
+// address, and the hash would stay the same.
 type pins []unsafe.Pointer
 
 // add adds the pins of n consecutive values.

@@ -34,7 +34,8 @@ type stretch struct {
 	fresh      []byte // is kept only during an update
 }
 
-// section has the bytes of neighbouring small objects in one piece, or the bytes of one large object in several pieces.
+// section has the bytes of neighbouring small objects in one piece, or the bytes of one large
+// object in several pieces.
 type section struct {
 	first, end int     // numbers of the objects
 	head       stretch // their entries in the table of objects
@@ -66,7 +67,8 @@ type edge struct {
 // otherPart marks a reference to a part of an object that is not the end of an array.
 const otherPart = -1
 
-// newOutline returns the outline of a unit whose objects are in memory, or nil if the unit is small or unfit.
+// newOutline returns the outline of a unit whose objects are in memory, or nil if the unit is small
+// or unfit.
 func newOutline(u codec.Unit, engine codec.Engine, placed codec.Placement) *outline {
 	objects, types := placed.Objects, placed.Types
 	isInterface := func(pl *codec.Plan) bool { return pl.Kind == codec.Interface }
@@ -140,7 +142,8 @@ func (o *outline) typeAt(number int) *codec.Plan {
 	return o.Types.Plans[number-o.Types.First]
 }
 
-// heldTypes returns the types that the interfaces and functions of the unit hold, except for static types.
+// heldTypes returns the types that the interfaces and functions of the unit hold, except for static
+// types.
 func (o *outline) heldTypes() (held []*codec.Plan) {
 	seen := make([]bool, len(o.Types.Plans))
 	for _, s := range o.sections {

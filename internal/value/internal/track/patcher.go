@@ -12,8 +12,8 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// patcher encodes the parts of an outline that may have changed. After an error the outline is useless, and the whole
-// unit must be encoded.
+// patcher encodes the parts of an outline that may have changed. After an error the outline is
+// useless, and the whole unit must be encoded.
 type patcher struct {
 	*outline
 	codec codec.Codec
@@ -55,7 +55,8 @@ func (o *outline) update(c codec.Codec) (revision, error) {
 	return revision{Unit: o.Unit, patch: patch, outline: o, added: p.added, wholeMaps: p.wholeMaps}, nil
 }
 
-// hasUnusedType reports whether the table has a type that no value needs. Such a type could not be removed from its namespace.
+// hasUnusedType reports whether the table has a type that no value needs. Such a type could not be
+// removed from its namespace.
 func (o *outline) hasUnusedType() bool {
 	needed := codec.NewTable(o.Types.Base)
 	for _, pl := range o.heldTypes() {
@@ -64,7 +65,8 @@ func (o *outline) hasUnusedType() bool {
 	return len(needed.Plans) != len(o.Types.Plans)
 }
 
-// findStale marks the sections and pieces whose memory has changed. It reports whether anything must be encoded.
+// findStale marks the sections and pieces whose memory has changed. It reports whether anything
+// must be encoded.
 func (p *patcher) findStale() (found bool) {
 	p.hash.eachPart(len(p.sections), func(h *memoryHash, n int) {
 		if s := p.sections[n]; !s.large {
@@ -92,7 +94,8 @@ func (p *patcher) findStale() (found bool) {
 
 func (x *piece) needsEncoding() bool { return x.stale || x.volatile }
 
-// minWrittenKeys is a number of moved or written entries for which a map is never encoded as a whole. It covers the split of a table.
+// minWrittenKeys is a number of moved or written entries for which a map is never encoded as a
+// whole. It covers the split of a table.
 const minWrittenKeys = 4096
 
 // findStaleEntries marks the pieces of a large map to which the written keys belong.
@@ -114,7 +117,8 @@ func (p *patcher) findStaleEntries(s *section) {
 	}
 }
 
-// copyEntry reads a key of a large map, and copies its present entry, if it has one, to the span of a piece.
+// copyEntry reads a key of a large map, and copies its present entry, if it has one, to the span of
+// a piece.
 func (p *patcher) copyEntry(m *codec.Object, to *piece, r *codec.Reader) {
 	if to.span.Addr == nil {
 		to.span = codec.Object{Addr: reflect.MakeMap(m.Plan.Type).UnsafePointer(), Plan: m.Plan, Form: codec.FormMap}
@@ -133,7 +137,8 @@ func (p *patcher) copyEntries(m *codec.Object, x *piece) {
 	}
 }
 
-// rewriteStale encodes all that is stale or volatile, and appends the new objects that it refers to.
+// rewriteStale encodes all that is stale or volatile, and appends the new objects that it refers
+// to.
 func (p *patcher) rewriteStale() error {
 	w := codec.NewPartWriter(p.codec, p.Names, p.Placement, p.outline)
 	if err := p.walkStale(w); err != nil {
@@ -209,8 +214,8 @@ func (p *patcher) expectObjects(added []codec.Object) error {
 	return nil
 }
 
-// write encodes an object or a part of it, and appends the new objects that it mentions to the last section. So their
-// numbers do not depend on addresses, and the same steps give the same bytes.
+// write encodes an object or a part of it, and appends the new objects that it mentions to the last
+// section. So their numbers do not depend on addresses, and the same steps give the same bytes.
 func (p *patcher) write(w *codec.PartWriter, x *codec.Object) error {
 	if err := w.Write(x); err != nil {
 		return err
@@ -281,7 +286,8 @@ func (p *patcher) rewritePieces(w *codec.PartWriter, s *section) error {
 	return nil
 }
 
-// beginOutput gives the writer a new buffer, with space for a little more than the bytes of some pieces.
+// beginOutput gives the writer a new buffer, with space for a little more than the bytes of some
+// pieces.
 func (p *patcher) beginOutput(w *codec.PartWriter, old []*piece) {
 	const spare = 64
 	size := spare
@@ -296,7 +302,8 @@ func (p *patcher) scan(w *codec.PartWriter, s *section) *scanner {
 	return &scanner{Reader: codec.Reader{Data: w.Bytes()}, outline: p.outline, hash: &p.hash, fresh: true, current: s.first}
 }
 
-// replace gives the places of old pieces to their successors, and records whether these have lost an edge.
+// replace gives the places of old pieces to their successors, and records whether these have lost
+// an edge.
 func (p *patcher) replace(old, now []*piece) {
 	same := len(old) == len(now)
 	for i, x := range now[:min(len(old), len(now))] {
@@ -308,7 +315,8 @@ func (p *patcher) replace(old, now []*piece) {
 	}
 }
 
-// takePatch returns the difference between Data and the present bytes. It moves all stretches to their places after the patch.
+// takePatch returns the difference between Data and the present bytes. It moves all stretches to
+// their places after the patch.
 func (p *patcher) takePatch() (patch changes.Patch) {
 	done, size := p.front.at, p.front.at // offsets in Data, and in the result
 	place := func(s *stretch) {

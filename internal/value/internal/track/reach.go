@@ -8,10 +8,12 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// This file finds the objects that a unit has gained and lost, so that a patched unit has exactly the reachable objects.
+// This file finds the objects that a unit has gained and lost, so that a patched unit has exactly
+// the reachable objects.
 
-// A patch costs more than a complete encoding if most objects are new. So new objects can have a quarter of the memory
-// of a unit, or minGrowthBytes. Each object counts with objectBytes more than its memory.
+// A patch costs more than a complete encoding if most objects are new. So new objects can have a
+// quarter of the memory of a unit, or minGrowthBytes. Each object counts with objectBytes more than
+// its memory.
 const (
 	growthShare    = 4
 	minGrowthBytes = 64 << 10
@@ -46,7 +48,8 @@ func weightOf(x *codec.Object) int {
 	return objectBytes + int(x.Size())
 }
 
-// keepsEdges reports whether new pieces certainly refer to all memory that the old pieces referred to.
+// keepsEdges reports whether new pieces certainly refer to all memory that the old pieces referred
+// to.
 func keepsEdges(old, now []*piece) bool {
 	var rest []edge
 	for _, x := range now {
@@ -96,7 +99,8 @@ func (p *patcher) dropUnused() error {
 }
 
 // trimArrays drops the first elements of arrays if all references skip them, as they do in a queue.
-// dropUnreachable would also do that, but it would encode the other elements again, with all that they lead to.
+// dropUnreachable would also do that, but it would encode the other elements again, with all that
+// they lead to.
 func (p *patcher) trimArrays() error {
 	unused := map[int32]int32{} // elements, by the numbers of the arrays
 	for e := range p.edges {
@@ -146,8 +150,9 @@ func (o *outline) trimArray(number, n int) {
 	}
 }
 
-// reachable reports for each object whether a chain of whole references leads to it from a root. An object with only
-// references to its parts does not count, because its other parts may be dropped data.
+// reachable reports for each object whether a chain of whole references leads to it from a root. An
+// object with only references to its parts does not count, because its other parts may be dropped
+// data.
 func (o *outline) reachable() (reached []bool, count int) {
 	starts := make([]int32, len(o.Objects)+1) // in targets, for each object
 	targets := make([]int32, 0, len(o.Objects))
@@ -195,8 +200,9 @@ func (o *outline) isConnected() bool {
 // minDropped is a number of objects that a patch can always drop, also if fewer remain.
 const minDropped = 1000
 
-// dropUnreachable removes the objects that are not reachable, and gives their numbers to the last objects. It encodes all
-// that refers to either kind. That finds the parts of removed objects again that are still in use, as new objects.
+// dropUnreachable removes the objects that are not reachable, and gives their numbers to the last
+// objects. It encodes all that refers to either kind. That finds the parts of removed objects again
+// that are still in use, as new objects.
 func (p *patcher) dropUnreachable() error {
 	reached, count := p.reachable()
 	switch dropped := len(p.Objects) - count; {

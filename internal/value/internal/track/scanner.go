@@ -11,8 +11,8 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// scanner divides the bodies of objects into pieces. It reads only bytes that a writer has written or a decoder has
-// accepted, and the memory of the objects must still have these values.
+// scanner divides the bodies of objects into pieces. It reads only bytes that a writer has written
+// or a decoder has accepted, and the memory of the objects must still have these values.
 type scanner struct {
 	codec.Reader
 	outline *outline
@@ -27,7 +27,8 @@ type scanner struct {
 	enclosed int // entries of maps and interfaces around the current value; memoryHash.addDigits does not look into them
 }
 
-// These numbers divide changes.BlockBytes. Small objects and entries have smaller pieces, because each of them costs a look-up.
+// These numbers divide changes.BlockBytes. Small objects and entries have smaller pieces, because
+// each of them costs a look-up.
 const (
 	objectPiecesPerBlock = 4
 	mapPiecesPerBlock    = 16
@@ -60,7 +61,8 @@ func (s *scanner) objectSections(first, end int) (list []*section) {
 	return list
 }
 
-// smallObject reads the body of an object. It reads nothing and reports false if the object needs several pieces.
+// smallObject reads the body of an object. It reads nothing and reports false if the object needs
+// several pieces.
 func (s *scanner) smallObject(x *codec.Object) bool {
 	if x.Form != codec.FormMap {
 		if int(x.Size()) > changes.BlockBytes {
@@ -279,7 +281,8 @@ func (s *scanner) reference(pl *codec.Plan) {
 	}
 }
 
-// isArrayOf reports whether an object is an array of n elements. A stale piece can have the number of a removed object.
+// isArrayOf reports whether an object is an array of n elements. A stale piece can have the number
+// of a removed object.
 func (o *outline) isArrayOf(number, n int) bool {
 	if number >= len(o.Objects) || n > math.MaxInt32 {
 		return false

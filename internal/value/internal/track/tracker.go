@@ -13,8 +13,8 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// Tracker encodes the same variables repeatedly, and of large variables only the parts that may have changed.
-// The zero value is ready for use. It is not safe for concurrent use.
+// Tracker encodes the same variables repeatedly, and of large variables only the parts that may
+// have changed. The zero value is ready for use. It is not safe for concurrent use.
 type Tracker struct {
 	// Notes gets the large variables that Encode has encoded as a whole.
 	Notes changes.Notes
@@ -31,8 +31,8 @@ type revision struct {
 	wholeMaps int            // see patcher
 }
 
-// Decode is like c.Decode, and lets the next Encode begin with the data instead of encoding the variables again. The data
-// must stay the same until the next store of that unit.
+// Decode is like c.Decode, and lets the next Encode begin with the data instead of encoding the
+// variables again. The data must stay the same until the next store of that unit.
 func (t *Tracker) Decode(c codec.Codec, data []byte, roots []codec.Root) error {
 	for _, r := range roots {
 		t.Forget(r.Name)
@@ -44,10 +44,11 @@ func (t *Tracker) Decode(c codec.Codec, data []byte, roots []codec.Root) error {
 	return err
 }
 
-// Encode is like c.Encode, but passes each unit to store, and its objects can have other numbers. If the patch is not
-// empty, the unit has its earlier Data, to which store must apply the patch. store returns bytes that end with the present
-// data, and that stay the same until the next store of that unit.
-// The roots must include all variables that code could reach since the last call. c must not clip slices.
+// Encode is like c.Encode, but passes each unit to store, and its objects can have other numbers.
+// If the patch is not empty, the unit has its earlier Data, to which store must apply the patch.
+// store returns bytes that end with the present data, and that stay the same until the next store
+// of that unit. The roots must include all variables that code could reach since the last call. c
+// must not clip slices.
 func (t *Tracker) Encode(c codec.Codec, roots []codec.Root, store func(codec.Unit, changes.Patch) []byte) error {
 	if units, ok := t.encodeSmall(c, roots); ok {
 		for _, u := range units {
@@ -84,7 +85,8 @@ func (t *Tracker) Encode(c codec.Codec, roots []codec.Root, store func(codec.Uni
 	return nil
 }
 
-// causes says why variables get no patch. It has all names of a unit, because units can join and split in the same step.
+// causes says why variables get no patch. It has all names of a unit, because units can join and
+// split in the same step.
 type causes map[string]changes.Cause
 
 func (c causes) set(names []string, cause changes.Cause) {
@@ -101,7 +103,8 @@ func (c causes) of(names []string) (cause changes.Cause) {
 	return cause
 }
 
-// reportWhole tells Notes why all of a revision or a large part of it was encoded. It must precede keep.
+// reportWhole tells Notes why all of a revision or a large part of it was encoded. It must precede
+// keep.
 func (t *Tracker) reportWhole(r revision, reshaped changes.Cause) {
 	switch name := r.Names[0]; {
 	case r.outline == nil:
@@ -127,8 +130,9 @@ func (t *Tracker) encodeSmall(c codec.Codec, roots []codec.Root) ([]codec.Unit, 
 	return units, err == nil
 }
 
-// Unchanged returns the names of those roots that certainly have the values of the last Encode or Decode, and forgets the
-// others. The roots are as for Encode. The caller must not use the values of the others again.
+// Unchanged returns the names of those roots that certainly have the values of the last Encode or
+// Decode, and forgets the others. The roots are as for Encode. The caller must not use the values
+// of the others again.
 func (t *Tracker) Unchanged(c codec.Codec, roots []codec.Root) (names []string) {
 	roots, err := codec.SortRoots(roots)
 	if err != nil {
@@ -169,8 +173,8 @@ func (t *Tracker) keep(o *outline) {
 	}
 }
 
-// updateOutlines returns the revisions of the sorted roots whose outlines still fit, and forgets the other roots. If no patch
-// can describe the change of a unit, it adds the cause to reshaped.
+// updateOutlines returns the revisions of the sorted roots whose outlines still fit, and forgets
+// the other roots. If no patch can describe the change of a unit, it adds the cause to reshaped.
 func (t *Tracker) updateOutlines(c codec.Codec, roots []codec.Root, reshaped causes) (list []revision) {
 	updated := map[*outline]bool{}
 	for _, root := range roots {
@@ -195,7 +199,8 @@ func (t *Tracker) updateOutlines(c codec.Codec, roots []codec.Root, reshaped cau
 	return list
 }
 
-// rootsAmong returns those of the sorted roots that are variables of the outline, at the same place in memory.
+// rootsAmong returns those of the sorted roots that are variables of the outline, at the same place
+// in memory.
 func (o *outline) rootsAmong(roots []codec.Root) (own []codec.Root) {
 	for n, name := range o.Names {
 		i, found := slices.BinarySearchFunc(roots, name, func(r codec.Root, name string) int { return strings.Compare(r.Name, name) })
@@ -206,8 +211,9 @@ func (o *outline) rootsAmong(roots []codec.Root) (own []codec.Root) {
 	return own
 }
 
-// addOthers encodes the roots that have no outline, and adds their revisions to the list. Outlines that have
-// begun to share memory with other variables are forgotten, and their roots join the others.
+// addOthers encodes the roots that have no outline, and adds their revisions to the list. Outlines
+// that have begun to share memory with other variables are forgotten, and their roots join the
+// others.
 func (t *Tracker) addOthers(c codec.Codec, roots []codec.Root, list []revision, reshaped causes) ([]revision, error) {
 	keepApart := func(objects []codec.Object, owner *outline) {
 		list = slices.DeleteFunc(list, func(r revision) bool {
@@ -244,7 +250,8 @@ func (t *Tracker) addOthers(c codec.Codec, roots []codec.Root, list []revision, 
 	}
 }
 
-// verifyRevisions panics unless the revisions have the same values, objects and types as the complete encoding of the roots.
+// verifyRevisions panics unless the revisions have the same values, objects and types as the
+// complete encoding of the roots.
 func verifyRevisions(c codec.Codec, roots []codec.Root, list []revision) {
 	units, err := c.Encode(roots)
 	if err != nil {
@@ -279,8 +286,9 @@ func verifyRevisions(c codec.Codec, roots []codec.Root, list []revision) {
 	}
 }
 
-// withoutReadOnly removes the unpatched units that this engine can decode but not encode, and their roots. Such a unit has
-// an interface whose unnamed type only the code of an earlier process has mentioned.
+// withoutReadOnly removes the unpatched units that this engine can decode but not encode, and their
+// roots. Such a unit has an interface whose unnamed type only the code of an earlier process has
+// mentioned.
 func withoutReadOnly(c codec.Codec, roots []codec.Root, list []revision) (rest []codec.Root, others []revision) {
 	for _, r := range list {
 		own := slices.DeleteFunc(slices.Clone(roots), func(root codec.Root) bool { return !slices.Contains(r.Names, root.Name) })

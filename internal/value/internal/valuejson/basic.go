@@ -20,8 +20,8 @@ func isPredeclared(p *codec.Plan) bool {
 	return p.Kind <= codec.String && p.ID == codec.KindNames[p.Kind]
 }
 
-// setBasic sets v, a variable of a predeclared type, from JSON in its usual notation. It reports false
-// for any other text, also for a wrong one, and then leaves v unchanged.
+// setBasic sets v, a variable of a predeclared type, from JSON in its usual notation. It reports
+// false for any other text, also for a wrong one, and then leaves v unchanged.
 func setBasic(v reflect.Value, j []byte) bool {
 	if !v.CanSet() || !plainjson.Valid(j) {
 		return false
@@ -52,9 +52,9 @@ func setBasic(v reflect.Value, j []byte) bool {
 	return false
 }
 
-// MarshalBasic returns the JSON of a variable of static type typ, as Encode and MarshalExact do together. It
-// reports false unless the type is predeclared, the JSON is exact, and both the JSON and the unit certainly have at
-// most maxBytes. If typ is nil, the type follows from v.
+// MarshalBasic returns the JSON of a variable of static type typ, as Encode and MarshalExact do
+// together. It reports false unless the type is predeclared, the JSON is exact, and both the JSON
+// and the unit certainly have at most maxBytes. If typ is nil, the type follows from v.
 func MarshalBasic(typ types.Type, v reflect.Value, maxBytes int) (j json.RawMessage, ok bool) {
 	const unitOverhead = 64 // more than the header of a unit and the longest number together
 	if k := v.Kind(); (k > reflect.Float64 && k != reflect.String) || !isPredeclared(codec.PlanOf(typ, v.Type())) {

@@ -13,7 +13,8 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// The short way from JSON takes the usual notations, and gives the same values as the way through a unit.
+// The short way from JSON takes the usual notations, and gives the same values as the way through a
+// unit.
 func TestSetBasic(t *testing.T) {
 	texts := []string{"", " 1", "1 ", "0", "-0", "1", "-1", "+1", "01", "1_0", "0x1", "127", "128", "255", "256", "-129", "1.", ".5", "1.5", "2.0", "1e3", "1e39",
 		"1e999", "0.1", "16777217", "9223372036854775807", "9223372036854775808", "18446744073709551616", "Inf", "nan", `"NaN"`, "null", "true", "false", "T",
@@ -44,7 +45,8 @@ func TestSetBasic(t *testing.T) {
 	}
 }
 
-// The short way to JSON gives the same JSON as the way through a unit, and leaves that way everything that is inexact or too large.
+// The short way to JSON gives the same JSON as the way through a unit, and leaves that way
+// everything that is inexact or too large.
 func TestMarshalBasic(t *testing.T) {
 	const limit = 200
 	for short, values := range map[bool][]any{

@@ -450,13 +450,15 @@ func (b *Builder) mapBody(pl *codec.Plan, n Node) int {
 	return len(e.order)
 }
 
-// mapEntries has the entries of the map that is being written. The maps inside that map come later, so all share its memory.
+// mapEntries has the entries of the map that is being written. The maps inside that map come later,
+// so all share its memory.
 type mapEntries struct {
 	keys  []byte // encoded, in the order of the text
 	list  []givenEntry
 	order []int // indexes of the entries to write
 
-	// The order belongs to these keys. The records of a table all have the same ones, so they are sorted only once.
+	// The order belongs to these keys. The records of a table all have the same ones, so they are
+	// sorted only once.
 	sortedKeys []byte
 	sortedType *codec.Plan
 }
@@ -599,7 +601,8 @@ func findField(fields []Field[*codec.Plan], key []byte, likely int) int {
 	return indexOfKey(fields, string(key))
 }
 
-// fieldsOf returns the fields that keys can fill. It records the gaps that an object without keys would leave.
+// fieldsOf returns the fields that keys can fill. It records the gaps that an object without keys
+// would leave.
 func (b *Builder) fieldsOf(pl *codec.Plan, readsOnlyEmbedded bool) []Field[*codec.Plan] {
 	if fields, ok := b.fields[pl]; ok {
 		return fields

@@ -34,8 +34,8 @@ const (
 	maxColumnParts = 1 << 16 // fields and elements at all depths
 )
 
-// Column is the common type of the values that share a place in a table. The places are the columns, and the fields
-// and elements inside them.
+// Column is the common type of the values that share a place in a table. The places are the
+// columns, and the fields and elements inside them.
 type Column struct {
 	Kind   ColumnKind
 	Elem   *Column   // of a list or map
@@ -58,7 +58,8 @@ type Column struct {
 	misfits  numberTypes // the types that cannot hold one of the numbers
 }
 
-// columnRole says what a Column is in its table. Values of different kinds are an error in every role but innerPart.
+// columnRole says what a Column is in its table. Values of different kinds are an error in every
+// role but innerPart.
 type columnRole uint8
 
 const (
@@ -144,8 +145,8 @@ func (c *Column) follow(steps []exportStep) *Column {
 	return c
 }
 
-// Number returns the type that holds each number of a NumberColumn exactly, or the type of the keys of a MapColumn.
-// The size is 0 for keys that are no integers.
+// Number returns the type that holds each number of a NumberColumn exactly, or the type of the keys
+// of a MapColumn. The size is 0 for keys that are no integers.
 func (c *Column) Number() (size int, isFloat, isUnsigned bool) {
 	switch k := c.number; {
 	case c.isMixed && c.hasFloat && c.misfits&asFloat64 == 0:
@@ -212,8 +213,8 @@ func (c *Column) addTime(t time.Time) {
 	c.HasRemoteTime = c.HasRemoteTime || !time.Unix(0, t.UnixNano()).Equal(t)
 }
 
-// declare adds type t to a column, so that nil and empty values have their types too. An interface adds nothing,
-// because each value in it declares its own type. open has the types around t.
+// declare adds type t to a column, so that nil and empty values have their types too. An interface
+// adds nothing, because each value in it declares its own type. open has the types around t.
 func (w *Writer) declare(c *Column, t int, open []int) {
 	d, this := &w.Descs[t], declaration{c.rows.surveyed, t}
 	if c.Kind == JSONColumn || d.Kind == codec.Interface {
@@ -289,7 +290,8 @@ func (w *Writer) declareMatrix(c *Column, t int) {
 	c.addNumber(asInt64 | asUint64) // the survey does not visit them
 }
 
-// columnKind returns the kind that the values of type t need in a column. t is neither a pointer nor an interface.
+// columnKind returns the kind that the values of type t need in a column. t is neither a pointer
+// nor an interface.
 func (w *Writer) columnKind(c *Column, t int) ColumnKind {
 	switch d := &w.Descs[t]; {
 	case d.Pkg == "time" && d.Name == "Duration":

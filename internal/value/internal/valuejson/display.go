@@ -16,8 +16,8 @@ import (
 // otherwise. plain is that JSON, from Marshal. The result has the same notation, with these
 // additions:
 //
-//   - Structs also have their private fields, and the fields of embedded structs that hide each other. A name that
-//     occurs again gets a number: "x#2".
+//   - Structs also have their private fields, and the fields of embedded structs that hide each
+//     other. A name that occurs again gets a number: "x#2".
 //   - A matrix of gonum is a list of rows, and a vector is a list.
 //   - An error of the standard library and a strings.Builder are their text.
 //   - A reference to a value that contains it is {"$ref": path}.
@@ -61,8 +61,9 @@ func mayHide(data []byte) (may bool) {
 
 func isBuilder(d *codec.TypeDesc) bool { return d.Pkg == "strings" && d.Name == "Builder" }
 
-// withPrivateFields adds the private fields of struct type t to those that JSON has, in the order of
-// the declaration. It includes the private fields of embedded structs, and the fields that JSON drops because of their name.
+// withPrivateFields adds the private fields of struct type t to those that JSON has, in the order
+// of the declaration. It includes the private fields of embedded structs, and the fields that JSON
+// drops because of their name.
 func (w *Writer) withPrivateFields(t int, fields []Field[int]) []Field[int] {
 	visited, taken := map[int]bool{}, map[string]int{}
 	for _, f := range fields {
@@ -109,8 +110,8 @@ func hasDisplay(d *codec.TypeDesc) bool {
 	return d.Kind == codec.Opaque && isBuilder(d)
 }
 
-// displayValue writes a value for which its fields are a poor description. It reports false for other
-// values.
+// displayValue writes a value for which its fields are a poor description. It reports false for
+// other values.
 func (w *Writer) displayValue(t int) bool {
 	d, begin := &w.Descs[t], w.Offset
 	switch {

@@ -22,9 +22,9 @@ var (
 	errorerType  = reflect.TypeFor[error]()
 )
 
-// DisplayWithMethods is like Display for a value in memory. It writes each part that has a method String as the
-// text of that method, and orders numeric keys as numbers. It returns nil if a JSON method fails.
-// It does not recover the panics of methods.
+// DisplayWithMethods is like Display for a value in memory. It writes each part that has a method
+// String as the text of that method, and orders numeric keys as numbers. It returns nil if a JSON
+// method fails. It does not recover the panics of methods.
 //
 // A type of the standard library that has JSON methods, such as time.Time, keeps its JSON.
 func DisplayWithMethods(v reflect.Value, maxBytes int) []byte {
@@ -39,7 +39,8 @@ func DisplayWithMethods(v reflect.Value, maxBytes int) []byte {
 	return w.out
 }
 
-// HasString reports whether DisplayWithMethods would call a method String for a part of v. It calls no method.
+// HasString reports whether DisplayWithMethods would call a method String for a part of v. It calls
+// no method.
 func HasString(v reflect.Value) bool {
 	if isScalar(v.Type()) {
 		return showsString(v.Type())
@@ -52,8 +53,8 @@ func isScalar(t reflect.Type) bool {
 	return t.Kind() <= reflect.Complex128 || t.Kind() == reflect.String
 }
 
-// showsString reports whether values of a type appear as the text of their method String. The parts of images
-// do not, because an image appears as a picture.
+// showsString reports whether values of a type appear as the text of their method String. The parts
+// of images do not, because an image appears as a picture.
 func showsString(t reflect.Type) bool {
 	if t.PkgPath() == "" && t.Kind() != reflect.Struct || t.Kind() == reflect.Interface {
 		return false
@@ -72,7 +73,8 @@ type stringSearch struct {
 	visited  map[openReference]bool
 }
 
-// mayHold reports whether a value of a type can contain such a value. For recursive types it can err towards true.
+// mayHold reports whether a value of a type can contain such a value. For recursive types it can
+// err towards true.
 func (s stringSearch) mayHold(t reflect.Type) bool {
 	may, known := s.possible[t]
 	if known {
@@ -136,7 +138,8 @@ func referenceOf(v reflect.Value) openReference {
 	return ref
 }
 
-// textWriter writes the structure of a value, with private fields. Its methodWriter writes the leaves.
+// textWriter writes the structure of a value, with private fields. Its methodWriter writes the
+// leaves.
 type textWriter struct {
 	methodWriter
 	shownFields map[reflect.Type][]Field[reflect.Type]
@@ -186,7 +189,8 @@ func (w *textWriter) showAccessible(v reflect.Value) error {
 	return w.showReference(v)
 }
 
-// textOf returns the text of an accessible value that has one. As in package fmt, Error comes before String.
+// textOf returns the text of an accessible value that has one. As in package fmt, Error comes
+// before String.
 func textOf(v reflect.Value) (text string, ok bool) {
 	switch pointer := v.Addr(); {
 	case pointer.Type().Implements(errorerType):
@@ -267,7 +271,8 @@ func (w *textWriter) showStruct(v reflect.Value) error {
 	return nil
 }
 
-// fieldsOf returns the fields of a struct's JSON and its private ones, with the names and the order of Display.
+// fieldsOf returns the fields of a struct's JSON and its private ones, with the names and the order
+// of Display.
 func (w *textWriter) fieldsOf(t reflect.Type) []Field[reflect.Type] {
 	fields, known := w.shownFields[t]
 	if known {
@@ -296,8 +301,8 @@ func (w *textWriter) fieldsOf(t reflect.Type) []Field[reflect.Type] {
 	return fields
 }
 
-// showMap writes a map as an object, or as a list of [key, value] if some keys have no text. Numbers are
-// ordered by their values, also if they have a text, and other keys by their texts.
+// showMap writes a map as an object, or as a list of [key, value] if some keys have no text.
+// Numbers are ordered by their values, also if they have a text, and other keys by their texts.
 func (w *textWriter) showMap(v reflect.Value) error {
 	type entry struct {
 		key, value reflect.Value

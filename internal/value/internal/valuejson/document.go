@@ -13,8 +13,9 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// Document is a valid JSON text. A unit has its objects in breadth-first order, so a reader must be able to step over an
-// array or object and return to it later. That is all that a Document records: numbers, strings and keys take no memory.
+// Document is a valid JSON text. A unit has its objects in breadth-first order, so a reader must be
+// able to step over an array or object and return to it later. That is all that a Document records:
+// numbers, strings and keys take no memory.
 type Document struct {
 	text       []byte
 	containers []container // in the order of their opening brackets
@@ -229,7 +230,8 @@ func (t *Document) each(n Node) iter.Seq2[int, Node] {
 	}
 }
 
-// nodeAfter returns the node that follows the next bracket, comma or colon, and the number of the container after that node.
+// nodeAfter returns the node that follows the next bracket, comma or colon, and the number of the
+// container after that node.
 func (t *Document) nodeAfter(at int, container int32) (n Node, next int32) {
 	i, text := t.skipSpace(t.skipSpace(at)+1), t.text
 	n = Node{start: int32(i), container: container}

@@ -20,9 +20,11 @@ import (
 type ExportOptions struct {
 	// Methods is like MarshalOptions.Methods for a result.
 	Methods func(name, method string) bool
-	// HasText reports whether a named type has the method String or Error. If HasText is nil, no type has one.
+	// HasText reports whether a named type has the method String or Error. If HasText is nil, no
+	// type has one.
 	HasText func(pkg, name string) bool
-	// Column returns the name of the column for a field with a tag, or "" if that is its name in JSON. It can be nil.
+	// Column returns the name of the column for a field with a tag, or "" if that is its name in
+	// JSON. It can be nil.
 	Column func(tag string) string
 	// Table means that the fields of the rows become columns.
 	Table bool
@@ -45,8 +47,8 @@ type Exported struct {
 // Loss is a difference between a value and its JSON.
 type Loss struct {
 	Kind LossKind
-	// Place is the name of a column, followed by the names of fields inside it, as in "Address.zip". It is "…" for all
-	// further places of the kind.
+	// Place is the name of a column, followed by the names of fields inside it, as in
+	// "Address.zip". It is "…" for all further places of the kind.
 	Place string
 }
 
@@ -71,14 +73,15 @@ const (
 // maxLossPlaces limits the places for one kind of loss.
 const maxLossPlaces = 100
 
-// Export returns one root of a unit as JSON for a data file, and its losses. It writes the JSON like a result,
-// with these differences:
+// Export returns one root of a unit as JSON for a data file, and its losses. It writes the JSON
+// like a result, with these differences:
 //
-//   - It has the unexported fields of the user's types, unless the value then has a cycle or needs a cell.
+//   - It has the unexported fields of the user's types, unless the value then has a cycle or needs
+//     a cell.
 //   - A matrix of gonum appears as in Display.
 //   - Text that is not valid UTF-8 is a loss, and no error.
-//   - Inside interfaces, fields have the names of their columns, and the rows of a table have the zeros that tags omit.
-//     Elsewhere the caller can add both, because they follow from the type.
+//   - Inside interfaces, fields have the names of their columns, and the rows of a table have the
+//     zeros that tags omit. Elsewhere the caller can add both, because they follow from the type.
 //
 // The error is a *codec.CycleError, a *codec.LimitError or a *codec.CorruptError.
 func Export(data []byte, index int, opt ExportOptions) (Exported, error) {
@@ -186,14 +189,16 @@ func (e *exporter) place(field string) string {
 	return cmp.Or(strings.Join(names, "."), "value")
 }
 
-// lose records a loss of the current value, or of one of its fields, that occurs whoever writes the JSON.
+// lose records a loss of the current value, or of one of its fields, that occurs whoever writes the
+// JSON.
 func (e *exporter) lose(k LossKind, field string) {
 	loss := Loss{k, e.place(field)}
 	e.own.add(loss)
 	e.ofCell.add(loss)
 }
 
-// atKey sets the step to an entry of a map. isRepeated means that the entry before it has the same key.
+// atKey sets the step to an entry of a map. isRepeated means that the entry before it has the same
+// key.
 func (e *exporter) atKey(key string, isRepeated bool) {
 	isRepeated = isRepeated && key != leftToMethod
 	e.at(exportStep{kind: codec.Map, name: strings.ToValidUTF8(key, "\ufffd")})
@@ -260,8 +265,8 @@ func (w *Writer) exportedType(t int) *exportedType {
 	return x
 }
 
-// columnNames returns the names of the columns that tags give the fields of a struct. It leaves out those that
-// several fields claim.
+// columnNames returns the names of the columns that tags give the fields of a struct. It leaves out
+// those that several fields claim.
 func (w *Writer) columnNames(t int, fields []Field[int]) map[string]string {
 	if w.export.Column == nil {
 		return nil
@@ -299,8 +304,8 @@ func (w *Writer) fieldAt(t int, path []int) (f codec.FieldDesc) {
 	return f
 }
 
-// exportValue records the losses of the value at the current offset. It does not visit the parts. It writes the value
-// and reports true if Export has a form of its own for it.
+// exportValue records the losses of the value at the current offset. It does not visit the parts.
+// It writes the value and reports true if Export has a form of its own for it.
 func (w *Writer) exportValue(t int, addressable bool) bool {
 	e, d := w.export, &w.Descs[t]
 	if e.rows != nil && w.rowValue(t) {
@@ -340,7 +345,8 @@ func (w *Writer) exportValue(t int, addressable bool) bool {
 	return false
 }
 
-// hasOwnForm reports whether the JSON of a result has something else for a value than its fields or its basic value.
+// hasOwnForm reports whether the JSON of a result has something else for a value than its fields or
+// its basic value.
 func (w *Writer) hasOwnForm(t int, addressable bool) bool {
 	d, info := &w.Descs[t], w.typeInfo(t)
 	isEmptied := (d.Kind == codec.Struct || d.Kind == codec.Opaque) && !info.hasExported
@@ -376,15 +382,16 @@ func (w *Writer) exportField(t int, f jsonFieldInfo, addressable bool) bool {
 	return w.field(&f, addressable)
 }
 
-// zeroIsValue reports whether an empty cell would misrepresent the zero value of a type. The cell suits nil, an empty
-// text, list or map, and a value that calls itself zero, such as the zero time.
+// zeroIsValue reports whether an empty cell would misrepresent the zero value of a type. The cell
+// suits nil, an empty text, list or map, and a value that calls itself zero, such as the zero time.
 func (w *Writer) zeroIsValue(t int) bool {
 	k := w.Descs[t].Kind
 	isComposite := k == codec.Struct || k == codec.Opaque || k == codec.Array
 	return k < codec.String || (isComposite && !w.hasMethod(t, true, "IsZero"))
 }
 
-// loseBesideEmbedded records the fields that a struct loses to the JSON method of the embedded field at path.
+// loseBesideEmbedded records the fields that a struct loses to the JSON method of the embedded
+// field at path.
 func (w *Writer) loseBesideEmbedded(t int, path []int) {
 	for _, embedded := range path {
 		fields := w.Descs[w.pointee(t)].Fields
@@ -397,7 +404,8 @@ func (w *Writer) loseBesideEmbedded(t int, path []int) {
 	}
 }
 
-// needMethod is for a value that needs a method of its type. It panics with a *codec.MethodError, except for Export.
+// needMethod is for a value that needs a method of its type. It panics with a *codec.MethodError,
+// except for Export.
 func (w *Writer) needMethod(typeName, method string) {
 	switch e := w.export; {
 	case e == nil:
@@ -415,7 +423,8 @@ func (w *Writer) needMethod(typeName, method string) {
 // leftToMethod stands for a value or key whose JSON only a method of a cell can give.
 const leftToMethod = "{}"
 
-// leaveToMethod calls needMethod, and writes leftToMethod in place of the value at the current offset.
+// leaveToMethod calls needMethod, and writes leftToMethod in place of the value at the current
+// offset.
 func (w *Writer) leaveToMethod(t int, method string) {
 	w.needMethod(w.typeName(t), method)
 	w.Skip(t, 0)

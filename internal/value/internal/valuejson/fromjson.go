@@ -50,13 +50,13 @@ type ReadOptions struct {
 	Strict bool
 	// Methods reports whether a type that the namespace declares has the method UnmarshalJSON or
 	// UnmarshalText, which encoding/json calls. FromJSON cannot call them. It returns a
-	// *codec.MethodError if the value's type mentions such a type. If Methods is nil, no type has such
-	// methods.
+	// *codec.MethodError if the value's type mentions such a type. If Methods is nil, no type has
+	// such methods.
 	Methods func(name, method string) bool
 	// Unexported lets keys fill the unexported fields that MarshalOptions.Unexported writes.
 	Unexported bool
-	// Gaps, unless it is nil, records the parts that become zero because the JSON says nothing about them. An exported
-	// field without a key is no gap.
+	// Gaps, unless it is nil, records the parts that become zero because the JSON says nothing
+	// about them. An exported field without a key is no gap.
 	Gaps Gaps
 }
 
@@ -131,7 +131,8 @@ func (opt ReadOptions) DecodeJSON(typ types.Type, v reflect.Value, j []byte) (er
 	return opt.decodeThroughUnit(pl, typ, v, j)
 }
 
-// decodeThroughUnit encodes JSON as a unit of type pl, and decodes that into v. It panics with a *JSONError.
+// decodeThroughUnit encodes JSON as a unit of type pl, and decodes that into v. It panics with a
+// *JSONError.
 func (opt ReadOptions) decodeThroughUnit(pl *codec.Plan, typ types.Type, v reflect.Value, j []byte) error {
 	b := Builder{JSON: Parse(j), Options: opt}
 	data := b.Unit(pl.SingleTable())
@@ -231,8 +232,8 @@ func (t *Document) commonType(n Node) *codec.Plan {
 	return common.Plan()
 }
 
-// CommonScalar finds the scalar type that all elements of a list have, or any. Integers and other numbers
-// together are float64 if that represents all integers exactly.
+// CommonScalar finds the scalar type that all elements of a list have, or any. Integers and other
+// numbers together are float64 if that represents all integers exactly.
 type CommonScalar struct {
 	Found       *codec.Plan
 	losesDigits bool
@@ -260,8 +261,8 @@ func (c *CommonScalar) Plan() *codec.Plan {
 	return c.Found
 }
 
-// FitsFloat reports whether a float64 may keep a number. A JSON method also needs the same digits back, but the JSON of a
-// large float has only 17 of them.
+// FitsFloat reports whether a float64 may keep a number. A JSON method also needs the same digits
+// back, but the JSON of a large float has only 17 of them.
 func (t *Document) FitsFloat(n Node) bool {
 	text := t.raw(n)
 	if !t.fromGo || !isInteger(text) {

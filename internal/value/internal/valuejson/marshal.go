@@ -24,7 +24,8 @@ import (
 // strings, a map whose keys have no text is a list of [key, value], and a function is {"$func":
 // name}. A variable of type error is its text.
 //
-// The error is a *codec.CycleError, a *codec.LimitError, a *codec.MethodError or a *codec.CorruptError.
+// The error is a *codec.CycleError, a *codec.LimitError, a *codec.MethodError or a
+// *codec.CorruptError.
 func Marshal(data []byte, index int, opt MarshalOptions) (json.RawMessage, error) {
 	if j, ok := marshalPlain(data); ok && index == 0 && !opt.Result && len(j) <= opt.withDefaults().MaxBytes {
 		return j, nil
@@ -61,11 +62,12 @@ type MarshalOptions struct {
 	// MarshalText or IsZero, which encoding/json calls. Marshal cannot call them. It returns a
 	// *codec.MethodError if a value needs one. If Methods is nil, no type has such methods.
 	Methods func(name, method string) bool
-	// Result selects the JSON of results, which hides no loss. An error or a big.Int is not {}, but its text or
-	// number, and text that is not valid UTF-8 is refused. Methods must then also report the method Error.
+	// Result selects the JSON of results, which hides no loss. An error or a big.Int is not {}, but
+	// its text or number, and text that is not valid UTF-8 is refused. Methods must then also
+	// report the method Error.
 	Result bool
-	// Unexported selects the JSON of variables. It has the unexported fields of the user's types, the rows of a
-	// matrix, and the texts of errors and of a strings.Builder.
+	// Unexported selects the JSON of variables. It has the unexported fields of the user's types,
+	// the rows of a matrix, and the texts of errors and of a strings.Builder.
 	Unexported bool
 	// Gaps, unless it is nil, records what the JSON lacks.
 	Gaps Gaps
@@ -477,8 +479,8 @@ func (w *Writer) referenceTarget(d *codec.TypeDesc) {
 	w.Offset = behind
 }
 
-// withCycleCheck writes the target of a reference. It panics with a *codec.CycleError if that value is
-// already being written.
+// withCycleCheck writes the target of a reference. It panics with a *codec.CycleError if that value
+// is already being written.
 func (w *Writer) withCycleCheck(r valueKey, write func()) {
 	if w.open == nil {
 		write()
@@ -710,7 +712,8 @@ func (w *Writer) mapPairs(o *codec.UnitObject, d *codec.TypeDesc) {
 	w.leave()
 }
 
-// pairPart writes the key or the value of a pair. A table that has a row for each pair has the part in a column.
+// pairPart writes the key or the value of a pair. A table that has a row for each pair has the part
+// in a column.
 func (w *Writer) pairPart(t int, column string) {
 	if w.export != nil {
 		w.export.at(exportStep{kind: codec.Map, name: column})

@@ -21,8 +21,8 @@ import (
 
 var replacementEscape = regexp.MustCompile(`\\+ufffd`)
 
-// asCompiled reports whether farm's JSON equals that of compiled. Go 1.27 replaces invalid UTF-8 by a
-// character, for which Go 1.26 and farm write an escape.
+// asCompiled reports whether farm's JSON equals that of compiled. Go 1.27 replaces invalid UTF-8 by
+// a character, for which Go 1.26 and farm write an escape.
 func asCompiled(got, want string) bool {
 	return got == want || replacementEscape.ReplaceAllString(got, "\ufffd") == want
 }

@@ -2,8 +2,9 @@ package valuejson
 
 import "farm/internal/value/internal/codec"
 
-// The name of the opaque type whose bytes are the JSON that a method has written. As the key of a map, it has the text
-// without quotes. It has no bytes in a field whose tag omits it. No variable has this type.
+// The name of the opaque type whose bytes are the JSON that a method has written. As the key of a
+// map, it has the text without quotes. It has no bytes in a field whose tag omits it. No variable
+// has this type.
 const (
 	StdPath       = "encoding/json"
 	MarshaledName = "marshaled"

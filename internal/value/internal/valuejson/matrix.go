@@ -40,8 +40,8 @@ type matrix struct {
 	offset, n int // place and number of the stored elements
 }
 
-// readMatrix reads the matrix of type t at the current offset, also behind pointers and interfaces. It
-// reports false for other values.
+// readMatrix reads the matrix of type t at the current offset, also behind pointers and interfaces.
+// It reports false for other values.
 func (w *Writer) readMatrix(t, depth int) (m matrix, ok bool) {
 	switch d := &w.Descs[t]; {
 	case depth > codec.MaxTypeDepth:

@@ -8,7 +8,8 @@ import (
 
 // Matrix returns the rows of a root that is a matrix of gonum, also behind pointers and interfaces,
 // or the elements of a vector. The numbers are float64 or complex128. It returns nil for other
-// values. It panics with a *codec.CorruptError, or a *codec.LimitError if the result would exceed maxBytes.
+// values. It panics with a *codec.CorruptError, or a *codec.LimitError if the result would exceed
+// maxBytes.
 func Matrix(unit []byte, index, maxBytes int) any {
 	var w Writer
 	descs, _ := (&codec.Reader{Data: unit}).ReadHeader()

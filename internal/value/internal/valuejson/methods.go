@@ -294,7 +294,8 @@ func reflectShape(t reflect.Type) Shape[reflect.Type] {
 	case reflect.Pointer:
 		s.elem = t.Elem()
 	case reflect.Struct:
-		// The paths of fields are indexes for package reflect, so a field that is not stored keeps its place.
+		// The paths of fields are indexes for package reflect, so a field that is not stored keeps
+		// its place.
 		blank := structField[reflect.Type]{Name: "_", Type: reflect.TypeFor[struct{}]()}
 		s.fields = slices.Repeat([]structField[reflect.Type]{blank}, t.NumField())
 		for _, f := range codec.StoredFields(t) {
@@ -304,7 +305,8 @@ func reflectShape(t reflect.Type) Shape[reflect.Type] {
 	return s
 }
 
-// HasUnmarshaler reports whether t, or the type of a field or element in it, has a method that reads its JSON.
+// HasUnmarshaler reports whether t, or the type of a field or element in it, has a method that
+// reads its JSON.
 func HasUnmarshaler(t reflect.Type) bool { return findUnmarshaler(t, map[reflect.Type]bool{}) }
 
 func findUnmarshaler(t reflect.Type, seen map[reflect.Type]bool) bool {

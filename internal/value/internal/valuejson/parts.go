@@ -12,7 +12,8 @@ func (w *Writer) Load(data []byte, opt MarshalOptions) (roots int) {
 	return roots
 }
 
-// ValueJSON returns the JSON of the value of type t at the present offset. The result is valid until the next call.
+// ValueJSON returns the JSON of the value of type t at the present offset. The result is valid
+// until the next call.
 func (w *Writer) ValueJSON(t int) []byte {
 	w.out, w.open = w.out[:0], nil
 	if w.Descs[t].Kind > codec.String {
@@ -29,5 +30,6 @@ func (w *Writer) ErrorJSON(t int) []byte {
 	return w.out
 }
 
-// IsSpecial reports whether the JSON of type t does not follow from its kind, as for a type with a JSON method.
+// IsSpecial reports whether the JSON of type t does not follow from its kind, as for a type with a
+// JSON method.
 func (w *Writer) IsSpecial(t int) bool { return w.typeInfo(t).special }

@@ -12,11 +12,12 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// The JSON of a result is often all that remains of its value. So it differs from that of encoding/json where that
-// would lose data without an error:
+// The JSON of a result is often all that remains of its value. So it differs from that of
+// encoding/json where that would lose data without an error:
 //
-//   - A struct without fields in JSON is not {} if it has another form. An error and a strings.Builder are their
-//     text, and a big.Int or another type whose pointer has a JSON method is the result of that method.
+//   - A struct without fields in JSON is not {} if it has another form. An error and a
+//     strings.Builder are their text, and a big.Int or another type whose pointer has a JSON method
+//     is the result of that method.
 //   - Text that is not valid UTF-8 is an error.
 
 // MarshalResult is MarshalWithMethods with the rules of MarshalOptions.Result.
@@ -32,8 +33,8 @@ func (w *Writer) checkText(text []byte) []byte {
 	return text
 }
 
-// emptiedValue writes a struct that encoding/json would write as {}, if it has another form. It reports false for
-// all other values.
+// emptiedValue writes a struct that encoding/json would write as {}, if it has another form. It
+// reports false for all other values.
 func (w *Writer) emptiedValue(t int) bool {
 	d, begin := &w.Descs[t], w.Offset
 	switch {

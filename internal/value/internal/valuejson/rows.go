@@ -13,19 +13,19 @@ import (
 
 // RowOptions are the options of NewRows.
 type RowOptions struct {
-	// Elements means that each element of a list is a row, and that any other value is one row. The fields or keys of a
-	// row are its cells. Without Elements, each value is one cell.
+	// Elements means that each element of a list is a row, and that any other value is one row. The
+	// fields or keys of a row are its cells. Without Elements, each value is one cell.
 	Elements bool
 	// Column is like ExportOptions.Column.
 	Column func(tag string) string
 }
 
-// Rows turns the values of many units into the rows or cells of one table, in two passes. Survey finds the type that
-// holds all values. Write then gives their JSON, which loses nothing for a reader who knows that type. A file
-// without types needs only Write.
+// Rows turns the values of many units into the rows or cells of one table, in two passes. Survey
+// finds the type that holds all values. Write then gives their JSON, which loses nothing for a
+// reader who knows that type. A file without types needs only Write.
 //
-// The JSON is that of Export, but follows the stored form: it ignores the JSON methods of the user's types, and the tag
-// options omitempty, omitzero and string.
+// The JSON is that of Export, but follows the stored form: it ignores the JSON methods of the
+// user's types, and the tag options omitempty, omitzero and string.
 type Rows struct {
 	RowOptions
 	root     *Column
@@ -52,8 +52,9 @@ func (r *Rows) Type() *Column {
 	return r.root
 }
 
-// Survey adds a root of a unit to Type. origin names the value in the errors about later ones. The error is a
-// *codec.MismatchError if the value shares no column with earlier ones, or one of those of Export.
+// Survey adds a root of a unit to Type. origin names the value in the errors about later ones. The
+// error is a *codec.MismatchError if the value shares no column with earlier ones, or one of those
+// of Export.
 func (r *Rows) Survey(data []byte, index int, origin string) error {
 	r.surveyed++
 	r.origin = origin
@@ -61,8 +62,9 @@ func (r *Rows) Survey(data []byte, index int, origin string) error {
 	return err
 }
 
-// Write calls each with the JSON of each row or cell in a root of a unit. The JSON is valid until each returns. If Write
-// returns losses, the JSON lacks data. The error is that of each, or one of those of Export.
+// Write calls each with the JSON of each row or cell in a root of a unit. The JSON is valid until
+// each returns. If Write returns losses, the JSON lacks data. The error is that of each, or one of
+// those of Export.
 func (r *Rows) Write(data []byte, index int, each func(row []byte) error) (losses []Loss, err error) {
 	return r.walk(data, index, &rowWriter{Rows: r, each: each})
 }
@@ -98,7 +100,8 @@ func (r *Rows) walk(data []byte, index int, rows *rowWriter) (losses []Loss, err
 	return w.export.own.list, cmp.Or(err, rows.err)
 }
 
-// writeWhole passes on the JSON of a value that is no slice or array. It can still be a list, as a matrix is.
+// writeWhole passes on the JSON of a value that is no slice or array. It can still be a list, as a
+// matrix is.
 func (r *rowWriter) writeWhole(j []byte) {
 	if r.Elements && j[0] == 'n' && r.root.Kind == ListColumn { // a nil pointer or interface among lists
 		return
@@ -204,8 +207,8 @@ func (w *Writer) readMisfits(k codec.Kind) numberTypes {
 	return integerMisfits(uint64(max(n, -n)), n < 0)
 }
 
-// rowFloat writes a float with the digits that the type of its column needs. The float32 0.1 is 0.10000000149011612 in a
-// column of float64.
+// rowFloat writes a float with the digits that the type of its column needs. The float32 0.1 is
+// 0.10000000149011612 in a column of float64.
 func (w *Writer) rowFloat(k codec.Kind) {
 	f, size, isFloat := w.Float(k), codec.BasicTypes[k].Bits(), true
 	if c := w.column(); c.Kind == NumberColumn {

@@ -14,7 +14,8 @@ import (
 	"farm/internal/value/internal/valuetest"
 )
 
-// Each row of two random values has the type that the survey has found, as encoding/json and strconv see it.
+// Each row of two random values has the type that the survey has found, as encoding/json and
+// strconv see it.
 func TestRowsFitTheirType(t *testing.T) {
 	const seeds = 1000
 	tables := 0

@@ -8,12 +8,14 @@ import (
 	"farm/internal/value/internal/codec"
 )
 
-// People save a variable as JSON, edit the file, and set the variable again. So the JSON of a variable has more than
-// encoding/json writes: point{x, y} is {"x":1,"y":2}, and not {}. Some parts still have no JSON, such as a random generator
-// or a field with the tag `json:"-"`. The writer and the builder record these gaps, and package gotypes looks for data in them.
+// People save a variable as JSON, edit the file, and set the variable again. So the JSON of a
+// variable has more than encoding/json writes: point{x, y} is {"x":1,"y":2}, and not {}. Some parts
+// still have no JSON, such as a random generator or a field with the tag `json:"-"`. The writer and
+// the builder record these gaps, and package gotypes looks for data in them.
 
-// fieldsWithUnexported is Fields with the unexported fields of the user's types. It leaves out locks, functions and
-// channels, and a field that a reader would take for another one, such as name beside Name.
+// fieldsWithUnexported is Fields with the unexported fields of the user's types. It leaves out
+// locks, functions and channels, and a field that a reader would take for another one, such as name
+// beside Name.
 func fieldsWithUnexported[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
 	fields := Fields(t, shape)
 	for i, f := range AllFields(t, shape) {
@@ -41,7 +43,8 @@ func behindPointer[T comparable](t T, shape func(T) Shape[T]) Shape[T] {
 	return s
 }
 
-// leadsIntoLibrary reports whether a path through embedded structs ends at a field of the standard library or of gonum.
+// leadsIntoLibrary reports whether a path through embedded structs ends at a field of the standard
+// library or of gonum.
 func leadsIntoLibrary[T comparable](t T, path []int, shape func(T) Shape[T]) bool {
 	for _, i := range path {
 		s := behindPointer(t, shape)
@@ -53,8 +56,9 @@ func leadsIntoLibrary[T comparable](t T, path []int, shape func(T) Shape[T]) boo
 	return false
 }
 
-// Gaps records the parts of types about which a JSON text says nothing. A field is no gap if any object of its struct has a
-// key for it, because the author of the text then knows the field. A nil Gaps records nothing.
+// Gaps records the parts of types about which a JSON text says nothing. A field is no gap if any
+// object of its struct has a key for it, because the author of the text then knows the field. A nil
+// Gaps records nothing.
 type Gaps map[gap]bool
 
 // gap is a field of a struct, or a whole value of the standard library.
@@ -65,7 +69,8 @@ type gap struct {
 
 const wholeValue = -1
 
-// typeKey returns a text for a type that is the same for its plan and for its description in a unit.
+// typeKey returns a text for a type that is the same for its plan and for its description in a
+// unit.
 func typeKey[T comparable](s Shape[T]) string {
 	words := []string{s.pkg, s.name}
 	for _, f := range s.fields {
@@ -113,8 +118,8 @@ func (w *Writer) recordGaps(t int, written []jsonFieldInfo) {
 	})
 }
 
-// GapsIn returns the fields of type t that are gaps, and reports whether its values are gaps as a whole. Nil stands for
-// the gaps of encoding/json.
+// GapsIn returns the fields of type t that are gaps, and reports whether its values are gaps as a
+// whole. Nil stands for the gaps of encoding/json.
 func (w *Writer) GapsIn(g Gaps, t int) (fields []jsonfields.Field[int], isWhole bool) {
 	key := typeKey(w.Shape(t))
 	for i, f := range AllFields(t, w.Shape) {

@@ -119,7 +119,8 @@ func fill(r *rand.Rand, v reflect.Value, depth int) {
 	}
 }
 
-// RandomValue returns an addressable value of a random type with JSON tags. Equal seeds give equal values.
+// RandomValue returns an addressable value of a random type with JSON tags. Equal seeds give equal
+// values.
 func RandomValue(seed uint64) reflect.Value {
 	r := rand.New(rand.NewPCG(seed, 1))
 	v := reflect.New(randomType(r, 4)).Elem()

@@ -26,7 +26,8 @@ type typesOf struct {
 
 var staticTypes = typesOf{named: map[reflect.Type]*types.Named{}, pkgs: map[string]*types.Package{}}
 
-// StaticType returns the static type that a namespace would have for a type. It is not safe for concurrent use.
+// StaticType returns the static type that a namespace would have for a type. It is not safe for
+// concurrent use.
 func StaticType(rt reflect.Type) types.Type { return staticTypes.of(rt) }
 
 func (m typesOf) of(rt reflect.Type) types.Type {

@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// limitByBatchSystems applies the CPUs of a job of PBS, LSF or Grid Engine. These systems state memory only through
-// control groups and ulimit. A job can span machines, so the part of this one counts if the system lists it.
+// limitByBatchSystems applies the CPUs of a job of PBS, LSF or Grid Engine. These systems state
+// memory only through control groups and ulimit. A job can span machines, so the part of this one
+// counts if the system lists it.
 func (m *Machine) limitByBatchSystems(root fs.FS, getenv func(string) string) {
 	limit := func(variable string) { m.limitCPUs(positive(getenv(variable)), variable) }
 	host := readFile(root, "proc/sys/kernel/hostname")

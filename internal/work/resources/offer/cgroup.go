@@ -10,8 +10,8 @@ import (
 	"farm/internal/base/disk"
 )
 
-// GroupMemory returns the lowest memory limit of this process's control groups and their parents, in bytes.
-// It returns 0 if there is none.
+// GroupMemory returns the lowest memory limit of this process's control groups and their parents,
+// in bytes. It returns 0 if there is none.
 func GroupMemory() int64 { return groupMemory(os.DirFS("/")) }
 
 // noLimit is below the number that version 1 of control groups shows for unlimited memory.
@@ -31,8 +31,9 @@ func groupMemory(root fs.FS) (limit int64) {
 	return limit
 }
 
-// groupCPUs returns the lowest quota of the control groups and their parents in whole CPUs, but at least one. It
-// returns 0 if there is none. A cpuset needs no code, because it changes the affinity.
+// groupCPUs returns the lowest quota of the control groups and their parents in whole CPUs, but at
+// least one. It returns 0 if there is none. A cpuset needs no code, because it changes the
+// affinity.
 func groupCPUs(root fs.FS) (limit int64) {
 	for _, dir := range groupFolders(root, "cpu") {
 		quota, period, version2 := strings.Cut(readFile(root, path.Join(dir, "cpu.max")), " ")
@@ -54,8 +55,9 @@ func lower(a, b int64) int64 {
 	return a
 }
 
-// groupFolders returns the folders of this process's groups that can have a controller, with those of their
-// parents. A container often mounts only its own group, whose path then is the root of the mount.
+// groupFolders returns the folders of this process's groups that can have a controller, with those
+// of their parents. A container often mounts only its own group, whose path then is the root of the
+// mount.
 func groupFolders(root fs.FS, controller string) (dirs []string) {
 	groups := map[string]string{} // by the type of the file system
 	for line := range strings.SplitSeq(readFile(root, "proc/self/cgroup"), "\n") {

@@ -29,8 +29,8 @@ func (m Machine) String() string {
 // Detect returns the CPUs and the memory of the machine, reduced to the limits of this process.
 func Detect() Machine { return detect(os.DirFS("/"), os.Getenv, runtime.NumCPU()) }
 
-// Enforced is Detect with only the limits that the system enforces: the machine, the control group and ulimit. The
-// limit of SetOwnMemory counts too. Tests replace Enforced to get a small machine.
+// Enforced is Detect with only the limits that the system enforces: the machine, the control group
+// and ulimit. The limit of SetOwnMemory counts too. Tests replace Enforced to get a small machine.
 var Enforced = func() Machine {
 	return detect(os.DirFS("/"), func(string) string { return "" }, runtime.NumCPU()).Own()
 }
@@ -40,7 +40,8 @@ const OwnSource = "--own-memory"
 
 var ownMemory atomic.Int64
 
-// SetOwnMemory states the bytes that this process may use for itself, without the processes of its tasks. 0 means no limit.
+// SetOwnMemory states the bytes that this process may use for itself, without the processes of its
+// tasks. 0 means no limit.
 func SetOwnMemory(bytes int64) { ownMemory.Store(bytes) }
 
 // Own returns the machine with the limit of SetOwnMemory.
@@ -49,8 +50,8 @@ func (m Machine) Own() Machine {
 	return m
 }
 
-// detect is Detect with the files below root. usable is the number of CPUs in the affinity mask. A limit that
-// cannot be read does not apply.
+// detect is Detect with the files below root. usable is the number of CPUs in the affinity mask. A
+// limit that cannot be read does not apply.
 func detect(root fs.FS, getenv func(string) string, usable int) Machine {
 	m := Machine{CPUs: usable, CPUSource: "machine", MemorySource: "unknown"}
 	if usable < strings.Count(readFile(root, "proc/stat"), "\ncpu") {
@@ -86,8 +87,8 @@ func (m *Machine) limitMemory(n int64, source string) {
 	}
 }
 
-// limitBySlurm applies the allocation of a Slurm job, which many clusters do not enforce. Slurm states
-// memory in MiB, and 0 means all.
+// limitBySlurm applies the allocation of a Slurm job, which many clusters do not enforce. Slurm
+// states memory in MiB, and 0 means all.
 func (m *Machine) limitBySlurm(getenv func(string) string) {
 	number := func(name string) int64 { return min(positive(getenv(name)), math.MaxInt32) }
 	tasks := tasksOnNode(getenv)
@@ -104,8 +105,9 @@ func (m *Machine) limitBySlurm(getenv func(string) string) {
 	m.limitMemory(min(number("SLURM_MEM_PER_CPU")*own, math.MaxInt32)*resources.MiB, "SLURM_MEM_PER_CPU")
 }
 
-// tasksOnNode returns the number of processes that srun has started on this machine, which share its part of
-// the allocation. It returns 1 outside of srun. The variable has a form such as "2(x3),1".
+// tasksOnNode returns the number of processes that srun has started on this machine, which share
+// its part of the allocation. It returns 1 outside of srun. The variable has a form such as
+// "2(x3),1".
 func tasksOnNode(getenv func(string) string) int64 {
 	node := positive(getenv("SLURM_NODEID"))
 	for group := range strings.SplitSeq(getenv("SLURM_STEP_TASKS_PER_NODE"), ",") {

@@ -12,8 +12,9 @@ import (
 // gpuResource is the counted resource whose units are devices.
 const gpuResource = "gpu"
 
-// The variables that limit a process to some GPUs. CUDA reads only cudaDevices. ROCm first applies rocrDevices and
-// numbers the remaining devices from 0. It then applies hipDevices to these numbers, or cudaDevices if that is not set.
+// The variables that limit a process to some GPUs. CUDA reads only cudaDevices. ROCm first applies
+// rocrDevices and numbers the remaining devices from 0. It then applies hipDevices to these
+// numbers, or cudaDevices if that is not set.
 const (
 	cudaDevices = "CUDA_VISIBLE_DEVICES"
 	rocrDevices = "ROCR_VISIBLE_DEVICES"
@@ -32,7 +33,8 @@ type deviceList struct {
 // deviceName matches the number or UUID of a GPU.
 var deviceName = regexp.MustCompile(`^(\d+|(GPU|MIG)-.+)$`)
 
-// readDevices reads a variable. As in CUDA, the list ends before an entry that is no device, such as -1 or NoDevFiles.
+// readDevices reads a variable. As in CUDA, the list ends before an entry that is no device, such
+// as -1 or NoDevFiles.
 func readDevices(env LookupEnv, variable string) deviceList {
 	value, set := env(variable)
 	list := deviceList{set: set}
@@ -67,8 +69,9 @@ func (l deviceList) at(inner deviceList) (deviceList, bool) {
 	return chosen, true
 }
 
-// allocatedGPUs returns the devices that this process may use, as the machine numbers them. The list is not set
-// if no variable limits them. It reports false if the variables contradict each other.
+// allocatedGPUs returns the devices that this process may use, as the machine numbers them. The
+// list is not set if no variable limits them. It reports false if the variables contradict each
+// other.
 func allocatedGPUs(env LookupEnv) (deviceList, bool) {
 	cuda, rocr, hip := readDevices(env, cudaDevices), readDevices(env, rocrDevices), readDevices(env, hipDevices)
 	switch {
@@ -94,7 +97,8 @@ func describeGPUs(env LookupEnv) string {
 	return strings.Join(set, " ")
 }
 
-// gpusOf is unitsOf for GPUs. It returns only devices of the allocation, and a count stands for the first of these.
+// gpusOf is unitsOf for GPUs. It returns only devices of the allocation, and a count stands for the
+// first of these.
 func gpusOf(fields []string, env LookupEnv) ([]string, error) {
 	own, consistent := allocatedGPUs(env)
 	isCount := len(fields) == 1
@@ -121,7 +125,8 @@ func gpusOf(fields []string, env LookupEnv) ([]string, error) {
 	return units, nil
 }
 
-// WithAllocatedGPUs returns the offer with the GPUs that the variables of a batch system name, unless it has GPUs already.
+// WithAllocatedGPUs returns the offer with the GPUs that the variables of a batch system name,
+// unless it has GPUs already.
 func (o Offer) WithAllocatedGPUs(env LookupEnv) Offer {
 	own, consistent := allocatedGPUs(env)
 	if !consistent || len(own.devices) == 0 {

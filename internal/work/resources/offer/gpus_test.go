@@ -10,7 +10,8 @@ import (
 	"farm/internal/testutil/seeds"
 )
 
-// environment returns the variables in a text such as "CUDA=4,5 HIP=". Their names lack _VISIBLE_DEVICES.
+// environment returns the variables in a text such as "CUDA=4,5 HIP=". Their names lack
+// _VISIBLE_DEVICES.
 func environment(text string) LookupEnv {
 	return func(name string) (string, bool) {
 		for entry := range strings.FieldsSeq(text) {

@@ -1,5 +1,5 @@
-// Package offer decides what a worker offers to tasks. It finds the CPUs and the memory that the process may
-// use, and reads and checks what an operator states. It never enforces a limit.
+// Package offer decides what a worker offers to tasks. It finds the CPUs and the memory that the
+// process may use, and reads and checks what an operator states. It never enforces a limit.
 package offer
 
 import (
@@ -56,7 +56,8 @@ func (o Offer) Check() error {
 	return nil
 }
 
-// String returns a text such as "cpus=8 memory=30GiB gpu=2". It has the number of units of each resource.
+// String returns a text such as "cpus=8 memory=30GiB gpu=2". It has the number of units of each
+// resource.
 func (o Offer) String() string {
 	fields := []string{"cpus=" + strconv.Itoa(o.CPUs), "memory=" + resources.FormatSize(o.Memory)}
 	return strings.Join(append(fields, resources.FormatCounted(o.Amounts().Counted)...), " ")
@@ -69,8 +70,8 @@ func (o Offer) String() string {
 //	gpu=2,   only the unit 2
 //	gpu=,    no unit
 //
-// If variables such as CUDA_VISIBLE_DEVICES limit the GPUs of the process, gpu has only those devices. The name of
-// the only device is then a list also without a comma.
+// If variables such as CUDA_VISIBLE_DEVICES limit the GPUs of the process, gpu has only those
+// devices. The name of the only device is then a list also without a comma.
 func ParseUnits(texts []string, env LookupEnv) (map[string][]string, error) {
 	values, name := map[string][]string{}, ""
 	for _, text := range texts {
@@ -134,14 +135,14 @@ const (
 )
 
 const (
-	// slotReserve is the memory for the engines of one slot, and reserveShare is the part of a machine for its
-	// system and for the overhead of large heaps.
+	// slotReserve is the memory for the engines of one slot, and reserveShare is the part of a
+	// machine for its system and for the overhead of large heaps.
 	slotReserve  = 64 * resources.MiB
 	reserveShare = 16
 )
 
-// Complete returns the offer and the slots with defaults instead of zeros: the CPUs of the machine, one slot for each
-// CPU, and the memory that is left after the reserves, but at least half of all.
+// Complete returns the offer and the slots with defaults instead of zeros: the CPUs of the machine,
+// one slot for each CPU, and the memory that is left after the reserves, but at least half of all.
 func (m Machine) Complete(o Offer, slots int, reserve int64) (Offer, int) {
 	o.CPUs = cmp.Or(o.CPUs, min(m.CPUs, resources.MaxCPUs))
 	slots = cmp.Or(slots, o.CPUs)

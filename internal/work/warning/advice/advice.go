@@ -1,5 +1,5 @@
-// Package advice keeps the remedy in an error apart from its cause, so that a caller can add to the cause without
-// knowing the wording of either.
+// Package advice keeps the remedy in an error apart from its cause, so that a caller can add to the
+// cause without knowing the wording of either.
 package advice
 
 import (
@@ -22,8 +22,8 @@ func (e *advised) Unwrap() error { return e.cause }
 // Add returns an error that wraps cause, and whose text ends with the advice.
 func Add(cause error, advice string) error { return &advised{cause, advice} }
 
-// Split returns the text of an error without the advice of Add, and that advice. The advice is empty if the error has
-// none, or if a wrapper has put something after it.
+// Split returns the text of an error without the advice of Add, and that advice. The advice is
+// empty if the error has none, or if a wrapper has put something after it.
 func Split(err error) (cause, advice string) {
 	whole := err.Error()
 	e, ok := errors.AsType[*advised](err)

@@ -1,6 +1,6 @@
 // Package caution has the codes and the texts of the facts that speak against the retry of a failed
-// or cancelled task. scheduler.State.Cautions and apiconv.Cautions derive them. The retry of a selection
-// leaves such tasks out, see tasks.Client.RetryAll.
+// or cancelled task. scheduler.State.Cautions and apiconv.Cautions derive them. The retry of a
+// selection leaves such tasks out, see tasks.Client.RetryAll.
 package caution
 
 import (
@@ -56,15 +56,16 @@ type Details struct {
 	KeySince string // KeyUnused, KeySucceeded or KeyHeld, for Unique
 }
 
-// These clauses say what has become of the unique key of a failed task. Clients compare them, so they
-// never change.
+// These clauses say what has become of the unique key of a failed task. Clients compare them, so
+// they never change.
 const (
 	KeyUnused    = "no task with that key has succeeded since"
 	KeySucceeded = "a task with that key has succeeded since"
 	KeyHeld      = "another task holds that key"
 )
 
-// Text returns the clause about one task for a code. An unknown code of a later release is its own text.
+// Text returns the clause about one task for a code. An unknown code of a later release is its own
+// text.
 func Text(code string, d Details) string {
 	text, known := texts[code]
 	switch {

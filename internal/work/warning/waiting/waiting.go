@@ -1,5 +1,5 @@
-// Package waiting defines the causes for which work waits, and their remedies. The scheduler finds the cause of each
-// task, and package taskindex chooses the one of a job.
+// Package waiting defines the causes for which work waits, and their remedies. The scheduler finds
+// the cause of each task, and package taskindex chooses the one of a job.
 //
 // To explain the lack of a new capability, add a row to lacks.
 package waiting
@@ -59,16 +59,16 @@ const Repair = `"farm status" names the failed tasks: after their retry or remov
 // Unpause is the remedy for FarmPaused.
 const Unpause = `an administrator ends the pause with "farm restore --unpause"`
 
-// lack describes the capabilities that begin with a prefix. In remedy, "%s" stands for the rest of the capability, and "%a" for the
-// flag that allows the kind of work.
+// lack describes the capabilities that begin with a prefix. In remedy, "%s" stands for the rest of
+// the capability, and "%a" for the flag that allows the kind of work.
 type lack struct {
 	prefix string
 	cause  Cause
 	remedy string
 }
 
-// lacks is ordered by importance: a worker that allows nothing has no grants either. A row has no remedy if the description
-// of the task's reason contains it.
+// lacks is ordered by importance: a worker that allows nothing has no grants either. A row has no
+// remedy if the description of the task's reason contains it.
 var lacks = []lack{
 	{"kind:", Kind, ""},
 	{"handler:", Handler, "start a program that serves the handler %s"},
@@ -79,8 +79,9 @@ var lacks = []lack{
 	{"level:", Level, "upgrade a worker to a version of farm with feature level %s"},
 }
 
-// Lacking returns the cause and the remedy for needs that no worker has together. missing has those of them that no worker
-// has at all. allowed is a word such as "commands" if workers must allow the kind of work.
+// Lacking returns the cause and the remedy for needs that no worker has together. missing has those
+// of them that no worker has at all. allowed is a word such as "commands" if workers must allow the
+// kind of work.
 func Lacking(missing []string, allowed string) (cause Cause, remedy string) {
 	flag := ""
 	if allowed != "" {

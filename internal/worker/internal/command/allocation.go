@@ -60,7 +60,8 @@ func findOwnAllocation(cfg Config) *ownAllocation {
 	return a
 }
 
-// installProlog returns the path of batch.PrologProgram. It lies beside the binary, where programs can run and the workers of the user share it.
+// installProlog returns the path of batch.PrologProgram. It lies beside the binary, where programs
+// can run and the workers of the user share it.
 func installProlog() (string, error) {
 	binary, err := os.Executable()
 	if err != nil {
@@ -81,8 +82,8 @@ func installProlog() (string, error) {
 	return path, nil
 }
 
-// ownsAllocation reports whether the allocation belongs to the job of the attempt. The variables of the user can have secrets,
-// which no other job may see.
+// ownsAllocation reports whether the allocation belongs to the job of the attempt. The variables of
+// the user can have secrets, which no other job may see.
 func (x *execution) ownsAllocation() bool {
 	return x.allocation != nil && x.attempt.Assign.Job == x.cfg.SlurmJob
 }
@@ -90,7 +91,8 @@ func (x *execution) ownsAllocation() bool {
 // hasWholeAllocation reports whether the attempt has a job of Slurm to itself.
 func (x *execution) hasWholeAllocation() bool { return x.ownsAllocation() && x.cfg.Whole }
 
-// isBatchJob reports whether the command must find all as under sbatch, so that farm does not limit its threads.
+// isBatchJob reports whether the command must find all as under sbatch, so that farm does not limit
+// its threads.
 func (x *execution) isBatchJob() bool { return x.here != nil && x.hasWholeAllocation() }
 
 // cpus returns the number of CPUs of the attempt.
@@ -155,7 +157,8 @@ func (x *execution) addSlurm(env []string, folder *workdir.Folder) []string {
 	if x.isBatchJob() {
 		return env
 	}
-	// Beside the variables of Slurm, Open MPI counts tasks instead of CPUs, and would refuse "mpirun -n $FARM_CPUS".
+	// Beside the variables of Slurm, Open MPI counts tasks instead of CPUs, and would refuse
+	// "mpirun -n $FARM_CPUS".
 	for _, v := range []string{"OMPI_MCA_rmaps_base_oversubscribe=1", "PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe"} {
 		if name, _, _ := strings.Cut(v, "="); share.CPUs > 1 && !hasVariable(env, name) {
 			env = append(env, v)
@@ -164,7 +167,8 @@ func (x *execution) addSlurm(env []string, folder *workdir.Folder) []string {
 	return env
 }
 
-// prologVariables returns the variables with which the tasks of srun keep the folders of their input, and report foreign GPUs.
+// prologVariables returns the variables with which the tasks of srun keep the folders of their
+// input, and report foreign GPUs.
 func (x *execution) prologVariables(env []string, share batch.Share, folder *workdir.Folder) []string {
 	if x.allocation.prolog == "" {
 		return nil
@@ -182,7 +186,8 @@ func (x *execution) prologVariables(env []string, share batch.Share, folder *wor
 	return x.allocation.PrologVariables(p)
 }
 
-// noteSharing tells the user if the inputs in an allocation may have shared a folder or a GPU, which jobs of sbatch would not do.
+// noteSharing tells the user if the inputs in an allocation may have shared a folder or a GPU,
+// which jobs of sbatch would not do.
 func (x *execution) noteSharing(output *subprocess.Output, folder *workdir.Folder) {
 	if !x.ownsAllocation() {
 		return
@@ -205,7 +210,8 @@ func (x *execution) noteSharing(output *subprocess.Output, folder *workdir.Folde
 	}
 }
 
-// noteHiddenGPUs tells the user if a command cannot see the GPUs of an allocation, for which the account pays.
+// noteHiddenGPUs tells the user if a command cannot see the GPUs of an allocation, for which the
+// account pays.
 func (x *execution) noteHiddenGPUs() {
 	a := &x.attempt
 	hasGPUs := len(x.visibleGPUs()) > 0 || hasVariable(a.Work.Env, "CUDA_VISIBLE_DEVICES")

@@ -8,8 +8,9 @@ import (
 	"farm/internal/sandbox"
 )
 
-// A job of sbatch has cores of its own, so many scripts bind their threads to the first cores that they see. The commands in an
-// allocation see all its cores, so that one can use those that the others leave idle. This file notices when they choose the same.
+// A job of sbatch has cores of its own, so many scripts bind their threads to the first cores that
+// they see. The commands in an allocation see all its cores, so that one can use those that the
+// others leave idle. This file notices when they choose the same.
 
 // bindingPause is the time between two looks at the bindings.
 const bindingPause = time.Second
@@ -17,7 +18,8 @@ const bindingPause = time.Second
 const crowdingText = "inputs have bound themselves to the same core, and slow each other down; " +
 	"turn the binding off, as with OMP_PROC_BIND=false or mpirun --bind-to none, or use farm run --slurm with --own-allocation"
 
-// watchBindings looks for crowded CPUs until ctx ends. The log shows them long before the end of the commands.
+// watchBindings looks for crowded CPUs until ctx ends. The log shows them long before the end of
+// the commands.
 func (e *Executor) watchBindings(ctx context.Context) {
 	for told := false; ; {
 		select {
@@ -32,7 +34,8 @@ func (e *Executor) watchBindings(ctx context.Context) {
 	}
 }
 
-// findCrowded marks the commands that have the same binding, if that has fewer CPUs than they need. It reports whether there are any.
+// findCrowded marks the commands that have the same binding, if that has fewer CPUs than they need.
+// It reports whether there are any.
 func (e *Executor) findCrowded() (found bool) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()

@@ -22,7 +22,8 @@ const (
 	unbuffered  = "PYTHONUNBUFFERED=1" // so that "farm logs -f" shows each line
 )
 
-// commonVariables returns the variables that all commands of a worker get. Those that they inherit replace farm's defaults.
+// commonVariables returns the variables that all commands of a worker get. Those that they inherit
+// replace farm's defaults.
 func commonVariables(cfg Config) []string {
 	defaults := []string{
 		defaultPath, "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker, unbuffered,
@@ -74,8 +75,9 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	return env
 }
 
-// checkExported returns an error if env lacks a variable that the command reads, and that its user has exported. The
-// worker is then unfit for the task, because another one may pass the variable on.
+// checkExported returns an error if env lacks a variable that the command reads, and that its user
+// has exported. The worker is then unfit for the task, because another one may pass the variable
+// on.
 func (x *execution) checkExported(env []string) error {
 	lacking := slices.DeleteFunc(slices.Clone(x.attempt.Work.Exported), func(name string) bool { return hasVariable(env, name) })
 	if len(lacking) == 0 {
@@ -99,7 +101,8 @@ func (x *execution) addForLibraries(env []string) []string {
 	return env
 }
 
-// setVariable adds v, which has the form NAME=VALUE, to env. It replaces a variable of that name among the first n.
+// setVariable adds v, which has the form NAME=VALUE, to env. It replaces a variable of that name
+// among the first n.
 func setVariable(env []string, n int, v string) []string {
 	prefix := v[:strings.IndexByte(v, '=')+1]
 	i := slices.IndexFunc(env[:n], func(old string) bool { return strings.HasPrefix(old, prefix) })

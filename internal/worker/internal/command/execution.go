@@ -30,11 +30,13 @@ import (
 const (
 	// Grace is the time between SIGTERM and SIGKILL.
 	Grace = 5 * time.Second
-	// LingerIdle is the time for which the processes that a command leaves can go on without much use of the processor.
+	// LingerIdle is the time for which the processes that a command leaves can go on without much
+	// use of the processor.
 	LingerIdle = 5 * time.Second
 	// LingerMost is the time for which they can go on at most.
 	LingerMost = time.Minute
-	// discardGrace replaces Grace when the worker stops, or when another worker may already have the task.
+	// discardGrace replaces Grace when the worker stops, or when another worker may already have
+	// the task.
 	discardGrace = time.Second
 )
 
@@ -51,7 +53,8 @@ type execution struct {
 	stdin   *workdir.Stdin // nil unless the task belongs to a stage
 	// The packages in the worker's home folder, from userPythons and userLibraries.
 	pythons, libraries []string
-	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.
+	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or
+	// an error of the folder.
 	ctx  context.Context
 	stop context.CancelCauseFunc
 	// wanted ends only with Cancel, and not with a failure such as a timeout.
@@ -125,7 +128,8 @@ func (x *execution) hideNodes(task *api.Assign) error {
 	return x.CheckGranted(task, x.grants, x.cfg.Plain)
 }
 
-// runInFolder returns the report of a success or of a failure with files, or an error for failureOf.
+// runInFolder returns the report of a success or of a failure with files, or an error for
+// failureOf.
 func (x *execution) runInFolder() (none attempts.Report, err error) {
 	a := &x.attempt
 	if err := cmp.Or(argv.Check(a.Work.Argv), argv.CheckEnv(a.Work.Env)); err != nil {
@@ -208,7 +212,8 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	return report, nil
 }
 
-// execute runs the command until all its processes have ended. It returns nil if the command has succeeded.
+// execute runs the command until all its processes have ended. It returns nil if the command has
+// succeeded.
 func (x *execution) execute(folder *workdir.Folder) error {
 	if err := context.Cause(x.ctx); err != nil {
 		return err
@@ -271,8 +276,9 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	return cmp.Or(err, x.checkWarning(exit), outdated, outOfMemory, x.checkExit(exit), x.checkBackground(exit))
 }
 
-// noteCauses adds a line to standard error for each way in which its folders or the sandbox have affected a command. It
-// returns a fault of the worker if the sandbox would not hinder another attempt.
+// noteCauses adds a line to standard error for each way in which its folders or the sandbox have
+// affected a command. It returns a fault of the worker if the sandbox would not hinder another
+// attempt.
 func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, folder *workdir.Folder, exit sandbox.Exit) error {
 	var messages string
 	output.Observed(func() { messages = x.lastErrors.Text() })
@@ -295,8 +301,9 @@ func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, fo
 	return tree.Outdated(messages)
 }
 
-// checkBackground returns the error of a command whose background jobs farm has ended in the middle of their work. They may
-// have been a monitor that nobody needs any more, or the writer of the result, and only the user knows which.
+// checkBackground returns the error of a command whose background jobs farm has ended in the middle
+// of their work. They may have been a monitor that nobody needs any more, or the writer of the
+// result, and only the user knows which.
 func (x *execution) checkBackground(exit sandbox.Exit) error {
 	if !exit.Unfinished {
 		return nil
@@ -310,7 +317,8 @@ func (x *execution) checkBackground(exit sandbox.Exit) error {
 	return fail(f)
 }
 
-// wait waits for the end of a command. It stops the command after its timeout, or when it can have no result any more.
+// wait waits for the end of a command. It stops the command after its timeout, or when it can have
+// no result any more.
 func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.Exit, error) {
 	var late <-chan time.Time
 	timeout := x.attempt.Timeout(0)
@@ -429,8 +437,8 @@ func (x *execution) checkExit(exit sandbox.Exit) error {
 	return nil
 }
 
-// explain turns the error of a program that cannot start into one with advice, and returns other errors as they are. The
-// worker is unfit for the task, because another one may have the program.
+// explain turns the error of a program that cannot start into one with advice, and returns other
+// errors as they are. The worker is unfit for the task, because another one may have the program.
 func (x *execution) explain(err error, folder *workdir.Folder) error {
 	e, ok := errors.AsType[*sandbox.StartError](err)
 	if !ok || runner.IsShortage(e.Err) {
@@ -479,7 +487,8 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 	return f
 }
 
-// value returns the result of a command that has succeeded. It waits until the worker has memory for a large one.
+// value returns the result of a command that has succeeded. It waits until the worker has memory
+// for a large one.
 func (x *execution) value() ([]byte, error) {
 	if n := x.result.size(); n >= outcome.LargeResponse {
 		x.attempt.Reserved = x.Budget.Reserve(2*n, func() bool { return x.ctx.Err() != nil })

@@ -1,6 +1,7 @@
-// Package command is the executor for commands. An attempt normally runs in a private folder with a small environment.
-// With --here, it runs in the folder of its client, and gets the client's variables or the environment of a batch script.
-// The standard output of the command becomes the result.
+// Package command is the executor for commands. An attempt normally runs in a private folder with a
+// small environment. With --here, it runs in the folder of its client, and gets the client's
+// variables or the environment of a batch script. The standard output of the command becomes the
+// result.
 //
 // Package sandbox supervises the processes. This package never interprets a command line.
 package command
@@ -31,8 +32,8 @@ type Config struct {
 	Grants   sandbox.Grants // all that the worker offers
 	Commands *sandbox.Commands
 	Plain    *runner.Plain // nil if Commands has the sandbox
-	// OwnCommands has no sandbox. It runs a command that Owner admits, if the sandbox would keep that from creating
-	// files in the folder of its client. Both can be nil.
+	// OwnCommands has no sandbox. It runs a command that Owner admits, if the sandbox would keep
+	// that from creating files in the folder of its client. Both can be nil.
 	OwnCommands *sandbox.Commands
 	Owner       *runner.Plain
 }

@@ -13,11 +13,12 @@ const gpuResource = "gpu"
 // gpuVariables limit a process to some GPUs.
 var gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL"}
 
-// intelDevices does the same for Intel's GPUs. A command gets it only in its own allocation, if Slurm has set it.
+// intelDevices does the same for Intel's GPUs. A command gets it only in its own allocation, if
+// Slurm has set it.
 const intelDevices = "ZE_AFFINITY_MASK"
 
-// inheritedGPUVariables returns the names of the variables that keep commands inside the allocation of their worker.
-// The numbers of NVIDIA's devices depend on CUDA_DEVICE_ORDER.
+// inheritedGPUVariables returns the names of the variables that keep commands inside the allocation
+// of their worker. The numbers of NVIDIA's devices depend on CUDA_DEVICE_ORDER.
 func inheritedGPUVariables(cfg Config) []string {
 	inherited := []string{"CUDA_DEVICE_ORDER"}
 	if len(cfg.GPUs) > 0 { // each attempt gets its part from showGPUs
@@ -26,7 +27,8 @@ func inheritedGPUVariables(cfg Config) []string {
 	return append(inherited, gpuVariables...)
 }
 
-// visibleGPUs returns the devices of the attempt. In the allocation of its job, an attempt that asks for none sees all, like a batch script.
+// visibleGPUs returns the devices of the attempt. In the allocation of its job, an attempt that
+// asks for none sees all, like a batch script.
 func (x *execution) visibleGPUs() []string {
 	devices := x.attempt.Grant.Units[gpuResource]
 	if x.ownsAllocation() && (len(devices) == 0 || x.cfg.Whole) {
@@ -56,10 +58,11 @@ func findGPUDrivers() gpuDrivers {
 	return gpuDrivers{amd: exists("/dev/kfd"), nvidia: exists("/dev/nvidiactl") || exists("/proc/driver/nvidia")}
 }
 
-// showGPUs returns the variables that hide all other devices. An empty list hides all. own has the variables of the task.
+// showGPUs returns the variables that hide all other devices. An empty list hides all. own has the
+// variables of the task.
 //
-// For ROCm, CUDA_VISIBLE_DEVICES is another name of HIP_VISIBLE_DEVICES, and libraries stop if the two differ. It applies them
-// to the devices of ROCR_VISIBLE_DEVICES, which it has numbered from 0.
+// For ROCm, CUDA_VISIBLE_DEVICES is another name of HIP_VISIBLE_DEVICES, and libraries stop if the
+// two differ. It applies them to the devices of ROCR_VISIBLE_DEVICES, which it has numbered from 0.
 func (d gpuDrivers) showGPUs(devices, own []string) []string {
 	list := strings.Join(devices, ",")
 	visible := list

@@ -20,10 +20,11 @@ import (
 // This file has the steps of a command that runs in the folder of its client.
 
 const (
-	// lockWait is the time for which an attempt waits for the end of an earlier one. The task then goes back to the
-	// farm, which shows it as a problem if that keeps happening.
+	// lockWait is the time for which an attempt waits for the end of an earlier one. The task then
+	// goes back to the farm, which shows it as a problem if that keeps happening.
 	lockWait = 10 * time.Second
-	// lockPause is the mean time between two tries. It varies, so that two jobs do not meet again and again.
+	// lockPause is the mean time between two tries. It varies, so that two jobs do not meet again
+	// and again.
 	lockPause = 50 * time.Millisecond
 )
 
@@ -47,7 +48,8 @@ func (x *execution) findHere() (err error) {
 	return nil
 }
 
-// elsewhere returns the error for a folder that this worker cannot use, unless the cause is a passing shortage.
+// elsewhere returns the error for a folder that this worker cannot use, unless the cause is a
+// passing shortage.
 func (x *execution) elsewhere(err error) error {
 	if errno, _ := errors.AsType[syscall.Errno](err); runner.IsShortage(errno) {
 		return err
@@ -55,7 +57,8 @@ func (x *execution) elsewhere(err error) error {
 	return runner.Elsewhere(fmt.Errorf("worker %s cannot use the folder %s: %w", x.cfg.Worker, x.here.Folder.Path, err))
 }
 
-// claim waits until no other attempt for the same input runs, nor another job's attempt with the same line, and locks that input.
+// claim waits until no other attempt for the same input runs, nor another job's attempt with the
+// same line, and locks that input.
 func (x *execution) claim() error {
 	a := &x.attempt
 	for end := time.Now().Add(lockWait); ; {
@@ -94,8 +97,8 @@ func closeLocked(f **os.File) {
 	}
 }
 
-// startHere starts a command in the folder of its client. If the sandbox would keep it from creating files there, the
-// owner of the worker does without the sandbox.
+// startHere starts a command in the folder of its client. If the sandbox would keep it from
+// creating files there, the owner of the worker does without the sandbox.
 func (x *execution) startHere(cmd sandbox.Command) (*sandbox.Tree, error) {
 	defer closeLocked(&x.mark) // a worker that freezes must not keep the input from other workers
 	if err := x.claim(); err != nil {
@@ -115,8 +118,9 @@ func (x *execution) startHere(cmd sandbox.Command) (*sandbox.Tree, error) {
 	return x.cfg.OwnCommands.Start(cmd)
 }
 
-// hereVariables returns the variables that stand in for commonVariables in the folder of a client. Those of the client
-// replace the search paths and the locale of the worker altogether, so that two environments never mix.
+// hereVariables returns the variables that stand in for commonVariables in the folder of a client.
+// Those of the client replace the search paths and the locale of the worker altogether, so that two
+// environments never mix.
 func hereVariables(cfg Config) []string {
 	env := []string{defaultPath, "FARM_WORKER=" + cfg.Worker, unbuffered}
 	for _, name := range append(inheritedGPUVariables(cfg), cfg.Passed...) {

@@ -14,13 +14,15 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// This file explains failures that the folders of a run may have caused. The only trace of such a cause is the
-// message of the command, so these are guesses, and they change nothing but standard error and the notice.
+// This file explains failures that the folders of a run may have caused. The only trace of such a
+// cause is the message of the command, so these are guesses, and they change nothing but standard
+// error and the notice.
 
 // maxHintWords is the greatest number of words of the messages that are examined as paths.
 const maxHintWords = 200
 
-// shortTemp is the length of TMPDIR up to which it is hardly the cause of a socket's path that is too long.
+// shortTemp is the length of TMPDIR up to which it is hardly the cause of a socket's path that is
+// too long.
 const shortTemp = 50
 
 // longSocketPath has the messages of common tools for such a path, in lower case.
@@ -65,8 +67,9 @@ func (p places) hint(messages string) string {
 	return ""
 }
 
-// unusedFolderNotice returns a sentence about a created folder that is still empty after a successful command, or "". A tool that
-// skips its work if its output folder exists would otherwise leave the files of an earlier job in --out-dir without a word.
+// unusedFolderNotice returns a sentence about a created folder that is still empty after a
+// successful command, or "". A tool that skips its work if its output folder exists would otherwise
+// leave the files of an earlier job in --out-dir without a word.
 func (p places) unusedFolderNotice() string {
 	for _, name := range p.created {
 		if isEmptyFolder(filepath.Join(p.private, name)) {
@@ -87,7 +90,8 @@ func isEmptyFolder(path string) bool {
 	return errors.Is(err, io.EOF)
 }
 
-// isOnlyIn reports whether a path names a missing file below one folder, which exists below another folder.
+// isOnlyIn reports whether a path names a missing file below one folder, which exists below another
+// folder.
 func isOnlyIn(actual, named, path string) bool {
 	name, ok := strings.CutPrefix(path, named+"/")
 	if !ok || !filepath.IsLocal(name) {

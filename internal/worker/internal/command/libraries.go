@@ -9,17 +9,20 @@ import (
 	"strings"
 )
 
-// This file has the variables and files with which interpreters and libraries behave in a run as their users expect. Unlike
-// threadVariables, the variables give way to those that the worker passes on.
+// This file has the variables and files with which interpreters and libraries behave in a run as
+// their users expect. Unlike threadVariables, the variables give way to those that the worker
+// passes on.
 
-// poolVariables limit the threads and processes of libraries that ignore OMP_NUM_THREADS. NUMBA_NUM_THREADS and PYTHON_CPU_COUNT do
-// not belong here, because they make numba.set_num_threads(4) and Pool(cpu_count() - 1) fail.
+// poolVariables limit the threads and processes of libraries that ignore OMP_NUM_THREADS.
+// NUMBA_NUM_THREADS and PYTHON_CPU_COUNT do not belong here, because they make
+// numba.set_num_threads(4) and Pool(cpu_count() - 1) fail.
 var poolVariables = []string{
 	"LOKY_MAX_CPU_COUNT", // joblib and scikit-learn
 	"POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "RCPP_PARALLEL_NUM_THREADS", "VECLIB_MAXIMUM_THREADS",
 }
 
-// poolLimits returns the limits for a task that has asked for a number of CPUs, which is 0 if it has not.
+// poolLimits returns the limits for a task that has asked for a number of CPUs, which is 0 if it
+// has not.
 func poolLimits(cpus int) (env []string) {
 	for _, name := range poolVariables {
 		env = append(env, name+"="+strconv.Itoa(max(cpus, 1)))
@@ -30,7 +33,8 @@ func poolLimits(cpus int) (env []string) {
 // userLib is the folder of "pip install --user" in a home folder.
 const userLib = ".local/lib"
 
-// userPythons returns the versions of Python that have packages in a home folder, such as python3.12.
+// userPythons returns the versions of Python that have packages in a home folder, such as
+// python3.12.
 func userPythons(home string) (pythons []string) {
 	if !filepath.IsAbs(home) {
 		return nil
@@ -44,8 +48,9 @@ func userPythons(home string) (pythons []string) {
 	return pythons
 }
 
-// showUserPackages lets Python find the packages of "pip install --user" in the worker's home folder, although HOME is the private one.
-// It adds them to the search path with a file there. PYTHONUSERBASE would also let a run change them.
+// showUserPackages lets Python find the packages of "pip install --user" in the worker's home
+// folder, although HOME is the private one. It adds them to the search path with a file there.
+// PYTHONUSERBASE would also let a run change them.
 func showUserPackages(workerHome, private string, pythons []string) error {
 	for _, python := range pythons {
 		site := filepath.Join(userLib, python, "site-packages")
@@ -73,7 +78,8 @@ func writeBelow(dir, name, content string) error {
 	return root.WriteFile(name, []byte(content), 0o666)
 }
 
-// userLibraries returns the variable with which R finds the packages in a home folder, although HOME is another one.
+// userLibraries returns the variable with which R finds the packages in a home folder, although
+// HOME is another one.
 func userLibraries(home string) (env []string) {
 	if filepath.IsAbs(home) && hasEntry(filepath.Join(home, "R"), "-library") {
 		env = append(env, "R_LIBS_USER="+filepath.Join(home, "R", "%p-library", "%v")) // R fills in its platform and version

@@ -12,8 +12,9 @@ import (
 	"farm/internal/worker/internal/outcome"
 )
 
-// Before and after a command, the worker looks at files that can be on a file server. If that server hangs, the timeout of the
-// task must still end the attempt. A look does not use up the time of the command.
+// Before and after a command, the worker looks at files that can be on a file server. If that
+// server hangs, the timeout of the task must still end the attempt. A look does not use up the time
+// of the command.
 
 // minLookTime is the time that a look can take even if the timeout of its task is shorter.
 const minLookTime = 5 * time.Second
@@ -41,8 +42,8 @@ func (x *execution) lookAtHome() error {
 	})
 }
 
-// awaitLook makes a look that the command needs. After an error, the function may still be running, so the attempt
-// must not use what it sets.
+// awaitLook makes a look that the command needs. After an error, the function may still be running,
+// so the attempt must not use what it sets.
 func (x *execution) awaitLook(look func() error) error {
 	ctx, cancel := x.lookContext()
 	defer cancel()
@@ -59,16 +60,17 @@ func (x *execution) awaitLook(look func() error) error {
 	}
 }
 
-// watchNamed looks at the files that the command names, before it starts. If that takes too long, the attempt fails. The
-// command would wait in the kernel behind the hung look, where no signal can end it.
+// watchNamed looks at the files that the command names, before it starts. If that takes too long,
+// the attempt fails. The command would wait in the kernel behind the hung look, where no signal can
+// end it.
 func (x *execution) watchNamed(hides func(path string) bool) (*named.Run, error) {
 	ctx, cancel := x.lookContext()
 	defer cancel()
 	return x.watcher.Begin(ctx, x.attempt.Work, x.here.GetFolder().GetPath(), hides)
 }
 
-// leftFiles returns the state in which the command has left the named files. If the look takes too long, the result counts, but
-// that state rules out its reuse.
+// leftFiles returns the state in which the command has left the named files. If the look takes too
+// long, the result counts, but that state rules out its reuse.
 func (x *execution) leftFiles(files *named.Run) (*api.LeftFiles, error) {
 	ctx, cancel := x.lookContext()
 	defer cancel()

@@ -6,8 +6,8 @@ import (
 	"farm/internal/worker/internal/outcome"
 )
 
-// spool collects standard output. It moves large output into a file, so that the memory of a worker does
-// not grow with the number of its commands.
+// spool collects standard output. It moves large output into a file, so that the memory of a worker
+// does not grow with the number of its commands.
 type spool struct {
 	dir    string   // for the file
 	file   *os.File // has no name; nil until it is needed

@@ -12,11 +12,11 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// readProducts writes the standard input of a stage's command, and adds the files of the earlier jobs to the
-// contents of its folder. It can be repeated.
+// readProducts writes the standard input of a stage's command, and adds the files of the earlier
+// jobs to the contents of its folder. It can be repeated.
 //
-// Standard input comes from the first job that gives the command its own item. Without such a job it has the
-// results of all jobs, one after the other.
+// Standard input comes from the first job that gives the command its own item. Without such a job
+// it has the results of all jobs, one after the other.
 func (x *execution) readProducts(contents *workdir.Contents) error {
 	a := x.attempt.Attempt
 	x.stdin.Close()
@@ -46,7 +46,8 @@ func (x *execution) readProducts(contents *workdir.Contents) error {
 	return x.stdin.Flush()
 }
 
-// writeInput adds the output of a command to standard input, or the result of a function as one line of JSON.
+// writeInput adds the output of a command to standard input, or the result of a function as one
+// line of JSON.
 func (x *execution) writeInput(p agent.Product) (err error) {
 	if len(p.JSON) >= outcome.LargeResponse {
 		if err := headroom.Check(int64(len(p.JSON))); err != nil {

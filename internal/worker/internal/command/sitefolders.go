@@ -18,17 +18,20 @@ import (
 	"farm/internal/sandbox"
 )
 
-// A batch script has the folders that the site makes for its job to itself. This file gives each input a copy of these folders,
-// and notices when inputs may have shared a folder nevertheless.
+// A batch script has the folders that the site makes for its job to itself. This file gives each
+// input a copy of these folders, and notices when inputs may have shared a folder nevertheless.
 
 const (
-	// maxSiteEntries is the number of entries up to which an input gets a copy of a folder that the site has filled.
+	// maxSiteEntries is the number of entries up to which an input gets a copy of a folder that the
+	// site has filled.
 	maxSiteEntries = 256
 	// maxSiteFileBytes is the size up to which a copy has a file of its own, instead of a link.
 	maxSiteFileBytes = 64 << 10
-	// copiesName is the subfolder for the copies, so that they do not change the folder of the site.
+	// copiesName is the subfolder for the copies, so that they do not change the folder of the
+	// site.
 	copiesName = "farm-inputs"
-	// fullDisk is the divisor for the free part of a disk below which farm warns of the files that it keeps.
+	// fullDisk is the divisor for the free part of a disk below which farm warns of the files that
+	// it keeps.
 	fullDisk = 10
 )
 
@@ -64,7 +67,8 @@ type watchedPath struct {
 	warning  string    // for a change
 }
 
-// findSiteFolders looks at the paths that the site has set, and at the places where it has mounted folders of the job.
+// findSiteFolders looks at the paths that the site has set, and at the places where it has mounted
+// folders of the job.
 func findSiteFolders(paths []batch.SitePath, mounts []string) *siteFolders {
 	s := &siteFolders{variables: map[string]string{}}
 	paths = slices.Clone(paths)
@@ -84,7 +88,8 @@ func findSiteFolders(paths []batch.SitePath, mounts []string) *siteFolders {
 	return s
 }
 
-// makeScratch returns a folder of the job for SLURM_TMPDIR. The site's value can be a folder such as /tmp, with the files of other jobs.
+// makeScratch returns a folder of the job for SLURM_TMPDIR. The site's value can be a folder such
+// as /tmp, with the files of other jobs.
 func makeScratch(p batch.SitePath) batch.SitePath {
 	_ = os.MkdirAll(p.Value, 0o700) // some sites leave that to the script, which would get the same error
 	if p.OfJob {
@@ -122,7 +127,8 @@ func (s *siteFolders) add(p batch.SitePath) {
 // addRoot adds a folder of the job that exists.
 func (s *siteFolders) addRoot(variable, path string) error {
 	root := siteFolder{path: path}
-	// Slurm can start a job again, and a worker without /var/tmp keeps its tasks in the site's TMPDIR.
+	// Slurm can start a job again, and a worker without /var/tmp keeps its tasks in the site's
+	// TMPDIR.
 	ofFarm := []string{copiesName, filepath.Base(sandbox.WorkRoot(path))}
 	err := fs.WalkDir(os.DirFS(path), ".", func(name string, e fs.DirEntry, err error) error {
 		switch {
@@ -182,7 +188,8 @@ func modifiedAt(path string) time.Time {
 	return info.ModTime()
 }
 
-// warning returns a sentence if inputs may have shared a folder, or "". A folder that contains the folder of the client is no folder of a job.
+// warning returns a sentence if inputs may have shared a folder, or "". A folder that contains the
+// folder of the client is no folder of a job.
 func (s *siteFolders) warning(clientFolder string) string {
 	for _, p := range slices.Concat(s.originals, s.unknown) {
 		if !isWithin(clientFolder, p.path) && !modifiedAt(p.path).Equal(p.modified) {
@@ -201,7 +208,8 @@ type inputFolders struct {
 	variables map[string]string
 }
 
-// copyFor makes the copies for the input with a number. The caller must release them, also after an error.
+// copyFor makes the copies for the input with a number. The caller must release them, also after an
+// error.
 func (s *siteFolders) copyFor(input uint64) (inputFolders, error) {
 	own := inputFolders{variables: map[string]string{}}
 	name := fmt.Sprintf("%d-%.8s", input, rand.Text())
@@ -247,7 +255,8 @@ func (f siteFolder) copyTo(folder string) error {
 	return nil
 }
 
-// release removes SLURM_TMPDIR and the empty copies. Any other folder can outlive the job, and have results.
+// release removes SLURM_TMPDIR and the empty copies. Any other folder can outlive the job, and have
+// results.
 func (own inputFolders) release() {
 	_ = os.RemoveAll(own.variables[batch.ScratchVariable]) // the site removes the rest with the job
 	for _, path := range own.roots {
@@ -255,7 +264,8 @@ func (own inputFolders) release() {
 	}
 }
 
-// warning returns a sentence if the files that earlier inputs have left may have filled a disk, or "".
+// warning returns a sentence if the files that earlier inputs have left may have filled a disk, or
+// "".
 func (own inputFolders) warning() string {
 	for _, path := range own.roots {
 		var disk unix.Statfs_t

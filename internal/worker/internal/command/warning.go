@@ -17,7 +17,8 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// This file passes Slurm's warning before the time limit on to the commands. Package batch explains why Slurm cannot do that itself.
+// This file passes Slurm's warning before the time limit on to the commands. Package batch explains
+// why Slurm cannot do that itself.
 
 // slurmTimeout limits the time for finding and signalling the steps of the allocation.
 const slurmTimeout = time.Minute
@@ -39,7 +40,8 @@ func (e *Executor) relayWarnings(ctx context.Context) {
 	}
 }
 
-// warn signals the scripts or their steps, as Slurm does for a batch job. Without steps, it signals the processes that have a handler.
+// warn signals the scripts or their steps, as Slurm does for a batch job. Without steps, it signals
+// the processes that have a handler.
 func (e *Executor) warn(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, slurmTimeout)
 	defer cancel()
@@ -71,9 +73,9 @@ func (e *Executor) warn(ctx context.Context) (err error) {
 
 // signalSteps sends a signal once to each of some steps of one job.
 //
-// While a later job of the cluster is pending, scancel goes through its steps twice. The second signal
-// would interrupt a solver that is saving its state. So scancel must ask before each signal, and gets
-// permission only for its first pass.
+// While a later job of the cluster is pending, scancel goes through its steps twice. The second
+// signal would interrupt a solver that is saving its state. So scancel must ask before each signal,
+// and gets permission only for its first pass.
 func signalSteps(ctx context.Context, number int, steps []string) error {
 	args := append([]string{"--quiet", "--interactive", "--signal=" + strconv.Itoa(number)}, steps...)
 	cmd := exec.CommandContext(ctx, "scancel", args...)
@@ -86,7 +88,8 @@ func signalSteps(ctx context.Context, number int, steps []string) error {
 	return nil
 }
 
-// warningStops reports whether the warning asks a shared worker and all its commands to end, as SIGTERM does.
+// warningStops reports whether the warning asks a shared worker and all its commands to end, as
+// SIGTERM does.
 func (e *Executor) warningStops() bool {
 	return !e.cfg.Whole && sandbox.StopRequests.Has(syscall.Signal(e.warning.Signal))
 }
@@ -106,7 +109,8 @@ func otherSteps(ctx context.Context, job string) (steps []string, err error) {
 	return steps, nil
 }
 
-// timeAfter returns the time that a command keeps after a signal to all processes. scancel can send the warning in that way.
+// timeAfter returns the time that a command keeps after a signal to all processes. scancel can send
+// the warning in that way.
 func (x *execution) timeAfter(s syscall.Signal) time.Duration {
 	if int(s) == x.warning.Signal {
 		return max(x.warning.Lead, runner.SignalWait)
@@ -114,8 +118,8 @@ func (x *execution) timeAfter(s syscall.Signal) time.Duration {
 	return runner.SignalWait
 }
 
-// checkWarning returns runner.ErrWarned if a command must run again, because it may have saved its state and stopped early. In a
-// job of its own, its end counts as under sbatch.
+// checkWarning returns runner.ErrWarned if a command must run again, because it may have saved its
+// state and stopped early. In a job of its own, its end counts as under sbatch.
 func (x *execution) checkWarning(exit sandbox.Exit) error {
 	switch {
 	case !x.warned && !exit.Warned:

@@ -1,15 +1,18 @@
 package comparison
 
-// script is a command line for /bin/sh. It starts in a folder with the files of fixture. $PRIVATE is the folder in which farm
-// has started it, $DATA is a folder that the worker grants for reading, and $PROJECT contains the data of the node.
+// script is a command line for /bin/sh. It starts in a folder with the files of fixture. $PRIVATE
+// is the folder in which farm has started it, $DATA is a folder that the worker grants for reading,
+// and $PROJECT contains the data of the node.
 type script struct {
 	name, line string
-	// differs reports whether the sandbox must change the outcome; nil: never. farm must then print the note.
+	// differs reports whether the sandbox must change the outcome; nil: never. farm must then print
+	// the note.
 	differs func(setting) bool
 	note    string
 	// succeeds demands exit code 0 although the outcome differs.
 	succeeds bool
-	// denied means that a shell can report a denial too, which farm cannot tell from one of the sandbox.
+	// denied means that a shell can report a denial too, which farm cannot tell from one of the
+	// sandbox.
 	denied bool
 }
 
@@ -82,8 +85,8 @@ var scripts = []script{
 		differs: forRoot, note: "has left root as the owner", succeeds: true},
 }
 
-// fixture creates the files of a script. Root runs it, and $OWNER is the user of the setting. The groups 4101 and 4102 are
-// further groups of each user.
+// fixture creates the files of a script. Root runs it, and $OWNER is the user of the setting. The
+// groups 4101 and 4102 are further groups of each user.
 const fixture = `
 mkdir -p tree/sub inherits
 printf 'one\nzero\n' | tee text team shared tagged tree/file tree/sub/tool foreign-open foreign-closed >/dev/null

@@ -116,7 +116,8 @@ func TestLocalFarmKeepsTheGroups(t *testing.T) {
 	}
 }
 
-// The user of a laptop has only groups of the system. Commands can then create files beside the folder of a local farm.
+// The user of a laptop has only groups of the system. Commands can then create files beside the
+// folder of a local farm.
 func TestLocalFarmWithoutProjectGroups(t *testing.T) {
 	needRoot(t)
 	m := newMachine(t, setting{user: users[1]})
@@ -129,7 +130,8 @@ func TestLocalFarmWithoutProjectGroups(t *testing.T) {
 	}
 }
 
-// An automounter mounts a folder when a command first uses it. Landlock then has a rule only for the folder underneath.
+// An automounter mounts a folder when a command first uses it. Landlock then has a rule only for
+// the folder underneath.
 func TestFolderThatIsMountedWhileACommandRuns(t *testing.T) {
 	needRoot(t)
 	for _, u := range users {

@@ -60,7 +60,8 @@ type machine struct {
 	node    *exec.Cmd
 }
 
-// ownMounts runs a command in a mount namespace that passes its mounts on, as that of a real machine does.
+// ownMounts runs a command in a mount namespace that passes its mounts on, as that of a real
+// machine does.
 var ownMounts = []string{"unshare", "--mount", "sh", "-c", `mount --make-rshared / && exec "$@"`, "-"}
 
 // newMachine creates the folders.
@@ -131,7 +132,8 @@ func (m *machine) besideNode(t *testing.T, line string) *exec.Cmd {
 	return cmd
 }
 
-// prepare returns a new folder for a run, and the command line that runs a script there. The fixture is in its subfolder "files".
+// prepare returns a new folder for a run, and the command line that runs a script there. The
+// fixture is in its subfolder "files".
 func (m *machine) prepare(t *testing.T, line string) (dir string, argv []string) {
 	dir = must(os.MkdirTemp(m.dir+"/runs", ""))
 	m.asRoot(t, dir, `cp -a ../../fixture files && mkdir private temp && chown "$OWNER" . private temp`)

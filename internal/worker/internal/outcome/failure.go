@@ -1,5 +1,5 @@
-// Package outcome builds the reports of attempts that run in child processes: cells, programs and commands. It has
-// the causes of failures, the results of calls, and the limits of a report.
+// Package outcome builds the reports of attempts that run in child processes: cells, programs and
+// commands. It has the causes of failures, the results of calls, and the limits of a report.
 package outcome
 
 import (

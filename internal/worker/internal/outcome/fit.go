@@ -13,8 +13,8 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// Limits of a report, in bytes. They must not exceed the scheduler's limits, because the errors of this package
-// are clearer.
+// Limits of a report, in bytes. They must not exceed the scheduler's limits, because the errors of
+// this package are clearer.
 const (
 	MaxBytes = 480 << 10 // all parts of an outcome that are stored with the task; a larger result is stored in chunks
 	// maxResults applies to the results of a job's inputs if the worker cannot upload
@@ -41,8 +41,8 @@ func (l Limits) KeptOutput() int {
 	return l.OutputBytes
 }
 
-// Seal sets the ending of a report from f, which is nil after a success, and the number of inputs that are done. It then
-// calls Fit, and returns its chunks.
+// Seal sets the ending of a report from f, which is nil after a success, and the number of inputs
+// that are done. It then calls Fit, and returns its chunks.
 func (l Limits) Seal(r *api.Complete, in *api.Assign, f *Failure) []chunk.Chunk {
 	r.Done = DoneInputs(in, r.Outcome, f)
 	SetEnding(r, f)
@@ -94,8 +94,8 @@ func (l Limits) Fit(r *api.Complete) (chunks []chunk.Chunk, err error) {
 	return chunks, err
 }
 
-// fitShown shortens the form for people that accompanies a complete value. It removes that form if the
-// value would not fit otherwise. outputLimit is the size to which each output is cut.
+// fitShown shortens the form for people that accompanies a complete value. It removes that form if
+// the value would not fit otherwise. outputLimit is the size to which each output is cut.
 func fitShown(o *api.Outcome, outputLimit int) {
 	if len(o.ValueShown) > maxShownBytes {
 		o.ValueShown = append(clip(o.ValueShown, maxShownBytes-len("…")), "…"...)

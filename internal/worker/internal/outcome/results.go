@@ -31,7 +31,8 @@ type Results struct {
 	Type    string       // type of the results for a fold
 }
 
-// Add adds the result of the next input. encoded can be nil. missing is the reason why there is no JSON, or empty.
+// Add adds the result of the next input. encoded can be nil. missing is the reason why there is no
+// JSON, or empty.
 func (r *Results) Add(j, encoded []byte, missing string) {
 	i := len(r.JSON)
 	if encoded != nil {
@@ -59,7 +60,8 @@ func (r *Results) AddError(message string) {
 	r.JSON = append(r.JSON, nil)
 }
 
-// FailMissing lets the inputs fail whose results have no JSON, unless a fold takes the results in farm's own encoding.
+// FailMissing lets the inputs fail whose results have no JSON, unless a fold takes the results in
+// farm's own encoding.
 func (r *Results) FailMissing() {
 	if len(r.Missing) == 0 {
 		return
@@ -87,7 +89,8 @@ func (r *Results) Size() (n int) {
 	return n
 }
 
-// Failure returns the failure of a task for which some inputs have failed. message describes the first of them.
+// Failure returns the failure of a task for which some inputs have failed. message describes the
+// first of them.
 func (r *Results) Failure(message string) *Failure { return InputsFailed(message, len(r.Failed)) }
 
 // InputsFailed is Results.Failure for a number of failed inputs.
@@ -123,7 +126,8 @@ func (r *Results) addTo(o *api.Outcome) {
 	}
 }
 
-// FillResults adds the results of a successful attempt to its outcome. It returns a failure if the farm cannot store them.
+// FillResults adds the results of a successful attempt to its outcome. It returns a failure if the
+// farm cannot store them.
 func (l Limits) FillResults(o *api.Outcome, r *Results) *Failure {
 	r.addTo(o)
 	if n := leaderstream.OutcomeSize(&api.Outcome{Results: o.Results, Encoded: o.Encoded, Missing: o.Missing}); n > maxResults && !l.Chunks {

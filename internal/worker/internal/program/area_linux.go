@@ -8,11 +8,11 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// newArea returns the file of an area for a new process, and a mapping of it. So the worker needs no descriptor after the
-// start. Both are nil if the system refuses them.
+// newArea returns the file of an area for a new process, and a mapping of it. So the worker needs
+// no descriptor after the start. Both are nil if the system refuses them.
 //
-// The area takes memory only where it is written. Its size is sealed, so that the process can neither hide more memory in it,
-// nor cut off the mapping. The worker never reads it.
+// The area takes memory only where it is written. Its size is sealed, so that the process can
+// neither hide more memory in it, nor cut off the mapping. The worker never reads it.
 func newArea() (*os.File, []byte) {
 	var space unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_AS, &space) != nil || space.Cur != unix.RLIM_INFINITY { // the heap needs it more

@@ -11,7 +11,8 @@ import (
 	"farm/tasks"
 )
 
-// lateTrouble is a cell and a program. Its inputs are fast for so long that their batches become large.
+// lateTrouble is a cell and a program. Its inputs are fast for so long that their batches become
+// large.
 const lateTrouble = `package main
 
 import "time"

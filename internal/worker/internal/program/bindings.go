@@ -17,8 +17,8 @@ import (
 // maxBindingBytes limits the JSON of all bindings that an executor remembers.
 const maxBindingBytes = 4 << 20
 
-// bindings remembers results of Namespaces.Bind, because the namespaces of one program mostly ask the same question. Nobody
-// may change a binding.
+// bindings remembers results of Namespaces.Bind, because the namespaces of one program mostly ask
+// the same question. Nobody may change a binding.
 type bindings struct {
 	mu    sync.Mutex
 	known map[question]schema.Binding
@@ -28,7 +28,8 @@ type bindings struct {
 // question is the hash of a description and of a namespace without its values.
 type question [sha256.Size]byte
 
-// questionOf includes the token, so that a process for cells that one user has corrupted cannot mislead the calls of another.
+// questionOf includes the token, so that a process for cells that one user has corrupted cannot
+// mislead the calls of another.
 func questionOf(token string, items heldItems, description []byte) question {
 	b := wire.AppendBytes(wire.AppendString(nil, token), description)
 	for _, key := range slices.Sorted(maps.Keys(items)) {
@@ -82,8 +83,9 @@ func (x *execution) findBinding(description []byte) (schema.Binding, error) {
 	return binding, nil
 }
 
-// dependsOnValues reports whether other values could have given another answer. Before namespace.Bind changes a type, it
-// looks for that type in the variables that are no fields. It also reads the variables of the fields that are gone.
+// dependsOnValues reports whether other values could have given another answer. Before
+// namespace.Bind changes a type, it looks for that type in the variables that are no fields. It
+// also reads the variables of the fields that are gone.
 func dependsOnValues(binding schema.Binding, items heldItems) bool {
 	for key := range items {
 		name, isVariable := strings.CutPrefix(key, keyOf(""))

@@ -9,8 +9,8 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// checkpointFiles is what an exchange knows about the files of its checkpoints. The goroutine of the relay owns it until the
-// relay has stopped.
+// checkpointFiles is what an exchange knows about the files of its checkpoints. The goroutine of
+// the relay owns it until the relay has stopped.
 type checkpointFiles struct {
 	mu      sync.Mutex      // held while the folder is read, restored or cleaned
 	current map[uint32]bool // inputs whose folder is at least as new as their checkpoint
@@ -24,7 +24,8 @@ func (f *checkpointFiles) setCurrent(input uint32) {
 	f.current[input] = true
 }
 
-// SaveCheckpoint implements subprocess.CheckpointStore. It adds the files that the call has written.
+// SaveCheckpoint implements subprocess.CheckpointStore. It adds the files that the call has
+// written.
 func (c *exchange) SaveCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte) error {
 	written, err := c.collectForCheckpoint(ctx)
 	if err != nil {
@@ -57,7 +58,8 @@ func (c *exchange) collectForCheckpoint(ctx context.Context) (written attempts.R
 	return written, nil
 }
 
-// LoadCheckpoint implements subprocess.CheckpointStore. It restores the files of the checkpoint, unless the folder has them already.
+// LoadCheckpoint implements subprocess.CheckpointStore. It restores the files of the checkpoint,
+// unless the folder has them already.
 func (c *exchange) LoadCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32) ([]byte, error) {
 	data, files, err := c.Agent.LoadCheckpointFiles(ctx, a, input)
 	if err != nil || files == nil || c.files.current[input] {

@@ -17,7 +17,8 @@ type conformance struct {
 	tasks.Map
 	inputs string // JSON values, separated by spaces
 	failed int    // number of inputs that fail
-	// cause is in the errors of both kinds, whose texts differ otherwise. If it is empty, the errors are equal.
+	// cause is in the errors of both kinds, whose texts differ otherwise. If it is empty, the
+	// errors are equal.
 	cause string
 }
 

@@ -9,15 +9,16 @@ import (
 	"farm/internal/work/resources/offer"
 )
 
-// Without a deployment, each namespace has a process of its own. Programs rely on that: a method may
-// keep an index of its fields in a package-level variable. The start of a process costs ten times as
-// much as a call, so a worker keeps hundreds of them, as far as it has the open files and the memory.
+// Without a deployment, each namespace has a process of its own. Programs rely on that: a method
+// may keep an index of its fields in a package-level variable. The start of a process costs ten
+// times as much as a call, so a worker keeps hundreds of them, as far as it has the open files and
+// the memory.
 //
 // The caller of each function in this file must hold the agent's lock.
 
 const (
-	// threadsPerPlace is the part of the limit of threads for each of these places. A waiting process
-	// needs about a quarter of it.
+	// threadsPerPlace is the part of the limit of threads for each of these places. A waiting
+	// process needs about a quarter of it.
 	threadsPerPlace = 32
 	// maxDisplaced limits contexts.displaced.
 	maxDisplaced = 10_000
@@ -32,8 +33,8 @@ type contexts struct {
 	warnedAt  time.Time
 }
 
-// contextPlaces returns contexts.places. Containers often permit only some thousand threads, and the
-// Go runtime ends a worker that cannot start another one.
+// contextPlaces returns contexts.places. Containers often permit only some thousand threads, and
+// the Go runtime ends a worker that cannot start another one.
 func contextPlaces() int {
 	places := openfiles.Current().Contexts()
 	if threads := offer.Threads(); threads > 0 {
@@ -50,8 +51,8 @@ func (e *Executor) limitIdle() {
 	}
 }
 
-// isCrowded reports whether the processes of the ordinary slots exceed the pool, or hold memory that tasks
-// need. trimIdle limits the others.
+// isCrowded reports whether the processes of the ordinary slots exceed the pool, or hold memory
+// that tasks need. trimIdle limits the others.
 func (e *Executor) isCrowded() bool {
 	assured := IdlePerSlot*e.cfg.Slots + e.receivers
 	if len(e.idle) <= assured {
@@ -96,7 +97,8 @@ func (e *Executor) chooseVictim() *process {
 	return victim
 }
 
-// hasSmallContext reports whether a waiting process has a namespace that would share it after a deployment.
+// hasSmallContext reports whether a waiting process has a namespace that would share it after a
+// deployment.
 func (p *process) hasSmallContext() bool {
 	isOrdinary := p.receiver != nil && p.identity.deployment == "" && !p.keeps
 	return isOrdinary && p.receiver.namespace.ItemBytes <= maxSharedBytes

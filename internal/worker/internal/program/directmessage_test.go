@@ -27,7 +27,8 @@ func eachInbox(t *testing.T, test func(*testing.T, inboxes)) {
 	}
 }
 
-// cell returns the source of mail.Inbox with functions and variables in place of methods and fields.
+// cell returns the source of mail.Inbox with functions and variables in place of methods and
+// fields.
 func (b inboxes) cell() string {
 	source, err := os.ReadFile("testdata/mail/inbox.go")
 	b.must(err)

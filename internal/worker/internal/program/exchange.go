@@ -22,16 +22,19 @@ import (
 )
 
 const (
-	// maxFrame is the greatest size of a frame from a process, in bytes. The last result can exceed MaxResults.
+	// maxFrame is the greatest size of a frame from a process, in bytes. The last result can exceed
+	// MaxResults.
 	maxFrame = protocol.MaxResults + 2*protocol.MaxResult + 4<<20
 	// maxTypeBytes is the greatest size of the name of the results' type.
 	maxTypeBytes = 1 << 10
-	// contextGrace is the time that a call has to return after the end of its attempt has ended its context.
+	// contextGrace is the time that a call has to return after the end of its attempt has ended its
+	// context.
 	contextGrace = 2 * time.Second
 )
 
-// errStale reports that a process from the pool had died, has broken the protocol, or has failed under the remains of its
-// calls. An earlier task can be the cause, so the attempt begins again in a new process.
+// errStale reports that a process from the pool had died, has broken the protocol, or has failed
+// under the remains of its calls. An earlier task can be the cause, so the attempt begins again in
+// a new process.
 var errStale = errors.New("the process from the pool is unusable")
 
 // exchange is one request to a process, with all frames up to its response.
@@ -42,7 +45,8 @@ type exchange struct {
 	files       checkpointFiles
 }
 
-// refusal is an error for which the worker ends an exchange, although the process has kept to the protocol.
+// refusal is an error for which the worker ends an exchange, although the process has kept to the
+// protocol.
 type refusal struct {
 	failure *outcome.Failure // nil if a step of the worker has failed
 	err     error
@@ -50,8 +54,9 @@ type refusal struct {
 
 func (r *refusal) Error() string { return "the worker has ended the exchange" }
 
-// exchange gives the remaining inputs to a process, and takes its results. It returns the reason why the task as a
-// whole has failed, or an error of the worker's own steps. spent reports whether the process must end.
+// exchange gives the remaining inputs to a process, and takes its results. It returns the reason
+// why the task as a whole has failed, or an error of the worker's own steps. spent reports whether
+// the process must end.
 func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err error) {
 	c := &exchange{execution: x, process: p, checkpoints: subprocess.Relay{Agent: x.Agent, Attempt: x.attempt.Attempt}}
 	c.checkpoints.Store = c
@@ -75,8 +80,8 @@ func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err er
 	return f, spent, err
 }
 
-// converse sends the request, and handles frames up to the response. The function main has no response, so it
-// always ends with an error.
+// converse sends the request, and handles frames up to the response. The function main has no
+// response, so it always ends with an error.
 func (c *exchange) converse() (spent bool, err error) {
 	warm := c.ready
 	c.ignoresStops = false

@@ -44,7 +44,8 @@ type execution struct {
 	resultBytes int
 	subtasks    subtasks
 
-	// The agent's lock guards these fields. The goroutine of the execution can read process without it.
+	// The agent's lock guards these fields. The goroutine of the execution can read process without
+	// it.
 	process      *process // nil unless the attempt has one that has started
 	interruption subprocess.Interruption
 	use          slotUse
@@ -183,8 +184,8 @@ func (x *execution) callAndReport() (attempts.Report, error) {
 	return x.report(f)
 }
 
-// keepProcess puts the process of an ended attempt into the pool. applied reports whether the namespace has taken the
-// report. The caller must hold the lock.
+// keepProcess puts the process of an ended attempt into the pool. applied reports whether the
+// namespace has taken the report. The caller must hold the lock.
 func (x *execution) keepProcess(p *process, applied bool) {
 	if !x.joinWorkingCopy(p, applied) {
 		x.end(p)
@@ -206,7 +207,8 @@ func (x *execution) keepProcess(p *process, applied bool) {
 	}
 }
 
-// failureOf returns the failure for an error of the worker's own steps, or nil if the task is not to blame.
+// failureOf returns the failure for an error of the worker's own steps, or nil if the task is not
+// to blame.
 func (x *execution) failureOf(err error) *outcome.Failure {
 	if x.ctx.Err() != nil {
 		return outcome.Stopped()
@@ -214,8 +216,9 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 	return runner.Blame(err)
 }
 
-// callAll runs the task in as many processes as its inputs need. It returns the reason why the task as a whole has
-// failed, or an error of the worker's own steps. The last process stays in x.process, also if it is dead.
+// callAll runs the task in as many processes as its inputs need. It returns the reason why the task
+// as a whole has failed, or an error of the worker's own steps. The last process stays in
+// x.process, also if it is dead.
 func (x *execution) callAll() (f *outcome.Failure, err error) {
 	if x.executable() == nil {
 		return nil, runner.Unfit(&outcome.Failure{Kind: outcome.Invalid, Message: "the program is not built for linux/" + runtime.GOARCH + ": build it for the architectures of the workers", Permanent: true})
@@ -277,8 +280,8 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 	}
 }
 
-// checkSignals is like runner.Attempt.CheckSignals, after an exchange that has ended with f. A signal cannot disturb a program
-// that ignores it, as all do unless they ask for it.
+// checkSignals is like runner.Attempt.CheckSignals, after an exchange that has ended with f. A
+// signal cannot disturb a program that ignores it, as all do unless they ask for it.
 func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 	p := x.process
 	if p.killed && x.attempt.InStoreInterval() { // a loss, whoever has sent the signal
@@ -304,8 +307,8 @@ func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 	return x.attempt.CheckSignals(x.ctx, p.witness, runner.Failed, ran)
 }
 
-// countFiles counts the files that a successful exchange has left in the private folder and in HOME. It returns the
-// failure of runner.Attempt.CountLost.
+// countFiles counts the files that a successful exchange has left in the private folder and in
+// HOME. It returns the failure of runner.Attempt.CountLost.
 func (x *execution) countFiles() (f *outcome.Failure) {
 	p := x.process
 	if !p.tidy {
@@ -320,7 +323,8 @@ func (x *execution) countFiles() (f *outcome.Failure) {
 	return f
 }
 
-// countLostFiles counts the files of the last call, unless the task keeps them. It ends the watch of the folder.
+// countLostFiles counts the files of the last call, unless the task keeps them. It ends the watch
+// of the folder.
 func (x *execution) countLostFiles() *outcome.Failure {
 	if !x.attempt.DiscardsFiles() {
 		return nil
@@ -406,8 +410,8 @@ func (x *execution) dropProcess() {
 	p.close()
 }
 
-// useProcess makes one exchange with the process, and adds its output and its usage to the attempt. It kills a
-// process that must not be used again.
+// useProcess makes one exchange with the process, and adds its output and its usage to the attempt.
+// It kills a process that must not be used again.
 func (x *execution) useProcess() (*outcome.Failure, error) {
 	a, p := &x.attempt, x.process
 	p.output.Resume(subprocess.OutputOf(x.Agent, a.Attempt), a.Stdout, a.Stderr)
@@ -425,7 +429,8 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	p.cpu += time.Duration(used.Cpu)
 	x.recordCost(time.Duration(used.Cpu))
 	a.Usage.Cpu, a.Usage.PeakMemory = a.Usage.Cpu+used.Cpu, max(a.Usage.PeakMemory, used.PeakMemory)
-	// The sandbox misses a short peak. A peak that the heap cannot explain consists of mapped files.
+	// The sandbox misses a short peak. A peak that the heap cannot explain consists of mapped
+	// files.
 	if f == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {
 		f = outcome.OutOfMemory(x.memory)
 	}
@@ -444,7 +449,8 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 		p.output.Append(x.crowdedWarning())
 	}
 	a.Stdout, a.Stderr = p.output.End(false)
-	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its end is unknown after a cut.
+	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its
+	// end is unknown after a cut.
 	if f != nil && f.Kind == outcome.Exit && x.request.Call != "" && a.Stderr.Total == int64(len(a.Stderr.Kept)) {
 		var last subprocess.Tail
 		last.Add(a.Stderr.Kept)

@@ -23,8 +23,8 @@ type Config struct {
 	FileBytes int64          // greatest size of a file that a program writes; 0: no limit
 	Limits    Limits
 	Plain     *runner.Plain // nil if programs run in the sandbox
-	// CheckSource checks the source of a subtask in another process, until ctx ends. It returns a runner.TaskError
-	// if the source is to blame.
+	// CheckSource checks the source of a subtask in another process, until ctx ends. It returns a
+	// runner.TaskError if the source is to blame.
 	CheckSource func(ctx context.Context, subtask *namespace.Submission) error
 	Namespaces  Namespaces
 }
@@ -68,7 +68,8 @@ func New(shared runner.Shared, cfg Config) *Executor {
 	return e
 }
 
-// closeIdle ends all waiting processes, and returns when they have released their files. The caller must not hold the lock.
+// closeIdle ends all waiting processes, and returns when they have released their files. The caller
+// must not hold the lock.
 func (e *Executor) closeIdle() {
 	e.Agent.Lock()
 	idle := e.idle
@@ -105,7 +106,8 @@ func (e *Executor) Run(ctx context.Context) {
 	e.Close(func() { e.dropIdle(func(*process) bool { return true }) })
 }
 
-// Tick implements agent.Service. It also ends processes that have waited too long or do not stay idle.
+// Tick implements agent.Service. It also ends processes that have waited too long or do not stay
+// idle.
 func (e *Executor) Tick(now time.Time) {
 	e.Base.Tick(now)
 	e.Agent.Lock()

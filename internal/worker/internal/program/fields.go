@@ -24,7 +24,8 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// This file moves the variables of a receiver between the items of its namespace and its process. It reads only their heads.
+// This file moves the variables of a receiver between the items of its namespace and its process.
+// It reads only their heads.
 
 // beginningBytes is the size of the part of a variable's item that has its head and its types.
 const beginningBytes = 64 << 10
@@ -60,7 +61,8 @@ func (f *fields) beginnings() map[string][]byte {
 	return short
 }
 
-// findLacking compares the items of the fields with those in the process. Items in the same memory need no reading.
+// findLacking compares the items of the fields with those in the process. Items in the same memory
+// need no reading.
 func (f *fields) findLacking(r *receiver) {
 	f.lacking = nil
 	for name := range r.binding.Types {
@@ -80,7 +82,8 @@ func (f *fields) head(name string) []byte {
 	return f.items[keyOf(name)]
 }
 
-// unitOf returns the variables that share memory with a variable, with the owner first. It is empty for a missing variable.
+// unitOf returns the variables that share memory with a variable, with the owner first. It is empty
+// for a missing variable.
 func (f *fields) unitOf(name string) []string {
 	if owner := namespace.Owner(f.head(name)); owner != "" {
 		name = owner
@@ -88,7 +91,8 @@ func (f *fields) unitOf(name string) []string {
 	return namespace.UnitNames(name, f.head(name))
 }
 
-// checkSharing refuses a field that shares memory with another variable, because the program cannot load that variable.
+// checkSharing refuses a field that shares memory with another variable, because the program cannot
+// load that variable.
 func (f *fields) checkSharing(r *receiver) *outcome.Failure {
 	for _, name := range slices.Sorted(maps.Keys(r.binding.Types)) {
 		for _, other := range f.unitOf(name) {
@@ -101,7 +105,8 @@ func (f *fields) checkSharing(r *receiver) *outcome.Failure {
 	return nil
 }
 
-// isConsistent reports whether each field has a variable, and whether the variables of each unit name each other.
+// isConsistent reports whether each field has a variable, and whether the variables of each unit
+// name each other.
 func (f *fields) isConsistent(r *receiver) bool {
 	for name := range r.binding.Types {
 		unit := f.unitOf(name)
@@ -116,8 +121,8 @@ func (f *fields) isConsistent(r *receiver) bool {
 	return len(f.lacking) == 0
 }
 
-// sendFields answers protocol.FrameLoad, after the bytes in unsent. With all, it goes on until the process has all fields.
-// Small fields share one write.
+// sendFields answers protocol.FrameLoad, after the bytes in unsent. With all, it goes on until the
+// process has all fields. Small fields share one write.
 func (c *exchange) sendFields(unsent []byte, all bool) error {
 	for more := true; more; {
 		announcement, parts, err := c.nextField()
@@ -154,8 +159,8 @@ func (c *exchange) write(parts ...[]byte) error {
 	return nil
 }
 
-// nextField returns the encoded protocol.Field and the unit of a field that the process lacks, and assumes that it gets them.
-// It returns nothing if the process has all fields.
+// nextField returns the encoded protocol.Field and the unit of a field that the process lacks, and
+// assumes that it gets them. It returns nothing if the process has all fields.
 func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 	m := c.method
 	if len(m.lacking) == 0 {
@@ -213,7 +218,8 @@ func (c *exchange) fetchLacking() error {
 	return err
 }
 
-// fetchFields fetches large variables unless the worker has them. The time does not count towards the timeout.
+// fetchFields fetches large variables unless the worker has them. The time does not count towards
+// the timeout.
 func (c *exchange) fetchFields(items largeItems) error {
 	began := time.Now()
 	stop := func() bool { return c.ctx.Err() != nil }
@@ -303,7 +309,8 @@ func (c *exchange) takeChange(body []byte) error {
 	return nil
 }
 
-// joinItem puts a head before the data of a change. A large item takes over the memory of its frame.
+// joinItem puts a head before the data of a change. A large item takes over the memory of its
+// frame.
 func (c *exchange) joinItem(head []byte, change protocol.Change, body []byte) (item []byte, err error) {
 	size := len(head) + len(change.Data)
 	if size < outcome.LargeResponse {

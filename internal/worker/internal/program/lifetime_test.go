@@ -356,7 +356,8 @@ func TestOpenFilesOfAProcessAreCounted(t *testing.T) {
 	}
 }
 
-// openFiles describes the descriptors of this process, without the connections and the data of the shared farm.
+// openFiles describes the descriptors of this process, without the connections and the data of the
+// shared farm.
 func openFiles(t *testing.T) (files []string) {
 	list, err := os.ReadDir("/proc/self/fd")
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 
 var offices = builder("mail", "mail")
 
-// mailOrder has the fields of Mailing in testdata/mail. A test cannot import that package, because its import of farm
-// keeps that path when the module is renamed.
+// mailOrder has the fields of Mailing in testdata/mail. A test cannot import that package, because
+// its import of farm keeps that path when the module is renamed.
 type mailOrder struct {
 	To, Call                string
 	Count, Padding, Delayed int

@@ -30,15 +30,16 @@ import (
 
 // Namespaces has the steps that methods share with cells.
 type Namespaces interface {
-	// Bind calls namespace.Bind in another process. The description and the result are JSON. It returns a
-	// runner.TaskError if the description is to blame.
+	// Bind calls namespace.Bind in another process. The description and the result are JSON. It
+	// returns a runner.TaskError if the description is to blame.
 	Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error)
 	// AttachArguments moves the arguments of large messages into chunks.
 	AttachArguments(subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure)
 }
 
 const (
-	// maxBinds is the number of FrameBind in one exchange: before the call, and after it for the types in interfaces.
+	// maxBinds is the number of FrameBind in one exchange: before the call, and after it for the
+	// types in interfaces.
 	maxBinds = 2
 	// maxDescription is the greatest size of a FrameBind, in bytes.
 	maxDescription = 1 << 20
@@ -71,7 +72,8 @@ type receiver struct {
 	binding   schema.Binding
 	held      heldItems
 	heldLarge largeItems
-	// bound reports whether the namespace with this hash of declarations has all that the binding declares.
+	// bound reports whether the namespace with this hash of declarations has all that the binding
+	// declares.
 	bound        bool
 	declarations uint64
 	boundByRead  bool // a read commits no declarations, so the next call must bind again
@@ -229,9 +231,9 @@ func (c *exchange) bind(description []byte) error {
 	return c.sendFields(reply, true)
 }
 
-// checkGone refuses a call whose struct has lost a stored field. Code that has waited can be older than that field, so
-// it runs and leaves the variable alone. That is wrong only if one of its own fields has no variable: after Sum has
-// become Total, the call would compute with a Total of zero.
+// checkGone refuses a call whose struct has lost a stored field. Code that has waited can be older
+// than that field, so it runs and leaves the variable alone. That is wrong only if one of its own
+// fields has no variable: after Sum has become Total, the call would compute with a Total of zero.
 func (x *execution) checkGone(r *receiver) *outcome.Failure {
 	if !r.isPartial {
 		return nil
@@ -274,8 +276,9 @@ func (c *exchange) endCall(resp *protocol.Response) error {
 	return nil
 }
 
-// methodNotices returns lines for the output of a call. They name the fields that the receiver has lost without a
-// refusal, as after a forced deployment, the replaced types, and a waiting message with other code.
+// methodNotices returns lines for the output of a call. They name the fields that the receiver has
+// lost without a refusal, as after a forced deployment, the replaced types, and a waiting message
+// with other code.
 func (x *execution) methodNotices() (lines []string) {
 	if x.method == nil || !x.method.succeeded || x.method.removes {
 		return nil
@@ -295,8 +298,9 @@ func (x *execution) methodNotices() (lines []string) {
 	return lines
 }
 
-// oldCodeAdvice returns the remedy for a call that was refused after it had described its receiver, so that its code does
-// not fit the namespace. It returns "" for other refusals, for new code, and in a deployment.
+// oldCodeAdvice returns the remedy for a call that was refused after it had described its receiver,
+// so that its code does not fit the namespace. It returns "" for other refusals, for new code, and
+// in a deployment.
 func (x *execution) oldCodeAdvice() string {
 	if x.method == nil || x.method.binds == 0 || x.identity.deployment != "" || x.attempt.Assign.HasNewCode {
 		return ""
@@ -353,8 +357,8 @@ func (x *execution) misleads(report attempts.Report) bool {
 	return hasChanges && report.GetEnding() != api.Ending_SUCCESS
 }
 
-// settle records the namespace of a process after the end of its attempt. applied reports whether the namespace has taken
-// the report. The caller must hold the lock.
+// settle records the namespace of a process after the end of its attempt. applied reports whether
+// the namespace has taken the report. The caller must hold the lock.
 func (r *receiver) settle(m *methodCall, ns *attempts.CachedNamespace, applied bool) {
 	r.namespace, ns.ReadsApart = ns, !r.lendable
 	if m.succeeded {

@@ -49,7 +49,8 @@ func startBoxes(t *testing.T, build func(*gobuild.Package, context.Context, []st
 	return m
 }
 
-// assignMethod assigns a call in a namespace of a deployment. A new namespace comes with the assignment.
+// assignMethod assigns a call in a namespace of a deployment. A new namespace comes with the
+// assignment.
 func (m *machine) assignMethod(name, method string, isNew bool) {
 	m.adjust = func(a *api.Assign) {
 		a.Namespace, a.Epoch, a.Deployment = name, 1, "*"

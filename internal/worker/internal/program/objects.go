@@ -11,21 +11,24 @@ import (
 	"farm/internal/work/warning"
 )
 
-// This file lets the small namespaces of a deployment share processes. An object is the receiver of one namespace in such a
-// process. A namespace has at most one object on a worker, and so has the copy for its reads.
+// This file lets the small namespaces of a deployment share processes. An object is the receiver of
+// one namespace in such a process. A namespace has at most one object on a worker, and so has the
+// copy for its reads.
 
 const (
-	// maxSharedBytes is the size of the largest namespace that shares its process. Decoding more can take longer than the
-	// start of a process.
+	// maxSharedBytes is the size of the largest namespace that shares its process. Decoding more
+	// can take longer than the start of a process.
 	maxSharedBytes = kinds.SmallObjectBytes
-	// objectBytes is what an object counts beside its items, for its records in the worker and in the process.
+	// objectBytes is what an object counts beside its items, for its records in the worker and in
+	// the process.
 	objectBytes = 4 << 10
 	// cachePart divides Limits.CacheBytes to give the greatest size of all objects.
 	cachePart = 2
-	// heldPart divides the memory of a call. A process that measures more for its objects loses some, because their stored
-	// size does not show their caches.
+	// heldPart divides the memory of a call. A process that measures more for its objects loses
+	// some, because their stored size does not show their caches.
 	heldPart = 4
-	// costlyLoad is the processor time of the first call from which an object avoids moving between busy processes.
+	// costlyLoad is the processor time of the first call from which an object avoids moving between
+	// busy processes.
 	costlyLoad = 5 * time.Millisecond
 )
 
@@ -111,14 +114,16 @@ func (o *objects) evict(p *process, left int) {
 	}
 }
 
-// limit drops the least recently used objects of all processes, until the others have at most so many bytes.
+// limit drops the least recently used objects of all processes, until the others have at most so
+// many bytes.
 func (o *objects) limit(bytes int64) {
 	for o.bytes > bytes {
 		o.forget(o.recent.Back().Value.(*receiver).namespace)
 	}
 }
 
-// isShared reports whether a process with this identity serves any small namespace of its deployment.
+// isShared reports whether a process with this identity serves any small namespace of its
+// deployment.
 func (id identity) isShared() bool { return id.deployment != "" && id.namespace == "" }
 
 // sharedIdentity returns the identity of the shared processes that can serve the call.
@@ -145,7 +150,8 @@ func (x *execution) takeDeployed() *process {
 	return p
 }
 
-// isOutdated reports whether the call shows that a process has code that its namespaces have stopped using.
+// isOutdated reports whether the call shows that a process has code that its namespaces have
+// stopped using.
 func (x *execution) isOutdated(p *process) bool {
 	if p.identity.deployment == x.identity.deployment {
 		return p.identity.code != x.identity.code
@@ -153,8 +159,9 @@ func (x *execution) isOutdated(p *process) bool {
 	return p.identity.namespace == x.identity.namespace
 }
 
-// takeShared removes a shared process from the pool, and gives it the receiver of the call. It prefers the process that has
-// the object, but never waits for it. It returns nil if the call needs a new process.
+// takeShared removes a shared process from the pool, and gives it the receiver of the call. It
+// prefers the process that has the object, but never waits for it. It returns nil if the call needs
+// a new process.
 func (x *execution) takeShared() (p *process) {
 	id, r := x.sharedIdentity(), x.objects.byNamespace[x.objectKey()]
 	hasObject := r != nil && r.name == x.identity.receiver && r.home.identity == id
@@ -177,7 +184,8 @@ func (x *execution) takeShared() (p *process) {
 	return p
 }
 
-// recordCost records the processor time of an exchange. It skips the first one of a process, which includes the start.
+// recordCost records the processor time of an exchange. It skips the first one of a process, which
+// includes the start.
 func (x *execution) recordCost(cpu time.Duration) {
 	p := x.process
 	hasLoaded := x.method != nil && p.receiver.namespace == nil
@@ -192,8 +200,8 @@ func (c *exchange) recordHeld(held int64) {
 	c.heldBytes = held
 }
 
-// share decides whom a process serves after the call of a method. A namespace that has become large keeps the process for
-// itself, because it has the decoded fields. The caller must hold the lock.
+// share decides whom a process serves after the call of a method. A namespace that has become large
+// keeps the process for itself, because it has the decoded fields. The caller must hold the lock.
 func (x *execution) share(p *process) {
 	r, ns := p.receiver, x.attempt.Namespace
 	mayShare := x.identity.deployment != "" && p.knowsObjects

@@ -202,7 +202,8 @@ func TestCachesOfOtherObjectsAreEvicted(t *testing.T) {
 	d.expectPlace("the oldest object", d.place("0", "Box.Visit"), process, 1)
 }
 
-// onWorker returns a user of a new farm, whose programs run on a worker with three slots and this much memory for namespaces.
+// onWorker returns a user of a new farm, whose programs run on a worker with three slots and this
+// much memory for namespaces.
 func onWorker(t *testing.T, cacheBytes int64) user {
 	u := use(t, boxes)
 	farm, err := embedded.Open(t.Context(), t.TempDir(), embedded.Options{Slots: 1, Open: true})
@@ -236,7 +237,8 @@ func TestLeastRecentlyUsedObjectLeaves(t *testing.T) {
 	d.expectPlace("the unused object", d.place("cold", "Box.Visit"), process, 1)
 }
 
-// Several clients call their own namespaces at the same time, so the objects move between the processes.
+// Several clients call their own namespaces at the same time, so the objects move between the
+// processes.
 func TestObjectsEqualPlainValues(t *testing.T) {
 	tier.Nightly(t)
 	for seed, cacheBytes := range []int64{0, 48 << 10} {
@@ -323,7 +325,8 @@ func (h history) randomStep() objects.Step {
 	return s
 }
 
-// predict returns the result of a call, or "" if it fails. Failed calls, and writes to other objects, have no effect.
+// predict returns the result of a call, or "" if it fails. Failed calls, and writes to other
+// objects, have no effect.
 func (h history) predict(name string, s objects.Step) string {
 	if s.Ending != "" {
 		return ""

@@ -11,13 +11,15 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// Limits of the processes that wait for a task. The caller of each function in this file must hold the agent's lock.
+// Limits of the processes that wait for a task. The caller of each function in this file must hold
+// the agent's lock.
 const (
 	// IdleTime is the time after which a waiting process ends.
 	IdleTime = time.Minute
 	// IdlePerSlot is the number of waiting processes for each slot of the worker.
 	IdlePerSlot = openfiles.IdlePrograms
-	// idleCPU is the processor time after which a waiting process ends. A goroutine keeps computing in it.
+	// idleCPU is the processor time after which a waiting process ends. A goroutine keeps computing
+	// in it.
 	idleCPU = 200 * time.Millisecond
 	// receiverGracePeriod multiplies IdleTime and idleCPU for a process with a namespace. It takes
 	// longer to replace, and its garbage collector has more work.
@@ -25,14 +27,16 @@ const (
 	// statefulProcessIdlePart divides the waiting time of a working copy's process to give the
 	// further processor time that it may use.
 	statefulProcessIdlePart = 4
-	// perReceiver is the number of waiting processes for the same fields. They differ in their code, files or options.
+	// perReceiver is the number of waiting processes for the same fields. They differ in their
+	// code, files or options.
 	perReceiver = 2
-	// idleBytes is the resident memory that a waiting process can hold while an attempt has booked memory.
+	// idleBytes is the resident memory that a waiting process can hold while an attempt has booked
+	// memory.
 	idleBytes = 48 << 20
 )
 
-// identity has the settings that all tasks of one process share. A process can keep anything that it has seen, and its
-// sandbox and limits never change.
+// identity has the settings that all tasks of one process share. A process can keep anything that
+// it has seen, and its sandbox and limits never change.
 type identity struct {
 	code
 	deployment          string // pattern; empty for functions, and for methods without a deployment
@@ -40,7 +44,8 @@ type identity struct {
 	cpus                int
 	memory              int64 // for which the tasks ask, or 0
 	facts               facts
-	// spec tells apart the jobs that have had one ID, because the leader sends it again after a job has ended.
+	// spec tells apart the jobs that have had one ID, because the leader sends it again after a job
+	// has ended.
 	spec *api.JobSpec
 }
 
@@ -51,7 +56,8 @@ type code struct {
 	grants             string
 }
 
-// facts has what package farm tells a program about more than one task. The program may keep it in a cache.
+// facts has what package farm tells a program about more than one task. The program may keep it in
+// a cache.
 type facts struct {
 	job          string
 	args, units  string // quoted, in the order of their names
@@ -91,7 +97,8 @@ func (e *Executor) putIdle(p *process) {
 	e.freeBookedMemory()
 }
 
-// surplus returns the process that must leave the pool because too many are like the newest one, or nil.
+// surplus returns the process that must leave the pool because too many are like the newest one, or
+// nil.
 func (e *Executor) surplus(newest *process) *process {
 	left := IdlePerSlot * e.cfg.Slots
 	if newest.receiver != nil {
@@ -110,7 +117,8 @@ func (e *Executor) surplus(newest *process) *process {
 	return nil
 }
 
-// hasExpired reports whether a process has waited too long, does not stay idle, or has a namespace that is gone or has shrunk.
+// hasExpired reports whether a process has waited too long, does not stay idle, or has a namespace
+// that is gone or has shrunk.
 func (e *Executor) hasExpired(p *process, now time.Time) bool {
 	waited, used := now.Sub(p.idleSince), p.meter.CPU()-p.cpu
 	switch {
@@ -128,7 +136,8 @@ func (e *Executor) hasExpired(p *process, now time.Time) bool {
 	return waited > receiverGracePeriod*IdleTime || used > receiverGracePeriod*idleCPU || vacated
 }
 
-// freeBookedMemory ends large waiting processes, unless they fit into the memory that no attempt has booked.
+// freeBookedMemory ends large waiting processes, unless they fit into the memory that no attempt
+// has booked.
 func (e *Executor) freeBookedMemory() {
 	if !e.MemoryIsBooked() {
 		return

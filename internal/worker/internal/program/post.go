@@ -13,7 +13,8 @@ import (
 // postBytes exceeds the size of a post in a report, without its arguments and grants.
 const postBytes = protocol.MaxPostNames + 8*protocol.MaxPostArguments + 128
 
-// postsOf returns the posts that a task of the attempt can send. None of them can exceed a limit of accept.
+// postsOf returns the posts that a task of the attempt can send. None of them can exceed a limit of
+// accept.
 func (x *execution) postsOf(task string) protocol.Posts {
 	const grantFraming = 4
 	size := postBytes
@@ -28,7 +29,8 @@ func (x *execution) postsOf(task string) protocol.Posts {
 	return protocol.Posts{Count: min(most, plainIDs, taskopts.MaxSubmissionBytes/size), IDPrefix: prefix}
 }
 
-// post handles protocol.FramePost. It makes all checks of send, because the worker does not trust the process.
+// post handles protocol.FramePost. It makes all checks of send, because the worker does not trust
+// the process.
 func (x *execution) post(body []byte) error {
 	r := wire.NewReader(body)
 	t := subtask.Task{Namespace: r.String(), Call: r.String()}

@@ -2,10 +2,12 @@ package program
 
 import "time"
 
-// A probe looks for calls that wait, while further calls of their deployment cannot start. It asks the kernel for the state of
-// their threads. Processor time would not do, because a call on an overloaded machine gets little of it without waiting.
+// A probe looks for calls that wait, while further calls of their deployment cannot start. It asks
+// the kernel for the state of their threads. Processor time would not do, because a call on an
+// overloaded machine gets little of it without waiting.
 
-// The pause before a probe doubles after each one that has found nothing, so that calls which never wait pay little.
+// The pause before a probe doubles after each one that has found nothing, so that calls which never
+// wait pay little.
 const (
 	shortestPause = time.Millisecond
 	longestPause  = 32 * time.Millisecond
@@ -34,7 +36,8 @@ func (e *Executor) planProbe() {
 	}
 }
 
-// probe waits for its time, examines the computing calls, and starts further calls for those that are asleep.
+// probe waits for its time, examines the computing calls, and starts further calls for those that
+// are asleep.
 func (e *Executor) probe() {
 	e.Agent.Lock()
 	pause := max(e.probes.pause, shortestPause)
@@ -63,7 +66,8 @@ func (e *Executor) probe() {
 	e.Agent.Dispatch()
 }
 
-// callsToProbe returns the computing calls that keep others from starting. It also reports whether one still starts its process.
+// callsToProbe returns the computing calls that keep others from starting. It also reports whether
+// one still starts its process.
 func (e *Executor) callsToProbe() (calls []probed, starts bool) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
@@ -94,9 +98,11 @@ func (c probed) markWaiting() {
 	x.use.measure(c.resident)
 }
 
-// isAsleep reports whether the process waits for something else than the worker or a processor. Any goroutine can call it.
+// isAsleep reports whether the process waits for something else than the worker or a processor. Any
+// goroutine can call it.
 //
-// A process also sleeps when it has sent a frame. That frame is then still in the pipe, or the worker has ended its read.
+// A process also sleeps when it has sent a frame. That frame is then still in the pipe, or the
+// worker has ended its read.
 func (p *process) isAsleep() bool {
 	reads := p.reads.Load()
 	isReading := reads%2 == 1

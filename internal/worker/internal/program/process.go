@@ -28,8 +28,8 @@ import (
 // subject names the user's code in errors, and is its os.Args[0].
 const subject = "program"
 
-// process is a running program with its folder. One goroutine at a time uses it; the others only interrupt its link
-// and measure its child.
+// process is a running program with its folder. One goroutine at a time uses it; the others only
+// interrupt its link and measure its child.
 type process struct {
 	identity          identity
 	executable        *workdir.Cached
@@ -158,14 +158,15 @@ func (x *execution) explain(err error, p *process) error {
 // maxStackBytes is the greatest stack that the Go runtime permits.
 const maxStackBytes = 1 << 30
 
-// stackBytes returns the limit of each goroutine's stack. Go doubles a full stack by copying it, so a stack with
-// all its predecessors needs twice its size.
+// stackBytes returns the limit of each goroutine's stack. Go doubles a full stack by copying it, so
+// a stack with all its predecessors needs twice its size.
 func (x *execution) stackBytes() int {
 	half := uint64(min(max(x.memory/2, 1), maxStackBytes))
 	return max(1<<(bits.Len64(half)-1), x.cfg.Limits.StackBytes)
 }
 
-// watch begins to limit the size of the program's folder. Further calls have no effect until ownFolder.
+// watch begins to limit the size of the program's folder. Further calls have no effect until
+// ownFolder.
 func (p *process) watch() {
 	if p.stopWatch != nil {
 		return
@@ -217,7 +218,8 @@ func (p *process) Sample() (cpu time.Duration, memory int64) {
 	return p.sample.CPU, p.sample.Memory
 }
 
-// usable reports whether the child has neither ended nor had a signal from outside, which it could remember.
+// usable reports whether the child has neither ended nor had a signal from outside, which it could
+// remember.
 func (p *process) usable() bool {
 	select {
 	case <-p.child.Done():

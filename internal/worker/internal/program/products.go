@@ -10,17 +10,18 @@ import (
 	"farm/internal/work/mapjob"
 )
 
-// The worker converts the products of earlier jobs for the function, so the process gets ordinary inputs. A batch
-// can take several requests: one ends before an input that must not run, and an input with files has a request and a
-// prepared folder of its own. Each input keeps its index, and with it its checkpoint.
+// The worker converts the products of earlier jobs for the function, so the process gets ordinary
+// inputs. A batch can take several requests: one ends before an input that must not run, and an
+// input with files has a request and a prepared folder of its own. Each input keeps its index, and
+// with it its checkpoint.
 
 // stageCalls has the inputs of an attempt in a stage.
 type stageCalls struct {
 	*agent.Arguments
 	converter *arguments.Converter
 	inherited []mapjob.Files // of the current request
-	// A failure can come from the remains of an earlier request, and then the attempt begins again. Each
-	// request then gets a new process, so that this happens only once.
+	// A failure can come from the remains of an earlier request, and then the attempt begins again.
+	// Each request then gets a new process, so that this happens only once.
 	needsNewProcesses bool
 }
 
@@ -53,8 +54,8 @@ func (x *execution) readProducts() error {
 	return nil
 }
 
-// requestNextProducts puts the next inputs into the request, and lets those before them fail that cannot run. It
-// reports false if no input is left.
+// requestNextProducts puts the next inputs into the request, and lets those before them fail that
+// cannot run. It reports false if no input is left.
 func (x *execution) requestNextProducts() bool {
 	s, q := x.stage, &x.request
 	q.Inputs, q.Exact, s.inherited = nil, nil, nil

@@ -32,7 +32,8 @@ func pidOf(process string) int {
 	return pid
 }
 
-// expectFailure fails the test unless the task has failed with the kind, and with the text in its message.
+// expectFailure fails the test unless the task has failed with the kind, and with the text in its
+// message.
 func (u user) expectFailure(info *tasks.Info, kind, text string) {
 	u.Helper()
 	if e := info.Error; e == nil || e.Kind != kind || !strings.Contains(e.Message, text) {
@@ -377,7 +378,8 @@ func spin(steps int) (x uint64) {
 	return x
 }
 
-// BenchmarkComputeBound reports the time of a job as a multiple of the time of the same calls in this process.
+// BenchmarkComputeBound reports the time of a job as a multiple of the time of the same calls in
+// this process.
 func BenchmarkComputeBound(b *testing.B) {
 	const inputs, steps = 20, 200_000_000
 	u := use(b, sample)

@@ -14,13 +14,14 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// A read is the call of a method on the agent's copy of the committed namespace. If it takes turns with
-// the calls, it uses their object in a shared process. Otherwise the copy has an object of its own. A
-// large copy has the identity of its namespace, and so gets the process of the calls. Nothing that the
-// process sends changes receiver.held.
+// A read is the call of a method on the agent's copy of the committed namespace. If it takes turns
+// with the calls, it uses their object in a shared process. Otherwise the copy has an object of its
+// own. A large copy has the identity of its namespace, and so gets the process of the calls.
+// Nothing that the process sends changes receiver.held.
 //
-// Reads and calls never share a cache. A small object with a cache has a copy for its reads, so that
-// they need not wait. In a large object, the process exchanges the caches (switchCaches in package host).
+// Reads and calls never share a cache. A small object with a cache has a copy for its reads, so
+// that they need not wait. In a large object, the process exchanges the caches (switchCaches in
+// package host).
 
 const (
 	// readGrace is the time for which the method of a discarded read can run.
@@ -48,9 +49,10 @@ func (x *execution) recordRunning(runs bool) {
 	}
 }
 
-// discardRead ends an abandoned read that is in the way of other work. That ends its process, with all
-// decoded objects. So a quick method may finish, and so may the loading: otherwise impatient callers
-// would never get an answer from an object that takes long to load. The caller must hold the lock.
+// discardRead ends an abandoned read that is in the way of other work. That ends its process, with
+// all decoded objects. So a quick method may finish, and so may the loading: otherwise impatient
+// callers would never get an answer from an object that takes long to load. The caller must hold
+// the lock.
 func (x *execution) discardRead() {
 	since := x.method.runsSince.Load()
 	isSlow := since != nil && time.Since(*since) >= readGrace
@@ -101,7 +103,8 @@ func (x *execution) writingRead(deed string) *outcome.Failure {
 		Advice:  advice}
 }
 
-// reportRead is report for a read. The result travels in the report, because an upload would write to the log.
+// reportRead is report for a read. The result travels in the report, because an upload would write
+// to the log.
 func (x *execution) reportRead(f *outcome.Failure) attempts.Report {
 	var result api.Outcome
 	if f == nil && x.method.forbidden != "" {

@@ -22,7 +22,8 @@ import (
 
 var shelves = builder("reads", "reads")
 
-// sight is a copy of the type Sight in testdata/reads. If the module is renamed, only farm can build that package.
+// sight is a copy of the type Sight in testdata/reads. If the module is renamed, only farm can
+// build that package.
 type sight struct{ N, Size, First, Looks, Process int }
 
 // shelfSizes give an object in the log, a small one in chunks, and a large one.
@@ -228,7 +229,8 @@ func TestChangeEmptiesTheCacheOfReads(t *testing.T) {
 				if size == least {
 					continue
 				}
-				// Put does not empty the cache of the calls, so they keep the size that their first Size has found.
+				// Put does not empty the cache of the calls, so they keep the size that their first
+				// Size has found.
 				if got := d.finish(d.task(name, receiver+".Size")).Value; size == least+1 && string(got) != fmt.Sprint(size) {
 					t.Errorf("a call of %s gets the size %s, want %d", name, got, size)
 				}

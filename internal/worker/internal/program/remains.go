@@ -9,25 +9,26 @@ import (
 )
 
 // A warm process serves many tasks, and each can leave something behind: files, a larger heap or
-// running goroutines. These remains can make an innocent task fail. If they could explain a failure,
-// the worker does not report it, but runs the task again in a new process.
+// running goroutines. These remains can make an innocent task fail. If they could explain a
+// failure, the worker does not report it, but runs the task again in a new process.
 //
-// For example, input 7 of a job leaks a goroutine that keeps allocating, and input 8 then exceeds the
-// memory limit. Input 8 runs again in a new process, and only a failure there counts. If input 8
-// returns an error instead, the worker reports that error at once.
+// For example, input 7 of a job leaks a goroutine that keeps allocating, and input 8 then exceeds
+// the memory limit. Input 8 runs again in a new process, and only a failure there counts. If input
+// 8 returns an error instead, the worker reports that error at once.
 
 // foreignOutput follows output that may not belong to its task.
 const foreignOutput = "farm: goroutines of earlier calls were still running in this process, so some of this output may be theirs"
 
-// remains lists what the earlier tasks of a job, or the calls in other namespaces, may have left in a process.
+// remains lists what the earlier tasks of a job, or the calls in other namespaces, may have left in
+// a process.
 type remains struct{ files, memory, goroutines, hiddenTemp, otherObjects bool }
 
 func (p *process) remains() remains {
 	return remains{files: p.requests > 0, memory: p.grown, goroutines: p.lingering, hiddenTemp: p.hidesTemp, otherObjects: p.servedOthers}
 }
 
-// mayLast reports whether a process can serve another task with its remains. A goroutine could still change the files
-// that the worker is about to collect.
+// mayLast reports whether a process can serve another task with its remains. A goroutine could
+// still change the files that the worker is about to collect.
 func (x *execution) mayLast(p *process) bool {
 	if p.lingering && x.attempt.Work.KeepFiles {
 		return false
@@ -35,7 +36,8 @@ func (x *execution) mayLast(p *process) bool {
 	return !p.grown || x.request.Job != "" || x.method != nil
 }
 
-// mayBlame reports whether remains can be the cause of the failure or the error with which an exchange has ended.
+// mayBlame reports whether remains can be the cause of the failure or the error with which an
+// exchange has ended.
 func (x *execution) mayBlame(r remains, f *outcome.Failure, err error) bool {
 	if x.ctx.Err() != nil {
 		return false

@@ -80,7 +80,8 @@ func (j *job) steps(inputs ...string) (list []seen) {
 	return list
 }
 
-// generated runs random inputs in batches of random sizes, and returns the inputs and their results.
+// generated runs random inputs in batches of random sizes, and returns the inputs and their
+// results.
 func (j *job) generated(random *rand.Rand, choices ...string) (inputs []string, results []seen) {
 	j.Helper()
 	for range 6 {
@@ -183,7 +184,8 @@ func TestRemainsThatEndAProcess(t *testing.T) {
 	}
 }
 
-// Each call finds exactly what it would find as the first call of a process: its own files, and a cache that is filled once.
+// Each call finds exactly what it would find as the first call of a process: its own files, and a
+// cache that is filled once.
 func TestCallFindsTheTemporaryFilesOfANewProcess(t *testing.T) {
 	tier.Nightly(t)
 	m := startMachine(t, 0)
@@ -282,7 +284,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// The leader sends the description of a job again after its end, and the worker takes that for another job.
+// The leader sends the description of a job again after its end, and the worker takes that for
+// another job.
 func TestJobThatHasEndedLeavesNoProcess(t *testing.T) {
 	tier.Nightly(t)
 	u := use(t, sample)

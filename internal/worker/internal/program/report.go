@@ -16,8 +16,8 @@ import (
 	"farm/internal/worker/internal/outcome"
 )
 
-// report returns the report of the attempt. f is the reason why the task as a whole has failed, or nil. Only the files
-// of a success can cause an error.
+// report returns the report of the attempt. f is the reason why the task as a whole has failed, or
+// nil. Only the files of a success can cause an error.
 func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 	a := &x.attempt
 	if a.IsRead() {
@@ -47,7 +47,8 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 	return report, nil
 }
 
-// fillResults adds the results of the calls to an outcome. It returns a failure unless all of them have succeeded.
+// fillResults adds the results of the calls to an outcome. It returns a failure unless all of them
+// have succeeded.
 func (x *execution) fillResults(o *api.Outcome) *outcome.Failure {
 	if x.method != nil {
 		return x.fillValue(o)
@@ -60,7 +61,8 @@ func (x *execution) fillResults(o *api.Outcome) *outcome.Failure {
 		return x.Stored.FillResults(o, results)
 	}
 	// A failed task submits nothing, so an input that has submitted a task must not count as done.
-	// Nor does it know whose files it has discarded. Without results the farm divides it, and each part counts its own.
+	// Nor does it know whose files it has discarded. Without results the farm divides it, and each
+	// part counts its own.
 	uncounted := x.attempt.Lost.Count > 0 && x.attempt.Work.Divisible && len(x.attempt.Work.Inputs) > 1
 	if !inJob || !x.subtasks.fromOthersThan(results.Failed) && !uncounted {
 		x.Stored.FillPartial(o, results)
@@ -69,7 +71,8 @@ func (x *execution) fillResults(o *api.Outcome) *outcome.Failure {
 	return results.Failure(fmt.Sprintf("input %d: %s", x.attempt.Work.First+uint64(first.Index), first.Message))
 }
 
-// dependencies returns the results of the tasks after which this one runs. It downloads the large ones.
+// dependencies returns the results of the tasks after which this one runs. It downloads the large
+// ones.
 func (x *execution) dependencies() (map[string]protocol.Dependency, error) {
 	if len(x.attempt.Assign.After) == 0 {
 		return nil, nil

@@ -8,11 +8,12 @@ import (
 	"farm/internal/api"
 )
 
-// The leader sees free slots where a worker lacks the memory or the files to fill them. So the worker
-// reports such a shortage for "farm status". The caller of each function must hold the agent's lock.
+// The leader sees free slots where a worker lacks the memory or the files to fill them. So the
+// worker reports such a shortage for "farm status". The caller of each function must hold the
+// agent's lock.
 
-// shortageTime is the time for which calls must wait before the worker reports a shortage, and also the
-// time without a waiting call that ends it. The agent tries to start such a call at each tick.
+// shortageTime is the time for which calls must wait before the worker reports a shortage, and also
+// the time without a waiting call that ends it. The agent tries to start such a call at each tick.
 const shortageTime = 2 * time.Second
 
 // shortage is a period in which the calls of a deployment cannot start in its free slots.
@@ -60,7 +61,8 @@ func (e *Executor) reportShortages(now time.Time) {
 	e.Agent.SetShortages(list)
 }
 
-// largestMethod returns the method with the most memory, among the running calls and the waiting one.
+// largestMethod returns the method with the most memory, among the running calls and the waiting
+// one.
 func (s *ownSlots) largestMethod() (method string, callBytes int64) {
 	method = s.shortage.method
 	callBytes = s.peaks[method].callBytes()

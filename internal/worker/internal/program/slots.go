@@ -8,11 +8,13 @@ import (
 	"farm/internal/agent/attempts"
 )
 
-// A deployment can have many more slots than the worker has processors, for calls that wait for other servers. This file
-// decides how many of those slots the worker fills. The caller of each function must hold the agent's lock.
+// A deployment can have many more slots than the worker has processors, for calls that wait for
+// other servers. This file decides how many of those slots the worker fills. The caller of each
+// function must hold the agent's lock.
 //
-// Only as many calls of the deployment compute at once as the worker has ordinary slots. A call counts as computing until a
-// probe finds its process asleep (probe.go). So quick calls stay in a few warm processes, however many slots they have.
+// Only as many calls of the deployment compute at once as the worker has ordinary slots. A call
+// counts as computing until a probe finds its process asleep (probe.go). So quick calls stay in a
+// few warm processes, however many slots they have.
 //
 // Each call also needs open files, and as much memory as the recent calls of its method.
 // The first call of a deployment can always start, as in an ordinary slot.
@@ -20,13 +22,14 @@ import (
 const (
 	// leastCallBytes is the least memory with which a call counts.
 	leastCallBytes = 8 << 20
-	// memoryPart divides the free memory of the worker. The rest is for calls that grow beyond their predecessors, and for
-	// the ordinary slots.
+	// memoryPart divides the free memory of the worker. The rest is for calls that grow beyond
+	// their predecessors, and for the ordinary slots.
 	memoryPart = 2
 	// peakTime is the least time for which the peak of a call counts for later calls.
 	peakTime = time.Minute
-	// trustedCalls is the number of calls of a method that count as waiting at once, after a probe has found one asleep.
-	// A probe for each call would limit their rate. They only take processes that exist.
+	// trustedCalls is the number of calls of a method that count as waiting at once, after a probe
+	// has found one asleep. A probe for each call would limit their rate. They only take processes
+	// that exist.
 	trustedCalls = 32
 )
 
@@ -58,7 +61,8 @@ func (p *peak) callBytes() int64 {
 
 func (p *peak) raise(bytes int64) { p.recent = max(p.recent, bytes) }
 
-// slotUse is the part of an execution that only a call in the slots of a deployment has. The agent's lock guards it.
+// slotUse is the part of an execution that only a call in the slots of a deployment has. The
+// agent's lock guards it.
 type slotUse struct {
 	slots *ownSlots // nil for other attempts, and after the end
 	waits bool
@@ -72,14 +76,15 @@ type slotUse struct {
 // bytes returns the memory with which a running call counts.
 func (u *slotUse) bytes() int64 { return max(u.peak.callBytes(), u.resident) }
 
-// measure records the memory of the call's process. A small call can get a process that still has the
-// garbage of a large one, so only the growth counts for its method.
+// measure records the memory of the call's process. A small call can get a process that still has
+// the garbage of a large one, so only the growth counts for its method.
 func (u *slotUse) measure(resident int64) {
 	u.resident = resident
 	u.peak.raise(resident - u.inherited)
 }
 
-// prepareInSlots is Prepare for a call in the slots of its deployment. It returns nil if the call must wait.
+// prepareInSlots is Prepare for a call in the slots of its deployment. It returns nil if the call
+// must wait.
 func (e *Executor) prepareInSlots(a *attempts.Attempt) agent.Execution {
 	name, method := a.Assign.Deployment, a.Work.Call
 	s := e.own[a.Assign.Pool]
@@ -106,7 +111,8 @@ func (e *Executor) prepareInSlots(a *attempts.Attempt) agent.Execution {
 	return &execution{Executor: e, use: slotUse{slots: s, waits: isTrusted, peak: s.peaks[method]}}
 }
 
-// spareCapacity returns the number of processes and the memory that the calls in the slots of all deployments leave.
+// spareCapacity returns the number of processes and the memory that the calls in the slots of all
+// deployments leave.
 func (e *Executor) spareCapacity() (processes int, bytes int64) {
 	var calls int
 	var used int64
@@ -119,8 +125,8 @@ func (e *Executor) spareCapacity() (processes int, bytes int64) {
 	return e.slotProcesses - calls, e.Agent.PoolMemory(e.cfg.Limits.OverheadBytes, used)/memoryPart - used
 }
 
-// holdsAnother reports whether the worker has the memory and the files for one more call of a method.
-// Otherwise it records the shortage.
+// holdsAnother reports whether the worker has the memory and the files for one more call of a
+// method. Otherwise it records the shortage.
 func (e *Executor) holdsAnother(name, method string, s *ownSlots) bool {
 	processes, bytes := e.spareCapacity()
 	lacksMemory := bytes < s.peaks[method].callBytes()
@@ -167,8 +173,8 @@ func (x *execution) leaveSlot() {
 	x.use = slotUse{}
 }
 
-// trimIdle ends the processes from the slots of deployments that have waited longest, until the others fit beside the calls.
-// The newest one stays, like the process of an ordinary slot.
+// trimIdle ends the processes from the slots of deployments that have waited longest, until the
+// others fit beside the calls. The newest one stays, like the process of an ordinary slot.
 func (e *Executor) trimIdle() {
 	processes, bytes := e.spareCapacity()
 	left := 0
@@ -189,7 +195,8 @@ func (e *Executor) trimIdle() {
 	})
 }
 
-// reviewSlots follows the memory and the processor time of the running calls, and forgets what is old.
+// reviewSlots follows the memory and the processor time of the running calls, and forgets what is
+// old.
 func (e *Executor) reviewSlots(now time.Time) {
 	for name, s := range e.own {
 		for _, x := range s.calls {

@@ -12,7 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// assignInSlots assigns a call in each of n new objects of a deployment with 100 slots. The machine has one ordinary slot.
+// assignInSlots assigns a call in each of n new objects of a deployment with 100 slots. The machine
+// has one ordinary slot.
 func (m *machine) assignInSlots(method string, n int) {
 	m.adjust = func(a *api.Assign) {
 		a.Namespace, a.Epoch, a.Load = a.Task, 1, &api.Load{}

@@ -55,7 +55,8 @@ func buildAsStored(t *testing.T) func(*gobuild.Package, context.Context, []strin
 	}
 }
 
-// readRuntime returns the files in an archive of package runtimesrc, for a module with the path "farm".
+// readRuntime returns the files in an archive of package runtimesrc, for a module with the path
+// "farm".
 func readRuntime(path string) (map[string][]byte, error) {
 	r, err := zip.OpenReader(path)
 	if err != nil {

@@ -25,7 +25,8 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// maxSubmitFrame is the greatest size of the description of a subtask, in bytes. JSON needs up to six bytes for one.
+// maxSubmitFrame is the greatest size of the description of a subtask, in bytes. JSON needs up to
+// six bytes for one.
 const maxSubmitFrame = 6*taskopts.MaxSubmissionBytes + 4<<10
 
 // maxMessageBytes is the greatest size of the arguments of all messages of one call together.
@@ -69,7 +70,8 @@ func (s *subtasks) fromOthersThan(failed []outcome.InputError) bool {
 	})
 }
 
-// dropFrom removes the tasks of an input whose call was abandoned, because its next call submits them again.
+// dropFrom removes the tasks of an input whose call was abandoned, because its next call submits
+// them again.
 func (s *subtasks) dropFrom(input int) {
 	first := slices.Index(s.inputs, input)
 	if first < 0 {
@@ -81,7 +83,8 @@ func (s *subtasks) dropFrom(input int) {
 	s.list, s.inputs = s.list[:first], s.inputs[:first]
 }
 
-// submit adds the subtask in the body of a frame, and returns its ID. An invalid one fails the task.
+// submit adds the subtask in the body of a frame, and returns its ID. An invalid one fails the
+// task.
 func (x *execution) submit(body []byte) (string, error) {
 	r, s := wire.NewReader(body), &x.subtasks
 	input, encoded := r.Uint(), r.Bytes()
@@ -147,7 +150,8 @@ func (x *execution) acceptMessage(t *subtask.Task, options []byte) (string, erro
 	return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
 }
 
-// addOptions gives a message the options and the envelope in the description of a task, which can be empty.
+// addOptions gives a message the options and the envelope in the description of a task, which can
+// be empty.
 func addOptions(message *subtask.Task, envelope *protocol.Envelope, options []byte) error {
 	switch {
 	case len(options) == 0:
@@ -205,7 +209,8 @@ func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input in
 	return request.Id, x.recordEnvelope(request, envelope)
 }
 
-// addProgram makes a subtask a call of the attempt's program, with the same shared files and grants.
+// addProgram makes a subtask a call of the attempt's program, with the same shared files and
+// grants.
 func (x *execution) addProgram(m *api.Submit) {
 	m.Kind = string(kinds.Program)
 	m.Needs = slices.Sorted(slices.Values(slices.Concat(m.Needs, x.attempt.Assign.Grants)))
@@ -242,8 +247,8 @@ func (x *execution) checkSource(s *namespace.Submission) error {
 	return x.check(func(ctx context.Context) error { return x.cfg.CheckSource(ctx, s) })
 }
 
-// check runs a step of the compiler. The program waits meanwhile, so the time does not count towards its
-// timeout. All checks of an attempt share a limit of their own.
+// check runs a step of the compiler. The program waits meanwhile, so the time does not count
+// towards its timeout. All checks of an attempt share a limit of their own.
 func (x *execution) check(step func(context.Context) error) error {
 	limit, began := max(x.timeout, x.cfg.Limits.StartTimeout), time.Now()
 	ctx, cancel := context.WithTimeout(x.ctx, limit-x.subtasks.checking)

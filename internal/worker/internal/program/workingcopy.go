@@ -50,7 +50,8 @@ func (x *execution) takeStatefulProcess() *process {
 	return p
 }
 
-// planKeeping decides whether the process of a call keeps its changes. The caller must hold the lock.
+// planKeeping decides whether the process of a call keeps its changes. The caller must hold the
+// lock.
 func (x *execution) planKeeping() {
 	if x.process == nil { // the process of a dropped working copy must not use memory beside its successor
 		x.dropIdle((*process).isAbandoned)
@@ -113,8 +114,9 @@ func (c *exchange) planWorkingCopy() error {
 	return nil
 }
 
-// checkKeeping follows the binding before a call. New declarations need a report with their variables.
-// The request has already told the process to keep its changes, so the call begins again in another one.
+// checkKeeping follows the binding before a call. New declarations need a report with their
+// variables. The request has already told the process to keep its changes, so the call begins again
+// in another one.
 func (c *exchange) checkKeeping() error {
 	request, binding := c.request.Method, c.receiver.binding
 	precedesCall := !request.Current && c.method.binds == 1

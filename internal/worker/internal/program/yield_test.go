@@ -46,7 +46,8 @@ func TestOnlyAutomaticBatchesYield(t *testing.T) {
 		"chosen":  {Program: u.program, Chunk: 6},
 	} {
 		m.ID, m.Call = tasks.NewID(), "Where"
-		// The batches of a detached map grow with their number, so that one begins with input 36 and has eight inputs.
+		// The batches of a detached map grow with their number, so that one begins with input 36
+		// and has eight inputs.
 		_, err := u.Map(m, tasks.Values(inputs)).Submit(t.Context())
 		u.must(err)
 		var ranIn []string

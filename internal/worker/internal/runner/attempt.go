@@ -14,7 +14,8 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// Attempt is an attempt between Base.Begin and its End. The goroutine that runs it owns the exported fields.
+// Attempt is an attempt between Base.Begin and its End. The goroutine that runs it owns the
+// exported fields.
 type Attempt struct {
 	*attempts.Attempt
 	Grant agent.Grant
@@ -28,8 +29,8 @@ type Attempt struct {
 	Ran            bool             // its code has begun
 	Witness        *sandbox.Witness // that of its last process; can be nil
 
-	// Refused has the errors of the inputs that lack a product of an earlier job, by their index. The executor lets
-	// these inputs fail without a call, and Seal gives them these errors.
+	// Refused has the errors of the inputs that lack a product of an earlier job, by their index.
+	// The executor lets these inputs fail without a call, and Seal gives them these errors.
 	Refused map[int]*api.TaskError
 
 	slow      []*api.SlowStep // see RecordWhole
@@ -45,13 +46,14 @@ type Attempt struct {
 
 // Process is a process, or a tree of processes, that runs an attempt.
 type Process interface {
-	// Sample returns the processor time of its whole life, and its present memory in bytes. It can kill a process that
-	// exceeds its memory. The caller holds the agent's lock, so it must not wait.
+	// Sample returns the processor time of its whole life, and its present memory in bytes. It can
+	// kill a process that exceeds its memory. The caller holds the agent's lock, so it must not
+	// wait.
 	Sample() (cpu time.Duration, memory int64)
 }
 
-// Watch lets each tick measure a process and send its output. cpuBefore is the processor time that the process has
-// used for other attempts. The caller must hold the lock.
+// Watch lets each tick measure a process and send its output. cpuBefore is the processor time that
+// the process has used for other attempts. The caller must hold the lock.
 func (r *Attempt) Watch(p Process, output *subprocess.Output, cpuBefore time.Duration) {
 	r.process, r.output, r.countedCPU = p, output, cpuBefore
 	r.unhold() // its code goes on in another process
@@ -74,7 +76,8 @@ func (r *Attempt) Timeout(usual time.Duration) time.Duration {
 	return cmp.Or(time.Duration(max(r.Assign.Timeout, 0)), usual)
 }
 
-// NumberForCode returns the number of the attempt as its code sees it. Attempts with other inputs do not count.
+// NumberForCode returns the number of the attempt as its code sees it. Attempts with other inputs
+// do not count.
 func (r *Attempt) NumberForCode() uint32 { return r.Number - min(r.Work.DividedAfter, r.Number-1) }
 
 // SharedFiles returns the bundle that the task or its job shares, or nil.
@@ -82,7 +85,8 @@ func (r *Attempt) SharedFiles() *api.Manifest {
 	return cmp.Or(r.Assign.GetAttached().GetShared(), r.JobSpec.GetAttached().GetShared())
 }
 
-// SendProgress passes the body of a child's frame of progress to the leader. It returns an error for an invalid body.
+// SendProgress passes the body of a child's frame of progress to the leader. It returns an error
+// for an invalid body.
 func (r *Attempt) SendProgress(body []byte) error {
 	in := wire.NewReader(body)
 	progress := &api.Progress{Task: r.Task, Attempt: r.Number, Done: in.Int(), Total: in.Int()}
@@ -95,8 +99,9 @@ func (r *Attempt) SendProgress(body []byte) error {
 	return nil
 }
 
-// End frees the slot of the attempt, and passes its report to the agent. If the report is empty, the task goes back
-// to the farm, which costs no retry. The caller must hold the lock, and then call Agent.Dispatch.
+// End frees the slot of the attempt, and passes its report to the agent. If the report is empty,
+// the task goes back to the farm, which costs no retry. The caller must hold the lock, and then
+// call Agent.Dispatch.
 func (r *Attempt) End(report attempts.Report) {
 	r.leave()
 	if report.Complete == nil {
@@ -106,8 +111,8 @@ func (r *Attempt) End(report attempts.Report) {
 	r.base.Agent.Finish(r.Attempt, report)
 }
 
-// Unstart is like End, but lets the attempt wait for a slot again. Its code must not have begun, and it must not
-// have been discarded.
+// Unstart is like End, but lets the attempt wait for a slot again. Its code must not have begun,
+// and it must not have been discarded.
 func (r *Attempt) Unstart() {
 	r.leave()
 	r.base.Agent.Unstart(r.Attempt)

@@ -26,7 +26,8 @@ type Shared struct {
 	Budget *outcome.Budget // memory for large results
 	// SlowSender is the least wait of Attempt.CheckSignals. It lets tests send signals at any pace.
 	SlowSender time.Duration
-	// OneAttempt means that the worker ends after one attempt, and so cannot count the faults of a task.
+	// OneAttempt means that the worker ends after one attempt, and so cannot count the faults of a
+	// task.
 	OneAttempt bool
 }
 
@@ -67,12 +68,12 @@ func (b *Base) Begin(r *Attempt, a *attempts.Attempt, x attempts.Execution) {
 // Go calls f in a goroutine for which Close waits.
 func (b *Base) Go(f func()) { b.goroutines.Go(f) }
 
-// MemoryIsBooked reports whether a running attempt has asked for memory. Idle processes must then leave it free. The
-// caller must hold the lock.
+// MemoryIsBooked reports whether a running attempt has asked for memory. Idle processes must then
+// leave it free. The caller must hold the lock.
 func (b *Base) MemoryIsBooked() bool { return b.withMemory > 0 }
 
-// Tick implements agent.Service. It measures the watched processes, and sends their new output. It passes their use to
-// the agent once in each useInterval.
+// Tick implements agent.Service. It measures the watched processes, and sends their new output. It
+// passes their use to the agent once in each useInterval.
 func (b *Base) Tick(now time.Time) {
 	var outputs []*subprocess.Output
 	var memory int64
@@ -101,11 +102,12 @@ func (b *Base) Tick(now time.Time) {
 	}
 }
 
-// Closing reports whether Close has begun. No attempt may then start. The caller must hold the lock.
+// Closing reports whether Close has begun. No attempt may then start. The caller must hold the
+// lock.
 func (b *Base) Closing() bool { return b.closing }
 
-// Close discards the running attempts, calls endIdle with the lock, and waits for the goroutines of Go. endIdle ends
-// the processes without an attempt, and can be nil.
+// Close discards the running attempts, calls endIdle with the lock, and waits for the goroutines of
+// Go. endIdle ends the processes without an attempt, and can be nil.
 func (b *Base) Close(endIdle func()) {
 	b.Agent.Lock()
 	b.closing = true

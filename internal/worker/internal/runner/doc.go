@@ -1,7 +1,9 @@
-// Package runner is the base of the executors for cells, programs and commands. It has the rules that apply to each
-// attempt in a child process. An executor adds only how its kind of work starts, talks and fails.
+// Package runner is the base of the executors for cells, programs and commands. It has the rules
+// that apply to each attempt in a child process. An executor adds only how its kind of work starts,
+// talks and fails.
 //
-// Each executor has one [Base], and one [Attempt] for each attempt that runs. An attempt takes these steps:
+// Each executor has one [Base], and one [Attempt] for each attempt that runs. An attempt takes
+// these steps:
 //
 //	step                     lock  effect
 //	Base.Begin               yes   the attempt counts as running, and has its grant
@@ -13,7 +15,8 @@
 //	Attempt.ReportError      no    an error replaces that report: with a failure, or with a fault of the worker (fault.go)
 //	Attempt.End              yes   the agent gets the report; without one, the task goes back to the farm at no cost
 //
-// The lock belongs to the agent. An attempt whose code has not begun can leave through Attempt.Unstart instead of End.
+// The lock belongs to the agent. An attempt whose code has not begun can leave through
+// Attempt.Unstart instead of End.
 //
 // The package starts no process but its witness, and reads no result.
 package runner

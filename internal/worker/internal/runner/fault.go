@@ -15,8 +15,9 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// A fault of the worker uses no retry. A lasting one ends the attempt as UNFIT, which each worker can do once for each retry. A
-// passing one ends it as DISTURBED, which has no limit. So a fault counts as passing only if the task cannot have caused it:
+// A fault of the worker uses no retry. A lasting one ends the attempt as UNFIT, which each worker
+// can do once for each retry. A passing one ends it as DISTURBED, which has no limit. So a fault
+// counts as passing only if the task cannot have caused it:
 //
 //	fault                                                   before the code runs  afterwards
 //	a signal to all processes                               passing               passing
@@ -28,7 +29,8 @@ import (
 //
 // A doubtful fault is passing, until one task has had maxDoubts of them on this worker.
 //
-// The exit code of a command is never a fault of the worker, because any command can end with any code.
+// The exit code of a command is never a fault of the worker, because any command can end with any
+// code.
 
 const (
 	// maxDoubts is the number of doubtful faults of one task from which they count as lasting.
@@ -60,15 +62,15 @@ func Lasting(err error) error { return courseError{err, lasting} }
 // Passing marks a fault of the worker that will end by itself.
 func Passing(err error) error { return courseError{err, passing} }
 
-// Unfit returns the error for a task that this worker cannot start. Unlike after Lasting, the task fails with f if the leader
-// does not know the faults of workers.
+// Unfit returns the error for a task that this worker cannot start. Unlike after Lasting, the task
+// fails with f if the leader does not know the faults of workers.
 func Unfit(f *outcome.Failure) error { return Lasting(TaskError{f}) }
 
 // elsewhereError is the result of Elsewhere.
 type elsewhereError struct{ error }
 
-// Elsewhere marks the reason why this worker cannot use the folder of a client. That is a fault of neither the worker
-// nor the task. The reason must name the worker and the folder.
+// Elsewhere marks the reason why this worker cannot use the folder of a client. That is a fault of
+// neither the worker nor the task. The reason must name the worker and the folder.
 func Elsewhere(err error) error { return elsewhereError{err} }
 
 func isElsewhere(err error) bool {
@@ -76,7 +78,8 @@ func isElsewhere(err error) bool {
 	return ok
 }
 
-// IsFault reports whether the worker is at fault for an error, although Blame may return a failure for it.
+// IsFault reports whether the worker is at fault for an error, although Blame may return a failure
+// for it.
 func IsFault(err error) bool {
 	_, known := errors.AsType[courseError](err)
 	_, isFull := errors.AsType[*workdir.DiskFullError](err)
@@ -88,7 +91,8 @@ var (
 	refusals  = []syscall.Errno{syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.ENOTDIR}
 )
 
-// IsShortage reports whether a system call has failed for lack of something that other processes hold.
+// IsShortage reports whether a system call has failed for lack of something that other processes
+// hold.
 func IsShortage(errno syscall.Errno) bool { return slices.Contains(shortages, errno) }
 
 // courseOf returns the course of a fault before the code runs.
@@ -133,7 +137,8 @@ type doubts struct {
 	counts map[string]int
 }
 
-// add counts a fault. It reports whether the task has reached maxDoubts, and then begins a new count.
+// add counts a fault. It reports whether the task has reached maxDoubts, and then begins a new
+// count.
 func (d *doubts) add(task string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

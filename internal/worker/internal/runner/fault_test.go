@@ -17,7 +17,8 @@ import (
 )
 
 func TestEndingsOfFaults(t *testing.T) {
-	// Each letter is the ending of one attempt of the same task on one worker: DISTURBED, UNFIT, FAILURE, or STOPPED.
+	// Each letter is the ending of one attempt of the same task on one worker: DISTURBED, UNFIT,
+	// FAILURE, or STOPPED.
 	const passes, lasts, doubted, fails = "DDDDDD", "UUUUUU", "DDUDDU", "FFFFFF"
 	ownLimit := &workdir.TaskError{Err: errors.New("too much")}
 	for _, c := range []struct {

@@ -67,8 +67,9 @@ func (r *Attempt) prepare(ctx context.Context, f *workdir.Folder, c workdir.Cont
 	return nil
 }
 
-// CheckFolder returns workdir.ErrVanished if a cleaner has been at the folder, because no end of the code is then its own. Otherwise
-// it returns err, which can be nil. It also keeps the error of a cancellation or a signal.
+// CheckFolder returns workdir.ErrVanished if a cleaner has been at the folder, because no end of
+// the code is then its own. Otherwise it returns err, which can be nil. It also keeps the error of
+// a cancellation or a signal.
 func (r *Attempt) CheckFolder(f *workdir.Folder, err error) error {
 	if errors.Is(err, ErrSignalled) {
 		return err
@@ -84,21 +85,23 @@ func (r *Attempt) Leftovers() api.Leftovers {
 	return cmp.Or(r.Work.Leftovers, r.JobSpec.GetLeftovers())
 }
 
-// keepsByDefault reports whether the farm wants the created files although nobody has asked for them.
+// keepsByDefault reports whether the farm wants the created files although nobody has asked for
+// them.
 func (r *Attempt) keepsByDefault() bool {
 	return !r.Work.KeepFiles && r.Assign.DefaultFileRoom > 0 && r.Leftovers() == api.Leftovers_LEFTOVERS_KEEP
 }
 
 func (r *Attempt) isBatch() bool { return len(r.Work.Inputs) > 1 && !r.Work.IsMessage }
 
-// DiscardsFiles reports whether the report cannot have the created files. That of a batch never can, because files
-// belong to one input.
+// DiscardsFiles reports whether the report cannot have the created files. That of a batch never
+// can, because files belong to one input.
 func (r *Attempt) DiscardsFiles() bool {
 	return !r.Work.KeepFiles && (!r.keepsByDefault() || r.isBatch())
 }
 
-// CountLost counts the created files of an attempt that discards them. It returns a failure for a batch that
-// must not lose them. The farm then divides the batch, and each of its inputs keeps its files.
+// CountLost counts the created files of an attempt that discards them. It returns a failure for a
+// batch that must not lose them. The farm then divides the batch, and each of its inputs keeps its
+// files.
 func (r *Attempt) CountLost(ctx context.Context, f *workdir.Folder) *outcome.Failure {
 	before := r.Lost.Count
 	f.Count(ctx, &r.Lost)
@@ -108,7 +111,8 @@ func (r *Attempt) CountLost(ctx context.Context, f *workdir.Folder) *outcome.Fai
 	return &outcome.Failure{Kind: outcome.Limit, Message: "a batch of inputs cannot keep created files", Advice: "add --keep-files or --keep-files=false"}
 }
 
-// collection returns the options for the files of the attempt. The process of a program outlasts its call.
+// collection returns the options for the files of the attempt. The process of a program outlasts
+// its call.
 func (r *Attempt) collection() workdir.Collection {
 	how := workdir.Collection{Large: true, Ended: r.Assign.Kind == string(kinds.Command), Named: r.Assign.Step != nil, SkipsSpecial: true}
 	if r.keepsByDefault() {
@@ -117,7 +121,8 @@ func (r *Attempt) collection() workdir.Collection {
 	return how
 }
 
-// Collect adds the files that the code has created to a report from Seal. After an error, the caller must call ReportError.
+// Collect adds the files that the code has created to a report from Seal. After an error, the
+// caller must call ReportError.
 func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, report *attempts.Report) error {
 	if r.Work.KeepFiles {
 		if err := f.CheckSpace(); err != nil { // much code ignores the errors of its writes
@@ -159,8 +164,9 @@ func (r *Attempt) adviseOnDefault(err error) error {
 	return TaskError{f}
 }
 
-// CollectFailed is Collect for a report with a failure. It does nothing unless that failure ends a task which keeps such
-// files. The failure matters more than its files, so trouble with them only adds a sentence to it.
+// CollectFailed is Collect for a report with a failure. It does nothing unless that failure ends a
+// task which keeps such files. The failure matters more than its files, so trouble with them only
+// adds a sentence to it.
 func (r *Attempt) CollectFailed(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, report *attempts.Report) {
 	final := report.Ending == api.Ending_PERMANENT || report.Ending == api.Ending_FAILURE && r.Assign.Last
 	if !final || !r.Work.KeepFailedFiles {

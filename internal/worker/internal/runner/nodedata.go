@@ -6,8 +6,9 @@ import (
 	"farm/internal/sandbox"
 )
 
-// CheckGranted returns an error if a folder that a task has asked for would open the data of its farm's nodes to it. A
-// worker learns of these paths only after its start. Without the sandbox, the task reaches them anyway.
+// CheckGranted returns an error if a folder that a task has asked for would open the data of its
+// farm's nodes to it. A worker learns of these paths only after its start. Without the sandbox, the
+// task reaches them anyway.
 func (b *Base) CheckGranted(task *api.Assign, asked sandbox.Grants, plain *Plain) error {
 	if len(asked) == 0 || plain != nil {
 		return nil
@@ -18,7 +19,8 @@ func (b *Base) CheckGranted(task *api.Assign, asked sandbox.Grants, plain *Plain
 	return nil
 }
 
-// NodePaths returns the paths with the data of this user's nodes. Those of the task's farm are its own.
+// NodePaths returns the paths with the data of this user's nodes. Those of the task's farm are its
+// own.
 func (b *Base) NodePaths(task *api.Assign) credential.NodePaths {
 	return b.nodes.Paths(task.Cluster)
 }

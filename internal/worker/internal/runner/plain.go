@@ -10,11 +10,13 @@ import (
 
 // Plain describes a worker that runs programs and commands without the sandbox.
 type Plain struct {
-	// Owner is the name or the ID of the only token whose work it runs. If it is empty, the worker serves all tokens.
+	// Owner is the name or the ID of the only token whose work it runs. If it is empty, the worker
+	// serves all tokens.
 	Owner string
 }
 
-// Admit returns an error if a task needs the sandbox. Another worker may have one. A nil Plain admits every task.
+// Admit returns an error if a task needs the sandbox. Another worker may have one. A nil Plain
+// admits every task.
 func (p *Plain) Admit(task *api.Assign) error {
 	switch {
 	case p == nil:
@@ -40,8 +42,8 @@ func needsSandbox(message, advice string) error {
 	return Unfit(&outcome.Failure{Kind: outcome.Invalid, Message: message, Advice: advice})
 }
 
-// isToken reports whether the token with an ID has the given name or ID. A text in the form of an ID never counts as a
-// name, so that no token can take the ID of another as its name.
+// isToken reports whether the token with an ID has the given name or ID. A text in the form of an
+// ID never counts as a name, so that no token can take the ID of another as its name.
 func isToken(id, nameOrID string) bool {
 	if _, isID := tokenName(nameOrID); isID {
 		return id == nameOrID

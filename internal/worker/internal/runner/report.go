@@ -18,11 +18,12 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// faultDelay is the time for which a slot stays occupied after a fault of the worker, so that other workers get the task.
+// faultDelay is the time for which a slot stays occupied after a fault of the worker, so that other
+// workers get the task.
 const faultDelay = time.Second
 
-// NewReport returns a report with the time, the usage and the output of the attempt. The executor adds its results,
-// and then calls Seal.
+// NewReport returns a report with the time, the usage and the output of the attempt. The executor
+// adds its results, and then calls Seal.
 func (r *Attempt) NewReport() *api.Complete {
 	c := &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base, Took: int64(time.Since(r.Started)),
 		Usage: r.Usage, Outcome: subprocess.OutcomeOf(r.Stdout, r.Stderr)}
@@ -32,8 +33,8 @@ func (r *Attempt) NewReport() *api.Complete {
 	return c
 }
 
-// Seal sets the ending of a report from f, which is nil after a success, and fits the report into the limits of the
-// farm. The agent releases the reserved bytes when it no longer needs the report.
+// Seal sets the ending of a report from f, which is nil after a success, and fits the report into
+// the limits of the farm. The agent releases the reserved bytes when it no longer needs the report.
 func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
 	if len(r.Refused) > 0 && len(c.Outcome.Failed) > 0 {
 		f = r.explainRefused(c.Outcome.Failed)
@@ -51,8 +52,8 @@ func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
 	return report
 }
 
-// explainRefused gives the refused inputs their errors, and returns the failure of their task. That names a skipped
-// input only if no other one has failed.
+// explainRefused gives the refused inputs their errors, and returns the failure of their task. That
+// names a skipped input only if no other one has failed.
 func (r *Attempt) explainRefused(failed []*api.InputError) *outcome.Failure {
 	mayRecover := false
 	for _, x := range failed {
@@ -82,9 +83,9 @@ type TaskError struct{ *outcome.Failure }
 // Error implements error.
 func (e TaskError) Error() string { return e.Text() }
 
-// Blame returns a new failure for an error that the task has caused, and for lost data, which no other worker could read
-// either. It also describes values that do not fit into the worker; see IsFault.
-// It returns nil for all other errors, which are faults of the worker.
+// Blame returns a new failure for an error that the task has caused, and for lost data, which no
+// other worker could read either. It also describes values that do not fit into the worker; see
+// IsFault. It returns nil for all other errors, which are faults of the worker.
 func Blame(err error) *outcome.Failure {
 	if transfer.IsLost(err) {
 		return outcome.FailureOf(outcome.Internal, err, true)
@@ -105,12 +106,13 @@ func Blame(err error) *outcome.Failure {
 	return nil
 }
 
-// ReportError returns the report of an attempt that an error has ended. It replaces any earlier result of Seal. f is
-// the failure for that error, or nil if the task cannot be to blame.
+// ReportError returns the report of an attempt that an error has ended. It replaces any earlier
+// result of Seal. f is the failure for that error, or nil if the task cannot be to blame.
 //
-// A lasting fault of the worker is reported at once. After another fault, ReportError first waits for faultDelay or the end of ctx. After
-// ErrSignalled it waits for the worker to stop instead, so that the task does not come back. The report is then empty if the worker
-// stops, or if the leader does not know the faults of workers.
+// A lasting fault of the worker is reported at once. After another fault, ReportError first waits
+// for faultDelay or the end of ctx. After ErrSignalled it waits for the worker to stop instead, so
+// that the task does not come back. The report is then empty if the worker stops, or if the leader
+// does not know the faults of workers.
 func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure) attempts.Report {
 	r.base.Budget.Release(r.Reserved)
 	r.Reserved = 0

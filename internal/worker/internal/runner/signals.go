@@ -8,20 +8,24 @@ import (
 	"farm/internal/sandbox"
 )
 
-// A machine that ends a worker often signals each of its processes. Code that gets such a signal can end in any way,
-// also with a partial result and exit code 0, so its attempt goes back to the farm.
+// A machine that ends a worker often signals each of its processes. Code that gets such a signal
+// can end in any way, also with a partial result and exit code 0, so its attempt goes back to the
+// farm.
 //
-// The end of a process does not show who has signalled it, or whether anybody has. A sandbox.Witness does, because only
-// a signal to all processes reaches it. If the witness has its signal before the code ends, the case is certain.
+// The end of a process does not show who has signalled it, or whether anybody has. A
+// sandbox.Witness does, because only a signal to all processes reaches it. If the witness has its
+// signal before the code ends, the case is certain.
 //
-// The witness can also come later in the sender's list. Nothing shows a signal that has not been sent yet, so the
-// worker waits for it, for a time that depends on how likely it is: see Ending.wait.
+// The witness can also come later in the sender's list. Nothing shows a signal that has not been
+// sent yet, so the worker waits for it, for a time that depends on how likely it is: see
+// Ending.wait.
 
 const (
-	// SignalWait is the time within which signals to the processes of a worker count as one event. The worker waits
-	// that long after a suspicious end, and again after a warning.
+	// SignalWait is the time within which signals to the processes of a worker count as one event.
+	// The worker waits that long after a suspicious end, and again after a warning.
 	SignalWait = time.Second
-	// SuccessWaitDivisor is the ratio of the time for which code has run to the wait after its success.
+	// SuccessWaitDivisor is the ratio of the time for which code has run to the wait after its
+	// success.
 	SuccessWaitDivisor = 50
 	// leastWait is the wait below which there is none, so that short attempts need no timer.
 	leastWait = time.Millisecond
@@ -63,7 +67,8 @@ type Witness interface {
 	Continued() time.Time
 }
 
-// NoWitness is a Witness that sees nothing. With KilledByAnother, the stop of the worker then decides.
+// NoWitness is a Witness that sees nothing. With KilledByAnother, the stop of the worker then
+// decides.
 type NoWitness struct{}
 
 // Signalled implements Witness.
@@ -75,8 +80,8 @@ func (NoWitness) Done() <-chan struct{} { return nil }
 // Continued implements Witness.
 func (NoWitness) Continued() time.Time { return time.Time{} }
 
-// Witness returns the witness for a process that is about to start. It starts one if the last one has died. The caller must
-// not hold the lock.
+// Witness returns the witness for a process that is about to start. It starts one if the last one
+// has died. The caller must not hold the lock.
 func (b *Base) Witness() (*sandbox.Witness, error) {
 	b.witnessMu.Lock()
 	defer b.witnessMu.Unlock()
@@ -88,14 +93,16 @@ func (b *Base) Witness() (*sandbox.Witness, error) {
 	return b.witness, err
 }
 
-// CheckSignals returns ErrSignalled if the end of the attempt's code is no result, and the cause of ctx if that ends
-// before this is known. w must be older than the code's process. The caller must not hold the lock.
+// CheckSignals returns ErrSignalled if the end of the attempt's code is no result, and the cause of
+// ctx if that ends before this is known. w must be older than the code's process. The caller must
+// not hold the lock.
 func (r *Attempt) CheckSignals(ctx context.Context, w Witness, how Ending, ran time.Duration) error {
 	stoppedBefore := r.base.Stops()
 	if w.Signalled() || stoppedBefore && how == KilledByAnother {
 		return ErrSignalled
 	}
-	// The worker's own stop can be the first of the signals, and Slurm sends SIGCONT to all processes before SIGTERM.
+	// The worker's own stop can be the first of the signals, and Slurm sends SIGCONT to all
+	// processes before SIGTERM.
 	lately := time.Now().Add(-SignalWait)
 	warned := func() bool { return r.base.Stops() || w.Continued().After(lately) }
 	wait := max(how.wait(ran), r.base.SlowSender)
@@ -117,7 +124,8 @@ func (r *Attempt) CheckSignals(ctx context.Context, w Witness, how Ending, ran t
 	return awaitWitness(ctx, w, max(SignalWait, r.base.SlowSender), nil)
 }
 
-// awaitWitness returns ErrSignalled as soon as the witness has a signal, and nil after the limit or when enough is closed.
+// awaitWitness returns ErrSignalled as soon as the witness has a signal, and nil after the limit or
+// when enough is closed.
 func awaitWitness(ctx context.Context, w Witness, limit time.Duration, enough <-chan struct{}) error {
 	select {
 	case <-w.Done():
@@ -132,7 +140,8 @@ func awaitWitness(ctx context.Context, w Witness, limit time.Duration, enough <-
 	return nil
 }
 
-// hold keeps the end of a drain from returning the attempt while it waits, because its code has ended in time.
+// hold keeps the end of a drain from returning the attempt while it waits, because its code has
+// ended in time.
 func (r *Attempt) hold() {
 	r.base.Agent.Lock()
 	defer r.base.Agent.Unlock()

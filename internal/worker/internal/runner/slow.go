@@ -9,11 +9,12 @@ import (
 	"farm/internal/work/warning"
 )
 
-// maxStepText limits each text of a slow step in bytes, because the worker does not trust the process.
+// maxStepText limits each text of a slow step in bytes, because the worker does not trust the
+// process.
 const maxStepText = 256
 
-// RecordWhole adds a record of the attempt's process to the report, with the cause that the worker knows. It must be called
-// without the lock.
+// RecordWhole adds a record of the attempt's process to the report, with the cause that the worker
+// knows. It must be called without the lock.
 func (r *Attempt) RecordWhole(w changes.Whole) {
 	if w.Namespace == "" {
 		w.Namespace = r.Assign.Namespace

@@ -1,3 +1,3 @@
-// Package stagetest has only tests. They run pipelines on a real node, and check what commands, programs, cells and
-// handlers get from the jobs before them.
+// Package stagetest has only tests. They run pipelines on a real node, and check what commands,
+// programs, cells and handlers get from the jobs before them.
 package stagetest

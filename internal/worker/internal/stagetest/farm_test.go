@@ -19,7 +19,8 @@ import (
 	"farm/tasks"
 )
 
-// shared is the farm of all tests. It has one slot, so a task finds the folder and the process of the one before.
+// shared is the farm of all tests. It has one slot, so a task finds the folder and the process of
+// the one before.
 var shared struct {
 	dir  string
 	farm *embedded.Farm
@@ -83,7 +84,8 @@ func (u user) must(err error) {
 // job is a job that has ended.
 type job struct {
 	id string
-	// results has the output of each command or the JSON of each function. A failure is "KIND: MESSAGE".
+	// results has the output of each command or the JSON of each function. A failure is
+	// "KIND: MESSAGE".
 	results []string
 }
 

@@ -91,7 +91,8 @@ func TestUnexportedFieldsNeverBecomeZero(t *testing.T) {
 	}
 }
 
-// Later stages get the results of a job that folds, and not its total. After waits for the fold too.
+// Later stages get the results of a job that folds, and not its total. After waits for the fold
+// too.
 func TestStagesAroundAFold(t *testing.T) {
 	u := use(t)
 	const source = `import "time"

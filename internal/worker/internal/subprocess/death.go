@@ -27,8 +27,8 @@ type Death struct {
 	Peak int64         // the kernel's last peak of its resident memory in bytes; 0 if it is unknown
 }
 
-// Killed reports whether the child has died of one of the sandbox.EndingSignals, although it has kept to the protocol
-// and has not crashed.
+// Killed reports whether the child has died of one of the sandbox.EndingSignals, although it has
+// kept to the protocol and has not crashed.
 func (d *Death) Killed() bool {
 	return d.StatusError == nil && !d.BrokeProtocol && !d.TraceCut && d.Status.Signaled() && sandbox.EndingSignals.Has(d.Status.Signal())
 }
@@ -38,7 +38,8 @@ func (d *Death) Panicked() bool {
 	return !d.BrokeProtocol && d.Status.Exited() && bytes.HasPrefix(d.CrashMessage, panicPrefix)
 }
 
-// ExitProtocol is the exit status of a child that cannot read the worker's frames. Other code hardly uses it.
+// ExitProtocol is the exit status of a child that cannot read the worker's frames. Other code
+// hardly uses it.
 const ExitProtocol = 121
 
 // A crash message of the Go runtime begins with one of these.
@@ -66,8 +67,8 @@ func lacksMemory(message []byte) bool {
 
 const maxMessage = 2 << 10 // maximum size of an error message that comes from a child, in bytes
 
-// Describe returns the reason why the child died, from its exit status and its crash
-// message. The code can forge the message, but this deceives only its own user. subject names the code, such as
+// Describe returns the reason why the child died, from its exit status and its crash message. The
+// code can forge the message, but this deceives only its own user. subject names the code, such as
 // "the cell". memory and stack are its limits in bytes.
 func (d *Death) Describe(subject string, memory int64, stack int) *outcome.Failure {
 	switch {

@@ -2,15 +2,16 @@ package subprocess
 
 import "time"
 
-// hold makes the readers of an Output wait before they read its pipes. The zero value lets them read at
-// once.
+// hold makes the readers of an Output wait before they read its pipes. The zero value lets them
+// read at once.
 type hold struct {
 	duration time.Duration
 	timer    *time.Timer   // ends the hold; nil until output has appeared
 	ended    chan struct{} // is created with the timer
 }
 
-// Hold leaves the next output in its pipe for a time, or until End. So the child can see that it has written something.
+// Hold leaves the next output in its pipe for a time, or until End. So the child can see that it
+// has written something.
 func (r *Output) Hold(d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -27,8 +28,8 @@ func (h *hold) end() {
 	*h = hold{}
 }
 
-// awaitEndOfHold waits until a reader can read. It returns false instead if there is nothing to read during a hold.
-// The caller must hold mu, which is free during the wait.
+// awaitEndOfHold waits until a reader can read. It returns false instead if there is nothing to
+// read during a hold. The caller must hold mu, which is free during the wait.
 func (r *Output) awaitEndOfHold() bool {
 	for r.hold.duration > 0 { // another hold can begin during the wait
 		if allEmpty(r.polled[:]) {

@@ -18,8 +18,8 @@ import (
 	"farm/internal/worker/internal/outcome"
 )
 
-// Pipes connect a worker with a child that is about to start. Sockets would be slower: reading from a socket also
-// wakes the threads that wait at the other end, twice for each request.
+// Pipes connect a worker with a child that is about to start. Sockets would be slower: reading from
+// a socket also wakes the threads that wait at the other end, twice for each request.
 type Pipes struct {
 	Link   *Link
 	Output *Output
@@ -61,8 +61,8 @@ func NewPipes(keep int) (_ *Pipes, err error) {
 	return &Pipes{Link: l, Output: output, Requests: theirs[0], Responses: theirs[1], Stdout: theirs[2], Stderr: theirs[3]}, nil
 }
 
-// Started closes the ends of the child. If err, the error of its start, is not nil, it also closes the worker's ends.
-// It returns err.
+// Started closes the ends of the child. If err, the error of its start, is not nil, it also closes
+// the worker's ends. It returns err.
 func (p *Pipes) Started(err error) error {
 	CloseAll(p.Requests, p.Responses, p.Stdout, p.Stderr)
 	if err != nil {
@@ -81,7 +81,8 @@ func CloseAll(files ...*os.File) {
 	}
 }
 
-// Interruption is the reason why the worker ends an attempt. A later one in this list replaces an earlier one.
+// Interruption is the reason why the worker ends an attempt. A later one in this list replaces an
+// earlier one.
 type Interruption int
 
 // Interruptions.
@@ -92,8 +93,8 @@ const (
 	Discarded // nobody needs a report, so the child is killed at once
 )
 
-// Link carries the frames between the worker and a child. An exchange is a request with all frames up to its response.
-// One goroutine reads; any goroutine can call Write and Interrupt.
+// Link carries the frames between the worker and a child. An exchange is a request with all frames
+// up to its response. One goroutine reads; any goroutine can call Write and Interrupt.
 type Link struct {
 	// Admit is called before Read allocates a large frame, and can refuse it. It can be nil.
 	Admit func(bytes int64) error
@@ -119,8 +120,9 @@ func (l *Link) SetDeadline(t time.Time) {
 	_ = l.responses.SetReadDeadline(t)
 }
 
-// Begin begins an exchange, unless the attempt was already interrupted. It returns the interruption. After the
-// timeout or an interruption, reads and writes return os.ErrDeadlineExceeded. restarts limits the calls of NextInput.
+// Begin begins an exchange, unless the attempt was already interrupted. It returns the
+// interruption. After the timeout or an interruption, reads and writes return
+// os.ErrDeadlineExceeded. restarts limits the calls of NextInput.
 func (l *Link) Begin(timeout time.Duration, restarts int) Interruption {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -177,7 +179,8 @@ func (l *Link) Expired() Interruption {
 // past is a deadline that wakes the goroutine that reads or writes.
 var past = time.Unix(1, 0)
 
-// Interrupt ends the current exchange. Without one, it prevents the next exchange, unless Reset is called first.
+// Interrupt ends the current exchange. Without one, it prevents the next exchange, unless Reset is
+// called first.
 func (l *Link) Interrupt(r Interruption) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,8 +202,8 @@ func (l *Link) Grant(grace time.Duration) {
 	}
 }
 
-// HangUp closes the pipe for requests, and waits for a grace period that the child closes its end. It discards what the
-// child sends. It does not wait for an attempt that is discarded.
+// HangUp closes the pipe for requests, and waits for a grace period that the child closes its end.
+// It discards what the child sends. It does not wait for an attempt that is discarded.
 func (l *Link) HangUp(grace time.Duration) {
 	l.SetDeadline(past)
 	l.Grant(grace)
@@ -208,8 +211,8 @@ func (l *Link) HangUp(grace time.Duration) {
 	_, _ = io.Copy(io.Discard, l.reader)
 }
 
-// StartRequest is frame.Start for a request whose values have about size bytes. A small request reuses buf. The error is
-// a *headroom.Error.
+// StartRequest is frame.Start for a request whose values have about size bytes. A small request
+// reuses buf. The error is a *headroom.Error.
 func StartRequest(buf []byte, t byte, size int) (_ []byte, err error) {
 	const otherBytes = 1 << 20 // for the source and the small fields
 	if size >= headroom.LargeBytes {
@@ -250,8 +253,9 @@ func (l *Link) WriteAll(parts [][]byte) (int, error) {
 // spareBytes is the free capacity of a large frame. It lets a variable get its head without a copy.
 const spareBytes = 8 << 10
 
-// Read reads a frame of at most limit bytes. For a large frame it first reserves memory, unless budget is nil. The
-// caller must release the reserved bytes. After a *headroom.Error the link is unusable.
+// Read reads a frame of at most limit bytes. For a large frame it first reserves memory, unless
+// budget is nil. The caller must release the reserved bytes. After a *headroom.Error the link is
+// unusable.
 func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, reserved int64, err error) {
 	t, body, err = frame.ReadWith(l.reader, limit, func(n int) ([]byte, error) {
 		l.responsesSize.fit(l.responses.File, n)
@@ -294,7 +298,8 @@ func (l *Link) ReadFull(b []byte) error {
 	return err
 }
 
-// ReserveMore adds memory for further bytes to the reserved bytes of a response, and returns their new number.
+// ReserveMore adds memory for further bytes to the reserved bytes of a response, and returns their
+// new number.
 func (l *Link) ReserveMore(budget *outcome.Budget, reserved, more int64) int64 {
 	if more < outcome.LargeResponse || budget == nil {
 		return reserved
@@ -303,8 +308,8 @@ func (l *Link) ReserveMore(budget *outcome.Budget, reserved, more int64) int64 {
 	return l.reserve(budget, reserved+more)
 }
 
-// reserve waits until there is memory for a response of n bytes, and returns the number of reserved bytes. The wait
-// does not count towards the timeout of the exchange, and an interruption ends it.
+// reserve waits until there is memory for a response of n bytes, and returns the number of reserved
+// bytes. The wait does not count towards the timeout of the exchange, and an interruption ends it.
 func (l *Link) reserve(budget *outcome.Budget, n int64) int64 {
 	began := time.Now()
 	taken := budget.Reserve(n, l.IsInterrupted)
@@ -337,12 +342,12 @@ func (l *Link) Close() {
 	l.responsesSize.release()
 }
 
-// DeathTimeout is the time that a child has to end after its link closed. On a busy machine, a dying child needs
-// time, and must not be mistaken for one that closed its link and continues.
+// DeathTimeout is the time that a child has to end after its link closed. On a busy machine, a
+// dying child needs time, and must not be mistaken for one that closed its link and continues.
 const DeathTimeout = 2 * time.Second
 
-// HasEnded reports whether the end of a child is the reason for an error of its link. Otherwise the child has
-// broken the protocol.
+// HasEnded reports whether the end of a child is the reason for an error of its link. Otherwise the
+// child has broken the protocol.
 func HasEnded(pid int, err error) bool {
 	return !errors.Is(err, frame.ErrInvalid) && !errors.Is(err, wire.ErrCorrupt) && EndsWithin(pid, DeathTimeout)
 }

@@ -10,21 +10,24 @@ import (
 
 // This file divides what a child uses among its attempts. Package procfs reads the figures.
 //
-// The kernel records the peak of a child's resident memory. That peak includes garbage of earlier attempts,
-// which the Go runtime keeps for reuse. An attempt therefore counts only with the memory of an unused child, its
-// namespace, and the greater of two amounts: what it has allocated, and the growth of the child.
+// The kernel records the peak of a child's resident memory. That peak includes garbage of earlier
+// attempts, which the Go runtime keeps for reuse. An attempt therefore counts only with the memory
+// of an unused child, its namespace, and the greater of two amounts: what it has allocated, and the
+// growth of the child.
 
 const (
-	// The worker asks the kernel for the peak only if attempts have allocated smallBytes since the last time, or
-	// if the attempt has used smallCPU. The answer costs as much as a part of a tiny cell.
+	// The worker asks the kernel for the peak only if attempts have allocated smallBytes since the
+	// last time, or if the attempt has used smallCPU. The answer costs as much as a part of a tiny
+	// cell.
 	smallBytes = 4 << 20
 	smallCPU   = 2 * time.Millisecond
-	// maxRemains is the most memory of earlier attempts that a child can have mapped for one that asks for memory, in bytes.
+	// maxRemains is the most memory of earlier attempts that a child can have mapped for one that
+	// asks for memory, in bytes.
 	maxRemains = 256 << 20
 )
 
-// Slack returns the bytes that a child can hold beyond the memory of its attempt. Half of them are for the
-// runtime's own records, and half for the remains of earlier attempts.
+// Slack returns the bytes that a child can hold beyond the memory of its attempt. Half of them are
+// for the runtime's own records, and half for the remains of earlier attempts.
 func Slack(memory int64) int64 { return 32<<20 + memory/32 }
 
 // Mappable returns the bytes that an attempt with this much memory can map.
@@ -39,8 +42,8 @@ type Size struct {
 // exceeds reports whether a size is beyond a limit.
 func (s Size) exceeds(limit Size) bool { return s.Resident > limit.Resident || s.Mapped > limit.Mapped }
 
-// Meter is what the worker remembers about the memory of a child, in bytes. Size, CPU, Sample and Exceeded are safe
-// for concurrent use with the other methods.
+// Meter is what the worker remembers about the memory of a child, in bytes. Size, CPU, Sample and
+// Exceeded are safe for concurrent use with the other methods.
 type Meter struct {
 	Fresh        Size  // before the first attempt
 	FreshPrivate int64 // likewise, see Private
@@ -77,7 +80,8 @@ func (m *Meter) Size() Size {
 // CPU returns the processor time of the child's whole life, or 0 if it has been reaped.
 func (m *Meter) CPU() time.Duration { return m.reader.CPU() }
 
-// resetPeak lowers the kernel's peak, which was high, to the present memory if the system permits that.
+// resetPeak lowers the kernel's peak, which was high, to the present memory if the system permits
+// that.
 func (m *Meter) resetPeak(high int64) {
 	isReset := m.reader.ResetPeak()
 	private, files := m.reader.Shares()
@@ -103,11 +107,13 @@ func (m *Meter) AllocatedBytes() int64 { return m.allocated }
 // Resident estimates the resident memory of an idle child.
 func (m *Meter) Resident() int64 { return m.floor + m.unread }
 
-// Lend records that the worker has filled the first bytes of the memory that it shares with only this child. The kernel counts them
-// among the pages of files, although only the end of the child frees them.
+// Lend records that the worker has filled the first bytes of the memory that it shares with only
+// this child. The kernel counts them among the pages of files, although only the end of the child
+// frees them.
 func (m *Meter) Lend(bytes int64) { m.lent.Store(max(m.lent.Load(), bytes)) }
 
-// Private measures the memory that the child shares with no other child. It is safe for concurrent use.
+// Private measures the memory that the child shares with no other child. It is safe for concurrent
+// use.
 func (m *Meter) Private() int64 {
 	private, _ := m.reader.Shares()
 	return private + m.lent.Load()
@@ -125,8 +131,9 @@ func (m *Meter) Remains() int64 { return max(m.mapped-m.Fresh.Mapped, 0) }
 // RecordRemains adds what the present attempt has mapped so far to Remains.
 func (m *Meter) RecordRemains() { m.mapped = m.Size().Mapped }
 
-// SizeLimit returns the size of the child beyond which the worker lets an attempt fail. asked is the memory for which
-// its task has asked; usual applies if that is 0. kernel is the kernel's limit. An unused child does not count.
+// SizeLimit returns the size of the child beyond which the worker lets an attempt fail. asked is
+// the memory for which its task has asked; usual applies if that is 0. kernel is the kernel's
+// limit. An unused child does not count.
 func (m *Meter) SizeLimit(asked, usual, overhead, kernel int64) Size {
 	if asked > 0 {
 		return Size{m.Fresh.Resident + asked + Slack(asked) + overhead, kernel}
@@ -134,7 +141,8 @@ func (m *Meter) SizeLimit(asked, usual, overhead, kernel int64) Size {
 	return Size{m.Fresh.Resident + usual + overhead, m.Fresh.Mapped + kernel}
 }
 
-// Tolerate raises the first limit of an attempt above the garbage that the child has not returned yet.
+// Tolerate raises the first limit of an attempt above the garbage that the child has not returned
+// yet.
 func (m *Meter) Tolerate(limit Size) Size {
 	if m.Resident() > limit.Resident {
 		m.resetPeak(m.Resident())
@@ -154,7 +162,8 @@ func (m *Meter) Sample(limit Size) (size Size, exceeded bool) {
 	return size, exceeded
 }
 
-// CheckPeak records whether a busy child has been beyond a limit. A higher limit for Measure then does not hide that.
+// CheckPeak records whether a busy child has been beyond a limit. A higher limit for Measure then
+// does not hide that.
 func (m *Meter) CheckPeak(limit Size) {
 	if m.reader.Status().Peak > max(limit.Resident, m.Resident()) {
 		m.exceeded.Store(true)
@@ -164,19 +173,20 @@ func (m *Meter) CheckPeak(limit Size) {
 // Exceeded reports whether the child has been beyond the limit of the current attempt.
 func (m *Meter) Exceeded() bool { return m.exceeded.Load() }
 
-// Suits reports whether an attempt that asks for this much memory would get it in the child, and no more. The
-// namespace of the child explains so many mapped bytes.
+// Suits reports whether an attempt that asks for this much memory would get it in the child, and no
+// more. The namespace of the child explains so many mapped bytes.
 func (m *Meter) Suits(memory, explained int64) bool {
 	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(Slack(memory)/2, maxRemains)+explained
 }
 
-// Bloated reports whether the child has mapped more than the kernel's limit, or whether the attempt that has just ended
-// has added more than growth to that amount.
+// Bloated reports whether the child has mapped more than the kernel's limit, or whether the attempt
+// that has just ended has added more than growth to that amount.
 func (m *Meter) Bloated(kernel, growth int64) bool { return m.mapped > kernel || m.grown > growth }
 
-// Measure returns the usage of the attempt that has just ended in the child, and records whether it has exceeded its limit.
-// d is nil if the child lives. cpuBefore is its CPU before the attempt, and held the bytes that it had loaded for it.
-// The limit is zero if the attempt has ended before it reached the child.
+// Measure returns the usage of the attempt that has just ended in the child, and records whether it
+// has exceeded its limit. d is nil if the child lives. cpuBefore is its CPU before the attempt, and
+// held the bytes that it had loaded for it. The limit is zero if the attempt has ended before it
+// reached the child.
 func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Size) *api.Usage {
 	allocated, sampled, base := m.allocated, m.sampled.Load(), m.Fresh.Resident+held
 	if m.Fresh.Resident == 0 {

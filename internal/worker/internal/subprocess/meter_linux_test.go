@@ -7,7 +7,8 @@ import (
 	"farm/internal/sandbox/procfs"
 )
 
-// An attempt can end before its child has a limit, for example because a value is gone. The child may collect garbage meanwhile.
+// An attempt can end before its child has a limit, for example because a value is gone. The child
+// may collect garbage meanwhile.
 func TestAttemptWithoutALimitExceedsNone(t *testing.T) {
 	reader, err := procfs.Open(os.Getpid())
 	if err != nil {
@@ -25,7 +26,8 @@ func TestAttemptWithoutALimitExceedsNone(t *testing.T) {
 	}
 }
 
-// The kernel does not count the shared memory of large messages as private, but the account of the worker must.
+// The kernel does not count the shared memory of large messages as private, but the account of the
+// worker must.
 func TestLentMemoryIsPrivate(t *testing.T) {
 	m := NewMeter(nil) // a child without any other memory
 	for _, bytes := range []int64{100, 300, 200} {

@@ -72,11 +72,12 @@ type Capture struct {
 // the current attempt. It holds mu during each read. So a goroutine that holds mu knows
 // that all data is either in a pipe or in a capture.
 type Output struct {
-	// Observe, if set, gets each piece of both streams during an attempt, and must not keep it. The output is then not
-	// searched for crash messages of Go. Set it before Begin.
+	// Observe, if set, gets each piece of both streams during an attempt, and must not keep it. The
+	// output is then not searched for crash messages of Go. Set it before Begin.
 	Observe func(stderr bool, data []byte)
-	// OnLongTrace, if set, must kill the child. After a fatal error, such as full memory, the runtime prints the
-	// stacks of all goroutines, whatever GOTRACEBACK says. For 100,000 goroutines that takes minutes. Set it before Begin.
+	// OnLongTrace, if set, must kill the child. After a fatal error, such as full memory, the
+	// runtime prints the stacks of all goroutines, whatever GOTRACEBACK says. For 100,000
+	// goroutines that takes minutes. Set it before Begin.
 	OnLongTrace func()
 
 	limit int
@@ -91,7 +92,8 @@ type Output struct {
 	readers sync.WaitGroup
 }
 
-// NewOutput starts to read two pipes, which Close closes. It keeps limit bytes of each for an attempt.
+// NewOutput starts to read two pipes, which Close closes. It keeps limit bytes of each for an
+// attempt.
 func NewOutput(stdout, stderr *os.File, limit int) (*Output, error) {
 	r := &Output{limit: limit, pipes: [2]*os.File{stdout, stderr}}
 	for i, f := range r.pipes {
@@ -223,7 +225,8 @@ var tracedMark = []byte(" gp=")
 
 // countTraced counts the goroutine whose stack begins in a line of standard error.
 func (r *Output) countTraced(c *Capture, line []byte) {
-	// A panic prints only one stack. But a cell can log a panic that it has recovered, and then print any text.
+	// A panic prints only one stack. But a cell can log a panic that it has recovered, and then
+	// print any text.
 	isFatal := c.crashMessage != nil && !bytes.HasPrefix(c.crashMessage, panicPrefix)
 	if r.OnLongTrace == nil || !isFatal || !bytes.Contains(line, tracedMark) {
 		return
@@ -268,7 +271,8 @@ func (c *Capture) add(data []byte, limit int) {
 	}
 }
 
-// End returns the last bytes of the output that follow its first bytes, or nil if there are none or they are unknown.
+// End returns the last bytes of the output that follow its first bytes, or nil if there are none or
+// they are unknown.
 func (c *Capture) End(first int) []byte {
 	n := int(min(c.Total-int64(first), endBytes))
 	if n <= 0 || c.last == nil && c.Total > int64(len(c.Kept)) {
@@ -345,7 +349,8 @@ func (r *Output) Append(line string) {
 // Begin starts to collect the output of a new attempt.
 func (r *Output) Begin(out OutputFunc) { r.Resume(out, Capture{}, Capture{}) }
 
-// Resume is like Begin for an attempt that has begun in another child. stdout and stderr are the results of End there.
+// Resume is like Begin for an attempt that has begun in another child. stdout and stderr are the
+// results of End there.
 func (r *Output) Resume(out OutputFunc, stdout, stderr Capture) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -397,7 +402,8 @@ func (r *Output) Close() {
 	r.readers.Wait()
 }
 
-// plainCrash returns a crash message as the user sees it. A fault for lack of memory is no mistake in the code, so it appears as that lack.
+// plainCrash returns a crash message as the user sees it. A fault for lack of memory is no mistake
+// in the code, so it appears as that lack.
 func plainCrash(message []byte) []byte {
 	if bytes.Contains(message, faultPrefix) && lacksMemory(message) {
 		return []byte("fatal error: runtime: out of memory\n")

@@ -11,8 +11,8 @@ import (
 // while farm loads or stores variables, so these phases get the greatest overhead.
 
 const (
-	// maxExpansion is the most memory that one stored byte can explain. It is no estimate: it limits what a process gains by
-	// a leak or a lie. A list of tiny maps comes closest.
+	// maxExpansion is the most memory that one stored byte can explain. It is no estimate: it
+	// limits what a process gains by a leak or a lie. A list of tiny maps comes closest.
 	maxExpansion = 128
 	// minOverhead is the least measurement that counts, in bytes. The caches of an engine can take
 	// as much.

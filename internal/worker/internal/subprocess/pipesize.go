@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// A frame that exceeds its pipe costs two switches of processes for each filling. So a pipe grows with
-// its first large frame. But all pipes of a user share a limit, usually 64 MiB, beyond which Linux gives
-// each new pipe only 8 KiB. So a worker has few large pipes.
+// A frame that exceeds its pipe costs two switches of processes for each filling. So a pipe grows
+// with its first large frame. But all pipes of a user share a limit, usually 64 MiB, beyond which
+// Linux gives each new pipe only 8 KiB. So a worker has few large pipes.
 const (
 	usualPipeBytes = 64 << 10
 	largePipeBytes = 256 << 10

@@ -20,11 +20,11 @@ type CheckpointStore interface {
 	LoadCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32) ([]byte, error)
 }
 
-// Relay passes the checkpoints of one exchange to the agent, in a goroutine of its own, so that the exchange still
-// notices its timeout and the death of the child.
+// Relay passes the checkpoints of one exchange to the agent, in a goroutine of its own, so that the
+// exchange still notices its timeout and the death of the child.
 //
-// A child can save or load one checkpoint at a time. Its frame has the index of the input and the data, which is empty
-// for a load. The worker's reply has an error message and the loaded data.
+// A child can save or load one checkpoint at a time. Its frame has the index of the input and the
+// data, which is empty for a load. The worker's reply has an error message and the loaded data.
 type Relay struct {
 	Agent   *agent.Agent
 	Attempt *attempts.Attempt
@@ -102,7 +102,8 @@ func (r *Relay) call(ctx context.Context, body []byte) ([]byte, error) {
 	return nil, store.SaveCheckpoint(ctx, r.Attempt, uint32(input), data)
 }
 
-// Stop ends the relay after an exchange. It returns false if the child has got only a part of a frame.
+// Stop ends the relay after an exchange. It returns false if the child has got only a part of a
+// frame.
 func (r *Relay) Stop() (intact bool) {
 	if r.frames == nil {
 		return true

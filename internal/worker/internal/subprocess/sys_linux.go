@@ -41,8 +41,8 @@ func EndsWithin(pid int, within time.Duration) bool {
 	}
 }
 
-// OutputPipe returns a pipe for the output of a child. Only our end joins the runtime's poller, which saves
-// half of the system calls of os.Pipe.
+// OutputPipe returns a pipe for the output of a child. Only our end joins the runtime's poller,
+// which saves half of the system calls of os.Pipe.
 func OutputPipe() (ours, theirs *os.File, err error) {
 	var ends [2]int
 	if err := unix.Pipe2(ends[:], unix.O_CLOEXEC); err != nil {

@@ -6,8 +6,8 @@ import (
 	"farm/internal/chunk/bundle"
 )
 
-// addAttributes gives the found files their attributes. A new file with the permissions that follow from the umask of the
-// worker gets no mode, so that it follows the umask of the client instead.
+// addAttributes gives the found files their attributes. A new file with the permissions that follow
+// from the umask of the worker gets no mode, so that it follows the umask of the client instead.
 func (c *collector) addAttributes() {
 	var times []int64
 	for _, o := range c.found {
@@ -49,7 +49,8 @@ func (f *Folder) unusualModes() map[fs.FileMode]bool {
 	return modes
 }
 
-// IsReadOnly reports whether the worker has placed a file with this name that its owner cannot change.
+// IsReadOnly reports whether the worker has placed a file with this name that its owner cannot
+// change.
 func (f *Folder) IsReadOnly(name string) bool {
 	p := f.placedAt(name)
 	return p != nil && p.Kind != bundle.Folder && p.Mode&0o200 == 0

@@ -42,8 +42,8 @@ func keyOf(m *api.Manifest) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// cache has one file for each value. It trusts a file only if this process has downloaded it or checked its
-// hashes, and only while its stamp stays the same. So a file needs no sync.
+// cache has one file for each value. It trusts a file only if this process has downloaded it or
+// checked its hashes, and only while its stamp stays the same. So a file needs no sync.
 type cache struct {
 	path string
 	cfg  Config
@@ -89,7 +89,8 @@ func (c *cache) add(key string, size int64) *cacheEntry {
 	return e
 }
 
-// evict removes unused files, the least recently used one first, until the cache is within its limits.
+// evict removes unused files, the least recently used one first, until the cache is within its
+// limits.
 func (c *cache) evict(now time.Time) {
 	c.evictIf(func(e *cacheEntry) bool {
 		return c.bytes > c.cfg.CacheBytes || len(c.entries) > maxCached || now.Sub(e.lastUse) > CacheLifetime
@@ -135,7 +136,8 @@ func (c *Cached) Release() {
 	c.cache.evict(time.Now())
 }
 
-// Executable returns the file of a program, checked and ready to start. It downloads it if necessary.
+// Executable returns the file of a program, checked and ready to start. It downloads it if
+// necessary.
 func (d *Dir) Executable(ctx context.Context, m *api.Manifest) (*Cached, error) {
 	return d.cache.get(ctx, m)
 }
@@ -225,9 +227,9 @@ func (c *cache) download(ctx context.Context, path string, m *api.Manifest) erro
 	return awaitWriters(path)
 }
 
-// awaitWriters returns when no process has the file open for writing. A child that another goroutine has just
-// forked has copies of all descriptors, and until it drops them, the file cannot be executed ("text file busy").
-// The copies also keep the lock of the download.
+// awaitWriters returns when no process has the file open for writing. A child that another
+// goroutine has just forked has copies of all descriptors, and until it drops them, the file cannot
+// be executed ("text file busy"). The copies also keep the lock of the download.
 func awaitWriters(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

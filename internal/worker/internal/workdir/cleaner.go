@@ -9,9 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Machines have cleaners that remove old files, or all files, from their scratch disks. The folder itself does not show
-// whether a cleaner or the call has removed a file. So each folder has a mark: an empty file beside it, which is at least as old as
-// its files. The sandbox lets a call remove neither the mark nor its two directories.
+// Machines have cleaners that remove old files, or all files, from their scratch disks. The folder
+// itself does not show whether a cleaner or the call has removed a file. So each folder has a mark:
+// an empty file beside it, which is at least as old as its files. The sandbox lets a call remove
+// neither the mark nor its two directories.
 
 // markSuffix ends the name of a mark.
 const markSuffix = ".mark"
@@ -42,7 +43,8 @@ func (f *Folder) dateMark() error {
 	return os.Chtimes(f.mark, at, at)
 }
 
-// Verify returns ErrVanished if the folder has had a mark, and has lost that or one of its directories. It can run during Watch.
+// Verify returns ErrVanished if the folder has had a mark, and has lost that or one of its
+// directories. It can run during Watch.
 func (f *Folder) Verify() error {
 	if f.mark != "" && (vanished(f.mark, nil) || vanished(f.Path(), &f.work.id) || vanished(f.Temp(), &f.temp.id)) {
 		return ErrVanished
@@ -59,7 +61,8 @@ func vanished(path string, id *fileID) bool {
 	return id != nil && s.id != *id
 }
 
-// restore creates the parent of the folders again, and all that is missing above it. The cache restores itself.
+// restore creates the parent of the folders again, and all that is missing above it. The cache
+// restores itself.
 func (d *Dir) restore() error {
 	if d.cfg.MakeParent != nil {
 		if err := d.cfg.MakeParent(); err != nil {
@@ -78,7 +81,8 @@ func (d *Dir) restore() error {
 	return nil
 }
 
-// lockAgain replaces a lock whose file is gone. Without it, the next worker would take the directory, and empty it.
+// lockAgain replaces a lock whose file is gone. Without it, the next worker would take the
+// directory, and empty it.
 func (d *Dir) lockAgain(path string) {
 	lock, err := lockDir(path)
 	if err != nil {

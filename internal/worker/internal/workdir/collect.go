@@ -32,9 +32,11 @@ type Collection struct {
 	Large bool // the files can have more than bundle.MaxSmallBytes
 	Ended bool // the call has no process any more, so its files need no copy
 	Named bool // the report gets Outcome.FileNames and FileEntries
-	// Parked means that further calls come before the upload. The bundle then takes no space of the spools, for which they would wait.
+	// Parked means that further calls come before the upload. The bundle then takes no space of the
+	// spools, for which they would wait.
 	Parked bool
-	// SkipsSpecial leaves out links, sockets and pipes, instead of refusing them. The report gets a notice about a link.
+	// SkipsSpecial leaves out links, sockets and pipes, instead of refusing them. The report gets a
+	// notice about a link.
 	SkipsSpecial bool
 	Room         uint64 // greatest size of the bundle; 0: the usual limits
 }
@@ -198,8 +200,8 @@ func (c *collector) add(o output) {
 	c.counted.Example = cmp.Or(c.counted.Example, o.Name)
 }
 
-// changedWhileRead returns the error of the task for a file that is not as it was listed. It keeps an err that no
-// change of the folder explains, such as one of the disk.
+// changedWhileRead returns the error of the task for a file that is not as it was listed. It keeps
+// an err that no change of the folder explains, such as one of the disk.
 func changedWhileRead(name string, err error) error {
 	if errno, ok := errors.AsType[unix.Errno](err); ok && !slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.EACCES, unix.ENXIO}, errno) {
 		return err

@@ -13,7 +13,8 @@ import (
 const (
 	// probeBytes is the size of a file that must fit on a disk that is not full.
 	probeBytes = 64 << 10
-	// probeBelow is the free space below which CheckSpace tries that. Root can write more than the figure says.
+	// probeBelow is the free space below which CheckSpace tries that. Root can write more than the
+	// figure says.
 	probeBelow = 1 << 20
 	// allWriters is the weight of Dir.writers that excludes all other steps.
 	allWriters = math.MaxInt32
@@ -33,15 +34,16 @@ func (e *DiskFullError) Unwrap() error { return e.Err }
 
 func isDiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// OnFull sets the function with which WithSpace makes idle processes release their folders and executables. The caller must
-// call it before any WithSpace.
+// OnFull sets the function with which WithSpace makes idle processes release their folders and
+// executables. The caller must call it before any WithSpace.
 func (d *Dir) OnFull(freeIdle func()) { d.freeIdle = freeIdle }
 
-// WithSpace runs a step that writes into the directory. own is the folder that the caller already has, or nil. A step that
-// fails must keep no other folder.
+// WithSpace runs a step that writes into the directory. own is the folder that the caller already
+// has, or nil. A step that fails must keep no other folder.
 //
-// If the disk is full, WithSpace removes all that no call uses, and repeats the step while no other step runs. So two large
-// inputs never take each other for the cause. If the disk is full again, the error is a *DiskFullError.
+// If the disk is full, WithSpace removes all that no call uses, and repeats the step while no other
+// step runs. So two large inputs never take each other for the cause. If the disk is full again,
+// the error is a *DiskFullError.
 func (d *Dir) WithSpace(ctx context.Context, own *Folder, step func() error) error {
 	if err := d.writers.Acquire(ctx, 1); err != nil {
 		return err
@@ -73,7 +75,8 @@ func (d *Dir) tryStep(step func() error) error {
 	return step()
 }
 
-// CheckSpace returns a *DiskFullError if the disk is full. The files of the call can then lack their ends.
+// CheckSpace returns a *DiskFullError if the disk is full. The files of the call can then lack
+// their ends.
 func (f *Folder) CheckSpace() error {
 	if err := f.dir.probe(); err != nil {
 		return &DiskFullError{err, f.dir.crowded(f)}
@@ -95,7 +98,8 @@ func writeProbe(path string) error {
 	return cmp.Or(os.WriteFile(path, make([]byte, probeBytes), 0o600), os.Remove(path))
 }
 
-// crowded reports whether a folder other than own is in use, or a bundle waits on the disk for its upload.
+// crowded reports whether a folder other than own is in use, or a bundle waits on the disk for its
+// upload.
 func (d *Dir) crowded(own *Folder) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

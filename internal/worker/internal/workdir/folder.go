@@ -20,8 +20,8 @@ import (
 // tempSuffix follows a folder's path in the path of its temporary folder.
 const tempSuffix = ".t"
 
-// bloatedBytes is the size of a directory from which it is not used again. It would stay slow, because some file
-// systems never shrink one.
+// bloatedBytes is the size of a directory from which it is not used again. It would stay slow,
+// because some file systems never shrink one.
 const bloatedBytes = 64 << 10
 
 // Folder is the private folder of one call at a time. It is not safe for concurrent use.
@@ -50,8 +50,9 @@ type Folder struct {
 	clock       int64 // a time of the file system before the call began
 }
 
-// Take returns a folder for the caller alone, if possible one that already has these files of Contents. shared can
-// be nil. The caller must call Prepare before each call, and Release or Remove at the end.
+// Take returns a folder for the caller alone, if possible one that already has these files of
+// Contents. shared can be nil. The caller must call Prepare before each call, and Release or Remove
+// at the end.
 func (d *Dir) Take(shared *api.Manifest, common ...mapjob.Files) (*Folder, error) {
 	f, err := d.idleOrNew(sharedKeyOf(shared, common))
 	if err == nil {
@@ -95,7 +96,8 @@ func (d *Dir) takeIdle(key string) *Folder {
 	return nil
 }
 
-// stamps returns the stamps of the directories that wait for another call. A missing one has the zero stamp.
+// stamps returns the stamps of the directories that wait for another call. A missing one has the
+// zero stamp.
 func (f *Folder) stamps() (stamps [4]stamp) {
 	for i, path := range []string{f.Path(), f.Temp(), f.Temp() + "/" + homeName, f.Temp() + "/" + scratchName} {
 		stamps[i], _ = stampAt(unix.AT_FDCWD, path)
@@ -121,14 +123,15 @@ func makeFolder(path string) (stamp, error) {
 	return stampAt(unix.AT_FDCWD, path)
 }
 
-// Path returns the absolute path of the working directory. It stays the same directory until Release or Remove.
+// Path returns the absolute path of the working directory. It stays the same directory until
+// Release or Remove.
 func (f *Folder) Path() string { return f.path }
 
 // Temp is like Path, for temporary files. It is outside Path.
 func (f *Folder) Temp() string { return f.path + tempSuffix }
 
-// KeepTemp makes Prepare and Clean leave the temporary folder as it is, until Release. The caller must then also
-// call CheckUse between calls.
+// KeepTemp makes Prepare and Clean leave the temporary folder as it is, until Release. The caller
+// must then also call CheckUse between calls.
 func (f *Folder) KeepTemp() { f.lasting = &watch{Folder: f, checked: time.Now()} }
 
 // EmptyTemp makes Prepare and Clean empty the temporary folder in spite of KeepTemp, until Release.
@@ -161,8 +164,8 @@ func (f *Folder) openRoot() (*os.Root, error) {
 	return root, nil
 }
 
-// Clean removes the input and the created files of the last call. Prepare does so too, so Clean only frees the
-// disk earlier. After an error the caller must call Remove.
+// Clean removes the input and the created files of the last call. Prepare does so too, so Clean
+// only frees the disk earlier. After an error the caller must call Remove.
 func (f *Folder) Clean() error {
 	defer f.dir.forgetUse(f)
 	f.input, f.links = nil, nil
@@ -183,8 +186,8 @@ func (f *Folder) sweepOwn(path string, created stamp, keep map[string]*placed) e
 	return f.sweep(top, "", keep)
 }
 
-// sweep removes everything from a folder but the unchanged files of keep, and marks those as present. prefix is
-// the folder's name with a slash.
+// sweep removes everything from a folder but the unchanged files of keep, and marks those as
+// present. prefix is the folder's name with a slash.
 func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed) error {
 	if err := folder.reset(f.work); err != nil {
 		return err
@@ -214,9 +217,9 @@ func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed
 	})
 }
 
-// Release gives the folder back. No process may use it any more. Its paths and the files of its call no longer
-// exist afterwards. The directories wait for another call under a new name, which is much faster than removing and
-// creating them.
+// Release gives the folder back. No process may use it any more. Its paths and the files of its
+// call no longer exist afterwards. The directories wait for another call under a new name, which is
+// much faster than removing and creating them.
 func (f *Folder) Release() {
 	f.lasting, f.emptied = nil, false
 	if f.Clean() != nil || f.bloated {

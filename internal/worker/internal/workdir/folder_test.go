@@ -58,7 +58,8 @@ func TestLaterCallsSeeNothingOfEarlierOnes(t *testing.T) {
 	random := rand.New(rand.NewPCG(7, 7))
 	f := first
 	for round := range 150 {
-		// Calls change only what they reach without a link. Many changes fail, which does not matter.
+		// Calls change only what they reach without a link. Many changes fail, which does not
+		// matter.
 		pick := func() string {
 			for {
 				name := names[random.IntN(len(names))]

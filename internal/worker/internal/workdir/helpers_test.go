@@ -20,8 +20,8 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// tree has the contents of files by name. A name ends with * for an executable, with / for an empty folder, and
-// with @ for a link.
+// tree has the contents of files by name. A name ends with * for an executable, with / for an empty
+// folder, and with @ for a link.
 type tree map[string]string
 
 func must(t testing.TB, errs ...error) {

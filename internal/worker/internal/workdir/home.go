@@ -37,7 +37,8 @@ func (f *Folder) Scratch() string {
 	return f.Temp() + "/" + scratchName
 }
 
-// MakeHome creates the folders for HOME and Scratch after Prepare, and returns the first. Their content lasts as long as the rest of Temp.
+// MakeHome creates the folders for HOME and Scratch after Prepare, and returns the first. Their
+// content lasts as long as the rest of Temp.
 func (f *Folder) MakeHome() (path string, err error) {
 	f.home = home{path: f.Temp() + "/" + homeName}
 	if err := cmp.Or(os.MkdirAll(f.home.path, 0o777), os.MkdirAll(f.Scratch(), 0o777)); err != nil {
@@ -50,8 +51,8 @@ func (f *Folder) MakeHome() (path string, err error) {
 	return f.home.path, err
 }
 
-// reusableInTemp returns the folders of MakeHome that a sweep only empties. Creating them again would take a
-// twentieth of the time of a short command.
+// reusableInTemp returns the folders of MakeHome that a sweep only empties. Creating them again
+// would take a twentieth of the time of a short command.
 func (f *Folder) reusableInTemp() map[string]*placed {
 	if f.home.path == "" {
 		return nil
@@ -65,8 +66,8 @@ func (f *Folder) reusableInTemp() map[string]*placed {
 	return keep
 }
 
-// CountHome adds the files below the folder of MakeHome that it has not counted before, except for caches and settings. One
-// of them becomes the example, because no flag would keep it.
+// CountHome adds the files below the folder of MakeHome that it has not counted before, except for
+// caches and settings. One of them becomes the example, because no flag would keep it.
 func (f *Folder) CountHome(ctx context.Context, files *Created) {
 	h := &f.home
 	if now, err := stampAt(unix.AT_FDCWD, h.path); err != nil || now == h.empty {

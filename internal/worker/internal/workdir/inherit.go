@@ -14,14 +14,17 @@ import (
 	"farm/internal/work/warning/advice"
 )
 
-// The run of a stage inherits the files that earlier jobs have created. It gets its own copies, as it does of
-// attached files. So it can change them in place, and only those that it changes or renames are its own product.
+// The run of a stage inherits the files that earlier jobs have created. It gets its own copies, as
+// it does of attached files. So it can change them in place, and only those that it changes or
+// renames are its own product.
 
-// maxCachedBundles is the number of common bundles up to which the worker downloads them only once for all its
-// slots. A download for each of many small bundles would take longer than one download of all for each slot.
+// maxCachedBundles is the number of common bundles up to which the worker downloads them only once
+// for all its slots. A download for each of many small bundles would take longer than one download
+// of all for each slot.
 const maxCachedBundles = 64
 
-// sharedKeyOf identifies the files that a folder keeps from one call to the next. It is "" if there are none.
+// sharedKeyOf identifies the files that a folder keeps from one call to the next. It is "" if there
+// are none.
 func sharedKeyOf(shared *api.Manifest, common []mapjob.Files) string {
 	if len(common) == 0 {
 		return keyOf(shared)
@@ -108,7 +111,8 @@ func (d *Dir) eachBundle(ctx context.Context, list []mapjob.Files, throughCache 
 	return nil
 }
 
-// rivalOf returns what the worker has placed where an entry needs to be, or nil. Folders can be shared.
+// rivalOf returns what the worker has placed where an entry needs to be, or nil. Folders can be
+// shared.
 func (f *Folder) rivalOf(e bundle.Entry) *placed {
 	for parent := range bundle.Parents(e.Name) {
 		if p := f.placedAt(parent); p != nil && p.Kind != bundle.Folder {
@@ -121,8 +125,9 @@ func (f *Folder) rivalOf(e bundle.Entry) *placed {
 	return nil
 }
 
-// settleClash returns the error for an entry whose place a rival has. There is none if the stage has attached a
-// file that an earlier job has produced with the same content, such as a script whose mode that job has set.
+// settleClash returns the error for an entry whose place a rival has. There is none if the stage
+// has attached a file that an earlier job has produced with the same content, such as a script
+// whose mode that job has set.
 func settleClash(rival *placed, e bundle.Entry, origin *mapjob.Files, content io.Reader) error {
 	if origin != nil && rival.origin != nil {
 		err := fmt.Errorf("both %s and %s have created %.200q", describe(rival.origin), describe(origin), rival.Name)

@@ -28,12 +28,13 @@ type Contents struct {
 	Folders       []string          // further folders, unless a file or link is in their place
 	Attributes    bool              // Collect keeps the modes of the files and the order of their times
 
-	// The files from earlier jobs of a pipeline. The folder keeps the Common ones like the shared files, for the next call.
+	// The files from earlier jobs of a pipeline. The folder keeps the Common ones like the shared
+	// files, for the next call.
 	Inherited, Common []mapjob.Files
 }
 
-// datedSpan is the time within which the files of a bundle seem to have been written. The shared files have the span
-// before that of the input.
+// datedSpan is the time within which the files of a bundle seem to have been written. The shared
+// files have the span before that of the input.
 const datedSpan = time.Minute
 
 // placed is a file or a folder that the worker has put into a Folder.
@@ -56,8 +57,8 @@ func newSum() *maphash.Hash {
 	return h
 }
 
-// Prepare gives the folder exactly these contents, and empties the temporary folder unless KeepTemp applies. After an
-// error the caller must call Remove.
+// Prepare gives the folder exactly these contents, and empties the temporary folder unless KeepTemp
+// applies. After an error the caller must call Remove.
 func (f *Folder) Prepare(ctx context.Context, c Contents) error {
 	key := sharedKeyOf(c.Shared, c.Common)
 	if key != f.sharedKey {
@@ -203,7 +204,8 @@ func (d *Dir) readCached(ctx context.Context, m *api.Manifest, read func(*os.Fil
 	return err
 }
 
-// unpack places all files of a bundle, and adds them to all, which is f.shared or f.input. newest is the time of the last one.
+// unpack places all files of a bundle, and adds them to all, which is f.shared or f.input. newest
+// is the time of the last one.
 func (f *Folder) unpack(root *os.Root, r *bundle.Reader, all map[string]*placed, newest time.Time, origin *mapjob.Files) error {
 	dates := bundle.NewDates(r.Entries, newest, datedSpan)
 	return r.Each(func(e bundle.Entry, content io.Reader) error {
@@ -270,14 +272,16 @@ func (f *Folder) placeLinks(links map[string]string) error {
 // placedAt returns the file or folder that the worker has created under a name, or nil.
 func (f *Folder) placedAt(name string) *placed { return cmp.Or(f.input[name], f.shared[name]) }
 
-// Waiting for the next tick of the file system's clock is faster than reading a file of awaitedBytes again in hasContent.
+// Waiting for the next tick of the file system's clock is faster than reading a file of
+// awaitedBytes again in hasContent.
 const (
 	awaitedBytes = 16 << 20
 	tickWait     = time.Millisecond
 	maxTickWaits = 10
 )
 
-// readClock reads the time of the file system, unless the last reading is later than all placed files.
+// readClock reads the time of the file system, unless the last reading is later than all placed
+// files.
 func (f *Folder) readClock() error {
 	if f.newest == 0 || f.clock > f.newest {
 		return nil
@@ -295,9 +299,9 @@ func (f *Folder) readClock() error {
 	}
 }
 
-// hasContent reports whether a file with the stamp s has the content that the worker has put there. The change
-// time proves that, except for a file that was written in the tick of the clock in which the call began.
-// Then the content decides.
+// hasContent reports whether a file with the stamp s has the content that the worker has put there.
+// The change time proves that, except for a file that was written in the tick of the clock in which
+// the call began. Then the content decides.
 func (f *Folder) hasContent(dir int, name string, s stamp, p *placed) bool {
 	if s == p.stamp && s.changed < f.clock && !f.dir.volatile {
 		return true

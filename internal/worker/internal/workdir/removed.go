@@ -9,7 +9,8 @@ import (
 // maxExamined is the number of input files, and of shared files, that Removed examines.
 const maxExamined = 16
 
-// Removed returns the name of one attached file or folder that the call has removed, or "" if it finds none.
+// Removed returns the name of one attached file or folder that the call has removed, or "" if it
+// finds none.
 func (f *Folder) Removed() string {
 	for _, all := range []map[string]*placed{f.input, f.shared} {
 		examined := 0

@@ -13,7 +13,8 @@ import (
 	"farm/internal/chunk/bundle"
 )
 
-// Restore writes a bundle from Collect into the folder of a running call. Its files then count as created by the call.
+// Restore writes a bundle from Collect into the folder of a running call. Its files then count as
+// created by the call.
 func (f *Folder) Restore(ctx context.Context, m *api.Manifest) error {
 	root, err := f.openRoot()
 	if err != nil {
@@ -64,7 +65,8 @@ func makeWay(root *os.Root, e bundle.Entry) error {
 	return nil
 }
 
-// openOwnFile opens the regular file of an entry for writing. It returns nil if there is none, or if the file has further names.
+// openOwnFile opens the regular file of an entry for writing. It returns nil if there is none, or
+// if the file has further names.
 func openOwnFile(root *os.Root, e bundle.Entry) *os.File {
 	named, err := root.Lstat(e.Name)
 	if err != nil || e.Kind == bundle.Folder || !named.Mode().IsRegular() {
@@ -81,7 +83,8 @@ func openOwnFile(root *os.Root, e bundle.Entry) *os.File {
 	return file
 }
 
-// overwrite replaces the content of a file, and closes it. A call that has opened the file for appending can go on.
+// overwrite replaces the content of a file, and closes it. A call that has opened the file for
+// appending can go on.
 func overwrite(file *os.File, e bundle.Entry, content io.Reader) error {
 	_, err := io.Copy(file, content)
 	err = errors.Join(err, file.Truncate(e.Size))

@@ -15,15 +15,16 @@ import (
 	"farm/internal/chunk/bundle"
 )
 
-// spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits for space. A larger
-// bundle takes all the space.
+// spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits
+// for space. A larger bundle takes all the space.
 var spoolBytes = [attempts.Lanes]int64{attempts.Small: 512 << 20, attempts.Large: 2 * bundle.MaxSmallSize}
 
 // linkedBytes is the size from which a spool links to a file instead of copying it.
 const linkedBytes = 1 << 20
 
-// spool is a bundle that waits on the disk for its upload. The large files of a call that has ended stay as they are, under
-// new names outside its folder. All other bytes are in one file without a name.
+// spool is a bundle that waits on the disk for its upload. The large files of a call that has ended
+// stay as they are, under new names outside its folder. All other bytes are in one file without a
+// name.
 type spool struct {
 	file   *os.File
 	copied int64     // bytes in file
@@ -57,8 +58,8 @@ func (s *spool) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// link adds the file at a path under a second name. It reports false unless that is the only other name of a file with the
-// stamp listed. Some file systems have no links.
+// link adds the file at a path under a second name. It reports false unless that is the only other
+// name of a file with the stamp listed. Some file systems have no links.
 func (s *spool) link(path, name string, listed stamp) bool {
 	var before unix.Stat_t
 	if statAt(unix.AT_FDCWD, path, &before) != nil || stampOf(&before) != listed || before.Nlink != 1 {
@@ -75,7 +76,8 @@ func (s *spool) link(path, name string, listed stamp) bool {
 	return true
 }
 
-// sameContent reports whether two stamps belong to one file that nobody has written in between. Its names can differ.
+// sameContent reports whether two stamps belong to one file that nobody has written in between. Its
+// names can differ.
 func (s stamp) sameContent(other stamp) bool {
 	return s.id == other.id && s.size == other.size && s.modified == other.modified
 }
@@ -100,7 +102,8 @@ func (s *spool) ReadAt(p []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
-// read fills p from a section. It opens a link only for this time, because a bundle can have thousands.
+// read fills p from a section. It opens a link only for this time, because a bundle can have
+// thousands.
 func (s *spool) read(part section, p []byte, offset int64) error {
 	if part.link == "" {
 		_, err := s.file.ReadAt(p, part.at+offset)

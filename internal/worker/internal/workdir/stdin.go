@@ -8,8 +8,8 @@ import (
 	"farm/internal/chunk/bundle"
 )
 
-// stdinName is the name of a command's standard input in its temporary folder. The sandbox lets the command open
-// /dev/stdin only because the file is there.
+// stdinName is the name of a command's standard input in its temporary folder. The sandbox lets the
+// command open /dev/stdin only because the file is there.
 const stdinName = "/stdin"
 
 // Stdin collects the standard input of a command in a file, before the command has a folder.
@@ -54,8 +54,9 @@ func (s *Stdin) Flush() error {
 	return s.buffered.Flush()
 }
 
-// MoveTo moves the input into a prepared folder, and returns the file for the command, which stays open until Close.
-// It returns nil if the input is empty or nil. The file does not count as written by the command.
+// MoveTo moves the input into a prepared folder, and returns the file for the command, which stays
+// open until Close. It returns nil if the input is empty or nil. The file does not count as written
+// by the command.
 func (s *Stdin) MoveTo(f *Folder) (_ *os.File, err error) {
 	if s == nil || s.file == nil {
 		return nil, nil

@@ -19,8 +19,8 @@ func chmodAt(dir int, name string, mode uint32) error {
 	return pathError("chmod", name, unix.Chmod("/proc/self/fd/"+strconv.Itoa(fd), mode))
 }
 
-// isVolatile reports whether a path is on tmpfs, where a process can change a mapped file without changing its
-// times.
+// isVolatile reports whether a path is on tmpfs, where a process can change a mapped file without
+// changing its times.
 func isVolatile(path string) bool {
 	var s unix.Statfs_t
 	return unix.Statfs(path, &s) != nil || s.Type == unix.TMPFS_MAGIC

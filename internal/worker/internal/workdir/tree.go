@@ -46,8 +46,8 @@ func (s stamp) fileType() fs.FileMode {
 		unix.S_IFCHR: fs.ModeDevice, unix.S_IFBLK: fs.ModeDevice}[s.mode&unix.S_IFMT]
 }
 
-// earlier returns the modification time for a file that the worker has written. Any later write changes it, even
-// within one tick of the file system's clock.
+// earlier returns the modification time for a file that the worker has written. Any later write
+// changes it, even within one tick of the file system's clock.
 func earlier() time.Time { return time.Now().Add(-5 * time.Second) }
 
 // repeat calls a system call again after an interruption.
@@ -98,7 +98,8 @@ type openFolder struct {
 	stamp
 }
 
-// enter opens a folder, and gives its owner the permissions that are needed. It does not follow a link.
+// enter opens a folder, and gives its owner the permissions that are needed. It does not follow a
+// link.
 func enter(dir int, name string, needed uint32) (openFolder, error) {
 	fd, err := openAt(dir, name, unix.O_DIRECTORY)
 	if errors.Is(err, unix.EACCES) && chmodAt(dir, name, toChange) == nil {
@@ -120,8 +121,8 @@ func enter(dir int, name string, needed uint32) (openFolder, error) {
 
 func (f openFolder) close() { _ = unix.Close(f.fd) } // nothing was written
 
-// each calls visit for each name in the folder, in any order. visit can remove its name. Names that have vanished
-// meanwhile are no error.
+// each calls visit for each name in the folder, in any order. visit can remove its name. Names that
+// have vanished meanwhile are no error.
 func (f openFolder) each(visit func(name string) error) error {
 	var names []string
 	for buffer := make([]byte, 4096); ; {
@@ -142,8 +143,8 @@ func (f openFolder) each(visit func(name string) error) error {
 	}
 }
 
-// reset gives a folder the owner and the permissions of another one, and removes the extended attributes that a
-// call can set.
+// reset gives a folder the owner and the permissions of another one, and removes the extended
+// attributes that a call can set.
 func (f openFolder) reset(like stamp) error {
 	if n, err := unix.Flistxattr(f.fd, nil); err == nil && n > 0 {
 		list := make([]byte, n)
@@ -171,8 +172,8 @@ const (
 	removeTries = 8  // passes over a tree in which files keep appearing
 )
 
-// removeAll removes a file or a tree of any depth, whatever its permissions are. It follows no link and enters no
-// other file system. A missing file is no error.
+// removeAll removes a file or a tree of any depth, whatever its permissions are. It follows no link
+// and enters no other file system. A missing file is no error.
 func removeAll(dir int, name string) error {
 	for tries := 0; ; {
 		err := removeOne(dir, name)
@@ -209,7 +210,8 @@ func removeOne(dir int, name string) error {
 
 func isFull(err error) bool { return errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) }
 
-// remover makes one pass over a tree. It moves the folders that are too deep to the top, for the next pass.
+// remover makes one pass over a tree. It moves the folders that are too deep to the top, for the
+// next pass.
 type remover struct {
 	top   openFolder
 	moved bool

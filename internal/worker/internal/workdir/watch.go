@@ -18,22 +18,23 @@ import (
 const (
 	// MaxDepth is the greatest number of folders inside each other.
 	MaxDepth = 512
-	// ReserveBytes is the space that calls must leave free on the disk, so that a node there keeps working. On a small
-	// disk it is a third of the size.
+	// ReserveBytes is the space that calls must leave free on the disk, so that a node there keeps
+	// working. On a small disk it is a third of the size.
 	ReserveBytes = 1 << 30
 	// blameBytes is the least use for which a call can be blamed for a full disk.
 	blameBytes = 16 << 20
 	// entryBytes is the least size with which a file counts, because it needs an inode.
 	entryBytes = 4096
-	// bookkeepingShare is the part of Config.FolderBytes that a file system may add for its own blocks.
+	// bookkeepingShare is the part of Config.FolderBytes that a file system may add for its own
+	// blocks.
 	bookkeepingShare = 1024
 )
 
 // Times of Watch.
 const (
 	watchInterval = 100 * time.Millisecond
-	// pauseFactor times the duration of a measurement passes before the next one, unless the free space
-	// suggests a problem.
+	// pauseFactor times the duration of a measurement passes before the next one, unless the free
+	// space suggests a problem.
 	pauseFactor = 200
 )
 
@@ -53,17 +54,18 @@ func (d *Dir) exceeds(bytes int64) bool {
 	return bytes-d.cfg.FolderBytes > d.cfg.FolderBytes/bookkeepingShare
 }
 
-// Watch measures the folder regularly until stop is called. If the call uses more than Config.FolderBytes or
-// fills the disk, Watch calls exceeded once with a *TaskError, in another goroutine. For a full disk, a *DiskFullError wraps it.
-// Watch also passes on an error of Verify. hidden can be nil. It returns
-// the size of the deleted files that the call keeps open. stop waits for a call of these functions that is in
-// progress. Until then the caller must not use the Folder, except for Collect, Restore and CountHome.
+// Watch measures the folder regularly until stop is called. If the call uses more than
+// Config.FolderBytes or fills the disk, Watch calls exceeded once with a *TaskError, in another
+// goroutine. For a full disk, a *DiskFullError wraps it. Watch also passes on an error of Verify.
+// hidden can be nil. It returns the size of the deleted files that the call keeps open. stop waits
+// for a call of these functions that is in progress. Until then the caller must not use the Folder,
+// except for Collect, Restore and CountHome.
 func (f *Folder) Watch(hidden func() int64, exceeded func(error)) (stop func()) {
 	return f.WatchUnless(nil, hidden, exceeded)
 }
 
-// WatchUnless is like Watch, but skips a measurement if isCalm reports that the call has hardly run, and
-// the free space suggests no problem. isCalm can be nil, and must first return false.
+// WatchUnless is like Watch, but skips a measurement if isCalm reports that the call has hardly
+// run, and the free space suggests no problem. isCalm can be nil, and must first return false.
 func (f *Folder) WatchUnless(isCalm func() bool, hidden func() int64, exceeded func(error)) (stop func()) {
 	w := &watch{Folder: f, isCalm: isCalm, hidden: hidden, exceeded: exceeded}
 	w.mu.Lock()
@@ -77,8 +79,8 @@ func (f *Folder) WatchUnless(isCalm func() bool, hidden func() int64, exceeded f
 	}
 }
 
-// CheckUse returns the error that Watch would pass on. Temporary files can pile up during calls that are too short for
-// Watch. It needs KeepTemp, and measures no more often than Watch does.
+// CheckUse returns the error that Watch would pass on. Temporary files can pile up during calls
+// that are too short for Watch. It needs KeepTemp, and measures no more often than Watch does.
 func (f *Folder) CheckUse(hidden func() int64) error {
 	w, now := f.lasting, time.Now()
 	if now.Sub(w.checked) < watchInterval {
@@ -123,7 +125,8 @@ func (w *watch) tick() {
 	w.timer.Reset(max(watchInterval, time.Since(begun)))
 }
 
-// suspects reports whether the disk is low, or has lost so much space that the call could exceed its limit.
+// suspects reports whether the disk is low, or has lost so much space that the call could exceed
+// its limit.
 func (w *watch) suspects(disk space) bool {
 	return disk.low() || w.dir.exceeds(w.used+w.free-disk.free)
 }
@@ -198,8 +201,8 @@ var (
 	errMeasured = errors.New("the rest does not matter")
 )
 
-// measure returns the bytes that the call has written, or some number above the limit. Its only error is
-// errTooDeep, because the call changes the folder meanwhile.
+// measure returns the bytes that the call has written, or some number above the limit. Its only
+// error is errTooDeep, because the call changes the folder meanwhile.
 func (w *watch) measure() (int64, error) {
 	m := meter{watch: w, linked: map[fileID]bool{}}
 	if w.hidden != nil {

@@ -1,12 +1,13 @@
-// Package workdir is the directory of a worker that runs programs or commands. It has a cache of executables
-// and shared bundles, and a private [Folder] for each running call.
+// Package workdir is the directory of a worker that runs programs or commands. It has a cache of
+// executables and shared bundles, and a private [Folder] for each running call.
 //
-// A folder has its own copy of the shared files, and keeps it from one call to the next. Before each call, the
-// package compares the files with their recorded state, and replaces the changed ones. So a call never sees
-// the changes of an earlier one, and a large shared folder is copied once for each slot.
+// A folder has its own copy of the shared files, and keeps it from one call to the next. Before
+// each call, the package compares the files with their recorded state, and replaces the changed
+// ones. So a call never sees the changes of an earlier one, and a large shared folder is copied
+// once for each slot.
 //
-// The package never starts a process, never follows a link in a folder, and never trusts a folder to stay
-// unchanged while it reads.
+// The package never starts a process, never follows a link in a folder, and never trusts a folder
+// to stay unchanged while it reads.
 package workdir
 
 import (
@@ -51,13 +52,15 @@ const (
 const (
 	lockName  = "farm-worker.lock"
 	cacheName = "farm-cache"
-	// foldersName and the names below it are short, because the path of a socket in TMPDIR can have only 107 bytes.
+	// foldersName and the names below it are short, because the path of a socket in TMPDIR can have
+	// only 107 bytes.
 	foldersName = "f"
 	// releasedFoldersName is where workers of earlier releases have left their folders.
 	releasedFoldersName = "farm-folders"
 )
 
-// firstNames is the least number with six digits of base 36. The names of folders count from a random number of that length.
+// firstNames is the least number with six digits of base 36. The names of folders count from a
+// random number of that length.
 const firstNames = 36 * 36 * 36 * 36 * 36
 
 // ErrInUse is returned if another process has locked the directory.
@@ -74,7 +77,8 @@ type Config struct {
 	Download func(context.Context, *api.Manifest) io.ReadCloser
 	// DownloadAll opens several values, like agent.Agent.DownloadAll.
 	DownloadAll func(context.Context, []*api.Manifest) *transfer.Reader
-	// MakeParent creates and checks the folder above Path, after a cleaner may have removed it. It can be nil.
+	// MakeParent creates and checks the folder above Path, after a cleaner may have removed it. It
+	// can be nil.
 	MakeParent func() error
 }
 
@@ -84,7 +88,8 @@ type Dir struct {
 	cache   *cache
 	folders string       // parent of all folders
 	names   atomic.Int64 // the last number that is a name there
-	// volatile is true if the file system does not record writes to a mapped file in the file's times.
+	// volatile is true if the file system does not record writes to a mapped file in the file's
+	// times.
 	volatile   bool
 	spoolSpace [attempts.Lanes]*semaphore.Weighted
 	spools     atomic.Int64        // bundles that wait on the disk for their uploads

@@ -12,7 +12,8 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// RefusalError is the error for a finding that refuses a job. Package tasks returns a Finding in its place.
+// RefusalError is the error for a finding that refuses a job. Package tasks returns a Finding in
+// its place.
 type RefusalError struct{ Finding *api.Finding }
 
 func (r *RefusalError) Error() string { return r.Finding.Message }
@@ -41,8 +42,8 @@ func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 	return warnings, nil
 }
 
-// findInCode returns the findings about the program and the cell of the map. The farm checks the cell, because a client links
-// no compiler.
+// findInCode returns the findings about the program and the cell of the map. The farm checks the
+// cell, because a client links no compiler.
 func (m *Plan) findInCode(ctx context.Context) (findings []*api.Finding, err error) {
 	refusal, err := m.Program.CheckVariables(ctx, m.Spec.Call)
 	if refusal != nil {
@@ -79,7 +80,8 @@ func (m *Plan) askAboutCode(ctx context.Context) (*api.Findings, error) {
 	return r.GetFindings(), nil
 }
 
-// foldNamespaceStaysEmpty reports whether the namespace of the fold certainly has no declarations, and no task that could add one.
+// foldNamespaceStaysEmpty reports whether the namespace of the fold certainly has no declarations,
+// and no task that could add one.
 func (m *Plan) foldNamespaceStaysEmpty(ctx context.Context) bool {
 	name := m.Spec.FoldNamespace
 	for _, state := range []string{"queued", "running"} { // in the order in which a task passes them

@@ -139,7 +139,8 @@ func (m *Plan) checkSpace(ctx context.Context) error {
 	return m.farm.Payload.CheckSpace(ctx, bytes)
 }
 
-// followJob takes over the choices of a continued job, because its tasks and their bundles must stay the same.
+// followJob takes over the choices of a continued job, because its tasks and their bundles must
+// stay the same.
 func (m *Plan) followJob(ctx context.Context) error {
 	job, err := m.farm.Job(ctx, m.ID)
 	if errors.Is(err, conn.ErrNotFound) {

@@ -20,9 +20,9 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// A map fits each input to the parameters of its function, as the command does when it reads a JSON file: the key
-// unit_price fills the field UnitPrice, and "7" becomes the number 7. All stages pass on the original inputs. Only a
-// submission has the fitted ones too.
+// A map fits each input to the parameters of its function, as the command does when it reads a JSON
+// file: the key unit_price fills the field UnitPrice, and "7" becomes the number 7. All stages pass
+// on the original inputs. Only a submission has the fitted ones too.
 
 // prepareFit finds the types of the function. Handlers and commands have none.
 func (m *Plan) prepareFit(ctx context.Context) error {
@@ -56,7 +56,8 @@ func (m *Plan) ReadInputs(ctx context.Context) (_ *describe.Feed, stop func()) {
 	return describe.NewFeed(ctx, m.yieldChecked)
 }
 
-// yieldUnchecked yields the inputs. It warns at the first object, because keys can miss their fields without an error.
+// yieldUnchecked yields the inputs. It warns at the first object, because keys can miss their
+// fields without an error.
 func (m *Plan) yieldUnchecked(yield func(json.RawMessage, error) bool) {
 	warned := false
 	for input, err := range m.Inputs {
@@ -71,7 +72,8 @@ func (m *Plan) yieldUnchecked(yield func(json.RawMessage, error) bool) {
 	}
 }
 
-// yieldChecked yields the inputs. It keeps their fitted forms, and adds the notes about them to the findings.
+// yieldChecked yields the inputs. It keeps their fitted forms, and adds the notes about them to the
+// findings.
 func (m *Plan) yieldChecked(yield func(json.RawMessage, error) bool) {
 	next, stop := pullValid(m.Inputs)
 	defer stop()
@@ -111,7 +113,8 @@ func (m *Plan) fittedBatch(first uint64, inputs []json.RawMessage) []json.RawMes
 	return inputs
 }
 
-// ForgetInputs frees the fitted forms of consecutive inputs. Listed inputs keep them, because they are read only once.
+// ForgetInputs frees the fitted forms of consecutive inputs. Listed inputs keep them, because they
+// are read only once.
 func (m *Plan) ForgetInputs(first uint64, count int) {
 	if !m.anyFitted.Load() || m.Listed != nil {
 		return
@@ -119,8 +122,9 @@ func (m *Plan) ForgetInputs(first uint64, count int) {
 	m.fitted.forget(first, count)
 }
 
-// MatchTask reports whether an existing task has these inputs. If an older client has submitted them without their
-// conversion, the map stops converting too, so that one job reads all its inputs alike.
+// MatchTask reports whether an existing task has these inputs. If an older client has submitted
+// them without their conversion, the map stops converting too, so that one job reads all its inputs
+// alike.
 func (m *Plan) MatchTask(t *api.Task, first uint64, inputs []json.RawMessage) bool {
 	stored := t.GetFitted()
 	if len(stored) == 0 {
@@ -138,7 +142,8 @@ func (m *Plan) MatchTask(t *api.Task, first uint64, inputs []json.RawMessage) bo
 	return same
 }
 
-// FitCall fits the inputs of a single task to the function of its program, which can be nil. Workers do that for cells.
+// FitCall fits the inputs of a single task to the function of its program, which can be nil.
+// Workers do that for cells.
 func FitCall(ctx context.Context, p *payload.Program, w *api.Work) {
 	var inputs []json.RawMessage
 	for _, input := range w.Inputs {
@@ -155,7 +160,8 @@ func FitCall(ctx context.Context, p *payload.Program, w *api.Work) {
 	setFitted(w, fitted)
 }
 
-// setFitted gives a task its fitted inputs. It reports false if the task has no space for the original inputs too.
+// setFitted gives a task its fitted inputs. It reports false if the task has no space for the
+// original inputs too.
 func setFitted(w *api.Work, fitted []json.RawMessage) (keepsOriginals bool) {
 	if slices.EqualFunc(w.Inputs, fitted, func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) }) {
 		return true
@@ -170,7 +176,8 @@ func setFitted(w *api.Work, fitted []json.RawMessage) (keepsOriginals bool) {
 	return w.Originals != nil
 }
 
-// errEndOfInputs follows the last input. It is not io.EOF, because the user's iterator can fail with that.
+// errEndOfInputs follows the last input. It is not io.EOF, because the user's iterator can fail
+// with that.
 var errEndOfInputs = errors.New("the inputs have ended")
 
 // pullValid is like iter.Pull2, but next returns an error for an input that is not JSON.

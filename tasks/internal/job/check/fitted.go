@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// fittedInputs has converted inputs by their position. It is safe for concurrent use. It is not a sync.Map, whose
-// generic code Go would compile again in each package that imports tasks.
+// fittedInputs has converted inputs by their position. It is safe for concurrent use. It is not a
+// sync.Map, whose generic code Go would compile again in each package that imports tasks.
 type fittedInputs struct {
 	mu         sync.Mutex
 	byPosition map[uint64]json.RawMessage

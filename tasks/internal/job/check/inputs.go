@@ -12,7 +12,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// WithInputs checks the options, the code and all inputs of a map, and returns the warnings. It leaves the files to Map.
+// WithInputs checks the options, the code and all inputs of a map, and returns the warnings. It
+// leaves the files to Map.
 func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) ([]*api.Finding, error) {
 	m := &Plan{Map: described, farm: farm}
 	if err := m.checkOptions(); err != nil {

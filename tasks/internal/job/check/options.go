@@ -97,8 +97,8 @@ func (m *Plan) checkOptions() error {
 	return nil
 }
 
-// checkTasks returns an error if the options of the map's tasks are invalid. All tasks have the same
-// options, so a sample stands for them.
+// checkTasks returns an error if the options of the map's tasks are invalid. All tasks have the
+// same options, so a sample stands for them.
 func (m *Plan) checkTasks() error {
 	sample := describe.Batch{Inputs: []json.RawMessage{json.RawMessage("null")}}
 	if len(m.Command) > 0 {
@@ -114,7 +114,8 @@ func (m *Plan) checkTasks() error {
 // maxKeyBytes is scheduler.MaxKeyBytes.
 const maxKeyBytes = 256
 
-// checkQueue returns the error with which a node would refuse the queue or the key of a task. By then its job would exist.
+// checkQueue returns the error with which a node would refuse the queue or the key of a task. By
+// then its job would exist.
 func checkQueue(s *api.Submit) error {
 	if len(s.Key) > maxKeyBytes {
 		return fmt.Errorf("%w: the key %s has %d bytes; the limit is %d", conn.ErrLimit, names.Quote(s.Key), len(s.Key), maxKeyBytes)
@@ -128,8 +129,8 @@ func checkQueue(s *api.Submit) error {
 // defaultQueue is tasks.DefaultQueue.
 const defaultQueue = "default"
 
-// checkRightToQueue returns ErrDenied if the token does not apply to the queue of the map. The farm would only refuse the
-// first task, when the job exists and its fold has fresh variables.
+// checkRightToQueue returns ErrDenied if the token does not apply to the queue of the map. The farm
+// would only refuse the first task, when the job exists and its fold has fresh variables.
 func (m *Plan) checkRightToQueue(ctx context.Context) error {
 	q := &api.ListQueues{Name: cmp.Or(m.Options.Queue, defaultQueue)}
 	_, err := m.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListQueues{ListQueues: q}}, false)

@@ -1,4 +1,5 @@
-// Package check is the second stage of a job: it refuses a map that cannot work, before anything runs.
+// Package check is the second stage of a job: it refuses a map that cannot work, before anything
+// runs.
 package check
 
 import (
@@ -25,8 +26,9 @@ import (
 
 // Plan is a map that has passed the check, with all that the check has found out.
 //
-// Invariants: the check only reads, on this machine and in the farm. So a map that it refuses has no job, has run nothing, and
-// has left the variables of its fold alone. Later stages change only the fields for fitted inputs.
+// Invariants: the check only reads, on this machine and in the farm. So a map that it refuses has
+// no job, has run nothing, and has left the variables of its fold alone. Later stages change only
+// the fields for fitted inputs.
 type Plan struct {
 	*describe.Map
 	farm record.Farm
@@ -68,7 +70,8 @@ func Map(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan,
 	return m, nil
 }
 
-// Description is like Map for a map that is only compared with its job. So it neither refuses the code nor asks for space.
+// Description is like Map for a map that is only compared with its job. So it neither refuses the
+// code nor asks for space.
 func Description(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan, error) {
 	m := &Plan{Map: described, farm: farm, Source: described.Spec.Source}
 	if err := m.checkOptions(); err != nil {
@@ -143,7 +146,8 @@ func (m *Plan) loadHere(ctx context.Context) error {
 	return err
 }
 
-// parseTemplate returns the template of a map's command line. It adds the programs of the line to content.
+// parseTemplate returns the template of a map's command line. It adds the programs of the line to
+// content.
 func (m *Plan) parseTemplate(content *payload.Content) (*argv.Template, error) {
 	t, err := shell.Template(m.Command, m.Shell, m.Bash)
 	if err != nil {
@@ -164,8 +168,8 @@ func (m *Plan) parseTemplate(content *payload.Content) (*argv.Template, error) {
 	return t, nil
 }
 
-// JobSpec returns the description of the job for the farm. attached are the attachments of the plan, or the same with the
-// program that an earlier release has built.
+// JobSpec returns the description of the job for the farm. attached are the attachments of the
+// plan, or the same with the program that an earlier release has built.
 func (m *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
 	spec := proto.CloneOf(m.Spec)
 	spec.Source, spec.Attached, spec.FileAttributes = m.Source, attached.Message, m.Attributes
@@ -182,7 +186,8 @@ func (m *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
 // MaxTaskBytes is the size that the inputs and the arguments of a task can have together.
 const MaxTaskBytes = 1<<20 - 8<<10
 
-// Submission returns the submission of some consecutive inputs, or the reason why the first one can have none.
+// Submission returns the submission of some consecutive inputs, or the reason why the first one can
+// have none.
 func (m *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (msg *api.Submit, err error) {
 	if len(inputs) == 1 && len(inputs[0]) > MaxTaskBytes {
 		return nil, fmt.Errorf("%w: input %d has %d bytes as JSON, the limit is %d", conn.ErrLimit, first, len(inputs[0]), MaxTaskBytes)

@@ -16,7 +16,8 @@ func (m *Plan) checkReuse() error {
 	return nil
 }
 
-// checkDeclared returns an error if a map with Here and Reuse declares a shared file that does not exist.
+// checkDeclared returns an error if a map with Here and Reuse declares a shared file that does not
+// exist.
 func (m *Plan) checkDeclared() error {
 	for _, path := range m.Shared {
 		if _, err := os.Stat(path); err != nil {

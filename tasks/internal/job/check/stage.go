@@ -65,12 +65,14 @@ func (m *Plan) findEarlier(ctx context.Context) (err error) {
 	return nil
 }
 
-// mayCreateFiles reports whether the inputs of a job are likely to have files. Those of a program with batches are not.
+// mayCreateFiles reports whether the inputs of a job are likely to have files. Those of a program
+// with batches are not.
 func mayCreateFiles(job record.Job) bool {
 	return job.Spec.GetKeepFiles() || (job.Spec.KeepsFiles() && len(job.Spec.Argv) > 0)
 }
 
-// mayInherit reports whether a stage must get a program from an earlier job, which can have built it, because this machine lacks it.
+// mayInherit reports whether a stage must get a program from an earlier job, which can have built
+// it, because this machine lacks it.
 func (m *Plan) mayInherit(program string) bool {
 	if m.Supplied != nil || !filepath.IsLocal(program) || !slices.ContainsFunc(slices.Concat(m.earlier.from, m.earlier.fromAll), mayCreateFiles) {
 		return false
@@ -99,8 +101,8 @@ func (m *Plan) readJobs(ctx context.Context, ids []string) (jobs []record.Job, e
 	return jobs, nil
 }
 
-// CheckEarlierJobsOf returns ErrConflict if the stage continues a job that has followed other jobs with the same IDs. That
-// happens after the removal or the expiry of an earlier job.
+// CheckEarlierJobsOf returns ErrConflict if the stage continues a job that has followed other jobs
+// with the same IDs. That happens after the removal or the expiry of an earlier job.
 func (m *Plan) CheckEarlierJobsOf(stage record.Job) error {
 	for _, job := range slices.Concat(m.earlier.from, m.earlier.fromAll, m.earlier.after) {
 		if job.Created > stage.Created {
@@ -165,15 +167,16 @@ func (m *Plan) checkFilesOf(job record.Job) error {
 	return nil
 }
 
-// resultsOf returns the type of a job's results, which is nil for commands and handlers. exact reports whether the job also
-// stores them in farm's own encoding, as cells always do, and programs for a fold.
+// resultsOf returns the type of a job's results, which is nil for commands and handlers. exact
+// reports whether the job also stores them in farm's own encoding, as cells always do, and programs
+// for a fold.
 func resultsOf(job record.Job) (t *records.Type, exact bool) {
 	t, _ = records.DecodeType(job.Signature.GetResults())
 	return t, job.Spec == nil || job.Spec.FoldCall != ""
 }
 
-// checkTypes returns an error if the results of the earlier jobs do not fit the parameters of the function. Workers check
-// each value too, which covers the types that are not known here.
+// checkTypes returns an error if the results of the earlier jobs do not fit the parameters of the
+// function. Workers check each value too, which covers the types that are not known here.
 func (m *Plan) checkTypes() error {
 	jobs, inputs := slices.Concat(m.earlier.from, m.earlier.fromAll), m.signature.Inputs
 	switch {
@@ -203,7 +206,8 @@ func (m *Plan) checkTypes() error {
 	return nil
 }
 
-// maxStoredType is the greatest size of the type of its results that a job keeps. Each answer about the job has that type.
+// maxStoredType is the greatest size of the type of its results that a job keeps. Each answer about
+// the job has that type.
 const maxStoredType = 32 << 10
 
 // storedSignature returns what later stages need to know about the function, or nil.

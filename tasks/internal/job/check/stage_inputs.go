@@ -14,8 +14,9 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// A stage with From has the inputs of its first earlier job, so an item keeps its input through a pipeline. The check reads
-// them once, and the submission again unless they are few enough to stay in memory.
+// A stage with From has the inputs of its first earlier job, so an item keeps its input through a
+// pipeline. The check reads them once, and the submission again unless they are few enough to stay
+// in memory.
 
 // maxKeptInputs is the number of bytes up to which a stage keeps its inputs after the check.
 const maxKeptInputs = 16 << 20
@@ -26,8 +27,9 @@ const bytesPerInput = 32
 // oneRun is the inputs of a stage that has none.
 func oneRun(yield func(json.RawMessage, error) bool) { yield(json.RawMessage("null"), nil) }
 
-// inputsOf yields the inputs of an earlier job. A list of arguments gets the names of the parameters, because the stage has
-// another function. It records where the unfinished tasks of that job begin and end.
+// inputsOf yields the inputs of an earlier job. A list of arguments gets the names of the
+// parameters, because the stage has another function. It records where the unfinished tasks of that
+// job begin and end.
 func (m *Plan) inputsOf(ctx context.Context, job record.Job, cuts map[uint64]bool) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		for t, err := range m.farm.InputTasks(ctx, job) {
@@ -47,7 +49,8 @@ func (m *Plan) inputsOf(ctx context.Context, job record.Job, cuts map[uint64]boo
 	}
 }
 
-// checkEarlierInputs returns an error if the jobs of a join have different inputs, or if an input has no command line.
+// checkEarlierInputs returns an error if the jobs of a join have different inputs, or if an input
+// has no command line.
 func (m *Plan) checkEarlierInputs(ctx context.Context) error {
 	jobs := m.earlier.from
 	if len(jobs) == 0 {
@@ -98,8 +101,8 @@ func (m *Plan) checkEarlierInputs(ctx context.Context) error {
 
 const joinAdvice = "a join needs the same inputs in the same order, so start both jobs from one list, or from one earlier job"
 
-// WaitsApart reports whether the input at a position waits for another earlier task than the input before it. In one batch,
-// the quicker input would wait for the slower one.
+// WaitsApart reports whether the input at a position waits for another earlier task than the input
+// before it. In one batch, the quicker input would wait for the slower one.
 func (m *Plan) WaitsApart(position uint64) bool { return m.earlier.cuts[position] }
 
 // Inputs returns the inputs of a map. Those of a stage can come from the farm.

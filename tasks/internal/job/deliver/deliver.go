@@ -1,4 +1,5 @@
-// Package deliver is the last stage of a job: it writes the created files, and hands the results to their consumer.
+// Package deliver is the last stage of a job: it writes the created files, and hands the results to
+// their consumer.
 package deliver
 
 import (
@@ -14,7 +15,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// Delivery hands the results of a job to their consumer, together with the files that they have created.
+// Delivery hands the results of a job to their consumer, together with the files that they have
+// created.
 //
 // Invariants:
 //
@@ -40,7 +42,8 @@ type Source interface {
 	Next(context.Context) (*read.Result, error)
 }
 
-// Yield is the consumer. The result is valid during the call. Yield returns false if it wants no more.
+// Yield is the consumer. The result is valid during the call. Yield returns false if it wants no
+// more.
 type Yield func(*read.Result, Files) bool
 
 // Files describes the files of a result that have not got their usual place.
@@ -58,7 +61,8 @@ type Conflict struct {
 // ErrFileConflict is tasks.ErrFileConflict.
 var ErrFileConflict = fmt.Errorf("%w: different files have the same name", conn.ErrConflict)
 
-// Open prepares a delivery. keeps says whether the tasks keep their files. The caller must close the delivery.
+// Open prepares a delivery. keeps says whether the tasks keep their files. The caller must close
+// the delivery.
 func Open(ctx context.Context, farm record.Farm, o Options, keeps bool) (*Delivery, error) {
 	switch {
 	case !o.WantsFiles():
@@ -77,8 +81,8 @@ func Open(ctx context.Context, farm record.Farm, o Options, keeps bool) (*Delive
 	return &Delivery{farm, dir}, nil
 }
 
-// Run passes all results of a source to yield. more is false if the consumer has ended that. The source is no longer in use
-// when Run returns.
+// Run passes all results of a source to yield. more is false if the consumer has ended that. The
+// source is no longer in use when Run returns.
 func (d *Delivery) Run(ctx context.Context, source Source, yield Yield) (more bool, err error) {
 	if d.dir != nil {
 		more, err = d.runWithFiles(ctx, source, yield)

@@ -21,13 +21,13 @@ import (
 
 // Limits of the results whose files are on their way into a folder.
 const (
-	// At most savedResults results wait for their files. One download has the files of as many results, or of
-	// fewer if they reach savedBytes.
+	// At most savedResults results wait for their files. One download has the files of as many
+	// results, or of fewer if they reach savedBytes.
 	savedResults, savedBytes = 512, 64 << 20
 	// waitingValues is the size in bytes of the values of all these results, unless one has more.
 	waitingValues = 32 << 20
-	// saveInterval is the time between two downloads while results keep arriving. The files of one download share
-	// their request and their wait for the disk.
+	// saveInterval is the time between two downloads while results keep arriving. The files of one
+	// download share their request and their wait for the disk.
 	saveInterval = 50 * time.Millisecond
 )
 
@@ -38,7 +38,8 @@ type destination interface {
 	Close() error
 }
 
-// runWithFiles passes the results of a source to yield, each after its files. Another goroutine reads ahead.
+// runWithFiles passes the results of a source to yield, each after its files. Another goroutine
+// reads ahead.
 func (d *Delivery) runWithFiles(ctx context.Context, source Source, yield Yield) (more bool, err error) {
 	s := &saver{farm: d.farm, dir: d.dir, ends: make(chan read.Result, savedResults), credit: semaphore.NewWeighted(waitingValues), complete: make(chan struct{})}
 	ctx, cancel := context.WithCancel(ctx)
@@ -127,8 +128,9 @@ func (s *saver) run(ctx context.Context, yield Yield) (more bool, err error) {
 	return true, nil
 }
 
-// gather returns the results whose files share a download with those of first. If the previous download left no
-// result behind, gather waits for further ones until saveInterval has passed since its start.
+// gather returns the results whose files share a download with those of first. If the previous
+// download left no result behind, gather waits for further ones until saveInterval has passed since
+// its start.
 func (s *saver) gather(first read.Result) []read.Result {
 	if wait := time.Until(s.nextDownload); wait > 0 && first.Created != nil && first.Error == nil {
 		select {
@@ -148,7 +150,8 @@ func (s *saver) gather(first read.Result) []read.Result {
 	return batch
 }
 
-// save downloads and writes the files of some results. It returns the number of results before the first error.
+// save downloads and writes the files of some results. It returns the number of results before the
+// first error.
 func (s *saver) save(ctx context.Context, batch []read.Result) (int, error) {
 	var manifests []*api.Manifest
 	for _, x := range batch {

@@ -10,7 +10,8 @@ import (
 	"farm/tasks/internal/job/read"
 )
 
-// The first result has a download of its own, later ones share theirs, and the last one does not wait.
+// The first result has a download of its own, later ones share theirs, and the last one does not
+// wait.
 func TestResultsShareDownloads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &saver{ends: make(chan read.Result, savedResults), complete: make(chan struct{})}

@@ -29,8 +29,9 @@ func openOutDir(ctx context.Context, farm record.Farm, path string) (*bundle.Out
 	return dir, nil
 }
 
-// productSearch implements bundle.Products. It skips whatever it cannot read, for example for lack of a right. A file
-// that it misses is a conflict, which loses nothing. Its methods return false when yield has.
+// productSearch implements bundle.Products. It skips whatever it cannot read, for example for lack
+// of a right. A file that it misses is a conflict, which loses nothing. Its methods return false
+// when yield has.
 type productSearch struct {
 	farm   record.Farm
 	wanted func([]bundle.Entry) bool
@@ -53,7 +54,8 @@ func (s productSearch) searchKind(ctx context.Context, kind kinds.Name) bool {
 	}
 }
 
-// searchPage downloads the first chunk of each bundle, which usually has all its names, and the rest only if it is wanted.
+// searchPage downloads the first chunk of each bundle, which usually has all its names, and the
+// rest only if it is wanted.
 func (s productSearch) searchPage(ctx context.Context, page []*api.Task) bool {
 	var bundles, beginnings []*api.Manifest
 	for _, t := range page {

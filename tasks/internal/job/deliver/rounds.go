@@ -11,8 +11,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// FilesOfRounds writes the bundles of one namespace of a loop into a folder, in their order. A later
-// file replaces an earlier one. It calls written for each bundle that it has read completely.
+// FilesOfRounds writes the bundles of one namespace of a loop into a folder, in their order. A
+// later file replaces an earlier one. It calls written for each bundle that it has read completely.
 func FilesOfRounds(ctx context.Context, farm record.Farm, list []*api.LoopFiles, path string, written func([]bundle.Entry)) error {
 	dir, err := openOutDir(ctx, farm, path)
 	if err != nil {

@@ -10,13 +10,13 @@ import (
 	"farm/internal/base/wire"
 )
 
-// The received files of a loop give way when the farm's disks are full. A script that repeats or extends
-// its loop then asks for files that the farm no longer has, but that its folder still has. So the user's
-// cache keeps a memo of what a folder has received. Without the memo such a command fails, so a missing
-// or damaged memo causes no wrong result.
+// The received files of a loop give way when the farm's disks are full. A script that repeats or
+// extends its loop then asks for files that the farm no longer has, but that its folder still has.
+// So the user's cache keeps a memo of what a folder has received. Without the memo such a command
+// fails, so a missing or damaged memo causes no wrong result.
 //
-// A memo is a list of records, and each page of bundles appends one: the numbers of its first and next
-// bundle, and the name, size and time of each written file.
+// A memo is a list of records, and each page of bundles appends one: the numbers of its first and
+// next bundle, and the name, size and time of each written file.
 
 const (
 	maxRoundMemos     = 1024
@@ -63,8 +63,8 @@ func (m *RoundsMemo) Next() uint64 {
 	return next
 }
 
-// IsIntact reports whether the folder has received the bundles below a number, and still has all its
-// files as they were written.
+// IsIntact reports whether the folder has received the bundles below a number, and still has all
+// its files as they were written.
 func (m *RoundsMemo) IsIntact(below uint64) bool {
 	next, stamps := m.read()
 	for name, stamp := range stamps {

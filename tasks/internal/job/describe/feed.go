@@ -20,8 +20,8 @@ type mapInput struct {
 	err  error
 }
 
-// Feed passes inputs from the goroutine that reads them to one consumer. Each input is available at once, but
-// the consumer takes all that wait together.
+// Feed passes inputs from the goroutine that reads them to one consumer. Each input is available at
+// once, but the consumer takes all that wait together.
 type Feed struct {
 	mu      sync.Mutex
 	waiting []mapInput
@@ -36,7 +36,8 @@ type Feed struct {
 	ended bool
 }
 
-// NewFeed reads inputs on its own goroutine, because reading can block. stop waits for the end of that goroutine.
+// NewFeed reads inputs on its own goroutine, because reading can block. stop waits for the end of
+// that goroutine.
 func NewFeed(ctx context.Context, inputs iter.Seq2[json.RawMessage, error]) (_ *Feed, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	f := &Feed{filled: make(chan struct{}, 1), emptied: make(chan struct{}, 1)}
@@ -89,7 +90,8 @@ func (f *Feed) add(in mapInput) (full bool) {
 
 func (f *Feed) full() bool { return len(f.waiting) >= maxFed || f.bytes >= MaxChunkBytes }
 
-// Next returns the next input. It returns nil if the inputs have ended, or if late fires first. late can be nil.
+// Next returns the next input. It returns nil if the inputs have ended, or if late fires first.
+// late can be nil.
 func (f *Feed) Next(ctx context.Context, late <-chan time.Time) (json.RawMessage, error) {
 	if f.used == len(f.taken) {
 		if len(f.filled) > 0 {

@@ -12,7 +12,8 @@ import (
 
 // Findings has what the checks of one map have found so far. It is safe for concurrent use.
 type Findings struct {
-	// Code is the answer of the farm about the cell. A map asks once, so that all its passes convert the inputs alike.
+	// Code is the answer of the farm about the cell. A map asks once, so that all its passes
+	// convert the inputs alike.
 	Code atomic.Pointer[api.Findings]
 
 	mu       sync.Mutex

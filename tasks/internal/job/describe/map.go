@@ -1,4 +1,5 @@
-// Package describe is the first stage of a job: it has the description that all later stages read, and the feed of its inputs.
+// Package describe is the first stage of a job: it has the description that all later stages read,
+// and the feed of its inputs.
 package describe
 
 import (
@@ -18,17 +19,19 @@ const (
 	MaxChunkBytes = 256 << 10
 )
 
-// Map is all that the later stages know about the wishes of the user. The fields without a comment are those of tasks.Map.
+// Map is all that the later stages know about the wishes of the user. The fields without a comment
+// are those of tasks.Map.
 //
-// Invariants: making a Map reads no input and no file, and sends no request. So it can contradict itself. No stage changes it,
-// except for its Findings.
+// Invariants: making a Map reads no input and no file, and sends no request. So it can contradict
+// itself. No stage changes it, except for its Findings.
 type Map struct {
 	ID       string
 	Inputs   iter.Seq2[json.RawMessage, error] // can be nil for a stage of a pipeline
 	Kind     *kinds.Kind
 	Findings *Findings // shared by all descriptions of one tasks.MapRun
 
-	// Spec and Task have all that the farm needs to know. An option that only the farm reads is in them, and nowhere else.
+	// Spec and Task have all that the farm needs to know. An option that only the farm reads is in
+	// them, and nowhere else.
 	Spec *api.JobSpec                     // without the parts that stage check finds out
 	Task func(Batch) (*api.Submit, error) // returns the submission of a batch, likewise
 
@@ -52,8 +55,9 @@ type Map struct {
 
 	IgnoreChanges []string
 
-	// BeginFold gives the variables of the fold their initial values, unless the job has begun before. source is the cell
-	// of the fold. The job itself waits for that task. isNew reports that the job of a fold does not exist.
+	// BeginFold gives the variables of the fold their initial values, unless the job has begun
+	// before. source is the cell of the fold. The job itself waits for that task. isNew reports
+	// that the job of a fold does not exist.
 	BeginFold func(ctx context.Context, source string) (isNew bool, err error)
 
 	GetsFiles  bool   // each input gets the files of an earlier job; stage check sets it in a copy

@@ -10,8 +10,9 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// Tasks that other tasks submit into a job have joined it. They belong to no input, but their files and their
-// failures belong to the job. They follow the inputs in the order of their IDs, which does not depend on timing.
+// Tasks that other tasks submit into a job have joined it. They belong to no input, but their files
+// and their failures belong to the job. They follow the inputs in the order of their IDs, which
+// does not depend on timing.
 
 // joined has the joined tasks that a Reader has not returned yet.
 type joined struct {

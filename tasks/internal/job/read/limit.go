@@ -9,9 +9,9 @@ import (
 
 // Limit ends the results of a map where its job stops.
 //
-// The farm stops a job at its limit of failed inputs, and when its fold cannot begin. A map that reads results counts
-// the failures too, in the order of the inputs, to end at the same input. If the farm cannot keep the limit, that count
-// is the only one, and the map cancels the job.
+// The farm stops a job at its limit of failed inputs, and when its fold cannot begin. A map that
+// reads results counts the failures too, in the order of the inputs, to end at the same input. If
+// the farm cannot keep the limit, that count is the only one, and the map cancels the job.
 type Limit struct {
 	StopAfter int // number of failed inputs at which the results end; not positive: none
 	HasFold   bool
@@ -23,7 +23,8 @@ type Limit struct {
 	sawCancelled bool // an input was cancelled for another reason than the fold
 }
 
-// count counts a failed input of a job. It returns false if the input has only been cancelled because the fold could not begin.
+// count counts a failed input of a job. It returns false if the input has only been cancelled
+// because the fold could not begin.
 func (l *Limit) count(ctx context.Context, farm record.Farm, id string, x *Result) bool {
 	l.failed++
 	firstCancelled := x.State == record.Cancelled && l.HasFold && !l.sawCancelled

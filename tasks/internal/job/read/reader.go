@@ -14,13 +14,16 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// Reader returns the results of a job. Maps and readers of existing jobs share it, so both get the same.
+// Reader returns the results of a job. Maps and readers of existing jobs share it, so both get the
+// same.
 //
 // Invariants:
 //
-//   - Each input of a kept task has exactly one result, and results come in the order of the inputs. The tasks that have joined the job follow.
+//   - Each input of a kept task has exactly one result, and results come in the order of the
+//     inputs. The tasks that have joined the job follow.
 //   - A failed input has the outcome of its newest retry.
-//   - Results that end without an error are complete. The results behind a gap come before its error.
+//   - Results that end without an error are complete. The results behind a gap come before its
+//     error.
 //   - A Reader has no goroutine, and allocates nothing for an input that has succeeded in a batch.
 type Reader struct {
 	farm  record.Farm
@@ -41,9 +44,11 @@ type Reader struct {
 	last, lastBatch string // the tasks whose standard error has had its turn; retries interrupt the inputs of a batch
 }
 
-// Tasks is a source of the finished tasks of a map. It is a Stored, or the stream of the client that sends the map.
+// Tasks is a source of the finished tasks of a map. It is a Stored, or the stream of the client
+// that sends the map.
 type Tasks interface {
-	// Next waits for the task that begins with input first. After the last one it returns no task, and must not be called again.
+	// Next waits for the task that begins with input first. After the last one it returns no task,
+	// and must not be called again.
 	Next(ctx context.Context, first uint64) (Task, error)
 }
 
@@ -60,7 +65,8 @@ type Options struct {
 	Limit  *Limit // can be nil
 	Stderr bool   // the first input of each task gets its standard error
 
-	// ListJoined, if not nil, returns the joined tasks of a finished job, except those that a retry has replaced.
+	// ListJoined, if not nil, returns the joined tasks of a finished job, except those that a retry
+	// has replaced.
 	ListJoined func(context.Context, record.Job) ([]*api.Task, error)
 	AllJoined  bool // the joined tasks come also if all have succeeded
 }
@@ -70,7 +76,8 @@ func New(farm record.Farm, job string, tasks Tasks, o Options) *Reader {
 	return &Reader{farm: farm, job: job, tasks: tasks, o: o}
 }
 
-// Next returns the next result, which is valid until the next call. It returns nil at the end. The end and an error are final.
+// Next returns the next result, which is valid until the next call. It returns nil at the end. The
+// end and an error are final.
 func (r *Reader) Next(ctx context.Context) (*Result, error) {
 	var more bool
 	var err error
@@ -140,8 +147,8 @@ func (r *Reader) nextTask(ctx context.Context) (more bool, err error) {
 	return err == nil, err
 }
 
-// remarkOnPrints points to the output of the first task that has printed something. The results lack
-// that output, unless the task is a command.
+// remarkOnPrints points to the output of the first task that has printed something. The results
+// lack that output, unless the task is a command.
 func (r *Reader) remarkOnPrints(ctx context.Context, t *api.Task) {
 	if r.sawPrints || t.StdoutBytes+t.StderrBytes == 0 || t.Kind == string(kinds.Command) {
 		return
@@ -150,7 +157,8 @@ func (r *Reader) remarkOnPrints(ctx context.Context, t *api.Task) {
 	warning.Tell(ctx, fmt.Sprintf("the function prints, and each task keeps its own output. See: farm logs %s", t.Id))
 }
 
-// readFailure asks for the inputs of the present task, which has not succeeded, and for the number of retries.
+// readFailure asks for the inputs of the present task, which has not succeeded, and for the number
+// of retries.
 func (r *Reader) readFailure(ctx context.Context) error {
 	t, err := r.farm.TaskWithInputs(ctx, r.task.Id)
 	if err != nil {
@@ -171,7 +179,8 @@ func (r *Reader) readFailure(ctx context.Context) error {
 	return nil
 }
 
-// addStderr gives the result the standard error of its task, unless an earlier result has it. Lists of tasks lack it.
+// addStderr gives the result the standard error of its task, unless an earlier result has it. Lists
+// of tasks lack it.
 func (r *Reader) addStderr(ctx context.Context) error {
 	x := &r.result
 	lacksIt := x.hasStderr && (x.Stderr == "" || x.StderrCut)

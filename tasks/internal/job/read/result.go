@@ -14,7 +14,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// Result is the outcome of an input, or of a task that has joined the job. tasks.InputResult describes the fields.
+// Result is the outcome of an input, or of a task that has joined the job. tasks.InputResult
+// describes the fields.
 type Result struct {
 	Position          uint64
 	Task, State       string
@@ -48,8 +49,9 @@ type Input struct {
 	Retries uint64 // number of times that the job was retried
 }
 
-// Follow sets the outcome of an input: that in its own task, or after a failure that of its newest retry. It is the only
-// code that follows retries. lookup returns a task, and decides whether to wait for its end.
+// Follow sets the outcome of an input: that in its own task, or after a failure that of its newest
+// retry. It is the only code that follows retries. lookup returns a task, and decides whether to
+// wait for its end.
 func (x *Result) Follow(ctx context.Context, in Input, lookup func(context.Context, string) (*api.Task, error)) error {
 	x.setOutcome(in.Task, in.Index)
 	if !record.HasFailed(x.State) {
@@ -67,7 +69,8 @@ func (x *Result) Follow(ctx context.Context, in Input, lookup func(context.Conte
 	return nil
 }
 
-// retriedID returns the ID of the task that retries the input in a round. The farm creates these IDs in the same way.
+// retriedID returns the ID of the task that retries the input in a round. The farm creates these
+// IDs in the same way.
 func (in Input) retriedID(round uint64) string {
 	if in.Of == 1 {
 		return fmt.Sprintf("%s/r%d", in.Task.Id, round)
@@ -104,7 +107,8 @@ func (x *Result) setOutcome(t *api.Task, k int) {
 	}
 }
 
-// hasOneValue reports whether a task has succeeded whose kind has one input in each task. Its value is the result.
+// hasOneValue reports whether a task has succeeded whose kind has one input in each task. Its value
+// is the result.
 func hasOneValue(t *api.Task) bool {
 	return t.State == record.Succeeded && !kinds.Of(t.Kind, kinds.HandlerIn(t.Needs)).Has(kinds.Batch)
 }

@@ -9,8 +9,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// Stored is the Tasks of a job that another client has sent, or still sends. The ID of each task contains the position of
-// its first input, so the number of results leads to the next task.
+// Stored is the Tasks of a job that another client has sent, or still sends. The ID of each task
+// contains the position of its first input, so the number of results leads to the next task.
 type Stored struct {
 	farm  record.Farm
 	job   record.Job
@@ -27,7 +27,8 @@ func NewStored(farm record.Farm, job record.Job, keepInputs bool) *Stored {
 	return s
 }
 
-// Next implements Tasks. After the last task it returns an error if the job lacks the end of its input.
+// Next implements Tasks. After the last task it returns an error if the job lacks the end of its
+// input.
 func (s *Stored) Next(ctx context.Context, first uint64) (Task, error) {
 	if !s.hasMore(first) {
 		return Task{}, record.Incomplete(s.job.Incomplete)
@@ -59,8 +60,8 @@ func (s *Stored) wait(ctx context.Context, first uint64) (t Task, err error) {
 	return t, err
 }
 
-// explainMissing returns the reason why the job has no task for an input, or nil if its inputs end there. The job may
-// have ended meanwhile, or its client may still submit tasks.
+// explainMissing returns the reason why the job has no task for an input, or nil if its inputs end
+// there. The job may have ended meanwhile, or its client may still submit tasks.
 func (s *Stored) explainMissing(ctx context.Context, first uint64) (err error) {
 	submitted := first < s.job.Inputs
 	if s.job, err = s.farm.Job(ctx, s.job.Id); err != nil {

@@ -19,8 +19,8 @@ var (
 	ErrDetached   = errors.New("detached")
 )
 
-// Incomplete returns Job.Incomplete as an error that matches ErrIncomplete and ErrConflict. It returns nil for the
-// empty sentence of a job that has the end of its input.
+// Incomplete returns Job.Incomplete as an error that matches ErrIncomplete and ErrConflict. It
+// returns nil for the empty sentence of a job that has the end of its input.
 func Incomplete(sentence string) error {
 	if sentence == "" {
 		return nil
@@ -59,7 +59,8 @@ func (e StoppedError) Error() string { return string(e) }
 // Is reports whether the error matches a sentinel.
 func (StoppedError) Is(target error) bool { return target == ErrStopped || target == ErrCancelled }
 
-// TaskError is the failure of a task that ends a whole map. Package tasks returns its own TaskError instead.
+// TaskError is the failure of a task that ends a whole map. Package tasks returns its own TaskError
+// instead.
 type TaskError struct{ Task *api.Task }
 
 func (e *TaskError) Error() string { return fmt.Sprintf("task %s has not succeeded", e.Task.GetId()) }

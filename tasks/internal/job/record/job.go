@@ -1,5 +1,6 @@
-// Package record has the calls that read and change the records of a job and of its tasks. The stages of a job share
-// them with the methods of tasks.Client, which only translate the answers into their own types.
+// Package record has the calls that read and change the records of a job and of its tasks. The
+// stages of a job share them with the methods of tasks.Client, which only translate the answers
+// into their own types.
 package record
 
 import (
@@ -30,7 +31,8 @@ func JobOf(j *api.Job) Job {
 	return Job{j}
 }
 
-// Resumable reports whether a job is cancelled, or was resumed by a request that may have been interrupted.
+// Resumable reports whether a job is cancelled, or was resumed by a request that may have been
+// interrupted.
 func (j Job) Resumable() bool {
 	reopened := j.State == "open" && j.Retries > 0
 	return j.Cancelling || j.State == "cancelled" || reopened
@@ -53,7 +55,8 @@ func (f Farm) Job(ctx context.Context, id string) (Job, error) {
 	return f.CallJob(ctx, "get", id, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}})
 }
 
-// OpenJob creates a job, or returns the existing one. parcels are the values to which the attachments of its spec refer.
+// OpenJob creates a job, or returns the existing one. parcels are the values to which the
+// attachments of its spec refer.
 func (f Farm) OpenJob(ctx context.Context, q *api.OpenJob, parcels []*payload.Parcel) (Job, error) {
 	r, err := f.Payload.Do(ctx, &api.Call{Op: &api.Call_OpenJob{OpenJob: q}}, parcels)
 	if err != nil {
@@ -123,7 +126,8 @@ func (f Farm) ResumeJob(ctx context.Context, id string, o Retry) (Job, error) {
 	return f.RetryJob(ctx, job, true, o)
 }
 
-// RetryJob retries the inputs of a job that have no result. With resume, a job that lacks the end of its input becomes open.
+// RetryJob retries the inputs of a job that have no result. With resume, a job that lacks the end
+// of its input becomes open.
 func (f Farm) RetryJob(ctx context.Context, job Job, resume bool, o Retry) (Job, error) {
 	if err := Incomplete(job.Incomplete); err != nil && !resume {
 		return Job{}, fmt.Errorf("retry job %s: %w", job.Id, err)

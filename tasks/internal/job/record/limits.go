@@ -30,8 +30,8 @@ func (f Farm) LimitFailures(ctx context.Context, id string, stopAfter int) (Job,
 	return f.CallJob(ctx, "limit", id, &api.Call{Op: &api.Call_LimitJob{LimitJob: q}})
 }
 
-// RaiseRetriesIfLower is RaiseRetries for a map that continues a job. It does nothing if the first task already has n retries,
-// or if the token cannot raise them.
+// RaiseRetriesIfLower is RaiseRetries for a map that continues a job. It does nothing if the first
+// task already has n retries, or if the token cannot raise them.
 func (f Farm) RaiseRetriesIfLower(ctx context.Context, id string, n int) error {
 	if n == 0 {
 		return nil

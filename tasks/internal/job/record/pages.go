@@ -13,7 +13,8 @@ import (
 // MaxPage is the greatest number of tasks or inputs in one answer.
 const MaxPage = 1000
 
-// maxPageAge is the time after which an unfinished task in a page is a reason to read the page again.
+// maxPageAge is the time after which an unfinished task in a page is a reason to read the page
+// again.
 const maxPageAge = 250 * time.Millisecond
 
 // Pages reads the tasks of a map with their inputs, many in one request. Its user asks for them in
@@ -48,7 +49,8 @@ func (p *Pages) Find(ctx context.Context, first uint64) (*api.Task, error) {
 	return t, nil
 }
 
-// Wait is like Farm.WaitTask for the task that begins with input first, and also returns its inputs.
+// Wait is like Farm.WaitTask for the task that begins with input first, and also returns its
+// inputs.
 func (p *Pages) Wait(ctx context.Context, first uint64) (*api.Task, []json.RawMessage, error) {
 	if len(p.page) > 0 && !HasEnded(p.page[0]) && time.Since(p.read) > maxPageAge {
 		p.page = nil

@@ -12,18 +12,20 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// pipelineLevel is the feature level from which a farm has pipelines. An earlier farm would ignore the earlier jobs of a stage.
+// pipelineLevel is the feature level from which a farm has pipelines. An earlier farm would ignore
+// the earlier jobs of a stage.
 const pipelineLevel = 12
 
-// A farm that has just been upgraded raises its level a moment after its start. A client asks for the level at most
-// levelTries times, with a pause of levelPause.
+// A farm that has just been upgraded raises its level a moment after its start. A client asks for
+// the level at most levelTries times, with a pause of levelPause.
 const levelTries, levelPause = 50, 100 * time.Millisecond
 
 // CheckPipelines returns an error unless the farm has pipelines.
 func (f Farm) CheckPipelines(ctx context.Context) error {
 	isOld := func(n *api.NodeInfo) bool { return n.Reachable && n.Level < pipelineLevel }
 	for try := 0; ; try++ {
-		// The level never falls, so any node can confirm it. With Own, the leader asks the members for their levels.
+		// The level never falls, so any node can confirm it. With Own, the leader asks the members
+		// for their levels.
 		r, err := f.Conn.Do(ctx, &api.Call{Stale: try == 0, Op: &api.Call_Status{Status: &api.GetStatus{Own: try > 0}}}, false)
 		status := r.GetStatus()
 		switch {
@@ -39,11 +41,12 @@ func (f Farm) CheckPipelines(ctx context.Context) error {
 	}
 }
 
-// inputsPerPage is the number of inputs after which a page of InputTasks ends. The farm also limits its tasks and bytes.
+// inputsPerPage is the number of inputs after which a page of InputTasks ends. The farm also limits
+// its tasks and bytes.
 const inputsPerPage = 16_384
 
-// InputTasks yields the tasks of a map that has all its inputs, in their order. Each has only its position, its inputs and its
-// state. An error is the last element.
+// InputTasks yields the tasks of a map that has all its inputs, in their order. Each has only its
+// position, its inputs and its state. An error is the last element.
 func (f Farm) InputTasks(ctx context.Context, job Job) iter.Seq2[*api.Task, error] {
 	return func(yield func(*api.Task, error) bool) {
 		for first := uint64(0); first < job.Inputs; {

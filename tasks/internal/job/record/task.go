@@ -63,7 +63,8 @@ func (f Farm) TaskWithInputs(ctx context.Context, id string) (*api.Task, error) 
 	return r.GetTask(), err
 }
 
-// WaitTask waits until a task has ended, and returns it complete. A failure of the task is no error.
+// WaitTask waits until a task has ended, and returns it complete. A failure of the task is no
+// error.
 func (f Farm) WaitTask(ctx context.Context, id string) (*api.Task, error) {
 	for {
 		round := WaitRound
@@ -82,8 +83,9 @@ func (f Farm) WaitTask(ctx context.Context, id string) (*api.Task, error) {
 	}
 }
 
-// Complete adds the whole result and output to a finished task. farm keeps the end of a long output only for some
-// minutes; after that, StdoutBytes shows how much is missing. An error means that the large result could not be read.
+// Complete adds the whole result and output to a finished task. farm keeps the end of a long output
+// only for some minutes; after that, StdoutBytes shows how much is missing. An error means that the
+// large result could not be read.
 func (f Farm) Complete(ctx context.Context, t *api.Task) error {
 	if err := reserveResult(ctx, t); err != nil {
 		return err
@@ -96,7 +98,8 @@ func (f Farm) Complete(ctx context.Context, t *api.Task) error {
 	return f.ReadResult(ctx, t)
 }
 
-// reserveResult lets a server that calls the client for others wait for the memory of a task's result.
+// reserveResult lets a server that calls the client for others wait for the memory of a task's
+// result.
 func reserveResult(ctx context.Context, t *api.Task) error {
 	reserve := memory.OfResults(ctx)
 	if reserve == nil {
@@ -105,7 +108,8 @@ func reserveResult(ctx context.Context, t *api.Task) error {
 	return reserve(int64(proto.Size(t)) + int64(t.GetLargeResult().GetSize()) + int64(t.GetWhole().GetSize()))
 }
 
-// ReadWholeOutput adds the complete output to a task, if the farm still has it. It fails only in a node that lacks the memory.
+// ReadWholeOutput adds the complete output to a task, if the farm still has it. It fails only in a
+// node that lacks the memory.
 func (f Farm) ReadWholeOutput(ctx context.Context, t *api.Task) error {
 	b, err := f.Conn.Download(ctx, t.Whole)
 	if headroom.IsRefusal(err) {

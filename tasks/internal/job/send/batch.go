@@ -18,7 +18,8 @@ import (
 // maxBatchWait is how long an incomplete batch waits for more inputs.
 const maxBatchWait = 20 * time.Millisecond
 
-// batcher cuts the inputs into batches, and passes each to an outlet. Only the goroutine that submits uses it.
+// batcher cuts the inputs into batches, and passes each to an outlet. Only the goroutine that
+// submits uses it.
 type batcher struct {
 	*Job
 	pace     *pacer
@@ -43,7 +44,8 @@ type batcher struct {
 
 // An outlet takes the batches of a map. submit.go and files.go have the three that submit them.
 type outlet interface {
-	// await waits until the outlet would take a new batch. The batch is cut afterwards, so it has the newest size.
+	// await waits until the outlet would take a new batch. The batch is cut afterwards, so it has
+	// the newest size.
 	await(context.Context) error
 	// add takes the current batch, and calls nextBatch.
 	add(context.Context) error
@@ -77,7 +79,8 @@ func (b *batcher) readInputs(ctx context.Context) (_ *describe.Feed, stop func()
 	return b.plan.ReadInputs(ctx)
 }
 
-// sendAll passes all inputs to an outlet: first in the batches that the job already has, and then in new ones.
+// sendAll passes all inputs to an outlet: first in the batches that the job already has, and then
+// in new ones.
 func (b *batcher) sendAll(ctx context.Context, out outlet) error {
 	inputs, stop := b.readInputs(ctx)
 	defer stop()
@@ -107,8 +110,8 @@ func (b *batcher) sendAll(ctx context.Context, out outlet) error {
 	return nil
 }
 
-// fillBatch adds inputs to the current batch until it is full or the inputs have ended. If the map has a
-// timer, it also stops when the first input has waited for maxBatchWait.
+// fillBatch adds inputs to the current batch until it is full or the inputs have ended. If the map
+// has a timer, it also stops when the first input has waited for maxBatchWait.
 func (b *batcher) fillBatch(ctx context.Context, inputs *describe.Feed) error {
 	for !b.full() {
 		var late <-chan time.Time

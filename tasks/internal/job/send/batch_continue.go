@@ -14,11 +14,12 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// A map with the ID of an existing job continues that job. It walks through the job's tasks, whose IDs follow
-// from their first inputs, and compares their inputs with its own. It fills the gaps that a client left when
-// it died, and then goes on like a new map.
+// A map with the ID of an existing job continues that job. It walks through the job's tasks, whose
+// IDs follow from their first inputs, and compares their inputs with its own. It fills the gaps
+// that a client left when it died, and then goes on like a new map.
 
-// Compare returns ErrConflict if the existing job has other work, files or inputs. It creates no tasks.
+// Compare returns ErrConflict if the existing job has other work, files or inputs. It creates no
+// tasks.
 func (j *Job) Compare(ctx context.Context) error {
 	if err := j.open(ctx); err != nil {
 		return err
@@ -36,8 +37,8 @@ func (j *Job) Compare(ctx context.Context) error {
 }
 
 // continueJob takes the inputs of the tasks that the job already has, and calls submit for each of
-// these batches as the current one. The inputs must be the same as before. Existing tasks keep their
-// size, even if Chunk has changed.
+// these batches as the current one. The inputs must be the same as before. Existing tasks keep
+// their size, even if Chunk has changed.
 func (b *batcher) continueJob(ctx context.Context, inputs *describe.Feed, submit func(context.Context) error) error {
 	b.continuing = true
 	defer func() { b.continuing = false }()
@@ -67,7 +68,8 @@ func (b *batcher) continueJob(ctx context.Context, inputs *describe.Feed, submit
 	}
 }
 
-// takeMissingInputs takes a batch of the inputs before the job's next task, if there is such a task.
+// takeMissingInputs takes a batch of the inputs before the job's next task, if there is such a
+// task.
 func (b *batcher) takeMissingInputs(ctx context.Context, inputs *describe.Feed) error {
 	n, err := b.inputsToNextTask(ctx)
 	if err != nil {

@@ -20,12 +20,13 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// A map stops before it opens its job if it would reuse or keep a result, and a file has changed that the run can have read.
-// Package named has the rule for the files. This file finds the results.
+// A map stops before it opens its job if it would reuse or keep a result, and a file has changed
+// that the run can have read. Package named has the rule for the files. This file finds the
+// results.
 //
-// Most maps are done at once, because nothing has changed since any earlier job of their command. The others read their inputs
-// in advance, because a change matters only for a result that they would really get: after an edit of both a script and its
-// module, all inputs run again anyway.
+// Most maps are done at once, because nothing has changed since any earlier job of their command.
+// The others read their inputs in advance, because a change matters only for a result that they
+// would really get: after an edit of both a script and its module, all inputs run again anyway.
 
 // checkChanges returns ErrConflict for such a change.
 func (j *Job) checkChanges(ctx context.Context) error {
@@ -61,8 +62,9 @@ func (j *Job) checkChanges(ctx context.Context) error {
 	return nil
 }
 
-// CheckRetry returns ErrConflict if the retry of a job and its pipeline would put new results beside stale ones. It looks only at
-// the jobs in the current folder, and only for a context from named.WithCheckedRetries.
+// CheckRetry returns ErrConflict if the retry of a job and its pipeline would put new results
+// beside stale ones. It looks only at the jobs in the current folder, and only for a context from
+// named.WithCheckedRetries.
 func CheckRetry(ctx context.Context, farm record.Farm, job record.Job) error {
 	ignored, checks := named.CheckedRetries(ctx)
 	if !checks {
@@ -112,7 +114,8 @@ func checkOneRetry(ctx context.Context, farm record.Farm, job record.Job, ignore
 	return nil
 }
 
-// findDonors returns the jobs whose results the map can get, the newest first. Its own job precedes them.
+// findDonors returns the jobs whose results the map can get, the newest first. Its own job precedes
+// them.
 func (j *Job) findDonors(ctx context.Context) (donors []record.Job, err error) {
 	if j.plan.Here {
 		own, err := j.farm.Job(ctx, j.plan.ID)
@@ -135,8 +138,9 @@ func (j *Job) findDonors(ctx context.Context) (donors []record.Job, err error) {
 	return append(donors, slices.DeleteFunc(others, func(job record.Job) bool { return job.Id == j.plan.ID })...), err
 }
 
-// similarJobs returns the client's jobs in a state that have the same place and the same fixed words as the map, the newest
-// first. Their command lines can spell the placeholders differently. An empty state selects all.
+// similarJobs returns the client's jobs in a state that have the same place and the same fixed
+// words as the map, the newest first. Their command lines can spell the placeholders differently.
+// An empty state selects all.
 func (j *Job) similarJobs(ctx context.Context, state string) (jobs []record.Job, err error) {
 	var folder, token string
 	if j.plan.Here {
@@ -214,7 +218,8 @@ type wantedResults struct {
 	onlyJob string          // see api.Submit.ReuseJob
 }
 
-// describeInputs describes all inputs as for their submission, which also tells the visit of their named files.
+// describeInputs describes all inputs as for their submission, which also tells the visit of their
+// named files.
 func (j *Job) describeInputs(ctx context.Context) (*wantedResults, error) {
 	trial := &Job{farm: j.farm, plan: j.plan, visit: j.visit}
 	trial.prepareReuse()
@@ -246,7 +251,8 @@ func (j *Job) describeInputs(ctx context.Context) (*wantedResults, error) {
 	return wanted, nil
 }
 
-// originsIn takes the results of a job out of the wanted ones, and returns the jobs that have computed them.
+// originsIn takes the results of a job out of the wanted ones, and returns the jobs that have
+// computed them.
 func (j *Job) originsIn(ctx context.Context, job record.Job, wanted *wantedResults) ([]string, error) {
 	if (len(wanted.counts) == 0 && !wanted.any) || cmp.Or(wanted.onlyJob, job.Id) != job.Id {
 		return nil, nil

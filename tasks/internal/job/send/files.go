@@ -13,15 +13,16 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// A group is the tasks whose files travel together. It has at most groupBytes, unless one input has more. A
-// continued map finds the tasks after a gap of at most MaxChunk inputs.
+// A group is the tasks whose files travel together. It has at most groupBytes, unless one input has
+// more. A continued map finds the tasks after a gap of at most MaxChunk inputs.
 const (
 	GroupTasks = describe.MaxChunk
 	groupBytes = 64 << 20
 )
 
-// fileSender is the outlet of a map with input files. It uploads the files of a group only when the map may
-// submit its tasks, and submits them before it begins the next group. So few chunks are ever unused, and not for long.
+// fileSender is the outlet of a map with input files. It uploads the files of a group only when the
+// map may submit its tasks, and submits them before it begins the next group. So few chunks are
+// ever unused, and not for long.
 type fileSender struct {
 	*batcher
 	accepted func(*mapTask) // gets each task when it is durable, in their order
@@ -61,7 +62,8 @@ func (b *batcher) compareFiles(ctx context.Context, inputs *describe.Feed) error
 // await does not wait, because add must first send the group.
 func (*fileSender) await(context.Context) error { return nil }
 
-// add adds the task of the current batch to the group. It first sends a group that cannot take the task now.
+// add adds the task of the current batch to the group. It first sends a group that cannot take the
+// task now.
 func (s *fileSender) add(ctx context.Context) error {
 	p, _, err := s.plan.ScanInput(s.first, s.batch[0])
 	if err != nil {
@@ -149,7 +151,8 @@ func (s *fileSender) submit(ctx context.Context, parcels []*payload.Parcel) (err
 	return s.explain(calls, s.farm.Payload.DoAll(ctx, calls, parcels, func(int, *api.Reply) {}))
 }
 
-// read sets the manifests of the group's parcels. If the farm will need the parcels, it also uploads them.
+// read sets the manifests of the group's parcels. If the farm will need the parcels, it also
+// uploads them.
 func (s *fileSender) read(ctx context.Context, parcels []*payload.Parcel) error {
 	if !s.exists && !s.plan.Reuse {
 		return s.farm.Payload.Upload(ctx, parcels, s.progress)
@@ -165,8 +168,8 @@ func (s *fileSender) read(ctx context.Context, parcels []*payload.Parcel) error 
 	return nil
 }
 
-// explain names the input whose task the farm has refused. err can be nil. If the job has stopped, explain passes on
-// the tasks before that one, because the map ends with their results.
+// explain names the input whose task the farm has refused. err can be nil. If the job has stopped,
+// explain passes on the tasks before that one, because the map ends with their results.
 func (s *fileSender) explain(calls []*api.Call, err error) error {
 	var failed *conn.CallError
 	if !errors.As(err, &failed) {
@@ -181,8 +184,8 @@ func (s *fileSender) explain(calls []*api.Call, err error) error {
 	return fmt.Errorf("input %d (%.100s): %w", position, s.plan.Listed.Inputs[position], failed.Err)
 }
 
-// offer submits the calls of a group without sending files. It returns the calls that the farm has not accepted, with
-// their parcels.
+// offer submits the calls of a group without sending files. It returns the calls that the farm has
+// not accepted, with their parcels.
 func (s *fileSender) offer(ctx context.Context) (calls []*api.Call, parcels []*payload.Parcel, err error) {
 	copies := make([]*api.Call, len(s.calls))
 	for i, call := range s.calls {

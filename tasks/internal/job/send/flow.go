@@ -7,9 +7,10 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// flow decides when a map may submit its next task. It has two limits. The one for unfinished tasks is low while
-// the map learns the right size of its batches. The one for unread tasks bounds the memory of the client and the
-// results that wait in the farm. One goroutine calls wait and add; any can call the other methods.
+// flow decides when a map may submit its next task. It has two limits. The one for unfinished tasks
+// is low while the map learns the right size of its batches. The one for unread tasks bounds the
+// memory of the client and the results that wait in the farm. One goroutine calls wait and add; any
+// can call the other methods.
 type flow struct {
 	maxAwaited int // number of tasks whose results the client may await at once
 

@@ -17,8 +17,9 @@ import (
 // maxKnownFolders is the number of folders whose existence an outFolders remembers.
 const maxKnownFolders = 10_000
 
-// outFolders finds the folders of ResultOptions.OutDir that commands name. They are no part of a bundle, because
-// a job creates some of them itself, and must still be the same job when it is continued.
+// outFolders finds the folders of ResultOptions.OutDir that commands name. They are no part of a
+// bundle, because a job creates some of them itself, and must still be the same job when it is
+// continued.
 type outFolders struct {
 	dir     string
 	program string          // see programOf
@@ -49,8 +50,9 @@ func (o *outFolders) addTo(msg *api.Submit, line *argv.Template, input json.RawM
 	return nil
 }
 
-// isLeftToCommand reports whether a command must create a folder itself, because it is missing or because an earlier job
-// of the same program has created it. An empty folder is always the user's preparation.
+// isLeftToCommand reports whether a command must create a folder itself, because it is missing or
+// because an earlier job of the same program has created it. An empty folder is always the user's
+// preparation.
 func (o *outFolders) isLeftToCommand(folder argv.Folder) bool {
 	if folder.IsParent {
 		return false

@@ -14,9 +14,10 @@ import (
 	"farm/internal/base/disk"
 )
 
-// Some tools need their output folder, and others create it and refuse an existing one. After the first job, ResultOptions.OutDir
-// has that folder in both cases. So the user's cache folder remembers which folders a program has created itself.
-// Without that memo a run gets the folder, and its worker explains a failure.
+// Some tools need their output folder, and others create it and refuse an existing one. After the
+// first job, ResultOptions.OutDir has that folder in both cases. So the user's cache folder
+// remembers which folders a program has created itself. Without that memo a run gets the folder,
+// and its worker explains a failure.
 
 // maxFolderMemos is the number of memos in the cache.
 const maxFolderMemos = 1024
@@ -29,10 +30,12 @@ type ownFolders struct {
 	names map[string]bool
 }
 
-// codeOption matches the options of shells and of Python after which the code comes, as in sh -c or python -m.
+// codeOption matches the options of shells and of Python after which the code comes, as in sh -c or
+// python -m.
 var codeOption = regexp.MustCompile(`^-([elux]*c|m|u)$`)
 
-// programOf returns the words of a command that say what runs: the first, and a script or subcommand after it.
+// programOf returns the words of a command that say what runs: the first, and a script or
+// subcommand after it.
 func programOf(command []string) string {
 	words := strings.Fields(strings.Join(command, " "))
 	if len(words) > 2 && codeOption.MatchString(words[1]) {
@@ -66,7 +69,8 @@ func readOwnFolders(outDir, program string) *ownFolders {
 	}
 }
 
-// add records that the program runs without a folder. It writes at once, because a client can die after the first files.
+// add records that the program runs without a folder. It writes at once, because a client can die
+// after the first files.
 func (o *ownFolders) add(name string) {
 	if o.path == "" || o.names[name] || len(o.names) >= maxKnownFolders {
 		return

@@ -21,11 +21,13 @@ import (
 const (
 	// maxTidied is the number of marks of other jobs about which one map asks the farm.
 	maxTidied = 16
-	// markGrace is the age from which a mark without a job is removed. A younger one may belong to a map that is starting.
+	// markGrace is the age from which a mark without a job is removed. A younger one may belong to
+	// a map that is starting.
 	markGrace = time.Hour
 )
 
-// openJobHere opens the job of a map with Here. A new job gets a new mark, and an existing one keeps its own.
+// openJobHere opens the job of a map with Here. A new job gets a new mark, and an existing one
+// keeps its own.
 func (j *Job) openJobHere(ctx context.Context) (record.Job, error) {
 	folder, err := os.Getwd()
 	if err != nil {
@@ -102,8 +104,8 @@ func ranAll(j record.Job) bool {
 	return j.State != "open" && j.Incomplete == "" && j.Succeeded == j.Total
 }
 
-// RemoveMarks removes the mark of a map that has ended, unless a retry can need it. It does the same for some earlier
-// jobs of the same token in that folder.
+// RemoveMarks removes the mark of a map that has ended, unless a retry can need it. It does the
+// same for some earlier jobs of the same token in that folder.
 func (j *Job) RemoveMarks(ctx context.Context) {
 	if j.here == nil {
 		return

@@ -20,10 +20,12 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// A map can write its files over those of its inputs. When it is continued, these inputs differ from the ones in
-// the job. They count as the same if each of their files is exactly what their own task has created.
+// A map can write its files over those of its inputs. When it is continued, these inputs differ
+// from the ones in the job. They count as the same if each of their files is exactly what their own
+// task has created.
 
-// recordSent lets the accepted tasks of the group write their files over those that they have received.
+// recordSent lets the accepted tasks of the group write their files over those that they have
+// received.
 func (s *fileSender) recordSent() {
 	var sent bundle.Sent
 	for i, p := range s.parcels {
@@ -34,7 +36,8 @@ func (s *fileSender) recordSent() {
 	sent.Record()
 }
 
-// compareGroup makes the calls of a group whose tasks exist. parcels are those of its inputs that have files.
+// compareGroup makes the calls of a group whose tasks exist. parcels are those of its inputs that
+// have files.
 func (s *fileSender) compareGroup(ctx context.Context, parcels []*payload.Parcel) error {
 	ignore := func(int, *api.Reply) {}
 	err := s.farm.Payload.DoAll(ctx, s.calls, parcels, ignore)
@@ -55,7 +58,8 @@ func (s *fileSender) compareGroup(ctx context.Context, parcels []*payload.Parcel
 	return nil
 }
 
-// editedInPlace reports whether a submission differs from the existing task only by that task's own files. p can be nil.
+// editedInPlace reports whether a submission differs from the existing task only by that task's own
+// files. p can be nil.
 func (s *fileSender) editedInPlace(ctx context.Context, asked *api.Submit, p *payload.Parcel) bool {
 	r, err := s.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: asked.Id}}}, false)
 	if err != nil || p == nil {

@@ -1,4 +1,5 @@
-// Package send is the third stage of a job: it opens the job, submits its inputs in batches, and seals it.
+// Package send is the third stage of a job: it opens the job, submits its inputs in batches, and
+// seals it.
 package send
 
 import (
@@ -27,17 +28,18 @@ import (
 
 // Job is the job of a map, from the view of the client that sends it.
 //
-// A map is a job whose tasks each have a batch of consecutive inputs. The ID of a task follows from the position of its first
-// input (record.TaskID). So the farm recognises a repeated submission, and a later map finds the tasks of an earlier one. The
-// client needs to store nothing.
+// A map is a job whose tasks each have a batch of consecutive inputs. The ID of a task follows from
+// the position of its first input (record.TaskID). So the farm recognises a repeated submission,
+// and a later map finds the tasks of an earlier one. The client needs to store nothing.
 //
 // Call Open, and then either Results or HandOver. Invariants:
 //
 //   - The job has its limits before any task of this map starts.
-//   - Each input is in exactly one task. Existing tasks keep their inputs, and a map with other inputs is a conflict.
+//   - Each input is in exactly one task. Existing tasks keep their inputs, and a map with other
+//     inputs is a conflict.
 //   - The job is sealed only after the farm has all tasks. From then on it needs no client.
-//   - A map that ends early calls Abandon. That cancels the job, unless the job belongs to another map, the farm has stopped it,
-//     or the map was detached.
+//   - A map that ends early calls Abandon. That cancels the job, unless the job belongs to another
+//     map, the farm has stopped it, or the map was detached.
 type Job struct {
 	farm record.Farm
 	plan *check.Plan
@@ -108,7 +110,8 @@ func (j *Job) Open(ctx context.Context) error {
 	return j.resume(ctx)
 }
 
-// speculate turns the second attempts of the job on or off. Without a wish, a continued job keeps its choice.
+// speculate turns the second attempts of the job on or off. Without a wish, a continued job keeps
+// its choice.
 func (j *Job) speculate(ctx context.Context) error {
 	if on := j.plan.Speculate; on != nil {
 		return j.farm.Speculate(ctx, j.plan.ID, *on && !kinds.AsksToWrite(j.plan.Grants))
@@ -142,8 +145,8 @@ func (j *Job) open(ctx context.Context) (err error) {
 	return j.checkReceived(ctx)
 }
 
-// adviceForOtherProgram returns the way on for a job whose program the map does not have. That happens to the same
-// source if a release before the last one has built the program.
+// adviceForOtherProgram returns the way on for a job whose program the map does not have. That
+// happens to the same source if a release before the last one has built the program.
 func (j *Job) adviceForOtherProgram(ctx context.Context) string {
 	if job, err := j.farm.Job(ctx, j.plan.ID); err == nil && job.Incomplete != "" {
 		return fmt.Sprintf(`"farm job retry" cannot continue the job, which lacks the end of its input. The same source continues it only with `+
@@ -152,8 +155,9 @@ func (j *Job) adviceForOtherProgram(ctx context.Context) string {
 	return fmt.Sprintf(`"farm job retry %s" continues the job with its stored program, also if an earlier release has built that`, j.plan.ID)
 }
 
-// checkReceived asks which inputs the job has received, if it knows them. It returns ErrConflict if farm no longer has
-// the task of one: the map could neither compare that input nor yield its result.
+// checkReceived asks which inputs the job has received, if it knows them. It returns ErrConflict if
+// farm no longer has the task of one: the map could neither compare that input nor yield its
+// result.
 func (j *Job) checkReceived(ctx context.Context) error {
 	for first, more := uint64(0), j.opened.KnowsInputs; more; {
 		r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: &api.ListMapTasks{Job: j.plan.ID, First: first, Check: true}}}, false)
@@ -167,7 +171,8 @@ func (j *Job) checkReceived(ctx context.Context) error {
 	return nil
 }
 
-// limitFailures gives the job the StopAfter of the map. A map that reads its results can do without the farm, see read.Limit.
+// limitFailures gives the job the StopAfter of the map. A map that reads its results can do without
+// the farm, see read.Limit.
 func (j *Job) limitFailures(ctx context.Context) error {
 	n := max(j.plan.StopAfter, 0)
 	hasUnknownInputs := j.opened.Inputs > 0 && !j.opened.KnowsInputs
@@ -228,7 +233,8 @@ func (j *Job) resume(ctx context.Context) error {
 	return err
 }
 
-// StopAfter returns the number of failed inputs at which the map ends. It is not positive if there is none.
+// StopAfter returns the number of failed inputs at which the map ends. It is not positive if there
+// is none.
 func (j *Job) StopAfter() int { return cmp.Or(j.plan.StopAfter, int(j.opened.StopAfter)) }
 
 // HandOver submits all inputs without a look at results, and seals the job.
@@ -252,8 +258,8 @@ func (b *batcher) handOver(ctx context.Context) (record.Job, error) {
 	return b.seal(ctx)
 }
 
-// refusedAsStopped reports whether err is the refusal of inputs by a job that the farm has stopped. The map then submits
-// no others.
+// refusedAsStopped reports whether err is the refusal of inputs by a job that the farm has stopped.
+// The map then submits no others.
 func (j *Job) refusedAsStopped(err error) bool {
 	if err == nil || !conn.RefusedFor(err, api.Reason_JOB_STOPPED) {
 		return false
@@ -262,8 +268,9 @@ func (j *Job) refusedAsStopped(err error) bool {
 	return true
 }
 
-// Abandon ends a map that has not come to its end, and returns its error. cause is nil if the consumer wants no more
-// results. Abandon cancels the job, unless the job is to go on or the farm has stopped it.
+// Abandon ends a map that has not come to its end, and returns its error. cause is nil if the
+// consumer wants no more results. Abandon cancels the job, unless the job is to go on or the farm
+// has stopped it.
 func (j *Job) Abandon(ctx context.Context, cause error) error {
 	if j.opened.Job == nil || errors.Is(context.Cause(ctx), record.ErrDetached) {
 		return cause
@@ -290,8 +297,8 @@ func (j *Job) mayBeStopped(err error) bool {
 // cancelTimeout limits the attempt to cancel the job of an abandoned map.
 const cancelTimeout = 5 * time.Second
 
-// cancel cancels the job. The end of the context is the wish of the user, unless its cause is a pipe without a reader. In all
-// other cases the job stays with a map that has continued it.
+// cancel cancels the job. The end of the context is the wish of the user, unless its cause is a
+// pipe without a reader. In all other cases the job stays with a map that has continued it.
 func (j *Job) cancel(ctx context.Context) {
 	q := &api.CancelJob{Id: j.plan.ID}
 	if ctx.Err() == nil || errors.Is(context.Cause(ctx), syscall.EPIPE) {

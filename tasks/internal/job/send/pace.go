@@ -12,8 +12,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// A map begins with small batches and few tasks. Both grow with what the ended tasks tell about the inputs,
-// whether or not the consumer has taken their results.
+// A map begins with small batches and few tasks. Both grow with what the ended tasks tell about the
+// inputs, whether or not the consumer has taken their results.
 
 const (
 	// A map awaits the results of windowPerSlot tasks for each slot of the farm at once, but at
@@ -21,11 +21,13 @@ const (
 	minWindow, maxWindow, windowPerSlot = 16, 128, 4
 	// maxAhead limits the unfinished tasks of a map, unless the slots of the farm need more.
 	maxAhead = 16_384
-	// MaxUnread limits the tasks that a map submits ahead of the results that its consumer has taken.
+	// MaxUnread limits the tasks that a map submits ahead of the results that its consumer has
+	// taken.
 	MaxUnread = 100_000
 	// MaxUnreadBytes limits the bytes of the inputs of these tasks.
 	MaxUnreadBytes = 64 << 20
-	// MaxUnreadResults limits the expected bytes of their results, because the farm must store them.
+	// MaxUnreadResults limits the expected bytes of their results, because the farm must store
+	// them.
 	MaxUnreadResults = 1 << 30
 	// steadyRounds is how often in a row the batch size must have been right before a map submits
 	// further ahead than its window.
@@ -33,17 +35,20 @@ const (
 	// taskTimeAim is the intended duration of a task: long enough to make the cost of a task
 	// negligible, and short enough to spread the work evenly.
 	taskTimeAim = 100 * time.Millisecond
-	// resultBytesAim is the greatest intended size of a task's results. A node writes smaller results several times,
-	// because they pass through the log, while results beyond 480 KiB become files.
+	// resultBytesAim is the greatest intended size of a task's results. A node writes smaller
+	// results several times, because they pass through the log, while results beyond 480 KiB become
+	// files.
 	resultBytesAim = 2 << 20
 	// adaptInterval is the interval at which a map adjusts its batch size.
 	adaptInterval = 50 * time.Millisecond
-	// roundWindows is the number of windows of tasks after which a map doubles its batch size before adaptInterval
-	// has passed. Each batch remains a small part of the inputs that have been fast.
+	// roundWindows is the number of windows of tasks after which a map doubles its batch size
+	// before adaptInterval has passed. Each batch remains a small part of the inputs that have been
+	// fast.
 	roundWindows = 4
 )
 
-// pacer decides how many inputs a batch gets, and how far the map submits ahead. It is safe for concurrent use.
+// pacer decides how many inputs a batch gets, and how far the map submits ahead. It is safe for
+// concurrent use.
 type pacer struct {
 	farm     record.Farm
 	plan     *check.Plan
@@ -71,7 +76,8 @@ func (p *pacer) awaitResults() {
 	p.growth.trials, p.growth.round.begun = p.suitsTrials(), time.Now()
 }
 
-// growEvery is the number of tasks for each slot after which a map that reads no results doubles its batch size.
+// growEvery is the number of tasks for each slot after which a map that reads no results doubles
+// its batch size.
 const growEvery = 4
 
 // growBlindly lets the batches of such a map grow with the number of its tasks.
@@ -109,7 +115,8 @@ type round struct {
 	inputs     int           // number of inputs that took covers
 }
 
-// learnFromResult learns from the result of a task, which was submitted with the given number of inputs.
+// learnFromResult learns from the result of a task, which was submitted with the given number of
+// inputs.
 func (p *pacer) learnFromResult(t *api.Task, inputs int) {
 	g := &p.growth
 	g.mu.Lock()
@@ -130,7 +137,8 @@ func (p *pacer) learnFromResult(t *api.Task, inputs int) {
 	g.results += int64(inputs)
 	g.resultBytes += resultBytes(t)
 	g.round.tasks++
-	// On a busy farm, even short inputs finish at a low rate. But a queue may be meant to slow them down.
+	// On a busy farm, even short inputs finish at a low rate. But a queue may be meant to slow them
+	// down.
 	if t.GetTook() > 0 && p.plan.Options.Queue == "" && len(p.plan.Grants) == 0 {
 		g.round.inputs += inputs
 		g.round.took += time.Duration(t.GetTook())
@@ -149,7 +157,8 @@ func resultBytes(t *api.Task) int64 {
 	return n
 }
 
-// learnFromJob learns from the job's record, which also counts the tasks whose results the map does not await yet.
+// learnFromJob learns from the job's record, which also counts the tasks whose results the map does
+// not await yet.
 func (p *pacer) learnFromJob(job *api.Job) {
 	p.growth.mu.Lock()
 	defer p.growth.mu.Unlock()
@@ -161,9 +170,10 @@ func (p *pacer) learnFromJob(job *api.Job) {
 	p.adaptBatchSize()
 }
 
-// adaptBatchSize changes the batch size so that a task takes taskTimeAim on its slot. Beyond provenSize it at most
-// doubles the size at a time, because small batches make the farm look slower than it is. When the
-// size is right, it lets the map submit further ahead. The caller holds growth.mu.
+// adaptBatchSize changes the batch size so that a task takes taskTimeAim on its slot. Beyond
+// provenSize it at most doubles the size at a time, because small batches make the farm look slower
+// than it is. When the size is right, it lets the map submit further ahead. The caller holds
+// growth.mu.
 func (p *pacer) adaptBatchSize() {
 	g := &p.growth
 	done := p.progress.done()
@@ -212,8 +222,8 @@ func (p *pacer) adaptBatchSize() {
 	}
 }
 
-// provenSize returns the size to which batches can grow at once if the map uses trials: a window of tasks has as many
-// inputs as are done. Beyond the usual size a wrong guess costs only a trial.
+// provenSize returns the size to which batches can grow at once if the map uses trials: a window of
+// tasks has as many inputs as are done. Beyond the usual size a wrong guess costs only a trial.
 func (p *pacer) provenSize(done, slots int64) int {
 	if !p.growth.trials {
 		return 0

@@ -9,14 +9,15 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// A map awaits only its oldest tasks. The job's record tells it about the others, so that neither a slow input nor a
-// slow consumer leaves workers idle.
+// A map awaits only its oldest tasks. The job's record tells it about the others, so that neither a
+// slow input nor a slow consumer leaves workers idle.
 
 const (
-	// A map reads its job every shortestLook while it has few tasks and these end, and else up to every longestLook.
+	// A map reads its job every shortestLook while it has few tasks and these end, and else up to
+	// every longestLook.
 	shortestLook, longestLook = 25 * time.Millisecond, time.Second
-	// slowAfter is the time without an ended task after which a map takes its inputs for slow. It then submits
-	// them without waiting for their results, so that the job soon needs no client.
+	// slowAfter is the time without an ended task after which a map takes its inputs for slow. It
+	// then submits them without waiting for their results, so that the job soon needs no client.
 	slowAfter = 2 * time.Second
 )
 

@@ -12,15 +12,16 @@ import (
 	"farm/tasks/internal/job/describe"
 )
 
-// A map must keep all slots of the farm busy, also if its first results take hours, and if workers join
-// after its start.
+// A map must keep all slots of the farm busy, also if its first results take hours, and if workers
+// join after its start.
 
 const (
 	// tasksPerSlot is the number of tasks for each slot that a map submits before it has results.
 	tasksPerSlot = 2
 	// recountEvery is the time between two counts of the slots in a farm with few workers.
 	recountEvery = 2 * time.Second
-	// comingSlots is the number of slots for which MapRun.Submit divides its inputs if the farm has no worker yet.
+	// comingSlots is the number of slots for which MapRun.Submit divides its inputs if the farm has
+	// no worker yet.
 	comingSlots = 1024
 )
 
@@ -55,8 +56,8 @@ func (p *pacer) followSlots(ctx context.Context) {
 	}
 }
 
-// largestBatch returns the greatest number of inputs in a batch whose size the map chooses. A batch of inputs
-// with a stated duration must not outlast the workers.
+// largestBatch returns the greatest number of inputs in a batch whose size the map chooses. A batch
+// of inputs with a stated duration must not outlast the workers.
 func (p *pacer) largestBatch() int {
 	if d := p.plan.Options.Duration; d > 0 {
 		return int(min(max(taskTimeAim/d, 1), describe.MaxChunk))
@@ -67,5 +68,6 @@ func (p *pacer) largestBatch() int {
 	return describe.MaxChunk
 }
 
-// suitsTrials reports whether the map can use large batches. Calls with grants should not be repeated without need.
+// suitsTrials reports whether the map can use large batches. Calls with grants should not be
+// repeated without need.
 func (p *pacer) suitsTrials() bool { return p.chunk <= 0 && len(p.plan.Grants) == 0 }

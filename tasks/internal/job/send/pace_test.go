@@ -14,8 +14,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// batchSizes returns the batch sizes that a map on four slots chooses for its first tasks, if each input takes a given time.
-// A slot waits for the farm between two tasks.
+// batchSizes returns the batch sizes that a map on four slots chooses for its first tasks, if each
+// input takes a given time. A slot waits for the farm between two tasks.
 func batchSizes(t *testing.T, tasks int, each, between time.Duration, trials bool) []int {
 	return batchSizesWithResults(t, tasks, each, between, trials, 0)
 }
@@ -38,8 +38,9 @@ func batchSizesWithResults(t *testing.T, tasks int, each, between time.Duration,
 	return sizes
 }
 
-// Batches of short inputs reach their full size after a number of tasks instead of a time, and each of them is a small
-// part of the inputs before it. Batches of longer inputs keep to the intended time.
+// Batches of short inputs reach their full size after a number of tasks instead of a time, and each
+// of them is a small part of the inputs before it. Batches of longer inputs keep to the intended
+// time.
 func TestBatchesGrow(t *testing.T) {
 	sizes, before := batchSizes(t, 600, time.Microsecond, 0, false), 0
 	for i, n := range sizes {
@@ -83,7 +84,8 @@ func TestTasksForAMillionInputs(t *testing.T) {
 	}
 }
 
-// The results of a batch soon become large enough for files. Slow inputs still keep to the intended time.
+// The results of a batch soon become large enough for files. Slow inputs still keep to the intended
+// time.
 func TestBatchesOfLargeResults(t *testing.T) {
 	for _, c := range []struct {
 		each  time.Duration

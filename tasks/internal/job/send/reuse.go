@@ -22,10 +22,12 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// The farm decides which results a map can reuse. The client describes the files that do not travel, and numbers equal
-// inputs. It does so without Reuse too, because a later map can reuse these results or continue the job.
+// The farm decides which results a map can reuse. The client describes the files that do not
+// travel, and numbers equal inputs. It does so without Reuse too, because a later map can reuse
+// these results or continue the job.
 
-// maxCounted is the number of different inputs whose repetitions a map counts. Repetitions of further ones run again.
+// maxCounted is the number of different inputs whose repetitions a map counts. Repetitions of
+// further ones run again.
 const maxCounted = 1 << 20
 
 // maxUnfollowed is the number of paths or programs in a doubt.
@@ -63,7 +65,8 @@ func (j *Job) prepareReuse() {
 	}
 }
 
-// namedJob describes the map for package named. The line of a map without a command only tells it from other maps.
+// namedJob describes the map for package named. The line of a map without a command only tells it
+// from other maps.
 func (j *Job) namedJob() named.Job {
 	p := j.plan
 	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, Visit: j.visit,
@@ -83,7 +86,8 @@ func (j *Job) namedJob() named.Job {
 	return job
 }
 
-// describeForReuse adds the named files and the number of the repetition to the submission of the current batch.
+// describeForReuse adds the named files and the number of the repetition to the submission of the
+// current batch.
 func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 	if b.finder != nil {
 		if err := b.addNamedFiles(ctx, msg); err != nil {
@@ -129,7 +133,8 @@ func (f *firstNames) add(found []string) {
 	}
 }
 
-// recordUnfollowed keeps the absolute paths and programs of a command, for a map that must not look at files.
+// recordUnfollowed keeps the absolute paths and programs of a command, for a map that must not look
+// at files.
 func (b *batcher) recordUnfollowed(w *api.Work) error {
 	args := slices.Concat(w.Argv, slices.Sorted(maps.Values(b.plan.Env)))
 	if b.plan.Shell || b.plan.Bash { // the user has not named the shell
@@ -178,8 +183,9 @@ func (b *batcher) addNamedFiles(ctx context.Context, msg *api.Submit) error {
 	return nil
 }
 
-// checkNamedFiles compares the files of the inputs that the job has finished. A change is ErrConflict for a map with Here. In private
-// folders it concerns only programs and absolute paths, and becomes a doubt.
+// checkNamedFiles compares the files of the inputs that the job has finished. A change is
+// ErrConflict for a map with Here. In private folders it concerns only programs and absolute paths,
+// and becomes a doubt.
 func (j *Job) checkNamedFiles(ctx context.Context) error {
 	if j.finder == nil || j.opened.Done == 0 {
 		return nil
@@ -201,7 +207,8 @@ func (j *Job) checkNamedFiles(ctx context.Context) error {
 	return nil
 }
 
-// findChanges returns the sorted paths of the named files that have changed since their inputs have succeeded.
+// findChanges returns the sorted paths of the named files that have changed since their inputs have
+// succeeded.
 func (j *Job) findChanges(ctx context.Context) ([]string, error) {
 	changed := map[string]bool{}
 	for task, err := range j.lastTasks(ctx) {
@@ -239,7 +246,8 @@ type inputTask struct {
 }
 
 // lastTasks yields the task of each input that the job has received. An error is the last element.
-// With iter.Seq2, the compiler would repeat the methods of the embedded api.Task in each package that reaches Job.
+// With iter.Seq2, the compiler would repeat the methods of the embedded api.Task in each package
+// that reaches Job.
 func (j *Job) lastTasks(ctx context.Context) func(func(inputTask, error) bool) {
 	return func(yield func(inputTask, error) bool) {
 		pages := j.farm.Pages(j.plan.ID)
@@ -287,7 +295,8 @@ func (j *Job) doubts() (sentences []string) {
 	return sentences
 }
 
-// CompareShared records a doubt if a file has changed on which a reused result can depend, after the map has stopped reading results.
+// CompareShared records a doubt if a file has changed on which a reused result can depend, after
+// the map has stopped reading results.
 func (j *Job) CompareShared(ctx context.Context) {
 	if j.finder == nil || j.change != "" {
 		return
@@ -302,8 +311,8 @@ func (j *Job) CompareShared(ctx context.Context) {
 	}
 }
 
-// DoubtReused records a doubt about the reused results of a job that goes on without its client, which therefore cannot call
-// CompareShared at the end.
+// DoubtReused records a doubt about the reused results of a job that goes on without its client,
+// which therefore cannot call CompareShared at the end.
 func (j *Job) DoubtReused(sealed record.Job) {
 	if sealed.Reused == 0 || j.change != "" {
 		return

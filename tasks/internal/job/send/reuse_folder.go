@@ -16,8 +16,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// Arrive looks through the current folder before the job runs, if that folder matters. It returns ErrConflict if a result that the
-// map would get can be stale.
+// Arrive looks through the current folder before the job runs, if that folder matters. It returns
+// ErrConflict if a result that the map would get can be stale.
 func (j *Job) Arrive(ctx context.Context) (err error) {
 	if j.plan.Supplied != nil { // a server must not look at its own files for a caller
 		return nil
@@ -54,7 +54,8 @@ func (j *Job) peekInputs() iter.Seq2[json.RawMessage, error] {
 	return j.ahead.Peek
 }
 
-// recall finds out what earlier jobs have done to the outputs of a command that asks for their results.
+// recall finds out what earlier jobs have done to the outputs of a command that asks for their
+// results.
 func (j *Job) recall(ctx context.Context) (err error) {
 	if !j.plan.Reuse || j.finder == nil {
 		return nil
@@ -66,7 +67,8 @@ func (j *Job) recall(ctx context.Context) (err error) {
 	return err
 }
 
-// earlierTasks has the tasks of each input in the last job with that input. They lack their results.
+// earlierTasks has the tasks of each input in the last job with that input. They lack their
+// results.
 type earlierTasks map[string][]*api.Task
 
 // find returns the task of a repetition of an input, or nil.
@@ -99,7 +101,8 @@ func (j *Job) readEarlier(ctx context.Context, jobs []string) (earlierTasks, err
 	return found, nil
 }
 
-// keptTasks yields the last task of each input of a job, as far as the farm still has them. An error is the last element.
+// keptTasks yields the last task of each input of a job, as far as the farm still has them. An
+// error is the last element.
 func (j *Job) keptTasks(ctx context.Context, id string) iter.Seq2[*api.Task, error] {
 	isMissing := func(err error) bool { return errors.Is(err, conn.ErrNotFound) || errors.Is(err, conn.ErrDenied) }
 	return func(yield func(*api.Task, error) bool) {
@@ -120,8 +123,9 @@ func (j *Job) keptTasks(ctx context.Context, id string) iter.Seq2[*api.Task, err
 	}
 }
 
-// LeaveFolder records what the job has done in the current folder, after the map has stopped reading results or has handed
-// the job over. It records doubts about the results that the map has not computed.
+// LeaveFolder records what the job has done in the current folder, after the map has stopped
+// reading results or has handed the job over. It records doubts about the results that the map has
+// not computed.
 func (j *Job) LeaveFolder(ctx context.Context) {
 	hasFolders := j.finder != nil && j.finder.HasFolders() && !j.plan.Detached
 	if j.visit == nil && !hasFolders {
@@ -145,7 +149,8 @@ func (j *Job) LeaveFolder(ctx context.Context) {
 	j.doubtAppending(job)
 }
 
-// doubtAppending records a doubt if a new job with Reuse adds rows to a file that can have them already.
+// doubtAppending records a doubt if a new job with Reuse adds rows to a file that can have them
+// already.
 func (j *Job) doubtAppending(job record.Job) {
 	if j.finder == nil || j.opened.Total > 0 {
 		return

@@ -16,13 +16,14 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// The farm compares hashes, which cannot tell why an input runs. So a preview compares each submission with the last task
-// that had the same input and command.
+// The farm compares hashes, which cannot tell why an input runs. So a preview compares each
+// submission with the last task that had the same input and command.
 
 // maxPreviewLine is the number of bytes of a command line in a preview.
 const maxPreviewLine = 200
 
-// Preview returns a sentence for each input that a new job would run. It replaces Open, and changes nothing.
+// Preview returns a sentence for each input that a new job would run. It replaces Open, and changes
+// nothing.
 func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []string, err error) {
 	if !j.plan.Here || !j.plan.Reuse {
 		return nil, fmt.Errorf("%w: a preview needs Here and Reuse", conn.ErrInvalid)
@@ -75,7 +76,8 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 	}
 }
 
-// jobsOfCommand returns the client's jobs with the same command in the current folder, by their IDs.
+// jobsOfCommand returns the client's jobs with the same command in the current folder, by their
+// IDs.
 func (j *Job) jobsOfCommand(ctx context.Context) (map[string]record.Job, error) {
 	jobs := map[string]record.Job{}
 	for _, listed := range j.donors {
@@ -90,7 +92,8 @@ func (j *Job) jobsOfCommand(ctx context.Context) (map[string]record.Job, error) 
 	return jobs, nil
 }
 
-// reasonToRun returns why a submission cannot get the result of a task of a job, or "". The task can be nil.
+// reasonToRun returns why a submission cannot get the result of a task of a job, or "". The task
+// can be nil.
 func reasonToRun(msg *api.Submit, t *api.Task, job record.Job) string {
 	switch {
 	case t == nil:

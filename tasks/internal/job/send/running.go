@@ -15,11 +15,13 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// A user whose terminal has closed starts the same command again, while its job still runs in the folder. A second job would write
-// each file once more, so a map with Here and without an ID continues the first one.
+// A user whose terminal has closed starts the same command again, while its job still runs in the
+// folder. A second job would write each file once more, so a map with Here and without an ID
+// continues the first one.
 
-// FindRunning returns the ID of an unfinished job with the same folder, command, settings and inputs as a map, or "". It reads
-// inputs only if there is a job that they could belong to, and only up to the first difference.
+// FindRunning returns the ID of an unfinished job with the same folder, command, settings and
+// inputs as a map, or "". It reads inputs only if there is a job that they could belong to, and
+// only up to the first difference.
 func FindRunning(ctx context.Context, farm record.Farm, m *describe.Map) (string, error) {
 	finder := NewJob(farm, &check.Plan{Map: m})
 	for _, state := range []string{"open", "running"} { // in the order in which a job passes them
@@ -56,8 +58,9 @@ func hasSameEarlierJobs(job record.Job, spec *api.JobSpec) bool {
 	return slices.Equal(job.From, spec.From) && slices.Equal(job.FromAll, spec.FromAll) && slices.Equal(job.After, spec.After)
 }
 
-// refuseSecondStage returns ErrConflict if a map repeats a running stage with the same command, but for a new run of its earlier
-// jobs. That happens if a user starts a pipeline again whose first stage has ended. The map cannot continue such a job.
+// refuseSecondStage returns ErrConflict if a map repeats a running stage with the same command, but
+// for a new run of its earlier jobs. That happens if a user starts a pipeline again whose first
+// stage has ended. The map cannot continue such a job.
 func refuseSecondStage(ctx context.Context, farm record.Farm, m *describe.Map, job record.Job) error {
 	if len(job.From) == 0 || len(job.From) != len(m.Spec.From) || job.Attendance == record.Held || slices.Contains(m.Spec.From, job.Id) {
 		return nil
@@ -86,7 +89,8 @@ func refuseSecondStage(ctx context.Context, farm record.Farm, m *describe.Map, j
 		`same files; first use "farm job wait %[2]s" or "farm job cancel %[2]s"`, conn.ErrConflict, job.Id)
 }
 
-// repeatsJob reports whether a map is the repetition of a job. ErrConflict also means that it is not.
+// repeatsJob reports whether a map is the repetition of a job. ErrConflict also means that it is
+// not.
 func repeatsJob(ctx context.Context, farm record.Farm, m describe.Map, job record.Job) (bool, error) {
 	m.ID, m.InputFiles = job.Id, nil // the check would read all inputs for their files
 	plan, err := check.Description(ctx, farm, &m)
@@ -112,7 +116,8 @@ func repeatsJob(ctx context.Context, farm record.Farm, m describe.Map, job recor
 	return err == nil, err
 }
 
-// hasSameInputs reports whether the opened job has the settings and the inputs of the map, as far as it has received them.
+// hasSameInputs reports whether the opened job has the settings and the inputs of the map, as far
+// as it has received them.
 func (j *Job) hasSameInputs(ctx context.Context) (same bool, err error) {
 	next, stop := iter.Pull2(j.plan.Inputs)
 	defer stop()

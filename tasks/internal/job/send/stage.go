@@ -6,8 +6,9 @@ import (
 	"farm/tasks/internal/job/read"
 )
 
-// stage is the Source of a stage of a pipeline. Its job has all inputs before the first result is read. Otherwise an early
-// skipped input would end the job without the end of its input, and no retry of the pipeline could finish it.
+// stage is the Source of a stage of a pipeline. Its job has all inputs before the first result is
+// read. Otherwise an early skipped input would end the job without the end of its input, and no
+// retry of the pipeline could finish it.
 type stage struct {
 	batcher  *batcher
 	tasks    *read.Stored

@@ -10,7 +10,8 @@ import (
 	"farm/tasks/internal/job/read"
 )
 
-// Stream submits the inputs of a job while its results are read. It is the read.Tasks of such a map.
+// Stream submits the inputs of a job while its results are read. It is the read.Tasks of such a
+// map.
 //
 //		feed ── inputs ─▶ batcher ── tasks ─▶ window ── Next ─▶ stage read
 //		                     ▲                   │
@@ -21,8 +22,8 @@ import (
 //	    batches, and submits them while pace allows it. After the last one it seals the job.
 //	  - The window runs on the goroutine that calls Next. It awaits the oldest tasks, and returns them in order.
 //
-// Each result that arrives adjusts the pace. Two further goroutines do that when workers join, and when tasks end that the
-// window does not await yet.
+// Each result that arrives adjusts the pace. Two further goroutines do that when workers join, and
+// when tasks end that the window does not await yet.
 type Stream struct {
 	batcher *batcher
 	window  *window
@@ -83,8 +84,8 @@ func (s *Stream) submit(ctx context.Context) error {
 // of its tasks.
 const sealInterval = 100 * time.Millisecond
 
-// seal seals the job as soon as all tasks are submitted. The farm refuses while it has not received all tasks; when
-// all results have arrived, it has.
+// seal seals the job as soon as all tasks are submitted. The farm refuses while it has not received
+// all tasks; when all results have arrived, it has.
 func (s *Stream) seal(ctx context.Context) error {
 	for last := false; ; {
 		_, err := s.batcher.seal(ctx)
@@ -101,7 +102,8 @@ func (s *Stream) seal(ctx context.Context) error {
 	}
 }
 
-// Next implements read.Tasks. After the last task it waits until the job is sealed, or returns the reason why it is not.
+// Next implements read.Tasks. After the last task it waits until the job is sealed, or returns the
+// reason why it is not.
 func (s *Stream) Next(ctx context.Context, first uint64) (read.Task, error) {
 	t, err := s.window.next(ctx, first)
 	if t.Task != nil || err != nil {

@@ -8,7 +8,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// streaming is the outlet of a map that reads its results. It submits as far ahead of them as flow allows.
+// streaming is the outlet of a map that reads its results. It submits as far ahead of them as flow
+// allows.
 type streaming struct {
 	*batcher
 	window *window
@@ -16,8 +17,9 @@ type streaming struct {
 
 func (s streaming) await(ctx context.Context) error { return s.pace.flow.wait(ctx) }
 
-// add submits the current batch. If the client can await its result at once, the submission is answered with the result, and
-// otherwise when the task is durable. The farm answers the batch of an existing task with that task.
+// add submits the current batch. If the client can await its result at once, the submission is
+// answered with the result, and otherwise when the task is durable. The farm answers the batch of
+// an existing task with that task.
 func (s streaming) add(ctx context.Context) error {
 	if s.continuing {
 		if err := s.await(ctx); err != nil {
@@ -58,8 +60,9 @@ func (s streaming) add(ctx context.Context) error {
 
 func (streaming) flush(context.Context) error { return nil }
 
-// handing is the outlet of a detached map, and of a stage of a pipeline. At most maxWindow of its submissions wait for answers. Each one takes a token from
-// the channel, and its answer puts a new one back: nil, or the error of the submission.
+// handing is the outlet of a detached map, and of a stage of a pipeline. At most maxWindow of its
+// submissions wait for answers. Each one takes a token from the channel, and its answer puts a new
+// one back: nil, or the error of the submission.
 type handing struct {
 	*batcher
 	tokens chan error

@@ -13,13 +13,15 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// window awaits the oldest tasks of a map, and returns them in the order of their inputs. These rules always hold:
+// window awaits the oldest tasks of a map, and returns them in the order of their inputs. These
+// rules always hold:
 //
-//   - The tasks in awaited and sent are in the order of their inputs, and have no gaps. If farm divides a
-//     task, its remainder becomes the first element of awaited.
-//   - flow limits the tasks that are submitted and not consumed. sent has space for all of them, so add never waits.
-//   - The results of at most flow.maxAwaited tasks are requested at once. The others stay in the farm, so a slow
-//     consumer costs the client little memory.
+//   - The tasks in awaited and sent are in the order of their inputs, and have no gaps. If farm
+//     divides a task, its remainder becomes the first element of awaited.
+//   - flow limits the tasks that are submitted and not consumed. sent has space for all of them, so
+//     add never waits.
+//   - The results of at most flow.maxAwaited tasks are requested at once. The others stay in the
+//     farm, so a slow consumer costs the client little memory.
 type window struct {
 	*pacer
 	sent chan *mapTask // submitted tasks; closed after the last one

@@ -17,7 +17,8 @@ var Full = flag.Bool("full", false, "compile farm as a release, from a Git host,
 // Checkout is the folder of farm, for the tests of the commands in this module.
 const Checkout = "../../.."
 
-// Need skips the test if a program is missing. With FARM_TEST_TOOLS=required the test fails instead.
+// Need skips the test if a program is missing. With FARM_TEST_TOOLS=required the test fails
+// instead.
 func Need(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, program := range programs {

@@ -26,8 +26,8 @@ type path struct {
 	exact          bool    // the number of objects is the same in each run
 }
 
-// Shares by which a result may be above and below a budget that is not exact. On a busy machine, some
-// tasks need up to 4 % less, so a budget is the highest result of several runs.
+// Shares by which a result may be above and below a budget that is not exact. On a busy machine,
+// some tasks need up to 4 % less, so a budget is the highest result of several runs.
 const (
 	above = 0.04
 	below = 0.08
@@ -39,7 +39,8 @@ var paths = []path{
 	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 300, bytes: 27750},
 	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 256, bytes: 23700},
 	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 193, bytes: 12780},
-	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
+	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in
+	// scheduler.Step.
 	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 4440},
 	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2792, exact: true},
 	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1312, exact: true},
@@ -95,9 +96,10 @@ func skipInstrumented(t *testing.T) {
 
 // measure returns what this process allocates for a task.
 //
-// Go counts only for the whole process, so some calls include heartbeats, writes of the state, growing
-// maps and the first use of a cache. All these only add. So measure counts each call separately, and
-// returns a count that one call in twenty undercuts. The path store covers the work that comes later.
+// Go counts only for the whole process, so some calls include heartbeats, writes of the state,
+// growing maps and the first use of a cache. All these only add. So measure counts each call
+// separately, and returns a count that one call in twenty undercuts. The path store covers the work
+// that comes later.
 func (p path) measure(call func()) (objects, bytes float64) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection empties the pools

@@ -1,6 +1,6 @@
-// Package budget tests that a task does not allocate more than its budget: on its whole path from the
-// client to the worker and back, in the state machine, and in the scheduler. The package contains only
-// tests, and they never measure time.
+// Package budget tests that a task does not allocate more than its budget: on its whole path from
+// the client to the worker and back, in the state machine, and in the scheduler. The package
+// contains only tests, and they never measure time.
 //
 // The benchmarks run the same calls. This finds the code that allocates:
 //

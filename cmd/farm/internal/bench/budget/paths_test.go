@@ -25,9 +25,9 @@ func must(tb testing.TB, err error) {
 	}
 }
 
-// openFarm starts a secured farm in this process. It has one node, because followers apply entries in
-// batches whose size depends on the load of the machine. Package embedded would give that node a heartbeat
-// of 20 ms, whose timers allocate during most calls on a busy machine.
+// openFarm starts a secured farm in this process. It has one node, because followers apply entries
+// in batches whose size depends on the load of the machine. Package embedded would give that node a
+// heartbeat of 20 ms, whose timers allocate during most calls on a busy machine.
 func openFarm(tb testing.TB) *tasks.Client {
 	dir := tb.TempDir()
 	token, err := credential.LocalSecret(dir, false)

@@ -100,8 +100,8 @@ func (a *actions) nameStoppedJobs(ctx context.Context, conn *connect.Connection,
 	return err
 }
 
-// countUnfinished tells the user about the tasks of a revoked token. The token of a deployment owns the
-// timers and replies of its objects, which a cancellation of all its tasks would end.
+// countUnfinished tells the user about the tasks of a revoked token. The token of a deployment owns
+// the timers and replies of its objects, which a cancellation of all its tasks would end.
 func (a *actions) countUnfinished(ctx context.Context, conn *connect.Connection, token string) error {
 	total, err := countLive(ctx, conn, tasks.Filter{By: token})
 	if err != nil || total == 0 {

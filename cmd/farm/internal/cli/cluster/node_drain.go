@@ -88,8 +88,8 @@ func (a *actions) runDrain(ctx context.Context, conn *connect.Connection, noun, 
 	return nil
 }
 
-// workersNamed returns the workers of the node called name, or the worker with this ID. isNode reports
-// whether there is a running node of this name, which need not have a worker.
+// workersNamed returns the workers of the node called name, or the worker with this ID. isNode
+// reports whether there is a running node of this name, which need not have a worker.
 func workersNamed(ctx context.Context, conn *connect.Connection, name string) (workers []tasks.WorkerStatus, isNode bool, err error) {
 	s, err := conn.Status(ctx)
 	if err != nil {

@@ -177,7 +177,8 @@ func (a *actions) showStatus(s *tasks.Status) {
 	}
 }
 
-// maxProblemsOfKind is the largest number of problems of one kind that "farm status" prints as text.
+// maxProblemsOfKind is the largest number of problems of one kind that "farm status" prints as
+// text.
 const maxProblemsOfKind = 10
 
 func (a *actions) showProblems(list []tasks.Problem) {

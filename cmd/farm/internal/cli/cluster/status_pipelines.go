@@ -10,10 +10,12 @@ import (
 	"farm/tasks"
 )
 
-// maxStatusPipelines is the largest number of unfinished pipelines, or of their branches, in the status.
+// maxStatusPipelines is the largest number of unfinished pipelines, or of their branches, in the
+// status.
 const maxStatusPipelines = 5
 
-// readPipelines returns the stages of the newest pipelines that have not ended, and of the pipeline whose failure the status reports.
+// readPipelines returns the stages of the newest pipelines that have not ended, and of the pipeline
+// whose failure the status reports.
 func readPipelines(ctx context.Context, conn *connect.Connection, s *tasks.Status) ([][]*tasks.Job, error) {
 	p := pipelineList{conn: conn, listed: map[string]bool{}}
 	var err error
@@ -71,7 +73,8 @@ func (p *pipelineList) add(ctx context.Context, job string) error {
 	return nil
 }
 
-// merge adds stages to the list. The branches of a pipeline share their earlier jobs, and so become one pipeline.
+// merge adds stages to the list. The branches of a pipeline share their earlier jobs, and so become
+// one pipeline.
 func (p *pipelineList) merge(stages []*tasks.Job) {
 	isKnown := func(j *tasks.Job) bool {
 		return slices.ContainsFunc(stages, func(stage *tasks.Job) bool { return stage.ID == j.ID })

@@ -107,8 +107,8 @@ func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*
 	return fmt.Errorf("%w: no majority of the nodes answers, so the status has the view of each node", tasks.ErrUnavailable)
 }
 
-// awaitElection returns the answer if it has arrived. Nodes that reach a majority but have no leader
-// are electing one, and a script should not fail for that. So it then waits until ctx ends.
+// awaitElection returns the answer if it has arrived. Nodes that reach a majority but have no
+// leader are electing one, and a script should not fail for that. So it then waits until ctx ends.
 func awaitElection(ctx context.Context, views []tasks.NodeView, got <-chan answer) (answer, bool) {
 	if len(got) > 0 {
 		return <-got, true

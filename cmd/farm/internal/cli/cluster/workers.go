@@ -87,7 +87,8 @@ func (a *actions) printSetAside(workers []tasks.WorkerStatus) {
 	}
 }
 
-// allows returns the values of a worker's flags --allow and --grant, without the paths. It ends with no-sandbox if that applies.
+// allows returns the values of a worker's flags --allow and --grant, without the paths. It ends
+// with no-sandbox if that applies.
 func allows(w tasks.WorkerStatus) string {
 	var words []string
 	for _, kind := range w.Allows {
@@ -125,11 +126,12 @@ func resourceCells(w tasks.WorkerStatus, now time.Time) []any {
 	return []any{cpus, memory, strings.Join(counted, ","), used, ends, awaited}
 }
 
-// maxStatusWorkers is the largest number of workers that "farm status" prints as text, not counting the nodes.
+// maxStatusWorkers is the largest number of workers that "farm status" prints as text, not counting
+// the nodes.
 const maxStatusWorkers = 20
 
-// statusWorkers returns the workers that "farm status" prints, and the number of the others. It prefers
-// those that are not ready.
+// statusWorkers returns the workers that "farm status" prints, and the number of the others. It
+// prefers those that are not ready.
 func statusWorkers(all []tasks.WorkerStatus) (shown []tasks.WorkerStatus, omitted int) {
 	chosen := map[string]bool{}
 	for _, ready := range []bool{false, true} {

@@ -46,8 +46,8 @@ func suggest(commands []*cli.Command, word string) string {
 	return ""
 }
 
-// Action returns the action of a verb that takes least to most arguments. A negative most allows any
-// number.
+// Action returns the action of a verb that takes least to most arguments. A negative most allows
+// any number.
 func Action(least, most int, do func(c *cli.Context, args []string) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		args, err := WantArgs(c, least, most)

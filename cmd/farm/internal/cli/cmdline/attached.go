@@ -14,8 +14,8 @@ var attachedNumber = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^-([a-zA-Z])([0-9].*)$`)
 })
 
-// SeparateNumbers turns a flag such as -j8 into -j=8, which the library can parse. It changes neither the values of
-// flags nor the arguments of a verb. args begin with the name of the program.
+// SeparateNumbers turns a flag such as -j8 into -j=8, which the library can parse. It changes
+// neither the values of flags nor the arguments of a verb. args begin with the name of the program.
 func SeparateNumbers(app *cli.App, args []string) []string {
 	args = slices.Clone(args)
 	verb := &cli.Command{Flags: app.Flags, Subcommands: app.Commands}

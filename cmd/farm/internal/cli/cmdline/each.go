@@ -23,7 +23,8 @@ func ForEach(ctx context.Context, streams *console.Streams, names []string, work
 	return forEach(ctx, streams, names, maxParallel, work)
 }
 
-// ForEachInOrder is like ForEach, but calls work for a name only when it has returned for the name before.
+// ForEachInOrder is like ForEach, but calls work for a name only when it has returned for the name
+// before.
 func ForEachInOrder(ctx context.Context, streams *console.Streams, names []string, work func(ctx context.Context, name string) (show func() error, err error)) error {
 	return forEach(ctx, streams, names, 1, work)
 }
@@ -77,7 +78,8 @@ func ReportedFailures(of int, failed []error) error {
 	case of == 1 || own < 0:
 		return failed[0]
 	}
-	// The first error decides the exit code. An error that is not the failure of a task has priority.
+	// The first error decides the exit code. An error that is not the failure of a task has
+	// priority.
 	failed[0], failed[own] = failed[own], failed[0]
 	return &reportedError{failed, of}
 }

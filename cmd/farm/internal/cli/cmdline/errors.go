@@ -30,7 +30,8 @@ var ErrSilent = errors.New("failed")
 // ErrInterrupted is the cause of the command's context after Ctrl-C or SIGTERM.
 var ErrInterrupted = errors.New("interrupted")
 
-// ErrTerminated is that cause after a signal other than Ctrl-C. It lets the job or loop of the command go on.
+// ErrTerminated is that cause after a signal other than Ctrl-C. It lets the job or loop of the
+// command go on.
 var ErrTerminated error = terminatedError{}
 
 type terminatedError struct{}

@@ -110,7 +110,8 @@ func numberFlag(o taskopts.Option, to *int) cli.Flag {
 	})}
 }
 
-// Reword replaces a part of the help of the flag with this name, for a verb in which it has another meaning.
+// Reword replaces a part of the help of the flag with this name, for a verb in which it has another
+// meaning.
 func Reword(flags []cli.Flag, name, old, text string) {
 	for _, f := range flags {
 		if f.Names()[0] == name {
@@ -178,7 +179,8 @@ var wrongValue = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)^invalid value (".*") for flag -(\S+): (.*)$`)
 })
 
-// otherSpellings has flags that users know from other commands and programs, with the flag that they mean.
+// otherSpellings has flags that users know from other commands and programs, with the flag that
+// they mean.
 var otherSpellings = map[string]string{
 	"gpu": "--resource gpu=N", "gpus": "--resource gpu=N", "mem": "--memory", "cores": "--cpus", "addr": "--join",
 	"namespace": "--ns", "output": "--out", "input": "--in",
@@ -189,7 +191,8 @@ var concurrencyFlag = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(P[0-9]*|j[-+].*|max-procs|parallel|concurrency)$`)
 })
 
-// FlagError returns the error for wrong flags of a verb. verbs has all verbs of farm, and err is the error of the flag parser.
+// FlagError returns the error for wrong flags of a verb. verbs has all verbs of farm, and err is
+// the error of the flag parser.
 func FlagError(path string, flags []cli.Flag, verbs []*cli.Command, err error) error {
 	if m := wrongValue().FindStringSubmatch(err.Error()); m != nil {
 		value, name, reason := m[1], m[2], m[3]

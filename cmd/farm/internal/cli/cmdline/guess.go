@@ -48,7 +48,8 @@ func isTypo(typed, flag string, distance int) bool {
 	return distance <= 1
 }
 
-// isBeginning reports whether a name is the beginning of a flag. A final y does not count, so retry begins retries.
+// isBeginning reports whether a name is the beginning of a flag. A final y does not count, so retry
+// begins retries.
 func isBeginning(typed, flag string) bool {
 	const shortest = 3
 	stem := strings.TrimSuffix(typed, "y")

@@ -10,7 +10,8 @@ import (
 	"farm/internal/work/resources/offer"
 )
 
-// OfferFlags returns --cpus, --memory and --resource for a command that runs a worker. They set the fields of o.
+// OfferFlags returns --cpus, --memory and --resource for a command that runs a worker. They set the
+// fields of o.
 func OfferFlags(o *offer.Offer) []cli.Flag {
 	var counted []string
 	invalid := func(err error) error {

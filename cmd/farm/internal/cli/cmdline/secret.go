@@ -40,7 +40,8 @@ func WriteSecret(streams *console.Streams, token func(*cli.Context) (string, err
 	})
 }
 
-// TokenFromFlags returns the token of --token or in the file of another flag, or nil if neither is set.
+// TokenFromFlags returns the token of --token or in the file of another flag, or nil if neither is
+// set.
 func TokenFromFlags(c *cli.Context, fileFlag string) (*credential.Token, error) {
 	flag, read := "token", credential.Parse
 	switch {

@@ -36,7 +36,8 @@ func (s *Slurm) Flags(usage string) []cli.Flag {
 	}
 }
 
-// Check returns an error for flags of a command that do not go together. The hosts are the value of --ssh.
+// Check returns an error for flags of a command that do not go together. The hosts are the value of
+// --ssh.
 func (s *Slurm) Check(verb string, hosts []string) error {
 	switch {
 	case s.Used && len(hosts) > 0:
@@ -60,7 +61,8 @@ func (s *Slurm) Labels() map[string]string {
 	return map[string]string{remote.ViaLabel: remote.ViaSlurm, remote.OptionsLabel: s.options.Hash()}
 }
 
-// GPUWarning returns a sentence if inputs with some CPUs and GPUs would share or waste the GPUs of an allocation, and otherwise "".
+// GPUWarning returns a sentence if inputs with some CPUs and GPUs would share or waste the GPUs of
+// an allocation, and otherwise "".
 func (s *Slurm) GPUWarning(cpus, gpus int) string { return s.options.GPUWarning(cpus, gpus) }
 
 // Config returns the settings for workers with some labels.

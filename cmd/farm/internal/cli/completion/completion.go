@@ -446,7 +446,8 @@ func deploymentCompletions(ctx context.Context, conn *connect.Connection) (out [
 	return out
 }
 
-// callCompletions offers the methods of a namespace. They have their type only if the call needs it, or if the user has begun with it.
+// callCompletions offers the methods of a namespace. They have their type only if the call needs
+// it, or if the user has begun with it.
 func callCompletions(ctx context.Context, conn *connect.Connection, namespace, last string) (out []completion) {
 	d, err := conn.DeployedMethods(ctx, namespace)
 	if err != nil {

@@ -39,11 +39,14 @@ type Connector struct {
 	OnlyReads bool
 	// LeastSlots is the number of slots that a local farm gets at least, if this command starts it.
 	LeastSlots int
-	// AsksForResources is true if the work of the command can use only the slots of the node that offers resources.
+	// AsksForResources is true if the work of the command can use only the slots of the node that
+	// offers resources.
 	AsksForResources bool
-	// NoSandbox is true if a local farm that this command starts runs programs and commands without the sandbox.
+	// NoSandbox is true if a local farm that this command starts runs programs and commands without
+	// the sandbox.
 	NoSandbox bool
-	// Subjects are the IDs that the command names. It does not tell the user that these jobs are held.
+	// Subjects are the IDs that the command names. It does not tell the user that these jobs are
+	// held.
 	Subjects []string
 
 	hasPassedOn bool // see PassOn
@@ -75,14 +78,16 @@ func (c *Connection) Close() {
 	}
 }
 
-// StartedFarm reports whether this command has started the farm, whose workers then have its environment.
+// StartedFarm reports whether this command has started the farm, whose workers then have its
+// environment.
 func (c *Connection) StartedFarm() bool { return c.local }
 
 // IsTemporary reports whether the farm ends with the commands that use it.
 func (c *Connection) IsTemporary() bool { return c.holds }
 
-// LetFarmStop ends the claim of a connection from ConnectRunning on a local farm. A command that runs until it is
-// stopped calls it, because a command that starts this farm waits for all claims before it ends.
+// LetFarmStop ends the claim of a connection from ConnectRunning on a local farm. A command that
+// runs until it is stopped calls it, because a command that starts this farm waits for all claims
+// before it ends.
 func (c *Connection) LetFarmStop() {
 	if c.release != nil {
 		c.release()
@@ -154,8 +159,8 @@ func connectRunning(ctx context.Context, addr string) (*Connection, error) {
 	return &Connection{Client: client}, nil
 }
 
-// OfferOnce returns the arguments with which the first node of a local farm offers the resources of the machine.
-// The other nodes offer none, because they would book the same ones again.
+// OfferOnce returns the arguments with which the first node of a local farm offers the resources of
+// the machine. The other nodes offer none, because they would book the same ones again.
 func OfferOnce(o offer.Offer) func(node int) []string {
 	first := []string{"--cpus", strconv.Itoa(o.CPUs), "--memory", fmt.Sprint(o.Memory, "B")}
 	for name, units := range o.Units {
@@ -194,8 +199,9 @@ func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, er
 	return conn, err
 }
 
-// tellOfFirstExit returns a function that prints why the first node of a local farm has ended. Nothing
-// restarts these nodes, and the command would otherwise report only that the farm is unreachable.
+// tellOfFirstExit returns a function that prints why the first node of a local farm has ended.
+// Nothing restarts these nodes, and the command would otherwise report only that the farm is
+// unreachable.
 func (f *Connector) tellOfFirstExit() func(int, error) {
 	var first sync.Once
 	return func(_ int, err error) {

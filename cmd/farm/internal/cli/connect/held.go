@@ -11,8 +11,8 @@ import (
 	"farm/tasks"
 )
 
-// A job with --here writes into the user's folder. So a command that starts a local farm holds the unfinished ones of earlier
-// commands, before any worker connects.
+// A job with --here writes into the user's folder. So a command that starts a local farm holds the
+// unfinished ones of earlier commands, before any worker connects.
 
 const (
 	// jobsPerPage is the number of jobs in one answer of the farm.
@@ -46,7 +46,8 @@ func (f *Connector) holdEarlierJobs(ctx context.Context, client *tasks.Client) e
 	}
 	var held []*tasks.Job
 	for _, j := range jobs {
-		// An earlier release has not recorded --detach, but has given such a job no limit of failures by default.
+		// An earlier release has not recorded --detach, but has given such a job no limit of
+		// failures by default.
 		seemsDetached := j.Attendance == "" && j.State == "running" && j.StopAfter == 0
 		switch {
 		case j.Attendance == tasks.Detached:
@@ -78,7 +79,8 @@ func (f *Connector) findHeld(ctx context.Context, conn *Connection) {
 	f.tellOfHeld(jobs)
 }
 
-// tellOfHeld names the held ones among the jobs with the ways to continue or remove them, except those that the command is about.
+// tellOfHeld names the held ones among the jobs with the ways to continue or remove them, except
+// those that the command is about.
 func (f *Connector) tellOfHeld(jobs []*tasks.Job) {
 	jobs = slices.DeleteFunc(jobs, func(j *tasks.Job) bool { return j.Attendance != tasks.Held || slices.Contains(f.Subjects, j.ID) })
 	for _, j := range jobs[:min(len(jobs), maxNamedJobs)] {
@@ -94,8 +96,8 @@ func (f *Connector) tellOfHeld(jobs []*tasks.Job) {
 	}
 }
 
-// ContinueHeld lets a job run if it is held, and likewise the jobs of its pipeline that it waits for. A command calls it before it
-// waits for the job.
+// ContinueHeld lets a job run if it is held, and likewise the jobs of its pipeline that it waits
+// for. A command calls it before it waits for the job.
 func (f *Connector) ContinueHeld(ctx context.Context, client *tasks.Client, j *tasks.Job) error {
 	if j.IsStage() && j.Finished.IsZero() {
 		inspected, err := client.InspectJob(ctx, j.ID)
@@ -123,7 +125,8 @@ func (f *Connector) continueOne(ctx context.Context, client *tasks.Client, j *ta
 	return nil
 }
 
-// ContinueJobOf is ContinueHeld for the job of a task. It does nothing unless the farm is one that holds jobs.
+// ContinueJobOf is ContinueHeld for the job of a task. It does nothing unless the farm is one that
+// holds jobs.
 func (f *Connector) ContinueJobOf(ctx context.Context, conn *Connection, task string) error {
 	if !conn.holds {
 		return nil
@@ -139,7 +142,8 @@ func (f *Connector) ContinueJobOf(ctx context.Context, conn *Connection, task st
 	return f.ContinueHeld(ctx, conn.Client, j)
 }
 
-// ContinueAllHeld lets the held jobs run, except those that could overwrite the files of a later job.
+// ContinueAllHeld lets the held jobs run, except those that could overwrite the files of a later
+// job.
 func (f *Connector) ContinueAllHeld(ctx context.Context, client *tasks.Client) error {
 	jobs, err := unfinishedHere(ctx, client)
 	for _, j := range jobs {

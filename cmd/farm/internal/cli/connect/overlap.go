@@ -7,8 +7,8 @@ import (
 	"farm/tasks"
 )
 
-// farm cannot know which files a command with --here will write. So any two jobs of one folder can overwrite each other's files,
-// unless a pipeline puts them in order.
+// farm cannot know which files a command with --here will write. So any two jobs of one folder can
+// overwrite each other's files, unless a pipeline puts them in order.
 
 // WarnOfLater warns before a job continues in a folder in which a later job has run.
 func (f *Connector) WarnOfLater(ctx context.Context, client *tasks.Client, j *tasks.Job) {
@@ -17,7 +17,8 @@ func (f *Connector) WarnOfLater(ctx context.Context, client *tasks.Client, j *ta
 	}
 }
 
-// laterJob returns the ID of the newest job that has run inputs in the folder of an earlier, unsuccessful job, or "".
+// laterJob returns the ID of the newest job that has run inputs in the folder of an earlier,
+// unsuccessful job, or "".
 func laterJob(ctx context.Context, client *tasks.Client, j *tasks.Job) (string, error) {
 	if j.Folder == "" || j.State == "succeeded" {
 		return "", nil
@@ -45,7 +46,8 @@ func laterJob(ctx context.Context, client *tasks.Client, j *tasks.Job) (string, 
 	return "", nil
 }
 
-// StagesBefore returns the jobs on which a job from InspectJob depends, also indirectly, in the order of the pipeline.
+// StagesBefore returns the jobs on which a job from InspectJob depends, also indirectly, in the
+// order of the pipeline.
 func StagesBefore(j *tasks.Job) (before []*tasks.Job) {
 	needed := []string{j.ID}
 	for _, stage := range slices.Backward(j.Stages()) {

@@ -17,14 +17,16 @@ import (
 //
 //	farm run --detach … | farm run --from - …
 //
-// If the first command has started a local farm, that farm would stop between the two and interrupt the running inputs. So the
-// second command locks its standard input, which shows the first one that a stage follows. The first one then closes its standard
-// output, and keeps the farm until the second one has had the time to claim it. If the second one is late, it starts the farm again.
+// If the first command has started a local farm, that farm would stop between the two and interrupt
+// the running inputs. So the second command locks its standard input, which shows the first one
+// that a stage follows. The first one then closes its standard output, and keeps the farm until the
+// second one has had the time to claim it. If the second one is late, it starts the farm again.
 
 const (
 	// claimTime is the time that the next command of a pipe has to claim the local farm.
 	claimTime = 300 * time.Millisecond
-	// interruptTime is the time that the commands of a pipe have after Ctrl-C to cancel their jobs, before the local farm stops.
+	// interruptTime is the time that the commands of a pipe have after Ctrl-C to cancel their jobs,
+	// before the local farm stops.
 	interruptTime = 5 * time.Second
 )
 
@@ -38,8 +40,8 @@ func pipeOf(stream any) *os.File {
 	return nil
 }
 
-// FollowPipe calls read, which reads standard input to its end. It then keeps the local farm of the command before this one
-// running until release is called.
+// FollowPipe calls read, which reads standard input to its end. It then keeps the local farm of the
+// command before this one running until release is called.
 func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() error) (release func(), err error) {
 	if in := pipeOf(f.io.In); in != nil {
 		_ = disk.TryLock(in, disk.ExclusiveLock) // without the lock, the farm only starts once more
@@ -73,7 +75,8 @@ func (f *Connector) IsUnread() bool {
 	return err == nil && state[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
 }
 
-// PassOn ends the standard output of a command that IsFollowed, and lets the next command take over its local farm.
+// PassOn ends the standard output of a command that IsFollowed, and lets the next command take over
+// its local farm.
 func (f *Connector) PassOn(ctx context.Context, conn *Connection) {
 	if !conn.holds {
 		return

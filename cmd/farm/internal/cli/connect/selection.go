@@ -11,7 +11,8 @@ import (
 // SelectionHelp describes the argument NS in help texts.
 const SelectionHelp = "NS may be a list (a,b), a glob ('c*') or a range ('c{0..3}')."
 
-// Select is Client.Select for a command that sends a request for each namespace, and so takes at most tasks.MaxView.
+// Select is Client.Select for a command that sends a request for each namespace, and so takes at
+// most tasks.MaxView.
 func (c *Connection) Select(ctx context.Context, selection string) (*tasks.View, error) {
 	v, err := c.Client.Select(ctx, selection)
 	if err != nil {
@@ -31,7 +32,8 @@ func SelectNamespaces(ctx context.Context, conn *Connection, selection string) (
 	return v.Names(), tasks.IsSelection(selection), nil
 }
 
-// RefuseGroup returns tasks.ErrInvalid for a list, a pattern or a range. The reason says why the command needs one namespace.
+// RefuseGroup returns tasks.ErrInvalid for a list, a pattern or a range. The reason says why the
+// command needs one namespace.
 func RefuseGroup(selection, reason string) error {
 	if err := group.Refuse(selection, reason); err != nil {
 		return fmt.Errorf("%w: %w", tasks.ErrInvalid, err)

@@ -36,7 +36,8 @@ func dialAttached(ctx context.Context, attached *localfarm.Attachment) (*Connect
 	return conn, err
 }
 
-// Lack returns the reason why the nodes of a local farm cannot run a kind of work. It returns nil for other farms.
+// Lack returns the reason why the nodes of a local farm cannot run a kind of work. It returns nil
+// for other farms.
 func (c *Connection) Lack(kind kinds.Name) error {
 	if text, ok := c.lacks[string(kind)]; ok {
 		return errors.New(text)

@@ -156,7 +156,8 @@ func (a *actions) runDeploy(ctx context.Context, o *options) (err error) {
 	return a.reportSwitch(info, d.Force, o.json)
 }
 
-// explainWaiting tells why the first run of the program has not started after explainAfter. The caller must call stop.
+// explainWaiting tells why the first run of the program has not started after explainAfter. The
+// caller must call stop.
 func (a *actions) explainWaiting(ctx context.Context, conn *connect.Connection, task string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var told sync.WaitGroup

@@ -175,7 +175,8 @@ func (a *actions) serveDev(ctx context.Context, c *localfarm.Cluster, o *devOpti
 	return group.Wait()
 }
 
-// restartNodes restarts each node that ends unexpectedly, until ctx ends, a restart fails or the scheduler panics.
+// restartNodes restarts each node that ends unexpectedly, until ctx ends, a restart fails or the
+// scheduler panics.
 func (a *actions) restartNodes(ctx context.Context, c *localfarm.Cluster, exits <-chan exit) error {
 	for {
 		select {

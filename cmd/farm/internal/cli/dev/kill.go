@@ -21,7 +21,8 @@ const (
 	minKillNodes = 3
 )
 
-// checkKills checks the value of --kill-every for a number of nodes, which is 0 while it is unknown.
+// checkKills checks the value of --kill-every for a number of nodes, which is 0 while it is
+// unknown.
 func checkKills(every time.Duration, nodes int) error {
 	if every < minKillEvery || every > maxKillEvery {
 		return cmdline.UsageErrorf("dev: --kill-every must be between 1s and 1h")
@@ -42,9 +43,9 @@ func (a *actions) killNodes(ctx context.Context, c *localfarm.Cluster, every tim
 // serveSteadyAPI serves the HTTP API from this process until ctx ends, and returns its address.
 //
 // The HTTP port of a node dies with the node, and a script usually knows only one URL. This server
-// is a client of all nodes, so it continues each request at a survivor. Like a node, it uses only the
-// token of the request. It prefers the port below the first node's, so that the URL is the same at
-// each start: 7500 beside 7501.
+// is a client of all nodes, so it continues each request at a survivor. Like a node, it uses only
+// the token of the request. It prefers the port below the first node's, so that the URL is the same
+// at each start: 7500 beside 7501.
 func serveSteadyAPI(ctx context.Context, c *localfarm.Cluster) (string, error) {
 	first, err := netip.ParseAddrPort(c.HTTPAddrs()[0])
 	if err != nil {

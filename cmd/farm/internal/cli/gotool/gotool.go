@@ -1,4 +1,5 @@
-// Package gotool has the command that runs the user's go command with package farm. It never connects to a farm.
+// Package gotool has the command that runs the user's go command with package farm. It never
+// connects to a farm.
 package gotool
 
 import (

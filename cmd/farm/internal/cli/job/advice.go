@@ -14,10 +14,12 @@ import (
 	"farm/tasks"
 )
 
-// Advice is what the command tells the user beside the steps of a job. It only writes to standard error. It changes no
-// job, no result and no exit code, and ignores a farm that does not answer, because the steps report that.
+// Advice is what the command tells the user beside the steps of a job. It only writes to standard
+// error. It changes no job, no result and no exit code, and ignores a farm that does not answer,
+// because the steps report that.
 
-// adviseBefore gives the advice for a job that is about to start. total is the number of its inputs, or 0 if that is not known.
+// adviseBefore gives the advice for a job that is about to start. total is the number of its
+// inputs, or 0 if that is not known.
 func (a *actions) adviseBefore(ctx context.Context, conn *connect.Connection, o *jobOptions, total int64) {
 	a.tellKeptOptions(ctx, conn, o)
 	a.tellEarlierResults(ctx, conn, o)
@@ -49,7 +51,8 @@ func (a *actions) adviseAfter(ctx context.Context, conn *connect.Connection, o *
 	}
 }
 
-// adviseSubmitted tells the user how to follow a detached job, and how the job handles failures and created files.
+// adviseSubmitted tells the user how to follow a detached job, and how the job handles failures and
+// created files.
 func (a *actions) adviseSubmitted(ctx context.Context, conn *connect.Connection, o *jobOptions, run *tasks.MapRun, job *tasks.Job) {
 	submitted, _ := run.Progress()
 	if o.isFollowed { // the last command of the pipe reports on all jobs
@@ -92,7 +95,8 @@ func (a *actions) adviseFailedInput(ctx context.Context, conn *connect.Connectio
 	}
 }
 
-// adviseEarlyEnd tells the user whether the job still runs after an error of its map, and how to continue the job.
+// adviseEarlyEnd tells the user whether the job still runs after an error of its map, and how to
+// continue the job.
 func (a *actions) adviseEarlyEnd(ctx context.Context, conn *connect.Connection, run *tasks.MapRun, err error) {
 	switch submitted, _ := run.Progress(); {
 	case ctx.Err() != nil && a.fleet == nil && a.adviseEndOfStage(ctx, conn, run.ID):
@@ -109,7 +113,8 @@ func (a *actions) adviseEarlyEnd(ctx context.Context, conn *connect.Connection, 
 	}
 }
 
-// tellEarlierResults warns if the command continues a job that has results, which it does not compute again.
+// tellEarlierResults warns if the command continues a job that has results, which it does not
+// compute again.
 func (a *actions) tellEarlierResults(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	if o.ID == "" {
 		return

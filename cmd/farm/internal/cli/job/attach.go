@@ -89,7 +89,8 @@ func (c commandWith) columns(all []string) []string {
 	return c.template.Columns(all)
 }
 
-// filesOfInput returns the files that --files and --attach give to an input. It is the InputFiles of the map.
+// filesOfInput returns the files that --files and --attach give to an input. It is the InputFiles
+// of the map.
 func (o *jobOptions) filesOfInput(input json.RawMessage) (paths []string, err error) {
 	if argv.IsFailing(input) {
 		return nil, nil
@@ -114,7 +115,8 @@ func escapeValue(text string) string {
 	return strings.NewReplacer(",", `\,`, "}", `\}`).Replace(glob.Escape(text))
 }
 
-// find returns the paths for an input. Relative ones begin at dir, or at the current folder if dir is empty.
+// find returns the paths for an input. Relative ones begin at dir, or at the current folder if dir
+// is empty.
 func (a attachment) find(dir string, input json.RawMessage) ([]string, error) {
 	paths, isPattern, err := a.path.Expand(input, escapeValue)
 	if err == nil && isPattern {
@@ -138,7 +140,8 @@ func (a attachment) find(dir string, input json.RawMessage) ([]string, error) {
 	return paths, nil
 }
 
-// match returns the files and folders that a pattern selects. A folder that it cannot read is an error.
+// match returns the files and folders that a pattern selects. A folder that it cannot read is an
+// error.
 func match(dir, pattern string) ([]string, error) {
 	prefix := ""
 	if dir != "" && !filepath.IsAbs(pattern) {

@@ -109,7 +109,8 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	return a.showFold(info, o.json)
 }
 
-// outcomes yields the outcomes of a map. If the loop ends early, the map does not wait for its next input.
+// outcomes yields the outcomes of a map. If the loop ends early, the map does not wait for its next
+// input.
 func (o *jobOptions) outcomes(ctx context.Context, run *tasks.MapRun) iter.Seq2[tasks.InputResult, error] {
 	return func(yield func(tasks.InputResult, error) bool) {
 		for r, err := range run.ResultsWith(ctx, o.resultOptions()) {

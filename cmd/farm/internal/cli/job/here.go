@@ -22,8 +22,8 @@ import (
 	"farm/tasks"
 )
 
-// joinRunning gives a command with --here and without --id the ID of the running job that it repeats. It returns the inputs, some
-// of which it may have read.
+// joinRunning gives a command with --here and without --id the ID of the running job that it
+// repeats. It returns the inputs, some of which it may have read.
 func (a *actions) joinRunning(ctx context.Context, conn *connect.Connection, o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) (iter.Seq2[json.RawMessage, error], error) {
 	if !o.Here || o.ID != "" {
 		return inputs, nil
@@ -43,7 +43,8 @@ func (a *actions) joinRunning(ctx context.Context, conn *connect.Connection, o *
 	return inputs, err
 }
 
-// warnOfOverwriting warns if a job with --here continues, and can overwrite the files of a later job.
+// warnOfOverwriting warns if a job with --here continues, and can overwrite the files of a later
+// job.
 func (a *actions) warnOfOverwriting(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	if !o.Here || o.ID == "" {
 		return
@@ -62,8 +63,8 @@ func (o *jobOptions) withOwnFiles(ctx context.Context, out *tablefile.Output) co
 	return named.WithClientFiles(ctx, files)
 }
 
-// checkVariables warns of the variables that the command of a job will lack. It returns the inputs, and does the same for each
-// when it is read.
+// checkVariables warns of the variables that the command of a job will lack. It returns the inputs,
+// and does the same for each when it is read.
 func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
 	if len(o.Command) == 0 {
 		return inputs
@@ -125,8 +126,8 @@ func fileValue(path string) string {
 // maxSuspects is the greatest number of words that unsentPath looks up.
 const maxSuspects = 256
 
-// unsentPath returns a relative path that a failed run may have lacked: its command line or its complaint names it, and it
-// exists here but has not travelled. It returns "" if there is none.
+// unsentPath returns a relative path that a failed run may have lacked: its command line or its
+// complaint names it, and it exists here but has not travelled. It returns "" if there is none.
 func (o *runOptions) unsentPath(failed tasks.InputResult) string {
 	input := failed.Input
 	if len(input) == 0 {
@@ -155,10 +156,12 @@ func (o *runOptions) unsentPath(failed tasks.InputResult) string {
 	return ""
 }
 
-// impliedEndings are the extensions that programs add to a name by themselves, for a module or an index.
+// impliedEndings are the extensions that programs add to a name by themselves, for a module or an
+// index.
 var impliedEndings = []string{".py", ".bai", ".crai", ".csi", ".fai", ".tbi"}
 
-// impliedFiles returns the existing files that the end of a complaint names without their extension.
+// impliedFiles returns the existing files that the end of a complaint names without their
+// extension.
 func impliedFiles(complaint string) (paths []string) {
 	words := splitWords(complaint)
 	for _, word := range words[max(len(words)-maxSuspects, 0):] {
@@ -176,8 +179,9 @@ func splitWords(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’:,;=|&<>()", r) })
 }
 
-// localPath returns a word as a clean path if it names something below the current folder, or else the folder in which a command
-// would create it. It returns "" for other words, and for programs, which travel by themselves.
+// localPath returns a word as a clean path if it names something below the current folder, or else
+// the folder in which a command would create it. It returns "" for other words, and for programs,
+// which travel by themselves.
 func (o *runOptions) localPath(word string) string {
 	path := filepath.Clean(word)
 	if !filepath.IsLocal(path) || path == "." {

@@ -23,8 +23,8 @@ import (
 // the rest is for the other fields of the task.
 const maxLine = 1<<20 - 64<<10
 
-// inputs are the inputs of a job: the records of data files, or a sweep. The command may set Type and
-// MaxRecord between read and open.
+// inputs are the inputs of a job: the records of data files, or a sweep. The command may set Type
+// and MaxRecord between read and open.
 type inputs struct {
 	datafile.Reader
 	sweep    sweep
@@ -60,7 +60,8 @@ func (in *inputs) read(verb string, c *cli.Context) error {
 	return in.Configure(verb, cmdline.DataSettings(c))
 }
 
-// refuseDataFlags returns an error if a flag describes data files, although the inputs have another source.
+// refuseDataFlags returns an error if a flag describes data files, although the inputs have another
+// source.
 func refuseDataFlags(verb string, c *cli.Context, source string) error {
 	for _, flag := range []string{"in", "format", "sheet", "encoding", "separator", "decimal", "dates", "header", "rows", "no-quotes", "keep-spaces"} {
 		if c.IsSet(flag) {
@@ -75,7 +76,8 @@ func (in *inputs) fromStdin() bool {
 	return !in.once && !in.fromFarm && slices.Contains(in.Paths, records.Stdin)
 }
 
-// open prepares the reading of the inputs. If they can be read twice, it first checks and counts them.
+// open prepares the reading of the inputs. If they can be read twice, it first checks and counts
+// them.
 func (in *inputs) open(ctx context.Context) (datafile.Inputs, error) {
 	switch {
 	case in.once:
@@ -141,8 +143,9 @@ func checkFirst(all iter.Seq2[json.RawMessage, error], check func(int64, json.Ra
 	}, nil
 }
 
-// refuseExpandedPattern returns an error if the shell has expanded the value of --files or --in, so that
-// further files are the first arguments. isOwn reports whether the arguments begin as the verb expects.
+// refuseExpandedPattern returns an error if the shell has expanded the value of --files or --in, so
+// that further files are the first arguments. isOwn reports whether the arguments begin as the verb
+// expects.
 func refuseExpandedPattern(isOwn func(args []string) bool) cli.BeforeFunc {
 	return func(c *cli.Context) error {
 		args, line := c.Args().Slice(), c.Lineage()[1].Args().Slice()

@@ -176,7 +176,8 @@ func (a *actions) jobShowCommand() *cli.Command {
 	}
 }
 
-// firstFailure returns the ID of a job's first unsuccessful task, or "" if that task was cancelled or skipped.
+// firstFailure returns the ID of a job's first unsuccessful task, or "" if that task was cancelled
+// or skipped.
 func firstFailure(ctx context.Context, conn *connect.Connection, j *tasks.Job) string {
 	if j.FirstError == "" || j.FailedTasks() == 0 {
 		return ""
@@ -190,7 +191,8 @@ func firstFailure(ctx context.Context, conn *connect.Connection, j *tasks.Job) s
 	return j.FirstError
 }
 
-// showJob shows a job. first has the options of its first task, or is nil. failure is the ID of a failed task, or "".
+// showJob shows a job. first has the options of its first task, or is nil. failure is the ID of a
+// failed task, or "".
 func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line := func(name string, v any) {
 		if s := fmt.Sprint(v); s != "" && s != "0" {

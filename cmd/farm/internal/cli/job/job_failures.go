@@ -82,7 +82,8 @@ func (a *actions) failureRow(f *tasks.InputError) failureRow {
 	return failureRow{position, input, shortenText(string(f.Input)), cause, f.Task}
 }
 
-// printFailures prints the table. One failure can cancel thousands of inputs, which must not hide it.
+// printFailures prints the table. One failure can cancel thousands of inputs, which must not hide
+// it.
 func (a *actions) printFailures(failed, cancelled []failureRow) {
 	byPosition := func(x, y failureRow) int { return cmp.Compare(x.position, y.position) }
 	slices.SortStableFunc(failed, byPosition)

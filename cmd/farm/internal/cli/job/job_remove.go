@@ -34,8 +34,9 @@ func (a *actions) jobRemoveCommand() *cli.Command {
 	}
 }
 
-// jobRemovals returns for each ID a function that removes the job once. A stage of a pipeline can hold its earlier jobs,
-// so a refused removal first removes the later stages that are among the IDs.
+// jobRemovals returns for each ID a function that removes the job once. A stage of a pipeline can
+// hold its earlier jobs, so a refused removal first removes the later stages that are among the
+// IDs.
 func jobRemovals(ctx context.Context, conn *connect.Connection, ids []string, cancel bool) map[string]func() error {
 	laterStages := sync.OnceValue(func() map[string][]string { return laterStagesAmong(ctx, conn, ids) })
 	remove := map[string]func() error{}
@@ -54,7 +55,8 @@ func jobRemovals(ctx context.Context, conn *connect.Connection, ids []string, ca
 	return remove
 }
 
-// laterStagesAmong returns for each of the jobs those of them that name it. Each is newer than that job, because an ID can return.
+// laterStagesAmong returns for each of the jobs those of them that name it. Each is newer than that
+// job, because an ID can return.
 func laterStagesAmong(ctx context.Context, conn *connect.Connection, ids []string) map[string][]string {
 	jobs, later := map[string]*tasks.Job{}, map[string][]string{}
 	for _, id := range ids {

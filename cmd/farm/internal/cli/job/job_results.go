@@ -49,7 +49,8 @@ func (a *actions) jobResultsCommand() *cli.Command {
 	}
 }
 
-// fitResults checks the options against a job, adds what its kind of work needs, and lets a held job continue.
+// fitResults checks the options against a job, adds what its kind of work needs, and lets a held
+// job continue.
 func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id string, o *resultsOptions) error {
 	j, err := conn.JobHandle(id).Get(ctx)
 	switch {

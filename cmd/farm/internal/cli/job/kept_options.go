@@ -47,7 +47,8 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 	}
 }
 
-// fixedFlags returns the names of the flags that differ from the options of a job's first task, and that nothing can change.
+// fixedFlags returns the names of the flags that differ from the options of a job's first task, and
+// that nothing can change.
 func fixedFlags(ctx context.Context, conn *connect.Connection, first *tasks.Task, o *jobOptions) []string {
 	has, wants, err := view.ComparableOptions(first, taskopts.Of(&o.Map), len(o.Command) > 0)
 	if err != nil {
@@ -68,7 +69,8 @@ func fixedFlags(ctx context.Context, conn *connect.Connection, first *tasks.Task
 	return flags
 }
 
-// mostDivisions returns the number of times that farm may have divided a task. Each division ends an attempt.
+// mostDivisions returns the number of times that farm may have divided a task. Each division ends
+// an attempt.
 func mostDivisions(ctx context.Context, conn *connect.Connection, id string) int {
 	t, err := conn.Get(ctx, id)
 	switch {
@@ -86,7 +88,8 @@ func resumes(job *tasks.Job) bool {
 	return job.State == "cancelled" || isBeingCancelled
 }
 
-// waysToRaise reports whether a repeated command raises the timeout of a job. Otherwise remedy is another way, if there is one.
+// waysToRaise reports whether a repeated command raises the timeout of a job. Otherwise remedy is
+// another way, if there is one.
 func waysToRaise(job *tasks.Job) (remedy string, raises bool) {
 	switch {
 	case job.State == "succeeded":

@@ -19,13 +19,15 @@ import (
 )
 
 // launch starts the job that o.Map describes. Unless o.detach is set, it also writes the results
-// and waits for the end. src is the cell of the job, or has only the name of its work. The caller has checked it.
+// and waits for the end. src is the cell of the job, or has only the name of its work. The caller
+// has checked it.
 func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) error {
 	ctx = records.WithSignature(taskopts.AfterCheck(ctx), o.signature)
 	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, o, src) })
 }
 
-// runJob has the steps of a job in their order. Messages that only advise the user are in advice.go.
+// runJob has the steps of a job in their order. Messages that only advise the user are in
+// advice.go.
 func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) (err error) {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
@@ -151,7 +153,8 @@ func (a *actions) connectFor(ctx context.Context, o *jobOptions) (*connect.Conne
 	return conn, nil
 }
 
-// checkAtFarm makes the checks that need the namespaces or the earlier jobs of a job. It counts the inputs that come from the farm.
+// checkAtFarm makes the checks that need the namespaces or the earlier jobs of a job. It counts the
+// inputs that come from the farm.
 func (a *actions) checkAtFarm(ctx context.Context, conn *connect.Connection, o *jobOptions, src work.Source, in *datafile.Inputs) (err error) {
 	if src.ImportsNamespaces() {
 		err = work.TaskEnd(a.io, src, nil, src.CheckIn(ctx, conn, ""), "")

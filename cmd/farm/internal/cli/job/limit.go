@@ -23,7 +23,8 @@ func limitFlag(to *int) cli.Flag {
 		Value: limitValue{to}}
 }
 
-// limitValue is the value of -j. The library copies the value of a flag to its aliases as text, so a cmdline.Setter would not do.
+// limitValue is the value of -j. The library copies the value of a flag to its aliases as text, so
+// a cmdline.Setter would not do.
 type limitValue struct{ concurrency *int }
 
 func (v limitValue) Set(text string) error {
@@ -45,7 +46,8 @@ func (v limitValue) String() string {
 	return strconv.Itoa(max(*v.concurrency, 0))
 }
 
-// tellFewerSlots warns if the workers have too few slots for -j. total is the number of inputs, or 0 if that is not known.
+// tellFewerSlots warns if the workers have too few slots for -j. total is the number of inputs, or
+// 0 if that is not known.
 func (a *actions) tellFewerSlots(ctx context.Context, conn *connect.Connection, o *jobOptions, total int64) {
 	if o.Concurrency == 0 || o.slurm.Used || len(a.expectedHosts()) > 0 {
 		return

@@ -21,7 +21,8 @@ import (
 	"farm/tasks"
 )
 
-// previewMap prints the first inputs of a map. If there is code, its function determines their type.
+// previewMap prints the first inputs of a map. If there is code, its function determines their
+// type.
 func (a *actions) previewMap(ctx context.Context, o *mapOptions) error {
 	switch {
 	case o.inputs.fromFarm:
@@ -59,8 +60,8 @@ func (a *actions) loadCode(ctx context.Context, o *mapOptions) (work.Source, err
 	return src, err
 }
 
-// readCell reads and checks the cell of a map, and sets the type of the inputs. fold is a further function that it
-// must declare, or "".
+// readCell reads and checks the cell of a map, and sets the type of the inputs. fold is a further
+// function that it must declare, or "".
 func (a *actions) readCell(o *mapOptions, fold string) (work.Source, []*api.Finding, error) {
 	src, err := work.ReadSource(a.io, o.file)
 	if err != nil {
@@ -68,8 +69,8 @@ func (a *actions) readCell(o *mapOptions, fold string) (work.Source, []*api.Find
 	}
 	src.Engine = o.Engine
 	report, err := src.CheckProgram(o.Call, fold)
-	// Without a signature the types need imported namespaces. The inputs then keep the types that they have in their
-	// file, and resultFile reports empty results.
+	// Without a signature the types need imported namespaces. The inputs then keep the types that
+	// they have in their file, and resultFile reports empty results.
 	if report.Signature != nil {
 		o.signature, o.inputs.Type = report.Signature, records.Parameters(report.Signature)
 	}
@@ -88,8 +89,8 @@ func (a *actions) readFolder(ctx context.Context, o *mapOptions) (sig *types.Sig
 	return sig, nil
 }
 
-// loadFolder reads and checks the package of a program. It returns the cell of the fold, which is empty
-// without one.
+// loadFolder reads and checks the package of a program. It returns the cell of the fold, which is
+// empty without one.
 func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, error) {
 	fold := work.Source{Name: o.file}
 	sig, err := a.readFolder(ctx, o)
@@ -129,8 +130,8 @@ func (a *actions) checkFoldOfFolder(ctx context.Context, o *mapOptions, fold wor
 	return cmp.Or(a.applyFindings(o, warnings), fold.Refusal(refusal))
 }
 
-// applyFindings prints the warnings about the code of a map, and refuses a new job with wrong results. What the JSON of results
-// lacks matters only if the command writes them.
+// applyFindings prints the warnings about the code of a map, and refuses a new job with wrong
+// results. What the JSON of results lacks matters only if the command writes them.
 func (a *actions) applyFindings(o *mapOptions, findings []*api.Finding) error {
 	for _, f := range findings {
 		aboutJSON := f.Code == warning.HiddenResult || f.Code == warning.OmittedField
@@ -149,7 +150,8 @@ func (a *actions) applyFindings(o *mapOptions, findings []*api.Finding) error {
 	return nil
 }
 
-// refuseNew refuses a map, unless it continues a job. For a map with an ID, it leaves that question to the connected farm.
+// refuseNew refuses a map, unless it continues a job. For a map with an ID, it leaves that question
+// to the connected farm.
 func (a *actions) refuseNew(o *mapOptions, f *api.Finding) error {
 	refusal := cmdline.UsageErrorf("map: %s", f.Message)
 	if o.ID == "" {

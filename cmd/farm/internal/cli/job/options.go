@@ -31,13 +31,14 @@ type jobOptions struct {
 	folder   *work.Folder // package of a program; nil for other kinds
 	noValues bool         // the function returns nothing but an error
 
-	// checkInput is called for each input before the job starts, if the inputs can be read twice, and otherwise
-	// for the first one. It can be nil.
+	// checkInput is called for each input before the job starts, if the inputs can be read twice,
+	// and otherwise for the first one. It can be nil.
 	checkInput func(position int64, input json.RawMessage) error
 	// check is called when the farm is connected, before the job starts. It can be nil.
 	check func(context.Context, *connect.Connection) error
 
-	// findUnsent returns a path of this machine that a failed input may have lacked, or "". It can be nil.
+	// findUnsent returns a path of this machine that a failed input may have lacked, or "". It can
+	// be nil.
 	findUnsent func(tasks.InputResult) string
 
 	stopReading func() // ends a read of the inputs that waits for a pipe
@@ -124,8 +125,8 @@ func (o *jobOptions) validate() error {
 	return cmdline.CheckOptions(o.verb, &o.Map)
 }
 
-// hasOwnWorkers reports whether all workers have the environment of the command, because it or the first command of its pipe has
-// started their farm.
+// hasOwnWorkers reports whether all workers have the environment of the command, because it or the
+// first command of its pipe has started their farm.
 func (o *jobOptions) hasOwnWorkers(conn *connect.Connection) bool {
 	return !o.hasFleet() && (conn.StartedFarm() || (o.pipedJob != "" && conn.IsTemporary()))
 }

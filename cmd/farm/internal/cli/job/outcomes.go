@@ -32,12 +32,13 @@ type display struct {
 	failure func(*tasks.InputError)
 	// each is called after the result of a successful input has been written, in whatever way.
 	each func(tasks.InputResult)
-	// stderr is called for each input and joined task that has standard error, before anything else.
+	// stderr is called for each input and joined task that has standard error, before anything
+	// else.
 	stderr func(tasks.InputResult)
 }
 
-// addAll writes the outcomes of a job. It reports failed inputs, and ends with the error of one when
-// more than most have failed. A negative most allows any number.
+// addAll writes the outcomes of a job. It reports failed inputs, and ends with the error of one
+// when more than most have failed. A negative most allows any number.
 func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most int) (failed int, err error) {
 	defer func() { err = cmp.Or(err, r.lines.flush()) }()
 	for o, err := range outcomes {
@@ -143,7 +144,8 @@ func failureText(e *tasks.TaskError) string {
 // maxReportedInputs is the largest number of failed inputs that the command reports one by one.
 const maxReportedInputs = 10
 
-// failedInputsError returns the error of a job in which n inputs have no result. hasFiles means that they can have files.
+// failedInputsError returns the error of a job in which n inputs have no result. hasFiles means
+// that they can have files.
 func (r *resultFile) failedInputsError(job string, n int, hasFiles bool) error {
 	count := func(n int) string { return fmt.Sprintf("%d %s", n, present.Noun(n, "input")) }
 	if r.cancelled == n {

@@ -15,7 +15,8 @@ import (
 	"farm/tasks"
 )
 
-// sideOutcomes counts what happens beside the results of the inputs. None of it ends the results early.
+// sideOutcomes counts what happens beside the results of the inputs. None of it ends the results
+// early.
 type sideOutcomes struct {
 	discarded    bool     // the user knows that files are discarded
 	noticed      []string // the beginnings of the notices of workers that the user has read
@@ -30,11 +31,13 @@ type sideOutcomes struct {
 const (
 	// maxNotices is the number of notices of workers that a job shows.
 	maxNotices = 5
-	// noticeStart is the number of characters in which two notices must differ, because their ends name files and workers.
+	// noticeStart is the number of characters in which two notices must differ, because their ends
+	// name files and workers.
 	noticeStart = 50
 )
 
-// tellNotice shows the first notice of the workers, and further warnings. A harmless notice must not hide them.
+// tellNotice shows the first notice of the workers, and further warnings. A harmless notice must
+// not hide them.
 func (r *resultFile) tellNotice(notice string) {
 	if notice == "" {
 		return
@@ -48,7 +51,8 @@ func (r *resultFile) tellNotice(notice string) {
 	}
 }
 
-// takeBeside reports what an outcome has besides a result. It returns true if the outcome has nothing else.
+// takeBeside reports what an outcome has besides a result. It returns true if the outcome has
+// nothing else.
 func (r *resultFile) takeBeside(o tasks.InputResult, err error) (done bool) {
 	if err != nil {
 		return errors.Is(err, tasks.ErrFileConflict) // endError reports it

@@ -43,8 +43,9 @@ func progressLine(j *tasks.Job, done, submitted, total int64, passed time.Durati
 	return line + "  " + speedText(j, total-done, done, passed)
 }
 
-// speedText describes how fast a job works, and how long it needs for left further inputs if that is not 0. j can be nil. Unless the
-// farm knows the job's rate, that of this command counts: done inputs in the time passed.
+// speedText describes how fast a job works, and how long it needs for left further inputs if that
+// is not 0. j can be nil. Unless the farm knows the job's rate, that of this command counts: done
+// inputs in the time passed.
 func speedText(j *tasks.Job, left, done int64, passed time.Duration) string {
 	switch {
 	case j == nil:

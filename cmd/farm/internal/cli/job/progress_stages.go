@@ -13,7 +13,8 @@ import (
 	"farm/tasks"
 )
 
-// stageSummary describes the place of a job in its pipeline, for a list of jobs. It returns "" if the job has no earlier jobs.
+// stageSummary describes the place of a job in its pipeline, for a list of jobs. It returns "" if
+// the job has no earlier jobs.
 func stageSummary(j *tasks.Job) string {
 	if !j.IsStage() {
 		return ""
@@ -28,7 +29,8 @@ func stageSummary(j *tasks.Job) string {
 	return strings.Join(append(parts, view.EarlierText(j)), "; ")
 }
 
-// showProgress shows the progress line of a watched job, below a line for each of its earlier stages.
+// showProgress shows the progress line of a watched job, below a line for each of its earlier
+// stages.
 func (a *actions) showProgress(watch *jobWatch, line func() string) *console.Progress {
 	return a.io.ProgressLines(func() []string {
 		j := watch.last.Load()
@@ -39,7 +41,8 @@ func (a *actions) showProgress(watch *jobWatch, line func() string) *console.Pro
 	})
 }
 
-// maxStageLines is the number of earlier stages that have a progress line, so that all lines fit on a small screen.
+// maxStageLines is the number of earlier stages that have a progress line, so that all lines fit on
+// a small screen.
 const maxStageLines = 9
 
 // stageLines returns the progress lines of the earlier stages, and then that of the last one.
@@ -76,7 +79,8 @@ func earlierLine(j *tasks.Job) string {
 	return strings.Join(parts, "  ")
 }
 
-// stageNotes decides when a log gets a line with the progress of all stages. A terminal has the progress lines instead.
+// stageNotes decides when a log gets a line with the progress of all stages. A terminal has the
+// progress lines instead.
 type stageNotes struct {
 	told  string
 	at    time.Time

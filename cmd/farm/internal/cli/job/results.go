@@ -214,7 +214,8 @@ func (r *resultFile) tellRenamed() {
 	r.io.Message("%s: other columns have the names of results, so the result %s", r.out, strings.Join(list, ", "))
 }
 
-// writeTable writes the table, if there is one. The notes tell the user about values that it changed.
+// writeTable writes the table, if there is one. The notes tell the user about values that it
+// changed.
 func (r *resultFile) writeTable() (notes []string, err error) {
 	if r.beside != nil {
 		if r.table, err = r.beside.Table(); err != nil {

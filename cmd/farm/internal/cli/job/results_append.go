@@ -17,8 +17,9 @@ import (
 	"farm/tasks"
 )
 
-// refuseLostAppends adds a check to a job whose command line has >>. A run that lacks the user's file would begin an
-// empty one, and --out-dir could put that in the place of the rows which earlier jobs have collected.
+// refuseLostAppends adds a check to a job whose command line has >>. A run that lacks the user's
+// file would begin an empty one, and --out-dir could put that in the place of the rows which
+// earlier jobs have collected.
 func (o *runOptions) refuseLostAppends(ctx context.Context) {
 	hasAppend := strings.Contains(strings.Join(o.Command, " "), ">>")
 	discards := o.DiscardFiles && o.outDir == ""
@@ -46,7 +47,8 @@ func (o *runOptions) refuseLostAppends(ctx context.Context) {
 	}
 }
 
-// lackingAppendix returns the path of an existing file to which the run of an input would append without having it, or "".
+// lackingAppendix returns the path of an existing file to which the run of an input would append
+// without having it, or "".
 func (o *runOptions) lackingAppendix(position int64, input json.RawMessage, shared map[string]string) string {
 	line, _ := o.template.Preview(input, position+1) // checkLine reports the error
 	for _, name := range shell.Appends(line) {

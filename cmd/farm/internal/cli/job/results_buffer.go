@@ -13,8 +13,8 @@ const maxLineDelay = 5 * time.Millisecond
 // lineBufferBytes is the size of a lineBuffer, and the usual one of a pipe.
 const lineBufferBytes = 64 << 10
 
-// lineBuffer joins lines that follow each other closely into one write, because a write costs more than a short call.
-// It never divides the bytes of one Write.
+// lineBuffer joins lines that follow each other closely into one write, because a write costs more
+// than a short call. It never divides the bytes of one Write.
 type lineBuffer struct {
 	mu    sync.Mutex
 	lines *bufio.Writer // keeps its first error

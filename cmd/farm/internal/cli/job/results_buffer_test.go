@@ -28,7 +28,8 @@ func writeResults(t *testing.T, out writerFunc, each func(yield func(tasks.Input
 	return err
 }
 
-// Standard output gets few writes of whole lines, and each result before the message about a later one.
+// Standard output gets few writes of whole lines, and each result before the message about a later
+// one.
 func TestResultsShareWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n, failing = 10_000, 5_000

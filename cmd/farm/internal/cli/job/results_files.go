@@ -10,7 +10,8 @@ import (
 	"farm/tasks"
 )
 
-// tellKeptFiles names the command that fetches the created files, if the results have some and have not written them.
+// tellKeptFiles names the command that fetches the created files, if the results have some and have
+// not written them.
 func (a *actions) tellKeptFiles(ctx context.Context, conn *connect.Connection, job string, r *resultFile) {
 	if r.outDir != "" {
 		return

@@ -21,8 +21,8 @@ import (
 // retryOptions are the flags of "farm job retry".
 type retryOptions struct {
 	tasks.RetryOptions
-	// Timeout only raises a limit. Scripts also pass it as the time that the command has to reach the farm, as with
-	// other verbs, and such a time must not end their inputs.
+	// Timeout only raises a limit. Scripts also pass it as the time that the command has to reach
+	// the farm, as with other verbs, and such a time must not end their inputs.
 	Timeout time.Duration
 	// attemptTimeout replaces the limit.
 	attemptTimeout time.Duration
@@ -103,7 +103,8 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 	}, nil
 }
 
-// retryPipeline is retryJob for a job from InspectJob that is in a pipeline. The farm retries all stages.
+// retryPipeline is retryJob for a job from InspectJob that is in a pipeline. The farm retries all
+// stages.
 func (a *actions) retryPipeline(ctx context.Context, conn *connect.Connection, c *cli.Context, o *retryOptions, before *tasks.Job) (func() error, error) {
 	for _, stage := range connect.StagesBefore(before) {
 		if stage.State == "succeeded" {
@@ -162,8 +163,9 @@ func (a *actions) newTimeout(ctx context.Context, conn *connect.Connection, o *r
 	return 0, nil
 }
 
-// highestTimeout returns the highest time limit among the first task of a job and its newest failed and cancelled
-// tasks, whose limits an earlier retry can have changed. The tasks of the fold do not count.
+// highestTimeout returns the highest time limit among the first task of a job and its newest failed
+// and cancelled tasks, whose limits an earlier retry can have changed. The tasks of the fold do not
+// count.
 func highestTimeout(ctx context.Context, conn *connect.Connection, j *tasks.Job) (highest time.Duration, err error) {
 	first, err := conn.MapOptions(ctx, j.ID)
 	if err != nil {

@@ -38,8 +38,9 @@ func (a *actions) tellOfReuse(ctx context.Context, conn *connect.Connection, id 
 	}
 }
 
-// warnOfChangedFile warns if a job has reused results, and a file that all its inputs name has changed while the others ran. It is
-// for the commands that return to a job. The command that starts a job and waits for it looks at the files itself.
+// warnOfChangedFile warns if a job has reused results, and a file that all its inputs name has
+// changed while the others ran. It is for the commands that return to a job. The command that
+// starts a job and waits for it looks at the files itself.
 func (a *actions) warnOfChangedFile(ctx context.Context, conn *connect.Connection, id string) {
 	j, err := conn.JobHandle(id).Get(ctx)
 	if err != nil || j.Kind != string(kinds.Command) || j.Reused == 0 || j.Reused == j.Inputs {
@@ -63,7 +64,8 @@ func (a *actions) warnOfChangedFile(ctx context.Context, conn *connect.Connectio
 // tasksPerPage is the greatest page of tasks.Client.Search.
 const tasksPerPage = 1000
 
-// warnOfRefresh warns if the last job that was to compute the same work anew has not got all its inputs.
+// warnOfRefresh warns if the last job that was to compute the same work anew has not got all its
+// inputs.
 func (a *actions) warnOfRefresh(ctx context.Context, conn *connect.Connection, id string) {
 	jobs, _ := conn.Jobs(ctx, tasks.JobFilter{}) // the map itself reports a farm that does not answer
 	if refresh := unfinishedRefresh(jobs, id); refresh != nil {
@@ -72,8 +74,8 @@ func (a *actions) warnOfRefresh(ctx context.Context, conn *connect.Connection, i
 	}
 }
 
-// unfinishedRefresh returns the last job without reuse before a job with the same work, if it lacks inputs and is not the first
-// such job. Otherwise it returns nil. jobs has the newest first.
+// unfinishedRefresh returns the last job without reuse before a job with the same work, if it lacks
+// inputs and is not the first such job. Otherwise it returns nil. jobs has the newest first.
 func unfinishedRefresh(jobs []*tasks.Job, id string) *tasks.Job {
 	i := slices.IndexFunc(jobs, func(j *tasks.Job) bool { return j.ID == id })
 	if i < 0 {

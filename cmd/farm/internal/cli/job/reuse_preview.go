@@ -14,7 +14,8 @@ import (
 	"farm/internal/base/text/present"
 )
 
-// previewReuse prints the first command lines like any preview, and then names each input that would run. It creates no farm.
+// previewReuse prints the first command lines like any preview, and then names each input that
+// would run. It creates no farm.
 func (a *actions) previewReuse(ctx context.Context, o *runOptions) error {
 	in, err := o.openInputs(ctx)
 	if err != nil {

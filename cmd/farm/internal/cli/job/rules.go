@@ -49,7 +49,8 @@ func failureLimitText(j *tasks.Job) string {
 	return fmt.Sprintf("%d %s (--max-failures)", j.StopAfter-1, present.Noun(j.StopAfter-1, "input"))
 }
 
-// untilHangup calls run with a context that SIGHUP ends like SIGTERM, unless the process ignores that signal, as under nohup.
+// untilHangup calls run with a context that SIGHUP ends like SIGTERM, unless the process ignores
+// that signal, as under nohup.
 func untilHangup(ctx context.Context, run func(context.Context) error) error {
 	if signal.Ignored(syscall.SIGHUP) {
 		return run(ctx)

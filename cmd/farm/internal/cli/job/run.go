@@ -161,7 +161,8 @@ func (a *actions) runCommands(ctx context.Context, o *runOptions) error {
 	return asJobError(a.launch(ctx, &o.jobOptions, src))
 }
 
-// asJobError returns an error of package tasks with "job ID" in place of "map ID", because the user has typed no map.
+// asJobError returns an error of package tasks with "job ID" in place of "map ID", because the user
+// has typed no map.
 func asJobError(err error) error {
 	if e, ok := err.(*tasks.MapError); ok { //nolint:errorlint // an error that wraps it has words of its own, which must stay
 		return fmt.Errorf("job %s: %w", e.Job, e.Err)
@@ -178,7 +179,8 @@ func (o *runOptions) hasNestedOutDir() bool {
 	return err == nil && info.IsDir()
 }
 
-// tellOfNestedOutDir explains the place of the files that the commands have written into a folder with the name of --out-dir.
+// tellOfNestedOutDir explains the place of the files that the commands have written into a folder
+// with the name of --out-dir.
 func (a *actions) tellOfNestedOutDir(o *runOptions) {
 	if o.hasNestedOutDir() {
 		a.io.Message(`created files keep their paths below --out-dir, so those in %s/ have arrived in %[1]s/%[1]s/; with "--out-dir ." they arrive in %[1]s/`, filepath.Clean(o.outDir))

@@ -13,7 +13,8 @@ import (
 	"farm/tasks"
 )
 
-// loadFold reads and checks the source of the fold. Without one, the namespace must have the function.
+// loadFold reads and checks the source of the fold. Without one, the namespace must have the
+// function.
 func (a *actions) loadFold(o *runOptions) (work.Source, error) {
 	if o.foldFile == "" {
 		if o.FoldCall != "" {

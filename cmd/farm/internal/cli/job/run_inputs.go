@@ -20,8 +20,9 @@ import (
 	"farm/tasks"
 )
 
-// chooseInputs decides whether the command has inputs, and how to read them. Only the command line decides, and
-// never the state of standard input, so a script does the same on a terminal, in cron and over ssh.
+// chooseInputs decides whether the command has inputs, and how to read them. Only the command line
+// decides, and never the state of standard input, so a script does the same on a terminal, in cron
+// and over ssh.
 func (a *actions) chooseInputs(o *runOptions) error {
 	in := &o.inputs
 	command := commandWith{o.template, in.attached}
@@ -102,8 +103,8 @@ func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, er
 	return nil
 }
 
-// checkLine returns an error if an input has no command line, or a misspelt one. With --id, the error for the
-// spelling waits until the farm has said whether the job is new.
+// checkLine returns an error if an input has no command line, or a misspelt one. With --id, the
+// error for the spelling waits until the farm has said whether the job is new.
 func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage) error {
 	if position == 0 && o.Shell && !o.getsProducts {
 		if shared, err := work.SharedFiles(o.shared); err == nil {
@@ -129,8 +130,8 @@ func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage
 	return nil
 }
 
-// checkSpellingAtFarm adds the error that checkLine has kept to the checks that need the farm. A job that already
-// has tasks keeps its line, because any other would be a conflict.
+// checkSpellingAtFarm adds the error that checkLine has kept to the checks that need the farm. A
+// job that already has tasks keeps its line, because any other would be a conflict.
 func (o *runOptions) checkSpellingAtFarm() {
 	others := o.check
 	o.check = func(ctx context.Context, conn *connect.Connection) error {

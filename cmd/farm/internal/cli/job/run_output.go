@@ -89,7 +89,8 @@ func writeTagged(to io.Writer, input json.RawMessage, data []byte) error {
 	return w.Flush()
 }
 
-// outputAsCell returns the result of a command without its final newline. Binary output stays as it is.
+// outputAsCell returns the result of a command without its final newline. Binary output stays as it
+// is.
 func outputAsCell(result json.RawMessage) json.RawMessage {
 	var out string
 	if !bytes.HasPrefix(result, []byte(`"`)) || json.Unmarshal(result, &out) != nil {

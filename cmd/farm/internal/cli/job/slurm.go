@@ -24,10 +24,12 @@ import (
 // jobIdleExit is the time without a task after which a job gives an allocation back.
 const jobIdleExit = "1m"
 
-// sharingPause is the time between two looks for shared workers. An idle one stays for five minutes by default.
+// sharingPause is the time between two looks for shared workers. An idle one stays for five minutes
+// by default.
 const sharingPause = 30 * time.Second
 
-// requireSlurm lets a job with --slurm require the labels of its workers, so that the login machine runs no input.
+// requireSlurm lets a job with --slurm require the labels of its workers, so that the login machine
+// runs no input.
 func (o *jobOptions) requireSlurm() error {
 	if err := cmp.Or(o.slurm.Check(o.verb, o.hosts), o.checkOwnAllocation()); err != nil || !o.slurm.Used {
 		return err
@@ -62,7 +64,8 @@ func (o *jobOptions) useOwnAllocations() {
 	}
 }
 
-// tellOfSharing returns the inputs. When a job script gets its second input, it says once what the inputs do not have to themselves.
+// tellOfSharing returns the inputs. When a job script gets its second input, it says once what the
+// inputs do not have to themselves.
 func (a *actions) tellOfSharing(o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
 	if !o.slurm.Used || !o.Here || o.ownAllocation || inputs == nil {
 		return inputs
@@ -85,8 +88,9 @@ func (a *actions) tellOfSharing(o *jobOptions, inputs iter.Seq2[json.RawMessage,
 	}
 }
 
-// startAllocations lets Slurm start workers for a job with a total number of inputs, and waits until Slurm has accepted the
-// options. The returned context ends when no further worker will come. The caller must close a.fleet.
+// startAllocations lets Slurm start workers for a job with a total number of inputs, and waits
+// until Slurm has accepted the options. The returned context ends when no further worker will come.
+// The caller must close a.fleet.
 func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, total int64) (context.Context, error) {
 	if text := o.slurm.GPUWarning(o.CPUs, o.Resources["gpu"]); text != "" && o.kind() == kinds.Command && !o.ownAllocation {
 		a.io.Message("warning: %s", text)
@@ -137,8 +141,8 @@ func (o *jobOptions) labelAllocations(ctx context.Context, conn *connect.Connect
 	return o.continueInSlurm(ctx, conn, s)
 }
 
-// continueInSlurm takes the labels of the allocations from an existing job. It refuses a job that began without --slurm, if the nodes of
-// the farm would run its inputs.
+// continueInSlurm takes the labels of the allocations from an existing job. It refuses a job that
+// began without --slurm, if the nodes of the farm would run its inputs.
 func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connection, s *tasks.Status) error {
 	first, _ := conn.MapOptions(ctx, o.ID) // the job need not exist
 	if first == nil {
@@ -166,8 +170,8 @@ func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connecti
 	return nil
 }
 
-// watchSharedWorkers calls warnOfSharedWorkers after each pause, and once more in stop. Such workers start only when inputs wait,
-// and can end long before the job.
+// watchSharedWorkers calls warnOfSharedWorkers after each pause, and once more in stop. Such
+// workers start only when inputs wait, and can end long before the job.
 func (a *actions) watchSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions, pause time.Duration) (stop func()) {
 	stopped := make(chan struct{})
 	var watch sync.WaitGroup
@@ -187,7 +191,8 @@ func (a *actions) watchSharedWorkers(ctx context.Context, conn *connect.Connecti
 	}
 }
 
-// warnOfSharedWorkers warns once if workers that the command has not started can run the commands of its job.
+// warnOfSharedWorkers warns once if workers that the command has not started can run the commands
+// of its job.
 func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	hash, hasMark := kinds.SharedAllocation(remote.OptionsLabel, o.Labels[remote.OptionsLabel])
 	mayBeOwn := !hasMark && a.fleet != nil
@@ -205,7 +210,8 @@ func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connect
 	}
 }
 
-// tellOfBatchEnvironment says how the retried inputs of a job with --here get the same environment as its other inputs.
+// tellOfBatchEnvironment says how the retried inputs of a job with --here get the same environment
+// as its other inputs.
 func (a *actions) tellOfBatchEnvironment(ctx context.Context, conn *connect.Connection, id string) {
 	first, _ := conn.MapOptions(ctx, id) // the retry has succeeded
 	if first == nil {
@@ -218,7 +224,8 @@ func (a *actions) tellOfBatchEnvironment(ctx context.Context, conn *connect.Conn
 	}
 }
 
-// awaitSlurm replaces the advice to start a worker with Slurm's reason, which can be empty. Such a wait is normal.
+// awaitSlurm replaces the advice to start a worker with Slurm's reason, which can be empty. Such a
+// wait is normal.
 func awaitSlurm(w *tasks.JobWait, reason string) {
 	if !slurm.LacksWorker(w.Cause) {
 		return

@@ -41,7 +41,8 @@ func (a *actions) fleetConfig(o *jobOptions, labels ...string) remote.Config {
 	return remote.Config{Hosts: o.hosts, Flags: flags, NoSandbox: o.noSandbox, Notify: func(n remote.Notice) { a.io.Message("%s", o.noticeText(n)) }}
 }
 
-// startHosts starts workers for a job on the hosts of --ssh, and waits until the job can begin. The caller must close the fleet.
+// startHosts starts workers for a job on the hosts of --ssh, and waits until the job can begin. The
+// caller must close the fleet.
 func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *jobOptions) (*remote.Fleet, error) {
 	fleet, err := remote.Start(ctx, conn.Client, a.fleetConfig(o, sshLabel))
 	if err != nil {
@@ -61,8 +62,9 @@ func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *j
 	return fleet, nil
 }
 
-// canBeginOn reports whether a worker may be able to run the job if its hosts stall. The workers that exist decide for which
-// architectures a program is built, so one of them must be like the hosts.
+// canBeginOn reports whether a worker may be able to run the job if its hosts stall. The workers
+// that exist decide for which architectures a program is built, so one of them must be like the
+// hosts.
 func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
 	for name, value := range o.Labels {
 		if own, has := w.Labels[name]; !has || own != value {
@@ -110,7 +112,8 @@ func (a *actions) expectedHosts() []string {
 // maxNamedHosts limits the hosts in a remedy.
 const maxNamedHosts = 5
 
-// awaitHosts replaces the advice to start a worker, if the command itself is bringing workers on some hosts.
+// awaitHosts replaces the advice to start a worker, if the command itself is bringing workers on
+// some hosts.
 func awaitHosts(w *tasks.JobWait, hosts []string) {
 	curable := []waiting.Cause{waiting.NoWorker, waiting.Kind, waiting.Label, waiting.Folder, waiting.CPUs, waiting.Memory, waiting.Resource}
 	if len(hosts) == 0 || !slices.Contains(curable, waiting.Cause(w.Cause)) {

@@ -19,12 +19,14 @@ import (
 	"farm/tasks"
 )
 
-// This file has what "farm run" and "farm map" do for a stage of a pipeline before it starts. Package tasks checks the earlier jobs.
+// This file has what "farm run" and "farm map" do for a stage of a pipeline before it starts.
+// Package tasks checks the earlier jobs.
 
 // piped stands for the job whose ID is on standard input.
 const piped = "-"
 
-// pipeLead is the time by which one command of a pipe can be ahead of another, although the shell starts them together.
+// pipeLead is the time by which one command of a pipe can be ahead of another, although the shell
+// starts them together.
 const pipeLead = time.Second
 
 // maxPiped is the number of bytes of standard input that can belong to an ID.
@@ -47,7 +49,8 @@ func (o *jobOptions) stageFlags() []cli.Flag {
 // earlierJobs returns the values of the flags for earlier jobs.
 func (o *jobOptions) earlierJobs() []string { return slices.Concat(o.From, o.FromAll, o.After) }
 
-// readStage checks the flags for earlier jobs against those for inputs, and decides where the inputs come from.
+// readStage checks the flags for earlier jobs against those for inputs, and decides where the
+// inputs come from.
 func (o *jobOptions) readStage(c *cli.Context) error {
 	in := &o.inputs
 	in.stdinHasID = slices.Contains(o.earlierJobs(), piped)
@@ -68,8 +71,9 @@ func (o *jobOptions) readStage(c *cli.Context) error {
 	return refuseDataFlags(o.verb, c, "an earlier job")
 }
 
-// followPipe replaces - among the earlier jobs by the ID on standard input. It reads to the end, so a command never starts before the
-// earlier one has succeeded in submitting its job. The caller must call release when it no longer needs the farm.
+// followPipe replaces - among the earlier jobs by the ID on standard input. It reads to the end, so
+// a command never starts before the earlier one has succeeded in submitting its job. The caller
+// must call release when it no longer needs the farm.
 func (a *actions) followPipe(ctx context.Context, o *jobOptions) (release func(), err error) {
 	read := func() error {
 		o.pipeBegan = time.Now().Add(-pipeLead)
@@ -127,7 +131,8 @@ func (a *actions) readID(ctx context.Context, verb string) (string, error) {
 	}
 }
 
-// checkStage makes the checks of a stage that only the command can make. It counts the inputs that come from the farm.
+// checkStage makes the checks of a stage that only the command can make. It counts the inputs that
+// come from the farm.
 func (a *actions) checkStage(ctx context.Context, conn *connect.Connection, o *jobOptions, in *datafile.Inputs) error {
 	for i, id := range o.earlierJobs() {
 		j, err := conn.JobHandle(id).Get(ctx)

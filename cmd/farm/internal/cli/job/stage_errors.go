@@ -15,7 +15,8 @@ import (
 	"farm/tasks"
 )
 
-// skippedError returns the error of a stage that has skipped the input at a position. It names the first cause, and the ways on.
+// skippedError returns the error of a stage that has skipped the input at a position. It names the
+// first cause, and the ways on.
 func skippedError(ctx context.Context, conn *connect.Connection, stage string, position uint64) error {
 	retry := fmt.Sprintf(`"farm job retry %s" finishes the whole pipeline`, stage)
 	job, cause, err := conn.JobHandle(stage).FirstCause(ctx, position)
@@ -51,7 +52,8 @@ func describeFailed(e *tasks.InputError) string {
 	return fmt.Sprintf("%s, %s,", warning.InputName(e.Position), shortenText(string(e.Input)))
 }
 
-// withFirstCause returns the error of a job with failed inputs. If it has skipped one of them, that error names the first cause.
+// withFirstCause returns the error of a job with failed inputs. If it has skipped one of them, that
+// error names the first cause.
 func (a *actions) withFirstCause(ctx context.Context, conn *connect.Connection, job string, r *resultFile, failed error) error {
 	if r.side.firstSkipped == nil {
 		return failed
@@ -60,7 +62,8 @@ func (a *actions) withFirstCause(ctx context.Context, conn *connect.Connection, 
 	return skippedError(ctx, conn, job, *r.side.firstSkipped)
 }
 
-// adviseEndOfStage is adviseEarlyEnd for a stage that has all its inputs. It reports false for any other job.
+// adviseEndOfStage is adviseEarlyEnd for a stage that has all its inputs. It reports false for any
+// other job.
 func (a *actions) adviseEndOfStage(ctx context.Context, conn *connect.Connection, id string) bool {
 	isDetached := detached(ctx)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
@@ -77,12 +80,15 @@ func (a *actions) adviseEndOfStage(ctx context.Context, conn *connect.Connection
 	return true
 }
 
-// leaveEarlierJobs deals with the earlier jobs that have not ended when the command of a stage ends, with the error failure or nil.
+// leaveEarlierJobs deals with the earlier jobs that have not ended when the command of a stage
+// ends, with the error failure or nil.
 //
-// Usually they go on, and the command names them. But after Ctrl-C or an error, the user will repeat the pipe. So the command cancels
-// the jobs of a pipe that would then be in the way: on a local farm that stops now, they would run ahead of the new jobs at
-// its next start, and with --here they would write the same files. A job that another stage waits for always goes on. So does one that
-// is older than the pipe, such as a job in a variable of the shell, because the repeated pipe needs it.
+// Usually they go on, and the command names them. But after Ctrl-C or an error, the user will
+// repeat the pipe. So the command cancels the jobs of a pipe that would then be in the way: on a
+// local farm that stops now, they would run ahead of the new jobs at its next start, and with
+// --here they would write the same files. A job that another stage waits for always goes on. So
+// does one that is older than the pipe, such as a job in a variable of the shell, because the
+// repeated pipe needs it.
 func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection, o *jobOptions, failure error) {
 	if detached(ctx) || errors.Is(failure, tasks.ErrUnavailable) || (o.detach && failure == nil) {
 		return
@@ -122,8 +128,8 @@ func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection
 	}
 }
 
-// mayBeAwaited reports whether a stage besides the cancelled ones waits for a job, or whether the farm does not tell.
-// Only the job itself lists all its branches.
+// mayBeAwaited reports whether a stage besides the cancelled ones waits for a job, or whether the
+// farm does not tell. Only the job itself lists all its branches.
 func mayBeAwaited(ctx context.Context, conn *connect.Connection, id string, cancelled []string) bool {
 	j, err := conn.InspectJob(ctx, id)
 	return err != nil || slices.ContainsFunc(j.Stages(), func(later *tasks.Job) bool {

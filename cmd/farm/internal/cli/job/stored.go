@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// notableBytes is the smallest amount of stored data that the command reports at the end of a job.
+	// notableBytes is the smallest amount of stored data that the command reports at the end of a
+	// job.
 	notableBytes = 256 << 20
 	// namedBytes is the least part of that space that the note names.
 	namedBytes = 1 << 20
@@ -28,7 +29,8 @@ const (
 	spareBytes = 2 << 30 // of shared files that stay for a day after their job has succeeded
 )
 
-// tellStored tells how much space a job keeps, if that is notable. The note is left out if the farm does not answer.
+// tellStored tells how much space a job keeps, if that is notable. The note is left out if the farm
+// does not answer.
 func (a *actions) tellStored(ctx context.Context, conn *connect.Connection, id string) {
 	ctx, cancel := context.WithTimeout(ctx, storedTimeout)
 	defer cancel()
@@ -42,7 +44,8 @@ func (a *actions) tellStored(ctx context.Context, conn *connect.Connection, id s
 	}
 }
 
-// spareOf returns the size of the shared files that a job has released, but that the farm still has.
+// spareOf returns the size of the shared files that a job has released, but that the farm still
+// has.
 func spareOf(j *tasks.Job) int64 {
 	if j.State != "succeeded" || j.SharedBytes > spareBytes {
 		return 0

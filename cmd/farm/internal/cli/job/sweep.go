@@ -111,8 +111,8 @@ func (s *sweep) open(streams *console.Streams, o *records.ReaderOptions) (in dat
 	return datafile.Inputs{Lines: g.Inputs, Total: g.Len()}, nil
 }
 
-// nameOfPath returns the name of the parameter or field that gets the path of a file: the only string
-// to which none of the other names belongs, or else fileColumn.
+// nameOfPath returns the name of the parameter or field that gets the path of a file: the only
+// string to which none of the other names belongs, or else fileColumn.
 func nameOfPath(t *records.Type, others []string) string {
 	if t == nil {
 		return fileColumn

@@ -15,8 +15,8 @@ import (
 // jobAskEvery is the interval between two requests for the state of a job.
 const jobAskEvery = time.Second
 
-// jobWatch follows a job while a command waits for it, and tells the user when the job or an earlier stage of its
-// pipeline is stuck or has stragglers.
+// jobWatch follows a job while a command waits for it, and tells the user when the job or an
+// earlier stage of its pipeline is stuck or has stragglers.
 type jobWatch struct {
 	last atomic.Pointer[tasks.Job] // nil before the first answer
 	stop func()
@@ -71,7 +71,8 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 // stuckNotes decides when the user hears that a job is stuck.
 type stuckNotes struct{ seen, told string }
 
-// due reports whether a reason needs a message. It must have lasted for two answers, because workers may be starting.
+// due reports whether a reason needs a message. It must have lasted for two answers, because
+// workers may be starting.
 func (n *stuckNotes) due(w tasks.JobWait) bool {
 	before := n.seen
 	n.seen = ""

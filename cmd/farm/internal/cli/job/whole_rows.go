@@ -11,8 +11,9 @@ import (
 	"farm/tasks"
 )
 
-// wholeRows keeps the rows of a table for --with-inputs, if the function has several parameters. The job
-// stores only its arguments, so the other columns wait in a temporary file until their results arrive.
+// wholeRows keeps the rows of a table for --with-inputs, if the function has several parameters.
+// The job stores only its arguments, so the other columns wait in a temporary file until their
+// results arrive.
 type wholeRows struct {
 	parameters []string
 
@@ -21,7 +22,8 @@ type wholeRows struct {
 	ends []int64  // for each input, the end of its row in the file; a row without other columns is empty
 }
 
-// arguments yields the arguments in each input, and keeps the rows. It can be read as often as the inputs.
+// arguments yields the arguments in each input, and keeps the rows. It can be read as often as the
+// inputs.
 func (w *wholeRows) arguments(inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		position := 0

@@ -16,7 +16,8 @@ import (
 	"farm/tasks"
 )
 
-// This file compares the workers of a job, and tells the user how to finish a job that a broken machine has spoiled.
+// This file compares the workers of a job, and tells the user how to finish a job that a broken
+// machine has spoiled.
 
 // The points from which two workers differ enough for a summary.
 const (
@@ -54,7 +55,8 @@ func isWorse(w, other tasks.JobWorker) bool {
 	return onlyFails || mostlyFails || isSlow
 }
 
-// summaryLines returns a line for each worker, first for those that have done worse than another. It returns nil if none has.
+// summaryLines returns a line for each worker, first for those that have done worse than another.
+// It returns nil if none has.
 func summaryLines(workers []tasks.JobWorker) []string {
 	var worse, others []string
 	for _, w := range workers {
@@ -86,8 +88,8 @@ func onOneMachine(workers []tasks.JobWorker, status *tasks.Status) bool {
 // finishing returns the words that say how to finish a job with more retries.
 type finishing func(j *tasks.Job, retries int) string
 
-// byRepeating is the finishing for the command that has started the job. That command runs failed inputs again only in a
-// job that has been cancelled.
+// byRepeating is the finishing for the command that has started the job. That command runs failed
+// inputs again only in a job that has been cancelled.
 func byRepeating(j *tasks.Job, retries int) string {
 	if j.State == "cancelled" || j.Stopped != "" || j.Incomplete != "" {
 		return fmt.Sprintf(`repeat the command with "--id %s --retries %d" among its flags`, j.ID, retries)
@@ -103,7 +105,8 @@ func byRetrying(j *tasks.Job, retries int) string {
 	return fmt.Sprintf(`use "farm job retry --retries %d %s"`, retries, j.ID)
 }
 
-// suspectsText names the workers on which a job has only failed, and the remedy. It returns "" if there are none.
+// suspectsText names the workers on which a job has only failed, and the remedy. It returns "" if
+// there are none.
 func suspectsText(j *tasks.Job, how finishing) string {
 	workers, retries := j.Suspects()
 	if len(workers) == 0 {
@@ -116,7 +119,8 @@ func suspectsText(j *tasks.Job, how finishing) string {
 	return fmt.Sprintf("job %s has had only failures on %s; if %s the cause, %s to finish the job elsewhere", j.ID, who, cause, how(j, retries))
 }
 
-// tellOfWorkers prints a summary at the end of a job if its machines differ, and says how to finish a job that one has spoiled.
+// tellOfWorkers prints a summary at the end of a job if its machines differ, and says how to finish
+// a job that one has spoiled.
 func (a *actions) tellOfWorkers(ctx context.Context, conn *connect.Connection, id string, how finishing) {
 	ctx, cancel := context.WithTimeout(ctx, summaryTimeout)
 	defer cancel()
@@ -159,7 +163,8 @@ func showWorkers(j *tasks.Job, line func(name string, v any)) {
 	line("advice", suspectsText(j, byRetrying))
 }
 
-// raiseKeptRetries gives a job that the command continues the retries of the command, if these are more.
+// raiseKeptRetries gives a job that the command continues the retries of the command, if these are
+// more.
 func (a *actions) raiseKeptRetries(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	if o.ID == "" || o.Retries <= 0 {
 		return

@@ -17,8 +17,8 @@ type Example struct {
 	Line    string
 }
 
-// Examples returns the examples of the commands by their path, such as "task list". The path of farm
-// itself is "".
+// Examples returns the examples of the commands by their path, such as "task list". The path of
+// farm itself is "".
 func Examples() map[string][]Example {
 	all := map[string][]Example{}
 	var path, comment string

@@ -1,9 +1,9 @@
 // Package manual has the help of all commands, and the commands that print the man page and example
 // programs. It never connects to a farm.
 //
-// A Page combines the texts of a *cli.Command with examples.txt and the tables of flag_tables.go. Its
-// sections have no layout, so -h, --help, the man page and docs/reference/command-line.md all show them.
-// Pages are made only when somebody asks for help.
+// A Page combines the texts of a *cli.Command with examples.txt and the tables of flag_tables.go.
+// Its sections have no layout, so -h, --help, the man page and docs/reference/command-line.md all
+// show them. Pages are made only when somebody asks for help.
 package manual
 
 import (

@@ -70,8 +70,8 @@ func (p Page) Full() []Section {
 	return withoutEmpty(slices.Concat(p.opening(p.examples), p.verbSections(), []Section{{"Description", description}}, flags))
 }
 
-// Short returns what -h shows: the first examples, and the verbs and flags that most users need. A page
-// that fits on a screen stays complete.
+// Short returns what -h shows: the first examples, and the verbs and flags that most users need. A
+// page that fits on a screen stays complete.
 func (p Page) Short() []Section {
 	if p.Path == "" {
 		return append(p.opening(p.examples), p.overview(),
@@ -139,8 +139,8 @@ func (p Page) overview() Section {
 	return table("Verbs", rows)
 }
 
-// distribute divides the paragraphs of a description. One that begins with the title of a group of flags and
-// a colon goes above the flags of that group. The others are general.
+// distribute divides the paragraphs of a description. One that begins with the title of a group of
+// flags and a colon goes above the flags of that group. The others are general.
 func distribute(description string, groups []Section) (general []Block, explained []Section) {
 	for text := range strings.SplitSeq(description, "\n\n") {
 		title, rest, _ := strings.Cut(text, ": ")
@@ -153,7 +153,8 @@ func distribute(description string, groups []Section) (general []Block, explaine
 	return general, groups
 }
 
-// paragraph returns the block for a paragraph of a description. Lines with a tab are the rows of a table.
+// paragraph returns the block for a paragraph of a description. Lines with a tab are the rows of a
+// table.
 func paragraph(text string) (b Block) {
 	if !strings.Contains(text, "\t") {
 		return Block{Text: strings.Join(strings.Fields(text), " ")}

@@ -58,8 +58,8 @@ func checkHidden(c *cli.Context) error {
 	return nil
 }
 
-// hideToken keeps the token from programs and commands. tokenFile is the name of the flag with its file. The file of
-// settings can contain the token too.
+// hideToken keeps the token from programs and commands. tokenFile is the name of the flag with its
+// file. The file of settings can contain the token too.
 func hideToken(c *cli.Context, a *worker.Allowance, tokenFile string) {
 	a.Secrets = append(a.Secrets, c.String(tokenFile), c.String("config"))
 	token := strings.Clone(c.String("token"))

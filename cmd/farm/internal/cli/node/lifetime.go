@@ -80,14 +80,16 @@ var (
 	errIdle     = errors.New("it has had no task for the time of --idle-exit")
 )
 
-// serveUntilEnd runs a worker until a signal, its lifetime or its idleness ends it, or the farm refuses it.
+// serveUntilEnd runs a worker until a signal, its lifetime or its idleness ends it, or the farm
+// refuses it.
 func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, streams *console.Streams, service *serviceNotifier) error {
 	wanted, stop := context.WithCancelCause(ctx) // ends for all reasons but the lifetime
 	defer stop(nil)
 	ctx, expire := context.WithCancelCause(wanted)
 	defer expire(nil)
 	defer streams.OnSignal(func(s os.Signal) bool {
-		// SIGTERM can arrive twice without haste: from a batch system, and from a script that passes it on.
+		// SIGTERM can arrive twice without haste: from a batch system, and from a script that
+		// passes it on.
 		if ctx.Err() != nil && s == os.Interrupt {
 			w.EndBy(time.Now())
 		}
@@ -110,7 +112,8 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 		go func() { stop(awaitIdleness(wanted, w, o.idleExit)) }()
 	}
 	ended := make(chan error, 1)
-	// The drain begins after its announcement, which a worker without tasks could otherwise overtake.
+	// The drain begins after its announcement, which a worker without tasks could otherwise
+	// overtake.
 	running, drain := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer drain(nil)
 	go func() { ended <- w.Run(running) }()
@@ -168,8 +171,8 @@ func awaitIdleness(ctx context.Context, w *worker.Worker, limit time.Duration) e
 	}
 }
 
-// idleClock measures for how long a worker has had no task. Time without a leader counts separately, because
-// tasks may be waiting then.
+// idleClock measures for how long a worker has had no task. Time without a leader counts
+// separately, because tasks may be waiting then.
 type idleClock struct {
 	limit    time.Duration
 	idle     time.Duration // with a leader, since the last attempt
@@ -177,7 +180,8 @@ type idleClock struct {
 	finished uint64        // attempts at the last step
 }
 
-// advance adds a step at whose end the worker has the given figures. It returns a reason if the worker must end.
+// advance adds a step at whose end the worker has the given figures. It returns a reason if the
+// worker must end.
 func (c *idleClock) advance(s worker.Stats, step time.Duration) error {
 	before := c.finished
 	c.finished = s.Succeeded + s.Failed

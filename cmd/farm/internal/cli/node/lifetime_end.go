@@ -12,13 +12,13 @@ import (
 	"farm/internal/worker"
 )
 
-// Slurm's end of an allocation is only a projection: "scontrol update" changes the time limit, and a
-// suspension does not count towards it. So a worker asks for the end again before each step that it
-// cannot undo. It also asks at long intervals, so that the farm knows which tasks still fit.
+// Slurm's end of an allocation is only a projection: "scontrol update" changes the time limit, and
+// a suspension does not count towards it. So a worker asks for the end again before each step that
+// it cannot undo. It also asks at long intervals, so that the farm knows which tasks still fit.
 const (
 	askEndEvery = 5 * time.Minute
-	// A draining worker asks after each half of the time that its attempts have left, because a late answer
-	// is of no use. The last question comes within lastQuestionLead of their return.
+	// A draining worker asks after each half of the time that its attempts have left, because a
+	// late answer is of no use. The last question comes within lastQuestionLead of their return.
 	lastQuestionLead = 3 * time.Second
 	// minEndTimeout is the least time that Slurm has for an answer.
 	minEndTimeout = 2 * time.Second
@@ -31,7 +31,8 @@ type lastSteps struct {
 	exit     time.Time // it ends, whatever it still waits for
 }
 
-// planEnd divides a lifetime. A short one has shorter steps, so that the worker takes tasks for some time.
+// planEnd divides a lifetime. A short one has shorter steps, so that the worker takes tasks for
+// some time.
 func planEnd(born time.Time, lifetime, drainTimeout time.Duration) lastSteps {
 	reserve := min(endReserve, lifetime/4)
 	handOver := lifetime - reserve
@@ -59,14 +60,15 @@ func (o *workerOptions) newLifespan(w *worker.Worker) *lifespan {
 	return l
 }
 
-// follow calls drain when the worker must take no more tasks, and returns the time of its exit once that is
-// certain. ctx ends when the worker stops for another reason.
+// follow calls drain when the worker must take no more tasks, and returns the time of its exit once
+// that is certain. ctx ends when the worker stops for another reason.
 func (l *lifespan) follow(ctx context.Context, drain func()) (exit time.Time) {
 	draining := false
 	for next := l.steps.drain; ; {
 		select {
 		case <-ctx.Done():
-			// A later end may have prolonged the drain, but a request to stop grants only the usual time.
+			// A later end may have prolonged the drain, but a request to stop grants only the usual
+			// time.
 			if excess := time.Until(l.steps.handOver) - l.drainTimeout; draining && excess > 0 {
 				l.moveEnd(-excess)
 			}

@@ -26,8 +26,8 @@ func (o *logOptions) logFlags() []cli.Flag {
 	}
 }
 
-// logger returns the log that the settings describe. A reader that stalls does not stop its callers. Errors begin
-// with verb. endLog must follow.
+// logger returns the log that the settings describe. A reader that stalls does not stop its
+// callers. Errors begin with verb. endLog must follow.
 func (o *logOptions) logger(verb string, s *console.Streams) (*slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
@@ -52,7 +52,8 @@ func (o *logOptions) handler(w io.Writer, level slog.Level) slog.Handler {
 	return slog.NewTextHandler(w, options)
 }
 
-// endLog writes the rest of the log. Later messages follow it, and cannot keep the process from ending.
+// endLog writes the rest of the log. Later messages follow it, and cannot keep the process from
+// ending.
 func (o *logOptions) endLog(s *console.Streams) {
 	if o.logQueue != nil {
 		o.logQueue.flush()
@@ -81,7 +82,8 @@ func (h flushingHandler) WithGroup(name string) slog.Handler {
 	return flushingHandler{h.Handler.WithGroup(name), h.queue}
 }
 
-// logStart logs the results of prepareProcess and loadSettings that do not prevent a start, and each later SIGHUP.
+// logStart logs the results of prepareProcess and loadSettings that do not prevent a start, and
+// each later SIGHUP.
 func logStart(ctx context.Context, verb string, log *slog.Logger, unprepared, ignored []error) {
 	logHangups(ctx, verb, log)
 	for _, err := range unprepared {
@@ -92,8 +94,8 @@ func logStart(ctx context.Context, verb string, log *slog.Logger, unprepared, ig
 	}
 }
 
-// logFailure writes the error that ends the process to a JSON log, in which the usual message would be
-// an invalid line. It returns an error with the same exit code.
+// logFailure writes the error that ends the process to a JSON log, in which the usual message would
+// be an invalid line. It returns an error with the same exit code.
 func (o *logOptions) logFailure(log *slog.Logger, message string, err error) error {
 	if err == nil || o.logFormat != "json" {
 		return err

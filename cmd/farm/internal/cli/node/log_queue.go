@@ -10,19 +10,20 @@ import (
 // Limits of a lineQueue.
 const (
 	maxQueuedBytes = 1 << 20
-	// lineWait is the longest wait of Write for its line, which then survives a crash of the process. After a
-	// longer wait, Write does not wait at all for the time hurryFor.
+	// lineWait is the longest wait of Write for its line, which then survives a crash of the
+	// process. After a longer wait, Write does not wait at all for the time hurryFor.
 	lineWait = 50 * time.Millisecond
 	hurryFor = 10 * time.Second
 	// flushWait is the longest wait for the lines that may be the last ones of the process.
 	flushWait = 2 * time.Second
 )
 
-// lineQueue is a writer for lines whose reader can stall, such as a pipe, a terminal or a file on a server. It
-// keeps maxQueuedBytes for that reader, and drops further lines.
+// lineQueue is a writer for lines whose reader can stall, such as a pipe, a terminal or a file on a
+// server. It keeps maxQueuedBytes for that reader, and drops further lines.
 type lineQueue struct {
 	to io.Writer
-	// onDropped is called at the place of dropped lines, and can write to the destination. It can be nil.
+	// onDropped is called at the place of dropped lines, and can write to the destination. It can
+	// be nil.
 	onDropped func(lines int)
 
 	mu         sync.Mutex
@@ -84,7 +85,8 @@ func (q *lineQueue) drain() {
 	}
 }
 
-// next releases the bytes of a written line, and returns the next line. If there is none, drain must end.
+// next releases the bytes of a written line, and returns the next line. If there is none, drain
+// must end.
 func (q *lineQueue) next(written int) (line queuedLine, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -104,7 +106,8 @@ func (q *lineQueue) next(written int) (line queuedLine, ok bool) {
 	return line, true
 }
 
-// flush waits up to flushWait until all lines are written. It waits only once for each stall of the reader.
+// flush waits up to flushWait until all lines are written. It waits only once for each stall of the
+// reader.
 func (q *lineQueue) flush() {
 	q.mu.Lock()
 	emptied, stalled := q.emptied, q.stalled

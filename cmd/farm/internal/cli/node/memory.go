@@ -20,7 +20,8 @@ import (
 	"farm/internal/work/resources/offer"
 )
 
-// leastNodeMemory is the memory in bytes with which a node survives a full account. A node with less serves small farms, so it still starts.
+// leastNodeMemory is the memory in bytes with which a node survives a full account. A node with
+// less serves small farms, so it still starts.
 const leastNodeMemory = 512 << 20
 
 func ownMemoryFlag(bytes *int64) cli.Flag {
@@ -48,8 +49,9 @@ func warnOfLittleMemory(log *slog.Logger) {
 // leastHeapLimit prevents constant collections in a node that has been granted very little memory.
 const leastHeapLimit = 64 << 20
 
-// limitHeap makes the process collect garbage before it has used all its memory. Go would let the heap double regardless.
-// Under ulimit -d the threshold follows the threads of the process until ctx ends.
+// limitHeap makes the process collect garbage before it has used all its memory. Go would let the
+// heap double regardless. Under ulimit -d the threshold follows the threads of the process until
+// ctx ends.
 func limitHeap(ctx context.Context, m offer.Machine) {
 	if m.Memory == 0 || os.Getenv("GOMEMLIMIT") != "" {
 		return
@@ -71,17 +73,20 @@ func limitHeap(ctx context.Context, m offer.Machine) {
 	}()
 }
 
-// mappedHeapLimit is heapLimit under ulimit -d, which also counts memory that Go does not manage: the variables of the
-// program, and with cgo a stack of usually 8 MiB for each thread. On a small node these would take all space for the gaps.
+// mappedHeapLimit is heapLimit under ulimit -d, which also counts memory that Go does not manage:
+// the variables of the program, and with cgo a stack of usually 8 MiB for each thread. On a small
+// node these would take all space for the gaps.
 func mappedHeapLimit(m offer.Machine) int64 {
 	available := m.Memory - (mappedBytes() - runtimeBytes("total"))
 	return max(min(heapLimit(m), available/4*3), leastHeapLimit)
 }
 
-// heapLimit leaves a third of the memory for gaps in the heap, and for allocations during a collection.
+// heapLimit leaves a third of the memory for gaps in the heap, and for allocations during a
+// collection.
 func heapLimit(m offer.Machine) int64 { return max(m.Memory/3*2, leastHeapLimit) }
 
-// refuseLargeValues makes the node refuse values for which the system could end it. A soft limit such as GOMEMLIMIT refuses nothing.
+// refuseLargeValues makes the node refuse values for which the system could end it. A soft limit
+// such as GOMEMLIMIT refuses nothing.
 func refuseLargeValues() {
 	m := offer.Enforced()
 	if m.Memory == 0 {
@@ -101,7 +106,8 @@ type memoryLimits struct {
 	source string // names the setting from which they follow
 }
 
-// check refuses an allocation unless it fits into the heap twice, because unchecked small allocations accompany a large one.
+// check refuses an allocation unless it fits into the heap twice, because unchecked small
+// allocations accompany a large one.
 func (l memoryLimits) check(size int64) *headroom.Error {
 	const widePart = 64 // of the mapped memory; a wider block must reuse the place of garbage
 	l.heap += memory.Borrowed()
@@ -121,8 +127,9 @@ func (l memoryLimits) check(size int64) *headroom.Error {
 	return nil
 }
 
-// canPlace reports whether a block fits below the limit of mapped memory. Go never unmaps its heap, and does not show the sizes of the
-// gaps in it. So the block must fit behind the heap, or be a small part of all gaps. The reserve is for a block that still finds no gap.
+// canPlace reports whether a block fits below the limit of mapped memory. Go never unmaps its heap,
+// and does not show the sizes of the gaps in it. So the block must fit behind the heap, or be a
+// small part of all gaps. The reserve is for a block that still finds no gap.
 func (l memoryLimits) canPlace(size int64) bool {
 	const reservePart = 8
 	if l.mapped == 0 || size <= gapBytes()/gapPart {

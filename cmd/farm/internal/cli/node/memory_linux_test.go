@@ -27,7 +27,8 @@ func TestSoftLimitsRefuseNothing(t *testing.T) {
 	}
 }
 
-// Under ulimit, a block that is larger than all gaps must fit behind the mapped memory, however small the heap is.
+// Under ulimit, a block that is larger than all gaps must fit behind the mapped memory, however
+// small the heap is.
 func TestBlocksFitBelowTheUlimit(t *testing.T) {
 	mapped := mappedBytes()
 	for factor, fits := range map[int64]bool{0: true, 2: false, 8: true} {

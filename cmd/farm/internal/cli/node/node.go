@@ -1,5 +1,5 @@
-// Package node runs a node or a worker in this process, with its settings from flags, variables and a file.
-// It also checks and recovers the data folder of a node. It is never the client of a farm.
+// Package node runs a node or a worker in this process, with its settings from flags, variables and
+// a file. It also checks and recovers the data folder of a node. It is never the client of a farm.
 package node
 
 import (
@@ -28,8 +28,8 @@ type actions struct {
 	version string
 }
 
-// Commands returns the commands of this package. nodeVerbs and workerVerbs are further verbs of "farm node"
-// and "farm worker".
+// Commands returns the commands of this package. nodeVerbs and workerVerbs are further verbs of
+// "farm node" and "farm worker".
 func Commands(streams *console.Streams, version string, nodeVerbs, workerVerbs []*cli.Command) []*cli.Command {
 	a := &actions{streams, version}
 	return []*cli.Command{a.nodeCommand(nodeVerbs), a.workerCommand(workerVerbs), a.verifyCommand()}
@@ -150,7 +150,8 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	refuseLargeValues()
 	n, err := replica.Start(ctx, o.Config)
 	if errors.Is(err, replica.ErrDataInUse) {
-		// The exit code of a refusal would keep systemd from starting the node again when the folder is free.
+		// The exit code of a refusal would keep systemd from starting the node again when the
+		// folder is free.
 		return errors.New(err.Error())
 	}
 	if err != nil {
@@ -178,7 +179,8 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	}
 }
 
-// firstByte returns a channel that is closed when a byte has been read. It stays open if the input ends before that.
+// firstByte returns a channel that is closed when a byte has been read. It stays open if the input
+// ends before that.
 func firstByte(in io.Reader) <-chan struct{} {
 	arrived := make(chan struct{})
 	go func() {

@@ -10,7 +10,8 @@ import (
 	"farm/replica"
 )
 
-// checkNode is "farm node --check" for valid options. ignored has the unknown environment variables.
+// checkNode is "farm node --check" for valid options. ignored has the unknown environment
+// variables.
 func (a *actions) checkNode(o *nodeOptions, ignored []error) error {
 	if err := errors.Join(append(ignored, replica.Check(o.Config))...); err != nil {
 		return a.reportMistakes(err)

@@ -13,11 +13,12 @@ import (
 	"farm/internal/credential"
 )
 
-// OwnProcess is the key of a context value that main sets. It permits a command to change its process.
+// OwnProcess is the key of a context value that main sets. It permits a command to change its
+// process.
 type OwnProcess struct{}
 
-// prepareProcess adapts the process to a node or worker, and returns what the system has refused. It can start
-// the program again, so it comes before anything reads a file that may be a pipe.
+// prepareProcess adapts the process to a node or worker, and returns what the system has refused.
+// It can start the program again, so it comes before anything reads a file that may be a pipe.
 func prepareProcess(ctx context.Context) (refused []error) {
 	if ctx.Value(OwnProcess{}) == nil {
 		return nil
@@ -32,7 +33,8 @@ func prepareProcess(ctx context.Context) (refused []error) {
 	return refused
 }
 
-// logHangups logs each SIGHUP until ctx ends. Log rotation and certificate hooks send it to services.
+// logHangups logs each SIGHUP until ctx ends. Log rotation and certificate hooks send it to
+// services.
 func logHangups(ctx context.Context, verb string, log *slog.Logger) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)

@@ -19,8 +19,8 @@ import (
 	"farm/internal/tables/scan"
 )
 
-// settingPrefix returns the beginning of the environment variables of "farm node" or "farm worker". FARM_
-// alone would make them take the FARM_TOKEN of a client.
+// settingPrefix returns the beginning of the environment variables of "farm node" or "farm worker".
+// FARM_ alone would make them take the FARM_TOKEN of a client.
 func settingPrefix(verb string) string { return "FARM_" + strings.ToUpper(verb) + "_" }
 
 // maxSettingsBytes is the largest size of a settings file.
@@ -32,7 +32,8 @@ var serviceVariable = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_\w+)?)$`)
 })
 
-// alternativeFlags has the flags that exclude each other. Each overrides the other in a weaker source.
+// alternativeFlags has the flags that exclude each other. Each overrides the other in a weaker
+// source.
 var alternativeFlags = map[string][]string{"secret": {"token"}, "token-file": {"token"}, "token": {"secret", "token-file"}}
 
 // nodeSetting is the value of a flag in the environment or in a file.

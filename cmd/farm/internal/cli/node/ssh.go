@@ -20,7 +20,8 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// sshOptions are the settings of "farm worker --ssh" and "farm worker --slurm", and of the workers that they start.
+// sshOptions are the settings of "farm worker --ssh" and "farm worker --slurm", and of the workers
+// that they start.
 type sshOptions struct {
 	hosts []string
 	slurm cmdline.Slurm
@@ -29,7 +30,8 @@ type sshOptions struct {
 	tunnel *tunnel.Worker
 }
 
-// withSSHFlags adds the flags for ssh to the other flags of a worker, and makes these record their texts.
+// withSSHFlags adds the flags for ssh to the other flags of a worker, and makes these record their
+// texts.
 func (o *sshOptions) withSSHFlags(flags []cli.Flag) []cli.Flag {
 	o.texts = map[string][]string{}
 	for _, f := range flags {
@@ -48,7 +50,8 @@ func (o *sshOptions) withSSHFlags(flags []cli.Flag) []cli.Flag {
 		cli.Flag(&cli.GenericFlag{Name: remote.ConfigFlag, Hidden: true, Value: cmdline.Setter(useClientConfig)}))
 }
 
-// useClientConfig lets this process use the client's configuration folder, if this host has that folder.
+// useClientConfig lets this process use the client's configuration folder, if this host has that
+// folder.
 func useClientConfig(dir string) error {
 	if credential.StoredPath(dir) == "" {
 		return nil
@@ -56,7 +59,8 @@ func useClientConfig(dir string) error {
 	return os.Setenv(credential.ConfigVariable, dir)
 }
 
-// passedFlags returns the settings that apply to the workers on the hosts, from whichever source they come.
+// passedFlags returns the settings that apply to the workers on the hosts, from whichever source
+// they come.
 func (o *sshOptions) passedFlags(c *cli.Context) (args []string) {
 	for _, f := range withoutFlags(c.Command.Flags, "config", "join", "ssh", "slurm", "allocations", "log-format", tunnel.AttachFlag, tunnel.WorkerFlag) {
 		name := f.Names()[0]
@@ -96,7 +100,8 @@ func (a *actions) runOnHosts(c *cli.Context, o *workerOptions, ignored []error) 
 	return o.logFailure(o.log, "this command ends", a.keepHosts(c, o))
 }
 
-// slurmIdleExit is the default of --idle-exit with --slurm. It leaves the user of a notebook some time to think.
+// slurmIdleExit is the default of --idle-exit with --slurm. It leaves the user of a notebook some
+// time to think.
 const slurmIdleExit = 5 * time.Minute
 
 // addSlurm lets a fleet use allocations.
@@ -116,13 +121,15 @@ func (o *workerOptions) addSlurm(c *cli.Context, cfg *remote.Config) {
 	cfg.Slurm.OnlyCommands = slices.Equal(allowed, []kinds.Name{kinds.Command})
 }
 
-// printsMessages reports whether a person watches the command, and has not asked for a log. The notices about the hosts
-// are then plain messages, as in "farm run --ssh". A file or a pipe gets the log, because a script may read it.
+// printsMessages reports whether a person watches the command, and has not asked for a log. The
+// notices about the hosts are then plain messages, as in "farm run --ssh". A file or a pipe gets
+// the log, because a script may read it.
 func printsMessages(c *cli.Context, s *console.Streams) bool {
 	return s.ErrTerm && !c.IsSet("log-format")
 }
 
-// useMessages lets a fleet print plain messages. Its workers then report only warnings, unless the user has chosen a level.
+// useMessages lets a fleet print plain messages. Its workers then report only warnings, unless the
+// user has chosen a level.
 func (o *workerOptions) useMessages(c *cli.Context, cfg *remote.Config) {
 	cfg.Notify = func(n remote.Notice) {
 		if o.log.Enabled(c.Context, n.Level) {
@@ -134,7 +141,8 @@ func (o *workerOptions) useMessages(c *cli.Context, cfg *remote.Config) {
 	}
 }
 
-// keepHosts runs the workers until all have ended. The first signal lets them drain, and Ctrl-C then ends them.
+// keepHosts runs the workers until all have ended. The first signal lets them drain, and Ctrl-C
+// then ends them.
 func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	conn, err := connect.New(a.io).ConnectRunning(c.Context, cmp.Or(c.String("join"), os.Getenv(cmdline.AddrEnv)))
 	if err != nil {

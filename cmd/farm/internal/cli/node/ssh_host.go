@@ -15,10 +15,12 @@ import (
 	"farm/internal/worker"
 )
 
-// defaultAbsence is the time for which a worker of --ssh waits for its client, unless it has a --patience.
+// defaultAbsence is the time for which a worker of --ssh waits for its client, unless it has a
+// --patience.
 const defaultAbsence = 5 * time.Minute
 
-// runWorkerRole runs "farm worker" as the user's command, or as one of the two programs that --ssh starts on a host.
+// runWorkerRole runs "farm worker" as the user's command, or as one of the two programs that --ssh
+// starts on a host.
 func (a *actions) runWorkerRole(c *cli.Context, o *workerOptions) error {
 	if c.Bool(tunnel.AttachFlag) {
 		return tunnel.Attach(os.Stdin, os.Stdout, os.Stderr)
@@ -30,7 +32,8 @@ func (a *actions) runWorkerRole(c *cli.Context, o *workerOptions) error {
 	return a.checkOrRunWorker(c, o, unprepared)
 }
 
-// runBehindTunnel runs a worker that gets its token and its orders from the client, and sends it all output.
+// runBehindTunnel runs a worker that gets its token and its orders from the client, and sends it
+// all output.
 func (a *actions) runBehindTunnel(c *cli.Context, o *workerOptions, unprepared []error) (err error) {
 	if o.tunnel, err = tunnel.Inherit(); err != nil {
 		return cmdline.UsageErrorf("%v", err)
@@ -69,7 +72,8 @@ func (o *sshOptions) dialer() func(context.Context, string) (net.Conn, error) {
 	return o.tunnel.Dial
 }
 
-// followTunnel ends a worker of --ssh at once when its client has ended, or has been away for too long.
+// followTunnel ends a worker of --ssh at once when its client has ended, or has been away for too
+// long.
 func (o *workerOptions) followTunnel(w *worker.Worker) {
 	if o.tunnel == nil {
 		return

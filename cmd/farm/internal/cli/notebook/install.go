@@ -82,7 +82,8 @@ func isSameFile(a, b string) bool {
 	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
-// isFromGoRun reports whether an executable is in a temporary folder or in the cache of the go command.
+// isFromGoRun reports whether an executable is in a temporary folder or in the cache of the go
+// command.
 func isFromGoRun(path string) bool {
 	return regexp.MustCompile(`/go-build\d*/(b\d+/exe|[0-9a-f]{2}/[0-9a-f]+-d)/`).MatchString(path)
 }

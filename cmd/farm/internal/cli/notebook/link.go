@@ -24,14 +24,14 @@ type link struct {
 	mu    sync.Mutex
 	conns []*connect.Connection // the last is for new cells; a running cell can still use an earlier one
 	local string                // the folder of the farm if that is a local one
-	// A connection that has started a local farm waits for its other users when it is closed, until this
-	// context ends. Jupyter would kill a kernel that waits.
+	// A connection that has started a local farm waits for its other users when it is closed, until
+	// this context ends. Jupyter would kill a kernel that waits.
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-// findLocal returns the folder of the local farm that the kernel uses, or "" for another farm. A notebook
-// that was moved stays with the farm that has its values.
+// findLocal returns the folder of the local farm that the kernel uses, or "" for another farm. A
+// notebook that was moved stays with the farm that has its values.
 func (l *link) findLocal() (string, error) {
 	if l.addr == "" && l.home != "" && datafolder.IsTrusted(l.home) {
 		return l.home, nil
@@ -64,8 +64,8 @@ func (l *link) Get() (_ *tasks.Client, err error) {
 	if l.ctx == nil {
 		l.ctx, l.cancel = context.WithCancel(context.Background())
 	}
-	// A local farm ends with the process that has started it, such as the kernel of another notebook. It
-	// keeps its addresses if they are free, so a running cell finds it again.
+	// A local farm ends with the process that has started it, such as the kernel of another
+	// notebook. It keeps its addresses if they are free, so a running cell finds it again.
 	var conn *connect.Connection
 	if l.local != "" {
 		conn, err = l.farm.ConnectLocal(l.ctx, l.local)
@@ -102,8 +102,8 @@ func (l *link) GetRunning(ctx context.Context) *tasks.Client {
 	return l.conns[len(l.conns)-1].Client
 }
 
-// Close closes the connection, and stops a farm that the kernel has started. The next Get looks for the
-// farm and the token again.
+// Close closes the connection, and stops a farm that the kernel has started. The next Get looks for
+// the farm and the token again.
 func (l *link) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -1,4 +1,5 @@
-// Package notebook has the verbs of "farm jupyter", and connects the kernel of package jupyter to its farm.
+// Package notebook has the verbs of "farm jupyter", and connects the kernel of package jupyter to
+// its farm.
 package notebook
 
 import (

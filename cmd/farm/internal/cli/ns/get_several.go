@@ -13,8 +13,8 @@ import (
 	"farm/tasks"
 )
 
-// runGetSeveral prints several variables: one object for each namespace, or with --json one line for each variable. As in a
-// table, a namespace can lack a variable that another one has.
+// runGetSeveral prints several variables: one object for each namespace, or with --json one line
+// for each variable. As in a table, a namespace can lack a variable that another one has.
 func (a *actions) runGetSeveral(ctx context.Context, conn *connect.Connection, o *getOptions, keys []string) error {
 	if len(slices.Compact(slices.Sorted(slices.Values(keys)))) < len(keys) {
 		return cmdline.UsageErrorf("a variable occurs twice in %s", strings.Join(keys, ", "))

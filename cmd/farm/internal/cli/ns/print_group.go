@@ -19,7 +19,8 @@ import (
 	"farm/tasks"
 )
 
-// heldOutputBytes is the output that get and gather keep in memory, so that they can start again if the leader changes.
+// heldOutputBytes is the output that get and gather keep in memory, so that they can start again if
+// the leader changes.
 const heldOutputBytes = 4 << 20
 
 func pagesFlag() cli.Flag {
@@ -197,7 +198,8 @@ func (a *actions) runGather(ctx context.Context, conn *connect.Connection, o *ga
 	return list.print(a.io.Out)
 }
 
-// gatheredList keeps the output of gather, which prints the whole list or nothing. A long list waits in a temporary file.
+// gatheredList keeps the output of gather, which prints the whole list or nothing. A long list
+// waits in a temporary file.
 type gatheredList struct {
 	options    *gatherOptions
 	namespaces []string

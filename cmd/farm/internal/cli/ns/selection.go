@@ -22,8 +22,8 @@ func (a *actions) forEachNamespace(ctx context.Context, conn *connect.Connection
 	return a.forEachName(ctx, names, do)
 }
 
-// changeTogether is like forEachNamespace for a change of one variable, which a running loop gets in all
-// namespaces at once.
+// changeTogether is like forEachNamespace for a change of one variable, which a running loop gets
+// in all namespaces at once.
 func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, spec string, do func(context.Context, *tasks.Namespace) error) error {
 	names, many, err := connect.SelectNamespaces(ctx, conn, spec)
 	if err != nil {

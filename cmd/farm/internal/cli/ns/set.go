@@ -85,7 +85,8 @@ func setIDFlag() cli.Flag {
 	return &cli.StringFlag{Name: "id", Usage: "set the variable only once under this `ID`, so that a script can start again. Another value is a conflict"}
 }
 
-// unusualKey matches the end of a key in JSON that encoding/json may not accept as the tag of a field.
+// unusualKey matches the end of a key in JSON that encoding/json may not accept as the tag of a
+// field.
 var unusualKey = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?:[^\pL\p{Nd}!#$%&()*+\-./:;<=>?@[\]^_{|}~ "][^"]*|\\"[^"]*)"\s*:`)
 })
@@ -119,7 +120,8 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 	return v, nil
 }
 
-// runSet sets a variable in all namespaces of a selection. isData permits keys that have no place in the variable.
+// runSet sets a variable in all namespaces of a selection. isData permits keys that have no place
+// in the variable.
 func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value, isData bool) error {
 	sets := &warning.NamedSets{ID: id, Variable: key}
 	set := tasks.JSONSetter(v.JSON, isData && !v.Strict)

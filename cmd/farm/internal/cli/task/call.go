@@ -95,7 +95,8 @@ func namespacesOf(ctx context.Context, conn *connect.Connection, selection strin
 	return group.Names(), nil
 }
 
-// callInGroup reads the words of a call with the signatures of the namespaces' deployments, which must agree.
+// callInGroup reads the words of a call with the signatures of the namespaces' deployments, which
+// must agree.
 func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []string, method string, words []string) (call methodCall, err error) {
 	namespaces = slices.Clone(namespaces)
 	for len(namespaces) > 0 {
@@ -120,7 +121,8 @@ func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []str
 	return call, nil
 }
 
-// parseCall reads the words of a call. Only the signature decides what a word means, and never its look.
+// parseCall reads the words of a call. Only the signature decides what a word means, and never its
+// look.
 func parseCall(d *tasks.DeploymentInfo, method string, words []string) (call methodCall, err error) {
 	if d.Type != "" && kinds.ReceiverOf(method) == "" {
 		method = d.Type + "." + method

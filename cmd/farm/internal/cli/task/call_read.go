@@ -36,7 +36,8 @@ func checkReadFlags(c *cli.Context, ofCalls []cli.Flag) error {
 	return nil
 }
 
-// runRead reads each namespace of a selection. It goes on after a failure, and returns the first one.
+// runRead reads each namespace of a selection. It goes on after a failure, and returns the first
+// one.
 func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, method string, words []string) error {
 	conn, err := a.farm.Connect(ctx, o.addr)
 	if err != nil {

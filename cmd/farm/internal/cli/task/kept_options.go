@@ -9,7 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// sameTime is the greatest difference between two times that count as equal. The farm moves its times with its calendar.
+// sameTime is the greatest difference between two times that count as equal. The farm moves its
+// times with its calendar.
 const sameTime = time.Second
 
 // tellKeptOptions warns if a submission repeats the ID of a task that has other options.
@@ -45,7 +46,8 @@ func keptFlags(existing *tasks.Info, t *tasks.Task, now time.Time) (flags []stri
 	return flags
 }
 
-// startFlag names the flag for the start of a task. The farm does not remember which of the two an existing task had.
+// startFlag names the flag for the start of a task. The farm does not remember which of the two an
+// existing task had.
 func startFlag(t *tasks.Task) string {
 	switch {
 	case t.Delay > 0:
@@ -56,7 +58,8 @@ func startFlag(t *tasks.Task) string {
 	return "delay or --at"
 }
 
-// hasOtherStart reports whether a submission and the existing task have different start times. Times that have both passed count as equal.
+// hasOtherStart reports whether a submission and the existing task have different start times.
+// Times that have both passed count as equal.
 func hasOtherStart(existing *tasks.Info, t *tasks.Task, now time.Time) bool {
 	wanted := t.At
 	if t.Delay > 0 {

@@ -18,8 +18,9 @@ import (
 // jobLogsPage is the number of tasks that one request of "farm logs JOB" lists.
 const jobLogsPage = 1000
 
-// jobLogsInstead prints the output of the job with an ID, after the search for a task with that ID has
-// failed. ofTask is the error of that search. jobLogsInstead returns it if there is no such job either.
+// jobLogsInstead prints the output of the job with an ID, after the search for a task with that ID
+// has failed. ofTask is the error of that search. jobLogsInstead returns it if there is no such job
+// either.
 func (a *actions) jobLogsInstead(ctx context.Context, conn *connect.Connection, id string, ofTask error, follow, asJSON bool) error {
 	if !errors.Is(ofTask, tasks.ErrNotFound) {
 		return ofTask
@@ -53,7 +54,8 @@ type jobLogs struct {
 	hasOutput bool
 }
 
-// print prints the tasks that have ended. j was read before them, so a finished job has no further tasks.
+// print prints the tasks that have ended. j was read before them, so a finished job has no further
+// tasks.
 func (l *jobLogs) print(ctx context.Context, j *tasks.Job, follow bool) (err error) {
 	for {
 		if err := l.printEnded(ctx); err != nil {

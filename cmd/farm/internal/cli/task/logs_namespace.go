@@ -99,15 +99,16 @@ func printOutput(streams *console.Streams, i *tasks.Info) {
 	out.EndLines()
 }
 
-// endedTasks reads the finished tasks of a namespace. It asks for each state by itself, because a list of all states begins with
-// the unfinished tasks, which can be any number.
+// endedTasks reads the finished tasks of a namespace. It asks for each state by itself, because a
+// list of all states begins with the unfinished tasks, which can be any number.
 type endedTasks struct {
 	conn      *connect.Connection
 	namespace string
 	newest    map[tasks.State][]*tasks.Info // those that have ended at the latest time so far
 }
 
-// next returns the tasks that have ended since its last call, the oldest first. The limit applies to each state.
+// next returns the tasks that have ended since its last call, the oldest first. The limit applies
+// to each state.
 func (e *endedTasks) next(ctx context.Context, limit int) (all []*tasks.Info, err error) {
 	for _, state := range []tasks.State{tasks.Succeeded, tasks.Failed, tasks.Cancelled} {
 		f := tasks.Filter{Namespace: e.namespace, State: state, Limit: limit}

@@ -28,7 +28,8 @@ func (o *stepOptions) setStoreEvery(text string) (err error) {
 	return err
 }
 
-// warnOfLoop warns before other work with an ID, which can be empty, runs among the tasks of a loop.
+// warnOfLoop warns before other work with an ID, which can be empty, runs among the tasks of a
+// loop.
 func (a *actions) warnOfLoop(ctx context.Context, conn *connect.Connection, id string, names ...string) error {
 	warning, err := view.LoopWarning(ctx, conn.Client, id, names)
 	if warning != "" {
@@ -150,7 +151,8 @@ func lastStoreLine(ctx context.Context, l *tasks.Loop) string {
 	return fmt.Sprintf(text, l.ID, l.Done)
 }
 
-// lastSummary is view.LoopSummary for the end of the command. It promises no store if the farm ends too.
+// lastSummary is view.LoopSummary for the end of the command. It promises no store if the farm ends
+// too.
 func (s *stepOutput) lastSummary(l *tasks.Loop) string {
 	awaitsStore := l.State == tasks.Running && l.Stopping && l.StoreEvery > 0
 	if awaitsStore && s.conn.StartedFarm() {
@@ -159,8 +161,8 @@ func (s *stepOutput) lastSummary(l *tasks.Loop) string {
 	return view.LoopSummary(l)
 }
 
-// reportUnfinishedLoop shows the state of a loop and the command that continues it. It returns the error of
-// the command.
+// reportUnfinishedLoop shows the state of a loop and the command that continues it. It returns the
+// error of the command.
 func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks.View, err error) error {
 	l := report.Loop
 	for _, line := range view.FailedMessages(report) {

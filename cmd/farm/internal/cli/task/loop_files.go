@@ -138,7 +138,8 @@ func createdNothing(part *tasks.Info) bool {
 	return part.CreatedBytes == 0 && part.Discarded == "" && !part.FilesGone
 }
 
-// finishNamespace reports the files that the folder of a namespace has received. The part can be nil.
+// finishNamespace reports the files that the folder of a namespace has received. The part can be
+// nil.
 func (f *loopFolder) finishNamespace(ctx context.Context, l *tasks.Loop, ns string, lastPart *tasks.Info) error {
 	dir := ""
 	if f.dir != "" {

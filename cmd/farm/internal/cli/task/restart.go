@@ -78,7 +78,8 @@ func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t ta
 	if err != nil || h.Existing == "" {
 		return h, err
 	}
-	// If the client had to repeat its request, the existing task can be the one that this very command has created.
+	// If the client had to repeat its request, the existing task can be the one that this very
+	// command has created.
 	switch existing, _ := conn.Get(ctx, t.ID); {
 	case existing == nil:
 	case !existing.RanAt.IsZero():
@@ -92,13 +93,15 @@ func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t ta
 	return h, nil
 }
 
-// isNamedCell reports whether a task is a cell of a script. The IDs of other tasks are idempotency keys.
+// isNamedCell reports whether a task is a cell of a script. The IDs of other tasks are idempotency
+// keys.
 func isNamedCell(t *tasks.Task) bool {
 	return t.Namespace != "" && t.Source != "" && t.Job == "" && !group.IsGenerated(t.ID)
 }
 
-// isInterrupted reports whether a cancelled cell can give its ID to its repeated command, as the part of a
-// step does. A cell with a checkpoint, or one that must not run twice, waits for a retry. earlier can be nil.
+// isInterrupted reports whether a cancelled cell can give its ID to its repeated command, as the
+// part of a step does. A cell with a checkpoint, or one that must not run twice, waits for a retry.
+// earlier can be nil.
 func isInterrupted(earlier *tasks.Info, namespace string) bool {
 	if earlier == nil || earlier.State != tasks.Cancelled {
 		return false

@@ -102,7 +102,8 @@ func (o *stepOptions) completion(report *tasks.StepReport, selection string) str
 	return quoteCommand(o.repetition(report.ID, view.StepResumeValue(report), selection))
 }
 
-// repetition returns the words of the present command with an ID, and with a value for --resume unless that is empty.
+// repetition returns the words of the present command with an ID, and with a value for --resume
+// unless that is empty.
 func (o *stepOptions) repetition(id, resume, selection string) []string {
 	words := []string{"farm", o.verb, "--id", id}
 	if resume != "" {

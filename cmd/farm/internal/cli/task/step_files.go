@@ -18,7 +18,8 @@ func (s *stepOutput) folderOf(ns string) string {
 	return s.options.outDir
 }
 
-// saveFilesOfMessages does for the messages of a plain step what showTask does for the files of its parts.
+// saveFilesOfMessages does for the messages of a plain step what showTask does for the files of its
+// parts.
 func (s *stepOutput) saveFilesOfMessages(ctx context.Context, report *tasks.StepReport, keepsFailed bool) error {
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the caller reports the interruption
@@ -58,7 +59,8 @@ func (s *stepOutput) reportEmptyFolders(ctx context.Context) (err error) {
 	return err
 }
 
-// saveFilesOfFailedMessages writes the files that --keep-failed-files has kept of the messages of a step or loop.
+// saveFilesOfFailedMessages writes the files that --keep-failed-files has kept of the messages of a
+// step or loop.
 func (s *stepOutput) saveFilesOfFailedMessages(ctx context.Context, report *tasks.StepReport) {
 	for _, failed := range report.Messages.Failed {
 		e, hasRun := errors.AsType[*tasks.TaskError](failed)

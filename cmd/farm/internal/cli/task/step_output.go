@@ -30,7 +30,8 @@ type stepOutput struct {
 	labelled bool   // each line begins with its namespace
 	alone    bool   // the step has one namespace, so the command ends with its error
 
-	// lastParts is nil in a plain step. In a loop, it receives the facts about the files of successful parts.
+	// lastParts is nil in a plain step. In a loop, it receives the facts about the files of
+	// successful parts.
 	lastParts map[string]*tasks.Info
 	// withoutFiles has the successful parts of a plain step that have left nothing for --out-dir.
 	withoutFiles []*tasks.Info
@@ -114,7 +115,8 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 	return work.SaveFiles(ctx, s.io, s.conn, info, outDir)
 }
 
-// repeats reports whether a namespace has the error that was shown last. Otherwise the caller shows the error.
+// repeats reports whether a namespace has the error that was shown last. Otherwise the caller shows
+// the error.
 func (s *stepOutput) repeats(ns, text string) bool {
 	if s.io.ErrTerm && text == s.lastShown {
 		s.repeated = append(s.repeated, ns)

@@ -272,7 +272,8 @@ func (a *actions) taskWaitCommand() *cli.Command {
 	}
 }
 
-// showEnd shows the outcome of a finished task, and writes its files. The outcome of the function main is its output.
+// showEnd shows the outcome of a finished task, and writes its files. The outcome of the function
+// main is its output.
 func (a *actions) showEnd(ctx context.Context, conn *connect.Connection, i *tasks.Info, outDir string, asJSON bool) error {
 	out := console.NewProgramOutput(a.io)
 	if i.Kind == string(kinds.Program) && !asJSON {

@@ -30,8 +30,8 @@ func loopInstead(ctx context.Context, conn *connect.Connection, id string, ofTas
 	return l, err
 }
 
-// missingBesideLoop returns tasks.ErrNotFound if a loop has the ID and no task has. The removal of a
-// missing task succeeds, so without this check it would never reach loopInstead.
+// missingBesideLoop returns tasks.ErrNotFound if a loop has the ID and no task has. The removal of
+// a missing task succeeds, so without this check it would never reach loopInstead.
 func missingBesideLoop(ctx context.Context, conn *connect.Connection, id string) error {
 	_, err := conn.Loop(ctx, id)
 	if isNoLoop(err) {
@@ -144,7 +144,8 @@ func (a *actions) waitForLoop(ctx context.Context, conn *connect.Connection, l *
 	return errors.Join(l.Err(), ofFiles)
 }
 
-// loopChange is the meaning of a bulkVerb for a loop. It returns the new state, or nil if there is none.
+// loopChange is the meaning of a bulkVerb for a loop. It returns the new state, or nil if there is
+// none.
 type loopChange func(context.Context, *connect.Connection, *tasks.Loop) (*tasks.Loop, error)
 
 // changeLoop applies a verb to a loop, as a function for cmdline.ForEach.

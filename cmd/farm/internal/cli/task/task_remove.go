@@ -49,7 +49,8 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 	return cmd
 }
 
-// removeSucceeded removes the succeeded tasks that need no --force. It yields the same elements as DropAll.
+// removeSucceeded removes the succeeded tasks that need no --force. It yields the same elements as
+// DropAll.
 func (a *actions) removeSucceeded(ctx context.Context, conn *connect.Connection, f tasks.Filter) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		for id, err := range conn.DropAll(ctx, f) {
@@ -70,7 +71,8 @@ func (a *actions) removeSucceeded(ctx context.Context, conn *connect.Connection,
 	}
 }
 
-// purgeWithoutKeep removes the selected tasks that have neither files nor a retention period of their own.
+// purgeWithoutKeep removes the selected tasks that have neither files nor a retention period of
+// their own.
 func purgeWithoutKeep(ctx context.Context, conn *connect.Connection, f tasks.Filter, yield func(string, error) bool) {
 	removed := source.Counts{}
 	defer func() { warning.Tell(ctx, removed.Removal()) }()

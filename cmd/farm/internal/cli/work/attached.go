@@ -38,7 +38,8 @@ func TellDiscarded(streams *console.Streams, task, file string) {
 	streams.Message("warning: farm has discarded the created files, such as %q of task %s; to get them, run the work again with --out-dir FOLDER or --keep-files", file, task)
 }
 
-// TellOfPrivateFolder explains to the user of a program or command why it lacks a file. It does nothing for other kinds.
+// TellOfPrivateFolder explains to the user of a program or command why it lacks a file. It does
+// nothing for other kinds.
 func TellOfPrivateFolder(streams *console.Streams, kind kinds.Name) {
 	if kind == kinds.Program || kind == kinds.Command {
 		streams.Message("a %s runs in a private folder on a worker, without your files: --file sends a file or folder to every task, "+
@@ -55,7 +56,8 @@ func OutDirFlag(to *string) cli.Flag {
 		"They replace only files that the run has received, or that farm has written and nobody has changed"}
 }
 
-// OverwriteFlag returns the flag that lets --out-dir replace any file. It changes the context of its command.
+// OverwriteFlag returns the flag that lets --out-dir replace any file. It changes the context of
+// its command.
 func OverwriteFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "overwrite", Usage: "with --out-dir: replace any existing file, instead of reporting a conflict",
 		Action: func(c *cli.Context, on bool) error {
@@ -66,12 +68,14 @@ func OverwriteFlag() cli.Flag {
 		}}
 }
 
-// OverwriteAdvice names the command that replaces the user's files after a conflict. fetch is that command up to its flags.
+// OverwriteAdvice names the command that replaces the user's files after a conflict. fetch is that
+// command up to its flags.
 func OverwriteAdvice(dir, id string, fetch ...string) string {
 	return "to replace your files: " + argv.Quote(append(fetch, "--out-dir", dir, "--overwrite", id))
 }
 
-// AdviseOverwrite adds OverwriteAdvice to a conflict of the files of a task or loop. It returns other errors, and nil, unchanged.
+// AdviseOverwrite adds OverwriteAdvice to a conflict of the files of a task or loop. It returns
+// other errors, and nil, unchanged.
 func AdviseOverwrite(err error, dir, id string) error {
 	if !errors.Is(err, tasks.ErrFileConflict) {
 		return err
@@ -79,7 +83,8 @@ func AdviseOverwrite(err error, dir, id string) error {
 	return fmt.Errorf("%w; %s", err, OverwriteAdvice(dir, id, "farm", "task", "wait"))
 }
 
-// KeepFilesFlag returns the flag that asks for the created files, or discards them. later is the command that fetches them.
+// KeepFilesFlag returns the flag that asks for the created files, or discards them. later is the
+// command that fetches them.
 func KeepFilesFlag(keep, discard *bool, later string) cli.Flag {
 	return &cli.BoolFlag{Name: "keep-files", Destination: keep,
 		Usage: fmt.Sprintf("farm keeps the files that a program or command creates, and %q writes them later. --keep-files=false discards them. "+
@@ -106,7 +111,8 @@ func UseFlag(to *[]string) cli.Flag {
 	})
 }
 
-// SharedFiles returns the files and folders of the --file flags of a program or command, as in tasks.Task.Shared.
+// SharedFiles returns the files and folders of the --file flags of a program or command, as in
+// tasks.Task.Shared.
 func SharedFiles(flags []string) (shared map[string]string, err error) {
 	for _, f := range flags {
 		name, path := nameOfFile(f)
@@ -143,7 +149,8 @@ func TellOmitted(streams *console.Streams, shared map[string]string) {
 	}
 }
 
-// CheckOutDir returns an error if the value of --out-dir, which can be "", cannot be a folder for the files of a job.
+// CheckOutDir returns an error if the value of --out-dir, which can be "", cannot be a folder for
+// the files of a job.
 func CheckOutDir(dir string) error {
 	switch st, err := os.Stat(dir); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -211,7 +218,8 @@ func SaveFiles(ctx context.Context, streams *console.Streams, conn *connect.Conn
 	return AdviseOverwrite(err, dir, task.ID)
 }
 
-// SaveFailedFiles is SaveFiles for a task that has not succeeded. Its failure stays the error of the command.
+// SaveFailedFiles is SaveFiles for a task that has not succeeded. Its failure stays the error of
+// the command.
 func SaveFailedFiles(ctx context.Context, streams *console.Streams, conn *connect.Connection, task *tasks.Info, dir string) {
 	if task.CreatedBytes == 0 {
 		return

@@ -13,7 +13,8 @@ import (
 	"farm/tasks"
 )
 
-// programPointer ends those refusals of cells that do not apply to programs. It would confuse the author of one.
+// programPointer ends those refusals of cells that do not apply to programs. It would confuse the
+// author of one.
 const programPointer = "; a program can use it (docs/programs.md)"
 
 // Signature returns the type of a function that tasks can call.
@@ -22,8 +23,8 @@ func (f *Folder) Signature(ctx context.Context, streams *console.Streams, call s
 	return sig, sourceFailed(ctx, streams, err)
 }
 
-// sourceFailed handles an error that occurred while farm read the source. It prints the compiler's messages
-// unchanged, and turns other errors into usage errors.
+// sourceFailed handles an error that occurred while farm read the source. It prints the compiler's
+// messages unchanged, and turns other errors into usage errors.
 func sourceFailed(ctx context.Context, streams *console.Streams, err error) error {
 	if _, compile := errors.AsType[*gobuild.CompileError](err); compile || err == nil || ctx.Err() != nil {
 		return BuildFailed(streams, err)
@@ -31,8 +32,8 @@ func sourceFailed(ctx context.Context, streams *console.Streams, err error) erro
 	return cmdline.UsageErrorf("%v", err)
 }
 
-// Fold returns the cell with the function of a fold and the declarations that it needs. If a cell cannot
-// run them, Fold prints the reason with the position in the package.
+// Fold returns the cell with the function of a fold and the declarations that it needs. If a cell
+// cannot run them, Fold prints the reason with the position in the package.
 func (f *Folder) Fold(ctx context.Context, streams *console.Streams, engine, name string) (Source, error) {
 	src := Source{Name: f.Dir, Engine: engine}
 	fold, err := f.Package.Fold(ctx, name)

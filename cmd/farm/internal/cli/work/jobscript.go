@@ -10,10 +10,12 @@ import (
 	"farm/internal/command/shell"
 )
 
-// This file checks the scripts of --slurm for the variables with which jobs of sbatch keep their files and their work apart, but
-// inputs cannot. SLURM_JOB_ID must stay the same for all inputs in an allocation, because srun and squeue need it.
+// This file checks the scripts of --slurm for the variables with which jobs of sbatch keep their
+// files and their work apart, but inputs cannot. SLURM_JOB_ID must stay the same for all inputs in
+// an allocation, because srun and squeue need it.
 
-// maxFollowedPaths is the number of paths in scripts at which a VariableCheck looks for further scripts.
+// maxFollowedPaths is the number of paths in scripts at which a VariableCheck looks for further
+// scripts.
 const maxFollowedPaths = 2048
 
 // warnOfAllocation warns of the mentioned variables that tell jobs of sbatch apart, but not inputs.
@@ -39,7 +41,8 @@ func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
 	}
 }
 
-// followScripts calls warnOfAllocation for the scripts that a script names, and for the scripts that they name.
+// followScripts calls warnOfAllocation for the scripts that a script names, and for the scripts
+// that they name.
 func (c *VariableCheck) followScripts(path, text string) {
 	for _, next := range pathsInScript(path, text) {
 		next = filepath.Clean(next)

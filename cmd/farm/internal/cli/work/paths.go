@@ -11,13 +11,16 @@ import (
 	"farm/cmd/farm/internal/view/console"
 )
 
-// maxSearchedBytes is the greatest size of a shared file in which adviseOnPaths looks for the paths of the others.
+// maxSearchedBytes is the greatest size of a shared file in which adviseOnPaths looks for the paths
+// of the others.
 const maxSearchedBytes = 256 << 10
 
-// AddOwnPaths lets a command find the file of "--file scripts/sim.R" as scripts/sim.R too. shared is the result of SharedFiles for flags.
+// AddOwnPaths lets a command find the file of "--file scripts/sim.R" as scripts/sim.R too. shared
+// is the result of SharedFiles for flags.
 //
-// A run sees the further folder, as in "cat *", and a continued job must have the same files as before. So the files get their
-// paths only if the command line has one of these paths, and does not create their folders itself.
+// A run sees the further folder, as in "cat *", and a continued job must have the same files as
+// before. So the files get their paths only if the command line has one of these paths, and does
+// not create their folders itself.
 func AddOwnPaths(streams *console.Streams, shared map[string]string, flags, command []string) {
 	var paths []string
 	for _, flag := range flags {
@@ -57,8 +60,8 @@ func makesFolderOf(line, path string) bool {
 	})
 }
 
-// adviseOnPaths tells the user of a path that the run lacks, but that the text of another shared file has. That text can be a
-// comment, or create the path itself, so it decides nothing.
+// adviseOnPaths tells the user of a path that the run lacks, but that the text of another shared
+// file has. That text can be a comment, or create the path itself, so it decides nothing.
 func adviseOnPaths(streams *console.Streams, shared map[string]string, paths []string) {
 	for _, name := range slices.Sorted(maps.Keys(shared)) {
 		file := shared[name]

@@ -23,8 +23,9 @@ func BashFlag(to *bool) cli.Flag {
 	return &cli.BoolFlag{Name: "bash", Usage: "run the command with bash, and fail if a command or any stage of a pipe fails. A stage that \"| head\" ends is no failure", Destination: to}
 }
 
-// WarnOfMissingPrograms tells the user of a program with a relative path that a script for /bin/sh will probably not find,
-// because that shell goes on after such a failure. shared is as in tasks.Task.
+// WarnOfMissingPrograms tells the user of a program with a relative path that a script for /bin/sh
+// will probably not find, because that shell goes on after such a failure. shared is as in
+// tasks.Task.
 func WarnOfMissingPrograms(streams *console.Streams, command []string, shared map[string]string, grants []string) {
 	script := argv.Script(command)
 	for _, p := range shell.Programs(script) {

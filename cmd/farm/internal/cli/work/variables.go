@@ -25,7 +25,8 @@ type Surroundings struct {
 	Shell, Bash bool
 	// OwnWorkers means that all workers have the environment of this process.
 	OwnWorkers bool
-	// Slurm means that the command runs in allocations of its job. With Here, it then has the environment of this process.
+	// Slurm means that the command runs in allocations of its job. With Here, it then has the
+	// environment of this process.
 	Slurm         bool
 	OwnAllocation bool // each run has one of them to itself
 	Reuse         bool
@@ -40,7 +41,8 @@ var (
 	setForTask = []string{"FARM_TASK", "FARM_ATTEMPT", "FARM_JOB", "FARM_WORKER", "FARM_CPUS"}
 )
 
-// provides reports whether a run has a variable that this process has, and whether --reuse then follows its value.
+// provides reports whether a run has a variable that this process has, and whether --reuse then
+// follows its value.
 func (s Surroundings) provides(name string) bool {
 	_, isSent := s.Env[name]
 	switch {
@@ -66,9 +68,10 @@ const (
 	maxScriptBytes = 128 << 10
 )
 
-// VariableCheck names each exported variable once that some work mentions, but that does not travel. farm never sends one
-// unasked, because it can be a secret. A mention can be harmless, so it is no error. If the user waits, the check leaves out what a
-// shell on the command line certainly reads, because the worker refuses to start without that.
+// VariableCheck names each exported variable once that some work mentions, but that does not
+// travel. farm never sends one unasked, because it can be a secret. A mention can be harmless, so
+// it is no error. If the user waits, the check leaves out what a shell on the command line
+// certainly reads, because the worker refuses to start without that.
 type VariableCheck struct {
 	streams *console.Streams
 	place   Surroundings
@@ -79,7 +82,8 @@ type VariableCheck struct {
 	ofInputs    bool            // the command line is done
 }
 
-// WarnOfVariables checks a command line and the scripts that it names. The result can check the inputs of that command.
+// WarnOfVariables checks a command line and the scripts that it names. The result can check the
+// inputs of that command.
 func WarnOfVariables(streams *console.Streams, command []string, s Surroundings) *VariableCheck {
 	c := &VariableCheck{streams: streams, place: s, told: map[string]bool{}, tried: map[string]bool{}, followed: map[string]bool{}}
 	if s.IsAwaited && !s.isBatch() {
@@ -193,8 +197,8 @@ func variablesOfScript(text string) (names []string) {
 
 var variableName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\b[A-Za-z_]\w*`) })
 
-// namedVariables returns the words of a line that can read a variable in some language, as in $NAME, $((NAME+1)),
-// printenv NAME and os.environ["NAME"].
+// namedVariables returns the words of a line that can read a variable in some language, as in
+// $NAME, $((NAME+1)), printenv NAME and os.environ["NAME"].
 func namedVariables(line string) (names []string) {
 	for _, at := range variableName().FindAllStringIndex(line, -1) {
 		before, name, after := line[:at[0]], line[at[0]:at[1]], line[at[1]:]

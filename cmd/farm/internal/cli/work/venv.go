@@ -13,8 +13,9 @@ import (
 	"farm/internal/command/shell"
 )
 
-// WarnOfEnvironment tells the user if the PATH of this process finds an interpreter of the command in a virtual environment,
-// because the workers search their own PATH. It is no error, since they may have such an environment too.
+// WarnOfEnvironment tells the user if the PATH of this process finds an interpreter of the command
+// in a virtual environment, because the workers search their own PATH. It is no error, since they
+// may have such an environment too.
 func WarnOfEnvironment(streams *console.Streams, command []string, isScript bool) {
 	line := argv.Quote(command)
 	if isScript {
@@ -32,7 +33,8 @@ func WarnOfEnvironment(streams *console.Streams, command []string, isScript bool
 	}
 }
 
-// searchedInterpreter returns NAME for a script that begins with "#!/usr/bin/env NAME", and otherwise "".
+// searchedInterpreter returns NAME for a script that begins with "#!/usr/bin/env NAME", and
+// otherwise "".
 func searchedInterpreter(path string) string {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return ""

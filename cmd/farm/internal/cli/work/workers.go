@@ -22,8 +22,8 @@ type Needs struct {
 	Grants  []string
 }
 
-// WarnOfWorkers tells the user at once if no present worker can run a task or a deployment. The farm
-// itself explains why a job waits.
+// WarnOfWorkers tells the user at once if no present worker can run a task or a deployment. The
+// farm itself explains why a job waits.
 func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.Connection, n Needs) {
 	if n.Kind == kinds.Cell {
 		return
@@ -38,8 +38,8 @@ func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.
 	}
 }
 
-// CheckLocalFarm returns an error if a local farm cannot run a kind of work on this system, and no other worker allows it.
-// The work would wait for ever.
+// CheckLocalFarm returns an error if a local farm cannot run a kind of work on this system, and no
+// other worker allows it. The work would wait for ever.
 func CheckLocalFarm(ctx context.Context, conn *connect.Connection, kind kinds.Name) error {
 	lack := conn.Lack(kind)
 	if lack == nil {
@@ -55,7 +55,8 @@ func CheckLocalFarm(ctx context.Context, conn *connect.Connection, kind kinds.Na
 	return lack
 }
 
-// lacking returns the warning for the first need that no worker meets together with the earlier ones, or "".
+// lacking returns the warning for the first need that no worker meets together with the earlier
+// ones, or "".
 func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 	workers = slices.Clone(workers)
 	none := func(suits func(tasks.WorkerStatus) bool) bool {

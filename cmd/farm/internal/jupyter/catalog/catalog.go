@@ -1,14 +1,17 @@
-// Package catalog recognizes the notebooks of a user on one machine, and knows which namespaces their
-// kernels use. It never writes to a notebook, and never contacts a farm.
+// Package catalog recognizes the notebooks of a user on one machine, and knows which namespaces
+// their kernels use. It never writes to a notebook, and never contacts a farm.
 //
-// A path does not identify a notebook: Jupyter renames a file while its kernel runs, and then gives the old
-// name to the next notebook. So an index has an entry for each notebook, with two kinds of evidence:
+// A path does not identify a notebook: Jupyter renames a file while its kernel runs, and then gives
+// the old name to the next notebook. So an index has an entry for each notebook, with two kinds of
+// evidence:
 //
-//   - The identity of the file survives a rename, and a save that rewrites the file. A copy has another one.
-//   - The cells survive a save that replaces the file, and a move to another disk. A copy has the same ones,
-//     so they count only if the original is gone.
+//   - The identity of the file survives a rename, and a save that rewrites the file. A copy has
+//     another one.
+//   - The cells survive a save that replaces the file, and a move to another disk. A copy has the
+//     same ones, so they count only if the original is gone.
 //
-// No two entries have the same name, and the entry of a deleted notebook remains, so that its name stays taken.
+// No two entries have the same name, and the entry of a deleted notebook remains, so that its name
+// stays taken.
 package catalog
 
 import (
@@ -28,7 +31,8 @@ import (
 )
 
 const (
-	// maxEntries is the number of notebooks in the index. It forgets the one that was not used for the longest time.
+	// maxEntries is the number of notebooks in the index. It forgets the one that was not used for
+	// the longest time.
 	maxEntries = 10_000
 	// maxIndexBytes is the greatest size of the index. Entries with the longest paths fit into it.
 	maxIndexBytes = 256 << 20
@@ -55,8 +59,9 @@ type entry struct {
 type Memos struct {
 	Chosen string `json:"chosen,omitempty"` // the namespace that %ns has last selected
 	Farm   string `json:"farm,omitempty"`   // the folder of the local farm that has the values
-	// BlankAt is set until the kernel has checked that the namespace does not belong to an earlier notebook
-	// with the same path. It is the time at which the notebook was saved without any content.
+	// BlankAt is set until the kernel has checked that the namespace does not belong to an earlier
+	// notebook with the same path. It is the time at which the notebook was saved without any
+	// content.
 	BlankAt time.Time `json:"blankAt,omitzero"`
 }
 

@@ -25,7 +25,8 @@ const (
 	searchedParents = 2
 )
 
-// identity tells a file from other files. It omits the device, whose number can change when a disk is mounted again.
+// identity tells a file from other files. It omits the device, whose number can change when a disk
+// is mounted again.
 type identity struct {
 	Inode uint64 `json:"inode"` // 0: there is no file
 	Born  int64  `json:"born"`  // in nanoseconds; 0: the file system does not know it
@@ -53,8 +54,8 @@ func (f *file) exists() bool { return f.Inode != 0 }
 // isBlank reports whether the file is a notebook as Jupyter creates it.
 func (f *file) isBlank() bool { return f.parsed && len(f.Sources) == 0 }
 
-// isSameAs reports whether f is the file old at a later time. A new file can get the inode of a deleted one, so
-// without a time of birth it also needs the cells or the path of old.
+// isSameAs reports whether f is the file old at a later time. A new file can get the inode of a
+// deleted one, so without a time of birth it also needs the cells or the path of old.
 func (f *file) isSameAs(old *file) bool {
 	if !f.exists() || f.identity != old.identity {
 		return false
@@ -62,13 +63,14 @@ func (f *file) isSameAs(old *file) bool {
 	return f.Born != 0 || f.resembles(old) || f.Path == old.Path && f.isBlank() == (len(old.Sources) == 0)
 }
 
-// resembles reports whether two files can be versions of one notebook. Some tools give all cells new IDs.
+// resembles reports whether two files can be versions of one notebook. Some tools give all cells
+// new IDs.
 func (f *file) resembles(old *file) bool {
 	return shared(f.IDs, old.IDs) > 0 || 2*shared(f.Sources, old.Sources) > len(old.Sources)
 }
 
-// isKinOf reports whether two files come from one notebook. Unrelated notebooks can have equal texts, and
-// generated ones equal IDs.
+// isKinOf reports whether two files come from one notebook. Unrelated notebooks can have equal
+// texts, and generated ones equal IDs.
 func (f *file) isKinOf(old *file) bool {
 	return shared(f.IDs, old.IDs) > 0 && (shared(f.Sources, old.Sources) > 0 || len(old.Sources) == 0)
 }
@@ -135,7 +137,8 @@ func shortHash(text string) string {
 	return hex.EncodeToString(hash[:5])
 }
 
-// hasTwin reports whether the folder of f has another notebook with the same bytes that is not newer.
+// hasTwin reports whether the folder of f has another notebook with the same bytes that is not
+// newer.
 func (f *file) hasTwin() bool {
 	dir := filepath.Dir(f.Path)
 	for _, name := range list(dir, maxSearched) {
@@ -162,8 +165,9 @@ func list(dir string, limit int) []os.DirEntry {
 	return entries
 }
 
-// search returns the file old under its present name, or nil if it finds none. It looks in the folders of the old
-// path and of near, in those above them, and then ever deeper below these. It skips hidden folders, such as the trash.
+// search returns the file old under its present name, or nil if it finds none. It looks in the
+// folders of the old path and of near, in those above them, and then ever deeper below these. It
+// skips hidden folders, such as the trash.
 func search(old *file, near string) *file {
 	if !old.exists() {
 		return nil

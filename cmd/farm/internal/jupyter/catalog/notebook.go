@@ -21,8 +21,8 @@ type Notebook struct {
 
 // Naming has the names for a notebook that the index does not know.
 type Naming struct {
-	// ByPath is the first choice. It depends only on the path, so it also finds the values of a notebook that was
-	// last used without this index.
+	// ByPath is the first choice. It depends only on the path, so it also finds the values of a
+	// notebook that was last used without this index.
 	ByPath string
 	// Stem begins a random name, for the case that another notebook has that one.
 	Stem string
@@ -34,8 +34,8 @@ func (n Naming) random() string {
 	return n.Stem + "-" + hex.EncodeToString(b[:])
 }
 
-// Open returns the entry of the notebook at path. kernel identifies the kernel, also after a restart. Jupyter
-// gives a restarted kernel the path that the notebook had at first.
+// Open returns the entry of the notebook at path. kernel identifies the kernel, also after a
+// restart. Jupyter gives a restarted kernel the path that the notebook had at first.
 func (c *Catalog) Open(path, kernel string, naming Naming) (*Notebook, error) {
 	n := &Notebook{catalog: c, kernel: kernel, naming: naming}
 	var unmarked error
@@ -76,7 +76,8 @@ func (c *Catalog) enter(x *index, f *file, naming Naming) *entry {
 	return e
 }
 
-// see records the present state of the notebook's file. It keeps the old cells if the file is being saved.
+// see records the present state of the notebook's file. It keeps the old cells if the file is being
+// saved.
 func (e *entry) see(f *file) {
 	old := e.File
 	e.File = *f
@@ -145,7 +146,8 @@ func (n *Notebook) Rename() error {
 	})
 }
 
-// Close records the last state of the file. After a restart, the next kernel finds the entry by its own identity.
+// Close records the last state of the file. After a restart, the next kernel finds the entry by its
+// own identity.
 func (n *Notebook) Close(restart bool) error {
 	err := n.Follow()
 	n.mu.Lock()

@@ -19,14 +19,15 @@ func (x *index) owner(f *file) *entry {
 	return x.last(func(e *entry) bool { return f.isSameAs(&e.File) })
 }
 
-// isReplacedBy reports whether f looks like a new version of the notebook, in the place of its file. Jupyter gives
-// the name of a deleted copy to the next copy, which is not such a version.
+// isReplacedBy reports whether f looks like a new version of the notebook, in the place of its
+// file. Jupyter gives the name of a deleted copy to the next copy, which is not such a version.
 func (e *entry) isReplacedBy(f *file) bool {
 	return e.File.Path == f.Path && (f.resembles(&e.File) || !e.File.exists()) && !(e.Copied && f.hasTwin())
 }
 
-// movedTo returns the entry of a notebook that has become f by changing both its path and its file, or nil. It
-// returns nil whenever f can be a copy of a notebook that still exists, or can come from several notebooks.
+// movedTo returns the entry of a notebook that has become f by changing both its path and its file,
+// or nil. It returns nil whenever f can be a copy of a notebook that still exists, or can come from
+// several notebooks.
 func (c *Catalog) movedTo(x *index, f *file) *entry {
 	var kin *entry
 	for _, e := range x.Entries {

@@ -10,7 +10,8 @@ import (
 	"github.com/go-zeromq/zmq4"
 )
 
-// maxQueued is the number of requests that can wait on a channel. Further ones wait in their connection.
+// maxQueued is the number of requests that can wait on a channel. Further ones wait in their
+// connection.
 const maxQueued = 4096
 
 // Server has the sockets of a kernel. It answers heartbeats and greets subscribers by itself.

@@ -28,9 +28,9 @@ const (
 	acceptPause = 100 * time.Millisecond
 )
 
-// socket accepts ZeroMQ connections. It uses only the library's type for one connection, because the
-// library's sockets shake hands with one peer at a time, wait for a stalled subscriber without a
-// limit, and hide subscriptions.
+// socket accepts ZeroMQ connections. It uses only the library's type for one connection, because
+// the library's sockets shake hands with one peer at a time, wait for a stalled subscriber without
+// a limit, and hide subscriptions.
 type socket struct {
 	listener net.Listener
 	kind     zmq4.SocketType
@@ -138,8 +138,8 @@ func handshake(raw net.Conn, kind zmq4.SocketType, patience time.Duration) (conn
 	return conn, raw.SetDeadline(time.Time{})
 }
 
-// newest returns the newest connection with the identity of p, so that a client that has reconnected
-// gets its replies.
+// newest returns the newest connection with the identity of p, so that a client that has
+// reconnected gets its replies.
 func (s *socket) newest(p *peer) *peer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -198,8 +198,8 @@ const (
 
 var errTooLarge = fmt.Errorf("a message has more than %d bytes or %d frames", MaxMessage, maxFrames)
 
-// limitedConn checks the header of each received frame before the library sees it, because the library
-// allocates any size that a header claims.
+// limitedConn checks the header of each received frame before the library sees it, because the
+// library allocates any size that a header claims.
 type limitedConn struct {
 	net.Conn
 	header []byte // unread part of the frame's header

@@ -19,13 +19,15 @@ const (
 	maxWords = 12
 
 	grantWord = "farm-granted"
-	// keepAlive is the script that salloc runs on this machine. The allocation ends with its input, and so with farm. It also
-	// ends unless farm claims it with a line within $0 seconds: a suspended farm would leave it idle until its time limit.
+	// keepAlive is the script that salloc runs on this machine. The allocation ends with its input,
+	// and so with farm. It also ends unless farm claims it with a line within $0 seconds: a
+	// suspended farm would leave it idle until its time limit.
 	keepAlive = tellVariables + `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; ` +
 		`timeout "$0" /bin/sh -c 'read -r line'; [ $? = 124 ] || while read -r line; do :; done; exit 0`
 	claimSeconds = "300"
-	// guard is the script that ends a salloc that still waits in the queue when farm dies. After SIGTERM, a salloc that has
-	// its allocation can miss the end of the keepAlive script, and then uses a processor for ever. SIGHUP ends it in both states.
+	// guard is the script that ends a salloc that still waits in the queue when farm dies. After
+	// SIGTERM, a salloc that has its allocation can miss the end of the keepAlive script, and then
+	// uses a processor for ever. SIGHUP ends it in both states.
 	guard = `read -r line; kill -HUP "$0"`
 )
 
@@ -42,7 +44,8 @@ var revoked = sync.OnceValue(func() *regexp.Regexp {
 // ErrSeveralNodes is the error for an allocation of which a worker could use only a part.
 var ErrSeveralNodes = errors.New("the options give several nodes: " + oneMachine)
 
-// ErrUnclaimed is the error for an allocation that has ended between its grant and its use. Its machine is not to blame.
+// ErrUnclaimed is the error for an allocation that has ended between its grant and its use. Its
+// machine is not to blame.
 var ErrUnclaimed = errors.New("the allocation has ended before farm could use it")
 
 // Allocation is one job of Slurm. Create it with Submit, and end it with Release.
@@ -136,7 +139,8 @@ func (a *Allocation) Revoked() bool {
 	return slices.ContainsFunc(a.words, revoked().MatchString)
 }
 
-// Await waits for the grant, however long that takes. If salloc ends without a grant, the error has its words.
+// Await waits for the grant, however long that takes. If salloc ends without a grant, the error has
+// its words.
 func (a *Allocation) Await(ctx context.Context) error {
 	select {
 	case <-ctx.Done():

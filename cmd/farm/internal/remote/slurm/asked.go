@@ -14,8 +14,9 @@ import (
 	"farm/tasks"
 )
 
-// The options tell what an allocation will have, before it has waited in the queue. Only the time limit is certain, because a
-// cluster can give whole cores or whole machines. A value that this file cannot read counts as unknown, and Slurm judges it.
+// The options tell what an allocation will have, before it has waited in the queue. Only the time
+// limit is certain, because a cluster can give whole cores or whole machines. A value that this
+// file cannot read counts as unknown, and Slurm judges it.
 
 // setting returns the value of an option, or else of the variable with its default.
 func (o Options) setting(long, short, ending string) string {

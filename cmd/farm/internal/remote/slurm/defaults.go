@@ -7,11 +7,13 @@ import (
 	"strings"
 )
 
-// batchDefaults are the endings of the variables from which sbatch and salloc take the same default, each after its own prefix.
+// batchDefaults are the endings of the variables from which sbatch and salloc take the same
+// default, each after its own prefix.
 var batchDefaults = []string{"ACCOUNT", "PARTITION", "QOS", "RESERVATION", "WCKEY", "CONSTRAINT", "TIMELIMIT", "EXCLUSIVE", "HINT",
 	"MEM_PER_NODE", "MEM_PER_CPU", "MEM_PER_GPU", "GRES", "GPUS", "GPUS_PER_NODE", "GPUS_PER_TASK", "CPUS_PER_GPU"}
 
-// clusterVariables send the commands of Slurm to another cluster, in which srun could not start a worker.
+// clusterVariables send the commands of Slurm to another cluster, in which srun could not start a
+// worker.
 var clusterVariables = []string{"SLURM_CLUSTERS", "SALLOC_CLUSTERS", "SBATCH_CLUSTERS"}
 
 // defaultOf returns the value of the variable with an ending that salloc gets, or "".
@@ -22,8 +24,9 @@ func defaultOf(ending string) string {
 	return os.Getenv("SBATCH_" + ending)
 }
 
-// withBatchDefaults returns an environment in which salloc has the user's defaults for sbatch, unless it has its own. It
-// chooses no cluster, because the other commands would look for the job on this one.
+// withBatchDefaults returns an environment in which salloc has the user's defaults for sbatch,
+// unless it has its own. It chooses no cluster, because the other commands would look for the job
+// on this one.
 func withBatchDefaults(env []string) []string {
 	env = slices.DeleteFunc(env, func(entry string) bool { return strings.HasPrefix(entry, "SALLOC_CLUSTERS=") })
 	for _, ending := range batchDefaults {
@@ -34,8 +37,8 @@ func withBatchDefaults(env []string) []string {
 	return env
 }
 
-// IgnoredCluster returns a sentence if a variable chooses a cluster, and otherwise "". Such a variable is no error, because many
-// sites set it to the cluster of the login machine.
+// IgnoredCluster returns a sentence if a variable chooses a cluster, and otherwise "". Such a
+// variable is no error, because many sites set it to the cluster of the login machine.
 func IgnoredCluster() string {
 	for _, name := range clusterVariables {
 		if value := os.Getenv(name); value != "" {

@@ -18,7 +18,8 @@ import (
 // sampled is the number of tasks of a group that Measure lists if the oldest one does not fit.
 const sampled = 200
 
-// Shape describes the workers of a fleet. Until one has joined, only the labels and the time limit are certain.
+// Shape describes the workers of a fleet. Until one has joined, only the labels and the time limit
+// are certain.
 type Shape struct {
 	Options Options
 	Labels  map[string]string
@@ -120,9 +121,11 @@ func (s *Shape) capacityFor(t *tasks.Info) int {
 type Demand struct {
 	Workers  int // that could start fitting work at once
 	ForLoops int // further workers for the loops whose rounds run without tasks
-	// Misfit names a need of waiting work that neither the fleet nor another worker meets. It can be empty.
+	// Misfit names a need of waiting work that neither the fleet nor another worker meets. It can
+	// be empty.
 	Misfit string
-	// Unasked names a need of waiting work for which the options do not ask, until the first worker has joined. It can be empty.
+	// Unasked names a need of waiting work for which the options do not ask, until the first worker
+	// has joined. It can be empty.
 	Unasked string
 }
 
@@ -175,7 +178,8 @@ func Measure(ctx context.Context, farm *tasks.Client, s *Shape) (d Demand, err e
 	return d, err
 }
 
-// addGroup counts the tasks that wait for one reason. In a farm without workers, these can have different needs.
+// addGroup counts the tasks that wait for one reason. In a farm without workers, these can have
+// different needs.
 func (d *Demand) addGroup(ctx context.Context, farm *tasks.Client, s *Shape, g tasks.WaitingGroup) error {
 	if fits, err := d.add(ctx, farm, s, g.Task, g.Count, g.Stuck); err != nil || fits || g.Count == 1 {
 		return err
@@ -191,8 +195,8 @@ func (d *Demand) addGroup(ctx context.Context, farm *tasks.Client, s *Shape, g t
 	return err
 }
 
-// MeasureJob returns the demand of a job from Client.InspectJob. Its client sends only a few inputs ahead, so the
-// total number of inputs counts too; 0 means that it is unknown.
+// MeasureJob returns the demand of a job from Client.InspectJob. Its client sends only a few inputs
+// ahead, so the total number of inputs counts too; 0 means that it is unknown.
 func MeasureJob(ctx context.Context, farm *tasks.Client, s *Shape, j *tasks.Job, total int64) (d Demand, err error) {
 	w, err := waitOf(ctx, farm, j)
 	if !LacksWorker(w.Cause) || (w.Fold && !w.Stuck) {
@@ -209,7 +213,8 @@ func MeasureJob(ctx context.Context, farm *tasks.Client, s *Shape, j *tasks.Job,
 	return d, err
 }
 
-// waitOf returns Job.Waiting. That field omits the tasks that wait for busy workers while others run, so waitOf searches for them.
+// waitOf returns Job.Waiting. That field omits the tasks that wait for busy workers while others
+// run, so waitOf searches for them.
 func waitOf(ctx context.Context, farm *tasks.Client, j *tasks.Job) (none tasks.JobWait, err error) {
 	groups, err := groupsWithoutWorkers(ctx, farm)
 	if err != nil {

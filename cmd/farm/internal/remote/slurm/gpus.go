@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// allGPUs returns the option with which one task of a step gets all GPUs of a job with some variables. After --gpus-per-task,
-// Slurm would give it only the GPUs of one task.
+// allGPUs returns the option with which one task of a step gets all GPUs of a job with some
+// variables. After --gpus-per-task, Slurm would give it only the GPUs of one task.
 func allGPUs(variables []string) []string {
 	var each string
 	tasks := 1
@@ -29,7 +29,8 @@ func allGPUs(variables []string) []string {
 	return []string{"--gpus-per-node=" + strings.Join(all, ",")}
 }
 
-// countOf returns the number at the end of a text such as "2" or "a100:2". Without one, the count is 1.
+// countOf returns the number at the end of a text such as "2" or "a100:2". Without one, the count
+// is 1.
 func countOf(text string) int {
 	n, err := strconv.ParseUint(text[strings.LastIndexByte(text, ':')+1:], 10, 15)
 	if err != nil {
@@ -53,7 +54,8 @@ func (o Options) askedTasks() int {
 	return max(countOf(tasks), countOf(onNode))
 }
 
-// askedCPUs returns the number of CPUs that the options ask for. It reports false if they leave the number to Slurm.
+// askedCPUs returns the number of CPUs that the options ask for. It reports false if they leave the
+// number to Slurm.
 func (o Options) askedCPUs() (int, bool) {
 	if o.hasAny("--exclusive", "--ntasks-per-gpu", "--mincpus") {
 		return 0, false
@@ -65,8 +67,8 @@ func (o Options) askedCPUs() (int, bool) {
 	return countOf(each) * o.askedTasks(), true
 }
 
-// GPUWarning returns a sentence if inputs that each ask for some CPUs and GPUs would share the GPUs of an allocation or leave some
-// unused, and otherwise "".
+// GPUWarning returns a sentence if inputs that each ask for some CPUs and GPUs would share the GPUs
+// of an allocation or leave some unused, and otherwise "".
 func (o Options) GPUWarning(cpus, gpus int) string {
 	total := o.askedGPUs()
 	if total == 0 || gpus > total {

@@ -9,14 +9,16 @@ import (
 	"farm/tasks"
 )
 
-// The rounds of a loop with StoreEvery can run without tasks, so no task waits although the loop has
-// more namespaces than slots. Its demand is the number of namespaces for which the farm has no slot.
+// The rounds of a loop with StoreEvery can run without tasks, so no task waits although the loop
+// has more namespaces than slots. Its demand is the number of namespaces for which the farm has no
+// slot.
 //
-// Unlike a waiting task, such a loop need not use a new worker before its next store. For example, 80
-// namespaces take two turns on 48 slots, and also on 64, so the loop leaves a fourth worker with 16 slots
-// idle. That is no fault of the worker's machine, see Policy.Spare.
+// Unlike a waiting task, such a loop need not use a new worker before its next store. For example,
+// 80 namespaces take two turns on 48 slots, and also on 64, so the loop leaves a fourth worker with
+// 16 slots idle. That is no fault of the worker's machine, see Policy.Spare.
 
-// partsSearched is the number of a namespace's newest tasks among which addLoops expects a part of its loop.
+// partsSearched is the number of a namespace's newest tasks among which addLoops expects a part of
+// its loop.
 const partsSearched = 10
 
 // addLoops counts the loops whose rounds run without tasks.

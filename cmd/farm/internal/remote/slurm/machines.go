@@ -2,11 +2,12 @@ package slurm
 
 import "slices"
 
-// failuresWithoutRetry is the number of inputs that must fail in a row on a machine before it counts as broken without a retry.
+// failuresWithoutRetry is the number of inputs that must fail in a row on a machine before it
+// counts as broken without a retry.
 const failuresWithoutRetry = 3
 
-// Machines judges the machines of a job whose workers each run one attempt. The scheduler cannot do that, because it forgets
-// the failures of a worker that has left.
+// Machines judges the machines of a job whose workers each run one attempt. The scheduler cannot do
+// that, because it forgets the failures of a worker that has left.
 type Machines struct {
 	failed    map[string][]string // the newest tasks that have failed on each machine since its last success
 	succeeded map[string]bool
@@ -21,8 +22,9 @@ func (m *Machines) Succeeded(node string) {
 	delete(m.failed, node)
 }
 
-// Failed records a failure, and reports whether the job should leave the machine. A task that has also failed on another
-// machine is bad itself, and Failed then returns that machine as acquitted if no other task has failed there.
+// Failed records a failure, and reports whether the job should leave the machine. A task that has
+// also failed on another machine is bad itself, and Failed then returns that machine as acquitted
+// if no other task has failed there.
 func (m *Machines) Failed(node, task string, hasRetry bool) (leave bool, acquitted string) {
 	for other, list := range m.failed {
 		if other != node && slices.Contains(list, task) {

@@ -1,7 +1,8 @@
-// Package slurm gets allocations from Slurm, and decides how many a farm needs. It starts no worker, and never prints.
+// Package slurm gets allocations from Slurm, and decides how many a farm needs. It starts no
+// worker, and never prints.
 //
-// One process of salloc holds each allocation, and srun runs commands in it. srun alone would also get an allocation, but would
-// confine its command to a part of an exclusive machine.
+// One process of salloc holds each allocation, and srun runs commands in it. srun alone would also
+// get an allocation, but would confine its command to a part of an exclusive machine.
 package slurm
 
 import (
@@ -26,7 +27,8 @@ type Options []string
 
 const oneMachine = "each allocation has one machine, and --allocations sets their number"
 
-// refused lists the options that salloc accepts, but with which farm would lose track of an allocation.
+// refused lists the options that salloc accepts, but with which farm would lose track of an
+// allocation.
 var refused = []struct{ long, short, reason string }{
 	{"--no-shell", "", "the allocation would outlive farm"},
 	{"--quiet", "-Q", "farm reads the messages of Slurm"},
@@ -34,7 +36,8 @@ var refused = []struct{ long, short, reason string }{
 	{"--cluster", "", "start farm on a login machine of that cluster"},
 }
 
-// ParseOptions splits and checks the value of --slurm. Its error continues the sentence "--slurm TEXT …".
+// ParseOptions splits and checks the value of --slurm. Its error continues the sentence
+// "--slurm TEXT …".
 func ParseOptions(text string) (Options, error) {
 	if len(text) > maxOptionBytes {
 		return nil, fmt.Errorf("is too long; the limit is %d bytes", maxOptionBytes)
@@ -129,7 +132,8 @@ func (o Options) LeastCPUs() int {
 	return number("--cpus-per-task", "-c") * number("--ntasks", "-n")
 }
 
-// CanExclude reports whether farm can keep allocations from a node. It cannot if the user names the nodes, or has them in a file.
+// CanExclude reports whether farm can keep allocations from a node. It cannot if the user names the
+// nodes, or has them in a file.
 func (o Options) CanExclude() bool {
 	own, _ := o.value("--exclude", "-x")
 	return !o.hasAny("--nodelist", "-w") && !strings.Contains(own, "/")

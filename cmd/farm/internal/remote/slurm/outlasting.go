@@ -8,15 +8,20 @@ import (
 )
 
 const (
-	// endMargin is the time before the end of an allocation in which its worker returns its attempts.
+	// endMargin is the time before the end of an allocation in which its worker returns its
+	// attempts.
 	endMargin = 30 * time.Second
-	// An attempt has had a whole allocation if it has begun in the first fiftieth of it, within these limits.
+	// An attempt has had a whole allocation if it has begun in the first fiftieth of it, within
+	// these limits.
 	leastStartMargin, longestStartMargin = time.Second, 30 * time.Second
-	// lengthMargin is the time by which two allocations with the same limit can seem to differ, up to a fifth of their length.
+	// lengthMargin is the time by which two allocations with the same limit can seem to differ, up
+	// to a fifth of their length.
 	lengthMargin = 50 * time.Second
-	// cutsBeforeCircling is the number of attempts that are cut short before the one after which isCircling is true.
+	// cutsBeforeCircling is the number of attempts that are cut short before the one after which
+	// isCircling is true.
 	cutsBeforeCircling = 2
-	// maxShortAllocations is the number of allocations after which a task stops waiting for one with the full time.
+	// maxShortAllocations is the number of allocations after which a task stops waiting for one
+	// with the full time.
 	maxShortAllocations = 20
 	// maxCutTasks limits the tasks whose allocations a Lengths counts.
 	maxCutTasks = 16_384
@@ -29,7 +34,8 @@ type Life struct {
 	Revoked    bool          // see Allocation.Revoked
 }
 
-// Lengths finds the tasks that no allocation can finish. Slurm fills gaps in its plan with shorter allocations, which prove nothing.
+// Lengths finds the tasks that no allocation can finish. Slurm fills gaps in its plan with shorter
+// allocations, which prove nothing.
 type Lengths struct {
 	Options Options
 
@@ -52,7 +58,8 @@ func (l *Lengths) isShort(length time.Duration) bool {
 	return length > 0 && length < full-min(full/5, lengthMargin)
 }
 
-// Judge records the end of an allocation. It returns an error if further allocations would be of no use for one of its tasks.
+// Judge records the end of an allocation. It returns an error if further allocations would be of no
+// use for one of its tasks.
 func (l *Lengths) Judge(y Yield, life Life) (err error) {
 	const restarts = "if the task continues from a restart file of its own, submit it with --fail-after-losses N to permit N allocations"
 	l.Learn(life.Length)

@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// maxUselessRounds is the number of generations of useless allocations after which the submissions stop.
+	// maxUselessRounds is the number of generations of useless allocations after which the
+	// submissions stop.
 	maxUselessRounds = 3
 	// The pause after a refusal or a useless allocation doubles between these times.
 	firstPause   = 4 * time.Second
@@ -21,7 +22,8 @@ const (
 	sparePause = time.Hour
 )
 
-// Policy decides when a fleet submits an allocation. It reads no clock, and asks neither Slurm nor the farm.
+// Policy decides when a fleet submits an allocation. It reads no clock, and asks neither Slurm nor
+// the farm.
 type Policy struct {
 	Max int // of the pending and running allocations together
 
@@ -55,7 +57,8 @@ const (
 	WithdrawPending
 )
 
-// Decide returns the next step. The first allocation needs no work, so that the user hears of a wrong option at once.
+// Decide returns the next step. The first allocation needs no work, so that the user hears of a
+// wrong option at once.
 func (p *Policy) Decide(c Count, now time.Time) Decision {
 	needed := c.Needed
 	if !now.Before(p.spareUntil) {
@@ -78,8 +81,8 @@ func (p *Policy) Decide(c Count, now time.Time) Decision {
 // Accepted records that Slurm has queued an allocation.
 func (p *Policy) Accepted() { p.accepted = true }
 
-// Refused records an allocation that has never run. The first one ends the submissions. Later refusals cost nothing and
-// usually pass: the controller is busy, or the user has too many jobs.
+// Refused records an allocation that has never run. The first one ends the submissions. Later
+// refusals cost nothing and usually pass: the controller is busy, or the user has too many jobs.
 func (p *Policy) Refused(err error, now time.Time) {
 	if !p.accepted {
 		p.Stop(err)
@@ -119,7 +122,8 @@ func (p *Policy) Stop(reason error) {
 	}
 }
 
-// Stopped returns the reason why no allocation follows, or nil. Useful can end a stop that Useless has caused.
+// Stopped returns the reason why no allocation follows, or nil. Useful can end a stop that Useless
+// has caused.
 func (p *Policy) Stopped() error {
 	if p.stopped == nil && p.rounds >= maxUselessRounds {
 		return fmt.Errorf("allocations were useless %d times in a row, the last %w", p.rounds, p.useless)

@@ -40,7 +40,8 @@ func Cancel(id string) error {
 	return err
 }
 
-// Reason returns Slurm's code for the reason why a job is pending, such as "Priority". It returns "" if there is none, or Slurm does not answer.
+// Reason returns Slurm's code for the reason why a job is pending, such as "Priority". It returns
+// "" if there is none, or Slurm does not answer.
 func Reason(ctx context.Context, id string) string {
 	out, _ := ask(ctx, "squeue", "--noheader", "--jobs="+id, "--format=%r")
 	code, _, _ := strings.Cut(out, "\n")
@@ -50,7 +51,8 @@ func Reason(ctx context.Context, id string) string {
 	return fmt.Sprintf("%.80s", code)
 }
 
-// IsLasting reports whether a reason means that the job asks for more than it can ever get. Many clusters queue such a job.
+// IsLasting reports whether a reason means that the job asks for more than it can ever get. Many
+// clusters queue such a job.
 func IsLasting(code string) bool {
 	return strings.Contains(code, "PerJob") || slices.Contains([]string{"PartitionConfig", "PartitionTimeLimit", "PartitionNodeLimit", "BadConstraints"}, code)
 }
@@ -67,7 +69,8 @@ func (a *Allocation) Limits(ctx context.Context) (Limits, error) {
 	return parseLimits(out), err
 }
 
-// End returns the present end of a running job, which an administrator or a suspension can move. It is zero without a time limit.
+// End returns the present end of a running job, which an administrator or a suspension can move. It
+// is zero without a time limit.
 func End(ctx context.Context, id string) (time.Time, error) {
 	out, err := ask(ctx, "squeue", "--noheader", "--jobs="+id, "--format=%A %e")
 	if err != nil {

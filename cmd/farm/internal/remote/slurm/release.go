@@ -21,8 +21,9 @@ const (
 	longestReleasePause = 30 * time.Second
 )
 
-// Release ends the allocation, whether it is pending or running. If Slurm does not confirm that, Release calls warn, and tries again
-// until some time after the end of ctx. It fails if Slurm may still have the job.
+// Release ends the allocation, whether it is pending or running. If Slurm does not confirm that,
+// Release calls warn, and tries again until some time after the end of ctx. It fails if Slurm may
+// still have the job.
 func (a *Allocation) Release(ctx context.Context, warn func(error)) error {
 	a.endSalloc()
 	if a.id == "" {
@@ -84,8 +85,8 @@ func ensureEnd(id string) error {
 	return fmt.Errorf("squeue still lists job %s", id)
 }
 
-// isLive reports whether a job of the user holds resources or waits for them. With --jobs, squeue would fail in the same way for
-// a job that it has forgotten and for a controller that is away.
+// isLive reports whether a job of the user holds resources or waits for them. With --jobs, squeue
+// would fail in the same way for a job that it has forgotten and for a controller that is away.
 func isLive(id string) (bool, error) {
 	out, err := ask(context.Background(), "squeue", "--noheader", "--all", "--user="+strconv.Itoa(os.Getuid()),
 		"--states=pending,configuring,running,suspended,stopped", "--format=%A")

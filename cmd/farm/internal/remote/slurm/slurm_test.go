@@ -64,8 +64,8 @@ func TestWithheldVariables(t *testing.T) {
 	}
 }
 
-// day runs a policy for a day with constant demand, and returns its submissions. Each allocation lasts for up to
-// ten minutes, and is then passed to end.
+// day runs a policy for a day with constant demand, and returns its submissions. Each allocation
+// lasts for up to ten minutes, and is then passed to end.
 func day(t *testing.T, p *Policy, seed uint64, needed int, end func(submitted, now time.Time)) (submissions int) {
 	r, now := rand.New(rand.NewPCG(seed, 0)), time.Unix(1e9, 0)
 	var live [][2]time.Time

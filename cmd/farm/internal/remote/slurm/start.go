@@ -14,42 +14,48 @@ import (
 	"farm/internal/command/batch"
 )
 
-// salloc returns the process that asks for an allocation, and runs a command on this machine once it has it.
+// salloc returns the process that asks for an allocation, and runs a command on this machine once
+// it has it.
 func salloc(o Options, argv ...string) *exec.Cmd {
 	// An option that lacks its value takes --no-bell instead of the command.
 	args := slices.Concat([]string{"--job-name=farm", "--nodes=1"}, o, []string{"--no-bell"}, argv)
 	return command(context.Background(), "salloc", args...)
 }
 
-// Step returns the process that runs a line for sh with all resources of the allocation, until ctx ends. Without
-// --unbuffered, srun would hold back output that is no whole line.
+// Step returns the process that runs a line for sh with all resources of the allocation, until ctx
+// ends. Without --unbuffered, srun would hold back output that is no whole line.
 func (a *Allocation) Step(ctx context.Context, limits Limits, warning batch.Warning, line string) *exec.Cmd {
 	options := []string{"--jobid=" + a.ID(), "--job-name=farm", "--nodes=1", "--ntasks=1", "--unbuffered", "--quiet", "--cpu-bind=none", "--mpi=none", "--export=ALL"}
 	a.mu.Lock()
 	ofJob := slices.Clone(a.variables)
 	a.mu.Unlock()
 	cmd := command(ctx, "srun", slices.Concat(options, allGPUs(ofJob), []string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})...)
-	// The steps of the commands would otherwise wait for this one. A Slurm that lacks --overlap ignores the variable.
+	// The steps of the commands would otherwise wait for this one. A Slurm that lacks --overlap
+	// ignores the variable.
 	cmd.Env = append(cmd.Env, "SLURM_OVERLAP=1")
 	cmd.Env = append(cmd.Env, batch.Known(os.Environ()), warning.Variable())
 	cmd.Env = append(cmd.Env, batch.Wrap(append(lostVariables(os.Environ()), ofJob...))...)
 	return cmd
 }
 
-// variableWord begins the lines in which tellVariables prints the variables that salloc has set. A step lacks many of them.
+// variableWord begins the lines in which tellVariables prints the variables that salloc has set. A
+// step lacks many of them.
 const (
 	variableWord  = "farm-variable "
 	tellVariables = `env | sed -n '/^SLURM_JWT/d; s/^SLURM_/` + variableWord + `&/p'; `
 )
 
-// shellName matches the variables that every sh passes on. An exported function of bash has a name such as BASH_FUNC_module%%.
+// shellName matches the variables that every sh passes on. An exported function of bash has a name
+// such as BASH_FUNC_module%%.
 var shellName = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[A-Za-z_]\w*=`)
 })
 
-// lostVariables returns the entries of an environment that sbatch would pass to a script, but that do not reach a worker.
+// lostVariables returns the entries of an environment that sbatch would pass to a script, but that
+// do not reach a worker.
 func lostVariables(environ []string) (lost []string) {
-	// In an allocation, the defaults of the user cannot be told from the description of that allocation.
+	// In an allocation, the defaults of the user cannot be told from the description of that
+	// allocation.
 	inAllocation := slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, "SLURM_JOB_ID=") })
 	for _, v := range environ {
 		isDefault := isForSlurm(v) && (!inAllocation || strings.HasPrefix(v, "SLURM_MPI_TYPE="))
@@ -70,14 +76,16 @@ func command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// isWithheld reports whether Slurm must not get an entry of the environment. That holds for tokens, which Slurm could record,
-// for the description of an allocation in which farm itself runs, and for the defaults of the user's other commands.
+// isWithheld reports whether Slurm must not get an entry of the environment. That holds for tokens,
+// which Slurm could record, for the description of an allocation in which farm itself runs, and for
+// the defaults of the user's other commands.
 func isWithheld(entry string) bool {
 	name, _, _ := strings.Cut(entry, "=")
 	return isForSlurm(entry) || hasToken(entry) || strings.HasSuffix(name, "_VISIBLE_DEVICES")
 }
 
-// isForSlurm reports whether an entry describes an allocation, or changes what the commands of Slurm do.
+// isForSlurm reports whether an entry describes an allocation, or changes what the commands of
+// Slurm do.
 func isForSlurm(entry string) bool {
 	return begins(entry, "SLURM_", "SRUN_", "SQUEUE_", "SCANCEL_") && !begins(entry, "SLURM_CONF", "SLURM_JWT")
 }

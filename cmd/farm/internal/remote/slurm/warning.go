@@ -15,7 +15,8 @@ import (
 	"farm/internal/command/batch"
 )
 
-// signalText matches the value of --signal in capitals. The groups are the flags, the signal and the seconds.
+// signalText matches the value of --signal in capitals. The groups are the flags, the signal and
+// the seconds.
 var signalText = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^((?:[RB]{1,2}:){0,2})(?:SIG)?([A-Z]\w*|[1-5]?\d|6[0-4])(?:@(\d{1,5}))?$`)
 })
@@ -23,8 +24,9 @@ var signalText = sync.OnceValue(func() *regexp.Regexp {
 // defaultLead is the number of seconds for a --signal without a time.
 const defaultLead = "60"
 
-// Warning returns the meaning of --signal, and options with which Slurm sends batch.CarrierSignal in its place. It leaves a value
-// to Slurm that it cannot read, or whose signal no process can catch.
+// Warning returns the meaning of --signal, and options with which Slurm sends batch.CarrierSignal
+// in its place. It leaves a value to Slurm that it cannot read, or whose signal no process can
+// catch.
 func (o Options) Warning() (batch.Warning, Options) {
 	m := signalText().FindStringSubmatch(strings.ToUpper(o.setting("--signal", "", "SIGNAL")))
 	if m == nil {

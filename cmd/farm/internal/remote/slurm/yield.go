@@ -32,8 +32,9 @@ type cutAttempt struct {
 	permitted int       // as in tasks.Task.FailAfterLosses
 }
 
-// Watch follows a worker until the channel is closed. The farm does not list the attempts that a worker has returned, so Watch looks
-// at the running ones, at growing intervals. If the farm does not answer, the worker has done nothing.
+// Watch follows a worker until the channel is closed. The farm does not list the attempts that a
+// worker has returned, so Watch looks at the running ones, at growing intervals. If the farm does
+// not answer, the worker has done nothing.
 func Watch(ctx context.Context, farm *tasks.Client, worker string, ended <-chan struct{}) Yield {
 	granted := time.Now()
 	var long []*tasks.Info
@@ -78,7 +79,8 @@ func yieldOf(ctx context.Context, farm *tasks.Client, worker string, long []*tas
 	return y
 }
 
-// isCircling reports whether the scheduler has counted several attempts of a task that were cut short without a checkpoint.
+// isCircling reports whether the scheduler has counted several attempts of a task that were cut
+// short without a checkpoint.
 func isCircling(t *tasks.Info) bool {
 	return t.Finished.IsZero() && warning.IsCircling(warning.LastCause(t.Causes))
 }

@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// lastWords is the time for which Attach still reads after the worker has closed a session. The worker does that when
-// it gets the beginning of Farewell.
+// lastWords is the time for which Attach still reads after the worker has closed a session. The
+// worker does that when it gets the beginning of Farewell.
 const lastWords = time.Second
 
 // dismissTimeout is the time that the worker of an allocation has to end after its session.
 const dismissTimeout = 8 * time.Second
 
-// Attach joins a session of ssh with the worker that its Hello names, and returns when one of them ends. errs gets
-// what a new worker prints outside the tunnel, such as a crash.
+// Attach joins a session of ssh with the worker that its Hello names, and returns when one of them
+// ends. errs gets what a new worker prints outside the tunnel, such as a crash.
 func Attach(in io.Reader, out, errs io.Writer) error {
 	var hello Hello
 	if err := receive(in, &hello); err != nil {
@@ -46,7 +46,8 @@ func Attach(in io.Reader, out, errs io.Writer) error {
 	return dismiss(hello)
 }
 
-// attachOnce is Attach in an allocation. Slurm kills the worker when this process ends, so it ends last.
+// attachOnce is Attach in an allocation. Slurm kills the worker when this process ends, so it ends
+// last.
 func attachOnce(hello Hello, in io.Reader, out, errs io.Writer) error {
 	exited, err := startWorker(hello, errs)
 	if err != nil {
@@ -81,8 +82,8 @@ func attachOnce(hello Hello, in io.Reader, out, errs io.Writer) error {
 	return exec.Command("scancel", "--quiet", hello.Allocation).Run()
 }
 
-// relay copies the bytes of one session. The channel gets an element at the end of each direction, which is true for
-// an input that has ended with Farewell.
+// relay copies the bytes of one session. The channel gets an element at the end of each direction,
+// which is true for an input that has ended with Farewell.
 func relay(worker net.Conn, in io.Reader, out io.Writer) <-chan bool {
 	over := make(chan bool, 2)
 	go func() { over <- passInput(worker, in) }()
@@ -119,8 +120,8 @@ func call(hello Hello, farewell bool) (net.Conn, error) {
 	return conn, nil
 }
 
-// startWorker starts the worker, and returns a channel for its end. It inherits its socket, which therefore accepts a call at
-// once. Its secrets travel through its standard input.
+// startWorker starts the worker, and returns a channel for its end. It inherits its socket, which
+// therefore accepts a call at once. Its secrets travel through its standard input.
 func startWorker(hello Hello, errs io.Writer) (<-chan error, error) {
 	program, err := os.Executable()
 	if err != nil {
@@ -152,8 +153,8 @@ func startWorker(hello Hello, errs io.Writer) (<-chan error, error) {
 	return exited, send(input, hello)
 }
 
-// passInput copies the input to the worker, and reports whether it has ended with Farewell. It reads to the end even if
-// the worker does not.
+// passInput copies the input to the worker, and reports whether it has ended with Farewell. It
+// reads to the end even if the worker does not.
 func passInput(worker io.Writer, in io.Reader) bool {
 	farewell := []byte(Farewell + "\n")
 	buffer := make([]byte, 64<<10)

@@ -24,8 +24,8 @@ type Client struct {
 	events  *bufio.Reader
 }
 
-// Connect begins a session on a link to Attach. dial serves the connections that the worker asks for. The session
-// lasts until the link ends or falls silent.
+// Connect begins a session on a link to Attach. dial serves the connections that the worker asks
+// for. The session lasts until the link ends or falls silent.
 func Connect(link Link, hello Hello, dial Dialer) (*Client, error) {
 	if err := send(link, hello); err != nil {
 		return nil, err
@@ -69,8 +69,8 @@ func (c *Client) serve(dial Dialer) {
 	}
 }
 
-// forward reads the address of a node from a stream, and answers with the error of dial or an empty text. Then it
-// copies in both directions until one side closes.
+// forward reads the address of a node from a stream, and answers with the error of dial or an empty
+// text. Then it copies in both directions until one side closes.
 func forward(ctx context.Context, worker net.Conn, dial Dialer) error {
 	defer worker.Close()
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// checkOwner returns an error unless the other end of a connection belongs to this user. An abstract socket has no
-// permissions, so every user can call it, or take its name when it is free.
+// checkOwner returns an error unless the other end of a connection belongs to this user. An
+// abstract socket has no permissions, so every user can call it, or take its name when it is free.
 func checkOwner(conn *net.UnixConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {

@@ -1,14 +1,15 @@
-// Package tunnel carries the connections of a worker over the standard input and output of ssh. It opens no port, and
-// never starts ssh itself.
+// Package tunnel carries the connections of a worker over the standard input and output of ssh. It
+// opens no port, and never starts ssh itself.
 //
 //	node ◀─ TCP ─ Client ◀─ ssh ─▶ Attach ◀─ local socket ─▶ Worker
 //
-// The worker is a process of its own, which outlives a session of ssh. Each session runs Attach, which starts the
-// worker if it does not exist, and then only copies bytes. Client and Worker divide these bytes into streams. The client
-// opens one stream for orders and events. The worker opens one for each connection to a node, and uses TLS inside it
-// like any other worker.
+// The worker is a process of its own, which outlives a session of ssh. Each session runs Attach,
+// which starts the worker if it does not exist, and then only copies bytes. Client and Worker
+// divide these bytes into streams. The client opens one stream for orders and events. The worker
+// opens one for each connection to a node, and uses TLS inside it like any other worker.
 //
-// In an allocation of Slurm, srun takes the place of ssh. The worker then has only one session, and ends with Attach.
+// In an allocation of Slurm, srun takes the place of ssh. The worker then has only one session, and
+// ends with Attach.
 package tunnel
 
 import (
@@ -30,8 +31,8 @@ const (
 	WorkerFlag = "ssh-worker"
 )
 
-// Farewell is the last line of the input of Attach if the client has ended. An input that ends without it belongs to a
-// broken connection, after which the worker must wait for the client.
+// Farewell is the last line of the input of Attach if the client has ended. An input that ends
+// without it belongs to a broken connection, after which the worker must wait for the client.
 const Farewell = "the client of this farm worker has ended"
 
 const (
@@ -65,7 +66,8 @@ func (h Hello) watch(link Link) watchedLink {
 	return watchedLink{link, maxSilence}
 }
 
-// socket returns the address of the worker. It is in the abstract namespace of Linux, so that no file stays behind.
+// socket returns the address of the worker. It is in the abstract namespace of Linux, so that no
+// file stays behind.
 func (h Hello) socket() *net.UnixAddr {
 	sum := sha256.Sum256([]byte(h.Key))
 	return &net.UnixAddr{Net: "unix", Name: fmt.Sprintf("@farm-ssh-%x", sum[:16])}
@@ -107,7 +109,8 @@ const (
 
 func send(w io.Writer, message any) error { return json.NewEncoder(w).Encode(message) }
 
-// receive reads one message, and none of the bytes after it. r can be a bufio.Reader if only messages follow.
+// receive reads one message, and none of the bytes after it. r can be a bufio.Reader if only
+// messages follow.
 func receive(r io.Reader, message any) error {
 	var line []byte
 	var next [1]byte
@@ -142,8 +145,8 @@ func (l watchedLink) Read(b []byte) (int, error) {
 	return l.Link.Read(b)
 }
 
-// sessionConfig returns the settings of both ends. A ping can wait long behind data on a slow link, so pings only
-// prevent silence, and watchedLink decides when a session is dead.
+// sessionConfig returns the settings of both ends. A ping can wait long behind data on a slow link,
+// so pings only prevent silence, and watchedLink decides when a session is dead.
 func sessionConfig() *yamux.Config {
 	c := yamux.DefaultConfig()
 	c.KeepAliveInterval = pingEvery

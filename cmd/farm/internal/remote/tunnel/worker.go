@@ -31,7 +31,8 @@ const (
 type Worker struct {
 	// Token is the token from the client, or empty.
 	Token string
-	// Draining ends when the worker must take no more tasks, and Ending when it must also return its attempts.
+	// Draining ends when the worker must take no more tasks, and Ending when it must also return
+	// its attempts.
 	Draining, Ending context.Context
 
 	hello      Hello
@@ -109,7 +110,8 @@ func (w *Worker) admit(conn *net.UnixConn) {
 	w.obey(control)
 }
 
-// begin makes a session the current one, and returns its first event. The client has given up any earlier session.
+// begin makes a session the current one, and returns its first event. The client has given up any
+// earlier session.
 func (w *Worker) begin(session *yamux.Session) Event {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -238,7 +240,8 @@ func (l lineWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Leave sends the last event, and waits briefly until the client has read it and closed the session.
+// Leave sends the last event, and waits briefly until the client has read it and closed the
+// session.
 func (w *Worker) Leave(last Event) {
 	timeout := time.After(leaveTimeout)
 	select {

@@ -118,7 +118,8 @@ func (o *Output) Finish(t *tasks.Info) {
 	}
 }
 
-// ShowWarnings prints only the warnings in the log of a finished task. They can say that its value lacks something.
+// ShowWarnings prints only the warnings in the log of a finished task. They can say that its value
+// lacks something.
 func (o *Output) ShowWarnings(t *tasks.Info) {
 	for line := range strings.Lines(t.Stderr + "\n" + t.StderrEnd) {
 		if strings.HasPrefix(line, "warning: ") {
@@ -127,7 +128,8 @@ func (o *Output) ShowWarnings(t *tasks.Info) {
 	}
 }
 
-// SlowWarning returns the notice of a task with slow steps, or "". Only one task of a namespace gets that warning.
+// SlowWarning returns the notice of a task with slow steps, or "". Only one task of a namespace
+// gets that warning.
 func SlowWarning(t *tasks.Info) string {
 	if len(t.Slow) == 0 {
 		return ""
@@ -135,7 +137,8 @@ func SlowWarning(t *tasks.Info) string {
 	return Visible(t.Notice)
 }
 
-// printEnd prints the end of a stream whose last bytes are missing. It returns the number of those that it has not accounted for.
+// printEnd prints the end of a stream whose last bytes are missing. It returns the number of those
+// that it has not accounted for.
 func (o *Output) printEnd(w *LineWriter, end string, missing int64) int64 {
 	if end == "" {
 		return missing

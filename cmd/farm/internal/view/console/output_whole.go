@@ -11,7 +11,8 @@ var (
 	errOutputRepeated = errors.New(`the task has succeeded, but the standard output also has what an earlier attempt printed; "farm logs" prints only the last attempt`)
 )
 
-// NewProgramOutput returns the output of a program. In a file or pipe, it omits what a later attempt repeats.
+// NewProgramOutput returns the output of a program. In a file or pipe, it omits what a later
+// attempt repeats.
 func NewProgramOutput(streams *Streams) *Output {
 	o := NewOutput(streams)
 	if !streams.OutTerm {
@@ -21,7 +22,8 @@ func NewProgramOutput(streams *Streams) *Output {
 	return o
 }
 
-// Err returns an error if a file or pipe has not received exactly the standard output of the finished task.
+// Err returns an error if a file or pipe has not received exactly the standard output of the
+// finished task.
 func (o *Output) Err() error {
 	switch {
 	case o.io.OutTerm:
@@ -34,7 +36,8 @@ func (o *Output) Err() error {
 	return nil
 }
 
-// onceWriter passes on the output of several attempts. As long as an attempt repeats the earlier ones, it passes on nothing.
+// onceWriter passes on the output of several attempts. As long as an attempt repeats the earlier
+// ones, it passes on nothing.
 type onceWriter struct {
 	w        io.Writer
 	written  []byte // since the attempts have last differed

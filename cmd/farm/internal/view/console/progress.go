@@ -66,7 +66,8 @@ func (p *Progress) draw(lines []string) {
 	}
 	for i, line := range lines {
 		lines[i] = Visible(line)
-		// EraseLine erases only the last row of a line that has wrapped, so each update would leave a row behind.
+		// EraseLine erases only the last row of a line that has wrapped, so each update would leave
+		// a row behind.
 		if p.s.errWidth > 0 {
 			lines[i] = truncate(lines[i], p.s.errWidth-1)
 		}
@@ -79,7 +80,8 @@ func (p *Progress) draw(lines []string) {
 	}
 }
 
-// eraser returns the text that erases the drawn lines, and leaves the cursor at the beginning of the first one.
+// eraser returns the text that erases the drawn lines, and leaves the cursor at the beginning of
+// the first one.
 func (p *Progress) eraser() string {
 	const lineUp = "\x1b[A"
 	return EraseLine + strings.Repeat(lineUp+EraseLine, max(p.drawn-1, 0))
@@ -99,7 +101,8 @@ func (p *Progress) hide() (release func()) {
 	return p.screen.Unlock
 }
 
-// Pause removes the progress line until the call of resume, so that the caller can print in any way.
+// Pause removes the progress line until the call of resume, so that the caller can print in any
+// way.
 func (p *Progress) Pause() (resume func()) {
 	set := func(paused bool) {
 		defer p.hide()()

@@ -18,7 +18,8 @@ type RoundMeter struct{ pace present.Pace }
 // RoundsRun returns the number of rounds that a loop has run, whether they are stored or not.
 func RoundsRun(l *tasks.Loop) int { return max(l.Done, l.RunningRound-1) }
 
-// Figures returns the rate, the remaining time and the newest value of a loop, as far as they are known.
+// Figures returns the rate, the remaining time and the newest value of a loop, as far as they are
+// known.
 func (m *RoundMeter) Figures(l *tasks.Loop, now time.Time) string {
 	var parts []string
 	if rate := m.pace.Rate(RoundsRun(l), now); rate > 0 {

@@ -272,13 +272,15 @@ func (s *Streams) OnInterrupt(f func()) (release func()) {
 	})
 }
 
-// OnSignal is like OnInterrupt for all signals that end a command. f reports whether it has handled one.
+// OnSignal is like OnInterrupt for all signals that end a command. f reports whether it has handled
+// one.
 func (s *Streams) OnSignal(f func(os.Signal) bool) (release func()) {
 	s.interrupts.Store(&f)
 	return func() { s.interrupts.CompareAndSwap(&f, nil) }
 }
 
-// PassInterrupt passes a signal to the function of OnSignal. It reports whether that has handled it.
+// PassInterrupt passes a signal to the function of OnSignal. It reports whether that has handled
+// it.
 func (s *Streams) PassInterrupt(signal os.Signal) bool {
 	f := s.interrupts.Load()
 	return f != nil && (*f)(signal)

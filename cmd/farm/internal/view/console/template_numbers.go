@@ -13,8 +13,8 @@ import (
 	"text/template"
 )
 
-// number is a number in a user's value. It keeps its spelling, because a float64 would round a large
-// integer, and would print 1000000.5 with an exponent.
+// number is a number in a user's value. It keeps its spelling, because a float64 would round a
+// large integer, and would print 1000000.5 with an exponent.
 type number string
 
 func (n number) MarshalJSON() ([]byte, error) { return []byte(n), nil }
@@ -30,8 +30,9 @@ func (n number) Format(f fmt.State, verb rune) {
 	fmt.Fprintf(f, fmt.FormatString(f, verb), v)
 }
 
-// zero is a number such as 0 or 0.00, which must be false in a condition. A template takes each text for true
-// unless it is empty. So a zero is an empty list, with its spelling in the spare capacity.
+// zero is a number such as 0 or 0.00, which must be false in a condition. A template takes each
+// text for true unless it is empty. So a zero is an empty list, with its spelling in the spare
+// capacity.
 type zero []number
 
 func (z zero) MarshalJSON() ([]byte, error)  { return z[:1][0].MarshalJSON() }
@@ -88,8 +89,8 @@ const (
 	incomparable
 )
 
-// compare compares two texts, or two numbers. Beside a number, a text that spells a number counts as one, like
-// the output of a command or a cell of a table.
+// compare compares two texts, or two numbers. Beside a number, a text that spells a number counts
+// as one, like the output of a command or a cell of a table.
 func compare(a, b any) order {
 	if isText(a) && isText(b) {
 		return order(strings.Compare(fmt.Sprint(a), fmt.Sprint(b)))
@@ -116,8 +117,8 @@ func isText(v any) bool {
 	return !isNumber && reflect.ValueOf(v).Kind() == reflect.String
 }
 
-// equalsAny reports whether a equals one of the other values. Values of different kinds differ, but lists and
-// objects can only be compared with nil.
+// equalsAny reports whether a equals one of the other values. Values of different kinds differ, but
+// lists and objects can only be compared with nil.
 func equalsAny(a, first any, more ...any) (bool, error) {
 	for _, b := range append([]any{first}, more...) {
 		switch o := compare(a, b); {

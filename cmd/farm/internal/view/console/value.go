@@ -12,8 +12,8 @@ import (
 // receive the whole value.
 const MaxShown = 64 << 10
 
-// ValueText returns the text for a value. A terminal shows the form for people if there is one. Files
-// and pipes always receive the JSON.
+// ValueText returns the text for a value. A terminal shows the form for people if there is one.
+// Files and pipes always receive the JSON.
 func (s *Streams) ValueText(json []byte, shown string) string {
 	if !s.OutTerm || shown == "" || json == nil {
 		return string(json)

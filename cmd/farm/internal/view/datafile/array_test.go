@@ -68,7 +68,8 @@ func TestReadArray(t *testing.T) {
 	}
 }
 
-// The look for an array takes nothing from other input. Early releases wrote JSON Lines under any name.
+// The look for an array takes nothing from other input. Early releases wrote JSON Lines under any
+// name.
 func TestReadArrayLeavesOtherFormats(t *testing.T) {
 	t.Chdir(t.TempDir())
 	os.WriteFile("old.npy", []byte("1\n2\n"), 0o600)

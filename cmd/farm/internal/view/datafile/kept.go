@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// maxKeptBytes is the size up to which checked records stay in memory, so that their files are parsed only once.
-	// A map holds as many bytes of inputs ahead of its results anyway.
+	// maxKeptBytes is the size up to which checked records stay in memory, so that their files are
+	// parsed only once. A map holds as many bytes of inputs ahead of its results anyway.
 	maxKeptBytes = 64 << 20
 	// keptBlock is the usual size of a block of them.
 	keptBlock = 64 << 10

@@ -15,8 +15,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// expand replaces each pattern by the files that it selects. A file with the exact name of a pattern
-// stands for itself.
+// expand replaces each pattern by the files that it selects. A file with the exact name of a
+// pattern stands for itself.
 func expand(streams *console.Streams, patterns []string) (out []string, err error) {
 	for _, pattern := range patterns {
 		if !isPattern(pattern) {
@@ -58,8 +58,8 @@ func noMatch(pattern, folder string) error {
 	return usage.Errorf("no file matches %q, only folders such as %s; --files '%s/' makes an input of each folder", pattern, folder, strings.TrimRight(pattern, "/"))
 }
 
-// expandInputs is expand for --files, where a pattern that ends with a slash selects folders. Their paths lose that slash,
-// because {/} would be empty otherwise.
+// expandInputs is expand for --files, where a pattern that ends with a slash selects folders. Their
+// paths lose that slash, because {/} would be empty otherwise.
 func expandInputs(streams *console.Streams, patterns []string) (paths []string, err error) {
 	for _, pattern := range patterns {
 		var found []string
@@ -141,9 +141,9 @@ func isPattern(text string) bool {
 	return err != nil && glob.IsPattern(text)
 }
 
-// Select returns the files and folders that patterns select, each once, as relative paths from the folder base. That
-// is "" for the current folder. If a pattern is absolute or begins with .., base is the deepest folder that
-// contains the beginnings of all patterns up to their first wildcard.
+// Select returns the files and folders that patterns select, each once, as relative paths from the
+// folder base. That is "" for the current folder. If a pattern is absolute or begins with .., base
+// is the deepest folder that contains the beginnings of all patterns up to their first wildcard.
 func Select(streams *console.Streams, patterns []string) (base string, names []string, err error) {
 	absolute := func(path string) string { return path }
 	if slices.ContainsFunc(patterns, func(p string) bool { return !filepath.IsLocal(p) }) {
@@ -181,7 +181,8 @@ func Select(streams *console.Streams, patterns []string) (base string, names []s
 	return base, names, nil
 }
 
-// SelectInPlace is like Select for files that do not travel. It returns the paths as a shell would expand them.
+// SelectInPlace is like Select for files that do not travel. It returns the paths as a shell would
+// expand them.
 func SelectInPlace(streams *console.Streams, patterns []string) ([]string, error) {
 	paths, err := expandInputs(streams, patterns)
 	if err != nil {
@@ -219,7 +220,8 @@ func commonFolder(a, b string) string {
 	}
 }
 
-// innerDots matches a path with .. after a name. After a link, such a path is not what its text suggests.
+// innerDots matches a path with .. after a name. After a link, such a path is not what its text
+// suggests.
 var innerDots = regexp.MustCompile(`(^|/)([^/.][^/]*|\.[^/.][^/]*|\.\.[^/]+)/(.*/)?\.\./`)
 
 // checkFile returns an error unless a path names a regular file.

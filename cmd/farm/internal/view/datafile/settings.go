@@ -10,8 +10,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// Settings describe data files in the words of the user. docs/tables.md explains them. With the zero value, a
-// Reader detects everything.
+// Settings describe data files in the words of the user. docs/tables.md explains them. With the
+// zero value, a Reader detects everything.
 type Settings struct {
 	Format       string
 	Sheet        string
@@ -30,7 +30,8 @@ type Settings struct {
 	Strict       bool
 }
 
-// Configure checks the settings and applies them. Its errors begin with the name of the command or magic.
+// Configure checks the settings and applies them. Its errors begin with the name of the command or
+// magic.
 func (o *Reader) Configure(verb string, settings Settings) error {
 	o.Format, o.Encoding, o.NoQuotes = records.Format(settings.Format), settings.Encoding, settings.NoQuotes
 	o.Sheet, o.KeepSpaces, o.Sources = settings.Sheet, settings.KeepSpaces, dataSources

@@ -20,7 +20,8 @@ type Value struct {
 	Reader
 	JSON     json.RawMessage // nil until the value is read
 	MaxBytes int             // of the JSON of all records
-	// HasRecords reports whether ReadFiles has joined rows or lines to a list, instead of reading one JSON value.
+	// HasRecords reports whether ReadFiles has joined rows or lines to a list, instead of reading
+	// one JSON value.
 	HasRecords bool
 
 	mapType *records.Type // of a variable that is a map
@@ -37,7 +38,8 @@ func NewValue(streams *console.Streams, paths []string) *Value {
 	return v
 }
 
-// UseArgument makes a JSON value from the command line the input. The flags for formats and encodings do not apply to it.
+// UseArgument makes a JSON value from the command line the input. The flags for formats and
+// encodings do not apply to it.
 func (v *Value) UseArgument(text string) {
 	v.Streams.In = strings.NewReader(text)
 	v.Paths, v.Format, v.Encoding = []string{records.Stdin}, records.Lines, ""
@@ -109,7 +111,8 @@ func (v *Value) isOneTable() bool {
 	return slices.Contains(tables, cmp.Or(v.Format, records.FormatOf(v.Paths[0])))
 }
 
-// untypedRows returns the records of the files without a type. It leaves the notes to a later reading.
+// untypedRows returns the records of the files without a type. It leaves the notes to a later
+// reading.
 func (v *Value) untypedRows(ctx context.Context) ([]json.RawMessage, error) {
 	quiet := v.Reader
 	quiet.Streams, quiet.toldRules = &console.Streams{Out: io.Discard, Err: io.Discard}, nil

@@ -1,4 +1,5 @@
-// Package usage has the error for a mistake in what a user has typed: a command line, or a magic in a notebook.
+// Package usage has the error for a mistake in what a user has typed: a command line, or a magic in
+// a notebook.
 package usage
 
 import "fmt"

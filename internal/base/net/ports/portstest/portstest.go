@@ -21,8 +21,8 @@ func Reserve(t testing.TB, n int) []string {
 	return addrs
 }
 
-// Unclaimed is like Reserve, for a test whose own code or processes claim the addresses. They lie below the
-// random ports, in a block that other calls avoid. n must be below 100.
+// Unclaimed is like Reserve, for a test whose own code or processes claim the addresses. They lie
+// below the random ports, in a block that other calls avoid. n must be below 100.
 func Unclaimed(t testing.TB, n int) []string {
 	t.Helper()
 	const first, block = 8200, 200 // a block also has space for the HTTP ports of local farms

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Cable is a proxy that a test can cut. While it is cut, it passes on neither bytes nor the end of a
-// connection, like a network that drops all packets.
+// Cable is a proxy that a test can cut. While it is cut, it passes on neither bytes nor the end of
+// a connection, like a network that drops all packets.
 type Cable struct {
 	Addr string // loopback address that leads to the target
 

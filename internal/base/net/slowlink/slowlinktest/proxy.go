@@ -14,8 +14,8 @@ import (
 // pieceBytes is the greatest number of bytes that a proxy forwards at once.
 const pieceBytes = 8 << 10
 
-// Proxy returns a loopback address that leads to target until the test ends. Each connection carries
-// at most rate bytes per second in each direction.
+// Proxy returns a loopback address that leads to target until the test ends. Each connection
+// carries at most rate bytes per second in each direction.
 func Proxy(t testing.TB, target string, rate int) string {
 	t.Helper()
 	return proxy(t, target, func(bytes int) { time.Sleep(time.Duration(bytes) * time.Second / time.Duration(rate)) })

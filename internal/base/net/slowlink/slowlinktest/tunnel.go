@@ -2,7 +2,8 @@ package slowlinktest
 
 import "testing"
 
-// Tunnel is a proxy that a test can stop and start. When it stops, it closes all connections, like a process that ends.
+// Tunnel is a proxy that a test can stop and start. When it stops, it closes all connections, like
+// a process that ends.
 type Tunnel struct {
 	Addr string // loopback address that leads to the target
 	Stop func()

@@ -11,8 +11,8 @@ import (
 	"farm/internal/base/net/hosts"
 )
 
-// Wall gives the clients and workers of this process another network than its nodes and proxies. It applies
-// to the connections of slowlink.Dial, so its test must not be parallel.
+// Wall gives the clients and workers of this process another network than its nodes and proxies. It
+// applies to the connections of slowlink.Dial, so its test must not be parallel.
 type Wall struct {
 	hosts.Network
 	rules sync.Map // of string to dialFunc
@@ -20,7 +20,8 @@ type Wall struct {
 
 type dialFunc func(context.Context) (net.Conn, error)
 
-// NewWall returns a wall on a network. It lets everything pass at first, and exists until the test ends.
+// NewWall returns a wall on a network. It lets everything pass at first, and exists until the test
+// ends.
 func NewWall(t testing.TB, n hosts.Network) *Wall {
 	w := &Wall{Network: n}
 	t.Cleanup(hosts.Replace(w))

@@ -159,7 +159,8 @@ func (g *generator) methodValue() {
 	g.line("}")
 }
 
-// keptFromLoop generates a loop that keeps its variables in function values, pointers or interfaces.
+// keptFromLoop generates a loop that keeps its variables in function values, pointers or
+// interfaces.
 func (g *generator) keptFromLoop() {
 	t := g.anyType(1)
 	kept := pick(g.choices, t, pointerTo(t), funcOf(t, tInt))

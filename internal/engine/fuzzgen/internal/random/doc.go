@@ -1,13 +1,16 @@
 // Package random generates random Go programs, to compare farm's engines with the Go compiler.
 //
-// The input bytes determine a program. Each program is valid, terminates, prints its steps and always behaves the same:
+// The input bytes determine a program. Each program is valid, terminates, prints its steps and
+// always behaves the same:
 //
 //   - An expression changes no variable. A call that does is the only operand of its statement.
 //   - A statement has at most one place that can panic. If it has one, its operands print nothing.
-//   - A slice that append has grown loses its spare capacity, and maps are visited in the order of their keys.
+//   - A slice that append has grown loses its spare capacity, and maps are visited in the order of
+//     their keys.
 //   - The program waits for its goroutines, which share nothing.
 //
-// Many programs fit into one file, so that one compiler run suffices. A program can also be split into cells.
+// Many programs fit into one file, so that one compiler run suffices. A program can also be split
+// into cells.
 //
 // The package is for tests. It runs no programs itself.
 package random

@@ -2,8 +2,8 @@ package random
 
 import "fmt"
 
-// expr returns a non-constant expression of exactly the given type, with at most d nested expressions. It is a primary
-// expression, so that any operator can apply to it.
+// expr returns a non-constant expression of exactly the given type, with at most d nested
+// expressions. It is a primary expression, so that any operator can apply to it.
 func (g *generator) expr(t *goType, d int) string {
 	if g.tracing && t.isGlobal() && g.oneIn(4) {
 		return fmt.Sprintf("tr[%s](%d, %s)", t.text, g.nextTag(), g.value(t, d-1))
@@ -53,7 +53,8 @@ func (g *generator) binary(t *goType, d int, operators ...string) string {
 	return fmt.Sprintf("(%s %s %s)", x, op, g.expr(t, d-1))
 }
 
-// indirect returns an expression that obtains its value through a call, an element or a type assertion, or "".
+// indirect returns an expression that obtains its value through a call, an element or a type
+// assertion, or "".
 func (g *generator) indirect(t *goType, d int) string {
 	switch g.intN(12) {
 	case 0:

@@ -44,7 +44,8 @@ func Split(output string) (list []string) {
 	return list
 }
 
-// Cells returns the program as cells of a namespace. Its outermost variables become variables of the namespace.
+// Cells returns the program as cells of a namespace. Its outermost variables become variables of
+// the namespace.
 func (p Program) Cells() []string {
 	at := entryLine.FindStringIndex(string(p))
 	body := strings.TrimSuffix(string(p[at[1]:]), "}\n")
@@ -58,7 +59,8 @@ var (
 	word         = regexp.MustCompile(`\w+`)
 )
 
-// sharedFor returns the parts of sharedCode that a source needs, because an engine takes long to load the others.
+// sharedFor returns the parts of sharedCode that a source needs, because an engine takes long to
+// load the others.
 func sharedFor(src string) string {
 	var needed strings.Builder
 	rest := strings.Split(sharedCode, "\n\n")

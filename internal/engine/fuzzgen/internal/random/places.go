@@ -22,7 +22,8 @@ type place struct {
 
 func (p place) settable() bool { return p.addressable || p.inMap != "" }
 
-// receiver returns the operand for a method of the place. It omits an indirection, which the vm does not check for nil.
+// receiver returns the operand for a method of the place. It omits an indirection, which the vm
+// does not check for nil.
 func (p place) receiver() string { return strings.TrimPrefix(bare(p.text), "*") }
 
 // places lists the places of all variables in scope.
@@ -129,7 +130,8 @@ func (g *generator) findPlace(test func(place) bool) (p place, ok bool) {
 	return p, true
 }
 
-// findTarget returns a place that passes a test and that the current statement can set. The statement must be guarded.
+// findTarget returns a place that passes a test and that the current statement can set. The
+// statement must be guarded.
 func (g *generator) findTarget(test func(place) bool) (p place, ok bool) {
 	p, ok = g.findPlace(func(p place) bool { return p.settable() && test(p) })
 	if ok && p.inMap != "" {
@@ -138,7 +140,8 @@ func (g *generator) findTarget(test func(place) bool) (p place, ok bool) {
 	return p, ok
 }
 
-// require makes conditions the guards of the current statement, or lets the statement panic if they are false.
+// require makes conditions the guards of the current statement, or lets the statement panic if they
+// are false.
 func (g *generator) require(conditions ...string) {
 	switch {
 	case len(conditions) == 0:
@@ -149,7 +152,8 @@ func (g *generator) require(conditions ...string) {
 	}
 }
 
-// guarded writes the statement that f returns, with the conditions that it needs. It writes nothing for "".
+// guarded writes the statement that f returns, with the conditions that it needs. It writes nothing
+// for "".
 func (g *generator) guarded(f func() string) {
 	if s := g.guardedText(f); s != "" {
 		g.line("%s", s)

@@ -116,7 +116,8 @@ func (g *generator) beginStmt() {
 	g.statement = statement{panicAllowed: panics, tracing: !panics && g.oneIn(4)}
 }
 
-// mayPanic decides whether the next expression may panic. It returns true at most once for each statement.
+// mayPanic decides whether the next expression may panic. It returns true at most once for each
+// statement.
 func (g *generator) mayPanic() bool {
 	yes := g.panicAllowed
 	g.panicAllowed = false
@@ -190,7 +191,8 @@ func (g *generator) declareType() {
 	g.types = append(g.types, t)
 }
 
-// declareMethods declares M, which reads its receiver, Set, which changes it, and With, which changes a copy.
+// declareMethods declares M, which reads its receiver, Set, which changes it, and With, which
+// changes a copy.
 func (g *generator) declareMethods(t *goType) {
 	t.receiver = pick(g.choices, byValue, byPointer)
 	self := variable{name: "r", typ: t}

@@ -25,7 +25,8 @@ var (
 	limit = regexp.MustCompile(`turn\(\)|\) < (20|100)\b`)
 )
 
-// Shrink returns a smaller program for which fails is still true. fails also gets programs that are invalid.
+// Shrink returns a smaller program for which fails is still true. fails also gets programs that are
+// invalid.
 func Shrink(p Program, fails func(Program) bool) Program {
 	tried := map[string]bool{} // an edit that has failed seldom works later, unless it removes a declaration
 	for progress, mustRepeat := true, false; progress || mustRepeat; {

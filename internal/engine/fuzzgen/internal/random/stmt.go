@@ -59,7 +59,8 @@ func (g *generator) addVar(name string, t *goType) {
 	g.line("_ = %s", name)
 }
 
-// canDefine reports whether a new variable can have a type. A namespace on yaegi stores no functions.
+// canDefine reports whether a new variable can have a type. A namespace on yaegi stores no
+// functions.
 func (g *generator) canDefine(t *goType) bool { return !g.outermost || !t.has(kFunc) }
 
 func (g *generator) defineVar() {
@@ -166,7 +167,8 @@ func (g *generator) intOperation(t *goType) string {
 	return pick(g.choices, " += ", " -= ", " *= ", " &= ", " |= ", " ^= ", " &^= ") + g.value(t, 2)
 }
 
-// appendTo returns statements that append to a slice. They may overwrite the elements of another slice.
+// appendTo returns statements that append to a slice. They may overwrite the elements of another
+// slice.
 func (g *generator) appendTo(p place) string {
 	t := p.typ
 	g.guards = append(g.guards, slices.Concat(p.guards, []string{"len(" + p.text + ") < 20"})...)

@@ -147,7 +147,8 @@ func (t *goType) has(kinds ...typeKind) bool {
 	return t.mentions(func(part *goType) bool { return slices.Contains(kinds, part.kind) })
 }
 
-// isGlobal reports whether the type mentions no local type. Only such types are type arguments, because yaegi refuses others.
+// isGlobal reports whether the type mentions no local type. Only such types are type arguments,
+// because yaegi refuses others.
 func (t *goType) isGlobal() bool { return !t.mentions(func(part *goType) bool { return part.local }) }
 
 // comparable reports whether == accepts values of the type and cannot panic.
@@ -181,7 +182,8 @@ func (g *generator) declaredType(test func(*goType) bool) *goType {
 	return tInt
 }
 
-// anyType returns a type with at most d nested type constructors. It prefers the types of variables and their parts.
+// anyType returns a type with at most d nested type constructors. It prefers the types of variables
+// and their parts.
 func (g *generator) anyType(d int) *goType {
 	if list := g.places(); len(list) > 0 && g.oneIn(3) {
 		return pick(g.choices, list...).typ
@@ -224,7 +226,8 @@ func (g *generator) typeWith(d int, test func(*goType) bool) *goType {
 	return tInt
 }
 
-// boxedType returns the type of a value in an empty interface, which the function describe can print.
+// boxedType returns the type of a value in an empty interface, which the function describe can
+// print.
 func (g *generator) boxedType() *goType {
 	return g.typeWith(1, func(t *goType) bool { return t.printable() || (t.kind == kPointer && t.elem.printable()) })
 }

@@ -36,7 +36,8 @@ func header(x string) string {
 	return bare(x)
 }
 
-// value returns an expression that is assignable to a type. It can be constant, nil or of another type.
+// value returns an expression that is assignable to a type. It can be constant, nil or of another
+// type.
 func (g *generator) value(t *goType, d int) string {
 	switch {
 	case t.isSimple() && g.oneIn(4):

@@ -85,8 +85,9 @@ func Loader(list []string) (func(path string) (*types.Package, error), error) {
 	}, nil
 }
 
-// originalJSON returns encoding/json as GOEXPERIMENT=nojsonv2 selects it. There RawMessage, Marshaler and Unmarshaler
-// are types of that package, as in stored data, and no member needs encoding/json/v2, which cells cannot import.
+// originalJSON returns encoding/json as GOEXPERIMENT=nojsonv2 selects it. There RawMessage,
+// Marshaler and Unmarshaler are types of that package, as in stored data, and no member needs
+// encoding/json/v2, which cells cannot import.
 func originalJSON(from types.Importer) (*types.Package, error) {
 	ctx := build.Default
 	ctx.ToolTags = slices.DeleteFunc(slices.Clone(ctx.ToolTags), func(tag string) bool { return tag == "goexperiment.jsonv2" })

@@ -1,7 +1,8 @@
 // Package stdlib gives yaegi the members of the packages that cells can import.
 //
-// yaegi has such tables too, but they cover the whole standard library, and every process fills them at its start. These
-// are filled at their first use. They have the same names and types, because cells can print those.
+// yaegi has such tables too, but they cover the whole standard library, and every process fills
+// them at its start. These are filled at their first use. They have the same names and types,
+// because cells can print those.
 package stdlib
 
 import (
@@ -13,16 +14,16 @@ import (
 
 //go:generate go run ./gen
 
-// Symbols returns the members of each package, by import path and name. The member "_I" is the wrapper of the
-// interface I: a struct that lets an interpreted value implement it.
+// Symbols returns the members of each package, by import path and name. The member "_I" is the
+// wrapper of the interface I: a struct that lets an interpreted value implement it.
 var Symbols = sync.OnceValue(symbols)
 
-// Interfaces returns the interfaces that a function looks for in its arguments, and the wrappers with further
-// methods that can replace a wrapper.
+// Interfaces returns the interfaces that a function looks for in its arguments, and the wrappers
+// with further methods that can replace a wrapper.
 var Interfaces = sync.OnceValue(interfaces)
 
-// member is a row of a generated table. Its value is a function, a typed constant, the nil pointer to a type,
-// or one of the following types.
+// member is a row of a generated table. Its value is a function, a typed constant, the nil pointer
+// to a type, or one of the following types.
 type member struct {
 	name  string
 	value any

@@ -1,5 +1,6 @@
-// Package stdlog undoes what capnslog does to package log. raft-wal imports capnslog, whose initialization redirects the
-// standard logger and clears its flags and prefix. That would change the log of each program that contains a node.
+// Package stdlog undoes what capnslog does to package log. raft-wal imports capnslog, whose
+// initialization redirects the standard logger and clears its flags and prefix. That would change
+// the log of each program that contains a node.
 package stdlog
 
 import (

@@ -1,4 +1,5 @@
-// Command gen generates the tables of package stdlib. It learns by reflection which members yaegi supports.
+// Command gen generates the tables of package stdlib. It learns by reflection which members yaegi
+// supports.
 package main
 
 import (
@@ -107,7 +108,8 @@ func (g *generator) typeName(t reflect.Type) string {
 	return t.String()
 }
 
-// signature returns the parameters and results of a function, and the arguments that pass the parameters on.
+// signature returns the parameters and results of a function, and the arguments that pass the
+// parameters on.
 func (g *generator) signature(t reflect.Type) (signature, arguments string) {
 	var names, parameters, results []string
 	for i := range t.NumIn() {

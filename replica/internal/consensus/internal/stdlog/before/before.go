@@ -1,4 +1,5 @@
-// Package before has the settings of package log from the time before capnslog has changed them. See package stdlog.
+// Package before has the settings of package log from the time before capnslog has changed them.
+// See package stdlog.
 package before
 
 import "log"
