@@ -92,7 +92,7 @@ linters:
       - path: internal/value/.*_test\.go
         linters: [unused]
       # These tests use invalid tags on purpose, to compare farm with encoding/json.
-      - path: internal/value/internal/valuejson/marshal_test\.go
+      - path: internal/value/valuejson/marshal_test\.go
         text: SA5008
       # A deferred Close is for readers and for error paths. Code that could lose
       # data also calls Close on the successful path, and checks the error.

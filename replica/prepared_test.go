@@ -13,7 +13,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace/form"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 	"farm/tasks"
 )
 
@@ -107,7 +107,7 @@ func TestWrongPreparedItemsAreRefused(t *testing.T) {
 	n := startNode(t, t.TempDir())
 	c, pc := dial(t, n.API()), partsClient(t, n.API())
 	encode := func(v any) []byte {
-		unit, err := value.Exact.Encode(reflect.ValueOf(v))
+		unit, err := gotypes.Exact.Encode(reflect.ValueOf(v))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/namespace/form"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // SetArray is like [Var.Push] for numbers whose type is only known at run time, such as the result
@@ -64,7 +65,7 @@ func (n *Namespace) SetArrayAs(ctx context.Context, request, key string, array a
 }
 
 func encodeArray(array reflect.Value) (*sentValue, error) {
-	x, err := encode(array, value.Exact)
+	x, err := encode(array, gotypes.Exact)
 	if err == nil {
 		x.strict = true
 	}
@@ -120,7 +121,7 @@ func (v *View) setArrays(ctx context.Context, key string, array func(i int) *sen
 		if err == nil || errors.Is(err, form.ErrNeedsLeader) {
 			return nil
 		}
-		if _, ok := errors.AsType[*value.MismatchError](err); ok {
+		if _, ok := errors.AsType[*codec.MismatchError](err); ok {
 			err = fmt.Errorf("%w; %s", err, otherTypeAdvice(key))
 		}
 		return n.setError(key, valueError(err))

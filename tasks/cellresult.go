@@ -4,14 +4,15 @@ import (
 	"fmt"
 
 	"farm/internal/base/text/plainjson"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 	"farm/internal/work/kinds"
 )
 
 // takeExact keeps the exact value of a cell, and gives Value the unexported fields that the JSON of
 // a variable would have.
 func (i *Info) takeExact(unit []byte) {
-	i.exact, i.Value = unit, value.CompleteJSON(unit, i.Value, value.MarshalOptions{Result: true})
+	i.exact, i.Value = unit, gotypes.CompleteJSON(unit, i.Value, valuejson.MarshalOptions{Result: true})
 	if i.Shown == string(i.Value) {
 		i.Shown = ""
 	}
@@ -28,7 +29,7 @@ func (i *Info) decodeValue(v any) error {
 	case i.Kind != string(kinds.Cell):
 		return plainjson.Unmarshal(i.Value, v)
 	}
-	return decodeCellResult(i.ID, value.CellResult{JSON: i.Value, Unit: i.exact, Shown: []byte(i.Shown)}, v)
+	return decodeCellResult(i.ID, gotypes.CellResult{JSON: i.Value, Unit: i.exact, Shown: []byte(i.Shown)}, v)
 }
 
 // Decode stores the result of the input in v, as [Info.Decode] does. So the result of a cell's
@@ -38,10 +39,10 @@ func (x InputResult) Decode(v any) error {
 	if err := x.Err(); err != nil && x.exact == nil {
 		return err
 	}
-	return decodeCellResult(x.Task, value.CellResult{JSON: x.Value, Unit: x.exact}, v)
+	return decodeCellResult(x.Task, gotypes.CellResult{JSON: x.Value, Unit: x.exact}, v)
 }
 
-func decodeCellResult(task string, r value.CellResult, v any) error {
+func decodeCellResult(task string, r gotypes.CellResult, v any) error {
 	if err := r.Decode(v); err != nil {
 		return fmt.Errorf("the result of task %s: %w", task, valueError(err))
 	}

@@ -10,7 +10,7 @@ import (
 
 	"farm/internal/base/text/jsonfields"
 	"farm/internal/base/text/plainjson"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 )
 
 // The result of a declared handler has the rules of its input (input.go). They apply to each value
@@ -79,7 +79,7 @@ func (l *resultLoss) inspectStruct(v reflect.Value) {
 		addressable := reflect.New(v.Type())
 		addressable.Elem().Set(v)
 		// In a result, an error and a few other structs have a form of their own.
-		if j, _ := value.MarshalResult(addressable.Interface(), value.DefaultMaxJSON); string(j) == "{}" {
+		if j, _ := valuejson.MarshalResult(addressable.Interface(), valuejson.DefaultMaxJSON); string(j) == "{}" {
 			l.exported = emptied
 		}
 		return

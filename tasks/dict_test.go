@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"farm/internal/api"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 	"farm/tasks/internal/fake"
 )
 
@@ -48,7 +48,7 @@ func (d *dictFarm) answer(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply
 		}
 		j := json.RawMessage(op.Set.Json)
 		if op.Set.Unit {
-			j, _ = value.Marshal(op.Set.Json, 0, value.MarshalOptions{}) // a test notices the missing value
+			j, _ = valuejson.Marshal(op.Set.Json, 0, valuejson.MarshalOptions{}) // a test notices the missing value
 		}
 		d.vars[op.Set.Namespace][op.Set.Key] = string(j)
 		return fake.Done(op.Set.Id)
@@ -89,7 +89,7 @@ func (d *dictFarm) read(k *api.GetKey) *api.VariableOrError {
 	if !exists {
 		return &api.VariableOrError{Error: &api.Error{Code: api.Code_NOT_FOUND, Message: "no variable"}}
 	}
-	unit, typ, err := value.InferJSON([]byte(j))
+	unit, typ, err := valuejson.InferJSON([]byte(j))
 	if err != nil {
 		return &api.VariableOrError{Error: &api.Error{Code: api.Code_INVALID, Message: err.Error()}}
 	}

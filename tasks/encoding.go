@@ -12,7 +12,8 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/chunk"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // sentValue is a value on its way to one or more variables. Their sets can run at the same time.
@@ -20,7 +21,7 @@ type sentValue struct {
 	data     []byte // JSON or a unit
 	elements []byte // unless it is nil: the rest of the unit, in the memory of the caller
 	unit     bool
-	mode     value.Mode
+	mode     gotypes.Mode
 	strict   bool // see api.SetKey
 	isShared bool // it goes to several namespaces
 
@@ -63,26 +64,26 @@ func (x *sentValue) describe(q *api.SetKey, namespace, key string) {
 }
 
 // encode encodes a Go value for any call that sets variables.
-func encode(v reflect.Value, mode value.Mode) (*sentValue, error) {
-	if mode == value.Loose && v.IsValid() && value.ReadsJSON(v.Interface()) {
-		mode = value.Plain // cells expect all of such a value in the form of its JSON
+func encode(v reflect.Value, mode gotypes.Mode) (*sentValue, error) {
+	if mode == gotypes.Loose && v.IsValid() && gotypes.ReadsJSON(v.Interface()) {
+		mode = gotypes.Plain // cells expect all of such a value in the form of its JSON
 	}
-	if mode == value.Exact {
+	if mode == gotypes.Exact {
 		x := &sentValue{unit: true, mode: mode}
-		x.data, x.elements = value.EncodeInPlace(v)
+		x.data, x.elements = codec.EncodeInPlace(v)
 		if x.size() >= chunk.LargeBytes && x.size() <= MaxItemBytes {
 			return x, nil
 		}
 	}
 	data, err := mode.EncodeAndWarn(v, warnOnce)
-	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+	if e, ok := errors.AsType[*codec.UnserializableError](err); ok {
 		remedy := ""
-		if strings.Contains(e.Path, ".") && mode != value.Exact {
+		if strings.Contains(e.Path, ".") && mode != gotypes.Exact {
 			remedy = `; the tag farm:"-" leaves a field out`
 		}
 		return nil, fmt.Errorf("%w: value%s is %s%s", ErrInvalid, e.Path, e.Reason, remedy)
 	}
-	if _, ok := errors.AsType[*value.MismatchError](err); ok {
+	if _, ok := errors.AsType[*codec.MismatchError](err); ok {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	if err != nil {
@@ -93,7 +94,7 @@ func encode(v reflect.Value, mode value.Mode) (*sentValue, error) {
 
 // decode sets the Go variable behind a pointer, for any call that reads variables. stored describes
 // the unit, and can be nil.
-func decode(unit []byte, stored *api.Variable, to any, mode value.Mode) error {
+func decode(unit []byte, stored *api.Variable, to any, mode gotypes.Mode) error {
 	root := int(stored.GetRoot())
 	if p, ok := to.(*slicePart); ok {
 		p.encoded, p.fill = mode.Elements(unit, root, p.decoded.Type(), marshalOptions(stored))
@@ -102,10 +103,10 @@ func decode(unit []byte, stored *api.Variable, to any, mode value.Mode) error {
 		}
 		to = p.decoded.Addr().Interface()
 	}
-	if mode == value.Exact {
-		return valueError(mode.DecodeAndWarn(value.Codec{}, unit, root, value.Root{Value: reflect.ValueOf(to).Elem()}, warnOnce))
+	if mode == gotypes.Exact {
+		return valueError(mode.DecodeAndWarn(codec.Codec{}, unit, root, codec.Root{Value: reflect.ValueOf(to).Elem()}, warnOnce))
 	}
-	return valueError(value.ToGo(unit, root, to, marshalOptions(stored)))
+	return valueError(gotypes.ToGo(unit, root, to, marshalOptions(stored)))
 }
 
 // maxWarnings limits the different warnings about values that a process logs.

@@ -10,12 +10,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/api"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 func TestSetAcceptsTheUnexportedFieldsOfLibraries(t *testing.T) {
 	encoded := func(v any) []byte {
-		x, err := encode(reflect.ValueOf(v), value.Loose)
+		x, err := encode(reflect.ValueOf(v), gotypes.Loose)
 		if err != nil {
 			t.Fatal(err)
 		}

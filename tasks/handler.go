@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"farm/internal/base/text/plainjson"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 	"farm/internal/work/names"
 )
 
@@ -86,7 +86,7 @@ func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, err
 		}
 		b, err := plainjson.Marshal(out)
 		if err == nil && plainjson.MayDiffer(out, b) {
-			b, err = value.MarshalResult(out, value.DefaultMaxJSON)
+			b, err = valuejson.MarshalResult(out, valuejson.DefaultMaxJSON)
 		}
 		if err == nil && h.logLoss != nil {
 			h.logLoss(ctx, out)

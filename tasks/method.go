@@ -9,6 +9,8 @@ import (
 	"farm/internal/api"
 	"farm/internal/program/protocol"
 	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
 	"farm/tasks/internal/payload"
@@ -67,8 +69,8 @@ func encodeArguments(args []any) (*arguments, error) {
 	var list [][]byte
 	size := 0
 	for i, arg := range args {
-		encoded, err := value.Exact.Encode(reflect.ValueOf(arg))
-		if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+		encoded, err := gotypes.Exact.Encode(reflect.ValueOf(arg))
+		if e, ok := errors.AsType[*codec.UnserializableError](err); ok {
 			return nil, fmt.Errorf("%w: argument %d: value%s is %s", ErrInvalid, i+1, e.Path, e.Reason)
 		}
 		if err != nil {
@@ -137,7 +139,7 @@ func (i *Info) decodeExactly(to any) error {
 	if v := reflect.ValueOf(to); v.Kind() != reflect.Pointer || v.IsNil() {
 		return fmt.Errorf("%w: Decode needs a pointer to a variable, not %T", ErrInvalid, to)
 	}
-	if err := decode(i.encoded, nil, to, value.Exact); err != nil {
+	if err := decode(i.encoded, nil, to, gotypes.Exact); err != nil {
 		return fmt.Errorf("the result of task %s: %w", i.ID, err)
 	}
 	return nil

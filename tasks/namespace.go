@@ -15,7 +15,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/namespace/form"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 	"farm/internal/work/group"
 	"farm/internal/work/warning"
 )
@@ -82,10 +82,10 @@ func (n *Namespace) Exec(ctx context.Context, source string) (*Info, error) {
 // methods and tags of a type define what is stored of it. Locks stay behind, and so do unexported
 // functions, channels, files and connections.
 func (n *Namespace) Set(ctx context.Context, key string, v any) error {
-	return n.set(ctx, key, reflect.ValueOf(v), value.Loose)
+	return n.set(ctx, key, reflect.ValueOf(v), gotypes.Loose)
 }
 
-func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error {
+func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode gotypes.Mode) error {
 	if err := n.check(); err != nil {
 		return err
 	}

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"farm/internal/api"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 // Peek is like Variable, but never runs a task, so it changes nothing and needs only RoleRead. It
@@ -22,10 +23,10 @@ func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Vari
 			return err
 		}
 		v = &Variable{Type: a.GetType(), Version: a.GetVersion(), Age: time.Duration(r.Age)}
-		v.JSON, _, err = variableJSON(unit, int(a.GetRoot()), value.MarshalOptions{MaxBytes: maxBytes})
-		v.Shown = string(value.Display(unit, int(a.GetRoot()), v.JSON, cmp.Or(maxBytes, value.DefaultViewBytes)))
+		v.JSON, _, err = variableJSON(unit, int(a.GetRoot()), valuejson.MarshalOptions{MaxBytes: maxBytes})
+		v.Shown = string(valuejson.Display(unit, int(a.GetRoot()), v.JSON, cmp.Or(maxBytes, valuejson.DefaultViewBytes)))
 		if err == nil {
-			v.Warning = value.ForeignJSON(unit, int(a.GetRoot()), marshalOptions(a).Methods)
+			v.Warning = gotypes.ForeignJSON(unit, int(a.GetRoot()), marshalOptions(a).Methods)
 		}
 		return valueError(err)
 	})

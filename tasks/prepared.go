@@ -11,7 +11,8 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace/form"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // The client makes the stored item of a large value itself, and only once for all namespaces that
@@ -61,10 +62,10 @@ func (n *Namespace) askForm(ctx context.Context, x *sentValue, q *api.SetKey) (f
 
 // types returns what the leader needs of a value to find its form.
 func (x *sentValue) types() []byte {
-	if !x.unit || x.mode != value.Exact {
+	if !x.unit || x.mode != gotypes.Exact {
 		return nil
 	}
-	sample, _ := value.Types(x.data) // this process has encoded it
+	sample, _ := codec.Types(x.data) // this process has encoded it
 	return sample
 }
 
@@ -72,7 +73,7 @@ func (x *sentValue) types() []byte {
 func (x *sentValue) convert(f form.Form) (beginning, rest []byte, err error) {
 	head := f.HeadFor(x.data)
 	switch {
-	case head == nil || x.mode != value.Exact:
+	case head == nil || x.mode != gotypes.Exact:
 		return f.Make(form.Source{Value: x.whole(), Unit: x.unit, Strict: x.strict, Mode: x.mode})
 	case x.elements != nil:
 		return append(head, x.data...), x.elements, nil
@@ -102,7 +103,7 @@ func (x *sentValue) prepare(f form.Form) (*preparedItem, error) {
 		if p.err == nil && len(beginning)+len(rest) > MaxItemBytes {
 			p.err = form.ErrNeedsLeader // it names the limit
 		}
-		if types, _ := value.Types(rest); x.elements == nil && len(types) > chunk.MinFirstBytes {
+		if types, _ := codec.Types(rest); x.elements == nil && len(types) > chunk.MinFirstBytes {
 			p.err = form.ErrNeedsLeader // the leader looks for the types in the first chunk
 		}
 		if p.err == nil {

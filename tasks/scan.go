@@ -55,7 +55,7 @@ type StoredValue struct {
 	Type    string // Go type of the variable
 	Version uint64 // version of the namespace that last changed it
 	// These fields serve farm's own tools. Other programs have Row.Get and Row.Variable.
-	Unit    []byte   // for package internal/value
+	Unit    []byte   // for package codec
 	Root    int      // position of the variable in Unit
 	Methods []string // methods with which the namespace's types write their JSON, such as "T.MarshalJSON"
 }

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 // GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in
@@ -116,7 +116,7 @@ func bytesOf(x StoredValue, j json.RawMessage) (list []byte, ok bool) {
 	if !bytes.HasPrefix(j, []byte(`"`)) || x.Type == "string" {
 		return nil, false
 	}
-	stored, err := value.Numbers(x.Unit, x.Root)
+	stored, err := gotypes.Numbers(x.Unit, x.Root)
 	for stored.Kind() == reflect.Pointer || stored.Kind() == reflect.Interface {
 		stored = stored.Elem()
 	}

@@ -11,7 +11,7 @@ import (
 
 	"farm/internal/api"
 	"farm/internal/base/text/plainjson"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 // ScatterJSON is [Var.Scatter] for values that are JSON. An existing variable keeps its type. A new
@@ -38,7 +38,7 @@ func (v *View) share(i, length int) (from, to int) {
 // scatterSlice encodes all parts before it sends one, so that an invalid element changes no
 // namespace.
 func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value) error {
-	parts, err := v.encodeParts(list, func(part reflect.Value) (*sentValue, error) { return encode(part, value.Exact) })
+	parts, err := v.encodeParts(list, func(part reflect.Value) (*sentValue, error) { return encode(part, gotypes.Exact) })
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func gather[S any](ctx context.Context, v *View, key string) (list S, err error)
 	parts := make([]slicePart, len(v.names))
 	err = v.eachValue(ctx, key, func(i int, n *Namespace) error {
 		parts[i] = slicePart{decoded: reflect.New(all.Type()).Elem()}
-		return n.get(ctx, key, &parts[i], value.Exact)
+		return n.get(ctx, key, &parts[i], gotypes.Exact)
 	})
 	if err == nil {
 		err = joinParts(all, parts)

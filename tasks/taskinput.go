@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"farm/internal/api"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/payload"
 )
@@ -58,7 +58,7 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 	}
 	for i, j := range w.GetInputs() {
 		if len(j) == 0 && i < len(w.Encoded) { // a large message has only the encoded value
-			if j, err = value.Marshal(w.Encoded[i], 0, value.MarshalOptions{}); err != nil {
+			if j, err = valuejson.Marshal(w.Encoded[i], 0, valuejson.MarshalOptions{}); err != nil {
 				return nil, fmt.Errorf("input of task %s: %w", id, err)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/base/text"
 	"farm/internal/base/text/plainjson"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 	"farm/tasks/internal/conn"
 )
 
@@ -187,9 +187,9 @@ func (tx *Tx) Namespace(name string) TxNamespace { return TxNamespace{tx, name} 
 // earlier read is outdated. Return that error: the function or handler then runs again.
 //
 // Prefer [Var.Get], which accepts a TxNamespace.
-func (n TxNamespace) Get(key string, v any) error { return n.get(n.tx.ctx, key, v, value.Loose) }
+func (n TxNamespace) Get(key string, v any) error { return n.get(n.tx.ctx, key, v, gotypes.Loose) }
 
-func (n TxNamespace) get(ctx context.Context, key string, v any, mode value.Mode) error {
+func (n TxNamespace) get(ctx context.Context, key string, v any, mode gotypes.Mode) error {
 	tx := n.tx
 	return tx.do(func() error {
 		switch q := tx.sets[variableName{n.name, key}]; {
@@ -212,10 +212,10 @@ func (n TxNamespace) get(ctx context.Context, key string, v any, mode value.Mode
 //
 // Prefer [Var.Set], which accepts a TxNamespace.
 func (n TxNamespace) Set(key string, v any) error {
-	return n.set(n.tx.ctx, key, reflect.ValueOf(v), value.Loose)
+	return n.set(n.tx.ctx, key, reflect.ValueOf(v), gotypes.Loose)
 }
 
-func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error {
+func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode gotypes.Mode) error {
 	tx := n.tx
 	q := &api.SetKey{Namespace: n.name, Key: key}
 	err := tx.write("set a variable", q, func() error {

@@ -6,7 +6,7 @@ import (
 	"go/token"
 	"reflect"
 
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 // Var is the declaration of a variable: its name and its Go type. Create it with [DeclareVar]. It
@@ -29,8 +29,8 @@ type Var[T any] struct{ name string }
 // Scope is the place of a variable: a *[Namespace], or the [TxNamespace] of a client's or handler's
 // transaction.
 type Scope interface {
-	get(ctx context.Context, key string, to any, mode value.Mode) error
-	set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error
+	get(ctx context.Context, key string, to any, mode gotypes.Mode) error
+	set(ctx context.Context, key string, v reflect.Value, mode gotypes.Mode) error
 }
 
 // DeclareVar returns the declaration of a variable. It panics if the name is not a Go identifier.
@@ -52,13 +52,13 @@ func (v Var[T]) Name() string { return v.name }
 // Return that error: the function or handler then runs again.
 func (v Var[T]) Get(ctx context.Context, in Scope) (T, error) {
 	var x T
-	err := in.get(ctx, v.name, &x, value.Exact)
+	err := in.get(ctx, v.name, &x, gotypes.Exact)
 	return x, err
 }
 
 // Set sets the variable, and creates it if necessary. Errors include ErrInvalid and ErrLimit.
 func (v Var[T]) Set(ctx context.Context, in Scope, x T) error {
-	return in.set(ctx, v.name, reflect.ValueOf(&x).Elem(), value.Exact)
+	return in.set(ctx, v.name, reflect.ValueOf(&x).Elem(), gotypes.Exact)
 }
 
 // Push sets the variable in each namespace of a view. A large value travels only once.

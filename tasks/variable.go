@@ -14,12 +14,14 @@ import (
 	"farm/internal/base/memory/headroom"
 	"farm/internal/base/text/plainjson"
 	"farm/internal/chunk"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 const (
 	// MaxJSON is the greatest size of a variable's JSON, in bytes.
-	MaxJSON = value.DefaultMaxJSON
+	MaxJSON = valuejson.DefaultMaxJSON
 	// readKeep is how long farm keeps a task that reads a variable.
 	readKeep = time.Minute
 )
@@ -68,10 +70,10 @@ func (n *Namespace) variable(ctx context.Context, key string) (v *Variable, err 
 // Prefer [Var.Get]. Use Get to read only some fields of a value, or to let the JSON methods of a
 // type decode it.
 func (n *Namespace) Get(ctx context.Context, key string, v any) error {
-	return n.get(ctx, key, v, value.Loose)
+	return n.get(ctx, key, v, gotypes.Loose)
 }
 
-func (n *Namespace) get(ctx context.Context, key string, v any, mode value.Mode) error {
+func (n *Namespace) get(ctx context.Context, key string, v any, mode gotypes.Mode) error {
 	err := n.readVariable(ctx, key, func(r *api.Reply) error {
 		a := r.GetVariable()
 		unit, err := n.encodedValue(ctx, a)
@@ -79,7 +81,7 @@ func (n *Namespace) get(ctx context.Context, key string, v any, mode value.Mode)
 			return err
 		}
 		err = decode(unit, a, v, mode)
-		if _, ok := errors.AsType[*value.MethodError](err); !ok {
+		if _, ok := errors.AsType[*codec.MethodError](err); !ok {
 			return err
 		}
 		j, err := n.evaluate(ctx, key)
@@ -131,16 +133,16 @@ func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (
 	}
 	root := int(a.GetRoot())
 	j, opt, err := variableJSON(unit, root, marshalOptions(a))
-	if _, ok := errors.AsType[*value.MethodError](err); ok {
+	if _, ok := errors.AsType[*codec.MethodError](err); ok {
 		j, err = n.evaluate(ctx, key)
 	} else if err == nil {
-		v.Shown = string(value.Display(unit, root, j, value.DefaultViewBytes))
-		v.Warning = value.ForeignJSON(unit, root, opt.Methods)
+		v.Shown = string(valuejson.Display(unit, root, j, valuejson.DefaultViewBytes))
+		v.Warning = gotypes.ForeignJSON(unit, root, opt.Methods)
 	}
 	if err != nil {
 		return v, valueError(err)
 	}
-	lacking, err := value.CheckShown(unit, root, j, opt)
+	lacking, err := gotypes.CheckShown(unit, root, j, opt)
 	if err == nil {
 		v.JSON, v.Warning = j, cmp.Or(lacking, v.Warning)
 	}
@@ -149,20 +151,20 @@ func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (
 
 // variableJSON returns the JSON of a variable, and the options that have written it. It leaves out
 // the unexported fields if they close a cycle, need a method or exceed the limit.
-func variableJSON(unit []byte, root int, plain value.MarshalOptions) (json.RawMessage, value.MarshalOptions, error) {
-	if value.MayHaveGaps(unit) {
+func variableJSON(unit []byte, root int, plain valuejson.MarshalOptions) (json.RawMessage, valuejson.MarshalOptions, error) {
+	if gotypes.MayHaveGaps(unit) {
 		whole := plain
-		whole.Unexported, whole.Gaps = true, value.Gaps{}
-		if j, err := value.Marshal(unit, root, whole); err == nil {
+		whole.Unexported, whole.Gaps = true, valuejson.Gaps{}
+		if j, err := valuejson.Marshal(unit, root, whole); err == nil {
 			return j, whole, nil
 		}
 	}
-	j, err := value.Marshal(unit, root, plain)
+	j, err := valuejson.Marshal(unit, root, plain)
 	return j, plain, err
 }
 
-func marshalOptions(a *api.Variable) value.MarshalOptions {
-	return value.MarshalOptions{Methods: func(name, method string) bool { return slices.Contains(a.GetMethods(), name+"."+method) }}
+func marshalOptions(a *api.Variable) valuejson.MarshalOptions {
+	return valuejson.MarshalOptions{Methods: func(name, method string) bool { return slices.Contains(a.GetMethods(), name+"."+method) }}
 }
 
 // encodedValue returns the encoded value. It fetches the chunks of a large one.
@@ -196,19 +198,19 @@ func (n *Namespace) evaluate(ctx context.Context, key string) (json.RawMessage, 
 	return info.Value, nil
 }
 
-// valueError converts an error of package value to one of this package.
+// valueError converts an error of package codec to one of this package.
 func valueError(err error) error {
 	if headroom.IsRefusal(err) {
 		return fmt.Errorf("%w: %w", ErrLimit, err)
 	}
-	if e, ok := errors.AsType[*value.LimitError](err); ok {
+	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		if e.What != "MaxBytes" {
 			return fmt.Errorf("%w: %w", ErrLimit, err)
 		}
 		return fmt.Errorf("%w: its JSON has more than %d bytes", ErrLimit, e.Limit)
 	}
-	_, mismatch := errors.AsType[*value.MismatchError](err)
-	if _, cycle := errors.AsType[*value.CycleError](err); cycle || mismatch {
+	_, mismatch := errors.AsType[*codec.MismatchError](err)
+	if _, cycle := errors.AsType[*codec.CycleError](err); cycle || mismatch {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return err

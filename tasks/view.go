@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"farm/internal/api"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 // viewParallel is how many namespaces of a view are read or written at the same time. It does not
@@ -140,7 +140,7 @@ func (v *View) errorOf(errs []error) error {
 }
 
 func (v *View) push(ctx context.Context, key string, from reflect.Value) error {
-	x, err := encode(from, value.Exact)
+	x, err := encode(from, gotypes.Exact)
 	if errors.Is(err, ErrInvalid) {
 		return err
 	}
@@ -186,7 +186,7 @@ func pull[T any](ctx context.Context, v *View, key string) ([]T, error) {
 	out := make([]T, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
 		clear(out[i : i+1]) // an earlier try may have filled it
-		return n.get(ctx, key, &out[i], value.Exact)
+		return n.get(ctx, key, &out[i], gotypes.Exact)
 	})
 	if err != nil {
 		return nil, err

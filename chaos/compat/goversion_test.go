@@ -127,7 +127,7 @@ func (m *mixed) checkCodeOfGo127() {
 // in a later Go version.
 func TestUnknownGoVersion(t *testing.T) {
 	tier.Nightly(t)
-	const codec = "farm/internal/value/internal/codec"
+	const codec = "farm/internal/value/codec"
 	binary := buildVariant(t, "-ldflags", fmt.Sprintf("-s -w -X '%s.privateLayouts=bytes.Buffer {}'", codec))
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)
 	defer cancel()

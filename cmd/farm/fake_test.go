@@ -22,7 +22,7 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/api"
 	"farm/internal/base/net/hosts"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 	"farm/internal/work/warning"
 	"farm/tasks"
 )
@@ -421,7 +421,7 @@ func (f *fakeFarm) read(k *api.GetKey) *api.VariableOrError {
 	if !exists {
 		return &api.VariableOrError{Error: refuse(api.Code_NOT_FOUND, "namespace %s has no variable %s", k.Namespace, k.Key).Error}
 	}
-	unit, typ, err := value.InferJSON([]byte(j))
+	unit, typ, err := valuejson.InferJSON([]byte(j))
 	if err != nil {
 		return &api.VariableOrError{Error: refuse(api.Code_INVALID, "%v", err).Error}
 	}

@@ -30,7 +30,7 @@ var limitTables = []struct {
 	{"Common limits", []limit{
 		{"size of a namespace", "scheduler/record.MaxNamespaceBytes", "bytes"},
 		{"a variable, or several that share memory, encoded: 512 MiB of data with its types", "internal/namespace.DefaultMaxValue", "bytes"},
-		{"pointers, slices and maps in a value that farm converts to another type", "internal/value.DefaultMaxNodes", "number"},
+		{"pointers, slices and maps in a value that farm converts to another type", "internal/value/codec.DefaultMaxNodes", "number"},
 		{"changes of one task, encoded", "scheduler/record.MaxDeltaBytes", "bytes"},
 		{"namespaces, as far as they fit into the [memory of the nodes](../sizing.md#nodes)", "scheduler/record.MaxNamespaces", "number"},
 		{"versions to which a namespace can be restored", "scheduler/record.HistoryVersions", "number"},
@@ -191,7 +191,7 @@ var limitTables = []struct {
 		{"declarations", "internal/namespace.DefaultMaxDecls", "number"},
 		{"declarations and small values of a namespace, which are not in chunks", "scheduler/record.MaxWholeBytes", "bytes"},
 		{"changes of these by one task", "scheduler/record.MaxChangeBytes", "bytes"},
-		{"JSON of a variable", "internal/value.DefaultMaxJSON", "bytes"},
+		{"JSON of a variable", "internal/value/valuejson.DefaultMaxJSON", "bytes"},
 		{"JSON for `farm set`", "tasks.MaxSetBytes", "bytes"},
 		{"array of `farm scatter` in memory", "tasks.MaxArrayBytes", "bytes"},
 		{"replaced values that one version keeps, without values in chunks", "scheduler/record.MaxUndoBytes", "bytes"},

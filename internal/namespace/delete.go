@@ -8,7 +8,7 @@ import (
 
 	"farm/internal/engine/cell"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // Delete returns the delta that removes a variable, an import or a declaration. name is for
@@ -161,7 +161,7 @@ func valueUses(key string, b []byte, match func(name string) bool) (bool, error)
 	}
 	var types []string
 	if len(v.Data) > 0 {
-		if types, err = value.DeclaredTypes(v.Data); err != nil {
+		if types, err = codec.DeclaredTypes(v.Data); err != nil {
 			return false, fmt.Errorf("%w: %s: %w", ErrCorrupt, key, err)
 		}
 	}

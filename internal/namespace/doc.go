@@ -30,7 +30,7 @@
 //	declaration  ordinal varint, kind byte (1 type, 2 func, 3 method, 4 const), source string
 //	variable     kind byte, type string, then for each kind:
 //	             1, own value: number of other variables that share its memory, their sorted
-//	                names, and the encoded unit up to the end (see package value; root 0 is
+//	                names, and the encoded unit up to the end (see package codec; root 0 is
 //	                this variable, the others follow)
 //	             2, shared: name string of the variable that owns the unit
 //	             3, own value with functions: as 1, but before the unit the number of

@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/engine/cell"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // Errors of a failed run. Together with the types below they are all reasons for a failed run. A
@@ -21,7 +21,7 @@ type (
 	NotAllowedError = cell.NotAllowedError
 	// UnserializableError is returned when a variable holds a value after the cell that cannot be
 	// stored, for example a channel.
-	UnserializableError = value.UnserializableError
+	UnserializableError = codec.UnserializableError
 )
 
 // PanicError is returned when the code panics.

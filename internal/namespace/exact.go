@@ -5,7 +5,8 @@ import (
 	"fmt"
 
 	"farm/internal/base/memory/headroom"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/valuejson"
 )
 
 // exactPrefix begins each unit of one variable: the version of the format, and the number of roots.
@@ -18,18 +19,18 @@ func (x Given) isExact() bool { return !x.Unit && bytes.HasPrefix(x.Value, []byt
 
 // checkExact returns an error unless a unit is well-formed, and has the type of the stored one.
 func checkExact(stored, unit []byte) error {
-	want, err := value.TypeString(stored, 0)
+	want, err := codec.TypeString(stored, 0)
 	if err != nil {
 		return err
 	}
-	got, err := value.TypeString(unit, 0)
+	got, err := codec.TypeString(unit, 0)
 	if err == nil {
-		_, err = value.View(unit, 0, value.ViewLimits{MaxDepth: 1})
+		_, err = valuejson.View(unit, 0, valuejson.ViewLimits{MaxDepth: 1})
 	}
 	switch {
 	case headroom.IsRefusal(err):
 		return err
-	case err != nil: // a *value.CorruptError would stand for a damaged namespace
+	case err != nil: // a *codec.CorruptError would stand for a damaged namespace
 		return fmt.Errorf("it is neither JSON nor an encoded value: %s", err.Error())
 	case got != want:
 		return fmt.Errorf("the encoded value has the type %s, but the variable has the type %s", got, want)

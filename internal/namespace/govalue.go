@@ -7,7 +7,9 @@ import (
 
 	"farm/internal/base/memory/headroom"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 // assignment is the new state of a variable.
@@ -17,7 +19,7 @@ type assignment struct {
 	declared Items    // the imports and types that it adds or changes
 	removed  []string // keys of the types that nothing uses any more
 
-	gaps value.Gaps // of the JSON from which data was made
+	gaps valuejson.Gaps // of the JSON from which data was made
 }
 
 // first returns the value for a variable that does not exist.
@@ -25,14 +27,14 @@ func (x Given) first(items Items, name string) (a assignment, err error) {
 	switch {
 	case len(x.Example) > 0:
 		var v item.Var
-		if v.Data, v.Type, err = value.InferJSON(x.Example); err != nil {
+		if v.Data, v.Type, err = valuejson.InferJSON(x.Example); err != nil {
 			return a, err
 		}
 		return x.convert(items, v)
 	case !x.Unit:
-		a.data, a.typ, err = value.InferJSON(x.Value)
+		a.data, a.typ, err = valuejson.InferJSON(x.Value)
 		return a, err
-	case x.Mode == value.Exact:
+	case x.Mode == gotypes.Exact:
 		a, err = x.withOwnType(items, name)
 		if errors.Is(err, errRedeclare) {
 			return x.afterRefusal(err, items, name, "")
@@ -63,7 +65,7 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 		}
 	}
 	a, err := x.convert(items, v)
-	mayGrow := isMismatch(err) || (x.Unit && x.Mode == value.Exact)
+	mayGrow := isMismatch(err) || (x.Unit && x.Mode == gotypes.Exact)
 	if !mayGrow || x.keepsType() || headroom.IsRefusal(err) {
 		return a, err
 	}
@@ -75,7 +77,7 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 		return own, nil
 	}
 	misfits := err != nil || errors.Is(ownErr, errMoved)
-	isNewVersion := x.Mode == value.Exact && misfits && value.IsVersionOf(v.Data, x.Value)
+	isNewVersion := x.Mode == gotypes.Exact && misfits && gotypes.IsVersionOf(v.Data, x.Value)
 	switch {
 	case isNewVersion && err != nil:
 		return x.afterRefusal(withCause(err, ownErr), items, name, v.Type)
@@ -99,7 +101,7 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 
 // keepsType reports whether the value is an array of numbers, for which a variable never changes
 // its type.
-func (x Given) keepsType() bool { return x.Unit && x.Strict && x.Mode == value.Exact }
+func (x Given) keepsType() bool { return x.Unit && x.Strict && x.Mode == gotypes.Exact }
 
 // withCause adds to a mismatch why the namespace's type cannot grow, if ownErr says so.
 func withCause(err, ownErr error) error {
@@ -121,10 +123,10 @@ func (x Given) afterRefusal(refusal error, items Items, name, oldType string) (a
 // withoutFurtherFields returns an undeclared value without the fields that the variable's type
 // lacks, or else the refusal.
 func (x Given) withoutFurtherFields(items Items, v item.Var, refusal error) (assignment, error) {
-	if x.Warn == nil || !x.Unit || x.Strict || x.Mode == value.Exact {
+	if x.Warn == nil || !x.Unit || x.Strict || x.Mode == gotypes.Exact {
 		return assignment{}, refusal
 	}
-	data, ignored, err := x.Mode.ConvertKnownFields(v.Data, x.Value, value.ReadOptions{Methods: declaredMethods(items)})
+	data, ignored, err := x.Mode.ConvertKnownFields(v.Data, x.Value, valuejson.ReadOptions{Methods: declaredMethods(items)})
 	switch {
 	case isMismatch(err):
 		return assignment{}, refusal
@@ -151,21 +153,21 @@ func (x Given) widen(items Items, v item.Var, err error) (a assignment, _ error)
 }
 
 func isMismatch(err error) bool {
-	_, ok := errors.AsType[*value.MismatchError](err)
+	_, ok := errors.AsType[*codec.MismatchError](err)
 	return ok
 }
 
 // convert returns the value with the type of a variable.
 func (x Given) convert(items Items, v item.Var) (a assignment, err error) {
-	opt := value.ReadOptions{Strict: x.Strict}
-	if x.Mode != value.Exact {
+	opt := valuejson.ReadOptions{Strict: x.Strict}
+	if x.Mode != gotypes.Exact {
 		opt.Methods = declaredMethods(items)
 	}
 	a.typ = v.Type
 	if x.Unit {
 		a.data, err = x.Mode.Convert(v.Data, x.Value, opt)
 	} else {
-		opt.Unexported, opt.Gaps = true, value.Gaps{}
+		opt.Unexported, opt.Gaps = true, valuejson.Gaps{}
 		if a.data, err = opt.FromJSON(v.Data, 0, x.Value); err == nil {
 			a.gaps = opt.Gaps
 		}

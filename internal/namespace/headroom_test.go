@@ -5,14 +5,14 @@ import (
 	"testing"
 
 	"farm/internal/base/memory/headroom"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 // Whichever allocation of a set is refused, the refusal is the result. It never leads to another
 // type or error.
 func TestSetPassesOnEachRefusal(t *testing.T) {
 	defer headroom.SetCheck(nil)
-	unit, err := value.FromGo(struct {
+	unit, err := gotypes.FromGo(struct {
 		N    int
 		Text string
 	}{1, strings.Repeat("a", headroom.LargeBytes)})
@@ -23,7 +23,7 @@ func TestSetPassesOnEachRefusal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, mode := range []value.Mode{value.Loose, value.Exact} {
+	for _, mode := range []gotypes.Mode{gotypes.Loose, gotypes.Exact} {
 		for _, name := range []string{"fresh", "narrow"} {
 			for refused := 1; ; refused++ {
 				count := 0

@@ -14,11 +14,13 @@ import (
 	"farm/internal/base/text/unicode15"
 	"farm/internal/engine/cell"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 // GetJSON returns the value of a variable as JSON, and its type. It does not call methods that
-// the namespace declares. It returns ErrNoVariable, ErrCorrupt, *LimitError, or *value.CycleError
+// the namespace declares. It returns ErrNoVariable, ErrCorrupt, *LimitError, or *codec.CycleError
 // for a value that contains itself.
 func GetJSON(items Items, name string) (j json.RawMessage, typ string, err error) {
 	return GetJSONWithin(items, name, 0)
@@ -30,11 +32,11 @@ func GetJSONWithin(items Items, name string, max int) (j json.RawMessage, typ st
 	if err != nil {
 		return nil, "", err
 	}
-	j, err = value.Marshal(u.Data, u.Root, value.MarshalOptions{MaxBytes: max})
-	if e, ok := errors.AsType[*value.LimitError](err); ok {
+	j, err = valuejson.Marshal(u.Data, u.Root, valuejson.MarshalOptions{MaxBytes: max})
+	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		return nil, "", &LimitError{What: "JSON of " + name, Limit: int64(e.Limit), Got: int64(e.Got)}
 	}
-	if _, ok := errors.AsType[*value.CorruptError](err); ok {
+	if _, ok := errors.AsType[*codec.CorruptError](err); ok {
 		err = fmt.Errorf("%w: %s: %w", ErrCorrupt, name, err)
 	}
 	return j, u.Type, err
@@ -47,7 +49,7 @@ type ValueLocation struct {
 	// variable that owns the shared memory.
 	Item string
 	Skip int    // number of bytes in the item before Data
-	Data []byte // encoded unit with this and perhaps other variables, see package value
+	Data []byte // encoded unit with this and perhaps other variables, see package codec
 	Root int    // index of this variable in the unit
 }
 
@@ -126,11 +128,11 @@ func SetJSONStrict(items Items, name string, j []byte, strict bool) (Delta, erro
 // is false, the variable gets exactly that value.
 type Given struct {
 	Value  []byte // JSON, or an encoded Go value
-	Unit   bool   // Value is a unit that value.FromGo returned
+	Unit   bool   // Value is a unit that gotypes.FromGo returned
 	Strict bool   // refuse unknown fields, and arrays of another length than the variable's type
 
-	Mode    value.Mode // rules for a unit
-	Example []byte     // if it is not empty: JSON from which a new variable gets its type
+	Mode    gotypes.Mode // rules for a unit
+	Example []byte       // if it is not empty: JSON from which a new variable gets its type
 	// HasVariable reports whether the namespace has a variable that is not among the items. It can
 	// be nil.
 	HasVariable func(name string) bool
@@ -153,10 +155,10 @@ func (x Given) JSON() ([]byte, error) {
 	if !x.Unit {
 		return x.Value, nil
 	}
-	if err := value.CheckJSON(x.Value, 0); err != nil {
+	if err := gotypes.CheckJSON(x.Value, 0); err != nil {
 		return nil, err
 	}
-	return value.Marshal(x.Value, 0, value.MarshalOptions{})
+	return valuejson.Marshal(x.Value, 0, valuejson.MarshalOptions{})
 }
 
 // Set returns the delta that sets a variable to the value. It has the rules and errors of SetJSON.
@@ -203,11 +205,11 @@ func (x Given) set(items Items, name string) (Delta, error) {
 		if err != nil {
 			err = x.adviseFloats(err, items, name, v.Type)
 		}
-		if _, readsItself := errors.AsType[*value.MethodError](err); err == nil || readsItself {
+		if _, readsItself := errors.AsType[*codec.MethodError](err); err == nil || readsItself {
 			err = cmp.Or(x.checkReplacement(items, name, v, a), err)
 		}
 	}
-	if err == nil && x.Prepared == nil && (x.Unit || (x.isExact() && value.HasOnlyData(a.data))) { // a conversion copies without a look
+	if err == nil && x.Prepared == nil && (x.Unit || (x.isExact() && codec.HasOnlyData(a.data))) { // a conversion copies without a look
 		err = checkUnit(a.data)
 	}
 	if err != nil {
@@ -236,7 +238,7 @@ func (x Given) set(items Items, name string) (Delta, error) {
 // adviseFloats adds a remedy to the refusal of fractions, if the variable has a type that whole
 // numbers give to a new variable.
 func (x Given) adviseFloats(refusal error, items Items, name, typ string) error {
-	_, isMisfit := errors.AsType[*value.JSONError](refusal)
+	_, isMisfit := errors.AsType[*codec.JSONError](refusal)
 	holdsInts := typ == "int" || typ == "[]int" || typ == "map[string]int"
 	if !isMisfit || !holdsInts {
 		return refusal
@@ -261,30 +263,30 @@ func deleteUnusedLiterals(items Items, d Delta) (Delta, error) {
 }
 
 // declaredMethods returns a function that reports whether a type of the namespace has a method. On
-// yaegi it reports only the mark value.InGoForm, because encoding/json does not find the methods of
+// yaegi it reports only the mark gotypes.InGoForm, because encoding/json does not find the methods of
 // interpreted types.
 func declaredMethods(items Items) func(name, method string) bool {
 	engine, _ := EngineOf(items) // an unknown engine has no methods either
 	return func(name, method string) bool {
-		if method == value.InGoForm {
+		if method == gotypes.InGoForm {
 			return items[item.DeclPrefix+name+method] != nil
 		}
 		return engine == EngineVM && items[item.DeclPrefix+name+"."+method] != nil
 	}
 }
 
-// wrapSetError returns the error of this package for an error of package value.
+// wrapSetError returns the error of this package for an error of package codec.
 func wrapSetError(name string, err error) error {
 	if headroom.IsRefusal(err) || errors.Is(err, ErrOtherForm) {
 		return err
 	}
-	if _, ok := errors.AsType[*value.MethodError](err); ok {
+	if _, ok := errors.AsType[*codec.MethodError](err); ok {
 		return fmt.Errorf("%w: %s: %w", ErrReadsItself, name, err)
 	}
-	if _, ok := errors.AsType[*value.UnserializableError](err); ok {
+	if _, ok := errors.AsType[*codec.UnserializableError](err); ok {
 		return fmt.Errorf("%w: %s: %w", ErrNeedsEngine, name, err)
 	}
-	if _, ok := errors.AsType[*value.CorruptError](err); ok {
+	if _, ok := errors.AsType[*codec.CorruptError](err); ok {
 		return fmt.Errorf("%w: %s: %w", ErrCorrupt, name, err)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrBadValue, name, err)

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 // checkReplacement returns an error if JSON would clear data in a variable, or misread a value of a
@@ -14,7 +14,7 @@ func (x Given) checkReplacement(items Items, name string, v item.Var, a assignme
 	if x.Unit || x.isExact() {
 		return nil
 	}
-	r := value.Replacement{Stored: v.Data, JSON: x.Value, Given: a.data, Reset: "var " + name + " " + v.Type}
+	r := gotypes.Replacement{Stored: v.Data, JSON: x.Value, Given: a.data, Reset: "var " + name + " " + v.Type}
 	r.Options.Methods, r.Options.Gaps = declaredMethods(items), a.gaps
 	return r.Check(hasMarks(items))
 }
@@ -22,7 +22,7 @@ func (x Given) checkReplacement(items Items, name string, v item.Var, a assignme
 // hasMarks reports whether a namespace holds a type without its JSON methods.
 func hasMarks(items Items) bool {
 	for key := range items {
-		if strings.HasPrefix(key, item.DeclPrefix) && strings.HasSuffix(key, value.InGoForm) {
+		if strings.HasPrefix(key, item.DeclPrefix) && strings.HasSuffix(key, gotypes.InGoForm) {
 			return true
 		}
 	}
@@ -32,5 +32,5 @@ func hasMarks(items Items) bool {
 // MayHaveGaps reports whether JSON can lack a part of a variable. Given.Set then needs its whole
 // item, of which MayHaveGaps needs only the beginning.
 func MayHaveGaps(variable []byte) bool {
-	return value.MayHaveGaps(variable[len(VariableHead(variable)):])
+	return gotypes.MayHaveGaps(variable[len(VariableHead(variable)):])
 }

@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 type (
@@ -51,11 +52,11 @@ func (d decimal) MarshalJSON() ([]byte, error) {
 // declare sets a variable as the declaration in a client does.
 func declare(t *testing.T, items namespace.Items, name string, v any) namespace.Items {
 	t.Helper()
-	unit, err := value.Exact.Encode(reflect.ValueOf(v))
+	unit, err := gotypes.Exact.Encode(reflect.ValueOf(v))
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := namespace.Given{Value: unit, Unit: true, Mode: value.Exact}.Set(items, name)
+	d, err := namespace.Given{Value: unit, Unit: true, Mode: gotypes.Exact}.Set(items, name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,12 +186,12 @@ func TestJSONOfAVariableHasItsData(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		opt := value.MarshalOptions{Methods: none, Unexported: true, Gaps: value.Gaps{}}
-		j, err := value.Marshal(at.Data, 0, opt)
+		opt := valuejson.MarshalOptions{Methods: none, Unexported: true, Gaps: valuejson.Gaps{}}
+		j, err := valuejson.Marshal(at.Data, 0, opt)
 		if err != nil || string(j) != c.json {
 			t.Errorf("the JSON is %s, %v, want %s", j, err, c.json)
 		}
-		warning, err := value.CheckShown(at.Data, 0, j, opt)
+		warning, err := gotypes.CheckShown(at.Data, 0, j, opt)
 		if err != nil {
 			warning = err.Error()
 		}
@@ -205,7 +206,9 @@ func TestJSONOfAVariableHasItsData(t *testing.T) {
 }
 
 func TestWarningAboutForeignJSON(t *testing.T) {
-	isMarked := func(name, method string) bool { return method == value.InGoForm && name != "order" && name != "closed" }
+	isMarked := func(name, method string) bool {
+		return method == gotypes.InGoForm && name != "order" && name != "closed"
+	}
 	for want, stored := range map[string]any{
 		"":                                  []order{},
 		"value[0].Price has the type cents": []order{{}},
@@ -215,7 +218,7 @@ func TestWarningAboutForeignJSON(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := value.ForeignJSON(at.Data, 0, isMarked); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
+		if got := gotypes.ForeignJSON(at.Data, 0, isMarked); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
 			t.Errorf("%v: the warning is %q, want %q", stored, got, want)
 		}
 	}

@@ -166,7 +166,7 @@ type Run struct {
 	// array with one element for each of several parameters. A function without parameters is
 	// called once per input, and once if there are no inputs.
 	Inputs []json.RawMessage `json:"inputs,omitempty"`
-	// Encoded holds the encoded values (see package value) of inputs that are results of another
+	// Encoded holds the encoded values (see package codec) of inputs that are results of another
 	// run. An element is empty if the JSON is exact. InputType is the Go type of these results.
 	Encoded   [][]byte `json:"encoded,omitempty"`
 	InputType string   `json:"inputType,omitempty"`
@@ -204,7 +204,7 @@ type Run struct {
 
 // RunResult is the result of a successful run.
 type RunResult struct {
-	// Value is the encoded value (see package value) of the cell's last expression. It is nil if
+	// Value is the encoded value (see package codec) of the cell's last expression. It is nil if
 	// the cell has no such value or if the value cannot be encoded, as with functions and
 	// channels.
 	Value []byte `json:"value,omitempty"`

@@ -7,7 +7,7 @@ import (
 
 	"farm/internal/engine/cell"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // After "const N = 8", a variable of "type Row [N]int" can still have a value with 4 elements. Set
@@ -20,7 +20,7 @@ func mayHaveOldForm(items Items, v item.Var) bool {
 		return false
 	}
 	// Of a large value the items may have only the beginning, in which DeclaredTypes can fail.
-	declared, err := value.DeclaredTypes(v.Data)
+	declared, err := codec.DeclaredTypes(v.Data)
 	return err != nil || len(declared) > 0
 }
 
@@ -52,11 +52,11 @@ func (x Given) convertWhole(items Items, name string, v item.Var) (assignment, e
 	return assignment{}, nil
 }
 
-// changedLength is value.ChangedLength for a variable. Declarations that do not compile prove no
+// changedLength is codec.ChangedLength for a variable. Declarations that do not compile prove no
 // change, because the caller may have passed only some of the variables.
 //
 //nolint:nilerr // see above
-func changedLength(items Items, name string, v item.Var) *value.ChangedError {
+func changedLength(items Items, name string, v item.Var) *codec.ChangedError {
 	c, err := compilerFor(items)
 	if err != nil {
 		return nil
@@ -73,5 +73,5 @@ func changedLength(items Items, name string, v item.Var) *value.ChangedError {
 	if variable == nil {
 		return nil
 	}
-	return value.ChangedLength(v.Data, variable.Type())
+	return codec.ChangedLength(v.Data, variable.Type())
 }

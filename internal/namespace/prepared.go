@@ -7,7 +7,9 @@ import (
 
 	"farm/internal/namespace/form"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 // Prepared is an item that a client has made for a form. Given.Set checks only its types, and puts
@@ -21,7 +23,7 @@ type Prepared struct {
 var ErrOtherForm = errors.New("the value was made for another form of the variable")
 
 // Form returns the form in which a client can make the variable's item, so that the result is that
-// of Set. Of a unit in the mode Exact it needs only value.Types, and of other values nothing. It
+// of Set. Of a unit in the mode Exact it needs only codec.Types, and of other values nothing. It
 // leaves all errors to Set.
 func (x Given) Form(items Items, name string) form.Form {
 	if x.Engine != "" {
@@ -34,16 +36,16 @@ func (x Given) Form(items Items, name string) form.Form {
 // form also returns the assignment for the form, whose data is only a static header.
 func (x Given) form(items Items, name string) (form.Form, assignment) {
 	v, _, err := lookupVariable(items, name)
-	isNew, isDeclared := errors.Is(err, ErrNoVariable), x.Unit && x.Mode == value.Exact
+	isNew, isDeclared := errors.Is(err, ErrNoVariable), x.Unit && x.Mode == gotypes.Exact
 	sharesMemory := v.Owner != "" || len(v.Shares) > 0
 	switch {
 	case checkVariableName(items, name) != nil, err != nil && !isNew, sharesMemory:
 		return nil, assignment{}
 	case isNew && len(x.Example) > 0:
-		if v.Data, v.Type, err = value.InferJSON(x.Example); err != nil {
+		if v.Data, v.Type, err = valuejson.InferJSON(x.Example); err != nil {
 			return nil, assignment{}
 		}
-		return formLike(v, value.ReadOptions{}, false)
+		return formLike(v, valuejson.ReadOptions{}, false)
 	case isNew && !isDeclared:
 		return form.Inferred(), assignment{}
 	case isDeclared:
@@ -51,7 +53,7 @@ func (x Given) form(items Items, name string) (form.Form, assignment) {
 	case hasMarks(items), !x.Unit && !x.Strict && mayHaveOldForm(items, v) && changedLength(items, name, v) != nil:
 		return nil, assignment{}
 	}
-	return formLike(v, value.ReadOptions{Methods: declaredMethods(items)}, !x.Unit && !value.IsZero(v.Data, 0))
+	return formLike(v, valuejson.ReadOptions{Methods: declaredMethods(items)}, !x.Unit && !gotypes.IsZero(v.Data, 0))
 }
 
 // declaredForm is form for a Go value with its declaration.
@@ -65,11 +67,11 @@ func (x Given) declaredForm(items Items, name string, v item.Var, isNew bool) (f
 			return nil, assignment{}
 		}
 	}
-	return formLike(v, value.ReadOptions{}, false)
+	return formLike(v, valuejson.ReadOptions{}, false)
 }
 
 // formLike returns the form for a variable that keeps its type.
-func formLike(v item.Var, opt value.ReadOptions, hasData bool) (form.Form, assignment) {
+func formLike(v item.Var, opt valuejson.ReadOptions, hasData bool) (form.Form, assignment) {
 	header, err := opt.Header(v.Data)
 	if err != nil {
 		return nil, assignment{}
@@ -83,7 +85,7 @@ func (x Given) ownTypes(items Items, name string, unit []byte) (a assignment, er
 	if err != nil {
 		return a, err
 	}
-	if a.data, a.typ, err = value.DeclareTypes(unit, s); err != nil {
+	if a.data, a.typ, err = gotypes.DeclareTypes(unit, s); err != nil {
 		return a, err
 	}
 	a.declared, err = s.changes()
@@ -101,7 +103,7 @@ func (x Given) prepared(items Items, name string) (assignment, error) {
 		a, err = x.ownTypes(items, name, v.Data)
 	}
 	if err == nil {
-		_, err = value.Types(v.Data)
+		_, err = codec.Types(v.Data)
 	}
 	if err != nil || !bytes.HasPrefix(x.Prepared.Beginning, item.Var{Type: a.typ, Data: a.data}.Encode()) {
 		return a, errors.New("the encoded value does not have the type of the variable")
@@ -122,7 +124,7 @@ func CheckItem(size int, first []byte, next func() ([]byte, error)) error {
 	return err
 }
 
-// errDamaged replaces the *value.CorruptError of a value from a client, which would stand for a
+// errDamaged replaces the *codec.CorruptError of a value from a client, which would stand for a
 // damaged namespace.
 var errDamaged = errors.New("the encoded value is damaged")
 
@@ -132,14 +134,14 @@ func checkUnit(unit []byte) error {
 }
 
 func checkPieces(size int, first []byte, next func() ([]byte, error)) error {
-	err := value.Check(size, func() (piece []byte, err error) {
+	err := codec.Check(size, func() (piece []byte, err error) {
 		if first == nil {
 			return next()
 		}
 		piece, first = first, nil
 		return piece, nil
 	})
-	if corrupt, ok := errors.AsType[*value.CorruptError](err); ok {
+	if corrupt, ok := errors.AsType[*codec.CorruptError](err); ok {
 		return fmt.Errorf("%w at byte %d: %s", errDamaged, corrupt.Offset, corrupt.Reason)
 	}
 	return err

@@ -12,7 +12,7 @@ import (
 
 	"farm/internal/engine/cell"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 	"farm/internal/value/schema"
 )
 
@@ -266,7 +266,7 @@ func (b *binder) compareFields(receiver string) {
 // hasData reports whether a variable exists, and is not known to be zero.
 func hasData(items Items, name string) bool {
 	u, err := LocateValue(items, name)
-	return !errors.Is(err, ErrNoVariable) && !value.IsZero(u.Data, u.Root)
+	return !errors.Is(err, ErrNoVariable) && !gotypes.IsZero(u.Data, u.Root)
 }
 
 // compile checks the collected declarations together with the code of the namespace, and stores the

@@ -7,7 +7,8 @@ import (
 	"testing"
 
 	"farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 type level int
@@ -19,7 +20,7 @@ func TestBindMarksTheTypesWithJSONMethods(t *testing.T) {
 		Orders []order
 		Level  level
 	}
-	r, err := value.NewReceiver(reflect.TypeFor[shop](), nil, nil, value.CodecLimits{})
+	r, err := gotypes.NewReceiver(reflect.TypeFor[shop](), nil, nil, codec.Limits{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +30,7 @@ func TestBindMarksTheTypesWithJSONMethods(t *testing.T) {
 	}
 	var marked []string
 	for key := range b.Put {
-		if name, ok := strings.CutSuffix(key, value.InGoForm); ok {
+		if name, ok := strings.CutSuffix(key, gotypes.InGoForm); ok {
 			marked = append(marked, name[strings.LastIndexAny(name, "/_")+1:])
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"farm/internal/engine/cell"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // A declared variable takes a new version of its program's type when the old version cannot hold a
@@ -109,7 +109,7 @@ func (s *typeScope) onlyUsedBy(own map[string]bool, others Items) map[string]boo
 			owner := others[item.VarPrefix+v.Owner]
 			data = owner[len(VariableHead(owner)):]
 		}
-		held, err := value.DeclaredTypes(data)
+		held, err := codec.DeclaredTypes(data)
 		if err != nil && s.mayHoldAnyType(v.Type) {
 			return nil
 		}
@@ -165,7 +165,7 @@ func identifiers(source string) (words []string) {
 	}
 }
 
-// Name implements value.TypeScope.
+// Name implements gotypes.TypeScope.
 func (r retyper) Name(name string) string {
 	free := r.typeScope.Name(name)
 	for version := 2; r.avoided[free]; version++ {
@@ -174,7 +174,7 @@ func (r retyper) Name(name string) string {
 	return free
 }
 
-// Declare implements value.TypeScope.
+// Declare implements gotypes.TypeScope.
 func (r retyper) Declare(name, underlying string) error {
 	switch err := r.typeScope.Declare(name, underlying); {
 	case !errors.Is(err, errRedeclare), r.avoided[name]:

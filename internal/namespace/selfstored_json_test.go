@@ -6,7 +6,8 @@ import (
 	"testing"
 
 	"farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // constant stores itself, because its field cannot be copied.
@@ -39,13 +40,13 @@ func TestJSONCannotChangeATypeThatStoresItself(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sent, err := value.Exact.Encode(reflect.ValueOf(given))
+	sent, err := gotypes.Exact.Encode(reflect.ValueOf(given))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, unit := range [][]byte{stored.Data, sent} {
 		var back container
-		if err := value.Exact.Decode(value.Codec{}, unit, 0, value.Root{Value: reflect.ValueOf(&back).Elem()}); err != nil {
+		if err := gotypes.Exact.Decode(codec.Codec{}, unit, 0, codec.Root{Value: reflect.ValueOf(&back).Elem()}); err != nil {
 			t.Fatal(err)
 		}
 		if got := back.C.get(); got != "a" {
@@ -53,7 +54,7 @@ func TestJSONCannotChangeATypeThatStoresItself(t *testing.T) {
 		}
 	}
 
-	r, err := value.NewReceiver(reflect.TypeFor[container](), nil, nil, value.CodecLimits{})
+	r, err := gotypes.NewReceiver(reflect.TypeFor[container](), nil, nil, codec.Limits{})
 	if err != nil {
 		t.Fatal(err)
 	}

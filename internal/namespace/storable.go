@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"farm/internal/engine/cell"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // CheckStorable returns *UnserializableError if a cell would certainly leave a value in a variable
@@ -13,9 +13,9 @@ import (
 func CheckStorable(u *cell.Unit) error {
 	for _, l := range u.FinalValues {
 		if l.Locked {
-			return &UnserializableError{Variable: l.Name, Path: l.Path, Reason: "a locked mutex", Remedy: value.RemedyUnlock, Pos: l.Pos}
+			return &UnserializableError{Variable: l.Name, Path: l.Path, Reason: "a locked mutex", Remedy: codec.RemedyUnlock, Pos: l.Pos}
 		}
-		reason := value.UnstorableReason(l.Type)
+		reason := codec.UnstorableReason(l.Type)
 		if strings.HasPrefix(l.From, "context.With") && l.From != "context.WithValue" && l.From != "context.WithoutCancel" {
 			reason = "part of a context that can be cancelled"
 		}

@@ -18,14 +18,14 @@ import (
 	"farm/internal/engine/typeinfo"
 	"farm/internal/engine/typeinfo/packages"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 // errRedeclare is the remedy if a type of a client disagrees with the namespace's type of the same
 // name.
 var errRedeclare = errors.New("declare the type again in a cell")
 
-// typeScope declares the types of a client in a namespace. It implements value.TypeScope. A node
+// typeScope declares the types of a client in a namespace. It implements gotypes.TypeScope. A node
 // runs it, so it only parses declarations, and never compiles them.
 type typeScope struct {
 	parsedItems
@@ -77,7 +77,7 @@ func (s *typeScope) isTaken(name string) bool {
 	return isVariable || s.imports[name] != "" || s.find(name) != nil || types.Universe.Lookup(name) != nil
 }
 
-// Imported implements value.TypeScope. It adds the import if the namespace lacks it.
+// Imported implements gotypes.TypeScope. It adds the import if the namespace lacks it.
 func (s *typeScope) Imported(pkg, name string) string {
 	needsVM := slices.Contains(packages.Gonum, pkg) || slices.Contains(packages.VMOnly, pkg)
 	allowed := slices.Contains(packages.Allowed, pkg)
@@ -103,7 +103,7 @@ func (s *typeScope) Imported(pkg, name string) string {
 // libraries has the packages that LibraryType has read, by their paths.
 var libraries sync.Map
 
-// LibraryType implements value.TypeScope.
+// LibraryType implements gotypes.TypeScope.
 func (s *typeScope) LibraryType(path, name string) types.Type {
 	pkg, isKnown := libraries.Load(path)
 	if !isKnown {
@@ -119,7 +119,7 @@ func (s *typeScope) LibraryType(path, name string) types.Type {
 	return nil
 }
 
-// Name implements value.TypeScope. A type keeps its name unless something other than a type has it.
+// Name implements gotypes.TypeScope. A type keeps its name unless something other than a type has it.
 func (s *typeScope) Name(name string) string {
 	for s.isTaken(name) {
 		if d := s.find(name); d != nil && d.Kind == cell.KindType {
@@ -130,7 +130,7 @@ func (s *typeScope) Name(name string) string {
 	return name
 }
 
-// Declare implements value.TypeScope. An existing struct can have further fields. It gains the
+// Declare implements gotypes.TypeScope. An existing struct can have further fields. It gains the
 // missing fields unless that could break a function.
 func (s *typeScope) Declare(name, underlying string) error {
 	source := "type " + name + " " + underlying
@@ -175,10 +175,10 @@ func (s *typeScope) Declare(name, underlying string) error {
 	return nil
 }
 
-// MarkGoForm implements value.TypeScope. The mark is a constant, so it stays when a cell declares
+// MarkGoForm implements gotypes.TypeScope. The mark is a constant, so it stays when a cell declares
 // the type again.
 func (s *typeScope) MarkGoForm(name string) error {
-	name += value.InGoForm
+	name += gotypes.InGoForm
 	if s.isTaken(name) {
 		return nil
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+
+	"farm/internal/value/codec"
 )
 
 // This file encodes the values that handlers and cells save as checkpoints.
@@ -29,8 +31,8 @@ func EncodeCheckpoint(v any) ([]byte, error) {
 	if v == nil || at.IsNil() {
 		return nil, errors.New("the checkpoint is nil")
 	}
-	units, err := Encode(root(at), CodecLimits{MaxBytes: MaxCheckpointBytes})
-	if e, ok := errors.AsType[*LimitError](err); ok && e.Limit == MaxCheckpointBytes {
+	units, err := codec.Encode(root(at), codec.Limits{MaxBytes: MaxCheckpointBytes})
+	if e, ok := errors.AsType[*codec.LimitError](err); ok && e.Limit == MaxCheckpointBytes {
 		return nil, ErrCheckpointTooLarge
 	}
 	if err != nil {
@@ -51,12 +53,12 @@ func CheckCheckpointTarget(v any) error {
 // unchanged. v must have passed CheckCheckpointTarget.
 func DecodeCheckpoint(data []byte, v any) error {
 	at := reflect.ValueOf(v)
-	if err := Decode(data, root(at), CodecLimits{MaxBytes: MaxCheckpointBytes}); err != nil {
+	if err := codec.Decode(data, root(at), codec.Limits{MaxBytes: MaxCheckpointBytes}); err != nil {
 		return fmt.Errorf("the checkpoint does not fit a variable of type %s: %w", at.Type().Elem(), err)
 	}
 	return nil
 }
 
-func root(pointer reflect.Value) []Root {
-	return []Root{{Name: "checkpoint", Value: pointer.Elem()}}
+func root(pointer reflect.Value) []codec.Root {
+	return []codec.Root{{Name: "checkpoint", Value: pointer.Elem()}}
 }

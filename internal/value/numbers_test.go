@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"gonum.org/v1/gonum/mat"
+
+	"farm/internal/value/gotypes"
 )
 
 func TestNumbers(t *testing.T) {
@@ -30,11 +32,11 @@ func TestNumbers(t *testing.T) {
 		if c.want == nil {
 			c.want = c.stored
 		}
-		unit, err := FromGo(c.stored)
+		unit, err := gotypes.FromGo(c.stored)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := Numbers(unit, 0)
+		got, err := gotypes.Numbers(unit, 0)
 		if err != nil || got.Type() != reflect.TypeOf(c.want) || fmt.Sprint(got) != fmt.Sprint(c.want) {
 			t.Errorf("%T: got %.20v and %v, want %.20v", c.stored, got, err, c.want)
 		}

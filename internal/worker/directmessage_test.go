@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 // Each series continues with the direct messages that a response leaves out, as the tracker does.
@@ -17,7 +17,7 @@ func TestFurtherDirectMessagesEqualSingleOnes(t *testing.T) {
 		func SetB(n int) { B = 10*B + n; farm.VoteToStop() }`
 	var messages []directMessage
 	for i, call := range []string{"SetA", "SetB", "SetA", "SetA"} {
-		encoded, _ := value.FromGo(i + 1)
+		encoded, _ := gotypes.FromGo(i + 1)
 		messages = append(messages, directMessage{task: "t/" + string(rune('a'+i)), call: call, inputs: [][]byte{nil}, encoded: [][]byte{encoded}})
 	}
 	type effects struct {

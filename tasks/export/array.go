@@ -10,7 +10,8 @@ import (
 
 	"farm/internal/tables/npy"
 	"farm/internal/tables/tablefile"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 	"farm/tasks"
 )
 
@@ -41,8 +42,8 @@ func (r *Request) buildArray(ctx context.Context, file *os.File) error {
 		return nil
 	}
 	err := r.scan(ctx, false, begin, func(row *tasks.Row) error {
-		v, err := value.Numbers(row.Values[0].Unit, row.Values[0].Root)
-		if _, ok := errors.AsType[*value.MismatchError](err); ok {
+		v, err := gotypes.Numbers(row.Values[0].Unit, row.Values[0].Root)
+		if _, ok := errors.AsType[*codec.MismatchError](err); ok {
 			err = fmt.Errorf("%w; a table, such as a .parquet file, can hold it", err)
 		}
 		if err == nil {

@@ -27,7 +27,7 @@ import (
 	"farm/internal/tables/npy"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 	"farm/tasks"
 )
 
@@ -207,9 +207,9 @@ func inVariable(err error, variable, namespace string) error {
 
 // withKind adds tasks.ErrLimit or tasks.ErrInvalid to the errors of values and formats.
 func withKind(err error) error {
-	_, isLarge := errors.AsType[*value.LimitError](err)
-	_, isMismatch := errors.AsType[*value.MismatchError](err)
-	_, isCycle := errors.AsType[*value.CycleError](err)
+	_, isLarge := errors.AsType[*codec.LimitError](err)
+	_, isMismatch := errors.AsType[*codec.MismatchError](err)
+	_, isCycle := errors.AsType[*codec.CycleError](err)
 	switch {
 	case errors.Is(err, tasks.ErrLimit):
 	case isLarge, headroom.IsRefusal(err), errors.Is(err, records.ErrLimit), errors.Is(err, npy.ErrLimit):

@@ -12,7 +12,9 @@ import (
 	"farm/internal/base/text/plainjson"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 	"farm/tasks"
 )
 
@@ -21,7 +23,7 @@ type rowFile struct {
 	*Request
 	content records.Output
 	stored  *spool
-	columns []*value.Rows // for each variable
+	columns []*valuejson.Rows // for each variable
 	notes   []string
 	isNoted []bool // for each variable: a note says that its JSON methods do not run
 }
@@ -50,7 +52,7 @@ func (r *Request) writeRows(ctx context.Context, out *tablefile.Output, content 
 func (f *rowFile) begin() error {
 	f.columns, f.notes, f.isNoted = nil, nil, make([]bool, len(f.variables))
 	for range f.variables {
-		f.columns = append(f.columns, value.NewRows(value.RowOptions{Elements: f.elements, Column: records.ColumnOfTag}))
+		f.columns = append(f.columns, valuejson.NewRows(valuejson.RowOptions{Elements: f.elements, Column: records.ColumnOfTag}))
 	}
 	return f.stored.reset()
 }
@@ -67,7 +69,7 @@ func (f *rowFile) add(row *tasks.Row) error {
 			continue
 		}
 		err := f.columns[i].Survey(x.Unit, x.Root, row.Namespace)
-		if _, ok := errors.AsType[*value.MismatchError](err); ok {
+		if _, ok := errors.AsType[*codec.MismatchError](err); ok {
 			err = fmt.Errorf("%w; a .jsonl file holds values of any types", err)
 		}
 		if err != nil {
@@ -83,7 +85,7 @@ func (f *rowFile) noteMethods(variable int, x tasks.StoredValue) {
 		return
 	}
 	hasMethod := func(name, method string) bool { return slices.Contains(x.Methods, name+"."+method) }
-	if note := value.ForeignJSON(x.Unit, x.Root, hasMethod); note != "" {
+	if note := gotypes.ForeignJSON(x.Unit, x.Root, hasMethod); note != "" {
 		f.notes, f.isNoted[variable] = append(f.notes, f.variables[variable]+": "+note), true
 	}
 }
@@ -174,10 +176,10 @@ func (f *rowFile) writeValue(row *tasks.Row, variable int, each func([]byte) err
 		return nil
 	}
 	losses, err := f.columns[variable].Write(x.Unit, x.Root, each)
-	if e, ok := errors.AsType[*value.LimitError](err); ok && e.What == "MaxBytes" {
+	if e, ok := errors.AsType[*codec.LimitError](err); ok && e.What == "MaxBytes" {
 		err = fmt.Errorf("%w: the JSON of a row has more than %d bytes; gather writes a row for each element, and .npy holds a whole array", tasks.ErrLimit, e.Limit)
 	}
-	if lacking := value.DataLosses(losses); err == nil && len(lacking) > 0 {
+	if lacking := valuejson.DataLosses(losses); err == nil && len(lacking) > 0 {
 		err = fmt.Errorf("%w: the file is not written, because it would lose data: %s", tasks.ErrInvalid, strings.Join(lacking, "; "))
 	}
 	return inVariable(err, f.variables[variable], row.Namespace)

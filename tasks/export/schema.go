@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"farm/internal/tables/records"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 )
 
 // rowSchema returns the schema of the rows of a table.
@@ -33,25 +33,25 @@ func withUntypedColumns(row *records.Schema) *records.Schema {
 }
 
 // schemaOf returns the schema for a column or a part of it. place names it in notes.
-func (f *rowFile) schemaOf(c *value.Column, place string) *records.Schema {
+func (f *rowFile) schemaOf(c *valuejson.Column, place string) *records.Schema {
 	switch c.Kind {
-	case value.BoolColumn:
+	case valuejson.BoolColumn:
 		return &records.Schema{Kind: records.Bool}
-	case value.NumberColumn:
+	case valuejson.NumberColumn:
 		return numberSchema(c)
-	case value.DurationColumn:
+	case valuejson.DurationColumn:
 		return &records.Schema{Kind: records.Integer, Bits: 64, Duration: true}
-	case value.TimeColumn:
+	case valuejson.TimeColumn:
 		return f.timeSchema(c, place)
-	case value.TextColumn:
+	case valuejson.TextColumn:
 		return &records.Schema{Kind: records.String}
-	case value.BytesColumn:
+	case valuejson.BytesColumn:
 		return &records.Schema{Kind: records.Bytes}
-	case value.ListColumn:
+	case valuejson.ListColumn:
 		return &records.Schema{Kind: records.List, Elem: f.schemaOf(c.Elem, place)}
-	case value.MapColumn:
+	case valuejson.MapColumn:
 		return &records.Schema{Kind: records.Map, Key: numberSchema(c), Elem: f.schemaOf(c.Elem, place)}
-	case value.StructColumn:
+	case valuejson.StructColumn:
 		s := &records.Schema{Kind: records.Struct}
 		for _, field := range c.Fields {
 			s.Fields = append(s.Fields, records.SchemaField{Name: field.Name, Schema: f.schemaOf(field, place+"."+field.Name)})
@@ -63,7 +63,7 @@ func (f *rowFile) schemaOf(c *value.Column, place string) *records.Schema {
 }
 
 // numberSchema returns the schema for the numbers in a column, or for the keys of its maps.
-func numberSchema(c *value.Column) *records.Schema {
+func numberSchema(c *valuejson.Column) *records.Schema {
 	switch size, isFloat, isUnsigned := c.Number(); {
 	case size == 0:
 		return &records.Schema{Kind: records.String}
@@ -75,7 +75,7 @@ func numberSchema(c *value.Column) *records.Schema {
 }
 
 // timeSchema returns a schema with which Parquet keeps each digit of the times in a column.
-func (f *rowFile) timeSchema(c *value.Column, place string) *records.Schema {
+func (f *rowFile) timeSchema(c *valuejson.Column, place string) *records.Schema {
 	if f.content.Format == records.Parquet && c.HasNanoseconds && c.HasRemoteTime {
 		const note = "the times in %s are texts, because Parquet has nanoseconds only for the years 1677 to 2262; " +
 			"a *time.Time can be nil instead of zero"

@@ -56,7 +56,7 @@ var outside = map[string][]string{
 	"github.com/hashicorp/go-msgpack":     {"replica/internal/consensus"},
 	"github.com/hashicorp/yamux":          {"cmd/farm/internal/remote/tunnel"},
 	"github.com/hashicorp/raft-wal":       {"replica/internal/consensus"},
-	"github.com/traefik/yaegi":            {"internal/engine/yaegi/...", "internal/engine/typeinfo/gen/blob", "internal/value/internal/codec"},
+	"github.com/traefik/yaegi":            {"internal/engine/yaegi/...", "internal/engine/typeinfo/gen/blob", "internal/value/codec"},
 	"golang.org/x/tools":                  {"internal/engine/...", "internal/namespace/gotest", "chaos/compat"},
 	"gonum.org/v1/gonum":                  {"internal/engine/vm/gonum", "examples/kmeans/model", "internal/namespace/live", "internal/value"},
 	"github.com/bufbuild/protocompile":    {"internal/api/generate"},
@@ -103,7 +103,7 @@ var pure = []string{
 
 // engineFree lists packages that are part of client programs. They must not depend on an
 // engine, not even indirectly.
-var engineFree = []string{"tasks", "tasks/taskstest", "internal/api", "internal/namespace", "internal/engine/cell", "internal/value", "internal/engine/typeinfo", "scheduler", "fsm"}
+var engineFree = []string{"tasks", "tasks/taskstest", "internal/api", "internal/namespace", "internal/engine/cell", "internal/value", "internal/value/gotypes", "internal/engine/typeinfo", "scheduler", "fsm"}
 
 // notInTasks lists what package tasks must not link: the code for cells, the sandbox, and the large
 // libraries for data files.

@@ -1,4 +1,4 @@
-// Package userpackage tells package value which package of a program has the user's functions.
+// Package userpackage tells package codec which package of a program has the user's functions.
 //
 // The fold of a program runs as a cell, where the declarations of that package belong to package
 // main. So encoded values must give their types the same names.

@@ -17,7 +17,9 @@ import (
 
 	"farm/internal/base/text/plainjson"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 // Form is a rule, followed by an item that ends after its types. The empty Form means that the
@@ -49,7 +51,7 @@ func Typed(typ string, header []byte, hasData bool) Form {
 type Source struct {
 	Value        []byte
 	Unit, Strict bool
-	Mode         value.Mode
+	Mode         gotypes.Mode
 }
 
 // ErrNeedsLeader means that a client cannot make an item.
@@ -79,8 +81,8 @@ func (f Form) Make(x Source) (head, unit []byte, err error) {
 	case f[0] == ruleInfer && x.Unit:
 		unit, v.Type, err = x.Mode.Infer(x.Value)
 	case f[0] == ruleInfer:
-		unit, v.Type, err = value.InferJSON(x.Value)
-	case !x.Unit && f.HeadFor(x.Value) != nil && value.HasOnlyData(x.Value): // the stored form of a variable, from a notebook
+		unit, v.Type, err = valuejson.InferJSON(x.Value)
+	case !x.Unit && f.HeadFor(x.Value) != nil && codec.HasOnlyData(x.Value): // the stored form of a variable, from a notebook
 		return f.HeadFor(x.Value), x.Value, nil
 	default:
 		if v, err = item.ParseVar("", f[1:]); err == nil {
@@ -91,14 +93,14 @@ func (f Form) Make(x Source) (head, unit []byte, err error) {
 }
 
 func (x Source) convert(sample []byte, hasData bool) ([]byte, error) {
-	opt := value.ReadOptions{Strict: x.Strict}
+	opt := valuejson.ReadOptions{Strict: x.Strict}
 	if x.Unit {
 		return x.Mode.Convert(sample, x.Value, opt)
 	}
 	if hasData && plainjson.HasReplacement(x.Value) {
 		return nil, ErrNeedsLeader
 	}
-	opt.Unexported, opt.Gaps = true, value.Gaps{}
+	opt.Unexported, opt.Gaps = true, valuejson.Gaps{}
 	unit, err := opt.FromJSON(sample, 0, x.Value)
 	if err == nil && hasData && !opt.Gaps.IsEmpty() {
 		return nil, ErrNeedsLeader

@@ -16,7 +16,8 @@ import (
 	"farm/internal/engine/cell"
 	ns "farm/internal/namespace"
 	"farm/internal/tables/records"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/valuejson"
 )
 
 // fitInputs converts the inputs for the parameters of the function u, and prints the warnings about
@@ -104,9 +105,9 @@ func (t *tx) setEncodedArg(v cell.Var, i int) (done bool, err error) {
 	}
 	s := t.inst.vars[v.Name]
 	s.clear()
-	codec := t.codec(t.env, t.live.lim.Value)
-	root := value.Root{Name: "v", Type: v.Type, Value: s.v}
-	types, ok := codec.Engine.(value.FuncEngine)
+	coder := t.codec(t.env, t.live.lim.Value)
+	root := codec.Root{Name: "v", Type: v.Type, Value: s.v}
+	types, ok := coder.Engine.(codec.FuncEngine)
 	held := v.Expr == "any" && t.run.InputType != "" && ok
 	if held { // the interface receives a value of the original type
 		typ, rt, err := types.TypeOf(t.run.InputType)
@@ -116,9 +117,9 @@ func (t *tx) setEncodedArg(v cell.Var, i int) (done bool, err error) {
 		root.Type, root.Value = typ, reflect.New(rt).Elem()
 	}
 	if enc := t.encodedInput(i); enc != nil {
-		err = codec.Decode(enc, []value.Root{root})
+		err = coder.Decode(enc, []codec.Root{root})
 	} else if held {
-		err = value.DecodeJSON(root.Type, root.Value, t.run.Inputs[i])
+		err = valuejson.DecodeJSON(root.Type, root.Value, t.run.Inputs[i])
 	} else {
 		return false, nil
 	}
@@ -136,7 +137,7 @@ func (t *tx) setEncodedArg(v cell.Var, i int) (done bool, err error) {
 
 // hasTypeOf reports whether the type of an encoded value has the same name as that of a variable.
 func hasTypeOf(encoded []byte, v cell.Var) bool {
-	text, err := value.TypeString(encoded, 0)
+	text, err := codec.TypeString(encoded, 0)
 	return err == nil && text == types.TypeString(v.Type, (*types.Package).Name)
 }
 
@@ -145,7 +146,7 @@ func hasTypeOf(encoded []byte, v cell.Var) bool {
 func (t *tx) setFromJSON(ctx context.Context, v cell.Var, to reflect.Value, j []byte) error {
 	has := t.live.jsonMethodsOf(t.env)
 	if has == nil || !t.inst.eng.CompiledSeesMethods() {
-		return value.ReadOptions{Strict: t.run.Strict}.DecodeJSON(v.Type, to, j)
+		return valuejson.ReadOptions{Strict: t.run.Strict}.DecodeJSON(v.Type, to, j)
 	}
 	into, decoded := reflect.New(to.Type()), false
 	err := t.inst.eng.CallCompiled(ctx, func() error {
@@ -167,9 +168,9 @@ func (t *tx) setFromJSON(ctx context.Context, v cell.Var, to reflect.Value, j []
 		to.Set(into.Elem())
 		return nil
 	}
-	// Package value accepts more input than encoding/json, whose errors depend on the Go version.
-	opt := value.ReadOptions{Strict: t.run.Strict}
-	if !value.HasUnmarshaler(to.Type()) {
+	// Package valuejson accepts more input than encoding/json, whose errors depend on the Go version.
+	opt := valuejson.ReadOptions{Strict: t.run.Strict}
+	if !valuejson.HasUnmarshaler(to.Type()) {
 		return opt.DecodeJSON(v.Type, to, j)
 	}
 	into.Elem().SetZero()

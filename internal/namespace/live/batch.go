@@ -189,7 +189,7 @@ func (b *batch) setArgsDirectly(i int) bool {
 
 func (b *batch) returnedError() bool { return b.values < len(b.outs) && !b.outs[b.values].v.IsZero() }
 
-// directResult returns the JSON for the current call, or nil if that needs package value.
+// directResult returns the JSON for the current call, or nil if that needs package valuejson.
 func (b *batch) directResult() json.RawMessage {
 	if b.values == 0 || b.run.Last && len(b.results) < b.calls-1 {
 		return nullJSON

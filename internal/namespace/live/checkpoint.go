@@ -12,6 +12,7 @@ import (
 
 	"farm/internal/namespace/internal/item"
 	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // An attempt that continues from a checkpoint skips the code before it. That is only right if the
@@ -165,16 +166,16 @@ func (s *submissions) scopeForSaving() (checkpointScope, error) {
 // of follows its name in the error.
 func (t *tx) checkUnchanged(of string) error {
 	const remedy = "which a later attempt would not repeat: change variables after the last checkpoint"
-	var roots []value.Root
+	var roots []codec.Root
 	for name, v := range t.touched {
 		if x := t.inst.vars[name]; x.item != nil {
-			roots = append(roots, value.Root{Name: name, Type: v.Type, Value: x.v})
+			roots = append(roots, codec.Root{Name: name, Type: v.Type, Value: x.v})
 		}
 	}
 	if len(roots) == 0 {
 		return nil
 	}
-	slices.SortFunc(roots, func(a, b value.Root) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(roots, func(a, b codec.Root) int { return strings.Compare(a.Name, b.Name) })
 	units, err := t.codec(t.env, t.live.lim.variable).Encode(roots)
 	if err != nil { // the old values could be encoded
 		return fmt.Errorf("the code has changed a variable%s, %s (%w)", of, remedy, err)
@@ -193,18 +194,18 @@ func (t *tx) checkUnchanged(of string) error {
 
 // hasSameValues reports whether stored data has the values of a complete encoding. A patch can have
 // given other numbers to its objects, so data with other bytes is decoded and encoded again.
-func (t *tx) hasSameValues(stored []byte, u value.Unit) bool {
+func (t *tx) hasSameValues(stored []byte, u codec.Unit) bool {
 	if bytes.Equal(stored, u.Data) {
 		return true
 	}
-	copies := make([]value.Root, len(u.Names))
+	copies := make([]codec.Root, len(u.Names))
 	for i, name := range u.Names {
-		copies[i] = value.Root{Name: name, Type: t.touched[name].Type, Value: reflect.New(t.inst.vars[name].v.Type()).Elem()}
+		copies[i] = codec.Root{Name: name, Type: t.touched[name].Type, Value: reflect.New(t.inst.vars[name].v.Type()).Elem()}
 	}
-	codec := t.codec(t.env, t.live.lim.variable)
-	if codec.Decode(stored, copies) != nil { // other variables share the memory
+	coder := t.codec(t.env, t.live.lim.variable)
+	if coder.Decode(stored, copies) != nil { // other variables share the memory
 		return false
 	}
-	again, err := codec.Encode(copies)
+	again, err := coder.Encode(copies)
 	return err == nil && bytes.Equal(again[0].Data, u.Data)
 }

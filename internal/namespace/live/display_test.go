@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 )
 
 func TestDisplayShowsWhatJSONHides(t *testing.T) {
@@ -49,7 +49,7 @@ func TestLongDisplayIsCut(t *testing.T) {
 		`import "strings"; type text struct{ s string }; text{"a" + strings.Repeat("é", 100000)}`: `{"s":"aé`,
 	} {
 		res, err := runOn(t, New(LoadOptions{}), ns.EngineVM, source)
-		if d := res.Display; err != nil || string(res.JSON) != "{}" || !strings.HasPrefix(d, start) || !strings.HasSuffix(d, "…") || len(d) > value.DefaultViewBytes+len("…") {
+		if d := res.Display; err != nil || string(res.JSON) != "{}" || !strings.HasPrefix(d, start) || !strings.HasSuffix(d, "…") || len(d) > valuejson.DefaultViewBytes+len("…") {
 			t.Errorf("%s: %d bytes, %.40s, %v", source, len(d), d, err)
 		}
 	}

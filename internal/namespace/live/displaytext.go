@@ -9,7 +9,7 @@ import (
 
 	"farm/internal/engine/cell"
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 )
 
 // maxStringTime limits the time for all calls of String that the display of a result needs.
@@ -33,7 +33,7 @@ func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
 	list := make([]json.RawMessage, len(u.Out))
 	err := t.inst.eng.CallCompiled(ctx, func() error {
 		for i, v := range u.Out {
-			list[i] = value.DisplayWithMethods(t.inst.vars[v.Name].v, value.DefaultViewBytes)
+			list[i] = valuejson.DisplayWithMethods(t.inst.vars[v.Name].v, valuejson.DefaultViewBytes)
 		}
 		return nil
 	})
@@ -60,5 +60,5 @@ func (t *tx) showsTexts(u *unit, res *ns.RunResult) bool {
 	if !isValueOfCell || !t.inst.eng.CompiledSeesMethods() {
 		return false
 	}
-	return slices.ContainsFunc(u.Out, func(v cell.Var) bool { return value.HasString(t.inst.vars[v.Name].v) })
+	return slices.ContainsFunc(u.Out, func(v cell.Var) bool { return valuejson.HasString(t.inst.vars[v.Name].v) })
 }

@@ -6,7 +6,7 @@ import (
 
 	ns "farm/internal/namespace"
 	"farm/internal/testutil/tier"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 )
 
 func TestDisplayUsesString(t *testing.T) {
@@ -41,7 +41,7 @@ type plain struct{ x int }
 		}
 	}
 	res, err := runOn(t, New(LoadOptions{}), ns.EngineVM, types+"make([]color, 100000)")
-	if d := res.Display; err != nil || !strings.HasPrefix(d, `["red",`) || !strings.HasSuffix(d, "…") || len(d) > value.DefaultViewBytes+len("…") {
+	if d := res.Display; err != nil || !strings.HasPrefix(d, `["red",`) || !strings.HasSuffix(d, "…") || len(d) > valuejson.DefaultViewBytes+len("…") {
 		t.Errorf("a long list has the display %.40s of %d bytes, %v", d, len(d), err)
 	}
 }

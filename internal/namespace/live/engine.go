@@ -11,7 +11,8 @@ import (
 	"farm/internal/engine/cell"
 	"farm/internal/engine/vm/rtype"
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/track"
 )
 
 // engine is one instance of an engine, as a live namespace uses it.
@@ -31,9 +32,9 @@ type engine interface {
 	Watch(ctx context.Context) (stop func())
 	// Codec returns the codec's access to the types that values in interfaces have, for the
 	// namespace env.
-	Codec(env *cell.Env) value.Engine
+	Codec(env *cell.Env) codec.Engine
 	// Host returns the variables of the host that cells can access.
-	Host() value.Host
+	Host() codec.Host
 	// Literals returns the function literals that Codec has encountered in variables, by
 	// the names of the declarations that store them.
 	Literals() map[string]*cell.Literal
@@ -84,7 +85,7 @@ type instance struct {
 	vars  map[string]*engineVar
 	units map[int]bool
 
-	tracker value.Tracker // finds the changes of large variables
+	tracker track.Tracker // finds the changes of large variables
 
 	importedNamespaces map[string]*instance // imported namespaces, by their main alias
 	mainAlias          map[string]string    // as in importedList, for all runs so far
@@ -126,7 +127,7 @@ func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, 
 	return inst, nil
 }
 
-var checkStoredTypes = sync.OnceValue(value.CheckGoVersion)
+var checkStoredTypes = sync.OnceValue(codec.CheckGoVersion)
 
 // checkSupported refuses all cells of an engine if this build of farm could compute or store wrong
 // values with it.

@@ -13,7 +13,7 @@ import (
 	"farm/internal/engine/typeinfo"
 	"farm/internal/engine/typeinfo/packages"
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // Release 0.2, built with Go 1.26, has written the files of these tests in testdata, which must
@@ -163,12 +163,12 @@ func storedForms(t *testing.T) string {
 			}
 			static, hash := p.Scope().Lookup(name).Type(), sha256.New()
 			held := reflect.Zero(reflect.SliceOf(rt)).Interface()
-			for form, root := range []value.Root{
+			for form, root := range []codec.Root{
 				{Type: types.NewPointer(static), Value: reflect.New(reflect.PointerTo(rt)).Elem()},
 				{Type: static, Value: reflect.New(rt).Elem()},
 				{Type: types.Universe.Lookup("any").Type(), Value: reflect.ValueOf(&held).Elem()},
 			} {
-				units, err := value.Encode([]value.Root{root}, value.CodecLimits{})
+				units, err := codec.Encode([]codec.Root{root}, codec.Limits{})
 				refused := err != nil
 				if first, ok := laterForms[path+"."+name]; ok && form >= first {
 					own := sha256.Sum256(fmt.Append(nil, units, refused))

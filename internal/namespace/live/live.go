@@ -17,7 +17,7 @@
 // pointers. If the two namespaces give one name different meanings, another engine instance
 // is used.
 //
-// After a run, a value.Tracker encodes the variables that the code could reach, but of a large
+// After a run, a track.Tracker encodes the variables that the code could reach, but of a large
 // variable only the parts that may have changed. The rounds of a loop can put that off
 // (workingcopy.go).
 package live
@@ -39,7 +39,7 @@ import (
 	ns "farm/internal/namespace"
 	"farm/internal/namespace/internal/item"
 	"farm/internal/namespace/subtask"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 	"farm/internal/work/nsimport"
 )
 
@@ -166,7 +166,7 @@ func (l *Loaded) useEngine(engine string) {
 // reset discards the cache.
 func (c *engineCache) reset() {
 	c.closeInstances()
-	value.ClearCache() // the types of the old compiler
+	codec.ClearCache() // the types of the old compiler
 	c.comp = cell.NewCompilerFor(ns.Target(c.engine))
 	c.envs, c.units = map[fingerprint]*cell.Env{}, map[unitKey]*unit{}
 }

@@ -13,6 +13,9 @@ import (
 	ns "farm/internal/namespace"
 	"farm/internal/namespace/internal/farm"
 	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 // A message carries each argument as an encoded value, which the receiver converts to the type of
@@ -82,11 +85,11 @@ func (s *submissions) encodeOnce(arg any) (encoded, j []byte, err error) {
 // encodeArgument returns the two forms of an argument. The JSON can be empty.
 func (s *submissions) encodeArgument(arg any) (encoded, j []byte, err error) {
 	limit := s.lim.Value
-	encoded, err = value.FromGo(arg)
-	if _, refused := errors.AsType[*value.UnserializableError](err); refused { // perhaps only for a lock or an unexported function
-		encoded, err = value.Loose.Encode(reflect.ValueOf(arg))
+	encoded, err = gotypes.FromGo(arg)
+	if _, refused := errors.AsType[*codec.UnserializableError](err); refused { // perhaps only for a lock or an unexported function
+		encoded, err = gotypes.Loose.Encode(reflect.ValueOf(arg))
 	}
-	if e, refused := errors.AsType[*value.UnserializableError](err); refused {
+	if e, refused := errors.AsType[*codec.UnserializableError](err); refused {
 		return nil, nil, fmt.Errorf("value%s is %s", e.Path, e.Reason)
 	}
 	switch {
@@ -95,13 +98,13 @@ func (s *submissions) encodeArgument(arg any) (encoded, j []byte, err error) {
 	case len(encoded) > limit:
 		return nil, nil, &ns.LimitError{What: "encoded value", Limit: int64(limit), Got: int64(len(encoded))}
 	}
-	hasMethods := value.ReadsJSON(arg)
+	hasMethods := gotypes.ReadsJSON(arg)
 	omitsPlain := s.omitsJSON && len(encoded) > maxPlainTwiceBytes && isPlainData(reflect.TypeOf(arg), 0)
 	if !hasMethods && (omitsPlain || len(encoded) > maxTwiceBytes) {
 		return encoded, nil, nil
 	}
 	if !hasMethods {
-		j, _ = value.Marshal(encoded, 0, value.MarshalOptions{}) // fails for some types of the standard library
+		j, _ = valuejson.Marshal(encoded, 0, valuejson.MarshalOptions{}) // fails for some types of the standard library
 	}
 	if j == nil {
 		j, _ = plainjson.Marshal(arg) // a value with a cycle has no JSON, and needs none
@@ -167,7 +170,7 @@ func dropSecondForm(x *ns.Submission) (removed int) {
 		if encoded == nil || len(x.Inputs[i]) == 0 {
 			continue
 		}
-		if j, err := value.Marshal(encoded, 0, value.MarshalOptions{}); err == nil && bytes.Equal(j, x.Inputs[i]) {
+		if j, err := valuejson.Marshal(encoded, 0, valuejson.MarshalOptions{}); err == nil && bytes.Equal(j, x.Inputs[i]) {
 			removed, x.Inputs[i] = removed+len(j), nil
 		}
 	}
@@ -179,7 +182,7 @@ func (t *tx) messageJSON(i int) ([]byte, error) {
 	if j := t.run.Inputs[i]; len(j) > 0 {
 		return j, nil
 	}
-	return value.Marshal(t.encodedInput(i), 0, value.MarshalOptions{})
+	return valuejson.Marshal(t.encodedInput(i), 0, valuejson.MarshalOptions{})
 }
 
 // setMessageArgs sets the parameters of a function from the arguments of a message.
@@ -214,9 +217,9 @@ func (t *tx) setArgument(ctx context.Context, v cell.Var, to reflect.Value, i in
 	if t.setExactly(v.Type, to, encoded) {
 		return nil
 	}
-	parameter := value.Root{Name: "argument", Type: v.Type, Value: to}
+	parameter := codec.Root{Name: "argument", Type: v.Type, Value: to}
 	if !t.needsJSON(parameter, i) {
-		return value.Argument.Decode(t.codec(t.env, t.live.lim.Value), encoded, 0, parameter)
+		return gotypes.Argument.Decode(t.codec(t.env, t.live.lim.Value), encoded, 0, parameter)
 	}
 	j, err := t.messageJSON(i)
 	if err != nil {
@@ -227,28 +230,28 @@ func (t *tx) setArgument(ctx context.Context, v cell.Var, to reflect.Value, i in
 
 // needsJSON reports whether the JSON methods of the sender or of the receiver convert argument i to
 // another type.
-func (t *tx) needsJSON(parameter value.Root, i int) bool {
+func (t *tx) needsJSON(parameter codec.Root, i int) bool {
 	encoded, sent := t.encodedInput(i), t.run.Inputs[i]
 	if len(encoded) == 0 { // a stored message of an earlier release can have only JSON
 		return true
 	}
-	byMethods := t.live.jsonMethodsOf(t.env) != nil && value.ReadsJSON(parameter.Value.Interface())
+	byMethods := t.live.jsonMethodsOf(t.env) != nil && gotypes.ReadsJSON(parameter.Value.Interface())
 	if !byMethods && len(sent) > 0 {
-		j, err := value.Marshal(encoded, 0, value.MarshalOptions{})
+		j, err := valuejson.Marshal(encoded, 0, valuejson.MarshalOptions{})
 		byMethods = err != nil || !bytes.Equal(j, sent)
 	}
 	if !byMethods {
 		return false
 	}
-	hasSameFields := value.HasStructure(encoded, parameter) || value.SharesUnexported(encoded, parameter)
-	return !hasSameFields || value.CheckJSON(encoded, 0) == nil
+	hasSameFields := gotypes.HasStructure(encoded, parameter) || gotypes.SharesUnexported(encoded, parameter)
+	return !hasSameFields || gotypes.CheckJSON(encoded, 0) == nil
 }
 
 // setExactly sets a parameter from an encoded value, and reports whether the types agree.
 func (t *tx) setExactly(typ types.Type, to reflect.Value, encoded []byte) bool {
-	codec, rt := t.codec(t.env, t.live.lim.Value), to.Type()
-	if engine, ok := codec.Engine.(value.FuncEngine); ok && types.IsInterface(typ) {
-		text, err := value.TypeString(encoded, 0)
+	coder, rt := t.codec(t.env, t.live.lim.Value), to.Type()
+	if engine, ok := coder.Engine.(codec.FuncEngine); ok && types.IsInterface(typ) {
+		text, err := codec.TypeString(encoded, 0)
 		if err == nil {
 			typ, rt, err = engine.TypeOf(text)
 		}
@@ -257,7 +260,7 @@ func (t *tx) setExactly(typ types.Type, to reflect.Value, encoded []byte) bool {
 		}
 	}
 	v := reflect.New(rt).Elem()
-	if codec.Decode(encoded, []value.Root{{Name: "argument", Type: typ, Value: v}}) != nil {
+	if coder.Decode(encoded, []codec.Root{{Name: "argument", Type: typ, Value: v}}) != nil {
 		return false
 	}
 	to.Set(v)

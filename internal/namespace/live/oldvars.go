@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"farm/internal/engine/cell"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // After a cell has declared a variable again, pointers and closures keep the old variable. That is
@@ -45,7 +45,7 @@ func (t *tx) referrersOf(old cell.Var) (referrers []string) {
 	saved.Set(place)
 	place.SetZero()
 	defer place.Set(saved)
-	target := value.Root{Name: old.Name, Type: old.Type, Value: place}
+	target := codec.Root{Name: old.Name, Type: old.Type, Value: place}
 	candidates := t.sharersOf(target, slices.Sorted(maps.Keys(t.touched)))
 	for i, name := range candidates {
 		if i == maxNamedReferrers {
@@ -58,8 +58,8 @@ func (t *tx) referrersOf(old cell.Var) (referrers []string) {
 
 // sharersOf returns those of the named variables that share memory with a root, also through each
 // other.
-func (t *tx) sharersOf(target value.Root, names []string) []string {
-	roots := []value.Root{target}
+func (t *tx) sharersOf(target codec.Root, names []string) []string {
+	roots := []codec.Root{target}
 	for _, name := range names {
 		if _, exists := t.env.Vars[name]; exists {
 			roots = append(roots, t.rootOf(name))

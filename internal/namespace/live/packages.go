@@ -19,7 +19,7 @@ import (
 	"farm/internal/command/argv"
 	ns "farm/internal/namespace"
 	"farm/internal/namespace/internal/farm"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 	"farm/internal/value/os"
 	"farm/internal/work/nsimport"
 	"farm/internal/work/taskopts"
@@ -41,7 +41,7 @@ type hostPackages struct {
 	submissions    atomic.Pointer[submissions] // tasks that the current run submits; nil before the first run
 	exit           func(code int)              // ends the run and does not return
 	goroutines     func() int                  // returns the number of goroutines of the cell
-	files          value.Host                  // os.Stdout and os.Stderr
+	files          codec.Host                  // os.Stdout and os.Stderr
 
 	mu            sync.Mutex
 	args          []string
@@ -50,7 +50,7 @@ type hostPackages struct {
 
 func (s *hostPackages) init(opt LoadOptions, exit func(code int), goroutines func() int) {
 	s.progress, s.stdout, s.stderr = opt.Progress, opt.Stdout, opt.Stderr
-	s.files = value.Host{"os.Stdout": reflect.ValueOf(os.NewFile(s.stdout)), "os.Stderr": reflect.ValueOf(os.NewFile(s.stderr))}
+	s.files = codec.Host{"os.Stdout": reflect.ValueOf(os.NewFile(s.stdout)), "os.Stderr": reflect.ValueOf(os.NewFile(s.stderr))}
 	s.log = log.New(opt.Stderr, "", log.LstdFlags)
 	s.exit, s.goroutines = exit, goroutines
 	s.task.Store(&ns.TaskInfo{})
@@ -274,4 +274,4 @@ func (s *hostPackages) logMembers() map[string]any {
 }
 
 // Host implements engine.
-func (s *hostPackages) Host() value.Host { return s.files }
+func (s *hostPackages) Host() codec.Host { return s.files }

@@ -22,7 +22,8 @@ import (
 	"farm/internal/engine/vm/stdlib"
 	ns "farm/internal/namespace"
 	"farm/internal/namespace/form"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 type (
@@ -63,7 +64,7 @@ func sentValues() []any {
 // sentSets returns a set of each such value in each way.
 func sentSets(t *testing.T) (list []ns.Given) {
 	for _, v := range sentValues() {
-		for _, x := range []ns.Given{{Mode: value.Exact}, {Mode: value.Exact, Strict: true}, {Mode: value.Loose}, {Mode: value.Plain}} {
+		for _, x := range []ns.Given{{Mode: gotypes.Exact}, {Mode: gotypes.Exact, Strict: true}, {Mode: gotypes.Loose}, {Mode: gotypes.Plain}} {
 			var err error
 			x.Unit = true
 			if x.Value, err = x.Mode.Encode(reflect.ValueOf(v)); err != nil {
@@ -85,12 +86,12 @@ func sentSets(t *testing.T) (list []ns.Given) {
 func prepare(items ns.Items, x ns.Given) (request ns.Given, item []byte) {
 	request = x
 	request.Value = nil
-	if x.Mode == value.Exact {
-		request.Value, _ = value.Types(x.Value) // after an error, there is no form
+	if x.Mode == gotypes.Exact {
+		request.Value, _ = codec.Types(x.Value) // after an error, there is no form
 	}
 	f := request.Form(items, "v")
 	request.Prepared = &ns.Prepared{Form: f}
-	if head := f.HeadFor(x.Value); head != nil && x.Mode == value.Exact {
+	if head := f.HeadFor(x.Value); head != nil && x.Mode == gotypes.Exact {
 		return request, append(head, x.Value...)
 	}
 	head, unit, err := f.Make(form.Source{Value: x.Value, Unit: x.Unit, Strict: x.Strict, Mode: x.Mode})
@@ -150,7 +151,7 @@ func TestDamagedValuesAreRefusedOrLoad(t *testing.T) {
 	}
 	accepted := 0
 	for i, x := range sentSets(t) {
-		for round := 0; x.Mode == value.Exact && !x.Strict && round < len(x.Value); round++ {
+		for round := 0; x.Mode == gotypes.Exact && !x.Strict && round < len(x.Value); round++ {
 			items, sent := ns.Items{}, x
 			sent.Value = damage(x.Value)
 			var d ns.Delta
@@ -198,11 +199,11 @@ func TestValuesCanHaveEachTypeOfTheLibrary(t *testing.T) {
 			if rt == nil {
 				continue
 			}
-			unit, err := value.Exact.Encode(reflect.MakeSlice(reflect.SliceOf(rt), 1, 1))
+			unit, err := gotypes.Exact.Encode(reflect.MakeSlice(reflect.SliceOf(rt), 1, 1))
 			if err != nil {
 				continue
 			}
-			_, err = ns.Given{Value: unit, Unit: true, Mode: value.Exact}.Set(ns.Items{}, "v")
+			_, err = ns.Given{Value: unit, Unit: true, Mode: gotypes.Exact}.Set(ns.Items{}, "v")
 			if err != nil && !strings.Contains(err.Error(), "cannot declare") {
 				t.Errorf("%v: %v", rt, err)
 			}
@@ -288,11 +289,11 @@ func TestArraysFitBitForBit(t *testing.T) {
 		{[]float64{}, []complex128{1i}, nil},
 	} {
 		set := func(items ns.Items, v any) (ns.Items, error) {
-			unit, err := value.Exact.Encode(reflect.ValueOf(v))
+			unit, err := gotypes.Exact.Encode(reflect.ValueOf(v))
 			if err != nil {
 				t.Fatal(err)
 			}
-			d, err := ns.Given{Value: unit, Unit: true, Mode: value.Exact, Strict: true}.Set(items, "v")
+			d, err := ns.Given{Value: unit, Unit: true, Mode: gotypes.Exact, Strict: true}.Set(items, "v")
 			d.Apply(items)
 			return items, err
 		}

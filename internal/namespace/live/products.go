@@ -8,8 +8,9 @@ import (
 
 	"farm/internal/base/wire/frame"
 	ns "farm/internal/namespace"
-	"farm/internal/value"
 	"farm/internal/value/arguments"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // productInputs converts the inputs of a stage, each when its call begins. The lists that all
@@ -49,11 +50,11 @@ func (b *batch) setProducts(ctx context.Context, index int) error {
 		parameters = append(parameters, b.inst.vars[v.Name].v)
 	}
 	for x := range frame.ExactTargets(input.Exact, parameters) {
-		to := value.Root{Name: "argument", Type: elementType(b.unit.In[x.Parameter].Type, x.Depth), Value: x.Value}
-		if b.setExactly(to.Type, to.Value, x.Unit) || !value.SharesUnexported(x.Unit, to) { // another type keeps its JSON
+		to := codec.Root{Name: "argument", Type: elementType(b.unit.In[x.Parameter].Type, x.Depth), Value: x.Value}
+		if b.setExactly(to.Type, to.Value, x.Unit) || !gotypes.SharesUnexported(x.Unit, to) { // another type keeps its JSON
 			continue
 		}
-		if err := value.Argument.Decode(b.codec(b.env, b.live.lim.Value), x.Unit, 0, to); err != nil {
+		if err := gotypes.Argument.Decode(b.codec(b.env, b.live.lim.Value), x.Unit, 0, to); err != nil {
 			return fmt.Errorf("%w: argument %d: %w", ns.ErrBadValue, x.Parameter+1, err)
 		}
 	}

@@ -11,13 +11,15 @@ import (
 
 	"farm/internal/engine/cell"
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 // result is a value that a cell or function returned.
 type result struct {
 	json    json.RawMessage
-	encoded []byte // encoded by package value
+	encoded []byte // encoded by package codec
 	methods bool   // methods of the value have written json
 	exact   bool   // json contains the whole value
 	noJSON  string // the reason why json is empty
@@ -30,7 +32,7 @@ func (r *result) display() []byte {
 	if r.exact || r.methods || r.encoded == nil {
 		return nil
 	}
-	return value.Display(r.encoded, 0, r.json, value.DefaultViewBytes)
+	return valuejson.Display(r.encoded, 0, r.json, valuejson.DefaultViewBytes)
 }
 
 // setResult stores the value of the cell's last expression in res.
@@ -44,7 +46,7 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 	for _, v := range u.Out {
 		r, err := t.encodeResult(ctx, v)
 		if err != nil {
-			if _, ok := errors.AsType[*value.UnserializableError](err); ok {
+			if _, ok := errors.AsType[*codec.UnserializableError](err); ok {
 				return nil // a function or a channel has a type, but its value cannot leave the engine
 			}
 			return err
@@ -55,7 +57,7 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 		if r.noJSON != "" {
 			res.Missing = r.noJSON
 			if r.encoded != nil {
-				res.Shown, err = value.View(r.encoded, 0, value.ViewLimits{})
+				res.Shown, err = valuejson.View(r.encoded, 0, valuejson.ViewLimits{})
 			}
 			return err
 		}
@@ -86,11 +88,11 @@ func (t *tx) completeJSON(r *result) json.RawMessage {
 	if r.exact || r.methods || r.encoded == nil {
 		return r.json
 	}
-	return value.CompleteJSON(r.encoded, r.json, t.resultOptions())
+	return gotypes.CompleteJSON(r.encoded, r.json, t.resultOptions())
 }
 
-func (t *tx) resultOptions() value.MarshalOptions {
-	return value.MarshalOptions{MaxBytes: t.live.lim.Result, Methods: t.resultMethod, Result: true}
+func (t *tx) resultOptions() valuejson.MarshalOptions {
+	return valuejson.MarshalOptions{MaxBytes: t.live.lim.Result, Methods: t.resultMethod, Result: true}
 }
 
 // foreignJSON returns a warning if a result has a type whose JSON methods exist only in its
@@ -99,8 +101,8 @@ func (t *tx) foreignJSON(r *result) string {
 	if r.encoded == nil || r.methods {
 		return ""
 	}
-	isMarked := func(name, method string) bool { return method == value.InGoForm && t.env.Find(name+method) != nil }
-	return value.ForeignJSON(r.encoded, 0, isMarked)
+	isMarked := func(name, method string) bool { return method == gotypes.InGoForm && t.env.Find(name+method) != nil }
+	return gotypes.ForeignJSON(r.encoded, 0, isMarked)
 }
 
 // exactForm returns the unit of a result for a client in Go, or nil if the JSON gives that client
@@ -130,7 +132,7 @@ func jsonArray(list []json.RawMessage) json.RawMessage {
 
 // callResult is like encodeResult, but it can omit the binary format if the JSON is exact.
 func (t *tx) callResult(ctx context.Context, v cell.Var) (result, error) {
-	if j, ok := value.MarshalBasic(v.Type, t.inst.vars[v.Name].v, min(t.live.lim.Value, t.live.lim.Result)); ok {
+	if j, ok := valuejson.MarshalBasic(v.Type, t.inst.vars[v.Name].v, min(t.live.lim.Value, t.live.lim.Result)); ok {
 		return result{json: j, exact: true}, nil
 	}
 	return t.encodeResult(ctx, v)
@@ -147,11 +149,11 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 		}
 		return result{json: j, reflected: encodeReflected(at)}, nil
 	}
-	units, err := t.codec(t.env, t.live.lim.Value).Encode([]value.Root{{Name: "result", Type: v.Type, Value: at}})
-	if e, ok := errors.AsType[*value.LimitError](err); ok {
+	units, err := t.codec(t.env, t.live.lim.Value).Encode([]codec.Root{{Name: "result", Type: v.Type, Value: at}})
+	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		return result{noJSON: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}, nil
 	}
-	if _, ok := errors.AsType[*value.UnserializableError](err); ok && !t.run.Fold && t.inst.eng.CompiledSeesMethods() {
+	if _, ok := errors.AsType[*codec.UnserializableError](err); ok && !t.run.Fold && t.inst.eng.CompiledSeesMethods() {
 		// The JSON may not need the part that cannot be stored, such as a private channel. A fold
 		// needs the whole value.
 		if j, err := t.marshalWithMethods(ctx, at); err == nil {
@@ -162,17 +164,17 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 		return result{}, err
 	}
 	r := result{encoded: units[0].Data}
-	r.json, r.exact, err = value.MarshalExact(r.encoded, 0, t.resultOptions())
-	if r.exact && t.run.Fold && value.HasUnmarshaler(at.Type()) { // the method could read another value
+	r.json, r.exact, err = valuejson.MarshalExact(r.encoded, 0, t.resultOptions())
+	if r.exact && t.run.Fold && valuejson.HasUnmarshaler(at.Type()) { // the method could read another value
 		r.exact = false
 	}
-	if e, needs := errors.AsType[*value.MethodError](err); needs && e.Method == "Error" && !t.inst.eng.CompiledSeesMethods() {
+	if e, needs := errors.AsType[*codec.MethodError](err); needs && e.Method == "Error" && !t.inst.eng.CompiledSeesMethods() {
 		err = fmt.Errorf("the engine yaegi cannot write the error %s as JSON: return its text", e.Type)
 	} else if needs {
 		r.methods = true
 		r.json, err = t.marshalWithMethods(ctx, at)
 	}
-	if e, ok := errors.AsType[*value.LimitError](err); ok {
+	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		err = fmt.Errorf("the JSON of the value has more than %d bytes", e.Limit)
 	}
 	if err != nil {
@@ -187,9 +189,9 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 // encodeReflected encodes a value without its unexported channels and the like. It returns nil if
 // that fails, or would call a method of the cell.
 func encodeReflected(v reflect.Value) []byte {
-	unit, err := value.FromGo(v.Interface())
-	if err != nil && !value.ReadsJSON(v.Interface()) {
-		unit, _ = value.Loose.Encode(v)
+	unit, err := gotypes.FromGo(v.Interface())
+	if err != nil && !gotypes.ReadsJSON(v.Interface()) {
+		unit, _ = gotypes.Loose.Encode(v)
 	}
 	return unit
 }
@@ -209,7 +211,7 @@ func (t *tx) marshalWithMethods(ctx context.Context, v reflect.Value) (json.RawM
 	var j json.RawMessage
 	var refusal error
 	err := t.inst.eng.CallCompiled(ctx, func() error {
-		j, refusal = value.MarshalResult(v.Interface(), t.live.lim.Result)
+		j, refusal = valuejson.MarshalResult(v.Interface(), t.live.lim.Result)
 		return nil
 	})
 	if err != nil {

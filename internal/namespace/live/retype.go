@@ -10,7 +10,7 @@ import (
 
 	ns "farm/internal/namespace"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // A cell that changes a type converts the values of that type, and is refused if one does not fit.
@@ -46,7 +46,7 @@ func (l *Loaded) addRetyped(u *unit, needed map[string]bool, missing, ignored []
 		if v.Owner != "" {
 			continue
 		}
-		types, err := value.DeclaredTypes(v.Data)
+		types, err := codec.DeclaredTypes(v.Data)
 		if err != nil {
 			return nil, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, name, err)
 		}
@@ -84,7 +84,7 @@ func (t *tx) leaveUnfit(names []string, u *unit, err error) {
 	}
 	t.unfit = append(t.unfit, names...)
 	typ, reason := slices.Min(u.DerivedTypes), ""
-	if changed, ok := errors.AsType[*value.ChangedError](err); ok {
+	if changed, ok := errors.AsType[*codec.ChangedError](err); ok {
 		typ, reason = changed.Type, " ("+changed.Reason+")"
 	}
 	pos := cmp.Or(u.TypeChanges[typ], "1:1")
@@ -103,7 +103,7 @@ func remedyForUnfit(names []string) string {
 
 // refuseOldForm returns the error of a unit that needs values which leaveUnfit has kept. If the
 // unit replaces one of several such variables that share memory, a notebook may remove the others.
-func (u *unit) refuseOldForm(names []string, changed *value.ChangedError) error {
+func (u *unit) refuseOldForm(names []string, changed *codec.ChangedError) error {
 	text := fmt.Sprintf("the value of %s no longer fits, because %v: %s", strings.Join(names, ", "), changed, remedyForUnfit(names))
 	isReplaced := func(name string) bool { return !u.keepsValue(name, nil) }
 	if slices.ContainsFunc(names, isReplaced) {
@@ -123,7 +123,7 @@ func (t *tx) resetUnfit(names []string, u *unit, err error) error {
 	if len(u.TypeChanges) == 0 && len(u.GuestMembers) > 0 && item.HoldsFuncs(t.live.items[item.VarPrefix+names[0]]) {
 		return &ns.CompileError{Msgs: []string{fmt.Sprintf(`%s holds a function that no longer fits the types of an imported namespace: remove it with "farm remove"`, names[0])}}
 	}
-	changed, isChanged := errors.AsType[*value.ChangedError](err)
+	changed, isChanged := errors.AsType[*codec.ChangedError](err)
 	if len(u.TypeChanges) == 0 && isChanged { // an earlier cell has made the change
 		return u.refuseOldForm(names, changed)
 	}

@@ -11,7 +11,7 @@ import (
 	"farm/internal/engine/typeinfo/packages"
 	"farm/internal/engine/vm/stdlib"
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // TestStoredStandardValues stores values of standard types and uses them in a live
@@ -213,10 +213,10 @@ func TestUnkeepableIsRight(t *testing.T) {
 			pt := types.NewPointer(o.Type())
 			v := reflect.New(reflect.PointerTo(rt)).Elem()
 			v.Set(reflect.New(rt))
-			_, err := value.Encode([]value.Root{{Name: "x", Type: pt, Value: v}}, value.CodecLimits{})
-			if reason := value.UnstorableReason(pt); reason != "" && err == nil {
+			_, err := codec.Encode([]codec.Root{{Name: "x", Type: pt, Value: v}}, codec.Limits{})
+			if reason := codec.UnstorableReason(pt); reason != "" && err == nil {
 				t.Errorf("%s.%s: %s, but it is kept", path, n, reason)
-			} else if _, refused := errors.AsType[*value.UnserializableError](err); refused && reason == "" {
+			} else if _, refused := errors.AsType[*codec.UnserializableError](err); refused && reason == "" {
 				t.Logf("%s.%s is refused when the cell has run: %v", path, n, err)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"farm/internal/engine/cell"
 	ns "farm/internal/namespace"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // tx is one run: a cell, function calls, or both. It changes the namespace completely or
@@ -229,7 +229,7 @@ func (t *tx) decode(name string, u *unit) error {
 	if err != nil {
 		return err
 	}
-	roots := make([]value.Root, len(names))
+	roots := make([]codec.Root, len(names))
 	for i, n := range names {
 		v := u.storage(n)
 		s := t.inst.vars[v.Name]
@@ -238,21 +238,21 @@ func (t *tx) decode(name string, u *unit) error {
 		}
 		s.clear()
 		t.inst.tracker.Forget(n)
-		roots[i] = value.Root{Name: n, Type: v.Type, Value: s.v}
+		roots[i] = codec.Root{Name: n, Type: v.Type, Value: s.v}
 	}
 	t.live.opt.Storing.Gauge.BeforeLoading(len(owner.Data))
-	codec := t.codec(u.Env, t.live.lim.variable)
-	if m, ok := codec.Engine.(*vmEngine); ok && len(u.Recaptured) > 0 {
-		codec.Engine = recapturer{m, u, t.inst}
+	coder := t.codec(u.Env, t.live.lim.variable)
+	if m, ok := coder.Engine.(*vmEngine); ok && len(u.Recaptured) > 0 {
+		coder.Engine = recapturer{m, u, t.inst}
 	}
 	began := time.Now()
 	decode := t.inst.tracker.Decode
 	isRedeclared := func(n string) bool { return u.storage(n).Name != n }
 	changesCode := len(u.Recaptured)+len(u.TypeChanges) > 0
 	if changesCode || slices.ContainsFunc(names, isRedeclared) || t.run.Discard { // no later encoding could begin with this item
-		decode = value.Codec.Decode
+		decode = codec.Codec.Decode
 	}
-	if err := decode(codec, owner.Data, roots); err != nil {
+	if err := decode(coder, owner.Data, roots); err != nil {
 		return t.resetUnfit(names, u, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, strings.Join(names, ", "), err))
 	}
 	t.live.opt.Storing.Notes.Decoded(names[0], len(owner.Data), began)
@@ -263,12 +263,12 @@ func (t *tx) decode(name string, u *unit) error {
 }
 
 // codec returns a codec for values of the namespace env.
-func (t *tx) codec(env *cell.Env, maxBytes int) value.Codec {
-	return value.Codec{Limits: value.CodecLimits{MaxBytes: maxBytes}, Engine: t.inst.eng.Codec(env), Host: t.inst.eng.Host()}
+func (t *tx) codec(env *cell.Env, maxBytes int) codec.Codec {
+	return codec.Codec{Limits: codec.Limits{MaxBytes: maxBytes}, Engine: t.inst.eng.Codec(env), Host: t.inst.eng.Host()}
 }
 
 func limitError(what string, err error) error {
-	if e, ok := errors.AsType[*value.LimitError](err); ok {
+	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		if e.What == "MaxNodes" {
 			what += ", counted in pointers, slices, maps and interfaces"
 		}
@@ -281,30 +281,30 @@ func limitError(what string, err error) error {
 // limit with fewer elements.
 func adviseOnSize(err error) error {
 	refusal := limitError("value of a variable", err)
-	if e, ok := errors.AsType[*value.LimitError](err); ok && e.What == "MaxBytes" {
+	if e, ok := errors.AsType[*codec.LimitError](err); ok && e.What == "MaxBytes" {
 		return fmt.Errorf("%w: divide the data among more variables or namespaces; a slice counts with its capacity, which slices.Clip reduces", refusal)
 	}
 	return refusal
 }
 
 // rootOf returns a variable that the run can have changed, for the codec.
-func (t *tx) rootOf(name string) value.Root {
+func (t *tx) rootOf(name string) codec.Root {
 	place, ok := t.undeclared[name]
 	if !ok {
 		place = t.inst.vars[name].v
 	}
-	return value.Root{Name: name, Type: t.touched[name].Type, Value: place}
+	return codec.Root{Name: name, Type: t.touched[name].Type, Value: place}
 }
 
 // touchedRoots returns the variables that the run can have changed, sorted by name.
-func (t *tx) touchedRoots() []value.Root {
-	roots := make([]value.Root, 0, len(t.touched))
+func (t *tx) touchedRoots() []codec.Root {
+	roots := make([]codec.Root, 0, len(t.touched))
 	for n := range t.touched {
 		if _, still := t.env.Vars[n]; still {
 			roots = append(roots, t.rootOf(n))
 		}
 	}
-	slices.SortFunc(roots, func(a, b value.Root) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(roots, func(a, b codec.Root) int { return strings.Compare(a.Name, b.Name) })
 	return roots
 }
 
@@ -327,8 +327,8 @@ func (t *tx) encodeChanges() error {
 }
 
 // storeUnit stores the variables of a unit, and returns the item with their data. See
-// value.Tracker.Encode.
-func (t *tx) storeUnit(u value.Unit, patch changes.Patch) []byte {
+// track.Tracker.Encode.
+func (t *tx) storeUnit(u codec.Unit, patch changes.Patch) []byte {
 	t.addRecaptured(u.Decls)
 	owner, shares := u.Names[0], u.Names[1:]
 	for _, n := range shares {

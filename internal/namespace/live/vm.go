@@ -24,7 +24,7 @@ import (
 	"farm/internal/engine/vm/gonum"
 	"farm/internal/engine/vm/stdlib"
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 	"farm/internal/value/os"
 	"farm/internal/work/nsimport"
 )
@@ -327,7 +327,7 @@ func (m *vmEngine) tracer() tracer {
 }
 
 // Codec implements engine.
-func (m *vmEngine) Codec(env *cell.Env) value.Engine {
+func (m *vmEngine) Codec(env *cell.Env) codec.Engine {
 	m.env, m.storedLiterals = env, map[string]*cell.Literal{}
 	return m
 }
@@ -358,7 +358,7 @@ func (m *vmEngine) CallCompiled(ctx context.Context, f func() error) error {
 // CompiledSeesMethods implements engine.
 func (*vmEngine) CompiledSeesMethods() bool { return true }
 
-// Unbox implements value.Engine.
+// Unbox implements codec.Engine.
 func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
 	t := m.parts.StaticType(v.Type())
 	if t == nil {
@@ -372,7 +372,7 @@ func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Val
 }
 
 // onlyVMFinds reports whether only a vm instance can find type t again. This is true for
-// types that the namespace or gonum declares, and for standard types that package value does not
+// types that the namespace or gonum declares, and for standard types that package codec does not
 // list. It returns an error for types that cannot be found again at all.
 func onlyVMFinds(t types.Type) (own bool, err error) {
 	each := func(ts ...types.Type) {
@@ -394,7 +394,7 @@ func onlyVMFinds(t types.Type) (own bool, err error) {
 			return true, fmt.Errorf("of type %s, which is declared inside a function", o.Name())
 		}
 		own = o.Pkg().Path() == vm.MainPath || o.Pkg().Path() == nsimport.Library || packages.IsGonum(o.Pkg().Path()) ||
-			o.Exported() && !value.FindsType(o.Pkg().Path(), o.Name()) && slices.Contains(packages.Allowed, o.Pkg().Path())
+			o.Exported() && !codec.FindsType(o.Pkg().Path(), o.Name()) && slices.Contains(packages.Allowed, o.Pkg().Path())
 		for a := range t.TypeArgs().Types() {
 			own = true
 			each(a)
@@ -432,13 +432,13 @@ func onlyVMFinds(t types.Type) (own bool, err error) {
 // are in the scope of their package.
 func declaredInFunc(o *types.TypeName) bool { return o.Pkg().Scope().Lookup(o.Name()) != o }
 
-// Func implements value.FuncEngine.
-func (m *vmEngine) Func(word unsafe.Pointer) (value.Func, error) {
+// Func implements codec.FuncEngine.
+func (m *vmEngine) Func(word unsafe.Pointer) (codec.Func, error) {
 	f, err := m.parts.DescribeFunc(word)
 	if err != nil {
-		return value.Func{}, err
+		return codec.Func{}, err
 	}
-	out := value.Func{Name: f.Name}
+	out := codec.Func{Name: f.Name}
 	needs := map[string]bool{}
 	if f.Literal != nil {
 		lit := m.literals[f.Literal]
@@ -470,7 +470,7 @@ func (m *vmEngine) Func(word unsafe.Pointer) (value.Func, error) {
 		if err := cmp.Or(err, m.checkOwnType(c.Type)); err != nil {
 			return out, fmt.Errorf("a function that captured %s, %w", c.Name, err)
 		}
-		out.Captured = append(out.Captured, value.Captured(c))
+		out.Captured = append(out.Captured, codec.Captured(c))
 	}
 	out.Decls = slices.Sorted(maps.Keys(needs))
 	return out, nil
@@ -481,12 +481,12 @@ func addNamespaceTypes(names map[string]bool, t types.Type) {
 	cell.DeclaredTypes(t, func(o *types.TypeName) { names[o.Name()] = true })
 }
 
-// MakeFunc implements value.FuncEngine.
+// MakeFunc implements codec.FuncEngine.
 func (m *vmEngine) MakeFunc(rt reflect.Type, name string, captured []reflect.Value) (unsafe.Pointer, error) {
 	return m.parts.MakeFunc(rt, name, captured, m.loadedObjects())
 }
 
-// TypeOf implements value.FuncEngine.
+// TypeOf implements codec.FuncEngine.
 func (m *vmEngine) TypeOf(text string) (types.Type, reflect.Type, error) {
 	return m.parts.ParseType(text, m.loadedObjects())
 }
@@ -499,12 +499,12 @@ func (m *vmEngine) loadedObjects() (out []types.Object) {
 	return out
 }
 
-// Box implements value.Engine. The vm stores values in interfaces without a wrapper.
+// Box implements codec.Engine. The vm stores values in interfaces without a wrapper.
 func (m *vmEngine) Box(_ types.Type, _ reflect.Type, _ types.Type, v reflect.Value) (reflect.Value, error) {
 	return v, nil
 }
 
-// Named implements value.Engine.
+// Named implements codec.Engine.
 func (m *vmEngine) Named(pkg, name string) (types.Type, reflect.Type, error) {
 	if strings.Contains(name, "[") || packages.IsGonum(pkg) { // a generic type with arguments, or a compiled type
 		return m.TypeOf(pkg + "." + name)

@@ -13,7 +13,7 @@ import (
 	"farm/internal/engine/cell"
 	"farm/internal/engine/yaegi"
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // yaegiEngine is an instance of the interpreter yaegi. It runs source that package cell has
@@ -23,7 +23,7 @@ type yaegiEngine struct {
 	host      *interpreterHost
 	defs      map[string]cell.Hash // loaded definitions, shared with the instance
 	types     *cell.Env            // the namespace in which types are looked up
-	boxer     *value.Boxer
+	boxer     *codec.Boxer
 	unit      int                      // number of the unit that was loaded or run last
 	inCall    bool                     // whether that unit is a generated call
 	generated int                      // number of names generated for boxer
@@ -42,7 +42,7 @@ func newYaegiEngine(opt LoadOptions, silence func(), defs map[string]cell.Hash) 
 		return nil, err
 	}
 	y := &yaegiEngine{yaegi: e, host: h, defs: defs, forms: map[string]reflect.Type{}}
-	y.boxer = &value.Boxer{Type: y.typeNamed, Donor: y.donor, Form: y.form, Types: y.namedTypes, Wrap: y.wrap,
+	y.boxer = &codec.Boxer{Type: y.typeNamed, Donor: y.donor, Form: y.form, Types: y.namedTypes, Wrap: y.wrap,
 		Open: y.openForCodec, Close: y.closeForCodec, Unboxed: isUnboxed}
 	return y, nil
 }
@@ -73,13 +73,13 @@ func (y *yaegiEngine) LoadCount() int { return y.yaegi.Loads() }
 func (y *yaegiEngine) Vars([]string) (map[string]reflect.Value, error) { return y.yaegi.Vars(), nil }
 
 // Codec implements engine.
-func (y *yaegiEngine) Codec(env *cell.Env) value.Engine {
+func (y *yaegiEngine) Codec(env *cell.Env) codec.Engine {
 	y.types = env
 	return y.boxer
 }
 
 // Host implements engine.
-func (y *yaegiEngine) Host() value.Host { return y.host.Host() }
+func (y *yaegiEngine) Host() codec.Host { return y.host.Host() }
 
 // Aliased implements engine.
 func (y *yaegiEngine) Aliased() bool {
@@ -179,7 +179,7 @@ func (y *yaegiEngine) variablesOf(u *cell.Unit) (list []reflect.Value) {
 // type with methods keeps its type in a box. So does a value that would print wrongly without it,
 // which the codec then refuses.
 func (y *yaegiEngine) openForCodec(v reflect.Value) (_ reflect.Value, hadTag bool) {
-	if !isBox(v.Type()) && !value.IsWrapper(v.Type()) {
+	if !isBox(v.Type()) && !codec.IsWrapper(v.Type()) {
 		return v, false
 	}
 	if l, ok := labelOf(v.Interface()); ok {

@@ -9,7 +9,7 @@ import (
 	"unsafe"
 
 	"farm/internal/engine/cell"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // Yaegi keeps a value with methods in a box when it is in an empty interface or in an interface of
@@ -24,7 +24,7 @@ type box struct {
 	tag      *tag   // replaces outer and typeName, if it is not nil
 }
 
-func isBox(rt reflect.Type) bool { return rt == reflect.TypeFor[tagged]() || value.IsStandIn(rt) }
+func isBox(rt reflect.Type) bool { return rt == reflect.TypeFor[tagged]() || codec.IsStandIn(rt) }
 
 // asBox returns the box in yaegi's form.
 func (b box) asBox() reflect.Value {
@@ -40,7 +40,7 @@ func (b box) asBox() reflect.Value {
 // openBox returns the content of a box. It reports false for other values.
 func openBox(v any) (b box, ok bool) {
 	b = box{outer: reflect.ValueOf(v), value: v}
-	for b.value != nil && value.IsStandIn(reflect.TypeOf(b.value)) {
+	for b.value != nil && codec.IsStandIn(reflect.TypeOf(b.value)) {
 		ok = true
 		c := reflect.New(reflect.TypeOf(b.value)).Elem()
 		c.Set(reflect.ValueOf(b.value))

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // Yaegi gets some operations wrong for certain values only. Lowered code reports them to the host,
@@ -124,7 +124,7 @@ func (h *interpreterHost) equal(a, b any) bool {
 	return false
 }
 
-func isWrapped(v any) bool { return v != nil && value.IsWrapper(reflect.TypeOf(v)) }
+func isWrapped(v any) bool { return v != nil && codec.IsWrapper(reflect.TypeOf(v)) }
 
 // recovered returns the result of recover.
 func (h *interpreterHost) recovered(v any) any {

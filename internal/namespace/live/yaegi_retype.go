@@ -10,7 +10,7 @@ import (
 
 	ns "farm/internal/namespace"
 	"farm/internal/namespace/internal/item"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // On yaegi, an empty interface stores most values with the form of their type, but without its
@@ -84,7 +84,7 @@ func (l *Loaded) heldForms(u *unit) (map[string][]reflect.Type, error) {
 		if v.Owner != "" {
 			continue
 		}
-		held, err := value.HeldTypes(v.Data)
+		held, err := codec.HeldTypes(v.Data)
 		if err != nil {
 			return nil, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, owner, err)
 		}

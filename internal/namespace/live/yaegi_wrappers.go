@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"strings"
 
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // Yaegi puts a value of the namespace's types into a wrapper when it becomes an error or another
@@ -27,7 +27,7 @@ func isNil(v reflect.Value) bool {
 // interface.
 func holdNil(iface any) {
 	slot := reflect.ValueOf(iface).Elem()
-	if !value.IsWrapper(slot.Elem().Type()) { // the methods are those of an embedded type of the standard library
+	if !codec.IsWrapper(slot.Elem().Type()) { // the methods are those of an embedded type of the standard library
 		slot.Set(reflect.Zero(slot.Elem().Type()))
 		return
 	}

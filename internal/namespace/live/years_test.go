@@ -13,7 +13,8 @@ import (
 	"testing"
 
 	ns "farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // The tests of this file let all versions of a type read and write the same state, in a random
@@ -195,15 +196,15 @@ func TestVersionsOfDeclaredVariables(t *testing.T) {
 		for step := range 60 {
 			name, v := names[rnd.IntN(len(names))], reflect.New(versions[rnd.IntN(len(versions))]).Elem()
 			if stored, err := ns.LocateValue(items, name); err == nil {
-				model[name].checkRead(t, v, value.Exact.Decode(value.Codec{}, stored.Data, 0, value.Root{Value: v}))
+				model[name].checkRead(t, v, gotypes.Exact.Decode(codec.Codec{}, stored.Data, 0, codec.Root{Value: v}))
 			}
 			v.SetZero()
 			model[name] = fillNumbers(rnd, v)
-			unit, err := value.Exact.Encode(v)
+			unit, err := gotypes.Exact.Encode(v)
 			if err != nil {
 				t.Fatal(err)
 			}
-			d, err := ns.Given{Value: unit, Unit: true, Mode: value.Exact}.Set(items, name)
+			d, err := ns.Given{Value: unit, Unit: true, Mode: gotypes.Exact}.Set(items, name)
 			if err != nil {
 				t.Fatalf("%v sets %v: %v", v.Type(), model[name], err)
 			}
@@ -242,16 +243,16 @@ func checkCellsRead(t *testing.T, items ns.Items, model map[string]numberSet) {
 	}
 }
 
-func newReceiver(t *testing.T, rt reflect.Type, others ...reflect.Type) *value.Receiver {
+func newReceiver(t *testing.T, rt reflect.Type, others ...reflect.Type) *gotypes.Receiver {
 	t.Helper()
-	r, err := value.NewReceiver(rt, others, nil, value.CodecLimits{})
+	r, err := gotypes.NewReceiver(rt, others, nil, codec.Limits{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func unitsOf(t *testing.T, r *value.Receiver) []value.Unit {
+func unitsOf(t *testing.T, r *gotypes.Receiver) []codec.Unit {
 	t.Helper()
 	units, err := r.Codec.Encode(r.Roots)
 	if err != nil {
@@ -262,7 +263,7 @@ func unitsOf(t *testing.T, r *value.Receiver) []value.Unit {
 
 func TestVersionsOfFields(t *testing.T) {
 	eachHistory(t, func(t *testing.T, rnd *rand.Rand, versions []reflect.Type) {
-		var stored value.Unit
+		var stored codec.Unit
 		var model numberSet
 		var wasEmbedded bool
 		for range 60 {

@@ -4,15 +4,16 @@ import (
 	"reflect"
 	"testing"
 
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // convert stores a receiver, and loads it into another one. The samples have the types in their
 // interfaces.
 func convert[Now, Old any](t *testing.T, old Old, oldSample, sample any) Now {
 	t.Helper()
-	newReceiver := func(rt reflect.Type, sample any) *value.Receiver {
-		return succeeds(value.NewReceiver(rt, []reflect.Type{reflect.TypeOf(sample)}, nil, value.CodecLimits{}))(t)
+	newReceiver := func(rt reflect.Type, sample any) *gotypes.Receiver {
+		return succeeds(gotypes.NewReceiver(rt, []reflect.Type{reflect.TypeOf(sample)}, nil, codec.Limits{}))(t)
 	}
 	from, to := newReceiver(reflect.TypeFor[Old](), oldSample), newReceiver(reflect.TypeFor[Now](), sample)
 	from.Pointer.Elem().Set(reflect.ValueOf(old))

@@ -1,7 +1,7 @@
 // Package deploycheck compares two versions of a deployed program, before the farm switches from
 // one to the other. It works on their descriptions (package schema), and runs none of their code.
 //
-// A version passes if the decoder in package value converts every value that the present version
+// A version passes if the decoder in package codec converts every value that the present version
 // can store. Objects convert only when they are next used, so the version must also read the values
 // of all earlier ones. Most edits keep that true by themselves: a wider number stays wider. The
 // exceptions are the fields that a version discards or moves. Compare records them in the new

@@ -9,7 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 	"farm/internal/value/schema"
 )
 
@@ -33,7 +34,7 @@ func describe[T any](t *testing.T, samples ...any) *schema.Description {
 	}
 	d := &schema.Description{Format: schema.Format}
 	s := schema.Struct{Name: "Account", Methods: []schema.Method{{Name: "Deposit"}}}
-	r := succeeds(value.NewReceiver(reflect.TypeFor[T](), others, []string{"time", "sync"}, value.CodecLimits{}))(t)
+	r := succeeds(gotypes.NewReceiver(reflect.TypeFor[T](), others, []string{"time", "sync"}, codec.Limits{}))(t)
 	isOwn := func(pkg string) bool { return pkg == reflect.TypeFor[Verdict]().PkgPath() }
 	r.Describe(d, &s, isOwn)
 	d.Structs = []schema.Struct{s}
@@ -222,7 +223,7 @@ func TestChangedMethods(t *testing.T) {
 		for _, sample := range samples {
 			rt := reflect.TypeOf(sample)
 			m := &d.Structs[0].Methods[0]
-			m.Params = append(m.Params, value.DescribeParameters(d, []reflect.Type{rt})[rt])
+			m.Params = append(m.Params, gotypes.DescribeParameters(d, []reflect.Type{rt})[rt])
 		}
 		return d
 	}

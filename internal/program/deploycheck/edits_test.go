@@ -6,7 +6,8 @@ import (
 	"testing"
 	"unicode"
 
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 	"farm/internal/value/schema"
 )
 
@@ -128,8 +129,8 @@ func TestRenamedEmbeddedPointer(t *testing.T) {
 		t.Errorf("a method reads %+v", got.V.Core)
 	}
 	var got now
-	unit := succeeds(value.Exact.Encode(reflect.ValueOf(stored)))(t)
-	if err := value.Exact.Decode(value.Codec{}, unit, 0, value.Root{Value: reflect.ValueOf(&got).Elem()}); err != nil || got.V.ID != 7 {
+	unit := succeeds(gotypes.Exact.Encode(reflect.ValueOf(stored)))(t)
+	if err := gotypes.Exact.Decode(codec.Codec{}, unit, 0, codec.Root{Value: reflect.ValueOf(&got).Elem()}); err != nil || got.V.ID != 7 {
 		t.Errorf("a client reads %+v: %v", got.V.Core, err)
 	}
 	type unrelated struct{ V struct{ *Other } }
@@ -141,7 +142,7 @@ func TestRenamedEmbeddedPointer(t *testing.T) {
 	}
 	for to, d := range map[any]*schema.Description{&unrelated{}: describe[unrelated](t), &ambiguous{}: describe[ambiguous](t)} {
 		wantTexts(t, "no new name", deploy(t, describe[old](t), d).Refusals, "V.Base: the field is gone")
-		if value.Exact.Decode(value.Codec{}, unit, 0, value.Root{Value: reflect.ValueOf(to).Elem()}) == nil {
+		if gotypes.Exact.Decode(codec.Codec{}, unit, 0, codec.Root{Value: reflect.ValueOf(to).Elem()}) == nil {
 			t.Errorf("a %T takes the value", to)
 		}
 	}

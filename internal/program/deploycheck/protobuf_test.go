@@ -11,7 +11,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"farm/internal/testutil/tier"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // The check and the decoder agree with protobuf about the edits in testdata/messages/edits.txt.
@@ -99,8 +100,8 @@ func TestPointersIntoAnEditedMessage(t *testing.T) {
 		Stamp    *Message
 	}
 	stamp := &Timestamp{Whole: 9, Nanos: new(int32(7))}
-	from := succeeds(value.NewReceiver(reflect.TypeFor[clock[Timestamp]](), nil, nil, value.CodecLimits{}))(t)
-	to := succeeds(value.NewReceiver(reflect.TypeFor[clock[timestamppb.Timestamp]](), nil, nil, value.CodecLimits{}))(t)
+	from := succeeds(gotypes.NewReceiver(reflect.TypeFor[clock[Timestamp]](), nil, nil, codec.Limits{}))(t)
+	to := succeeds(gotypes.NewReceiver(reflect.TypeFor[clock[timestamppb.Timestamp]](), nil, nil, codec.Limits{}))(t)
 	from.Pointer.Elem().Set(reflect.ValueOf(clock[Timestamp]{Renamed: &stamp.Whole, Reshaped: stamp.Nanos, Stamp: stamp}))
 	if err := to.Decode(succeeds(from.Codec.Encode(from.Roots))(t)[0], false); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 	"farm/internal/value/schema"
 )
 
@@ -136,7 +136,7 @@ func TestChangedResults(t *testing.T) {
 		d := describe[line](t)
 		AddSignatures(d, map[string]string{"Account.Deposit": "()"})
 		if rt := reflect.TypeOf(sample); rt != nil {
-			d.Structs[0].Methods[0].Results = []schema.Ref{value.DescribeParameters(d, []reflect.Type{rt})[rt]}
+			d.Structs[0].Methods[0].Results = []schema.Ref{gotypes.DescribeParameters(d, []reflect.Type{rt})[rt]}
 		}
 		return d
 	}

@@ -12,7 +12,8 @@ import (
 	"strings"
 
 	"farm/internal/engine/typeinfo/packages"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 	"farm/internal/value/schema"
 )
 
@@ -32,7 +33,7 @@ func Describe() schema.Description {
 		parameters = append(parameters, parametersOf(name)...)
 		parameters = append(parameters, resultsOf(name)...)
 	}
-	refs := value.DescribeParameters(&d, parameters)
+	refs := gotypes.DescribeParameters(&d, parameters)
 	for _, name := range names {
 		t := reflect.TypeOf(methods[name])
 		if rt := t.In(0).Elem(); !slices.Contains(structs, rt) {
@@ -80,8 +81,8 @@ func resultsOf(method string) []reflect.Type {
 // describeStruct describes a struct of a module, without its methods.
 func describeStruct(d *schema.Description, rt reflect.Type, module string) schema.Struct {
 	s := schema.Struct{Name: rt.Name(), ChecksReceivers: true}
-	r, err := value.NewReceiver(rt, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), value.CodecLimits{MaxBytes: maxZeroBytes})
-	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+	r, err := gotypes.NewReceiver(rt, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), codec.Limits{MaxBytes: maxZeroBytes})
+	if e, ok := errors.AsType[*codec.UnserializableError](err); ok {
 		s.Obstacle = fmt.Sprintf("%s.%s%s is %s", s.Name, e.Variable, e.Path, e.Reason)
 	} else if err != nil {
 		s.Obstacle = err.Error()
@@ -93,10 +94,10 @@ func describeStruct(d *schema.Description, rt reflect.Type, module string) schem
 }
 
 // zerosOf returns schema.Struct.Zeros, given a zero struct.
-func zerosOf(r *value.Receiver) map[string]schema.Zero {
+func zerosOf(r *gotypes.Receiver) map[string]schema.Zero {
 	zeros := map[string]schema.Zero{}
 	for _, f := range r.Schema().Fields {
-		i := slices.IndexFunc(r.Roots, func(root value.Root) bool { return root.Name == f.Name })
+		i := slices.IndexFunc(r.Roots, func(root codec.Root) bool { return root.Name == f.Name })
 		if units, err := r.Codec.Encode(r.Roots[i : i+1]); err == nil {
 			typ := f.Source(func(pkg, name string) string { return path.Base(strings.TrimSuffix(pkg, "/v2")) + "." + name })
 			zeros[f.Name] = schema.Zero{Type: typ, Unit: units[0].Data}

@@ -10,7 +10,8 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/base/wire/frame"
 	"farm/internal/program/protocol"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // Sender takes the subtasks and messages of the running code. Submit and Send return the ID of the
@@ -130,8 +131,8 @@ func (e *encodedCall) encodeUnless(canWait func(any) bool) (err error) {
 		if e.arguments[i] != nil || canWait(v) {
 			continue
 		}
-		e.arguments[i], err = value.Exact.Encode(reflect.ValueOf(v))
-		if refusal, ok := errors.AsType[*value.UnserializableError](err); ok {
+		e.arguments[i], err = gotypes.Exact.Encode(reflect.ValueOf(v))
+		if refusal, ok := errors.AsType[*codec.UnserializableError](err); ok {
 			refusal.Variable = "value"
 		}
 		if err != nil {
@@ -158,7 +159,7 @@ func (t *Task) ExactResult(id string, v any) error {
 		const causes = "it is not a message to a method, or the results of all dependencies are too large"
 		return fmt.Errorf("only the JSON of the result of task %s has arrived: %s", id, causes)
 	}
-	if err := value.Exact.DecodeAndWarn(value.Codec{}, d.Encoded, 0, value.Root{Value: to.Elem()}, warnOfType); err != nil {
+	if err := gotypes.Exact.DecodeAndWarn(codec.Codec{}, d.Encoded, 0, codec.Root{Value: to.Elem()}, warnOfType); err != nil {
 		return fmt.Errorf("the result of task %s: %w", id, err)
 	}
 	return nil

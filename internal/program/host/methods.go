@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"farm/internal/program/protocol"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 const (
@@ -229,7 +231,7 @@ func (c *caller) setOwnArgs(req *protocol.Request) error {
 		if i >= fixed {
 			to = to.Index(i - fixed)
 		}
-		if err := value.Exact.DecodeAndWarn(value.Codec{}, encoded, 0, value.Root{Value: to}, warnOfType); err != nil {
+		if err := gotypes.Exact.DecodeAndWarn(codec.Codec{}, encoded, 0, codec.Root{Value: to}, warnOfType); err != nil {
 			return fmt.Errorf("argument %d: %w", i+1, err)
 		}
 	}
@@ -238,8 +240,8 @@ func (c *caller) setOwnArgs(req *protocol.Request) error {
 
 // encodeExactly encodes the result for a caller in Go. A small result also gets JSON, for people.
 func encodeExactly(v reflect.Value) protocol.Result {
-	encoded, err := value.Exact.Encode(v)
-	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+	encoded, err := gotypes.Exact.Encode(v)
+	if e, ok := errors.AsType[*codec.UnserializableError](err); ok {
 		e.Variable = "result"
 	}
 	warnOfUnsent("the result", v)
@@ -251,7 +253,7 @@ func encodeExactly(v reflect.Value) protocol.Result {
 	case len(encoded) > maxResultWithJSON:
 		return protocol.Result{Encoded: encoded, Missing: "a large result of a method has no JSON: read it in Go with Info.Decode"}
 	}
-	if j, isBasic := value.MarshalBasic(nil, v, protocol.MaxResult); isBasic {
+	if j, isBasic := valuejson.MarshalBasic(nil, v, protocol.MaxResult); isBasic {
 		return protocol.Result{JSON: j, Encoded: encoded}
 	}
 	r := limited(marshal(v)) // this JSON may lack data, because the caller reads the exact value

@@ -8,7 +8,8 @@ import (
 
 	"farm/internal/base/memory/gcpace"
 	"farm/internal/program/protocol"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // objects has the receivers of a process. It has only one, unless the process serves a deployment.
@@ -18,11 +19,11 @@ import (
 // namespace can write through it. So an object compares its fields with their stored form before it
 // runs again, and no object gets the memory of another.
 type objects struct {
-	gauge    *gcpace.Gauge                    // can be nil
-	samples  map[reflect.Type]*value.Receiver // no method runs on them
-	variants map[variant]*value.Receiver      // the same for namespaces that keep generic types
-	states   map[uint64]*state                // by protocol.Method.Object
-	last     *state                           // of the present or the last call
+	gauge    *gcpace.Gauge                      // can be nil
+	samples  map[reflect.Type]*gotypes.Receiver // no method runs on them
+	variants map[variant]*gotypes.Receiver      // the same for namespaces that keep generic types
+	states   map[uint64]*state                  // by protocol.Method.Object
+	last     *state                             // of the present or the last call
 }
 
 // variant identifies a receiver with schema.Binding.Instances.
@@ -32,7 +33,7 @@ type variant struct {
 }
 
 func newObjects() *objects {
-	return &objects{variants: map[variant]*value.Receiver{}, samples: map[reflect.Type]*value.Receiver{}, states: map[uint64]*state{}}
+	return &objects{variants: map[variant]*gotypes.Receiver{}, samples: map[reflect.Type]*gotypes.Receiver{}, states: map[uint64]*state{}}
 }
 
 // enter returns the object of a call. A new object has zero fields.
@@ -55,16 +56,16 @@ func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, erro
 	if o.gauge == nil { // after the first sample, so that the types do not count as memory of a namespace
 		o.gauge = newGauge()
 	}
-	s := &state{Receiver: o.samples[receiver].Another(), gauge: o.gauge, units: map[string]value.Unit{}, isDeployed: m.Object != 0}
+	s := &state{Receiver: o.samples[receiver].Another(), gauge: o.gauge, units: map[string]codec.Unit{}, isDeployed: m.Object != 0}
 	s.Tracker.Notes = reportWhole
-	s.replan = func(instances []string) (*value.Receiver, error) { return o.sampleWith(receiver, instances) }
+	s.replan = func(instances []string) (*gotypes.Receiver, error) { return o.sampleWith(receiver, instances) }
 	o.states[m.Object], o.last = s, s
 	return s, nil
 }
 
 // sampleWith returns the sample of a receiver that stores some instances of generic types as a cell
 // does.
-func (o *objects) sampleWith(receiver reflect.Type, instances []string) (*value.Receiver, error) {
+func (o *objects) sampleWith(receiver reflect.Type, instances []string) (*gotypes.Receiver, error) {
 	key := variant{receiver, strings.Join(instances, " ")}
 	if o.variants[key] == nil {
 		sample, err := o.samples[receiver].WithInstances(instances)

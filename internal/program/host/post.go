@@ -10,6 +10,7 @@ import (
 	"farm/internal/base/wire/frame"
 	"farm/internal/program/protocol"
 	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 const (
@@ -95,7 +96,7 @@ func (a *lastArgument) replace(v any, encoded []byte) (repeats bool) {
 	case a.isKnown && a.Is(v):
 		repeats = true
 	case !a.Overwrite(v):
-		encoded, _ = value.Exact.Encode(reflect.ValueOf(v)) // numbers within the limit of posts always have an encoding
+		encoded, _ = gotypes.Exact.Encode(reflect.ValueOf(v)) // numbers within the limit of posts always have an encoding
 		a.NumbersEncoding = value.NumbersEncodingOf(v, encoded)
 	}
 	repeats = repeats && a.isKnown

@@ -5,7 +5,7 @@ import (
 
 	"farm/internal/base/wire/frame"
 	"farm/internal/program/protocol"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 // A read must not change a field, but a comparison with the stored units would accuse innocent
@@ -22,7 +22,7 @@ type unitHash struct {
 // noConversions is state.converted after a call has stored all fields. Nothing writes to it.
 var noConversions = map[string]unitHash{}
 
-func hashOf(u value.Unit) unitHash {
+func hashOf(u codec.Unit) unitHash {
 	return unitHash{names: string(frame.AppendStrings(nil, u.Names)), data: sha256.Sum256(u.Data)}
 }
 
@@ -50,7 +50,7 @@ func (s *state) prepareComparison(isRead bool) error {
 }
 
 // isAsLoaded reports whether a unit is the stored one, or its conversion.
-func (s *state) isAsLoaded(u value.Unit) bool {
+func (s *state) isAsLoaded(u codec.Unit) bool {
 	if hash, isConverted := s.converted[u.Names[0]]; isConverted {
 		return hash == hashOf(u)
 	}

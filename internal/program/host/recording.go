@@ -10,7 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 	"farm/internal/work/names"
 	"farm/internal/work/round"
 )
@@ -127,7 +128,7 @@ func copyArguments(args []any, encoded [][]byte) (copies []any, err error) {
 	for i, arg := range args {
 		if arg != nil {
 			to := reflect.New(reflect.TypeOf(arg)).Elem()
-			if err := value.Exact.Decode(value.Codec{}, encoded[i], 0, value.Root{Value: to}); err != nil {
+			if err := gotypes.Exact.Decode(codec.Codec{}, encoded[i], 0, codec.Root{Value: to}); err != nil {
 				return nil, fmt.Errorf("argument %d: %w", i+1, err)
 			}
 			arg = to.Interface()

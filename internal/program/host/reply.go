@@ -6,7 +6,8 @@ import (
 	"reflect"
 
 	"farm/internal/program/protocol"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // ReplyMark is the type of the first field of each farm.Reply.
@@ -51,7 +52,7 @@ func setReply(reply reflect.Value, end protocol.RequestEnd, result protocol.Depe
 	case len(result.Encoded) == 0:
 		return fmt.Errorf("the request %s has succeeded without a result: take a farm.Reply[struct{}]", end.Request)
 	default:
-		if err := value.Exact.DecodeAndWarn(value.Codec{}, result.Encoded, 0, value.Root{Value: to}, warnOfType); err != nil {
+		if err := gotypes.Exact.DecodeAndWarn(codec.Codec{}, result.Encoded, 0, codec.Root{Value: to}, warnOfType); err != nil {
 			return fmt.Errorf("the result of the request %s: %w", end.Request, err)
 		}
 	}

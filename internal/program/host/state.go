@@ -19,15 +19,16 @@ import (
 	"farm/internal/base/wire/frame"
 	"farm/internal/engine/typeinfo/packages"
 	"farm/internal/program/protocol"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // state is the receiver of the methods in one namespace, with the stored form of its fields. The
 // worker knows which units it has.
 type state struct {
-	*value.Receiver
+	*gotypes.Receiver
 	gauge   *gcpace.Gauge         // of the process; can be nil
-	units   map[string]value.Unit // by their first names
+	units   map[string]codec.Unit // by their first names
 	adopted []string              // schema.Binding.New
 	bound   int                   // number of types in the last schema
 	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
@@ -37,17 +38,17 @@ type state struct {
 
 	instances []string // schema.Binding.Instances, for which Receiver is made
 	// replan returns the sample of the receiver for other instances.
-	replan func(instances []string) (*value.Receiver, error)
+	replan func(instances []string) (*gotypes.Receiver, error)
 
 	converted map[string]unitHash // by first names; nil after a decoding and during a call
 
-	servesReads bool         // the receiver has the caches of the reads, see switchCaches
-	otherCaches value.Caches // those of the other side
+	servesReads bool           // the receiver has the caches of the reads, see switchCaches
+	otherCaches gotypes.Caches // those of the other side
 }
 
 // newReceiver plans the type of a receiver.
-func newReceiver(receiver reflect.Type, valueBytes int) (*value.Receiver, error) {
-	r, err := value.NewReceiver(receiver, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), value.CodecLimits{MaxBytes: valueBytes})
+func newReceiver(receiver reflect.Type, valueBytes int) (*gotypes.Receiver, error) {
+	r, err := gotypes.NewReceiver(receiver, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), codec.Limits{MaxBytes: valueBytes})
 	if err != nil {
 		return nil, explainField(receiver, err)
 	}
@@ -64,7 +65,7 @@ func reportWhole(w changes.Whole) {
 
 // registerGlobals tells the codec about the package-level variables. Unless the process is quiet, a
 // goroutine could change them, so only their first pointers count.
-func registerGlobals(r *value.Receiver, quiet bool) {
+func registerGlobals(r *gotypes.Receiver, quiet bool) {
 	for name, pointer := range globals {
 		if !strings.Contains(name, ".") {
 			r.RefuseGlobal(name, pointer)
@@ -83,13 +84,13 @@ func registerGlobals(r *value.Receiver, quiet bool) {
 
 // explainField words an error of the codec for the author of a struct.
 func explainField(receiver reflect.Type, err error) error {
-	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+	if e, ok := errors.AsType[*codec.UnserializableError](err); ok {
 		const remedy = "store plain data, or wrap it in a struct that has the methods MarshalBinary and UnmarshalBinary, in a field with " +
 			"the tag `farm:\"binary\"`. Only a cache that your code rebuilds can have the tag `farm:\"-\"`, which discards the value"
 		return fmt.Errorf("%s.%s%s cannot be kept: it is %s: %s", receiver.Name(), e.Variable, e.Path, e.Reason, remedy)
 	}
 	remedy := "divide the data among more namespaces"
-	if e, ok := errors.AsType[*value.LimitError](err); ok && e.What == "MaxBytes" {
+	if e, ok := errors.AsType[*codec.LimitError](err); ok && e.What == "MaxBytes" {
 		remedy += "; a slice counts with its capacity, which slices.Clip reduces"
 	}
 	return fmt.Errorf("a field of %s cannot be kept: %w: %s", receiver.Name(), err, remedy)
@@ -153,9 +154,9 @@ func (s *state) useInstances(instances []string, stale map[string]bool) error {
 
 // doubtfulRoots returns the fields of which the tracker cannot tell that they equal their units. It
 // follows only large fields.
-func (s *state) doubtfulRoots() []value.Root {
+func (s *state) doubtfulRoots() []codec.Root {
 	unchanged := s.Tracker.Unchanged(s.Codec, s.Roots)
-	return slices.DeleteFunc(slices.Clone(s.Roots), func(root value.Root) bool { return slices.Contains(unchanged, root.Name) })
+	return slices.DeleteFunc(slices.Clone(s.Roots), func(root codec.Root) bool { return slices.Contains(unchanged, root.Name) })
 }
 
 // alteredFields returns the fields that differ from their units. The last call must have stored
@@ -165,7 +166,7 @@ func (s *state) alteredFields() (names []string) {
 	roots := s.doubtfulRoots()
 	units, _ := s.Codec.Encode(roots) // after an error, no field has a unit that vouches for it
 	for _, root := range roots {
-		i := slices.IndexFunc(units, func(u value.Unit) bool { return slices.Contains(u.Names, root.Name) })
+		i := slices.IndexFunc(units, func(u codec.Unit) bool { return slices.Contains(u.Names, root.Name) })
 		if i < 0 || !s.isAsLoaded(units[i]) {
 			names = append(names, root.Name)
 		}
@@ -181,7 +182,7 @@ func (s *state) forgetOutlines() {
 }
 
 // hasUnit reports whether a unit is the stored one.
-func (s *state) hasUnit(u value.Unit) bool {
+func (s *state) hasUnit(u codec.Unit) bool {
 	stored := s.units[u.Names[0]]
 	return slices.Equal(stored.Names, u.Names) && bytes.Equal(stored.Data, u.Data)
 }
@@ -229,7 +230,7 @@ func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 	}
 	delete(s.units, f.Name)
 	if len(f.Unit) > 0 {
-		s.units[f.Name] = value.Unit{Names: f.Unit, Data: make([]byte, f.Size)}
+		s.units[f.Name] = codec.Unit{Names: f.Unit, Data: make([]byte, f.Size)}
 		if _, err := io.ReadFull(worker.in, s.units[f.Name].Data); err != nil {
 			lost(err)
 		}
@@ -241,7 +242,7 @@ func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 // any field.
 func (s *state) decode(stale map[string]bool) error {
 	s.converted, s.otherCaches = nil, nil
-	var units []value.Unit
+	var units []codec.Unit
 	for _, root := range s.Roots {
 		if !stale[root.Name] {
 			continue
@@ -287,8 +288,8 @@ func (s *state) printWarnings() {
 	}
 }
 
-// storeUnit sends a unit if it has changed. See value.Tracker.Encode.
-func (s *state) storeUnit(u value.Unit, patch changes.Patch) []byte {
+// storeUnit sends a unit if it has changed. See track.Tracker.Encode.
+func (s *state) storeUnit(u codec.Unit, patch changes.Patch) []byte {
 	change := protocol.Change{Unit: u.Names, Patch: patch}
 	switch {
 	case len(patch) > 0:

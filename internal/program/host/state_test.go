@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"farm/internal/base/wire/changes"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 )
 
 func TestSpareCapacityBeyondTheLimitGetsAdvice(t *testing.T) {
@@ -23,7 +23,7 @@ func TestSpareCapacityBeyondTheLimitGetsAdvice(t *testing.T) {
 		t.Errorf("the error has no remedy: %v", err)
 	}
 	fields.List = slices.Clip(fields.List)
-	if err := r.Tracker.Encode(r.Codec, r.Roots, func(u value.Unit, _ changes.Patch) []byte { return u.Data }); err != nil {
+	if err := r.Tracker.Encode(r.Codec, r.Roots, func(u codec.Unit, _ changes.Patch) []byte { return u.Data }); err != nil {
 		t.Errorf("the remedy does not help: %v", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"farm/internal/program/protocol"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 )
 
 // TestCall is the call of a method in a unit test.
@@ -27,7 +27,7 @@ type TestOutcome struct {
 // SetResult stores a copy of the result of TestCall.Run.
 func (o *TestOutcome) SetResult(result reflect.Value) (err error) {
 	if result.IsValid() {
-		o.result, err = value.Exact.Encode(result)
+		o.result, err = gotypes.Exact.Encode(result)
 	}
 	return withoutCellAdvice(err)
 }

@@ -4,7 +4,8 @@ import (
 	"reflect"
 	"slices"
 
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 // maxTestUnit limits an encoded field in a unit test, in bytes. It equals the default of a worker,
@@ -13,8 +14,8 @@ const maxTestUnit = 513 << 20
 
 // TestObject is a receiver in a unit test. It stores its fields with the codec of a worker.
 type TestObject struct {
-	receiver *value.Receiver
-	units    []value.Unit
+	receiver *gotypes.Receiver
+	units    []codec.Unit
 }
 
 // NewTestObject returns a zero struct, or an error if no namespace can keep its fields.
@@ -60,7 +61,7 @@ func (o *TestObject) Changed(f func()) (fields []string) {
 	after, _ := o.receiver.Codec.Encode(o.receiver.Roots) // after an error, all fields count
 	for _, u := range before {
 		hash := hashOf(u)
-		if !slices.ContainsFunc(after, func(other value.Unit) bool { return hashOf(other) == hash }) {
+		if !slices.ContainsFunc(after, func(other codec.Unit) bool { return hashOf(other) == hash }) {
 			fields = append(fields, u.Names...)
 		}
 	}

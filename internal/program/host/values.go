@@ -14,7 +14,9 @@ import (
 	"farm/internal/base/userpackage"
 	"farm/internal/base/wire/frame"
 	"farm/internal/program/protocol"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
 // This file converts inputs and results by the rules of cells, which package live has.
@@ -35,7 +37,7 @@ type caller struct {
 	context  reflect.Value   // the variable for that context, if there is one
 	methods  []bool          // for each of them: methods of its type read JSON
 	values   int             // results without a final error
-	options  value.ReadOptions
+	options  valuejson.ReadOptions
 	forFold  bool
 	exact    []byte // for the next call, as in protocol.Request
 
@@ -57,7 +59,7 @@ func newCaller(req *protocol.Request) (*caller, error) {
 
 // callerOf returns the caller of a function whose first arguments are given.
 func callerOf(function reflect.Value, given []reflect.Value, req *protocol.Request) (*caller, error) {
-	c := &caller{function: function, options: value.ReadOptions{Strict: req.Strict}, forFold: req.ForFold, checksKeys: !isBatchOfMap(req)}
+	c := &caller{function: function, options: valuejson.ReadOptions{Strict: req.Strict}, forFold: req.ForFold, checksKeys: !isBatchOfMap(req)}
 	t := c.function.Type()
 	for in := range t.Ins() {
 		c.all = append(c.all, reflect.New(in).Elem())
@@ -67,7 +69,7 @@ func callerOf(function reflect.Value, given []reflect.Value, req *protocol.Reque
 		c.context, c.args = c.args[0], c.args[1:]
 	}
 	for _, arg := range c.args {
-		c.methods = append(c.methods, value.HasUnmarshaler(arg.Type()))
+		c.methods = append(c.methods, valuejson.HasUnmarshaler(arg.Type()))
 	}
 	c.values = t.NumOut()
 	if c.values > 0 && isError(t.Out(c.values-1)) {
@@ -151,12 +153,12 @@ func (c *caller) call(input []byte) protocol.Result {
 	}
 	for x := range frame.ExactTargets(c.exact, c.args) {
 		decoded := reflect.New(x.Value.Type()).Elem()
-		to := value.Root{Name: "result", Value: decoded}
-		if value.Decode(x.Unit, []value.Root{to}, value.CodecLimits{}) != nil {
-			if !value.SharesUnexported(x.Unit, to) { // another type keeps its JSON
+		to := codec.Root{Name: "result", Value: decoded}
+		if codec.Decode(x.Unit, []codec.Root{to}, codec.Limits{}) != nil {
+			if !gotypes.SharesUnexported(x.Unit, to) { // another type keeps its JSON
 				continue
 			}
-			if err := value.Argument.Decode(value.Codec{}, x.Unit, 0, to); err != nil {
+			if err := gotypes.Argument.Decode(codec.Codec{}, x.Unit, 0, to); err != nil {
 				return protocol.Result{Error: clip(badValue + ": " + err.Error())}
 			}
 		}
@@ -251,7 +253,7 @@ func (c *caller) setArg(i int, j []byte) (err error) {
 
 // encode encodes a result. A fold gets the exact value also if its JSON lacks something.
 func encode(v reflect.Value, forFold bool) protocol.Result {
-	if j, ok := value.MarshalBasic(nil, v, protocol.MaxResult); ok {
+	if j, ok := valuejson.MarshalBasic(nil, v, protocol.MaxResult); ok {
 		return protocol.Result{JSON: j}
 	}
 	r := limited(marshal(v))
@@ -263,15 +265,15 @@ func encode(v reflect.Value, forFold bool) protocol.Result {
 	}
 	variable := reflect.New(v.Type()).Elem()
 	variable.Set(v)
-	units, err := value.Encode([]value.Root{{Name: "result", Value: variable}}, value.CodecLimits{MaxBytes: protocol.MaxResult})
-	if e, ok := errors.AsType[*value.LimitError](err); ok {
+	units, err := codec.Encode([]codec.Root{{Name: "result", Value: variable}}, codec.Limits{MaxBytes: protocol.MaxResult})
+	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		return protocol.Result{Missing: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}
 	}
 	if err != nil {
 		return protocol.Result{Error: clip("the fold cannot get the result: " + withoutCellAdvice(err).Error())}
 	}
-	j, exact, _ := value.MarshalExact(units[0].Data, 0, value.MarshalOptions{MaxBytes: protocol.MaxResult})
-	if !exact || !bytes.Equal(j, r.JSON) || value.HasUnmarshaler(v.Type()) { // methods of the types can write and read other JSON
+	j, exact, _ := valuejson.MarshalExact(units[0].Data, 0, valuejson.MarshalOptions{MaxBytes: protocol.MaxResult})
+	if !exact || !bytes.Equal(j, r.JSON) || valuejson.HasUnmarshaler(v.Type()) { // methods of the types can write and read other JSON
 		r.Encoded = units[0].Data
 	}
 	return r
@@ -280,13 +282,13 @@ func encode(v reflect.Value, forFold bool) protocol.Result {
 // withoutCellAdvice replaces the advice in an error of the codec, which is meant for the variables
 // of cells.
 func withoutCellAdvice(err error) error {
-	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+	if e, ok := errors.AsType[*codec.UnserializableError](err); ok {
 		return fmt.Errorf("%s%s is %s: use plain data, with concrete types instead of interfaces", e.Variable, e.Path, e.Reason)
 	}
 	return err
 }
 
-// marshal returns the JSON of a value, with the notation of package value for what encoding/json
+// marshal returns the JSON of a value, with the notation of package valuejson for what encoding/json
 // refuses or loses.
 func marshal(v reflect.Value) ([]byte, error) {
 	x := v.Interface()
@@ -298,12 +300,12 @@ func marshal(v reflect.Value) ([]byte, error) {
 	if err == nil && !plainjson.MayDiffer(x, j) && !isTooDeep() {
 		return j, nil
 	}
-	return value.MarshalResult(x, protocol.MaxResult)
+	return valuejson.MarshalResult(x, protocol.MaxResult)
 }
 
 // limited returns the result for the JSON of a value, or for the reason why there is none.
 func limited(j []byte, err error) protocol.Result {
-	if _, large := errors.AsType[*value.LimitError](err); large || len(j) > protocol.MaxResult {
+	if _, large := errors.AsType[*codec.LimitError](err); large || len(j) > protocol.MaxResult {
 		err = fmt.Errorf("the JSON of the value has more than %d bytes", protocol.MaxResult)
 	}
 	if err != nil {

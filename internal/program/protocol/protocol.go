@@ -326,7 +326,7 @@ func ReadRequest(body []byte) (*Request, error) {
 // Result is the outcome of one call. It has JSON, Missing or Error.
 type Result struct {
 	JSON    []byte
-	Encoded []byte // the value in the encoding of package value: with Method.Exact, and for a fold unless JSON has it exactly
+	Encoded []byte // the value in the encoding of package codec: with Method.Exact, and for a fold unless JSON has it exactly
 	Missing string // reason why the value has no JSON
 	Error   string
 }

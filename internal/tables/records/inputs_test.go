@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"farm/internal/testutil/seeds"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 )
 
 // fitInputs converts inputs as a client does, with a type that has passed through its encoding.
@@ -71,7 +71,7 @@ func TestFailuresAreThoseOfTheDecoder(t *testing.T) {
 			for _, strict := range []bool{false, true} {
 				read := func(j string) (any, error) {
 					v := reflect.New(reflect.TypeOf(sample)).Elem()
-					err := value.ReadOptions{Strict: strict}.DecodeJSON(goType, v, []byte(j))
+					err := valuejson.ReadOptions{Strict: strict}.DecodeJSON(goType, v, []byte(j))
 					return v.Interface(), err
 				}
 				fitted, in := fitInputs(t, TypeOf(goType), strict, "null", input) // only a later input takes the quick path

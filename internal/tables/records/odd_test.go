@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 )
 
 func rules(t *testing.T, rule string) RowRules {
@@ -88,7 +88,7 @@ func decodePairs(t *testing.T, records []string) string {
 	var got []string
 	for _, record := range records {
 		var ours, standard pair
-		ourErr := value.ReadOptions{}.DecodeJSON(goType, reflect.ValueOf(&ours).Elem(), []byte(record))
+		ourErr := valuejson.ReadOptions{}.DecodeJSON(goType, reflect.ValueOf(&ours).Elem(), []byte(record))
 		switch err := json.Unmarshal([]byte(record), &standard); {
 		case err != nil && ourErr != nil:
 			got = append(got, "fails")

@@ -13,7 +13,7 @@ type Receiver struct {
 	Name   string // of the struct, which is one of Types
 	Fields []Decl
 	Types  []Decl // with their underlying types
-	// OwnJSON has the names that get the mark value.InGoForm, because their Types have JSON methods
+	// OwnJSON has the names that get the mark gotypes.InGoForm, because their Types have JSON methods
 	// in the program.
 	OwnJSON []string `json:",omitempty"`
 	// Interfaces and Instances describe the Types that a cell may have declared with methods. A

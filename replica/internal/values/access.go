@@ -13,7 +13,8 @@ import (
 	"farm/internal/base/memory/headroom"
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 	"farm/internal/work/names"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
@@ -204,7 +205,7 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 // GivenBy returns the value of a request. content has the bytes that the request contains or refers
 // to. warn gets the notice about ignored fields.
 func GivenBy(q *api.SetKey, content []byte, warn func(string)) namespace.Given {
-	x := namespace.Given{Value: content, Unit: q.Unit, Strict: q.Strict, Mode: value.Mode(q.Mode), Example: q.Example}
+	x := namespace.Given{Value: content, Unit: q.Unit, Strict: q.Strict, Mode: gotypes.Mode(q.Mode), Example: q.Example}
 	if q.Lenient { // from a client of release 0.11
 		x.Warn = warn
 	}
@@ -236,19 +237,19 @@ func DeltaOf(d namespace.Delta) record.Delta {
 	return c
 }
 
-// GoFormMark reports whether an item is the mark value.InGoForm of a type. It returns the mark as
+// GoFormMark reports whether an item is the mark gotypes.InGoForm of a type. It returns the mark as
 // the name of a method.
 func GoFormMark(key string) (name string, ok bool) {
-	typ, ok := strings.CutSuffix(key, value.InGoForm)
+	typ, ok := strings.CutSuffix(key, gotypes.InGoForm)
 	if !ok || namespace.IsVariable(key) {
 		return "", false
 	}
-	return path.Base(typ) + "." + value.InGoForm, true
+	return path.Base(typ) + "." + gotypes.InGoForm, true
 }
 
 // DeclaredTypes returns the sorted names of the declared types in the item of a variable that the
 // node has just encoded.
 func DeclaredTypes(variable []byte) []string {
-	types, _ := value.DeclaredTypes(variable[len(namespace.VariableHead(variable)):])
+	types, _ := codec.DeclaredTypes(variable[len(namespace.VariableHead(variable)):])
 	return slices.Compact(slices.Sorted(slices.Values(types)))
 }

@@ -6,7 +6,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
 	"farm/scheduler/record"
 )
 
@@ -21,7 +21,7 @@ func (n *Values) LoadReplaced(it record.Item) ([]byte, error) {
 	if err := n.ReadChunks(n.ctx, it.Manifest.Chunks[:1], func(_ chunk.Hash, b []byte) { first = b }); err != nil {
 		return nil, err
 	}
-	if _, err := value.TypeString(first[len(namespace.VariableHead(first)):], 0); err != nil {
+	if _, err := codec.TypeString(first[len(namespace.VariableHead(first)):], 0); err != nil {
 		return n.LoadItem(it)
 	}
 	return first, nil

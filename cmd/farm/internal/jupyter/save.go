@@ -13,7 +13,7 @@ import (
 	"farm/internal/namespace"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 )
 
 // rowPerKeyAdvice continues a message about the table of a map.
@@ -46,11 +46,11 @@ func (r *run) save(s step) error {
 	if rowPerKey && !isTableOfMap {
 		return usage.Errorf("--row-per-key needs a map and the name of a table, such as %s.csv", name)
 	}
-	exported, err := r.export(declared, name, value.ExportOptions{Table: content.IsTable(), RowPerKey: rowPerKey})
+	exported, err := r.export(declared, name, valuejson.ExportOptions{Table: content.IsTable(), RowPerKey: rowPerKey})
 	if err != nil {
 		return err
 	}
-	if lacking := value.DataLosses(exported.Losses); len(lacking) > 0 && !s.options.lossy {
+	if lacking := valuejson.DataLosses(exported.Losses); len(lacking) > 0 && !s.options.lossy {
 		return fmt.Errorf("%s is not written, because it would lose data of %s. To write it anyway, use %%save --lossy. Then:\n%s",
 			path, name, strings.Join(lacking, "\n"))
 	}
@@ -66,8 +66,8 @@ func (r *run) save(s step) error {
 	case isOneRow:
 		notes = append(notes, "the table has one row, with a column for each key; "+rowPerKeyAdvice)
 	}
-	losses := slices.DeleteFunc(exported.Losses, func(l value.Loss) bool {
-		return l.Kind == value.LostDuration && content.IsTable() && content.Format != records.Parquet && schema.HasDurations(l.Place)
+	losses := slices.DeleteFunc(exported.Losses, func(l valuejson.Loss) bool {
+		return l.Kind == valuejson.LostDuration && content.IsTable() && content.Format != records.Parquet && schema.HasDurations(l.Place)
 	})
 	for _, note := range append(notes, lossNotes(losses, zeros)...) {
 		r.out.note("%s: %s", path, note)
@@ -89,7 +89,7 @@ func mapOf(t types.Type) *types.Map {
 }
 
 // fileRows returns the records of a file for a value of a type, and their schema.
-func fileRows(v value.Exported, t types.Type, content records.Output, rowPerKey bool, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+func fileRows(v valuejson.Exported, t types.Type, content records.Output, rowPerKey bool, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
 	described, schema := describeSaved(t, v)
 	whole := described.NameColumns(v.JSON)
 	switch {
@@ -111,7 +111,7 @@ func fileRows(v value.Exported, t types.Type, content records.Output, rowPerKey 
 
 // describeSaved returns the description of a type in a value, and its schema with the names of the
 // columns.
-func describeSaved(t types.Type, v value.Exported) (*records.Type, *records.Schema) {
+func describeSaved(t types.Type, v valuejson.Exported) (*records.Type, *records.Schema) {
 	described, schema := records.TypeOf(t), records.SchemaOf(t)
 	if v.HasUnexported {
 		schema = records.VariableSchemaOf(t)
@@ -122,7 +122,7 @@ func describeSaved(t types.Type, v value.Exported) (*records.Type, *records.Sche
 
 // pairRows returns a row for each entry of a map whose keys have no text, and the schema of these
 // rows.
-func pairRows(v value.Exported, pairs []records.Pair, m *types.Map, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+func pairRows(v valuejson.Exported, pairs []records.Pair, m *types.Map, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
 	var schemas [2]*records.Schema
 	for side, t := range []types.Type{m.Key(), m.Elem()} {
 		described, schema := describeSaved(t, v)

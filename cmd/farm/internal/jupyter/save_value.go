@@ -8,15 +8,16 @@ import (
 
 	"farm/internal/namespace"
 	"farm/internal/tables/records"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/valuejson"
 	"farm/tasks"
 )
 
 // export returns a variable for a file. The kernel writes the JSON from the stored value, unless
 // that needs methods which only a cell can call.
-func (r *run) export(s *scope, name string, opt value.ExportOptions) (value.Exported, error) {
+func (r *run) export(s *scope, name string, opt valuejson.ExportOptions) (valuejson.Exported, error) {
 	if err := r.fetch(s, name); err != nil {
-		return value.Exported{}, err
+		return valuejson.Exported{}, err
 	}
 	exported, err := s.export(name, opt)
 	if err != nil || !exported.NeedsCell {
@@ -33,26 +34,26 @@ func (r *run) export(s *scope, name string, opt value.ExportOptions) (value.Expo
 	return exported, err
 }
 
-// export calls value.Export for a variable whose whole value the scope has.
-func (s *scope) export(name string, opt value.ExportOptions) (value.Exported, error) {
+// export calls valuejson.Export for a variable whose whole value the scope has.
+func (s *scope) export(name string, opt valuejson.ExportOptions) (valuejson.Exported, error) {
 	stored, err := namespace.LocateValue(s.items, name)
 	if err != nil {
-		return value.Exported{}, err
+		return valuejson.Exported{}, err
 	}
 	engine, err := namespace.EngineOf(s.items)
 	if err != nil {
-		return value.Exported{}, err
+		return valuejson.Exported{}, err
 	}
 	opt.HasText, opt.Column = s.hasText, records.ColumnOfTag
 	opt.Methods = func(typ, method string) bool {
 		isCalled := engine == namespace.EngineVM || method == "Error" // JSON does not find the methods of yaegi
 		return isCalled && s.declarations[typ+"."+method] != ""
 	}
-	exported, err := value.Export(stored.Data, stored.Root, opt)
-	if e, ok := errors.AsType[*value.LimitError](err); ok {
+	exported, err := valuejson.Export(stored.Data, stored.Root, opt)
+	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		return exported, fmt.Errorf("%w: the JSON of %s has more than %d bytes", tasks.ErrLimit, name, e.Limit)
 	}
-	if _, ok := errors.AsType[*value.CycleError](err); ok {
+	if _, ok := errors.AsType[*codec.CycleError](err); ok {
 		return exported, fmt.Errorf("%w: %s: %w", tasks.ErrInvalid, name, err)
 	}
 	return exported, err
@@ -77,12 +78,12 @@ func (s *scope) hasText(path, name string) bool {
 }
 
 // lossNotes describes the losses of a file, and the zeros of its table.
-func lossNotes(losses []value.Loss, zeros *records.Zeros) []string {
-	for _, column := range value.PlacesOf(losses, value.LostOmission) {
+func lossNotes(losses []valuejson.Loss, zeros *records.Zeros) []string {
+	for _, column := range valuejson.PlacesOf(losses, valuejson.LostOmission) {
 		zeros.MarkFilled(column)
 	}
-	for _, column := range value.PlacesOf(losses, value.LostZero) {
+	for _, column := range valuejson.PlacesOf(losses, valuejson.LostZero) {
 		zeros.MarkUnknown(column)
 	}
-	return slices.Concat(value.DataLosses(losses), value.OtherForms(losses), zeros.Notes())
+	return slices.Concat(valuejson.DataLosses(losses), valuejson.OtherForms(losses), zeros.Notes())
 }

@@ -9,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/value"
+	valuecodec "farm/internal/value/codec"
+	"farm/internal/value/valuejson"
 )
 
 type row = struct {
@@ -22,7 +23,7 @@ type row = struct {
 	}
 }
 
-// checkResult compares the JSON of a variable with that of package value, and reports whether there
+// checkResult compares the JSON of a variable with that of package valuejson, and reports whether there
 // is one.
 func checkResult(t *testing.T, v reflect.Value) bool {
 	t.Helper()
@@ -30,18 +31,18 @@ func checkResult(t *testing.T, v reflect.Value) bool {
 	if got == nil {
 		return false
 	}
-	units, err := value.Encode([]value.Root{{Name: "v", Value: v}}, value.CodecLimits{})
+	units, err := valuecodec.Encode([]valuecodec.Root{{Name: "v", Value: v}}, valuecodec.Limits{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	want, exact, err := value.MarshalExact(units[0].Data, 0, value.MarshalOptions{Result: true})
+	want, exact, err := valuejson.MarshalExact(units[0].Data, 0, valuejson.MarshalOptions{Result: true})
 	if err != nil || !bytes.Equal(got, want) || !exact && NewResults(v.Type(), true) != nil {
 		t.Errorf("got %s; want %s, %v, %v", got, want, exact, err)
 	}
 	return true
 }
 
-// Each text that differs in one byte from a usual one is refused, or read as package value reads
+// Each text that differs in one byte from a usual one is refused, or read as package valuejson reads
 // it.
 func TestAgreesWithPackageValue(t *testing.T) {
 	for text, example := range map[string]any{
@@ -63,7 +64,7 @@ func TestAgreesWithPackageValue(t *testing.T) {
 						continue
 					}
 					want := reflect.New(got.Type()).Elem()
-					err := value.ReadOptions{Strict: true}.DecodeJSON(nil, want, j)
+					err := valuejson.ReadOptions{Strict: true}.DecodeJSON(nil, want, j)
 					if err != nil || !reflect.DeepEqual(got.Interface(), want.Interface()) {
 						t.Errorf("%s: got %v; want %v, %v", j, got, want, err)
 					}

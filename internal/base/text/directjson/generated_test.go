@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/value"
+	"farm/internal/value/valuejson"
 )
 
 // generator makes types and values. Values of one type often share their memory.
@@ -113,7 +113,7 @@ func TestGeneratedValuesAgreeWithPackageValue(t *testing.T) {
 		}
 		read++
 		want := reflect.New(typ).Elem()
-		err := value.ReadOptions{Strict: true}.DecodeJSON(nil, want, j)
+		err := valuejson.ReadOptions{Strict: true}.DecodeJSON(nil, want, j)
 		if err != nil || !reflect.DeepEqual(got.Interface(), want.Interface()) {
 			t.Fatalf("seed %d: %s is read as %#v; want %#v, %v", seed, j, got, want, err)
 		}

@@ -174,7 +174,7 @@ func unquote(quoted []byte) (string, bool) {
 	return s, err == nil && !strings.ContainsRune(s, utf8.RuneError)
 }
 
-// time reads a time in UTC. Package value has its own instances of other zones.
+// time reads a time in UTC. Package valuejson has its own instances of other zones.
 func (r *reader) time(v reflect.Value) bool {
 	r.skipSpaces()
 	quoted := r.rest

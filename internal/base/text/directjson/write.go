@@ -186,7 +186,7 @@ func (w *Results) object(fields []field, v reflect.Value) bool {
 	w.out = append(w.out, '{')
 	for i, f := range fields {
 		if x := v.Field(i); f.omitEmpty && isEmpty(x) {
-			if x.CanFloat() && math.Signbit(x.Float()) { // package value decides about -0
+			if x.CanFloat() && math.Signbit(x.Float()) { // package valuejson decides about -0
 				return false
 			}
 			continue

@@ -1,5 +1,5 @@
 // Package changes has what the tracker and the worker share, so that a small change of a large
-// variable costs little. Package farm/internal/value/internal/track explains the whole mechanism.
+// variable costs little. Package farm/internal/value/track explains the whole mechanism.
 package changes
 
 import "farm/internal/base/memory/gcpace"

@@ -11,7 +11,7 @@ import (
 // JSON lacks something of them. The receiver first decodes the JSON, and then replaces each part
 // that has the type of its unit.
 
-// AppendExact adds a unit of package value to a list. path has the index of a parameter, and then
+// AppendExact adds a unit of package codec to a list. path has the index of a parameter, and then
 // those of elements.
 func AppendExact(list []byte, path []int, unit []byte) []byte {
 	list = wire.AppendUint(list, uint64(len(path)))

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/value/internal/codec"
+	"farm/internal/value/codec"
 )
 
 // Named types in random values.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/value/internal/codec"
+	"farm/internal/value/codec"
 )
 
 // MainPkg stands for the package of a namespace. The types of the tests are declared in

@@ -10,7 +10,8 @@ import (
 	"strings"
 
 	"farm/internal/namespace"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 )
 
 type edit struct {
@@ -68,7 +69,7 @@ func main() {
 
 // isRenamedInInterface reports whether an error refuses the only generated edit that the manual forbids.
 func isRenamedInInterface(err error) bool {
-	e, isMismatch := errors.AsType[*value.MismatchError](err)
+	e, isMismatch := errors.AsType[*codec.MismatchError](err)
 	return isMismatch && strings.Contains(e.Reason, ": the program has ")
 }
 
@@ -89,12 +90,12 @@ func (v version) inStruct() version {
 	return v
 }
 
-func (v version) receiver() *value.Receiver {
+func (v version) receiver() *gotypes.Receiver {
 	var types []reflect.Type
 	for _, sample := range v.samples {
 		types = append(types, reflect.TypeOf(sample).Elem())
 	}
-	return must(value.NewReceiver(v.root().Type(), types, nil, value.CodecLimits{}))
+	return must(gotypes.NewReceiver(v.root().Type(), types, nil, codec.Limits{}))
 }
 
 func asField(old, now version) (reflect.Value, error) {
@@ -115,15 +116,15 @@ func asFields(old, now version) (reflect.Value, error) {
 }
 
 func asMessage(old, now version) (reflect.Value, error) {
-	return now.decode(must(value.Exact.Encode(old.root())))
+	return now.decode(must(gotypes.Exact.Encode(old.root())))
 }
 
 // asVariable lets some versions set a declared variable in turn, and then another one read it.
 func asVariable(reader version, writers ...version) (reflect.Value, error) {
 	items := namespace.Items{}
 	for _, v := range writers {
-		unit := must(value.Exact.EncodeAndWarn(v.root(), func(string) {}))
-		delta, err := namespace.Given{Value: unit, Unit: true, Mode: value.Exact}.Set(items, "v")
+		unit := must(gotypes.Exact.EncodeAndWarn(v.root(), func(string) {}))
+		delta, err := namespace.Given{Value: unit, Unit: true, Mode: gotypes.Exact}.Set(items, "v")
 		if err != nil {
 			return reflect.Value{}, err
 		}
@@ -134,5 +135,5 @@ func asVariable(reader version, writers ...version) (reflect.Value, error) {
 
 func (v version) decode(unit []byte) (reflect.Value, error) {
 	to := reflect.New(v.root().Type())
-	return to, value.Exact.Decode(value.Codec{}, unit, 0, value.Root{Value: to.Elem()})
+	return to, gotypes.Exact.Decode(codec.Codec{}, unit, 0, codec.Root{Value: to.Elem()})
 }

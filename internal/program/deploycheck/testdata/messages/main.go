@@ -19,7 +19,8 @@ import (
 	opaque2 "farm/internal/program/deploycheck/testdata/messages/opaque2"
 	open1 "farm/internal/program/deploycheck/testdata/messages/open1"
 	open2 "farm/internal/program/deploycheck/testdata/messages/open2"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 	"farm/internal/value/schema"
 )
 
@@ -47,9 +48,9 @@ func byWire(from, like proto.Message) proto.Message {
 	return must(to, proto.Unmarshal(must(proto.Marshal(from)), to))
 }
 
-func receiverOf(m proto.Message) *value.Receiver {
+func receiverOf(m proto.Message) *gotypes.Receiver {
 	rt := reflect.StructOf([]reflect.StructField{{Name: "M", Type: reflect.TypeOf(m)}})
-	return must(value.NewReceiver(rt, wrappers[m.ProtoReflect().Descriptor().ParentFile().Package()], nil, value.CodecLimits{}))
+	return must(gotypes.NewReceiver(rt, wrappers[m.ProtoReflect().Descriptor().ParentFile().Package()], nil, codec.Limits{}))
 }
 
 func asField(from, like proto.Message) (proto.Message, error) {
@@ -61,20 +62,20 @@ func asField(from, like proto.Message) (proto.Message, error) {
 
 func decode(unit []byte, like proto.Message) (proto.Message, error) {
 	to := reflect.New(reflect.TypeOf(like)).Elem()
-	err := value.Exact.Decode(value.Codec{}, unit, 0, value.Root{Value: to})
+	err := gotypes.Exact.Decode(codec.Codec{}, unit, 0, codec.Root{Value: to})
 	return to.Interface().(proto.Message), err
 }
 
 func asArgument(from, like proto.Message) (proto.Message, error) {
-	return decode(must(value.Exact.Encode(reflect.ValueOf(from))), like)
+	return decode(must(gotypes.Exact.Encode(reflect.ValueOf(from))), like)
 }
 
 // asVariable lets the new code read a declared variable, write it, and read it again.
 func asVariable(m, like proto.Message) (proto.Message, error) {
 	items := namespace.Items{}
 	for range 2 {
-		unit := must(value.Exact.EncodeAndWarn(reflect.ValueOf(m), func(string) {}))
-		delta, err := namespace.Given{Value: unit, Unit: true, Mode: value.Exact}.Set(items, "v")
+		unit := must(gotypes.Exact.EncodeAndWarn(reflect.ValueOf(m), func(string) {}))
+		delta, err := namespace.Given{Value: unit, Unit: true, Mode: gotypes.Exact}.Set(items, "v")
 		if err != nil {
 			return nil, err
 		}

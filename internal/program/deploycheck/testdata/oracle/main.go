@@ -14,7 +14,8 @@ import (
 	"time"
 
 	"farm/internal/program/deploycheck"
-	"farm/internal/value"
+	"farm/internal/value/codec"
+	"farm/internal/value/gotypes"
 	"farm/internal/value/schema"
 )
 
@@ -97,8 +98,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func (v version) receiver() *value.Receiver {
-	return must(value.NewReceiver(v.typ, v.holds, []string{"time", "sync", "container/list"}, value.CodecLimits{}))
+func (v version) receiver() *gotypes.Receiver {
+	return must(gotypes.NewReceiver(v.typ, v.holds, []string{"time", "sync", "container/list"}, codec.Limits{}))
 }
 
 func (v version) describe() *schema.Description {
@@ -119,7 +120,7 @@ func lossBetween(old, now version, shares bool) string {
 		share(from.Pointer.Elem(), old.name+now.name)
 	}
 	for _, u := range must(from.Codec.Encode(from.Roots)) {
-		if !slices.ContainsFunc(to.Roots, func(r value.Root) bool { return r.Name == u.Names[0] }) {
+		if !slices.ContainsFunc(to.Roots, func(r codec.Root) bool { return r.Name == u.Names[0] }) {
 			continue // the worker leaves such a variable alone
 		}
 		if err := to.Decode(u, false); err != nil {

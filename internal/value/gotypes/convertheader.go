@@ -1,0 +1,114 @@
+package gotypes
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"farm/internal/value/codec"
+	"farm/internal/value/valuejson"
+)
+
+// Most conversions only give types other names, as from shop.Cart to main.Cart. This file then
+// replaces the static header of a unit, and keeps all its other bytes.
+//
+// These bytes depend on the header in two ways. Values follow the kinds and fields of their types,
+// so both tables must have the same structure. And interfaces name the types of their contents by
+// number. If Price float64 becomes Price Euros, the number of float64 comes to mean Euros, also
+// for a weight in a map[string]any. So each type that an interface holds must keep its identity.
+
+// keepsBodies reports whether a part is a whole unit that needs only another header. Its types and
+// the types of the table may differ only in their names and tags.
+func (m Mode) keepsBodies(p part, table *codec.TypeTable) bool {
+	if !p.isRoot() || staticTypes(p.Data) != len(table.Plans) {
+		return false
+	}
+	is := func(number int, pl *codec.Plan) bool {
+		return pl == nil || (number < len(table.Plans) && table.Plans[number].ID == pl.ID)
+	}
+	for i, to := range table.Plans {
+		d := &p.Descs[i]
+		nameCounts := d.Kind == codec.Opaque || d.Pkg == valuejson.StdPath || to.Pkg == valuejson.StdPath
+		switch {
+		case d.Kind != to.Kind, d.Len != to.Len, !is(d.Key, to.Key), !is(d.Elem, to.Elem):
+			return false
+		case nameCounts && (d.Pkg != to.Pkg || d.Name != to.Name):
+			return false
+		case d.Kind == codec.Function, d.Kind == codec.Interface && (m != Exact || d.Text != to.ID):
+			return false
+		case !slices.EqualFunc(d.Fields, to.Fields, func(f codec.FieldDesc, g codec.Field) bool { return f.Name == g.Name && is(f.Type, g.Plan) }):
+			return false
+		case to.HasMessageFields() && !codec.NamesKeepMeaning(p.planner.PlanOf(i), to):
+			return false
+		}
+	}
+	return p.keepsHeldTypes(table)
+}
+
+// keepsHeldTypes reports whether the contents of all interfaces keep their types under a static
+// table with the structure of the unit's own.
+func (u *openUnit) keepsHeldTypes(table *codec.TypeTable) bool {
+	seen := map[int]bool{}
+	for i := range u.Descs {
+		isDynamic := i >= len(table.Plans)
+		if (isDynamic || u.Descs[i].IsHeld) && !u.keepsIdentity(i, table, seen) {
+			return false
+		}
+	}
+	return true
+}
+
+// keepsIdentity reports whether a number means the same type under such a table.
+func (u *openUnit) keepsIdentity(number int, table *codec.TypeTable, seen map[int]bool) bool {
+	if seen[number] {
+		return true
+	}
+	seen[number] = true
+	d, old := &u.Descs[number], u.planner.PlanOf(number)
+	switch {
+	case number >= len(table.Plans):
+		if _, isRepeated := table.Lookup(old); isRepeated || !isKnown(old) { // a unit describes each type once
+			return false
+		}
+	case old.Name != "" || table.Plans[number].Name != "":
+		return hasNameOf(old, table.Plans[number])
+	case !slices.EqualFunc(old.Fields, table.Plans[number].Fields, haveSameMarks):
+		return false
+	}
+	changes := func(part *codec.Plan, number int) bool { return part != nil && !u.keepsIdentity(number, table, seen) }
+	for i, f := range d.Fields {
+		if changes(old.Fields[i].Plan, f.Type) {
+			return false
+		}
+	}
+	return !changes(old.Key, d.Key) && !changes(old.Elem, d.Elem)
+}
+
+func haveSameMarks(f, g codec.Field) bool { return f.Tag == g.Tag && f.Embedded == g.Embedded }
+
+// hasNameOf reports whether a stored type has the name of another type. The geo.Point of a client
+// is Point or geo_Point in a namespace.
+func hasNameOf(stored, to *codec.Plan) bool {
+	isOfClient := to.Type != nil && to.Name != "" && to.Pkg != codec.DeclaredPath && !codec.IsLibrary(to.Pkg)
+	if stored.Pkg == codec.DeclaredPath && isOfClient {
+		return strings.TrimPrefix(stored.Name, qualifierOf(to.Type)+"_") == identifierOf(to.Name)
+	}
+	return stored.Pkg == to.Pkg && stored.Name == to.Name
+}
+
+// staticTypes returns the number of types in the static header of a unit with one root.
+func staticTypes(unit []byte) int {
+	r := codec.Reader{Data: unit, Offset: 2}
+	return r.Int()
+}
+
+// withHeader replaces the static header of a unit with one root.
+func withHeader(unit, header []byte) []byte {
+	if bytes.HasPrefix(unit, header) {
+		return unit
+	}
+	r := codec.Reader{Data: unit, Offset: 2}
+	r.ReadTypes(nil, r.Int())
+	r.Int()
+	return codec.AppendBytes(slices.Clone(header), unit[r.Offset:])
+}

@@ -1,0 +1,215 @@
+package gotypes
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"farm/internal/value/codec"
+	"farm/internal/value/valuejson"
+)
+
+// Without a declaration, exported data travels as a tree, as it would in JSON. So two rows that
+// begin with the same slice can change independently. The mode Loose copies slices, and the mode
+// Plain also copies pointers and maps. A value with a cycle has no tree, and unexported fields have
+// no JSON, so both keep their references. So does a value whose tree is too large.
+
+// maxCopiedBytes limits the size that copies add to a value. No release has stored a larger tree.
+const maxCopiedBytes = 128 << 20
+
+// copiesForm reports whether each reference to an object of some form gets its own copy.
+func (m Mode) copiesForm(f codec.Form) bool {
+	return m == Plain || (m == Loose && f == codec.FormArray)
+}
+
+// needsCopies reports whether the exported data of a part has a tree, and reaches an object twice.
+func (m Mode) needsCopies(p part) bool {
+	w := m.walkSharing(p, nil)
+	return w.hasTree && w.shares
+}
+
+// sharingWarning returns the warning about a sent unit of a type if cells may expect other sharing
+// than they get, or "".
+func (m Mode) sharingWarning(unit []byte, rt reflect.Type) string {
+	var w sharingWalk
+	var used arrayRanges
+	_ = codec.Caught(func() { w = m.walkSharing(openRoot(unit, 0, valuejson.MarshalOptions{}), &used) }) // the node reports a unit that it cannot read
+	switch {
+	case w.remaining < 0:
+		const text = "the parts of a %v share too much memory for copies, so a change of one part also changes the others: " +
+			"copy the parts that cells change, and declare the variable with tasks.DeclareVar"
+		return fmt.Sprintf(text, rt)
+	case w.hasTree && w.sharesTargets:
+		const text = "a %v has the same pointer or map in several places, and each place gets its own copy: " +
+			"to keep them shared, declare the variable with tasks.DeclareVar"
+		return fmt.Sprintf(text, rt)
+	case w.hasTree && w.shares && used.overlap():
+		const text = "a %v has slices that overlap, or a pointer into a slice, and each of them gets its own copy: " +
+			"to keep them shared, declare the variable with tasks.DeclareVar"
+		return fmt.Sprintf(text, rt)
+	}
+	return ""
+}
+
+// arrayRanges has the elements of arrays to which references lead. Most slices of one array do not
+// overlap, and then nobody notices their copies.
+type arrayRanges []arrayRange
+
+type arrayRange struct{ object, first, end int }
+
+// add adds a reference into an array.
+func (a *arrayRanges) add(r codec.Reference, isSlice bool) {
+	first, n := 0, 1
+	if len(r.Steps) > 0 {
+		first = r.Steps[0]
+	}
+	if isSlice && len(r.Steps) <= 1 {
+		n = r.Len
+	}
+	if n > 0 {
+		*a = append(*a, arrayRange{r.Object, first, first + n})
+	}
+}
+
+// overlap reports whether two ranges have a common element.
+func (a *arrayRanges) overlap() bool {
+	list := *a
+	slices.SortFunc(list, func(x, y arrayRange) int { return cmp.Or(x.object-y.object, x.first-y.first) })
+	for i := 1; i < len(list); i++ {
+		if list[i].object == list[i-1].object && list[i].first < list[i-1].end {
+			return true
+		}
+	}
+	return false
+}
+
+// walkSharing walks the exported data of a part. It fills the ranges unless they are nil.
+func (m Mode) walkSharing(p part, ranges *arrayRanges) (w sharingWalk) {
+	if !m.copiesForm(codec.FormArray) || len(p.Objects) == 1 {
+		return w
+	}
+	w = sharingWalk{mode: m, ranges: ranges, sizes: map[identity]int{}, used: make([]bool, len(p.Objects)), remaining: len(p.Data) + maxCopiedBytes}
+	w.hasTree = w.isAcyclic(p, 0)
+	return w
+}
+
+type sharingWalk struct {
+	mode      Mode
+	ranges    *arrayRanges     // can be nil
+	sizes     map[identity]int // of the trees behind references, or openTarget
+	used      []bool           // by the numbers of the objects
+	remaining int              // bytes that are left for the tree; the walk ends if it is negative
+
+	hasTree       bool
+	shares        bool // some reference needs a copy
+	sharesTargets bool // some pointer or map needs a copy
+}
+
+// openTarget is the size of a target that the walk has not left yet.
+const openTarget = -1
+
+func (w *sharingWalk) isAcyclic(p part, depth int) bool {
+	p = p.content()
+	switch {
+	case depth > codec.MaxJSONDepth:
+		return false
+	case p.kind() == codec.Struct:
+		for i, x := range p.structFields() {
+			if f := p.desc().Fields[i]; !isPrivateField(f.Name, f.Embedded) && !w.isAcyclic(x, depth+1) {
+				return false
+			}
+		}
+	case p.kind() == codec.Array:
+		return w.areAcyclic(p, depth)
+	case p.kind() == codec.Pointer, p.kind() == codec.Slice, p.kind() == codec.Map:
+		return p.isNil() || w.follow(p, depth)
+	}
+	return true
+}
+
+// areAcyclic is isAcyclic for the content of a list or map, or for the target of a pointer.
+func (w *sharingWalk) areAcyclic(p part, depth int) bool {
+	switch {
+	case !p.part(p.desc().Elem, 0).mayRefer():
+	case p.kind() == codec.Pointer:
+		return w.isAcyclic(p.pointee(), depth+1)
+	case p.kind() == codec.Map:
+		for _, x := range p.entries() {
+			if !w.isAcyclic(x, depth+1) {
+				return false
+			}
+		}
+	default:
+		first, n := p.span()
+		for _, x := range first.run(n) {
+			if !w.isAcyclic(x, depth+1) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// follow is isAcyclic for a reference that is not nil.
+func (w *sharingWalk) follow(p part, depth int) bool {
+	r := p.ref()
+	if r.Tag != codec.TagWhole && r.Tag != codec.TagInterior {
+		return true
+	}
+	form, wasUsed := p.Objects[r.Object].Form, w.used[r.Object]
+	isCopy := wasUsed && w.mode.copiesForm(form)
+	w.used[r.Object] = true
+	if w.ranges != nil && form == codec.FormArray {
+		w.ranges.add(r, p.kind() == codec.Slice)
+	}
+	w.shares = w.shares || isCopy
+	w.sharesTargets = w.sharesTargets || (isCopy && form != codec.FormArray)
+	if (isCopy || !wasUsed) && !w.spend(p.targetBytes(r)) {
+		return false
+	}
+	id := p.identityAs(nil)
+	switch {
+	case !p.part(p.desc().Elem, 0).mayRefer():
+		return true
+	case p.kind() == codec.Pointer:
+		id.part = p.pointee()
+	case p.kind() == codec.Slice:
+		id.part, id.len = p.span()
+	}
+	if size, known := w.sizes[id]; known {
+		return size != openTarget && (!isCopy || w.spend(size))
+	}
+	before := w.remaining
+	w.sizes[id] = openTarget
+	isAcyclic := w.areAcyclic(p, depth)
+	w.sizes[id] = before - w.remaining
+	return isAcyclic
+}
+
+// spend reports whether the tree has space for further bytes.
+func (w *sharingWalk) spend(bytes int) bool {
+	w.remaining -= bytes
+	return w.remaining >= 0
+}
+
+// targetBytes estimates the size of a copy of a reference's target, without the objects that the
+// target refers to.
+func (p part) targetBytes(r codec.Reference) int {
+	const objectBytes = 16 // keeps the number of copies within maxConvertedObjects
+	o, end := p.Objects[r.Object], len(p.Data)
+	if r.Object+1 < len(p.Objects) {
+		end = p.Objects[r.Object+1].Offset
+	}
+	switch size := end - o.Offset; {
+	case o.Form == codec.FormArray && o.Count > 0:
+		return objectBytes + size/o.Count*max(r.Len, 1)
+	case r.Tag == codec.TagInterior: // a field, which is usually far smaller than its object
+		return objectBytes
+	default:
+		return objectBytes + size
+	}
+}
+
+// mayRefer reports whether the type of a part has references.
+func (p part) mayRefer() bool { return p.kind() != codec.Opaque && !p.copiesTo(p.plan()) }

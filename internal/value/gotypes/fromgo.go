@@ -1,0 +1,360 @@
+package gotypes
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"go/token"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/value/codec"
+	"farm/internal/value/valuejson"
+)
+
+// Mode selects the rules by which a Go value travels to another type. The numbers are part of
+// farm's API.
+type Mode uint32
+
+// The modes.
+const (
+	// Loose lets JSON methods and tags define the form of a value. An empty interface receives a
+	// struct as a map, a slice as a []any and a number as a float64, unless the value comes from an
+	// interface and has a predeclared type.
+	Loose Mode = 4
+	// Plain is Loose without the exception for values from interfaces.
+	Plain Mode = 1
+	// Exact ignores JSON methods, and keeps the types in interfaces. Only this mode refuses to
+	// round a float.
+	Exact Mode = 2
+	// Argument is for the arguments of messages. The receiver's type must have all exported fields.
+	Argument Mode = 3
+	// unstated is Loose for clients that name no mode. They rely on two rules of JSON: a struct
+	// ignores unknown fields, and a map lacks the unexported fields of a struct that also has
+	// exported ones.
+	unstated Mode = 0
+)
+
+// maxSentBytes limits a value on its way from Go to Go, in bytes. It is the limit of a variable;
+// messages have a lower limit.
+const maxSentBytes = 513 << 20
+
+var sentLimits = codec.WithDefaults(codec.Limits{MaxBytes: maxSentBytes})
+
+// FromGo encodes a plain Go value as a unit with a single root. It encodes structs of any package
+// by their fields, so interfaces can contain types that Decode cannot find. A slice loses the
+// capacity beyond its length. The error is an *codec.UnserializableError or a *codec.LimitError.
+func FromGo(v any) (data []byte, err error) { return Argument.Encode(reflect.ValueOf(v)) }
+
+// Encode is FromGo for a mode. All modes except Argument leave out the fields that are no data, see
+// leavesOut. The mode Exact encodes an argument or a result; a declared variable needs
+// EncodeAndWarn.
+func (m Mode) Encode(v reflect.Value) ([]byte, error) {
+	if m == Exact {
+		return encodeByFields(v)
+	}
+	return m.encode(v, m.sentPlan)
+}
+
+// encode is Encode with a function in place of sentPlan.
+func (m Mode) encode(v reflect.Value, adapt func(*codec.Plan) *codec.Plan) ([]byte, error) {
+	return codec.EncodeSingle(v, codec.SingleOptions{Limits: sentLimits, Adapt: adapt, AllowUnfindable: m != Exact})
+}
+
+// sentPlan returns the plan with which the mode encodes a Go type.
+func (m Mode) sentPlan(pl *codec.Plan) *codec.Plan {
+	cache := &pl.SentLoosely
+	switch m {
+	case Argument:
+		return codec.WithNamedStructs(pl)
+	case Exact:
+		cache = &pl.SentExactly
+	}
+	if cache.Load() == nil {
+		cache.Store((&sentPlanner{exact: m == Exact}).finished(pl))
+	}
+	return cache.Load()
+}
+
+// sentPlanner derives the plans of sentPlan.
+type sentPlanner struct {
+	exact     bool
+	onlyPlain bool // leave out the unexported fields that can have values which cannot be stored
+	made      map[sentKey]*codec.Plan
+
+	byFields func(*codec.Plan) bool // see planByFields; can be nil
+}
+
+// finished returns the finished plan for a type.
+func (s *sentPlanner) finished(pl *codec.Plan) *codec.Plan {
+	s.made = map[sentKey]*codec.Plan{}
+	sent := s.plan(pl, false)
+	codec.FinishAll(s.made)
+	for _, made := range s.made {
+		if made.MinSize == 0 { // without the fields that stay behind, the receiver's type has no memory
+			made.Size = 0
+		}
+	}
+	return sent
+}
+
+type sentKey struct {
+	from    *codec.Plan
+	byValue bool // the type has JSON methods that need a pointer, and there is none
+}
+
+// plan returns the plan for a type. As in encoding/json, only the values behind pointers and in
+// slices are addressable.
+func (s *sentPlanner) plan(from *codec.Plan, addressable bool) *codec.Plan {
+	key := sentKey{from, !s.exact && !addressable && containsPointerMarshaler(from)}
+	switch marshal := s.marshaler(from, addressable); {
+	case s.made[key] != nil:
+		return s.made[key]
+	case marshal != nil:
+		return marshaledPlan(from, marshal)
+	case codec.IsLibrary(from.Pkg):
+		return from
+	}
+	if own := s.selfStoredPlan(from); own != nil {
+		return own
+	}
+	hasMethods := s.exact && from.Name != "" && (valuejson.ImplementsMarshaler(from.Type) || valuejson.ImplementsUnmarshaler(from.Type))
+	if from.Elem == nil && from.Kind != codec.Struct && !hasMethods {
+		return from
+	}
+	to := &codec.Plan{Kind: from.Kind, ID: from.ID, Pkg: from.Pkg, Name: from.Name, Type: from.Type, Len: from.Len}
+	s.made[key] = to
+	if key.byValue {
+		to.ID += " by value"
+	}
+	if hasMethods {
+		to.Pkg = bypassedPath(from)
+	}
+	if from.Key != nil {
+		to.Key = s.key(from.Key)
+	}
+	if from.Elem != nil {
+		to.Elem = s.plan(from.Elem, from.Kind == codec.Pointer || from.Kind == codec.Slice || (from.Kind == codec.Array && addressable))
+	}
+	for _, f := range from.Fields {
+		isSizeCache := !s.exact && f.Name == codec.SizeField && codec.IsMessage(from.Type) // proto.Marshal fills it
+		if isOwnTime(from) || (!s.leavesOut(f) && !isSizeCache) {
+			to.Fields = append(to.Fields, s.field(f, addressable))
+		}
+	}
+	return to
+}
+
+// marshaler returns the function that writes the JSON of a type, or nil if the type travels without
+// JSON.
+func (s *sentPlanner) marshaler(pl *codec.Plan, addressable bool) func(reflect.Value) ([]byte, error) {
+	switch {
+	case s.exact || !travelsAsJSON(pl):
+		return nil
+	case addressable || !isPointerMarshaler(pl):
+		return marshalWhole
+	case valuejson.ImplementsUnmarshaler(pl.Type):
+		return marshalByValue
+	}
+	return nil
+}
+
+// isPointerMarshaler reports whether only a pointer to a type has its JSON method. A struct without
+// exported fields does not count, because its JSON would be empty without the method.
+func isPointerMarshaler(pl *codec.Plan) bool {
+	if !travelsAsJSON(pl) || plainjson.WritesItself(pl.Type) {
+		return false
+	}
+	return pl.Type.Kind() != reflect.Struct || len(valuejson.Fields(pl, valuejson.PlanShape)) > 0
+}
+
+// containsPointerMarshaler is isPointerMarshaler for a type, its fields and the elements of its
+// arrays.
+func containsPointerMarshaler(pl *codec.Plan) bool {
+	if isPointerMarshaler(pl) || (pl.Kind == codec.Array && containsPointerMarshaler(pl.Elem)) {
+		return true
+	}
+	return slices.ContainsFunc(pl.Fields, func(f codec.Field) bool { return containsPointerMarshaler(f.Plan) })
+}
+
+// marshalByValue returns the JSON of a value without the method of its pointer. It refuses JSON
+// from which the type's UnmarshalJSON would read another value without an error.
+func marshalByValue(v reflect.Value) ([]byte, error) {
+	j, err := plainjson.MarshalExact(v.Interface())
+	if err != nil {
+		return nil, err
+	}
+	read := func(j []byte) (any, bool) {
+		back := reflect.New(v.Type()).Interface()
+		return back, json.Unmarshal(j, back) == nil
+	}
+	own, _ := marshalWhole(v) // after an error, hasWant is false
+	got, hasGot := read(j)
+	want, hasWant := read(own)
+	if hasGot && hasWant && !reflect.DeepEqual(got, want) && !reflect.DeepEqual(got, v.Addr().Interface()) {
+		return nil, fmt.Errorf("only *%v writes the JSON that its UnmarshalJSON expects: pass a pointer", v.Type())
+	}
+	return j, nil
+}
+
+// key returns the plan of a map's keys, for which encoding/json calls only MarshalText.
+func (s *sentPlanner) key(from *codec.Plan) *codec.Plan {
+	if s.exact || !travelsAsJSON(from) {
+		return s.plan(from, false)
+	}
+	if from.Kind == codec.String || !from.Type.Implements(valuejson.MethodTypes["MarshalText"]) {
+		return from
+	}
+	return marshaledPlan(from, func(v reflect.Value) ([]byte, error) { return v.Interface().(encoding.TextMarshaler).MarshalText() })
+}
+
+func (s *sentPlanner) field(f codec.Field, addressable bool) codec.Field {
+	marshal := s.marshaler(f.Plan, addressable || !token.IsExported(f.Name))
+	if marshal == nil {
+		f.Plan = s.plan(f.Plan, addressable)
+		return f
+	}
+	if !token.IsExported(f.Name) && !valuejson.ImplementsUnmarshaler(f.Plan.Type) { // its JSON could not be read back
+		return f
+	}
+	options := strings.Split(reflect.StructTag(f.Tag).Get("json"), ",")[1:]
+	f.Embedded = false
+	f.Plan = marshaledPlan(f.Plan, func(v reflect.Value) ([]byte, error) {
+		if tagOmits(options, v) {
+			return nil, nil
+		}
+		return marshal(v)
+	})
+	return f
+}
+
+// tagOmits reports whether the options of a field's json tag omit its value.
+func tagOmits(options []string, v reflect.Value) bool {
+	empty := v.IsZero() && v.Kind() != reflect.Struct && v.Kind() != reflect.Array
+	if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
+		empty = v.Len() == 0
+	}
+	return (empty && slices.Contains(options, "omitempty")) || (v.IsZero() && slices.Contains(options, "omitzero"))
+}
+
+// leavesOut reports whether a field stays behind, as locks and fields with the tag `farm:"-"`
+// always do. The mode Exact also leaves out resources with the tag `json:"-"`. The other modes
+// leave out all fields with that tag, and unexported resources.
+func (s *sentPlanner) leavesOut(f codec.Field) bool {
+	in := f.Plan
+	if in.Kind == codec.Pointer {
+		in = in.Elem
+	}
+	tagged := reflect.StructTag(f.Tag).Get("json") == "-"
+	switch {
+	case f.Name == "_", isNeverStored(reflect.StructTag(f.Tag)), in.Pkg == "sync" && in.Kind == codec.Opaque:
+		return true
+	case s.exact:
+		return tagged && isResource(f.Plan)
+	case f.Embedded && in.Kind == codec.Struct: // the outer struct has its fields
+		return tagged
+	case s.onlyPlain && !token.IsExported(f.Name):
+		return tagged || !isPlainData(f.Plan, map[*codec.Plan]bool{})
+	}
+	return tagged || (!token.IsExported(f.Name) && isResource(f.Plan))
+}
+
+// isResource reports whether a type belongs to its process and is no data: a function, channel,
+// context, stream or connection, the internal state of a protocol buffer, or a collection of these.
+func isResource(pl *codec.Plan) bool {
+	for range codec.DefaultMaxDepth { // a type can be its own element
+		switch {
+		case pl.Kind == codec.Function, pl.Kind == codec.Chan, pl.Kind == codec.UnsafePointer, pl.Kind == codec.Refused:
+			return true
+		case pl.Pkg == "context", pl.Pkg == "io", strings.HasPrefix(pl.Pkg, "google.golang.org/protobuf/internal/"):
+			return true
+		case pl.Pkg == "net/http" && pl.Name == "Client", isConnection(pl):
+			return true
+		case pl.Elem == nil:
+			return false
+		}
+		pl = pl.Elem
+	}
+	return false
+}
+
+// isConnection reports whether a type can be closed, and has more than plain data.
+func isConnection(pl *codec.Plan) bool {
+	if !pl.Type.Implements(reflect.TypeFor[io.Closer]()) {
+		return false
+	}
+	seen := map[*codec.Plan]bool{nil: true}
+	var isActive func(*codec.Plan) bool
+	isActive = func(pl *codec.Plan) bool {
+		if seen[pl] {
+			return false
+		}
+		seen[pl] = true
+		if pl.Kind == codec.Function || pl.Kind == codec.Chan || pl.Kind == codec.Refused {
+			return true
+		}
+		return isActive(pl.Elem) || slices.ContainsFunc(pl.Fields, func(f codec.Field) bool { return isActive(f.Plan) })
+	}
+	return pl.Kind == codec.Interface || isActive(pl)
+}
+
+// travelsAsJSON reports whether a type has a JSON method that nodes cannot call.
+func travelsAsJSON(pl *codec.Plan) bool {
+	if pl.Kind == codec.Opaque && codec.StdTypes[pl.ID] != nil {
+		return false
+	}
+	return valuejson.ImplementsMarshaler(pl.Type)
+}
+
+// marshaledPlan returns a plan that encodes the values of a type with a function.
+func marshaledPlan(from *codec.Plan, marshal func(reflect.Value) ([]byte, error)) *codec.Plan {
+	encode := func(p unsafe.Pointer) ([]byte, error) { return marshal(reflect.NewAt(from.Type, p).Elem()) }
+	pl := &codec.Plan{
+		Kind: codec.Opaque, ID: from.ID + " with a JSON method", Pkg: valuejson.StdPath, Name: valuejson.MarshaledName,
+		Type: from.Type, Encoding: &codec.Encoding{Encode: encode},
+	}
+	pl.Finish()
+	return pl
+}
+
+// marshalWhole returns the JSON of an addressable value. It refuses a struct that has only
+// inherited its method from an embedded field, and would lose another field.
+func marshalWhole(v reflect.Value) ([]byte, error) {
+	j, err := plainjson.MarshalExact(v.Addr().Interface())
+	if err != nil || v.Kind() != reflect.Struct {
+		return j, err
+	}
+	inherited, other := "", ""
+	for f, x := range v.Fields() {
+		if f.Anonymous && valuejson.ImplementsMarshaler(f.Type) {
+			own, err := plainjson.MarshalExact(settable(x).Addr().Interface())
+			if err == nil && bytes.Equal(own, j) {
+				inherited = f.Name
+			}
+		} else if !x.IsZero() && f.Tag.Get("json") != "-" {
+			other = f.Name
+		}
+	}
+	if inherited == "" || other == "" {
+		return j, nil
+	}
+	back := reflect.New(v.Type())
+	if json.Unmarshal(j, back.Interface()) != nil || back.Elem().FieldByName(other).IsZero() {
+		return nil, fmt.Errorf("the JSON method of the embedded %s leaves out the field %s", inherited, other)
+	}
+	return j, nil
+}
+
+// settable returns an addressable value in a form that can be used although it is an unexported
+// field.
+func settable(v reflect.Value) reflect.Value {
+	if v.CanSet() {
+		return v
+	}
+	return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem()
+}

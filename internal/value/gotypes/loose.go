@@ -1,0 +1,368 @@
+package gotypes
+
+import (
+	"bytes"
+	"cmp"
+	"go/token"
+	"math/big"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"farm/internal/value/codec"
+	"farm/internal/value/valuejson"
+)
+
+// This file chooses the types of values that nobody has declared: of new variables, and of the
+// contents of interfaces. A value gets the type of its JSON if that type holds it.
+
+var bytesPlan = codec.PlanOfReflect(reflect.TypeFor[[]byte]())
+
+// InferUnit is Infer of the zero Mode.
+func InferUnit(unit []byte) (data []byte, typ string, err error) { return unstated.Infer(unit) }
+
+// Infer converts the first root of a unit to the type that valuejson.InferJSON would choose. But
+// whole floats stay floats, and bytes stay bytes. It returns the errors of Convert.
+func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
+	defer codec.RecoverError(&err)
+	p := openRoot(unit, 0, valuejson.MarshalOptions{})
+	p.mode = m
+	to := p.resolved().variableType()
+	if to == valuejson.AnyPlan {
+		return nil, "", &codec.MismatchError{Reason: "the value has no type in JSON"}
+	}
+	if p.resolved().kind() == codec.Struct {
+		p.mode = unstated
+		exported := p.resolved().variableType()
+		hasNumbers := exported == valuejson.MapPlans[valuejson.IntPlan] || exported == valuejson.MapPlans[valuejson.FloatPlan]
+		if hasNumbers && to != exported { // unexported fields need a wider type; see Widen
+			to = valuejson.AnyPlan
+		}
+	}
+	return m.convert(p, to), strings.Replace(to.ID, "uint8", "byte", 1), nil
+}
+
+// Widen converts a struct for a variable with a type such as map[string]int, which Infer has chosen
+// for an earlier value of the struct. It returns no data for other values and types, and the errors
+// of Convert.
+//
+// The new type is any, and holds a map[string]any. With the type map[string]any, a cell such as
+// x["n"] == 1 would still compile, but would always be false.
+func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, err error) {
+	ok := false
+	for _, narrow := range valuejson.MapPlans {
+		ok = ok || (narrow.ID == typ && narrow.Elem.Kind != codec.Interface)
+	}
+	err = codec.Caught(func() {
+		if p := openRoot(unit, 0, valuejson.MarshalOptions{}); ok && p.resolved().kind() == codec.Struct && !p.hasGoForm() {
+			data = m.convert(p, valuejson.AnyPlan)
+		}
+	})
+	return data, valuejson.AnyPlan.ID, err
+}
+
+// isText reports whether a part is converted through its JSON, as a time is.
+func (p part) isText() bool {
+	return valuejson.HoldsJSON(p.desc()) || (p.kind() == codec.Opaque && p.survivesJSON())
+}
+
+// variableType returns the type of a new variable for a resolved part, or any if there is none.
+func (p part) variableType() *codec.Plan {
+	var common valuejson.CommonScalar
+	switch {
+	case p.isNil():
+		return valuejson.AnyPlan
+	case p.isText():
+		t := valuejson.ParseFromGo(p.json())
+		return t.InferType(t.Root)
+	case p.isBytes():
+		return bytesPlan
+	case p.isList():
+		first, n := p.span()
+		if first.kind() <= codec.String && !first.isText() {
+			n = min(n, 1) // all elements have the same type
+		}
+		for _, x := range first.run(n) {
+			common.Add(x.resolved().scalarType())
+			if common.Found == valuejson.AnyPlan {
+				break
+			}
+		}
+		return valuejson.SlicePlans[common.Plan()]
+	case p.hasNames():
+		for _, x := range p.named() {
+			common.Add(x.value.resolved().scalarType())
+		}
+		return valuejson.MapPlans[common.Plan()]
+	}
+	pl, _ := p.scalarType()
+	return pl
+}
+
+// scalarType is valuejson.Document.ScalarType for a resolved part. FitsFloat is false for an
+// integer that a float64 cannot hold.
+func (p part) scalarType() (pl *codec.Plan, fitsFloat bool) {
+	switch k := p.kind(); {
+	case p.isText():
+		t := valuejson.ParseFromGo(p.json())
+		return t.ScalarType(t.Root), !t.IsNumber(t.Root) || t.FitsFloat(t.Root)
+	case isIntegerKind(k):
+		_, fitsFloat = p.asFloat()
+		return valuejson.IntPlan, fitsFloat
+	case isFloatKind(k):
+		return valuejson.FloatPlan, true
+	case k == codec.Complex64 || k == codec.Complex128:
+		return valuejson.ComplexPlan, true
+	case k == codec.String:
+		return valuejson.StringPlan, true
+	case k == codec.Bool:
+		return valuejson.BoolPlan, true
+	}
+	return valuejson.AnyPlan, true
+}
+
+// looseType returns the type that a resolved part gets in an empty interface. It returns nil for
+// nil.
+func (p part) looseType() *codec.Plan {
+	switch {
+	case p.isNil():
+		return nil
+	case p.isText():
+		t := valuejson.ParseFromGo(p.json())
+		if t.IsNull(t.Root) {
+			return nil
+		}
+		return t.InterfaceType(t.Root)
+	case p.isBytes():
+		return bytesPlan
+	case p.isList():
+		return valuejson.SlicePlans[valuejson.AnyPlan]
+	case p.hasNames():
+		return valuejson.MapPlans[valuejson.AnyPlan]
+	}
+	switch pl, fitsFloat := p.scalarType(); {
+	case !fitsFloat:
+		return valuejson.NumberPlan
+	case pl == valuejson.IntPlan:
+		return valuejson.FloatPlan
+	case pl != valuejson.AnyPlan:
+		return pl
+	}
+	return p.plan()
+}
+
+// keepsType reports whether a part keeps its own type in an empty interface.
+func (m Mode) keepsType(p part) bool {
+	x := p.content()
+	switch {
+	case m == Exact || m == Argument:
+		return isKnown(x.plan()) && (p.kind() == codec.Interface || m == Exact || p.isRoot())
+	case x.resolved().isStdState():
+		return isKnown(x.plan())
+	}
+	isOwn := func(pl *codec.Plan) bool { return pl.Kind == codec.Opaque && codec.StdTypes[pl.ID] != nil }
+	return m != Plain && p.kind() == codec.Interface && consistsOf(x.plan(), isOwn, false)
+}
+
+// isStdState reports whether a resolved part is a struct of the standard library with unexported
+// fields, such as an error.
+func (p part) isStdState() bool {
+	isPrivate := func(f codec.FieldDesc) bool { return !token.IsExported(f.Name) }
+	return codec.IsStdPackage(p.desc().Pkg) && slices.ContainsFunc(p.desc().Fields, isPrivate)
+}
+
+// isKnown reports whether every process can decode a value of a type in an interface.
+func isKnown(pl *codec.Plan) bool {
+	return consistsOf(pl, func(pl *codec.Plan) bool { return pl.ID == "error" || stdType(pl) != nil }, true)
+}
+
+// stdType returns the Go type of a named type that Decode finds without an engine, or nil.
+func stdType(pl *codec.Plan) reflect.Type {
+	return cmp.Or(codec.StdTypes[pl.ID], codec.ErrorTypes()[pl.ID])
+}
+
+// consistsOf reports whether a type consists of predeclared types and accepted named ones, and
+// perhaps of structs.
+func consistsOf(pl *codec.Plan, accept func(*codec.Plan) bool, structs bool) bool {
+	switch {
+	case pl == nil:
+		return true
+	case pl.Name != "":
+		return accept(pl)
+	case pl.Elem != nil:
+		return consistsOf(pl.Key, accept, structs) && consistsOf(pl.Elem, accept, structs)
+	case pl.Kind == codec.Struct:
+		return structs && !slices.ContainsFunc(pl.Fields, func(f codec.Field) bool {
+			return f.Embedded || !token.IsExported(f.Name) || !consistsOf(f.Plan, accept, structs)
+		})
+	}
+	return pl.Kind <= codec.String || pl.ID == "any"
+}
+
+// implementsInterface reports whether a part is known to fit an interface with methods.
+func implementsInterface(p part, to *codec.Plan) bool {
+	if p.plan().ID == to.ID {
+		return true
+	}
+	held := p.content().plan()
+	rt := stdType(held)
+	if held.Kind == codec.Pointer && stdType(held.Elem) != nil {
+		rt = reflect.PointerTo(stdType(held.Elem))
+	}
+	return to.ID == "error" && rt != nil && rt.Implements(codec.ErrorType)
+}
+
+// survivesJSON reports whether the value can be read back from its JSON. For a time, the instant
+// and the offset count. For a big.Float, the digits count, and the precision only in the mode
+// Exact.
+func (p part) survivesJSON() bool {
+	if p.kind() != codec.Opaque || valuejson.IsMarshaled(p.desc()) {
+		return p.lostInJSON(map[identity]bool{}, 0) == nil
+	}
+	pl := p.plan()
+	if pl.Encoding == nil || !p.IsSpecial(p.typ) {
+		return false
+	}
+	back := reflect.New(pl.Type)
+	if pl.Encoding.FromJSON(back.UnsafePointer(), p.json()) != nil {
+		return false
+	}
+	if pl.Type == reflect.TypeFor[big.Rat]() || (pl.Type == reflect.TypeFor[big.Float]() && p.mode != Exact) {
+		return true
+	}
+	encoded := []byte(p.read().Text())
+	if t, isTime := back.Interface().(*time.Time); isTime {
+		was, err := codec.ParseClock(encoded)
+		return err == nil && was.Equal(*t)
+	}
+	again, err := pl.Encoding.Encode(back.UnsafePointer())
+	return err == nil && bytes.Equal(again, encoded)
+}
+
+// CheckJSON returns a *codec.MismatchError if the JSON of a root would lack the value of an
+// unexported field, or would change a text.
+func CheckJSON(unit []byte, index int) (err error) {
+	defer codec.RecoverError(&err)
+	if lost := openRoot(unit, index, valuejson.MarshalOptions{}).lostInJSON(map[identity]bool{}, 0); lost != nil {
+		return lost
+	}
+	return nil
+}
+
+func (p part) lostInJSON(seen map[identity]bool, depth int) *codec.MismatchError {
+	p = p.resolved()
+	switch {
+	case p.kind() == codec.String && !utf8.ValidString(p.read().Text()):
+		return &codec.MismatchError{Reason: "JSON cannot carry text that is not valid UTF-8"}
+	case p.kind() <= codec.String, p.isNil(), p.isBytes(), seen[p.identityAs(nil)]:
+		return nil
+	case depth > codec.MaxJSONDepth:
+		panic(&codec.CycleError{})
+	}
+	seen[p.identityAs(nil)] = true
+	var lost *codec.MismatchError
+	check := func(s pathStep, x part) {
+		if lost != nil {
+			return
+		}
+		lost = x.lostInJSON(seen, depth+1)
+		if lost != nil {
+			lost.Path = s.String() + lost.Path
+		}
+	}
+	switch p.kind() {
+	case codec.Slice, codec.Array:
+		first, n := p.span()
+		for i, x := range first.run(n) {
+			check(pathStep{index: i}, x)
+		}
+	case codec.Map:
+		for key, x := range p.entries() {
+			check(pathStep{key: key}, key)
+			check(pathStep{key: key}, x)
+		}
+	case codec.Struct:
+		for _, x := range p.named() {
+			if x.hidden && !x.value.isZero() {
+				return &codec.MismatchError{Path: pathStep{name: x.name}.String(), Reason: "JSON cannot carry an unexported field"}
+			}
+			check(pathStep{name: x.name}, x.value)
+		}
+	}
+	return lost
+}
+
+// HasStructure reports whether the type of a variable differs from that of a unit with one root
+// only in names of types, in tags, in the order of fields, and by further fields.
+func HasStructure(unit []byte, v codec.Root) (has bool) {
+	err := codec.Caught(func() {
+		p := openRoot(unit, 0, valuejson.MarshalOptions{})
+		has = p.isRoot() && p.fitsStructure(p.typ, codec.ExtendedPlanOf(v.Type, v.Value.Type()), map[typePair]bool{})
+	})
+	return has && err == nil
+}
+
+// fitsStructure is HasStructure for a type of the unit. A nil plan stands for a component that
+// neither type has.
+func (u *openUnit) fitsStructure(typ int, to *codec.Plan, seen map[typePair]bool) bool {
+	if to == nil || seen[typePair{typ, to}] {
+		return true
+	}
+	seen[typePair{typ, to}] = true
+	p := u.part(typ, 0)
+	switch d := p.desc(); {
+	case d.Kind != to.Kind, d.Len != to.Len, d.Kind == codec.Function:
+		return false
+	case d.Kind == codec.Opaque:
+		return p.copiesTo(to)
+	case d.Kind == codec.Interface:
+		return d.Text == to.ID
+	case d.Kind != codec.Struct:
+		return u.fitsStructure(d.Key, to.Key, seen) && u.fitsStructure(d.Elem, to.Elem, seen)
+	}
+	for i, target := range p.match(to).targets {
+		if target < 0 || !u.fitsStructure(p.desc().Fields[i].Type, to.Fields[target].Plan, seen) {
+			return false
+		}
+	}
+	return true
+}
+
+// SharesUnexported reports whether the root of a unit and a variable have an unexported field at
+// the same place, which a conversion through JSON can lose. A struct that has UnmarshalJSON and
+// further fields does not count: the method fills it.
+func SharesUnexported(unit []byte, v codec.Root) (shares bool) {
+	err := codec.Caught(func() {
+		p := openRoot(unit, 0, valuejson.MarshalOptions{})
+		shares = p.sharesUnexported(p.typ, codec.ExtendedPlanOf(v.Type, v.Value.Type()), map[typePair]bool{})
+	})
+	return shares && err == nil
+}
+
+func (u *openUnit) sharesUnexported(typ int, to *codec.Plan, seen map[typePair]bool) bool {
+	if to == nil || seen[typePair{typ, to}] {
+		return false
+	}
+	seen[typePair{typ, to}] = true
+	p := u.part(typ, 0)
+	switch {
+	case p.kind() == codec.Pointer:
+		return u.sharesUnexported(p.desc().Elem, to, seen)
+	case to.Kind == codec.Pointer:
+		return u.sharesUnexported(typ, to.Elem, seen)
+	case p.isList(), p.kind() == codec.Map:
+		return u.sharesUnexported(p.desc().Elem, to.Elem, seen)
+	}
+	shares, filled := false, 0
+	for i, target := range p.match(to).targets {
+		if target >= 0 {
+			f := to.Fields[target]
+			isHidden := !token.IsExported(f.Name) && !f.Embedded && f.Plan.Pkg != "sync"
+			shares = shares || isHidden || u.sharesUnexported(p.desc().Fields[i].Type, f.Plan, seen)
+			filled++
+		}
+	}
+	return shares && (filled == len(to.Fields) || !valuejson.ImplementsUnmarshaler(to.Type))
+}

@@ -1,0 +1,64 @@
+package gotypes
+
+import (
+	"encoding/binary"
+	"reflect"
+	"unsafe"
+
+	"farm/internal/value/codec"
+)
+
+// isPlainList reports whether a type of Numbers consists of nested slices around numbers, or around
+// arrays of numbers.
+func isPlainList(rt reflect.Type) bool {
+	if rt.Kind() != reflect.Slice {
+		return false
+	}
+	for rt.Kind() == reflect.Slice {
+		rt = rt.Elem()
+	}
+	hasMemory := rt.Size() > 0
+	for rt.Kind() == reflect.Array {
+		rt = rt.Elem()
+	}
+	return hasMemory && rt.Kind() <= reflect.Complex128
+}
+
+// listFiller is the short way of Numbers for plain lists. Floats and bytes are stored as they lie
+// in memory, so their rows need no copy.
+type listFiller struct {
+	// left is the number of stored bytes that it may still copy. They run out only if many rows
+	// share their memory. Decode keeps such rows shared, where copies could fill the machine.
+	left int
+}
+
+// fill sets a slice to a part of the same structure. It reports false if it has given up.
+func (f *listFiller) fill(p part, to reflect.Value) bool {
+	if p.isNil() {
+		return true
+	}
+	first, n := p.span()
+	elem := to.Type().Elem()
+	isLittleEndian := binary.NativeEndian.Uint16([]byte{1, 0}) == 1
+	if n > 0 && first.desc().Fixed && isLittleEndian {
+		stored := p.Data[first.at:first.end(n)]
+		to.Set(reflect.SliceAt(elem, unsafe.Pointer(&stored[0]), n))
+		return true
+	}
+	f.left -= n * first.desc().MinSize
+	if f.left < 0 {
+		return false
+	}
+	to.Grow(n)
+	to.SetLen(n)
+	if n > 0 && elem.Kind() != reflect.Slice {
+		decodeRun(first, n, codec.PlanOfReflect(elem), to.Index(0))
+		return true
+	}
+	for i, row := range first.run(n) {
+		if !f.fill(row, to.Index(i)) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,133 @@
+package gotypes
+
+import (
+	"errors"
+	"go/types"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"farm/internal/value/codec"
+)
+
+// This file lets the interfaces of a program hold the types of all linked packages.
+
+// Unbox implements Engine. It accepts each storable type that a new process would find, and
+// declares it.
+func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
+	p, known := t.held[v.Type()]
+	if !known {
+		var err error
+		if p, err = t.planOfHeld(v.Type()); err != nil {
+			return nil, v, err
+		}
+		t.held[v.Type()] = p
+	}
+	if p == nil {
+		return nil, v, nil
+	}
+	if !t.used[p] {
+		t.used, t.decls = maps.Clone(t.used), slices.Clip(t.decls) // other receivers share them
+		t.use(p)
+	}
+	return codec.CompiledType{Plan: p}, v, nil
+}
+
+// DeclareHeld declares the types of decoded values in interfaces, as encoding them would. It
+// reports whether the encoder would use the same types.
+func (t *programTypes) DeclareHeld(held []*codec.Plan) bool {
+	for _, p := range held {
+		own, _, err := t.Unbox(nil, reflect.Zero(p.Type))
+		if err != nil || codec.PlanOf(own, p.Type).ID != p.ID {
+			return false
+		}
+	}
+	return true
+}
+
+// planOfHeld returns the plan for a type in an interface. It returns nil if the codec needs no
+// engine.
+func (t *programTypes) planOfHeld(rt reflect.Type) (*codec.Plan, error) {
+	base := rt
+	for base.Name() == "" && (base.Kind() == reflect.Pointer || base.Kind() == reflect.Slice) {
+		base = base.Elem()
+	}
+	isOwn := t.atStart.plans[base] != nil && t.atStart.plans[base].Pkg == codec.DeclaredPath
+	if !isOwn && isPlainContent(codec.PlanOfReflect(rt)) {
+		return nil, nil
+	}
+	p := t.planOf(rt)
+	if path, reason := findUnstorable(p, map[*codec.Plan]bool{}); reason != "" {
+		return nil, errors.New("an interface with a " + rt.String() + ", and " + base.Name() + path + " is " + reason)
+	}
+	if !isOwn && !codec.RestoresType(t.atStart.clone(), p) {
+		return nil, errors.New("an interface with a value of type " + rt.String() + ", which farm cannot restore, because the type has no unique name")
+	}
+	return p, nil
+}
+
+// isPlainContent reports whether the codec itself stores or refuses a type in an interface.
+func isPlainContent(p *codec.Plan) bool {
+	isFuncOrChan := p.Name == "" && (p.Kind == codec.Function || p.Kind == codec.Chan)
+	return isFuncOrChan || p.Unfindable() == ""
+}
+
+// clone returns a copy that can find and plan further types.
+func (t *programTypes) clone() *programTypes {
+	return &programTypes{
+		importable: t.importable, reserved: t.reserved, started: t.started, linked: t.linked,
+		plans: maps.Clone(t.plans), declared: maps.Clone(t.declared),
+	}
+}
+
+// Box implements Engine.
+func (t *programTypes) Box(_ types.Type, _ reflect.Type, _ types.Type, v reflect.Value) (reflect.Value, error) {
+	return v, nil
+}
+
+// Named implements Engine.
+func (t *programTypes) Named(pkg, name string) (types.Type, reflect.Type, error) {
+	if p := t.declared[name]; p != nil && pkg == codec.DeclaredPath {
+		return p.Static, p.Type, nil
+	}
+	switch found := t.linked()[pkg+"."+name]; {
+	case len(found) == 0:
+		return nil, nil, errors.New("the program has no such type")
+	case len(found) > 1:
+		return nil, nil, errors.New("the program has several types with that name")
+	case pkg == codec.DeclaredPath:
+		return codec.CompiledType{Plan: t.planOf(found[0])}, found[0], nil
+	default:
+		return codec.CompiledType{Plan: codec.LibraryPlan(found[0])}, found[0], nil
+	}
+}
+
+// indexLinked returns a function that lists the types of the executable by their ids. A type that
+// cells cannot import has its names in the namespace, and also its own id, because a type of their
+// libraries can contain it.
+func (t *programTypes) indexLinked() func() map[string][]reflect.Type {
+	return sync.OnceValue(func() map[string][]reflect.Type {
+		index := map[string][]reflect.Type{}
+		add := func(id string, rt reflect.Type) {
+			if !slices.Contains(index[id], rt) {
+				index[id] = append(index[id], rt)
+			}
+		}
+		for _, rt := range linkedTypes() {
+			pkg, name := codec.StoredName(rt)
+			if strings.Contains(name, "go.shape.") { // the compiler's stand-in for the instances of a generic type
+				continue
+			}
+			if pkg != codec.DeclaredPath {
+				add(pkg+"."+name, rt)
+			}
+			if !t.cellsImport(pkg, name) {
+				add(codec.DeclaredPath+"."+t.nameOf(rt), rt)
+				add(codec.DeclaredPath+"."+withChecksum(t.nameOf(rt), codec.StoredID(rt)), rt)
+			}
+		}
+		return index
+	})
+}

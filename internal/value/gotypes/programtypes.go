@@ -1,0 +1,292 @@
+package gotypes
+
+import (
+	"go/token"
+	"go/types"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/internal/value/codec"
+	"farm/internal/value/schema"
+)
+
+// programTypes plans the types of a compiled program as a namespace declares them, so that the
+// program and cells write the same bytes. Each named type that cells cannot import becomes a type
+// of the namespace. It is the Engine of a Receiver.
+type programTypes struct {
+	importable []string // packages of cells
+	reserved   []string // names of the variables
+	instances  []string // the instances of generic types that have the names which cells give them
+	plans      map[reflect.Type]*codec.Plan
+	unfinished map[*codec.Plan]*codec.Plan
+	declared   map[string]*codec.Plan // by their names in the namespace
+	used       map[*codec.Plan]bool
+	decls      []schema.Decl // of the used types
+	globals    globals       // pointers that are refused
+	shared     globals       // pointers that get a warning
+
+	receiver reflect.Type                     // while it is planned
+	onlyCopy bool                             // no type stores itself
+	started  bool                             // further types come from interfaces
+	atStart  *programTypes                    // the types that every process knows
+	linked   func() map[string][]reflect.Type // see indexLinked
+	held     map[reflect.Type]*codec.Plan     // results of planOfHeld
+	warnings map[string]bool                  // true until they are taken
+}
+
+var _ codec.ProgramEngine = (*programTypes)(nil)
+
+func newProgramTypes(importable, reserved []string) *programTypes {
+	t := &programTypes{
+		importable: importable, reserved: reserved, plans: map[reflect.Type]*codec.Plan{}, declared: map[string]*codec.Plan{}, used: map[*codec.Plan]bool{},
+		globals: globals{}, shared: globals{}, held: map[reflect.Type]*codec.Plan{}, warnings: map[string]bool{},
+	}
+	t.linked = t.indexLinked()
+	return t
+}
+
+// isLeftOut reports whether a field has no part in the stored state.
+func isLeftOut(f reflect.StructField) bool {
+	return f.Name == "_" || (isNeverStored(f.Tag) && !isRemoved(f))
+}
+
+// planOf returns the finished plan of a type.
+func (t *programTypes) planOf(rt reflect.Type) *codec.Plan {
+	if p := t.plans[rt]; p != nil {
+		return p
+	}
+	t.unfinished = map[*codec.Plan]*codec.Plan{}
+	p := t.build(rt)
+	codec.FinishAll(t.unfinished)
+	return p
+}
+
+func (t *programTypes) build(rt reflect.Type) *codec.Plan {
+	if p := t.plans[rt]; p != nil {
+		return p
+	}
+	pkg, name := codec.StoredName(rt)
+	if rt == codec.AnyType || rt == codec.ErrorType || t.cellsImport(pkg, name) {
+		return codec.LibraryPlan(rt)
+	}
+	p := &codec.Plan{Type: rt, Kind: codec.ReflectKinds[rt.Kind()]}
+	p.Static, t.unfinished[p] = codec.CompiledType{Plan: p}, p
+	if pkg != "" {
+		p.Pkg, p.Name = codec.DeclaredPath, t.nameOf(rt)
+		if t.needsChecksum(p.Name) {
+			p.Name = withChecksum(p.Name, codec.StoredID(rt))
+		}
+		if slices.Contains(t.instances, p.Name) {
+			t.declared[p.Name] = p // also under this name, so that no further type takes it
+			p.Name = name
+		}
+		p.ID = codec.DeclaredPath + "." + p.Name
+		t.plans[rt] = p // its components can mention it
+	}
+	if !t.onlyCopy && rt != t.receiver {
+		p.Encoding = selfEncoding(rt, func() bool { return !t.canCopy(rt) })
+	}
+	if p.Encoding != nil {
+		p.Kind = codec.String
+	}
+	p.Reason = t.obstacle(p)
+	if p.Reason != "" {
+		p.Kind, p.ID = codec.Refused, rt.String()
+		return p
+	}
+	if p.Name != "" {
+		t.declared[p.Name] = p
+	}
+	t.buildComponents(p)
+	if p.Name == "" {
+		p.ID = codec.UnnamedID(p)
+	}
+	t.plans[rt] = p
+	return p
+}
+
+// needsChecksum reports whether a name would be ambiguous. All processes plan the receiver in the
+// same order, so there the first type keeps the name. They meet the types in interfaces in any
+// order.
+func (t *programTypes) needsChecksum(name string) bool {
+	if t.started {
+		return len(t.linked()[codec.DeclaredPath+"."+name]) > 1
+	}
+	return t.receiver != nil && t.declared[name] != nil
+}
+
+// canCopy reports whether a type can be stored field by field, down to the last level.
+func (t *programTypes) canCopy(rt reflect.Type) bool {
+	trial := newProgramTypes(t.importable, t.reserved)
+	trial.onlyCopy = true
+	_, reason := findUnstorable(trial.planOf(rt), map[*codec.Plan]bool{})
+	return reason == ""
+}
+
+// isAtomicPointer reports whether a type is an atomic.Pointer.
+func isAtomicPointer(rt reflect.Type) bool {
+	return rt.PkgPath() == "sync/atomic" && strings.HasPrefix(rt.Name(), "Pointer[")
+}
+
+// keptFields returns the stored fields of a struct.
+func keptFields(rt reflect.Type) []reflect.StructField {
+	fields := slices.DeleteFunc(codec.StoredFields(rt), isLeftOut)
+	if isAtomicPointer(rt) { // its blank first field has the true type of its unsafe.Pointer
+		fields[0].Type = rt.Field(0).Type.Elem()
+	}
+	return fields
+}
+
+// cellsImport reports whether cells can name a type of another package.
+func (t *programTypes) cellsImport(pkg, name string) bool {
+	return slices.Contains(t.importable, pkg) && token.IsIdentifier(name) && token.IsExported(name)
+}
+
+// nameOf returns the name of a type in the namespace: Point, geo_Point for another package, and
+// PointType beside a variable Point.
+func (t *programTypes) nameOf(rt reflect.Type) string {
+	pkg, name := codec.StoredName(rt)
+	name = identifierOf(name)
+	if pkg != codec.DeclaredPath {
+		name = qualifierOf(rt) + "_" + name
+	}
+	for slices.Contains(t.reserved, name) || types.Universe.Lookup(name) != nil {
+		name += "Type"
+	}
+	return name
+}
+
+// obstacle returns the reason why a namespace cannot declare a type, whatever its components are,
+// or "".
+func (t *programTypes) obstacle(p *codec.Plan) string {
+	pkg, _ := codec.StoredName(p.Type)
+	switch {
+	case codec.IsStdPackage(pkg) && p.Kind == codec.Struct && codec.HasPrivate(p.Type) && !isAtomicPointer(p.Type):
+		return "a " + p.Type.String() + ", whose state is private"
+	case t.declared[p.Name] != nil:
+		return "a " + p.Type.String() + ", which would have the same name in the namespace as a type of " + t.declared[p.Name].Type.PkgPath()
+	case p.Name == "" && p.Kind == codec.Interface:
+		return "an interface type without a name"
+	case p.Name == "" && p.Kind == codec.Struct && slices.ContainsFunc(codec.StoredFields(p.Type), isLeftOut):
+		return "a struct type that leaves out a field, and has no name"
+	}
+	return ""
+}
+
+func (t *programTypes) buildComponents(p *codec.Plan) {
+	switch p.Kind {
+	case codec.Array:
+		p.Len, p.Elem = p.Type.Len(), t.build(p.Type.Elem())
+	case codec.Slice, codec.Pointer:
+		p.Elem = t.build(p.Type.Elem())
+	case codec.Map:
+		p.Key, p.Elem = t.build(p.Type.Key()), t.build(p.Type.Elem())
+	case codec.Struct:
+		for _, f := range keptFields(p.Type) {
+			own := t.build(f.Type)
+			named := own
+			if own.Name == "" && own.Kind == codec.Pointer {
+				named = own.Elem
+			}
+			embedded := f.Anonymous && named.Name == f.Name // unless its type has got another name
+			p.Fields = append(p.Fields, codec.Field{Name: f.Name, Tag: string(f.Tag), Embedded: embedded, Offset: f.Offset, Plan: own})
+		}
+	}
+}
+
+// findUnstorable returns the path to a part of a type that no namespace can keep, and a description
+// of that part. The description is empty if there is no such part.
+func findUnstorable(p *codec.Plan, seen map[*codec.Plan]bool) (path, reason string) {
+	if p == nil || seen[p] || codec.IsZone(p) {
+		return "", ""
+	}
+	seen[p] = true
+	switch {
+	case p.Kind == codec.Chan:
+		return "", "a channel"
+	case p.Kind == codec.Function:
+		return "", "a function"
+	case p.Type.Kind() == reflect.UnsafePointer:
+		return "", "an unsafe.Pointer"
+	case p.Kind == codec.Refused, codec.IsLibrary(p.Pkg):
+		return "", p.Reason
+	}
+	for _, f := range p.Fields {
+		if path, reason := findUnstorable(f.Plan, seen); reason != "" {
+			return "." + f.Name + path, reason
+		}
+	}
+	if path, reason := findUnstorable(p.Key, seen); reason != "" {
+		return path, reason
+	}
+	return findUnstorable(p.Elem, seen)
+}
+
+// use returns the source of a storable type, and adds the declarations that it needs.
+func (t *programTypes) use(p *codec.Plan) string {
+	isNew := !t.used[p]
+	t.used[p] = true
+	switch {
+	case p.Name == "":
+		return t.underlying(p)
+	case p.Pkg != "" && p.Pkg != codec.DeclaredPath:
+		return schema.Imported(p.Pkg, p.Name)
+	case p.Pkg == codec.DeclaredPath && isNew:
+		source := t.underlying(p)
+		t.decls = append(t.decls, schema.Decl{Name: t.declaredName(p), Type: source})
+	}
+	return t.declaredName(p)
+}
+
+// declaredName returns the name of a type in a schema. It is an identifier, also if the namespace
+// keeps the generic type.
+func (t *programTypes) declaredName(p *codec.Plan) string {
+	for _, name := range t.instances {
+		if t.declared[name] == p {
+			return name
+		}
+	}
+	return p.Name
+}
+
+// underlying is like use for the underlying type. An interface loses its methods, because cells may
+// not have their code.
+func (t *programTypes) underlying(p *codec.Plan) string {
+	switch p.Kind {
+	case codec.Pointer:
+		return "*" + t.use(p.Elem)
+	case codec.Slice:
+		return "[]" + t.use(p.Elem)
+	case codec.Array:
+		return "[" + strconv.Itoa(p.Len) + "]" + t.use(p.Elem)
+	case codec.Map:
+		return "map[" + t.use(p.Key) + "]" + t.use(p.Elem)
+	case codec.Struct:
+		var text codec.StructID
+		for _, f := range p.Fields {
+			text.AddField(f.Name, f.Tag, f.Embedded, t.use(f.Plan))
+		}
+		return text.String()
+	case codec.Interface:
+		return "any"
+	case codec.Uint8:
+		return "byte"
+	}
+	return codec.KindNames[p.Kind]
+}
+
+// hasCacheBelow reports whether a used struct other than the given one has a field that could keep
+// data of a failed call. Blank fields and the state of a protobuf message are not stored either,
+// but have no such data.
+func (t *programTypes) hasCacheBelow(top *codec.Plan) bool {
+	isCache := func(f reflect.StructField) bool { return f.Name != "_" && isLeftOut(f) }
+	for p := range t.used {
+		leavesOut := p.Pkg == codec.DeclaredPath && p.Kind == codec.Struct && len(p.Fields) < p.Type.NumField()
+		if p != top && leavesOut && slices.ContainsFunc(codec.StoredFields(p.Type), isCache) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,56 @@
+package gotypes
+
+import (
+	"reflect"
+	"strings"
+
+	"farm/internal/value/codec"
+	"farm/internal/value/schema"
+)
+
+// This file describes the types of a receiver that a namespace may have declared with methods.
+
+// findInstances returns the instances of the program's own generic types among the declared types.
+func (r *Receiver) findInstances() (list []schema.Instance) {
+	for _, d := range r.types.decls {
+		p := r.types.declared[d.Name]
+		pkg, name := codec.StoredName(p.Type)
+		isInstance := pkg == codec.DeclaredPath && strings.Contains(name, "[")
+		// Cells spell a type argument such as struct {} in another way.
+		isPlain := !strings.ContainsAny(name, " (") && p.Kind != codec.Interface && !hasOwnJSON(p)
+		if isInstance && isPlain {
+			list = append(list, schema.Instance{Name: d.Name, Stored: name})
+		}
+	}
+	return list
+}
+
+// findInterfaces returns the interfaces with methods among the declared types.
+func (r *Receiver) findInterfaces() (list []schema.Interface) {
+	for _, d := range r.types.decls {
+		rt := r.types.declared[d.Name].Type
+		if rt.Kind() != reflect.Interface || rt.NumMethod() == 0 {
+			continue
+		}
+		x := schema.Interface{Name: d.Name, Holds: r.findImplementations(rt)}
+		for i := range rt.NumMethod() {
+			x.Methods = append(x.Methods, rt.Method(i).Name)
+		}
+		list = append(list, x)
+	}
+	return list
+}
+
+// findImplementations returns schema.Interface.Holds.
+func (r *Receiver) findImplementations(iface reflect.Type) (names []string) {
+	for _, d := range r.types.decls {
+		switch p := r.types.declared[d.Name]; {
+		case p == r.plan, p.Kind == codec.Interface:
+		case p.Type.Implements(iface):
+			names = append(names, d.Name)
+		case reflect.PointerTo(p.Type).Implements(iface):
+			names = append(names, "*"+d.Name)
+		}
+	}
+	return names
+}

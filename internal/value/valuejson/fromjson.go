@@ -1,0 +1,315 @@
+package valuejson
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/types"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/value/codec"
+)
+
+// InferJSON encodes a JSON value as a Go value whose type follows from the JSON. typ is this type
+// as Go source. Integers are int and other numbers float64. Arrays and objects with elements of
+// one kind are []int, []float64, []string, []bool, or maps from string to these element types.
+// Other arrays and objects are []any and map[string]any.
+//
+// It returns a *JSONError for null and for an integer that does not fit an int.
+func InferJSON(j []byte) (data []byte, typ string, err error) {
+	defer codec.RecoverError(&err)
+	t := Parse(j)
+	if t.IsNull(t.Root) {
+		return nil, "", &codec.JSONError{Path: "$", Reason: "null has no type"}
+	}
+	pl := t.InferType(t.Root)
+	b := Builder{JSON: t}
+	return b.Unit(pl.SingleTable()), pl.ID, nil
+}
+
+// FromJSON encodes a JSON value as a single root with the type of root index in sample. It reads
+// the JSON as encoding/json does: field names come from tags and match in any case, unknown names
+// are ignored, and null gives the zero value. At the top, null is accepted only if the type has
+// the value nil. FromJSON also reads the notation that Marshal uses for values that encoding/json
+// refuses. A number in an interface is a float64, or a json.Number if an integer would lose
+// digits.
+//
+// The error is a *JSONError, or a *codec.CorruptError for sample.
+func FromJSON(sample []byte, index int, j []byte) (data []byte, err error) {
+	return ReadOptions{}.FromJSON(sample, index, j)
+}
+
+// ReadOptions are the options for reading JSON. The zero value reads it as encoding/json does.
+type ReadOptions struct {
+	// Strict refuses unknown names, and arrays of another length than the type's.
+	Strict bool
+	// Methods reports whether a type that the namespace declares has the method UnmarshalJSON or
+	// UnmarshalText, which encoding/json calls. FromJSON cannot call them. It returns a
+	// *codec.MethodError if the value's type mentions such a type. If Methods is nil, no type has
+	// such methods.
+	Methods func(name, method string) bool
+	// Unexported lets keys fill the unexported fields that MarshalOptions.Unexported writes.
+	Unexported bool
+	// Gaps, unless it is nil, records the parts that become zero because the JSON says nothing
+	// about them. An exported field without a key is no gap.
+	Gaps Gaps
+}
+
+// FromJSON is the function FromJSON with options.
+func (opt ReadOptions) FromJSON(sample []byte, index int, j []byte) (data []byte, err error) {
+	defer codec.RecoverError(&err)
+	t := Parse(j)
+	pl, err := PlanOfSample(opt, sample, index)
+	if err != nil {
+		return nil, err
+	}
+	if t.IsNull(t.Root) && !AcceptsNull(pl.Kind) {
+		jsonFail("$", "null does not fit %s", DescribeType(pl))
+	}
+	b := Builder{JSON: t, Options: opt}
+	data = b.Unit(pl.SingleTable())
+	if b.hasFloatKeys {
+		err = codec.Check(len(data), func() ([]byte, error) { return data, nil })
+	}
+	if corrupt, ok := errors.AsType[*codec.CorruptError](err); ok {
+		jsonFail("$", "%s", corrupt.Reason)
+	}
+	return data, err
+}
+
+// Header returns the static header of the units that FromJSON and gotypes.Mode.Convert make for a
+// sample, or their *codec.MethodError.
+func (opt ReadOptions) Header(sample []byte) (header []byte, err error) {
+	defer codec.RecoverError(&err)
+	pl, err := PlanOfSample(opt, sample, 0)
+	if err != nil {
+		return nil, err
+	}
+	return pl.SingleTable().Header, nil
+}
+
+// PlanOfSample returns the type of a root. It reads only the header of the unit.
+func PlanOfSample(opt ReadOptions, sample []byte, index int) (*codec.Plan, error) {
+	r := codec.Reader{Data: sample}
+	descs, roots := r.ReadHeader()
+	if index < 0 || index >= len(roots) {
+		return nil, fmt.Errorf("value: root %d of %d", index, len(roots))
+	}
+	if err := opt.checkMethods(descs); err != nil {
+		return nil, err
+	}
+	m := codec.NewDescPlanner(&r, descs)
+	return m.PlanOf(roots[index]), nil
+}
+
+// checkMethods returns a *codec.MethodError if one of the types has a method that reads its JSON.
+func (opt ReadOptions) checkMethods(descs []codec.TypeDesc) error {
+	for _, d := range descs {
+		if opt.Methods == nil || d.Name == "" || d.Pkg == "" || codec.IsStdPackage(d.Pkg) {
+			continue
+		}
+		name, _, _ := strings.Cut(d.Name, "[")
+		for _, method := range []string{"UnmarshalJSON", "UnmarshalText"} {
+			if opt.Methods(name, method) {
+				return &codec.MethodError{Type: d.Name, Method: method}
+			}
+		}
+	}
+	return nil
+}
+
+// DecodeJSON sets v, an addressable value of static type typ, from JSON. It reads the JSON as
+// FromJSON does. The error is a *JSONError. After an error, v is unchanged.
+func DecodeJSON(typ types.Type, v reflect.Value, j []byte) error {
+	return ReadOptions{}.DecodeJSON(typ, v, j)
+}
+
+// DecodeJSON is the function DecodeJSON with options.
+func (opt ReadOptions) DecodeJSON(typ types.Type, v reflect.Value, j []byte) (err error) {
+	if !v.CanAddr() {
+		return errors.New("value: DecodeJSON needs an addressable value")
+	}
+	defer codec.RecoverError(&err)
+	pl := codec.PlanOf(typ, v.Type())
+	if isPredeclared(pl) && setBasic(v, j) {
+		return nil
+	}
+	return opt.decodeThroughUnit(pl, typ, v, j)
+}
+
+// decodeThroughUnit encodes JSON as a unit of type pl, and decodes that into v. It panics with a
+// *JSONError.
+func (opt ReadOptions) decodeThroughUnit(pl *codec.Plan, typ types.Type, v reflect.Value, j []byte) error {
+	b := Builder{JSON: Parse(j), Options: opt}
+	data := b.Unit(pl.SingleTable())
+	lim := codec.Limits{MaxBytes: len(data) + 1}
+	return codec.Decode(data, []codec.Root{{Type: typ, Value: v}}, lim)
+}
+
+// AcceptsNull reports whether types of kind k have the value nil.
+func AcceptsNull(k codec.Kind) bool {
+	switch k {
+	case codec.Pointer, codec.Slice, codec.Map, codec.Interface, codec.Function, codec.Chan, codec.UnsafePointer:
+		return true
+	}
+	return false
+}
+
+// jsonFail panics with a *JSONError.
+func jsonFail(path, format string, args ...any) {
+	panic(&codec.JSONError{Path: path, Reason: fmt.Sprintf(format, args...)})
+}
+
+// Plans of the types that InferJSON chooses from.
+var (
+	AnyPlan     = codec.PlanOfReflect(codec.AnyType)
+	IntPlan     = codec.PlanOfReflect(reflect.TypeFor[int]())
+	FloatPlan   = codec.PlanOfReflect(reflect.TypeFor[float64]())
+	ComplexPlan = codec.PlanOfReflect(reflect.TypeFor[complex128]())
+	StringPlan  = codec.PlanOfReflect(reflect.TypeFor[string]())
+	BoolPlan    = codec.PlanOfReflect(reflect.TypeFor[bool]())
+	NumberPlan  = codec.PlanOfReflect(reflect.TypeFor[json.Number]())
+
+	SlicePlans = map[*codec.Plan]*codec.Plan{
+		AnyPlan: codec.PlanOfReflect(reflect.TypeFor[[]any]()), IntPlan: codec.PlanOfReflect(reflect.TypeFor[[]int]()),
+		FloatPlan: codec.PlanOfReflect(reflect.TypeFor[[]float64]()), StringPlan: codec.PlanOfReflect(reflect.TypeFor[[]string]()),
+		BoolPlan: codec.PlanOfReflect(reflect.TypeFor[[]bool]()),
+	}
+	MapPlans = map[*codec.Plan]*codec.Plan{
+		AnyPlan: codec.PlanOfReflect(reflect.TypeFor[map[string]any]()), IntPlan: codec.PlanOfReflect(reflect.TypeFor[map[string]int]()),
+		FloatPlan: codec.PlanOfReflect(reflect.TypeFor[map[string]float64]()), StringPlan: codec.PlanOfReflect(reflect.TypeFor[map[string]string]()),
+		BoolPlan: codec.PlanOfReflect(reflect.TypeFor[map[string]bool]()),
+	}
+)
+
+// InferType returns the type of a variable for a JSON value.
+func (t *Document) InferType(n Node) *codec.Plan {
+	switch t.FirstByte(n) {
+	case '[':
+		return SlicePlans[t.commonType(n)]
+	case '{':
+		return MapPlans[t.commonType(n)]
+	}
+	return t.ScalarType(n)
+}
+
+// ScalarType returns the type for a value that is not an array or object. It returns any for
+// null, arrays and objects.
+func (t *Document) ScalarType(n Node) *codec.Plan {
+	switch t.FirstByte(n) {
+	case 't', 'f':
+		return BoolPlan
+	case '"':
+		return StringPlan
+	case 'n', '[', '{':
+		return AnyPlan
+	}
+	if isInteger(t.raw(n)) {
+		return IntPlan
+	}
+	return FloatPlan
+}
+
+func isExponent(c byte) bool { return c == 'e' || c == 'E' }
+
+func isInteger(n []byte) bool {
+	for _, c := range n {
+		if c == '.' || isExponent(c) {
+			return false
+		}
+	}
+	return true
+}
+
+// commonType returns the type of the elements of an array, or of the values of an object.
+func (t *Document) commonType(n Node) *codec.Plan {
+	var common CommonScalar
+	isObject := t.FirstByte(n) == '{'
+	for i, child := range t.each(n) {
+		if isObject && i%2 == 0 {
+			continue
+		}
+		pl := t.ScalarType(child)
+		common.Add(pl, pl != IntPlan || t.FitsFloat(child))
+		if common.Found == AnyPlan {
+			break
+		}
+	}
+	return common.Plan()
+}
+
+// CommonScalar finds the scalar type that all elements of a list have, or any. Integers and other
+// numbers together are float64 if that represents all integers exactly.
+type CommonScalar struct {
+	Found       *codec.Plan
+	losesDigits bool
+}
+
+// Add records the type of an element, and whether a float64 holds its value.
+func (c *CommonScalar) Add(pl *codec.Plan, fitsFloat bool) {
+	isNumber := func(pl *codec.Plan) bool { return pl == IntPlan || pl == FloatPlan }
+	c.losesDigits = c.losesDigits || !fitsFloat
+	switch {
+	case c.Found == nil || c.Found == pl:
+		c.Found = pl
+	case isNumber(c.Found) && isNumber(pl):
+		c.Found = FloatPlan
+	default:
+		c.Found = AnyPlan
+	}
+}
+
+// Plan returns the type that holds all added elements.
+func (c *CommonScalar) Plan() *codec.Plan {
+	if SlicePlans[c.Found] == nil || (c.Found == FloatPlan && c.losesDigits) {
+		return AnyPlan
+	}
+	return c.Found
+}
+
+// FitsFloat reports whether a float64 may keep a number. A JSON method also needs the same digits
+// back, but the JSON of a large float has only 17 of them.
+func (t *Document) FitsFloat(n Node) bool {
+	text := t.raw(n)
+	if !t.fromGo || !isInteger(text) {
+		return exactFloat(text)
+	}
+	f, _ := strconv.ParseFloat(string(text), 64) // exactFloat notices an error
+	return exactFloat(text) && bytes.Equal(plainjson.AppendFloat(nil, f, 64), text)
+}
+
+// exactFloat reports whether a float64 represents an integer exactly. It also reports true for
+// numbers that are not integers.
+func exactFloat(n []byte) bool {
+	if !isInteger(n) || len(n) < 16 {
+		return true
+	}
+	f, err := strconv.ParseFloat(string(n), 64)
+	return err == nil && strconv.FormatFloat(f, 'f', 0, 64) == string(n)
+}
+
+// InterfaceType returns the type of a value in an interface. It is the type that encoding/json
+// chooses, or json.Number for a number that a float64 cannot represent.
+func (t *Document) InterfaceType(n Node) *codec.Plan {
+	switch c := t.FirstByte(n); {
+	case c == '[':
+		return SlicePlans[AnyPlan]
+	case c == '{':
+		return MapPlans[AnyPlan]
+	case !t.IsNumber(n):
+		return t.ScalarType(n)
+	}
+	const alwaysFits = 15 // digits
+	if raw := t.raw(n); len(raw) <= alwaysFits && !slices.ContainsFunc(raw, isExponent) && !t.fromGo {
+		return FloatPlan
+	}
+	if _, err := strconv.ParseFloat(string(t.raw(n)), 64); err != nil || !t.FitsFloat(n) {
+		return NumberPlan
+	}
+	return FloatPlan
+}

@@ -1,0 +1,114 @@
+package valuejson
+
+import (
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"unicode/utf8"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/value/codec"
+)
+
+// The JSON of a result is often all that remains of its value. So it differs from that of
+// encoding/json where that would lose data without an error:
+//
+//   - A struct without fields in JSON is not {} if it has another form. An error and a
+//     strings.Builder are their text, and a big.Int or another type whose pointer has a JSON method
+//     is the result of that method.
+//   - Text that is not valid UTF-8 is an error.
+
+// MarshalResult is MarshalWithMethods with the rules of MarshalOptions.Result.
+func MarshalResult(v any, maxBytes int) (json.RawMessage, error) {
+	return marshalReflected(v, maxBytes, true)
+}
+
+// checkText panics with a *codec.textError if a result cannot have the text.
+func (w *Writer) checkText(text []byte) []byte {
+	if w.Options.Result && w.export == nil && !utf8.Valid(text) {
+		panic(codec.InvalidText(string(text)))
+	}
+	return text
+}
+
+// emptiedValue writes a struct that encoding/json would write as {}, if it has another form. It
+// reports false for all other values.
+func (w *Writer) emptiedValue(t int) bool {
+	d, begin := &w.Descs[t], w.Offset
+	switch {
+	case d.Kind != codec.Opaque && d.Kind != codec.Struct, w.typeInfo(t).hasExported:
+		return false
+	case w.specialValue(t, true):
+	case d.Kind == codec.Opaque && isBuilder(d):
+		w.out = plainjson.AppendText(w.out, w.checkText(w.Bytes(w.Count(1))))
+	case len(d.Fields) > 0 && errorStructs[d.Pkg+"."+d.Name]:
+		w.value(d.Fields[0].Type, false)
+		w.Offset = begin
+		w.Skip(t, 0)
+	case w.isError(t):
+		w.leaveToMethod(t, "Error")
+	default:
+		return false
+	}
+	return true
+}
+
+// isError reports whether a type or its pointer has the method Error.
+func (w *Writer) isError(t int) bool {
+	d := &w.Descs[t]
+	if rt := codec.StdTypes[d.Pkg+"."+d.Name]; rt != nil {
+		return reflect.PointerTo(rt).Implements(codec.ErrorType)
+	}
+	return w.hasMethod(t, true, "Error")
+}
+
+// isStdError reports whether the name of a pointer belongs to an error of the standard library.
+func isStdError(name string) bool {
+	v, known := codec.WellKnownByName[name]
+	return known && v.Type().Implements(codec.ErrorType)
+}
+
+// text writes a string.
+func (w *methodWriter) text(s string) error {
+	if w.result && !utf8.ValidString(s) {
+		return codec.InvalidText(s)
+	}
+	w.out = plainjson.AppendText(w.out, s)
+	return nil
+}
+
+// byMethod writes a value whose type has a JSON method.
+func (w *methodWriter) byMethod(v reflect.Value) error {
+	m, isText := reflect.TypeAssert[encoding.TextMarshaler](v)
+	mayBeNull := v.Kind() == reflect.Interface || (v.Kind() == reflect.Pointer && v.IsNil())
+	if !w.result || !isText || plainjson.WritesJSON(v.Type()) || mayBeNull {
+		return w.standard(v.Interface())
+	}
+	text, err := m.MarshalText()
+	if err != nil {
+		return fmt.Errorf("the value cannot be written as JSON: MarshalText of %v: %w", v.Type(), err)
+	}
+	return w.text(string(text))
+}
+
+// emptiedValue writes a struct without fields in JSON.
+func (w *methodWriter) emptiedValue(v reflect.Value) error {
+	if !v.CanAddr() {
+		variable := reflect.New(v.Type()).Elem()
+		variable.Set(v)
+		v = variable
+	}
+	if plainjson.WritesItself(v.Addr().Type()) {
+		return w.byMethod(v.Addr())
+	}
+	switch x := v.Addr().Interface().(type) {
+	case error:
+		return w.text(fmt.Sprint(x)) // fmt survives a panic of the method
+	case *strings.Builder:
+		return w.text(x.String())
+	}
+	w.out = append(w.out, "{}"...)
+	return nil
+}

@@ -1,0 +1,241 @@
+package valuejson
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"farm/internal/base/text/plainjson"
+	"farm/internal/value/codec"
+)
+
+// RowOptions are the options of NewRows.
+type RowOptions struct {
+	// Elements means that each element of a list is a row, and that any other value is one row. The
+	// fields or keys of a row are its cells. Without Elements, each value is one cell.
+	Elements bool
+	// Column is like ExportOptions.Column.
+	Column func(tag string) string
+}
+
+// Rows turns the values of many units into the rows or cells of one table, in two passes. Survey
+// finds the type that holds all values. Write then gives their JSON, which loses nothing for a
+// reader who knows that type. A file without types needs only Write.
+//
+// The JSON is that of Export, but follows the stored form: it ignores the JSON methods of the
+// user's types, and the tag options omitempty, omitzero and string.
+type Rows struct {
+	RowOptions
+	root     *Column
+	parts    int    // number of the columns inside root
+	surveyed int    // number of the values that Survey has got
+	origin   string // of the last one
+}
+
+// NewRows returns Rows without values.
+func NewRows(opt RowOptions) *Rows {
+	r := &Rows{RowOptions: opt}
+	r.root = &Column{rows: r, role: wholeCell}
+	if opt.Elements {
+		r.root.role = listOfRow
+	}
+	return r
+}
+
+// Type returns the type of the rows or cells.
+func (r *Rows) Type() *Column {
+	if r.Elements && r.root.Kind == ListColumn {
+		return r.root.element()
+	}
+	return r.root
+}
+
+// Survey adds a root of a unit to Type. origin names the value in the errors about later ones. The
+// error is a *codec.MismatchError if the value shares no column with earlier ones, or one of those
+// of Export.
+func (r *Rows) Survey(data []byte, index int, origin string) error {
+	r.surveyed++
+	r.origin = origin
+	_, err := r.walk(data, index, &rowWriter{Rows: r})
+	return err
+}
+
+// Write calls each with the JSON of each row or cell in a root of a unit. The JSON is valid until
+// each returns. If Write returns losses, the JSON lacks data. The error is that of each, or one of
+// those of Export.
+func (r *Rows) Write(data []byte, index int, each func(row []byte) error) (losses []Loss, err error) {
+	return r.walk(data, index, &rowWriter{Rows: r, each: each})
+}
+
+// rowWriter is the state that a Writer has for one value of Rows.
+type rowWriter struct {
+	*Rows
+	each    func(row []byte) error // nil during the survey
+	err     error                  // of each
+	isList  bool                   // the value is a list whose elements are rows
+	written int                    // number of these rows that are done
+}
+
+func (r *Rows) walk(data []byte, index int, rows *rowWriter) (losses []Loss, err error) {
+	newWriter := func() *Writer {
+		e := newExporter(ExportOptions{Column: r.Column})
+		e.rows = rows
+		return &Writer{Options: MarshalOptions{Result: true, Unexported: true}.withDefaults(), export: e}
+	}
+	w := newWriter()
+	j, err := w.write(data, index)
+	if _, large := errors.AsType[*codec.LimitError](err); large || errors.Is(err, errMaybeCycle) {
+		w = newWriter()
+		w.open = map[valueKey]int{}
+		j, err = w.write(data, index)
+	}
+	if err != nil || rows.each == nil {
+		return nil, err
+	}
+	if !rows.isList {
+		err = codec.Caught(func() { rows.writeWhole(j) })
+	}
+	return w.export.own.list, cmp.Or(err, rows.err)
+}
+
+// writeWhole passes on the JSON of a value that is no slice or array. It can still be a list, as a
+// matrix is.
+func (r *rowWriter) writeWhole(j []byte) {
+	if r.Elements && j[0] == 'n' && r.root.Kind == ListColumn { // a nil pointer or interface among lists
+		return
+	}
+	if !r.Elements || j[0] != '[' {
+		r.err = r.each(j)
+		return
+	}
+	list := Parse(j)
+	for _, element := range list.each(list.Root) {
+		if r.err == nil {
+			r.err = r.each(list.raw(element))
+		}
+	}
+}
+
+// takesRows reports whether the elements of a list at the current place are rows.
+func (w *Writer) takesRows() bool {
+	e := w.export
+	if e == nil || e.rows == nil || !e.rows.Elements {
+		return false
+	}
+	return !slices.ContainsFunc(e.steps, func(s exportStep) bool { return s.kind != codec.Invalid })
+}
+
+// rowList is like list, but passes on each element, so that the writer never holds more.
+func (w *Writer) rowList(t, n int) {
+	r := w.export.rows
+	r.isList = true
+	w.enter()
+	w.SkipElements(t, r.written, 0) // a second try continues the first
+	for ; r.written < n && r.err == nil; r.written++ {
+		if w.open != nil {
+			w.path[len(w.path)-1] = "[" + strconv.Itoa(r.written) + "]"
+		}
+		w.export.at(exportStep{kind: codec.Slice, index: r.written})
+		w.value(t, true)
+		if r.each != nil {
+			r.err = r.each(w.out)
+		}
+		w.out = w.out[:0]
+	}
+	w.leave()
+}
+
+// column returns the column of the current value.
+func (w *Writer) column() *Column { return w.export.rows.root.follow(w.export.steps) }
+
+// columnName returns the name of the column for a field of struct type t.
+func (w *Writer) columnName(t int, field string) string {
+	return cmp.Or(w.exportedType(t).columns[field], field)
+}
+
+// rowValue is the first part of exportValue for Rows.
+func (w *Writer) rowValue(t int) bool {
+	e, d, begin := w.export, &w.Descs[t], w.Offset
+	isSurvey := e.rows.each == nil
+	isUndeclared := len(e.steps) == 0 || e.steps[len(e.steps)-1].kind == codec.Map // each key of a row is a column of its own
+	if isSurvey && isUndeclared {
+		w.declare(w.column(), t, nil)
+	}
+	switch {
+	case isRealKind(d.Kind) && isSurvey:
+		w.column().addNumber(w.readMisfits(d.Kind))
+		return true
+	case d.Kind == codec.Float32, d.Kind == codec.Float64:
+		w.rowFloat(d.Kind)
+		return true
+	case isRealKind(d.Kind):
+		w.basic(d)
+		return true
+	case d.Kind == codec.Opaque && isTime(d): // the search for its methods would take ten times as long
+		w.rowTime()
+		return true
+	case d.Kind == codec.Interface && isSurvey:
+		if held, ok := w.InterfaceType(); ok {
+			w.declare(w.column(), held, nil)
+		}
+	case d.Kind == codec.Slice && w.takesRows() && !HoldsJSON(d): // nil has no rows
+		e.rows.isList = true
+	case d.Kind == codec.Opaque && !w.hasOwnForm(t, true) && !w.ReadsZero(t, false): // such as a random generator
+		e.lose(LostContent, "")
+	}
+	w.Offset = begin
+	return false
+}
+
+// readMisfits reads a number, and returns the types that cannot hold it.
+func (w *Writer) readMisfits(k codec.Kind) numberTypes {
+	var n int64
+	switch k {
+	case codec.Float32, codec.Float64:
+		return floatMisfits(w.Float(k))
+	case codec.Int8:
+		n = int64(int8(w.Byte()))
+	case codec.Uint8:
+		n = int64(w.Byte())
+	case codec.Int, codec.Int16, codec.Int32, codec.Int64:
+		n = w.Varint()
+	default:
+		return integerMisfits(w.Uint(), false)
+	}
+	return integerMisfits(uint64(max(n, -n)), n < 0)
+}
+
+// rowFloat writes a float with the digits that the type of its column needs. The float32 0.1 is
+// 0.10000000149011612 in a column of float64.
+func (w *Writer) rowFloat(k codec.Kind) {
+	f, size, isFloat := w.Float(k), codec.BasicTypes[k].Bits(), true
+	if c := w.column(); c.Kind == NumberColumn {
+		size, isFloat, _ = c.Number()
+	}
+	switch {
+	case isNegativeZero(f):
+		w.put("-0.0") // readers take -0 for an integer, which has no sign
+	case isFloat:
+		w.out = plainjson.AppendFloat(w.out, f, size)
+	default:
+		w.out = strconv.AppendFloat(w.out, f, 'f', 0, 64)
+	}
+}
+
+// rowTime writes a time. RFC 3339 lacks the seconds of historic offsets, so such a time is in UTC.
+func (w *Writer) rowTime() {
+	t, err := codec.ParseClock(w.Bytes(w.Count(1)))
+	if err != nil {
+		w.Fail("time.Time: %v", err)
+	}
+	if w.export.rows.each == nil {
+		w.column().addTime(t)
+		return
+	}
+	if _, offset := t.Zone(); offset%60 != 0 {
+		t = t.UTC()
+	}
+	w.out = append(t.AppendFormat(append(w.out, '"'), time.RFC3339Nano), '"')
+}
