@@ -17,6 +17,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
+	"farm/replica/internal/backups"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/security"
 	"farm/scheduler/record"
@@ -171,7 +172,7 @@ func testStalledReaders(t *testing.T, n *Node) {
 	ctx, c := testContext(t), dial(t, n.API())
 	stalled := func(*api.BackupData) error { <-ctx.Done(); return ctx.Err() }
 	var open []io.ReadCloser
-	for range MaxBackups {
+	for range backups.MaxBackups {
 		_, r, err := n.store.FSM.OpenBackup(ctx)
 		noError(t, err)
 		open = append(open, r)
@@ -179,7 +180,7 @@ func testStalledReaders(t *testing.T, n *Node) {
 	if _, _, err := fetchBackup(t, n); !strings.Contains(errs.Reason(err), "which is the limit") {
 		t.Errorf("one backup too many: %v", err)
 	}
-	if err := n.backups.SendBackup(ctx, open[0], stalled, 100*time.Millisecond, BackupGrowth); !strings.Contains(errs.Reason(err), "took no data") {
+	if err := n.backups.SendBackup(ctx, open[0], stalled, 100*time.Millisecond, backups.BackupGrowth); !strings.Contains(errs.Reason(err), "took no data") {
 		t.Errorf("an idle farm: %v", err)
 	}
 	ended := make(chan error, 1)

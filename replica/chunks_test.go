@@ -15,6 +15,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
+	"farm/replica/internal/service"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
@@ -150,7 +151,7 @@ func TestSetAndImportLarge(t *testing.T) {
 		t.Errorf("%v", task)
 	}
 	huge := m
-	huge.Size = MaxSetBytes + 1
+	huge.Size = service.MaxSetBytes + 1
 	if r := c.call(&api.Call{Op: &api.Call_Set{Set: &api.SetKey{Id: "s2", Namespace: "a", Key: "s", Parts: transfer.EncodeManifest(&huge)}}}); r.Error.GetCode() != api.Code_LIMIT {
 		t.Errorf("a set over the limit: %v", r)
 	}

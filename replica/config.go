@@ -16,14 +16,15 @@ import (
 	"farm/internal/worker"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/monitor"
+	"farm/replica/internal/watch"
 	"farm/scheduler/record"
 )
 
 // Limits of the connections to the API.
 const (
-	MaxConnections = 15_000              // open connections to the API; further ones wait; a handler worker has two
-	MaxStreams     = MaxWatchers + 1_000 // streams of one connection; a client uses one connection for all its watches
-	ConnectionIdle = 10 * time.Minute    // time after which an unused connection is closed
+	MaxConnections = 15_000                    // open connections to the API; further ones wait; a handler worker has two
+	MaxStreams     = watch.MaxWatchers + 1_000 // streams of one connection; a client uses one connection for all its watches
+	ConnectionIdle = 10 * time.Minute          // time after which an unused connection is closed
 )
 
 // Config is the configuration of a node. The same configuration works for the first start, for

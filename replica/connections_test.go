@@ -17,6 +17,7 @@ import (
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
 	"farm/internal/testutil/faketime"
+	"farm/replica/internal/dispatch"
 	"farm/replica/internal/peers"
 	"farm/scheduler/record"
 	"farm/tasks"
@@ -75,7 +76,7 @@ func TestSlowAndSilentConnectionOutlastsTheLongestLease(t *testing.T) {
 		began := time.Now()
 		c.must(conn.SetReadDeadline(began.Add(2 * time.Minute)))
 		_, err = io.Copy(io.Discard, conn)
-		if stayed := time.Since(began); stayed <= leaderstream.MaxPace*LeaseTime || errors.Is(err, os.ErrDeadlineExceeded) {
+		if stayed := time.Since(began); stayed <= leaderstream.MaxPace*dispatch.LeaseTime || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("the connection has stayed for %v: %v", stayed, err)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"farm/internal/testutil/tier"
+	"farm/replica/internal/membership"
 	"farm/scheduler"
 )
 
@@ -29,7 +30,7 @@ func TestOddReplicaExits(t *testing.T) {
 	child := exec.CommandContext(testContext(t), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
 	child.Env = append(os.Environ(), inChild+"=1", "TMPDIR="+t.TempDir())
 	out, err := child.CombinedOutput()
-	if child.ProcessState.ExitCode() != DivergedExit || !regexp.MustCompile(`its state differs.* node=n3 `).Match(out) {
+	if child.ProcessState.ExitCode() != membership.DivergedExit || !regexp.MustCompile(`its state differs.* node=n3 `).Match(out) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
+	"farm/replica/internal/dispatch"
+	"farm/replica/internal/streams"
 )
 
 // attachMany opens the streams of workers that send nothing after their Hello.
@@ -43,11 +45,11 @@ func TestManyWorkersSlowTheSignsOfLife(t *testing.T) {
 			return m.Instructions[0]
 		}
 		first := attachMany(testContext(t), t, n, 1, "first")[0]
-		if w, s := next(first).GetWelcome(), members(); w.GetBeat() != int64(BeatTime) || s.AskAfter != int64(time.Second) {
+		if w, s := next(first).GetWelcome(), members(); w.GetBeat() != int64(streams.BeatTime) || s.AskAfter != int64(time.Second) {
 			t.Errorf("with few workers: %v, %v", w, s)
 		}
 		attachMany(testContext(t), t, n, leaderstream.FewWorkers+50, "further")
-		if p := next(first).GetPace(); p.GetBeat() != int64(2*BeatTime) || p.GetLease() != int64(2*LeaseTime) {
+		if p := next(first).GetPace(); p.GetBeat() != int64(2*streams.BeatTime) || p.GetLease() != int64(2*dispatch.LeaseTime) {
 			t.Errorf("with many workers: %v", p)
 		}
 		if s := members(); s.AskAfter != int64(2*time.Second) || len(s.Workers) > 0 || len(s.Nodes) != 1 || s.Leader != n.ID() || s.Cluster == "" {

@@ -9,6 +9,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
+	"farm/replica/internal/service"
 	"farm/scheduler/record"
 )
 
@@ -162,7 +163,7 @@ func TestTooLargeToExport(t *testing.T) {
 		n := startFakeNode(t, t.TempDir())
 		c := dial(t, n.API())
 		big := `"` + string(bytes.Repeat([]byte("x"), 200_000)) + `"`
-		for i := range MaxStoredBytes/200_000 + 1 {
+		for i := range service.MaxStoredBytes/200_000 + 1 {
 			if r := c.set(fmt.Sprint("s", i), "a", fmt.Sprint("v", i), big); r.Error != nil {
 				t.Fatal(r.Error)
 			}

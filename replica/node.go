@@ -189,7 +189,7 @@ const readBuffer = 4 << 10
 
 // pingTimeout is the time that a silent caller has to answer a ping of gRPC. It is the longest
 // lease, so that the lease alone decides when a worker is lost.
-const pingTimeout = leaderstream.MaxPace * LeaseTime
+const pingTimeout = leaderstream.MaxPace * dispatch.LeaseTime
 
 func (n *Node) serve() {
 	codec := route.LimitCalls(text.NewCodec(text.Repair))

@@ -20,6 +20,7 @@ import (
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
 	"farm/internal/worker"
+	"farm/replica/internal/service"
 )
 
 func TestMain(m *testing.M) {
@@ -250,9 +251,9 @@ func TestRequestsBeyondLimits(t *testing.T) {
 		c := dial(t, n.API())
 		big := strings.Repeat("x", 2<<20)
 		for name, x := range map[string]*api.Call{
-			"value":  {Op: &api.Call_Set{Set: &api.SetKey{Id: "a", Namespace: "c0", Key: "x", Parts: &api.Manifest{Size: MaxSetBytes + 1, Hashes: make([]byte, chunk.HashBytes)}}}},
+			"value":  {Op: &api.Call_Set{Set: &api.SetKey{Id: "a", Namespace: "c0", Key: "x", Parts: &api.Manifest{Size: service.MaxSetBytes + 1, Hashes: make([]byte, chunk.HashBytes)}}}},
 			"source": {Op: &api.Call_Submit{Submit: &api.Submit{Id: "b", Work: &api.Work{Source: big}}}},
-			"list":   {Op: &api.Call_ListTasks{ListTasks: &api.ListTasks{Limit: MaxListed + 1}}},
+			"list":   {Op: &api.Call_ListTasks{ListTasks: &api.ListTasks{Limit: service.MaxListed + 1}}},
 		} {
 			if r := c.call(x); r.Error.GetCode() != api.Code_LIMIT {
 				t.Errorf("%s: %.300v", name, r)

@@ -15,10 +15,13 @@ import (
 	"farm/internal/work/problem"
 	"farm/internal/work/resources/offer"
 	"farm/replica/internal/consensus"
+	"farm/replica/internal/dispatch"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/monitor"
+	"farm/replica/internal/route"
 	"farm/replica/internal/service"
 	"farm/replica/internal/store"
+	"farm/replica/internal/watch"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
@@ -105,9 +108,9 @@ func (n *Node) limitUsages() []record.LimitUsage {
 	list := []record.LimitUsage{
 		record.Usage("proposals", r.Waiting, consensus.DefaultMaxWaiting),
 		record.Usage("proposal_bytes", r.WaitingBytes, consensus.DefaultMaxWaitingBytes),
-		record.Usage("held_calls", n.router.Held(), MaxHeld),
+		record.Usage("held_calls", n.router.Held(), route.MaxHeld),
 		record.Usage("connections", n.connections.Load(), int64(n.granted.Connections)),
-		record.Usage("watches", n.hub.OpenWatches.Load(), MaxWatchers),
+		record.Usage("watches", n.hub.OpenWatches.Load(), watch.MaxWatchers),
 	}
 	if file, err := os.Stat(filepath.Join(n.cfg.Data, "state.db")); err == nil {
 		list = append(list, record.Usage("state_bytes", file.Size(), n.store.FSM.MaxBytes()))
@@ -123,7 +126,7 @@ func (n *metrics) collectMembers(s monitor.Scrape) {
 	var wg sync.WaitGroup
 	for _, member := range n.store.Raft.Servers() {
 		wg.Go(func() {
-			up := member.ID == n.store.ID || time.Since(n.store.Raft.LastAnswer(member.ID)) < LeaseTime
+			up := member.ID == n.store.ID || time.Since(n.store.Raft.LastAnswer(member.ID)) < dispatch.LeaseTime
 			s.Flag("farm_raft_member_up", "1 if the member answers the heartbeats of the leader.", up, "member", member.ID)
 			if member.ID == n.store.ID {
 				n.reported.Store(n.store.ID, own)

@@ -16,6 +16,7 @@ import (
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
 	"farm/internal/worker"
+	"farm/replica/internal/dispatch"
 	"farm/scheduler"
 	"farm/scheduler/record"
 	"farm/tasks"
@@ -147,7 +148,7 @@ func TestClosedConnectionEndsLongCell(t *testing.T) {
 	f := startPatientFarm(t, false)
 	conn := f.startCellWorker()
 	f.submit(tasks.Task{ID: "long", Labels: remote, Source: `import "time"; time.Sleep(time.Hour)`})
-	f.awaitAge("long", 2*LeaseTime)
+	f.awaitAge("long", 2*dispatch.LeaseTime)
 	f.must(conn.Close())
 	i := f.until("long", "is queued again", func(i *tasks.Info) bool { return i.State == tasks.Queued })
 	if len(i.Causes) != 1 || !strings.Contains(i.Causes[0], "its connection broke") {
@@ -172,7 +173,7 @@ func TestPatientHandlerEndsBeforeNextAttempt(t *testing.T) {
 			return f.Serve(ctx, mux, tasks.WorkerOptions{Patience: time.Hour, DrainTimeout: time.Millisecond, Logger: testLogger(t)})
 		})
 		f.submit(tasks.Task{ID: "long", Handler: "h", Input: []byte("0")})
-		f.awaitAge("long", 2*LeaseTime)
+		f.awaitAge("long", 2*dispatch.LeaseTime)
 		f.cable.Cut()
 		eventually(t, "the task is queued again", func() (queued bool) {
 			f.node.store.FSM.View(func(s *scheduler.State) { queued = s.Task("long").State == record.Queued })

@@ -4,66 +4,11 @@ import (
 	"context"
 
 	"farm/fsm"
-	"farm/replica/internal/backups"
-	"farm/replica/internal/dispatch"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
-	"farm/replica/internal/route"
 	"farm/replica/internal/salvage"
 	"farm/replica/internal/security"
-	"farm/replica/internal/service"
-	"farm/replica/internal/store"
-	"farm/replica/internal/streams"
-	"farm/replica/internal/values"
-	"farm/replica/internal/watch"
-	"farm/replica/internal/web"
-)
-
-// Limits of a node. A request beyond a limit is refused with an error that names the limit.
-// Acknowledged data is never lost because of a limit.
-const (
-	MaxCallsPerStream = route.MaxCallsPerStream   // unanswered calls of one client stream
-	MaxHeld           = route.MaxHeld             // calls that wait for a leader
-	HoldTime          = route.HoldTime            // longest wait of a call for a leader; longer than an election
-	MaxWatchers       = watch.MaxWatchers         // watches on one node
-	MaxLiveOutput     = watch.MaxLiveOutput       // bytes of a running task's output that late watchers get
-	MaxStoredBytes    = service.MaxStoredBytes    // bytes of keys and values when a client reads a whole namespace
-	MaxListed         = service.MaxListed         // tasks in one list
-	MaxNamespacesList = service.MaxNamespacesList // namespaces in one list
-	MaxListedChanges  = service.MaxListedChanges  // changed items that an answer names for one version
-	MaxSetBytes       = service.MaxSetBytes       // JSON text that a client can assign to a variable
-	MaxCommitSets     = values.MaxCommitSets      // variables that one transaction of a client or handler can set
-	BulkBytes         = values.BulkBytes          // bytes of large values in memory; further reads and changes wait
-	UploadWindow      = store.UploadWindow        // bytes of chunks that are committed at the same time; further ones wait
-)
-
-// Limits of backups.
-const (
-	MaxBackups   = backups.MaxBackups   // backups that a node sends at the same time
-	BackupStall  = backups.BackupStall  // time after which a node gives up a reader that takes no data
-	BackupGrowth = backups.BackupGrowth // bytes that a backup of a small state may occupy in the state file
-)
-
-// Limits of the HTTP listener.
-const (
-	MaxHTTPHeader   = web.MaxHTTPHeader   // bytes
-	MaxHTTPBody     = web.MaxHTTPBody     // bytes of a request
-	HTTPHeaderTime  = web.HTTPHeaderTime  // for the TLS handshake, and for the header of a request
-	HTTPRequestTime = web.HTTPRequestTime // to read and answer a request; pages that stream extend it
-	HTTPIdleTime    = web.HTTPIdleTime    // after which an unused connection is closed
-)
-
-// Times after which a worker counts as lost. The leader gives up a worker that was silent for
-// LeaseTime, or whose connection broke and did not return within Grace. It gives up a worker after
-// DeadTime if the worker's node does not answer heartbeats either. Workers send a message every
-// BeatTime. With hundreds of workers, LeaseTime and BeatTime are multiplied for those that belong
-// to no node, and many workers that connect at once get additional time.
-const (
-	DeadTime  = dispatch.DeadTime
-	LeaseTime = dispatch.LeaseTime
-	BeatTime  = streams.BeatTime
-	Grace     = dispatch.Grace
 )
 
 // Errors of the functions of this package.
@@ -144,6 +89,3 @@ type Salvaged = salvage.Farm
 // replays their log up to the first entry at which the scheduler panics. The caller must close the
 // result. The error can be ErrSalvage, or an error of Verify.
 func Salvage(ctx context.Context, dirs []string) (*Salvaged, error) { return salvage.Open(ctx, dirs) }
-
-// DivergedExit is the exit code of a node whose state differs from the state of most members.
-const DivergedExit = membership.DivergedExit

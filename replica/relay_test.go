@@ -25,6 +25,7 @@ import (
 	"farm/internal/credential"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
+	"farm/replica/internal/dispatch"
 	"farm/scheduler"
 	"farm/scheduler/record"
 	"farm/tasks"
@@ -192,7 +193,7 @@ func (f *walledFarm) lead(i int) {
 func (f *walledFarm) wantContact() {
 	f.t.Helper()
 	for range 15 {
-		time.Sleep(LeaseTime / 10)
+		time.Sleep(dispatch.LeaseTime / 10)
 		f.await("the contact", func(s *scheduler.State) bool {
 			if w := s.Worker("far"); w == nil || w.Silent() {
 				f.t.Errorf("node %d misses the worker, whose port leads to node %d", f.leader(), f.follower)
@@ -261,12 +262,12 @@ func TestRelayOnlyWhileItIsNeeded(t *testing.T) {
 		}
 		time.Sleep(time.Minute + time.Second)
 		f.door.Stop()
-		time.Sleep(2 * LeaseTime)
+		time.Sleep(2 * dispatch.LeaseTime)
 		f.await("the direct connection", func(s *scheduler.State) bool { return s.Worker("far") != nil })
 		f.door.Start()
 		for range 3 {
 			f.changeLeader()
-			time.Sleep(LeaseTime)
+			time.Sleep(dispatch.LeaseTime)
 		}
 		f.wantSuccess()
 		if n := f.relays.Load(); n != 1 {
@@ -280,7 +281,7 @@ func TestEndOfRelayIsNoDeath(t *testing.T) {
 	tier.Gate(t)
 	eachWorkerKind(t, func(_ *testing.T, f *walledFarm, start workerKind) {
 		start(f, tasks.TokenOptions{})
-		time.Sleep(3 * LeaseTime)
+		time.Sleep(3 * dispatch.LeaseTime)
 		f.stop(f.follower)
 		f.await("the wait", func(s *scheduler.State) bool { return s.Worker("far") != nil && s.Worker("far").Silent() })
 		f.start(f.follower)
@@ -295,13 +296,13 @@ func TestRelayedWorkerEndsWithItsToken(t *testing.T) {
 			_, err := f.admin.RemoveToken(f.t.Context(), "mine")
 			f.must(err)
 		},
-		"expired": func(*walledFarm) { time.Sleep(3 * LeaseTime) },
+		"expired": func(*walledFarm) { time.Sleep(3 * dispatch.LeaseTime) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachWorkerKind(t, func(t *testing.T, f *walledFarm, start workerKind) {
-				ended := start(f, tasks.TokenOptions{Name: "mine", Lifetime: 3 * LeaseTime})
+				ended := start(f, tasks.TokenOptions{Name: "mine", Lifetime: 3 * dispatch.LeaseTime})
 				end(f)
-				time.Sleep(2 * LeaseTime)
+				time.Sleep(2 * dispatch.LeaseTime)
 				select {
 				case err := <-ended:
 					if uplink.Refusal(err) == nil && !errors.Is(err, tasks.ErrDenied) {
@@ -334,7 +335,7 @@ func (f *walledFarm) attachIdle(link *uplink.Link) {
 	f.must(s.Send(&api.FromWorker{Hello: &api.Hello{Worker: "far", Incarnation: 1, Slots: 1}}))
 	go func() {
 		for s.Send(&api.FromWorker{}) == nil {
-			time.Sleep(LeaseTime / 6)
+			time.Sleep(dispatch.LeaseTime / 6)
 		}
 	}()
 }

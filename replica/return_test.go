@@ -14,6 +14,7 @@ import (
 	"farm/internal/base/net/slowlink/slowlinktest"
 	"farm/internal/testutil/faketime"
 	"farm/internal/work/kinds"
+	"farm/replica/internal/dispatch"
 	"farm/scheduler"
 	"farm/scheduler/record"
 	"farm/tasks"
@@ -102,7 +103,7 @@ func (f tunnelFarm) await(what string, ok func(*scheduler.State) bool) {
 // startLong submits the task "long", and waits until it deserves some patience.
 func (f tunnelFarm) startLong() {
 	f.submit(tasks.Task{ID: "long", Namespace: "n", Source: "1"})
-	time.Sleep(3 * LeaseTime)
+	time.Sleep(3 * dispatch.LeaseTime)
 }
 
 // wantEnd checks how the task "long" succeeds.
@@ -137,7 +138,7 @@ func TestTunnelRestarts(t *testing.T) {
 					f.drain("far", false)
 				}
 				f.tunnel.Stop()
-				time.Sleep(LeaseTime + time.Second)
+				time.Sleep(dispatch.LeaseTime + time.Second)
 				f.tunnel.Start()
 				f.wantEnd("far", 1, 0)
 			})

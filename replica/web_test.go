@@ -17,6 +17,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/internal/testutil/tier"
+	"farm/replica/internal/web"
 	"farm/tasks"
 )
 
@@ -65,7 +66,7 @@ func TestHTTPOfSecuredFarm(t *testing.T) {
 	expect("for another farm", "/metrics", credential.NewFounder().Text(), 401)
 	expect("for a new node", "/metrics", c.token(tasks.TokenOptions{Role: tasks.RoleNode}).Text(), 403)
 	expect("with patterns", "/metrics", c.token(tasks.TokenOptions{Role: tasks.RoleRead, Queues: []string{"a"}}).Text(), 403)
-	expect("with a large header", "/livez", strings.Repeat("x", MaxHTTPHeader+8<<10), 431)
+	expect("with a large header", "/livez", strings.Repeat("x", web.MaxHTTPHeader+8<<10), 431)
 
 	for url, want := range map[string]int{"http://farm/livez": 200, "http://farm/metrics": 403, "http://farm/page": 403, "https://farm/metrics": 200, "https://farm/page": 404} {
 		w, q := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, url, nil) // its sender is not loopback

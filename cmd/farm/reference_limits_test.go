@@ -87,7 +87,7 @@ var limitTables = []struct {
 		{"their declarations and small values together", "replica/internal/leases.MaxSharedBytes", "bytes"},
 		{"large values that one transaction uses, and all its changes", "scheduler/record.MaxTransactionBytes", "bytes"},
 		{"tasks that wait for a change of one namespace", "scheduler/internal/active.MaxBlocked", "number"},
-		{"variables that a Go program sets in one transaction", "replica.MaxCommitSets", "number"},
+		{"variables that a Go program sets in one transaction", "replica/internal/values.MaxCommitSets", "number"},
 		{"their values together", "tasks.MaxTxBytes", "bytes"},
 	}},
 	{"Results and retention", []limit{
@@ -236,8 +236,8 @@ var limitTables = []struct {
 	}},
 	{"Monitoring, searches and the dashboard", []limit{
 		{"connections to the HTTP port, or an eighth of the limit of open files", "replica/internal/gate.MaxWebConnections", "number"},
-		{"header of an HTTP request", "replica.MaxHTTPHeader", "bytes"},
-		{"its body", "replica.MaxHTTPBody", "bytes"},
+		{"header of an HTTP request", "replica/internal/web.MaxHTTPHeader", "bytes"},
+		{"its body", "replica/internal/web.MaxHTTPBody", "bytes"},
 		{"scrapes of a node at the same time", "replica/internal/monitor.MaxScrapes", "number"},
 		{"queues with their own counters", "replica/internal/monitor.MaxCountedQueues", "number"},
 		{"deployed methods with their own counters", "replica/internal/monitor.maxCountedMethods", "number"},
@@ -285,7 +285,7 @@ var limitTables = []struct {
 	}},
 	{"Backups", []limit{
 		{"backups that a node sends at the same time", "fsm.MaxBackups", "number"},
-		{"time for which the reader of a backup may take no data", "replica.BackupStall", "time"},
+		{"time for which the reader of a backup may take no data", "replica/internal/backups.BackupStall", "time"},
 		{"file with keys for backups", "backup.MaxKeyBytes", "bytes"},
 	}},
 	{"Workers and nodes", []limit{
@@ -311,7 +311,7 @@ var limitTables = []struct {
 		{"silence after which a worker gives up its allocation", "cmd/farm/internal/remote/tunnel.maxAllocationSilence", "time"},
 		{"time for which the token of `--ssh` stays valid without a renewal", "scheduler/record.RenewedLifetime", "time"},
 		{"handlers of a worker", "tasks.MaxHandlers", "number"},
-		{"silence after which a worker loses its short attempts; longer in a [large farm](../workers.md#heartbeats)", "replica.LeaseTime", "time"},
+		{"silence after which a worker loses its short attempts; longer in a [large farm](../workers.md#heartbeats)", "replica/internal/dispatch.LeaseTime", "time"},
 		{"wait for a long attempt of a silent worker, by default", "scheduler/record.DefaultPatience", "time"},
 		{"greatest patience of a worker", "scheduler/record.MaxPatience", "time"},
 		{"connections to the API of a node; fewer with a low limit of open files", "replica.MaxConnections", "number"},

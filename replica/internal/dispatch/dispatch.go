@@ -24,8 +24,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// Times after which a worker counts as lost. See the constants of the same names in package
-// replica.
+// Times after which a worker counts as lost. The leader gives up a worker that was silent for
+// LeaseTime, or whose connection broke and did not return within Grace. It gives up a worker after
+// DeadTime if the worker's node does not answer heartbeats either. Workers send a message every
+// streams.BeatTime. With hundreds of workers, LeaseTime and BeatTime are multiplied for those that
+// belong to no node, and many workers that connect at once get additional time.
 const (
 	DeadTime  = 1500 * time.Millisecond
 	LeaseTime = 3 * time.Second
