@@ -13,10 +13,19 @@ import (
 
 // DeclaredTypes calls fn for each type of a namespace that t names.
 func DeclaredTypes(t types.Type, fn func(*types.TypeName)) {
+	NamedTypes(t, func(o *types.TypeName) {
+		if o.Pkg().Path() == "main" {
+			fn(o)
+		}
+	})
+}
+
+// NamedTypes calls fn for each type that t names, except for the predeclared types.
+func NamedTypes(t types.Type, fn func(*types.TypeName)) {
 	var parts []types.Type
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
-		if o := t.Obj(); o.Pkg() != nil && o.Pkg().Path() == "main" {
+		if o := t.Obj(); o.Pkg() != nil {
 			fn(o)
 		}
 		parts = slices.Collect(t.TypeArgs().Types())
@@ -24,7 +33,7 @@ func DeclaredTypes(t types.Type, fn func(*types.TypeName)) {
 		parts = partsOf(t)
 	}
 	for _, part := range parts {
-		DeclaredTypes(part, fn)
+		NamedTypes(part, fn)
 	}
 }
 

@@ -397,6 +397,13 @@ func (p *Incremental) ParseType(text string, scope []types.Object) (types.Type, 
 	return t, rt, err
 }
 
+// CanName reports whether ParseType and MakeFunc find a type of another package than main by its
+// name. They find no type of a package that programs cannot import.
+func (p *Incremental) CanName(o *types.TypeName) bool {
+	pkg, err := p.importer.Import(o.Pkg().Path())
+	return err == nil && pkg.Scope().Lookup(o.Name()) != nil
+}
+
 // loadSnippet loads a declaration in which types have complete import paths.
 func (p *Incremental) loadSnippet(decl string, scope []types.Object) (*types.Scope, error) {
 	key := snippetKey{decl: decl}
@@ -406,13 +413,17 @@ func (p *Incremental) loadSnippet(decl string, scope []types.Object) (*types.Sco
 	if s := p.snippets[key]; s != nil {
 		return s, nil
 	}
-	src := addImports(decl)
+	src, private := addImports(decl)
+	views, err := p.privateViews(private)
+	if err != nil {
+		return nil, err
+	}
 	f, err := parser.ParseFile(token.NewFileSet(), "", src, parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}
 	stripPositions(f)
-	s, err := p.Load(f, scope)
+	s, err := p.LoadWithViews(f, scope, views)
 	if err != nil {
 		return nil, err
 	}
@@ -421,6 +432,29 @@ func (p *Incremental) loadSnippet(decl string, scope []types.Object) (*types.Sco
 	}
 	p.snippets[key] = s
 	return s, nil
+}
+
+// privateViewPrefix precedes the import path of a package in the path of the view that has its
+// unexported names.
+const privateViewPrefix = viewName + "/"
+
+// privateViews returns a view of each package. A cell cannot write the name of an unexported type,
+// but its values can have such a type: the method value binary.LittleEndian.Uint32 has a receiver
+// of type binary.littleEndian.
+func (p *Incremental) privateViews(paths []string) (map[string][]types.Object, error) {
+	views := map[string][]types.Object{}
+	for _, path := range paths {
+		pkg, err := p.importer.Import(path)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range pkg.Scope().Names() {
+			if o, ok := pkg.Scope().Lookup(name).(*types.TypeName); ok && !o.Exported() {
+				views[privateViewPrefix+path] = append(views[privateViewPrefix+path], o)
+			}
+		}
+	}
+	return views, nil
 }
 
 // snippetKey identifies a declaration in a scope. Scopes in which a name has different meanings
@@ -450,7 +484,8 @@ func stripPositions(f *ast.File) {
 }
 
 // addImports converts a declaration with complete import paths to a file with import declarations.
-func addImports(decl string) string {
+// It also returns the packages whose unexported types the file takes from privateViews.
+func addImports(decl string) (file string, private []string) {
 	var s scanner.Scanner
 	fset := token.NewFileSet()
 	s.Init(fset.AddFile("", -1, len(decl)), []byte(decl), func(token.Position, string) {}, 0)
@@ -474,6 +509,13 @@ func addImports(decl string) string {
 	is := func(i int, t token.Token) bool { return i < len(toks) && toks[i].tok == t }
 	imports := map[string]string{}
 	var head, body strings.Builder
+	importAs := func(path string) string {
+		if imports[path] == "" {
+			imports[path] = fmt.Sprintf("__p%d", len(imports))
+			fmt.Fprintf(&head, "import %s %q\n", imports[path], path)
+		}
+		return imports[path]
+	}
 	for i := 0; i < len(toks); i++ {
 		path, j := toks[i].lit, i
 		for is(i, token.IDENT) && is(j+2, token.IDENT) && (is(j+1, token.QUO) || is(j+1, token.PERIOD) && is(j+3, token.QUO)) {
@@ -482,11 +524,11 @@ func addImports(decl string) string {
 		}
 		if is(i, token.IDENT) && is(j+1, token.PERIOD) && is(j+2, token.IDENT) && path != "__r" {
 			if path != MainPath {
-				if imports[path] == "" {
-					imports[path] = fmt.Sprintf("__p%d", len(imports))
-					fmt.Fprintf(&head, "import %s %q\n", imports[path], path)
+				name := importAs(path)
+				if !token.IsExported(toks[j+2].lit) {
+					name, private = importAs(privateViewPrefix+path), append(private, path)
 				}
-				body.WriteString(imports[path] + ".")
+				body.WriteString(name + ".")
 			}
 			body.WriteString(toks[j+2].lit + " ")
 			i = j + 2
@@ -494,5 +536,5 @@ func addImports(decl string) string {
 		}
 		body.WriteString(toks[i].lit + " ")
 	}
-	return "package main\n" + head.String() + body.String() + "\n"
+	return "package main\n" + head.String() + body.String() + "\n", private
 }

@@ -368,7 +368,7 @@ func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Val
 	if err != nil || !own {
 		return nil, v, err
 	}
-	return t, v, m.checkOwnType(t)
+	return t, v, cmp.Or(m.checkOwnType(t), m.checkRestorable(t, v.Type()))
 }
 
 // onlyVMFinds reports whether only a vm instance can find type t again. This is true for
@@ -428,6 +428,26 @@ func onlyVMFinds(t types.Type) (own bool, err error) {
 	return own, err
 }
 
+// checkNames returns an error if the vm cannot parse the text of type t. Type inference gives a
+// cell types that it cannot import, such as the *parse.Tree in a template.
+func (m *vmEngine) checkNames(t types.Type) (err error) {
+	cell.NamedTypes(t, func(o *types.TypeName) {
+		if o.Pkg().Path() != vm.MainPath && !m.parts.CanName(o) {
+			err = fmt.Errorf("of a type that mentions %s.%s, which a cell cannot import", o.Pkg().Path(), o.Name())
+		}
+	})
+	return err
+}
+
+// checkRestorable returns an error if a decoder would not find type t. The codec finds some types
+// without the vm, so it decides about a type that fails checkNames.
+func (m *vmEngine) checkRestorable(t types.Type, rt reflect.Type) error {
+	if err := m.checkNames(t); err != nil && !codec.RestoresType(m, codec.ExtendedPlanOf(t, rt)) {
+		return err
+	}
+	return nil
+}
+
 // declaredInFunc reports whether a type is declared inside a function. Types at top level
 // are in the scope of their package.
 func declaredInFunc(o *types.TypeName) bool { return o.Pkg().Scope().Lookup(o.Name()) != o }
@@ -459,7 +479,7 @@ func (m *vmEngine) Func(word unsafe.Pointer) (codec.Func, error) {
 	}
 	for _, t := range f.Types {
 		_, err := onlyVMFinds(t)
-		if err := cmp.Or(err, m.checkOwnType(t)); err != nil {
+		if err := cmp.Or(err, m.checkOwnType(t), m.checkNames(t)); err != nil {
 			return out, fmt.Errorf("a function %w", err)
 		}
 		addNamespaceTypes(needs, t)
@@ -467,7 +487,7 @@ func (m *vmEngine) Func(word unsafe.Pointer) (codec.Func, error) {
 	for _, c := range f.Captured {
 		addNamespaceTypes(needs, c.Type)
 		_, err := onlyVMFinds(c.Type)
-		if err := cmp.Or(err, m.checkOwnType(c.Type)); err != nil {
+		if err := cmp.Or(err, m.checkOwnType(c.Type), m.checkRestorable(c.Type, c.Value.Type())); err != nil {
 			return out, fmt.Errorf("a function that captured %s, %w", c.Name, err)
 		}
 		out.Captured = append(out.Captured, codec.Captured(c))

@@ -192,6 +192,9 @@ func (m *typeMaker) fromEngine(i int) *Plan {
 	m.writeID(&b, i, 0)
 	t, rt, err := e.TypeOf(b.String())
 	if err != nil {
+		if pl := m.part(i); pl != nil {
+			return pl
+		}
 		m.d.Fail("type %s: %v", b.String(), err)
 	}
 	return ExtendedPlanOf(t, rt)

@@ -144,14 +144,31 @@ func canMake(desc *TypeDesc) bool {
 	return true
 }
 
-// part returns the plan that type i has as a part of a declared type, or nil if it is no such part.
-// That is the only way to find the type of some fields, such as a function or an instance of a
-// generic type.
+// part returns the plan that type i has as a part of another type, or nil if it is no such part.
+// That is the only way to find the type of some fields, such as a function, an instance of a
+// generic type, or a private type of the standard library.
+//
+// A table lists every type that its types mention, each after the first type that mentions it. So
+// the decoder only needs to find the outermost types by their descriptions. The declared types take
+// precedence, wherever they are in the table.
 func (m *typeMaker) part(i int) *Plan {
-	if m.parts != nil || m.d.codec.Engine == nil {
-		return m.parts[i]
+	if m.d.codec.Engine == nil {
+		return nil
 	}
-	m.parts = map[int]*Plan{}
+	if m.parts == nil {
+		m.parts = map[int]*Plan{}
+		m.recordPartsOfDeclared()
+	}
+	if m.parts[i] == nil {
+		for j, pl := range m.made {
+			m.recordParts(m.base+j, pl)
+		}
+	}
+	return m.parts[i]
+}
+
+// recordPartsOfDeclared calls recordParts for the types that the namespace declares.
+func (m *typeMaker) recordPartsOfDeclared() {
 	for j, desc := range m.descs {
 		if desc.Pkg != DeclaredPath {
 			continue
@@ -160,7 +177,6 @@ func (m *typeMaker) part(i int) *Plan {
 			m.recordParts(m.base+j, ExtendedPlanOf(t, rt))
 		}
 	}
-	return m.parts[i]
 }
 
 // recordParts records that type i has a plan, and does the same for its parts.
