@@ -7,6 +7,7 @@ import (
 	"farm/fsm"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
@@ -50,7 +51,7 @@ func refuseOlderNodes(ctx context.Context, cfg Config) (err error) {
 	return askForOlderNodes(ctx, keys, f.ID, consensus.ServersOf(configuration), cfg.Join)
 }
 
-func askForOlderNodes(ctx context.Context, keys *security.Keyring, self string, members []consensus.Server, join []string) error {
+func askForOlderNodes(ctx context.Context, keys *security.Keyring, self string, members []logtypes.Server, join []string) error {
 	ask := peers.NewPool(func() string { return "" }, keys.Handshake) // the instances of the members identify the cluster
 	defer ask.Close()
 	return membership.RefuseOlder(ctx, ask, self, members, join)

@@ -29,6 +29,7 @@ import (
 	"farm/internal/testutil/tier"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/raftstore"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
@@ -97,13 +98,13 @@ func formerFarm(t *testing.T, secret *credential.Token) *testCluster {
 	t.Helper()
 	c := newFakeCluster(t)
 	var nodes []*formerNode
-	var servers []consensus.Server
+	var servers []logtypes.Server
 	var members []record.Member
 	for i, heartbeat := range []time.Duration{eagerHeartbeat, idleHeartbeat, idleHeartbeat} {
 		c.cfg[i].Token, c.cfg[i].Join, c.cfg[i].BootstrapExpect = secret, nil, 0
 		n := startFormer(t, c.cfg[i], heartbeat)
 		nodes = append(nodes, n)
-		servers = append(servers, consensus.Server{ID: n.ID, Address: n.Raft.Address()})
+		servers = append(servers, logtypes.Server{ID: n.ID, Address: n.Raft.Address()})
 		members = append(members, record.Member{Node: n.ID, Instance: n.Instance, Key: n.keys.Key})
 	}
 	leader := nodes[0]

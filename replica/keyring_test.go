@@ -19,8 +19,8 @@ import (
 	"farm/internal/credential"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
-	"farm/replica/internal/consensus"
 	"farm/replica/internal/gate"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/security"
 	"farm/tasks"
 )
@@ -84,7 +84,7 @@ func TestReturningNodeLearnsNewKeys(t *testing.T) {
 			return
 		}
 		eventually(t, "the new node votes", func() bool {
-			return slices.ContainsFunc(c.nodes[3].store.Raft.Servers(), func(s consensus.Server) bool { return s.ID == "n4" && s.Voter })
+			return slices.ContainsFunc(c.nodes[3].store.Raft.Servers(), func(s logtypes.Server) bool { return s.ID == "n4" && s.Voter })
 		})
 		// Without n2, each majority needs both the new and the returning node.
 		c.stop(1)

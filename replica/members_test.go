@@ -9,13 +9,14 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/replica/internal/consensus"
+	"farm/replica/internal/logtypes"
 	"farm/scheduler/record"
 )
 
 // member returns a node's entry in the leader's configuration, or nil if it is not a member.
-func (c *testCluster) member(id string) *consensus.Server {
+func (c *testCluster) member(id string) *logtypes.Server {
 	servers := c.nodes[c.leader()].store.Raft.Servers()
-	i := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == id })
+	i := slices.IndexFunc(servers, func(s logtypes.Server) bool { return s.ID == id })
 	if i < 0 {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
 	"farm/internal/base/net/slowlink/slowlinktest"
 	"farm/internal/testutil/faketime"
@@ -77,7 +78,7 @@ func (f *patientFarm) startCellWorker() *grpc.ClientConn {
 	faketime.Forbid(f.t)
 	conn := connectTo(f.t, f.cable.Addr)
 	w, err := worker.New(worker.Setup{ID: "far", Incarnation: 1, Slots: 2, Has: []string{"label:remote=1"}, Logger: testLogger(f.t), Limits: worker.Limits{DrainTimeout: time.Millisecond},
-		Dial: func(ctx context.Context) (worker.Stream, error) {
+		Dial: func(ctx context.Context) (leaderstream.Stream, error) {
 			conn.ResetConnectBackoff()
 			return api.NewWorkersClient(conn).Attach(ctx)
 		}})

@@ -15,7 +15,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
-	"farm/replica/internal/consensus"
+	"farm/replica/internal/logtypes"
 )
 
 // messages collects log messages for a test.
@@ -92,7 +92,7 @@ func TestAllNodesMove(t *testing.T) {
 		}
 		eventually(t, "the new addresses in the configuration", func() bool {
 			for _, n := range c.nodes {
-				if !c.nodes[c.leader()].members.IsConfigured(consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}) {
+				if !c.nodes[c.leader()].members.IsConfigured(logtypes.Server{ID: n.store.ID, Address: n.store.Raft.Address()}) {
 					return false
 				}
 			}

@@ -11,7 +11,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/replica/internal/background"
-	"farm/replica/internal/consensus"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/web"
 )
 
@@ -84,7 +84,7 @@ func (n *Node) awaitVote(ctx context.Context) bool {
 
 // votes reports whether the newest configuration of this node names it as a voter.
 func (n *Node) votes() bool {
-	return slices.ContainsFunc(n.store.Raft.Servers(), func(s consensus.Server) bool { return s.ID == n.store.ID && s.Voter })
+	return slices.ContainsFunc(n.store.Raft.Servers(), func(s logtypes.Server) bool { return s.ID == n.store.ID && s.Voter })
 }
 
 // listenWeb starts the HTTP listener, if the node has one.

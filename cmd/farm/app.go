@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/cli/node"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/namespace"
 	"farm/internal/work/problem"
 	"farm/internal/work/taskopts"
@@ -66,7 +67,7 @@ func (a *app) printError(code int, err error) {
 
 // exitCode returns the exit code of a command that ended with err.
 func exitCode(ctx context.Context, err error) int {
-	var wrong *cmdline.UsageError
+	var wrong *usage.Error
 	var unknownTopic cli.ExitCoder // the library returns it for "farm help" with an unknown verb
 	var task *tasks.TaskError
 	var panicked *problem.BugError
@@ -136,7 +137,7 @@ func (a *app) cli(args []string) *cli.App {
 			return cmdline.UnknownVerb("farm")(c)
 		},
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error {
-			return cmdline.UsageErrorf("%v (flags go after the verb: farm VERB [flags] [args])", err)
+			return usage.Errorf("%v (flags go after the verb: farm VERB [flags] [args])", err)
 		},
 	}
 	c.Writer = &helpWriter{a.io.Out, a.io, c, args}
@@ -183,7 +184,7 @@ func (a *app) prepare(parent string, cmd *cli.Command, args []string) {
 func refuseWrongEngine(next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		if _, err := taskopts.EngineFromEnvironment(); err != nil {
-			return cmdline.UsageErrorf("%v", err)
+			return usage.Errorf("%v", err)
 		}
 		return next(c)
 	}
@@ -198,7 +199,7 @@ func (a *app) withTemplate(path string, next cli.ActionFunc) cli.ActionFunc {
 		}
 		t, err := console.ParseTemplate(c.String("o"))
 		if err != nil {
-			return cmdline.UsageErrorf("%s: -o: %v", path, err)
+			return usage.Errorf("%s: -o: %v", path, err)
 		}
 		a.io.Template = t
 		if err := c.Set("json", "true"); err != nil {
@@ -224,9 +225,9 @@ func refuseLateFlags(path string, raw []string, next cli.ActionFunc) cli.ActionF
 		for _, arg := range args {
 			if len(arg) > 1 && arg[0] == '-' && (arg[1] < '0' || arg[1] > '9') {
 				if path == "submit" && work.IsFolder(args[0]) {
-					return cmdline.UsageErrorf("submit: %q comes after the folder; farm's flags go before it, and those of the program after --", arg)
+					return usage.Errorf("submit: %q comes after the folder; farm's flags go before it, and those of the program after --", arg)
 				}
-				return cmdline.UsageErrorf("%s: %q comes after the arguments; flags go before them (if an argument begins with a dash, put -- before the first argument)", path, arg)
+				return usage.Errorf("%s: %q comes after the arguments; flags go before them (if an argument begins with a dash, put -- before the first argument)", path, arg)
 			}
 		}
 		return next(c)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/namespace"
 	"farm/internal/testutil/tier"
 	"farm/localfarm"
@@ -191,7 +192,7 @@ func TestExitCodes(t *testing.T) {
 		{t.Context(), &tasks.TaskError{Kind: "panic"}, 1},
 		{t.Context(), &tasks.TaskError{Kind: "compile"}, 1},
 		{t.Context(), &tasks.TaskError{Kind: "cancelled"}, 1},
-		{t.Context(), cmdline.UsageErrorf("wrong"), 2},
+		{t.Context(), usage.Errorf("wrong"), 2},
 		{t.Context(), tasks.ErrInvalid, 2},
 		{t.Context(), replica.ErrNodeID, 2},
 		{t.Context(), replica.ErrConfig, 2},

@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/manual"
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 	"farm/internal/testutil/tier"
 )
 
@@ -69,7 +70,7 @@ func TestHelpFitsTheTerminal(t *testing.T) {
 		for width, most := range map[int]int{0: 80, 56: 56, 250: 100} {
 			text := helpText(t, width, p.Name()+" -h") + helpText(t, width, p.Name()+" --help")
 			for line := range strings.SplitSeq(text, "\n") {
-				if console.Columns(line) > most {
+				if present.Columns(line) > most {
 					t.Errorf("%s has more than %d columns: %s", p.Name(), most, line)
 				}
 			}

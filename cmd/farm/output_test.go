@@ -12,7 +12,9 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/api"
+	"farm/internal/base/text/present"
 	"farm/internal/testutil/tier"
 )
 
@@ -70,7 +72,7 @@ func TestFailuresOfSeveralNamespaces(t *testing.T) {
 	if r := farmCommand(t.Context(), t, f, "", "get", "a", "x"); r.code != exitFailed || strings.Count(r.err, "\n") != 1 {
 		t.Errorf("%+v", r)
 	}
-	errs := map[string]error{"a": cmdline.ErrSilent, "b": cmdline.UsageErrorf("wrong")}
+	errs := map[string]error{"a": cmdline.ErrSilent, "b": usage.Errorf("wrong")}
 	err := cmdline.ForEach(t.Context(), &console.Streams{Err: &bytes.Buffer{}}, []string{"a", "b"}, func(_ context.Context, name string) (func() error, error) { return nil, errs[name] })
 	if exitCode(t.Context(), err) != exitUsage || errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
@@ -86,7 +88,7 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 		"\u009b31m \u202eabc":   `\u009b31m \u202eabc`,
 		"bad \xff, good \ufffd": `bad \xff, good ` + "\ufffd",
 	} {
-		if got := console.Visible(in); got != want {
+		if got := present.Visible(in); got != want {
 			t.Errorf("%q is %q, want %q", in, got, want)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
@@ -86,7 +87,7 @@ func commandTimeout(c *cli.Context, path string, own bool) (limit time.Duration,
 		return 0, false, nil
 	}
 	if limit, err = taskopts.ParseDuration(text); err != nil || limit <= 0 {
-		return 0, false, cmdline.UsageErrorf(`%s needs a duration above 0, such as "90s", not %q`, timeoutEnv, text)
+		return 0, false, usage.Errorf(`%s needs a duration above 0, such as "90s", not %q`, timeoutEnv, text)
 	}
 	return limit, true, nil
 }
@@ -102,7 +103,7 @@ func withTimeLimit(path string, own bool, next cli.ActionFunc) cli.ActionFunc {
 			return next(c)
 		}
 		if limit <= 0 {
-			return cmdline.UsageErrorf("%s: --timeout must be more than 0", path)
+			return usage.Errorf("%s: --timeout must be more than 0", path)
 		}
 		ctx, cancel := context.WithTimeout(c.Context, limit)
 		defer cancel()

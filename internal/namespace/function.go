@@ -16,7 +16,7 @@ func FunctionSignature(engine, src, name string) (*types.Signature, error) {
 	unit, err := Imports(nil).Compile(nil, engine, src)
 	if err == nil {
 		pkg, err = unit.Env.Types()
-	} else if _, imports := errors.AsType[*MissingImportsError](err); imports {
+	} else if _, imports := errors.AsType[*cell.MissingImportsError](err); imports {
 		pkg, _ = cell.NewCompilerFor(cell.VM).Signatures(src) // fails if signatures need the imports too
 	}
 	if pkg == nil {

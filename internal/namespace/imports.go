@@ -12,10 +12,6 @@ import (
 // not exist has no items.
 type Imports map[string]Items
 
-// MissingImportsError is returned when code uses namespaces that are not among the Imports. No code
-// has run.
-type MissingImportsError = cell.MissingImportsError
-
 // ItemName identifies an item among the namespaces of a run.
 type ItemName struct{ Namespace, Key string }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"farm/internal/agent/attempts"
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
 	"farm/internal/testutil/seeds"
 )
@@ -229,7 +230,7 @@ const lonelyArg = "lonely-worker"
 
 func runLonelyWorker() {
 	exe, _ := os.Executable()
-	w, err := New(Setup{ID: "w", Command: []string{exe, fakeArg}, Dial: func(context.Context) (Stream, error) { return nil, os.ErrNotExist }})
+	w, err := New(Setup{ID: "w", Command: []string{exe, fakeArg}, Dial: func(context.Context) (leaderstream.Stream, error) { return nil, os.ErrNotExist }})
 	if err != nil {
 		panic(err)
 	}

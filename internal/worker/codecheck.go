@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
 	"farm/internal/namespace/jobcode"
 )
@@ -27,7 +28,7 @@ func NewChecker() (*Worker, error) {
 	if !callsChild.Load() {
 		return nil, fmt.Errorf("%w: the program does not call Child", ErrConfig)
 	}
-	never := func(ctx context.Context) (Stream, error) {
+	never := func(ctx context.Context) (leaderstream.Stream, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}

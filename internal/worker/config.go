@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/internal/agent/attempts"
+	"farm/internal/agent/leaderstream"
 	"farm/internal/base/memory"
 	"farm/internal/base/process/openfiles"
 	"farm/internal/namespace"
@@ -115,7 +116,7 @@ type Setup struct {
 	Incarnation uint64
 	Slots       int      // attempts that run at the same time; default: the number of CPUs
 	Has         []string // labels and other properties that tasks can require, sorted, as in api.Hello
-	Dial        Dialer
+	Dial        leaderstream.Dialer
 	// CPUs, Memory in bytes, and the units of counted Resources are what the worker offers to tasks
 	// that ask for them. Default: nothing.
 	CPUs      int

@@ -1,4 +1,4 @@
-// Package worker runs the cells that the leader assigns to it. It receives them over a [Stream],
+// Package worker runs the cells that the leader assigns to it. It receives them over a [leaderstream.Stream],
 // runs their code in child processes, and reports the outcomes. It is not meant for users.
 //
 // # Worker and leader

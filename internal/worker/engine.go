@@ -17,6 +17,7 @@ import (
 	"farm/internal/base/memory/gcpace"
 	"farm/internal/base/text"
 	"farm/internal/base/wire/changes"
+	"farm/internal/engine/cell"
 	"farm/internal/namespace"
 	"farm/internal/namespace/live"
 	"farm/internal/namespace/subtask"
@@ -309,7 +310,7 @@ func rerunResponse(req *request, err error) *response {
 	if e, ok := errors.AsType[*namespace.MissingValuesError](err); ok {
 		return &response{failure: f, neededValues: e.Items}
 	}
-	e, ok := errors.AsType[*namespace.MissingImportsError](err)
+	e, ok := errors.AsType[*cell.MissingImportsError](err)
 	if !ok {
 		return nil
 	}

@@ -92,7 +92,7 @@ func (e *liveEngine) analyse(req *request) (*foldProgram, error) {
 	if err == nil {
 		u, err = req.imports.Compile(nil, engine, source)
 	}
-	if _, ok := errors.AsType[*namespace.MissingImportsError](err); ok {
+	if _, ok := errors.AsType[*cell.MissingImportsError](err); ok {
 		return nil, err
 	}
 	if u == nil {

@@ -12,9 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/api"
-
 	"google.golang.org/protobuf/proto"
+
+	"farm/internal/agent/leaderstream"
+	"farm/internal/api"
 )
 
 // testTimeout is the time after which a test gives up waiting.
@@ -172,7 +173,7 @@ func (l *leader) disconnect(unreachable bool) {
 	}
 }
 
-func (l *leader) dial(ctx context.Context) (Stream, error) {
+func (l *leader) dial(ctx context.Context) (leaderstream.Stream, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.unreachable {

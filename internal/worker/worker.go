@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"farm/internal/agent"
-	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
 	"farm/internal/sandbox"
 	"farm/internal/work/kinds"
@@ -14,12 +13,6 @@ import (
 	"farm/internal/worker/internal/runner"
 	"farm/internal/worker/internal/workdir"
 )
-
-// Stream is a connection to the leader.
-type Stream = leaderstream.Stream
-
-// Dialer opens a stream to the leader.
-type Dialer = leaderstream.Dialer
 
 // Worker runs the attempts that the leader assigns to it. Create it with New.
 type Worker struct {

@@ -75,7 +75,7 @@ func Check(q *api.CheckCode) Report {
 // tell.
 func declarations(q *api.CheckCode) (*types.Package, *api.Finding) {
 	unit, err := namespace.Imports(nil).Compile(nil, q.Engine, q.Source)
-	if _, imports := errors.AsType[*namespace.MissingImportsError](err); imports {
+	if _, imports := errors.AsType[*cell.MissingImportsError](err); imports {
 		pkg, _ := cell.NewCompilerFor(cell.VM).Signatures(q.Source) // fails if signatures need the imports too
 		return pkg, nil
 	}

@@ -83,7 +83,7 @@ func (l *Loaded) compileImportedNamespaces(r ns.Run, units ...*unit) error {
 		host.opt.Storing.Gauge = l.opt.Storing.Gauge
 		host.opt.Storing.Notes = l.opt.Storing.Notes.In(name)
 		u, err := host.unit(unitKey{env: x.Env.Hash()}, x.Env, members...)
-		if e, ok := errors.AsType[*ns.MissingImportsError](err); ok {
+		if e, ok := errors.AsType[*cell.MissingImportsError](err); ok {
 			return &ns.CompileError{Msgs: []string{fmt.Sprintf("the task can reach a function of namespace %s, directly or through a method, that imports namespace %s. "+
 				"Such code runs only in %s: call it with farm.Send",
 				name, strings.Join(e.Namespaces, ", "), name)}}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/engine/cell"
 	ns "farm/internal/namespace"
 	"farm/internal/work/nsimport"
 )
@@ -35,7 +36,7 @@ func (w *town) run(name string, r ns.Run) (ns.RunResult, error) {
 		w.Fatal(err)
 	}
 	res, err := w.live.Run(w.Context(), r)
-	if e, ok := errors.AsType[*ns.MissingImportsError](err); ok {
+	if e, ok := errors.AsType[*cell.MissingImportsError](err); ok {
 		for _, n := range e.Namespaces {
 			r.Imports[n] = w.stored[n]
 		}

@@ -71,7 +71,7 @@ func (k *Sources) once(key sourceKey, check func(*cell.Compiler) error) error {
 		k.compilers[key.engine] = cell.NewCompilerFor(namespace.Target(key.engine))
 	}
 	err := check(k.compilers[key.engine])
-	if _, ok := errors.AsType[*namespace.MissingImportsError](err); ok { // only the new task can read them
+	if _, ok := errors.AsType[*cell.MissingImportsError](err); ok { // only the new task can read them
 		err = nil
 	}
 	k.results[key] = err

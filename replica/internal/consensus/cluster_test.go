@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"farm/internal/testutil/faketime"
+	"farm/replica/internal/logtypes"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -292,9 +293,9 @@ func foundCluster(t testing.TB, n int, change func(i int, c *Config)) *cluster {
 	for i := range n {
 		c.add(i, change)
 	}
-	var servers []Server
+	var servers []logtypes.Server
 	for _, m := range c.members {
-		servers = append(servers, Server{ID: m.config.ID, Address: m.Address()})
+		servers = append(servers, logtypes.Server{ID: m.config.ID, Address: m.Address()})
 	}
 	for _, m := range c.members { // bootstrap all, so that they know each other without a leader
 		if err := m.Bootstrap(servers); err != nil {

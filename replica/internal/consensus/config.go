@@ -147,14 +147,6 @@ type hooks struct {
 	keptBytes uint64
 }
 
-// Server is one member of the cluster. It has an ID, an Address from JoinAddress, and the flag
-// Voter. Bootstrap ignores the flag, and makes all servers voters.
-type Server = logtypes.Server
-
-// LeadershipChange reports that this node gained or lost leadership. Its field Leader is true when
-// this node leads and has applied an entry of its field Term.
-type LeadershipChange = logtypes.LeadershipChange
-
 // Stats contains counters and indexes for display. They are not read at the same instant.
 type Stats struct {
 	State             string // result of Role

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"farm/replica/internal/logtypes"
 )
 
 // barrierRetry is the wait before another barrier, if Config.Prepare has failed, or if raft refused
@@ -48,7 +50,7 @@ func (r *Raft) watch() {
 			}
 			r.ready.Store(&b.readiness)
 			r.reads.recheck()
-			r.announce(LeadershipChange{Leader: true, Term: b.term})
+			r.announce(logtypes.LeadershipChange{Leader: true, Term: b.term})
 		case <-retry:
 			retry = nil
 			answer = r.barrier()
@@ -63,12 +65,12 @@ func (r *Raft) leadershipLost() {
 	was := r.ready.Swap(&readiness{})
 	r.reads.recheck() // also if the node was not ready: a read round may wait for the barrier
 	if was.term != 0 {
-		r.announce(LeadershipChange{Leader: false, Term: was.term})
+		r.announce(logtypes.LeadershipChange{Leader: false, Term: was.term})
 	}
 }
 
 // announce replaces a change that has not been read yet. Only watch calls it.
-func (r *Raft) announce(c LeadershipChange) {
+func (r *Raft) announce(c logtypes.LeadershipChange) {
 	select {
 	case <-r.changes:
 	default:
@@ -139,7 +141,7 @@ func (r *Raft) IsLeader() (term uint64, ok bool) {
 // the newest change. So if Leader is true for term 5 and then for term 9, the node lost its
 // leadership of term 5 in between. Shutdown also reports the end of leadership. The channel is
 // never closed. All calls return the same channel, so only one goroutine should read it.
-func (r *Raft) Leadership() <-chan LeadershipChange { return r.changes }
+func (r *Raft) Leadership() <-chan logtypes.LeadershipChange { return r.changes }
 
 // LeaderChanged returns a channel that receives a value when this node learns of another leader, or
 // that there is none. The channel holds one value. Call Leader to get the new leader. Only one

@@ -13,6 +13,7 @@ import (
 
 	"farm/fsm"
 	"farm/internal/testutil/faketime"
+	"farm/replica/internal/logtypes"
 )
 
 const (
@@ -387,7 +388,7 @@ func TestReturningNodeVotesForAMemberThatJoinedMeanwhile(t *testing.T) {
 		leader, replaced, away := c.members[0], c.members[1], c.members[2]
 		c.isolate([]*member{away}, true)
 		joined := c.add(3, nil)
-		server := Server{ID: joined.config.ID, Address: joined.Address()}
+		server := logtypes.Server{ID: joined.config.ID, Address: joined.Address()}
 		for _, change := range []func() error{
 			func() error { return leader.Add(withTimeout(t), server.ID, server.Address) },
 			func() error { return leader.Promote(withTimeout(t), server) },

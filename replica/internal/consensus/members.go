@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"farm/replica/internal/logtypes"
 )
 
 // changeTimeout is the longest wait for the start of a membership change if the caller's context
@@ -17,7 +19,7 @@ const changeTimeout = 30 * time.Second
 // Bootstrap founds a cluster of the given servers, which must include this node. All of them
 // become voters. Call it once on one node, or on several nodes with the same servers. It returns
 // ErrAlreadyBootstrapped if the node already has a log, a vote or a term.
-func (r *Raft) Bootstrap(servers []Server) error {
+func (r *Raft) Bootstrap(servers []logtypes.Server) error {
 	var c raft.Configuration
 	for _, s := range servers {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(s.ID), Address: raft.ServerAddress(s.Address)})
@@ -37,13 +39,13 @@ func (r *Raft) Bootstrapped() bool { return len(r.servers()) > 0 }
 
 // Servers returns the members in the newest configuration of this node. That configuration is
 // possibly not committed yet.
-func (r *Raft) Servers() []Server {
+func (r *Raft) Servers() []logtypes.Server {
 	return toServers(r.servers())
 }
 
-func toServers(servers []raft.Server) (out []Server) {
+func toServers(servers []raft.Server) (out []logtypes.Server) {
 	for _, s := range servers {
-		out = append(out, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+		out = append(out, logtypes.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
 	return out
 }
@@ -67,7 +69,7 @@ func (r *Raft) Add(ctx context.Context, id, address string) error {
 // a member, has another address or already votes. The server must have caught up, because it
 // counts for the majority from then on. If the members change at the same time, Promote fails and
 // changes nothing. The errors are the errors of Add.
-func (r *Raft) Promote(ctx context.Context, s Server) error {
+func (r *Raft) Promote(ctx context.Context, s logtypes.Server) error {
 	// raft compares this index with the index of the newest configuration. So it refuses the
 	// change if the members have changed since the check below. The index that GetConfiguration
 	// returns is useless: it is always 0, which means "do not compare".
@@ -82,7 +84,7 @@ func (r *Raft) Promote(ctx context.Context, s Server) error {
 }
 
 // addVoter fails if configured is not the index of the newest configuration.
-func (r *Raft) addVoter(ctx context.Context, s Server, configured uint64) error {
+func (r *Raft) addVoter(ctx context.Context, s logtypes.Server, configured uint64) error {
 	return r.changeMembers(ctx, func(timeout time.Duration) raft.Future {
 		return r.raft.AddVoter(raft.ServerID(s.ID), raft.ServerAddress(s.Address), configured, timeout)
 	})

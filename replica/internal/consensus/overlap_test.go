@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/testutil/faketime"
+	"farm/replica/internal/logtypes"
 )
 
 // hold makes further writes of entries wait until release is called.
@@ -32,14 +33,14 @@ func TestLeaderWritesBesideFollowers(t *testing.T) {
 				disk := &faultyStore{}
 				c := &cluster{t: t, net: &network{cut: map[raft.ServerID]bool{}}}
 				t.Cleanup(c.stop)
-				var servers []Server
+				var servers []logtypes.Server
 				for i := range 2 { // the leader's copy is necessary for a majority
 					m := &member{config: testConfig(t, fmt.Sprint("n", i)), link: &link{noPipeline: !pipelines}}
 					if i == 0 {
 						m.config.hooks.store = func(s store) store { disk.store = s; return disk }
 					}
 					c.start(m)
-					c.members, servers = append(c.members, m), append(servers, Server{ID: m.config.ID, Address: m.Address()})
+					c.members, servers = append(c.members, m), append(servers, logtypes.Server{ID: m.config.ID, Address: m.Address()})
 				}
 				leader, follower := c.members[0], c.members[1]
 				if err := errors.Join(leader.Bootstrap(servers), follower.Bootstrap(servers)); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/base/memory"
+	"farm/replica/internal/logtypes"
 )
 
 const (
@@ -43,7 +44,7 @@ type Raft struct {
 	proposals   *proposer
 	reads       *reads
 	leaderMoved chan struct{} // see LeaderChanged
-	changes     chan LeadershipChange
+	changes     chan logtypes.LeadershipChange
 	ready       atomic.Pointer[readiness]
 	fatalOnce   sync.Once
 	campaigning sync.Mutex
@@ -81,7 +82,7 @@ func Start(c Config) (*Raft, error) {
 }
 
 func start(c Config, f *folder, log hclog.Logger) (*Raft, error) {
-	r := &Raft{config: c, folder: f, changes: make(chan LeadershipChange, 1), leaderMoved: make(chan struct{}, 1), stopping: make(chan struct{})}
+	r := &Raft{config: c, folder: f, changes: make(chan logtypes.LeadershipChange, 1), leaderMoved: make(chan struct{}, 1), stopping: make(chan struct{})}
 	net, err := newTransport(c.Bind, c.Instance, c.Guard, &r.moved, log)
 	if err != nil {
 		return nil, fmt.Errorf("consensus: listening on %s: %w", c.Bind, err)

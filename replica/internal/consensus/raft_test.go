@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/testutil/faketime"
+	"farm/replica/internal/logtypes"
 )
 
 func TestEachCommandGetsItsOwnResult(t *testing.T) {
@@ -264,7 +265,7 @@ func TestLeadershipAfterBarrier(t *testing.T) {
 		}
 		select {
 		case ch := <-next.Leadership():
-			if ch != (LeadershipChange{Leader: true, Term: term}) {
+			if ch != (logtypes.LeadershipChange{Leader: true, Term: term}) {
 				t.Errorf("%+v, want leader in term %d", ch, term)
 			}
 			if total, _ := next.toy.read(); total != 2 {
@@ -284,7 +285,7 @@ func TestLeadershipAfterBarrier(t *testing.T) {
 	})
 }
 
-func drain(ch <-chan LeadershipChange) {
+func drain(ch <-chan logtypes.LeadershipChange) {
 	select {
 	case <-ch:
 	default:
@@ -295,7 +296,7 @@ func TestMembership(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, func(_ int, c *Config) { c.API = "api.example:1" })
 		l := c.leader()
-		if err := l.Bootstrap([]Server{{ID: "n0", Address: l.Address()}}); !errors.Is(err, ErrAlreadyBootstrapped) {
+		if err := l.Bootstrap([]logtypes.Server{{ID: "n0", Address: l.Address()}}); !errors.Is(err, ErrAlreadyBootstrapped) {
 			t.Errorf("second Bootstrap: %v", err)
 		}
 		if err := l.Transfer(withTimeout(t)); !errors.Is(err, ErrNoPeer) {
@@ -369,7 +370,7 @@ func TestPromotionNoticesRemoval(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 1, nil)
 		l := c.leader()
-		s := Server{ID: "n9", Address: "127.0.0.1:1"}
+		s := logtypes.Server{ID: "n9", Address: "127.0.0.1:1"}
 		if err := l.Add(withTimeout(t), s.ID, s.Address); err != nil {
 			t.Fatal(err)
 		}

@@ -6,11 +6,13 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"farm/replica/internal/logtypes"
 )
 
 // Members returns the members in the newest configuration in the folder of a stopped node. state
 // is the node's Config.Snapshots.
-func Members(dir string, state raft.SnapshotStore) ([]Server, error) {
+func Members(dir string, state raft.SnapshotStore) ([]logtypes.Server, error) {
 	list, err := state.List()
 	if err != nil {
 		return nil, err
@@ -29,7 +31,7 @@ func Members(dir string, state raft.SnapshotStore) ([]Server, error) {
 }
 
 // ServersOf returns the members in a stored configuration.
-func ServersOf(c raft.Configuration) []Server { return toServers(c.Servers) }
+func ServersOf(c raft.Configuration) []logtypes.Server { return toServers(c.Servers) }
 
 // MakeOnlyMember makes a stopped node the only member of its cluster. The node keeps everything in
 // its log. The other members must never start again with their old data, because they could elect

@@ -15,8 +15,8 @@ import (
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"
 	"farm/replica/internal/background"
-	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 )
 
@@ -97,21 +97,21 @@ func (k *Keeper) fetch(ctx context.Context, hashes []chunk.Hash) (found []chunk.
 
 // sources returns the other members. The one that has last sent a chunk comes first, and otherwise
 // the leader comes last, because it sends the most.
-func (k *Keeper) sources() []consensus.Server {
-	list := slices.DeleteFunc(k.store.Raft.Servers(), func(s consensus.Server) bool { return s.ID == k.store.ID })
+func (k *Keeper) sources() []logtypes.Server {
+	list := slices.DeleteFunc(k.store.Raft.Servers(), func(s logtypes.Server) bool { return s.ID == k.store.ID })
 	leader, _, _ := k.store.Raft.Leader()
-	if i := slices.IndexFunc(list, func(s consensus.Server) bool { return s.ID == leader }); i >= 0 {
+	if i := slices.IndexFunc(list, func(s logtypes.Server) bool { return s.ID == leader }); i >= 0 {
 		list[len(list)-1], list[i] = list[i], list[len(list)-1]
 	}
 	last, _ := k.source.Load().(string)
-	if i := slices.IndexFunc(list, func(s consensus.Server) bool { return s.ID == last }); i > 0 {
+	if i := slices.IndexFunc(list, func(s logtypes.Server) bool { return s.ID == last }); i > 0 {
 		list[0], list[i] = list[i], list[0]
 	}
 	return list
 }
 
 // fetchFrom calls have for each of the chunks that a member has, and checks their hashes.
-func (k *Keeper) fetchFrom(ctx context.Context, s consensus.Server, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+func (k *Keeper) fetchFrom(ctx context.Context, s logtypes.Server, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	if _, err := k.peers.Info(ctx, peers.Member(s)); err != nil { // a frozen node would cost the whole time of a transfer
 		return err
 	}

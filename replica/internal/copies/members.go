@@ -14,6 +14,7 @@ import (
 	"farm/internal/chunk"
 	"farm/replica/internal/background"
 	"farm/replica/internal/consensus"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 	"farm/scheduler/record"
 )
@@ -58,24 +59,24 @@ func (k *Keeper) CheckBackupSource(ctx context.Context) error {
 
 // Promote calls promote at a moment at which a new member is complete. report is its latest one.
 // This node must lead.
-func (k *Keeper) Promote(ctx context.Context, member consensus.Server, report *api.CopiesReport, promote func() error) error {
+func (k *Keeper) Promote(ctx context.Context, member logtypes.Server, report *api.CopiesReport, promote func() error) error {
 	if !nearlyComplete(report) && !k.census(ctx, 0).complete(member) {
 		return fmt.Errorf("%w: node %s lacks %d", ErrIncomplete, member.ID, report.GetLacking())
 	}
-	return k.changeVoters(ctx, func() ([]consensus.Server, int) { return []consensus.Server{member}, 1 }, promote)
+	return k.changeVoters(ctx, func() ([]logtypes.Server, int) { return []logtypes.Server{member}, 1 }, promote)
 }
 
 // Remove calls remove at a moment at which a majority of the voters without a member is complete.
 // This node must lead.
 func (k *Keeper) Remove(ctx context.Context, id string, remove func() error) error {
-	return k.changeVoters(ctx, func() ([]consensus.Server, int) {
-		rest := slices.DeleteFunc(votersOf(k.store.Raft.Servers()), func(s consensus.Server) bool { return s.ID == id })
+	return k.changeVoters(ctx, func() ([]logtypes.Server, int) {
+		rest := slices.DeleteFunc(votersOf(k.store.Raft.Servers()), func(s logtypes.Server) bool { return s.ID == id })
 		return rest, majorityOf(len(rest))
 	}, remove)
 }
 
 // changeVoters pauses uploads, waits until enough nodes are complete, and calls change.
-func (k *Keeper) changeVoters(ctx context.Context, nodes func() (list []consensus.Server, needed int), change func() error) error {
+func (k *Keeper) changeVoters(ctx context.Context, nodes func() (list []logtypes.Server, needed int), change func() error) error {
 	if err := k.window.Acquire(ctx, uploadWindow); err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (k *Keeper) changeVoters(ctx context.Context, nodes func() (list []consensu
 }
 
 // awaitComplete waits until the needed number of nodes has all chunks of the present state.
-func (k *Keeper) awaitComplete(ctx context.Context, nodes []consensus.Server, needed int) error {
+func (k *Keeper) awaitComplete(ctx context.Context, nodes []logtypes.Server, needed int) error {
 	index := k.store.FSM.Applied()
 	if k.store.FSM.EachChunkFile(func([]chunk.Hash) error { return ErrIncomplete }) == nil {
 		return nil // there are no chunks in files
@@ -118,13 +119,13 @@ func (k *Keeper) awaitComplete(ctx context.Context, nodes []consensus.Server, ne
 // census has the reports of the members that answer.
 type census struct {
 	index   uint64 // the reports must cover the log up to here
-	voters  []consensus.Server
-	reports map[consensus.Server]*api.CopiesReport
+	voters  []logtypes.Server
+	reports map[logtypes.Server]*api.CopiesReport
 }
 
 func (k *Keeper) census(ctx context.Context, index uint64) *census {
 	members := k.store.Raft.Servers()
-	c := &census{index, votersOf(members), map[consensus.Server]*api.CopiesReport{}}
+	c := &census{index, votersOf(members), map[logtypes.Server]*api.CopiesReport{}}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, s := range members {
@@ -143,7 +144,7 @@ func (k *Keeper) census(ctx context.Context, index uint64) *census {
 	return c
 }
 
-func (c *census) complete(member consensus.Server) bool {
+func (c *census) complete(member logtypes.Server) bool {
 	own := c.reports[member]
 	if own == nil || own.Checked < c.index {
 		return false
@@ -164,7 +165,7 @@ func (c *census) complete(member consensus.Server) bool {
 }
 
 // describe explains why members are not complete.
-func (c *census) describe(members []consensus.Server) string {
+func (c *census) describe(members []logtypes.Server) string {
 	var list []string
 	for _, s := range members {
 		switch r := c.reports[s]; {

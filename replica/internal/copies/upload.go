@@ -19,6 +19,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 )
 
@@ -48,7 +49,7 @@ type upload struct {
 	hashes      []chunk.Hash
 	size        int
 	uploadIndex uint64
-	members     []consensus.Server
+	members     []logtypes.Server
 	written     chan struct{} // closed when this node has tried to store the chunks
 }
 
@@ -115,12 +116,12 @@ func (u *uploads) lowestUploadIndex(applied func() uint64) uint64 {
 }
 
 // windowOf returns the window of a member, and forgets those of former members.
-func (u *uploads) windowOf(id string, members []consensus.Server) *semaphore.Weighted {
+func (u *uploads) windowOf(id string, members []logtypes.Server) *semaphore.Weighted {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.windows[id] == nil {
 		maps.DeleteFunc(u.windows, func(id string, _ *semaphore.Weighted) bool {
-			return !slices.ContainsFunc(members, func(s consensus.Server) bool { return s.ID == id })
+			return !slices.ContainsFunc(members, func(s logtypes.Server) bool { return s.ID == id })
 		})
 		u.windows[id] = semaphore.NewWeighted(memberWindow)
 	}
@@ -129,7 +130,7 @@ func (u *uploads) windowOf(id string, members []consensus.Server) *semaphore.Wei
 
 // answer is the result of storing an upload on one member.
 type answer struct {
-	member consensus.Server
+	member logtypes.Server
 	err    error
 }
 
@@ -157,7 +158,7 @@ func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 	}
 	ownErr = k.keep(u.uploadIndex, u.chunks)
 	close(u.written)
-	if i := slices.IndexFunc(u.members, func(s consensus.Server) bool { return s.ID == k.store.ID }); i >= 0 {
+	if i := slices.IndexFunc(u.members, func(s logtypes.Server) bool { return s.ID == k.store.ID }); i >= 0 {
 		answers <- answer{u.members[i], ownErr}
 	}
 	err := k.awaitMajority(ctx, u.members, answers)
@@ -169,7 +170,7 @@ func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 
 // awaitMajority reads the answers of the members until a majority of the voters has succeeded, or
 // no longer can.
-func (k *Keeper) awaitMajority(ctx context.Context, members []consensus.Server, answers <-chan answer) error {
+func (k *Keeper) awaitMajority(ctx context.Context, members []logtypes.Server, answers <-chan answer) error {
 	voters := len(votersOf(members))
 	deposed := k.store.Deposed()
 	var failures []string
@@ -195,8 +196,8 @@ func (k *Keeper) awaitMajority(ctx context.Context, members []consensus.Server, 
 	return nil
 }
 
-func votersOf(members []consensus.Server) []consensus.Server {
-	return slices.DeleteFunc(slices.Clone(members), func(s consensus.Server) bool { return !s.Voter })
+func votersOf(members []logtypes.Server) []logtypes.Server {
+	return slices.DeleteFunc(slices.Clone(members), func(s logtypes.Server) bool { return !s.Voter })
 }
 
 func majorityOf(voters int) int { return voters/2 + 1 }
@@ -204,7 +205,7 @@ func majorityOf(voters int) int { return voters/2 + 1 }
 // send stores an upload on another member. With link, it sends no bytes, and the member shares this
 // node's files. ctx limits only the wait for the member's window: a call that has begun continues
 // after the majority has answered.
-func (k *Keeper) send(ctx context.Context, to consensus.Server, u *upload, link bool) error {
+func (k *Keeper) send(ctx context.Context, to logtypes.Server, u *upload, link bool) error {
 	window, weight := k.uploads.windowOf(to.ID, u.members), int64(min(u.size, memberWindow))
 	if !window.TryAcquire(weight) {
 		if err := window.Acquire(ctx, weight); err != nil {

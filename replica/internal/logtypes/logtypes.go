@@ -28,7 +28,7 @@ var (
 // Result is the state machine's answer to one command.
 type Result = any
 
-// Server is one member of the cluster.
+// Server is one member of the cluster. Bootstrap ignores Voter, and makes all servers voters.
 type Server struct {
 	ID      string
 	Address string // see JoinAddress

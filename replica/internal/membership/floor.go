@@ -10,6 +10,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
 	"farm/scheduler/record"
@@ -33,7 +34,7 @@ import (
 // RefuseOlder returns ErrJoin if a node of the farm answers and supports less than the floor. It
 // asks the given members, and the addresses in join, where a member may have moved. If no members
 // are known, each node that answers counts as one.
-func RefuseOlder(ctx context.Context, ask *peers.Pool, self string, members []consensus.Server, join []string) error {
+func RefuseOlder(ctx context.Context, ask *peers.Pool, self string, members []logtypes.Server, join []string) error {
 	addresses := slices.Clone(join)
 	for _, s := range members {
 		if address := peers.Member(s).Address; s.ID != self && address != "" && !slices.Contains(addresses, address) {
@@ -49,8 +50,8 @@ func RefuseOlder(ctx context.Context, ask *peers.Pool, self string, members []co
 
 // describesMember reports whether a description, which can be nil, comes from one of the members.
 // Another farm can have the same IDs and addresses, but not the same instances.
-func describesMember(i *api.NodeInfo, members []consensus.Server) bool {
-	return slices.ContainsFunc(members, func(s consensus.Server) bool {
+func describesMember(i *api.NodeInfo, members []logtypes.Server) bool {
+	return slices.ContainsFunc(members, func(s logtypes.Server) bool {
 		instance := instanceOf(s)
 		return s.ID == i.GetId() && (instance == "" || instance == i.GetInstance())
 	})

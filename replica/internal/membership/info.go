@@ -13,6 +13,7 @@ import (
 	"farm/internal/base/clock"
 	"farm/internal/base/failpoint"
 	"farm/replica/internal/consensus"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 )
@@ -72,11 +73,11 @@ const OwnViewTimeout = 500 * time.Millisecond
 // addresses. If own is true, this node asks the members, but not for their hashes, and waits for
 // less time.
 func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
-	ask := func(s consensus.Server) *api.NodeInfo { return n.describeWithHash(ctx, s) }
+	ask := func(s logtypes.Server) *api.NodeInfo { return n.describeWithHash(ctx, s) }
 	if own {
 		limited, cancel := context.WithTimeout(ctx, OwnViewTimeout)
 		defer cancel()
-		ask = func(s consensus.Server) *api.NodeInfo { return n.describeMember(limited, s) }
+		ask = func(s logtypes.Server) *api.NodeInfo { return n.describeMember(limited, s) }
 	}
 	servers := n.store.Raft.Servers()
 	nodes := make([]*api.NodeInfo, len(servers))
@@ -100,7 +101,7 @@ func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 
 // describeWithHash is describeMember with the hash of the member's state, unless its disk is too
 // slow for that.
-func (n *Members) describeWithHash(ctx context.Context, s consensus.Server) *api.NodeInfo {
+func (n *Members) describeWithHash(ctx context.Context, s logtypes.Server) *api.NodeInfo {
 	plain := n.describeMember(ctx, s) // only this question tells whether the node runs
 	if plain == nil {
 		return nil

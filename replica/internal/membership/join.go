@@ -12,6 +12,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 	"farm/scheduler/record"
 )
@@ -71,9 +72,9 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	if n.store.Raft.Bootstrapped() {
 		return true, nil // another node founded the cluster, or a leader added this one
 	}
-	me := consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}
+	me := logtypes.Server{ID: n.store.ID, Address: n.store.Raft.Address()}
 	if n.cfg.BootstrapExpect == 1 && len(n.cfg.Join) == 0 {
-		return n.bootstrap([]consensus.Server{me})
+		return n.bootstrap([]logtypes.Server{me})
 	}
 	found := n.peers.Probe(ctx, n.cfg.Join)
 	if err := refuseOlder(found); err != nil {
@@ -82,7 +83,7 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	if err := n.guard.Enroll(ctx, found, n.cfg.BootstrapExpect > 0); err != nil {
 		return false, err
 	}
-	servers := []consensus.Server{me}
+	servers := []logtypes.Server{me}
 	var silent []string
 	for _, p := range found {
 		switch {
@@ -99,7 +100,7 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 			}
 			return n.askToJoin(ctx, member, me)
 		default:
-			s := consensus.Server{ID: p.Info.Id, Address: consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance)}
+			s := logtypes.Server{ID: p.Info.Id, Address: consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance)}
 			if !slices.Contains(servers, s) { // two names can lead to one node
 				servers = append(servers, s)
 			}
@@ -115,7 +116,7 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 		return false, fmt.Errorf("found %d of the %d nodes that --bootstrap-expect requires%s", len(servers), n.cfg.BootstrapExpect, noAnswer(silent))
 	}
 	// The node with the first ID founds the cluster. The others learn about it through raft.
-	slices.SortFunc(servers, func(a, b consensus.Server) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(servers, func(a, b logtypes.Server) int { return strings.Compare(a.ID, b.ID) })
 	if servers[0].ID != n.store.ID {
 		return false, fmt.Errorf("node %s has not founded the cluster yet", servers[0].ID)
 	}
@@ -167,7 +168,7 @@ func noAnswer(nodes []string) string {
 	return "; no answer from " + strings.Join(nodes, ", ")
 }
 
-func (n *Members) bootstrap(servers []consensus.Server) (bool, error) {
+func (n *Members) bootstrap(servers []logtypes.Server) (bool, error) {
 	err := n.store.Raft.Bootstrap(servers)
 	if errors.Is(err, consensus.ErrAlreadyBootstrapped) {
 		return false, err // another node has founded the cluster; the next attempt notices that
@@ -181,7 +182,7 @@ func (n *Members) bootstrap(servers []consensus.Server) (bool, error) {
 // askToJoin asks another node to add this node to the cluster, or to record its new
 // address. If the error is ErrJoin, the cluster refuses this node. After other errors, a later
 // attempt can succeed.
-func (n *Members) askToJoin(ctx context.Context, to peers.Peer, me consensus.Server) (bool, error) {
+func (n *Members) askToJoin(ctx context.Context, to peers.Peer, me logtypes.Server) (bool, error) {
 	r, err := n.sendJoin(ctx, to, &api.JoinRequest{Id: me.ID, Address: me.Address, Cluster: n.store.Cluster(), Level: record.NewestLevel})
 	switch {
 	case err != nil:

@@ -8,6 +8,7 @@ import (
 	"farm/internal/api"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/scheduler/record"
 )
 
@@ -27,7 +28,7 @@ func (n *Members) reconcileKeys(ctx context.Context) {
 	known := n.store.Trust().Members
 	servers := n.store.Raft.Servers()
 	for _, m := range known {
-		at := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == m.Node })
+		at := slices.IndexFunc(servers, func(s logtypes.Server) bool { return s.ID == m.Node })
 		c := &record.ChangeMember{Key: m.Key}
 		switch {
 		case !n.store.Leads() || len(servers) == 0:
@@ -45,7 +46,7 @@ func (n *Members) reconcileKeys(ctx context.Context) {
 	}
 }
 
-func instanceOf(s consensus.Server) string {
+func instanceOf(s logtypes.Server) string {
 	_, _, instance := consensus.SplitAddress(s.Address)
 	return instance
 }

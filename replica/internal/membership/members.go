@@ -16,6 +16,7 @@ import (
 	"farm/replica/internal/copies"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/raftstore"
 	"farm/replica/internal/security"
@@ -142,7 +143,7 @@ func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 			q.Id, max(q.Level, record.FirstLevel), level)
 	}
 	servers := n.store.Raft.Servers()
-	if q.Start != nil && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == q.Id }) {
+	if q.Start != nil && !slices.ContainsFunc(servers, func(s logtypes.Server) bool { return s.ID == q.Id }) {
 		// The node has been removed, and does not know it yet. It would take a conflict for an
 		// outdated folder.
 		return refuseMember(api.Code_NOT_FOUND, "node %s is not a member of this farm", q.Id)
@@ -189,13 +190,13 @@ func otherFolder(a, b string) bool {
 // runsElsewhere reports whether member s runs at its address, in another process than the node
 // that joins. The address can also lead to the joining node itself, if it got a new instance or
 // listens at both addresses.
-func (n *Members) runsElsewhere(ctx context.Context, s consensus.Server, joining string) bool {
+func (n *Members) runsElsewhere(ctx context.Context, s logtypes.Server, joining string) bool {
 	i := n.MemberInfo(ctx, s)
 	return i != nil && consensus.JoinAddress(i.Raft, i.Api, i.Instance) != joining
 }
 
 // MemberInfo asks a member to describe itself. It returns nil if the member does not answer.
-func (n *Members) MemberInfo(ctx context.Context, s consensus.Server) *api.NodeInfo {
+func (n *Members) MemberInfo(ctx context.Context, s logtypes.Server) *api.NodeInfo {
 	i, _ := n.peers.Info(ctx, peers.Member(s))
 	return i
 }
@@ -250,7 +251,7 @@ func (n *Members) promoteMembers(ctx context.Context) {
 }
 
 // promoteMember makes a member a voter if it has applied entry goal, and has all chunks.
-func (n *Members) promoteMember(ctx context.Context, s consensus.Server, goal uint64, silent *background.Reminder) {
+func (n *Members) promoteMember(ctx context.Context, s logtypes.Server, goal uint64, silent *background.Reminder) {
 	i := n.MemberInfo(ctx, s)
 	_, address, instance := consensus.SplitAddress(s.Address)
 	if i == nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/replica/internal/consensus"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 )
 
@@ -24,7 +25,7 @@ import (
 // goroutine of promoteMembers uses it.
 type takeovers map[takeover]observation
 
-type takeover struct{ member, newcomer consensus.Server }
+type takeover struct{ member, newcomer logtypes.Server }
 
 // observation has the first and the last of a series of equal answers.
 type observation struct{ first, last time.Time }
@@ -47,8 +48,8 @@ func (t takeovers) observe(key takeover) time.Duration {
 
 // findPredecessors returns the members whose address now belongs to a new member, which has just
 // answered. It returns false while an outdated name could be the reason.
-func (n *Members) findPredecessors(ctx context.Context, newcomer consensus.Server) (found []consensus.Server, certain bool) {
-	others := slices.DeleteFunc(n.store.Raft.Servers(), func(s consensus.Server) bool { return s.ID == newcomer.ID || s.ID == n.store.ID })
+func (n *Members) findPredecessors(ctx context.Context, newcomer logtypes.Server) (found []logtypes.Server, certain bool) {
+	others := slices.DeleteFunc(n.store.Raft.Servers(), func(s logtypes.Server) bool { return s.ID == newcomer.ID || s.ID == n.store.ID })
 	addresses := make([]string, len(others))
 	for i, s := range others {
 		addresses[i] = peers.Member(s).Address
@@ -71,7 +72,7 @@ func (n *Members) findPredecessors(ctx context.Context, newcomer consensus.Serve
 }
 
 // removePredecessors removes the result of findPredecessors.
-func (n *Members) removePredecessors(ctx context.Context, predecessors []consensus.Server, newcomer consensus.Server) error {
+func (n *Members) removePredecessors(ctx context.Context, predecessors []logtypes.Server, newcomer logtypes.Server) error {
 	n.joining.Lock()
 	defer n.joining.Unlock()
 	for _, s := range predecessors {
@@ -87,7 +88,7 @@ func (n *Members) removePredecessors(ctx context.Context, predecessors []consens
 }
 
 // sharesAddress reports whether two members have the same address for raft or for the API.
-func sharesAddress(a, b consensus.Server) bool {
+func sharesAddress(a, b logtypes.Server) bool {
 	raftA, apiA, _ := consensus.SplitAddress(a.Address)
 	raftB, apiB, _ := consensus.SplitAddress(b.Address)
 	return raftA == raftB || apiA == apiB

@@ -13,6 +13,7 @@ import (
 	"farm/internal/credential"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/scheduler"
@@ -45,7 +46,7 @@ func recoverWith(ctx context.Context, m *fsm.Machine, me *folder.Folder, lost []
 	if err != nil {
 		return err
 	}
-	at := slices.IndexFunc(members, func(s consensus.Server) bool { return s.ID == me.ID })
+	at := slices.IndexFunc(members, func(s logtypes.Server) bool { return s.ID == me.ID })
 	if at < 0 {
 		return fmt.Errorf("%w: node %s is not a member", ErrRecover, me.ID)
 	}
@@ -96,7 +97,7 @@ func forgetLostTrust(m *fsm.Machine, keys *security.Keyring) (err error) {
 
 // allLost returns an error unless lost names exactly the other members, each by its ID or by the
 // address of its API.
-func allLost(others []consensus.Server, lost []string) error {
+func allLost(others []logtypes.Server, lost []string) error {
 	if len(others) == 0 {
 		return fmt.Errorf("%w: it has no other members", ErrRecover)
 	}
@@ -118,7 +119,7 @@ func allLost(others []consensus.Server, lost []string) error {
 }
 
 // isGone returns an error if a member answers, or if an unknown program listens at its address.
-func isGone(ctx context.Context, s consensus.Server, ask *peers.Pool) error {
+func isGone(ctx context.Context, s logtypes.Server, ask *peers.Pool) error {
 	_, address, instance := consensus.SplitAddress(s.Address)
 	p := ask.Probe(ctx, []string{address})[0]
 	info, err := p.Info, p.Err

@@ -13,6 +13,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 )
 
@@ -120,10 +121,10 @@ func isLasting(err error) bool { return errors.Is(err, ErrRemoved) || errors.Is(
 // CheckContact reports whether this member hears from the leader and the cluster knows the
 // member's address. If not, it tries to correct that and returns the problem.
 func (n *Members) CheckContact(ctx context.Context) (bool, error) {
-	me := consensus.Server{ID: n.store.ID, Address: n.store.Raft.Address()}
+	me := logtypes.Server{ID: n.store.ID, Address: n.store.Raft.Address()}
 	leader, _, _ := n.store.Raft.Leader()
 	servers := n.store.Raft.Servers()
-	at := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == n.store.ID })
+	at := slices.IndexFunc(servers, func(s logtypes.Server) bool { return s.ID == n.store.ID })
 	if leader == "" || at < 0 {
 		return false, n.findLeader(ctx, me) // this node may have been removed
 	}
@@ -141,7 +142,7 @@ func (n *Members) CheckContact(ctx context.Context) (bool, error) {
 }
 
 // explainRunning explains why a node is refused if its ID belongs to a running node.
-func explainRunning(running consensus.Server, joining string) string {
+func explainRunning(running logtypes.Server, joining string) string {
 	there, _, instance := consensus.SplitAddress(running.Address)
 	here, _, same := consensus.SplitAddress(joining)
 	if instance == same {
@@ -152,7 +153,7 @@ func explainRunning(running consensus.Server, joining string) string {
 
 // findLeader asks other nodes why this one does not hear from a leader. It also exchanges
 // addresses with them, because all nodes may have moved to other machines.
-func (n *Members) findLeader(ctx context.Context, me consensus.Server) error {
+func (n *Members) findLeader(ctx context.Context, me logtypes.Server) error {
 	found := n.peers.Probe(ctx, n.otherAddresses())
 	var silent []string
 	for _, p := range found {
@@ -215,8 +216,8 @@ func (n *Members) confirmMembers(ctx context.Context, leader *api.NodeInfo) (*ap
 
 // IsConfigured reports whether the cluster's configuration contains a server with this ID and
 // address.
-func (n *Members) IsConfigured(s consensus.Server) bool {
-	return slices.ContainsFunc(n.store.Raft.Servers(), func(m consensus.Server) bool { return m.ID == s.ID && m.Address == s.Address })
+func (n *Members) IsConfigured(s logtypes.Server) bool {
+	return slices.ContainsFunc(n.store.Raft.Servers(), func(m logtypes.Server) bool { return m.ID == s.ID && m.Address == s.Address })
 }
 
 // memberAddresses returns the API addresses of the other members, from the cluster's

@@ -7,14 +7,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"farm/replica/internal/background"
-	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/logtypes"
 )
 
 // justRestored reports whether Restore has created this node, and no start has succeeded since.
 func (n *Members) justRestored() bool {
-	return n.IsConfigured(consensus.Server{ID: n.store.ID, Address: folder.UnknownAddress(n.store.Instance)})
+	return n.IsConfigured(logtypes.Server{ID: n.store.ID, Address: folder.UnknownAddress(n.store.Instance)})
 }
 
 // startRestored waits until a restored node leads and has recorded its address, as a moved node

@@ -8,8 +8,8 @@ import (
 
 	"farm/internal/api"
 	"farm/replica/internal/background"
-	"farm/replica/internal/consensus"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
@@ -67,7 +67,7 @@ func (n *Members) LeaveOpenStage(ctx context.Context, c *record.Secure) error {
 }
 
 // describeMember is like MemberInfo, but this node need not reach its own advertised address.
-func (n *Members) describeMember(ctx context.Context, s consensus.Server) *api.NodeInfo {
+func (n *Members) describeMember(ctx context.Context, s logtypes.Server) *api.NodeInfo {
 	if s.ID != n.store.ID {
 		return n.MemberInfo(ctx, s)
 	}
@@ -81,7 +81,7 @@ func (n *Members) AwaitSpread(ctx context.Context, all bool) (late string) {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	version := n.store.Trust().Version
-	behind := func(s consensus.Server) bool {
+	behind := func(s logtypes.Server) bool {
 		i := n.describeMember(ctx, s)
 		return (i != nil || all) && i.GetTrustVersion() < version
 	}

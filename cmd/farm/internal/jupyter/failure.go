@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/assist"
-	"farm/cmd/farm/internal/view/console"
 	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
@@ -54,7 +54,7 @@ func shorten(text string) string {
 	if len(text) > maxTraceback {
 		text = strings.ToValidUTF8(text[:maxTraceback], "") + "…"
 	}
-	return console.Visible(text)
+	return present.Visible(text)
 }
 
 // explain returns the failure of a task with marks in the source of its cell, and in the

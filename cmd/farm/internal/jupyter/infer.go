@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 	"farm/internal/engine/cell"
 	"farm/internal/tables/records"
 )
@@ -112,7 +113,7 @@ func (r *run) assignInferred(before *scope, name string, found *inferred, set fu
 	if err := r.assign(before, name, declaration, set); err != nil {
 		return err
 	}
-	fmt.Fprintln(r.io.Out, console.Visible(found.declaration))
+	fmt.Fprintln(r.io.Out, present.Visible(found.declaration))
 	for _, remark := range found.remarks {
 		r.io.Message("%s", remark)
 	}

@@ -188,10 +188,10 @@ func (r *run) who(step) error {
 		if more {
 			first += " …"
 		}
-		fmt.Fprintln(r.io.Out, console.Visible(first))
+		fmt.Fprintln(r.io.Out, present.Visible(first))
 	}
 	for _, v := range info.Variables {
-		fmt.Fprintln(r.io.Out, "var", v.Name, console.Visible(v.Type))
+		fmt.Fprintln(r.io.Out, "var", v.Name, present.Visible(v.Type))
 	}
 	return nil
 }

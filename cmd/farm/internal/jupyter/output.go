@@ -136,7 +136,7 @@ func (o *output) display(data object) { o.show("display_data", data, object{}) }
 
 // note shows a message of the kernel.
 func (o *output) note(format string, args ...any) {
-	o.display(object{"text/plain": console.Visible(fmt.Sprintf(format, args...))})
+	o.display(object{"text/plain": present.Visible(fmt.Sprintf(format, args...))})
 }
 
 func (o *output) show(kind string, data, content object) {
@@ -206,7 +206,7 @@ func (b *progressBar) send() {
 
 func barBundle(done, total int64, message string) object {
 	text := console.ProgressText(&tasks.Progress{Done: done, Total: total, Message: message})
-	data := object{"text/plain": console.Visible(text)}
+	data := object{"text/plain": present.Visible(text)}
 	if total > 0 {
 		data["text/html"] = fmt.Sprintf(`<progress value="%d" max="%d"></progress> %s`, done, total, present.EscapeHTML(text))
 	}

@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/engine/cell"
+	"farm/internal/work/group"
 	"farm/internal/work/resources"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
@@ -123,7 +124,7 @@ func (r *run) parallel(s step) error {
 	}
 	report, err := o.group(r.conn, targets).Step(r.io.WithRemarks(r.work), task, options)
 	if strings.ContainsAny(choice, "*?[") { // a pattern can match other namespaces later
-		choice = view.Selection(targets)
+		choice = group.Selection(targets)
 	}
 	if refusal, ok := errors.AsType[*tasks.ReplayError](err); ok {
 		refusal.GoOn = "run the cell with the first line " + o.firstLine(o.id, view.ResumeValue(refusal.Resume)) + " " + choice

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"farm/internal/work/group"
 	"farm/tasks"
 )
 
@@ -26,7 +27,7 @@ func FailedMessages(r *tasks.StepReport) []string {
 	lines := failureLines(others, "messages", "to")
 	if len(waiting) > 0 {
 		const text = "the messages to %s have not run, because the step has not succeeded there; the command that completes the step delivers them"
-		lines = append(lines, fmt.Sprintf(text, Selection(waiting)))
+		lines = append(lines, fmt.Sprintf(text, group.Selection(waiting)))
 	}
 	return lines
 }
@@ -68,5 +69,5 @@ func receiverPhrase(preposition string, names []string) string {
 		return ""
 	}
 	slices.Sort(names)
-	return " " + preposition + " " + Selection(slices.Compact(names))
+	return " " + preposition + " " + group.Selection(slices.Compact(names))
 }

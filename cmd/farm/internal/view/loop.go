@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"farm/internal/work/group"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
@@ -50,7 +51,7 @@ type LoopJSON struct {
 // Loop returns the JSON of a loop.
 func Loop(l *tasks.Loop) LoopJSON {
 	j := LoopJSON{
-		ID: l.ID, State: string(l.State), Namespaces: Selection(l.Namespaces), Work: l.Work,
+		ID: l.ID, State: string(l.State), Namespaces: group.Selection(l.Namespaces), Work: l.Work,
 		Rounds: l.Rounds, Done: l.Done, Agreed: l.Agreed, Stopping: l.Stopping,
 		Problem: l.Problem, Started: Time(l.Started), Changed: Time(l.Changed),
 		FailedRound: l.FailedRound, StoreEvery: l.StoreEvery.Seconds(), RunningRound: l.RunningRound,

@@ -13,15 +13,12 @@ import (
 	"farm/tasks"
 )
 
-// Selection returns a selection of exactly these names in their order.
-func Selection(names []string) string { return group.Selection(names) }
-
 // StepOutcome returns one line that says where an incomplete step has taken effect.
 func StepOutcome(r *tasks.StepReport) string {
 	var parts []string
 	add := func(what string, names []string) {
 		if len(names) > 0 {
-			parts = append(parts, what+Selection(names))
+			parts = append(parts, what+group.Selection(names))
 		}
 	}
 	add("changed: ", r.Changed)
@@ -47,7 +44,7 @@ func StepResumeValue(r *tasks.StepReport) string {
 }
 
 // ResumeValue returns the value of --resume for some namespaces, or for none.
-func ResumeValue(names []string) string { return cmp.Or(Selection(names), NoNamespaces) }
+func ResumeValue(names []string) string { return cmp.Or(group.Selection(names), NoNamespaces) }
 
 // IsComplete reports whether a step or loop has taken effect everywhere.
 func IsComplete(r *tasks.StepReport) bool {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/work/group"
 	"farm/tasks"
 )
 
@@ -14,7 +15,7 @@ func TestSelectionSelectsItsNames(t *testing.T) {
 		"c99999999998 c99999999999": "c99999999998,c99999999999",
 	} {
 		names := strings.Fields(list)
-		got := Selection(names)
+		got := group.Selection(names)
 		v, err := new(tasks.Client).Select(t.Context(), got)
 		if got != want || err != nil || !slices.Equal(v.Names(), names) {
 			t.Errorf("%s: got %s (%v), want %s", list, got, err, want)

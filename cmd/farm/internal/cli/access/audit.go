@@ -12,7 +12,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
-	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
@@ -60,7 +60,7 @@ func (a *actions) printAuditEvent(c *cli.Context, e tasks.AuditEvent) error {
 	event := AuditJSON{Number: e.Number, Time: view.Time(e.Time), By: e.By, Action: e.Action, Object: e.Object, Detail: e.Detail}
 	return a.io.PrintObject(c.Bool("json"), event, func() {
 		line := fmt.Sprintf("%-4d %s  %-16s %-17s %s  %s", e.Number, e.Time.Format(time.RFC3339), cmp.Or(e.By, "-"), e.Action, e.Object, e.Detail)
-		fmt.Fprintln(a.io.Out, console.Visible(strings.TrimSpace(line)))
+		fmt.Fprintln(a.io.Out, present.Visible(strings.TrimSpace(line)))
 	})
 }
 

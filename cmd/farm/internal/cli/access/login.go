@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/disk/datafolder"
 	"farm/internal/credential"
 	"farm/tasks"
@@ -30,7 +31,7 @@ func (a *actions) loginCommand() *cli.Command {
 		},
 		Action: func(c *cli.Context) error {
 			if c.NArg() != 1 { // WantArgs would print a token that is given as an argument
-				return cmdline.UsageErrorf("usage: %s", c.Command.UsageText)
+				return usage.Errorf("usage: %s", c.Command.UsageText)
 			}
 			addrs, err := connect.SplitAddrs(c.Args().First())
 			if err != nil {
@@ -44,7 +45,7 @@ func (a *actions) loginCommand() *cli.Command {
 				return err
 			}
 			if token == nil {
-				return cmdline.UsageErrorf("login: --token or --token-file is needed")
+				return usage.Errorf("login: --token or --token-file is needed")
 			}
 			return a.login(c.Context, addrs, *token)
 		},
@@ -53,7 +54,7 @@ func (a *actions) loginCommand() *cli.Command {
 
 func (a *actions) login(ctx context.Context, addrs []string, token credential.Token) error {
 	if token.Role == string(tasks.RoleNode) {
-		return cmdline.UsageErrorf(`login: this token is for "farm node --token": create one for a user with "farm token create --role ROLE NAME"`)
+		return usage.Errorf(`login: this token is for "farm node --token": create one for a user with "farm token create --role ROLE NAME"`)
 	}
 	client, err := connect.DialWith(ctx, tasks.Options{Token: token.Text()}, addrs)
 	if err != nil {

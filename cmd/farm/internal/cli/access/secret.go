@@ -4,6 +4,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/credential"
 	"farm/replica"
 )
@@ -23,7 +24,7 @@ func (a *actions) secretCommand() *cli.Command {
 			Flags: []cli.Flag{&cli.StringFlag{Name: "data", Usage: "read the key of the node whose data is in `FOLDER`"}},
 			Action: cmdline.WriteSecret(a.io, func(c *cli.Context) (string, error) {
 				if c.String("data") == "" {
-					return "", cmdline.UsageErrorf("secret recover: --data is needed")
+					return "", usage.Errorf("secret recover: --data is needed")
 				}
 				return replica.NodeToken(c.String("data"))
 			}),

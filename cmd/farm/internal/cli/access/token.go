@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
@@ -76,13 +77,13 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 		Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			switch {
 			case c.Bool("node") && c.IsSet("role"):
-				return cmdline.UsageErrorf("token create: use either --node or --role")
+				return usage.Errorf("token create: use either --node or --role")
 			case c.Bool("worker") && (c.Bool("node") || c.IsSet("role")):
-				return cmdline.UsageErrorf("token create: use only one of --worker, --node and --role")
+				return usage.Errorf("token create: use only one of --worker, --node and --role")
 			case len(methods) > 0 && o.Role != tasks.RoleCall:
-				return cmdline.UsageErrorf("token create: --method needs --role call")
+				return usage.Errorf("token create: --method needs --role call")
 			case o.Role == tasks.RoleCall && len(o.Handlers) > 0:
-				return cmdline.UsageErrorf("token create: the role call has no handlers: use --method")
+				return usage.Errorf("token create: the role call has no handlers: use --method")
 			case o.Role == tasks.RoleCall:
 				o.Handlers = methods
 			case c.Bool("node"):

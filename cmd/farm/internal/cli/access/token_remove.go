@@ -10,6 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/source"
 	"farm/tasks"
 )
@@ -50,7 +51,7 @@ func (a *actions) tokenHandOverCommand() *cli.Command {
 		Flags: cmdline.ClientFlags(&cli.StringFlag{Name: "to", Usage: "give the work to the token with the public ID or name `TOKEN`"}),
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			if c.String("to") == "" {
-				return cmdline.UsageErrorf(`token hand-over: --to must name a token from "farm token list"`)
+				return usage.Errorf(`token hand-over: --to must name a token from "farm token list"`)
 			}
 			before, err := conn.Status(ctx) // afterwards the workers are gone
 			if err != nil {

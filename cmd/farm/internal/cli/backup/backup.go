@@ -54,13 +54,13 @@ func (a *actions) backupCommand() *cli.Command {
 			case err != nil:
 				return err
 			case args[0] == "":
-				return cmdline.UsageErrorf("backup: the name of the file is empty")
+				return usage.Errorf("backup: the name of the file is empty")
 			case c.IsSet("keep") && c.Int("keep") < 1:
-				return cmdline.UsageErrorf("backup: --keep must be at least 1")
+				return usage.Errorf("backup: --keep must be at least 1")
 			case args[0] == "-" && (c.IsSet("keep") || c.Bool("json")):
-				return cmdline.UsageErrorf("backup: --keep, --json and -o do not work with standard output")
+				return usage.Errorf("backup: --keep, --json and -o do not work with standard output")
 			case args[0] == "-" && a.io.OutTerm:
-				return cmdline.UsageErrorf("backup: a terminal cannot show a backup: name a file, or redirect the output")
+				return usage.Errorf("backup: a terminal cannot show a backup: name a file, or redirect the output")
 			}
 			keys, err := backupKeys(c)
 			if err != nil {
@@ -172,11 +172,11 @@ func decryptFlag() cli.Flag {
 func backupKeys(c *cli.Context) (all []backup.AgeKey, err error) {
 	for _, value := range c.StringSlice("key") {
 		if strings.Contains(value, "AGE-SECRET-KEY-") {
-			return nil, cmdline.UsageErrorf("--key: put a secret key into a file, because other users can see command lines")
+			return nil, usage.Errorf("--key: put a secret key into a file, because other users can see command lines")
 		}
 		keys, err := readBackupKeys(value)
 		if err != nil {
-			return nil, cmdline.UsageErrorf("--key %q: %v", value, err)
+			return nil, usage.Errorf("--key %q: %v", value, err)
 		}
 		all = append(all, keys...)
 	}

@@ -14,6 +14,7 @@ import (
 	"farm/backup"
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/command/argv"
 	"farm/tasks"
 )
@@ -65,21 +66,21 @@ func (a *actions) restoreCommand() *cli.Command {
 func checkRestoreFlags(c *cli.Context) error {
 	for _, flag := range []string{"data", "dir", "ns", "as"} {
 		if c.IsSet(flag) && c.String(flag) == "" {
-			return cmdline.UsageErrorf("restore: --%s is empty", flag)
+			return usage.Errorf("restore: --%s is empty", flag)
 		}
 	}
 	for _, pair := range [][2]string{{"data", "dir"}, {"ns", "data"}, {"ns", "dir"}, {"ns", "interrupted"}, {"ns", "paused"}, {"as", "timers"}} {
 		if c.IsSet(pair[0]) && c.IsSet(pair[1]) {
-			return cmdline.UsageErrorf("restore: use either --%s or --%s", pair[0], pair[1])
+			return usage.Errorf("restore: use either --%s or --%s", pair[0], pair[1])
 		}
 	}
 	for _, pair := range [][2]string{{"id", "data"}, {"secret", "data"}, {"keep-tokens", "data"}, {"as", "ns"}, {"timers", "ns"}} {
 		if c.IsSet(pair[0]) && !c.IsSet(pair[1]) {
-			return cmdline.UsageErrorf("restore: --%s needs --%s", pair[0], pair[1])
+			return usage.Errorf("restore: --%s needs --%s", pair[0], pair[1])
 		}
 	}
 	if c.String("addr") != "" && !slices.ContainsFunc([]string{"ns", "data", "dir"}, c.IsSet) {
-		return cmdline.UsageErrorf("restore: a backup cannot replace the running farm at %s: create a new farm with --data or --dir, or name a namespace with --ns", c.String("addr"))
+		return usage.Errorf("restore: a backup cannot replace the running farm at %s: create a new farm with --data or --dir, or name a namespace with --ns", c.String("addr"))
 	}
 	for _, flag := range []string{"ns", "as"} {
 		if err := connect.RefuseGroup(c.String(flag), "the command restores one namespace or the whole farm"); err != nil {
@@ -87,7 +88,7 @@ func checkRestoreFlags(c *cli.Context) error {
 		}
 	}
 	if way := c.String("interrupted"); way != "queue" && way != "fail" {
-		return cmdline.UsageErrorf("restore: --interrupted must be queue or fail, not %q", way)
+		return usage.Errorf("restore: --interrupted must be queue or fail, not %q", way)
 	}
 	return nil
 }
@@ -126,16 +127,16 @@ func (a *actions) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey)
 func (a *actions) unpause(c *cli.Context) error {
 	for _, flag := range []string{"data", "id", "secret", "keep-tokens", "interrupted", "paused", "ns", "as", "timers", "key"} {
 		if c.IsSet(flag) {
-			return cmdline.UsageErrorf("restore: --unpause acts on the running farm, and does not work with --%s", flag)
+			return usage.Errorf("restore: --unpause acts on the running farm, and does not work with --%s", flag)
 		}
 	}
 	if c.NArg() > 0 {
-		return cmdline.UsageErrorf("restore: --unpause acts on the running farm, and takes no file")
+		return usage.Errorf("restore: --unpause acts on the running farm, and takes no file")
 	}
 	a.farm.OnlyReads = true // it must not create a farm
 	if dir := c.String("dir"); c.IsSet("dir") {
 		if !connect.IsFolder(filepath.Join(dir, "n1")) {
-			return cmdline.UsageErrorf("restore: --dir: %s has no local farm", dir)
+			return usage.Errorf("restore: --dir: %s has no local farm", dir)
 		}
 		a.farm.Connect = func(ctx context.Context, _ string) (*connect.Connection, error) {
 			return a.farm.ConnectLocal(ctx, dir)

@@ -8,8 +8,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/backup"
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/usage"
 )
 
 // runStoppedBackup saves the farm in the folders of --data. It ignores the address of a farm, which
@@ -24,7 +24,7 @@ func (a *actions) runStoppedBackup(c *cli.Context, path string, keys []backup.Ag
 		}
 	}
 	if slices.Contains(dirs, "") {
-		return cmdline.UsageErrorf("backup: --data has an empty name")
+		return usage.Errorf("backup: --data has an empty name")
 	}
 	farm, err := backup.OpenStopped(c.Context, dirs...)
 	if err != nil {

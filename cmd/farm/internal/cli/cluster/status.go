@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/view/console"
 	"farm/internal/api"
 	"farm/internal/base/text"
+	"farm/internal/base/text/present"
 	"farm/internal/work/kinds"
 	"farm/internal/work/problem"
 	"farm/tasks"
@@ -189,9 +190,9 @@ func (a *actions) showProblems(list []tasks.Problem) {
 			omitted++
 			continue
 		}
-		fmt.Fprintf(a.io.Out, "problem: %s\n", console.Visible(p.Message))
+		fmt.Fprintf(a.io.Out, "problem: %s\n", present.Visible(p.Message))
 		if p.Error != "" {
-			fmt.Fprintf(a.io.Out, "         for example %s: %s\n", p.Task, console.Visible(p.Error))
+			fmt.Fprintf(a.io.Out, "         for example %s: %s\n", p.Task, present.Visible(p.Error))
 		}
 		fmt.Fprintf(a.io.Out, "         %s\n", p.Remedy)
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/view/usage"
 )
 
 // UnknownVerb returns an action that reports an unknown verb, or shows the help if there is
@@ -25,7 +27,7 @@ func UnknownVerb(path string) cli.ActionFunc {
 		if path != "farm" {
 			commands = c.Command.Subcommands
 		}
-		return UsageErrorf("%s has no verb %q%s", path, word, suggest(commands, word))
+		return usage.Errorf("%s has no verb %q%s", path, word, suggest(commands, word))
 	}
 }
 
@@ -75,7 +77,7 @@ func CountArgs(c *cli.Context, args []string, least, most int) error {
 		if len(args) > least {
 			problem = fmt.Sprintf("%q is one argument too many", args[most])
 		}
-		return UsageErrorf("%s; usage: %s", problem, c.Command.UsageText)
+		return usage.Errorf("%s; usage: %s", problem, c.Command.UsageText)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package cmdline
 import (
 	"errors"
 
-	"farm/cmd/farm/internal/view/usage"
 	"farm/tasks"
 )
 
@@ -17,12 +16,6 @@ const (
 	ExitInterrupted = 130
 	ExitNoReader    = 141 // the code of a program that SIGPIPE has ended
 )
-
-// UsageError is a mistake in the command line. It ends the command with ExitUsage.
-type UsageError = usage.Error
-
-// UsageErrorf returns a UsageError.
-func UsageErrorf(format string, args ...any) error { return usage.Errorf(format, args...) }
 
 // ErrSilent is the error of a failure that the command has already reported to the user.
 var ErrSilent = errors.New("failed")

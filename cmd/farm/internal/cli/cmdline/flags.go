@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/kinds"
 	"farm/internal/work/resources"
 	"farm/internal/work/taskopts"
@@ -126,7 +127,7 @@ func Reword(flags []cli.Flag, name, old, text string) {
 func setBackoff(to *time.Duration) func(*cli.Context, time.Duration) error {
 	return func(*cli.Context, time.Duration) error {
 		if *to < 0 {
-			return UsageErrorf("--backoff cannot be negative")
+			return usage.Errorf("--backoff cannot be negative")
 		}
 		if *to == 0 {
 			*to = -1
@@ -143,7 +144,7 @@ func CheckOptions(verb string, task any) error {
 		return nil
 	}
 	i := slices.IndexFunc(taskopts.Table, func(o taskopts.Option) bool { return o.Name == wrong.Option })
-	return UsageErrorf("%s: --%s: %s", verb, taskopts.Table[i].Flag, wrong.Reason)
+	return usage.Errorf("%s: --%s: %s", verb, taskopts.Table[i].Flag, wrong.Reason)
 }
 
 // FlagText returns the line of a flag in a help text. Unlike the text of the library, it
@@ -205,11 +206,11 @@ func FlagError(path string, flags []cli.Flag, verbs []*cli.Command, err error) e
 				reason = "is not a duration such as 90s, 1h30m or 7d"
 			}
 		}
-		return UsageErrorf("%s: %s %s %s", path, Dashed(name), value, reason)
+		return usage.Errorf("%s: %s %s %s", path, Dashed(name), value, reason)
 	}
 	name, unknown := strings.CutPrefix(err.Error(), "flag provided but not defined: -")
 	if !unknown {
-		return UsageErrorf("%s: %v", path, err)
+		return usage.Errorf("%s: %v", path, err)
 	}
 	name = strings.TrimLeft(name, "-")
 	var hint string
@@ -226,7 +227,7 @@ func FlagError(path string, flags []cli.Flag, verbs []*cli.Command, err error) e
 	} else {
 		hint = ownersHint(verbs, name)
 	}
-	return UsageErrorf("%s has no flag %s%s", path, Dashed(name), hint)
+	return usage.Errorf("%s has no flag %s%s", path, Dashed(name), hint)
 }
 
 // ClientFlags returns more with the flags that most client commands have: --addr, --json

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/credential"
 	"farm/tasks"
 )
@@ -46,11 +47,11 @@ func TokenFromFlags(c *cli.Context, fileFlag string) (*credential.Token, error) 
 	flag, read := "token", credential.Parse
 	switch {
 	case c.IsSet(flag) && c.IsSet(fileFlag):
-		return nil, UsageErrorf("use either --token or --%s", fileFlag)
+		return nil, usage.Errorf("use either --token or --%s", fileFlag)
 	case strings.HasPrefix(c.String(fileFlag), "farm1-") && strings.Count(c.String(fileFlag), "-") == 3:
-		return nil, UsageErrorf("--%s needs the name of a file: use --token for the token itself", fileFlag)
+		return nil, usage.Errorf("--%s needs the name of a file: use --token for the token itself", fileFlag)
 	case c.IsSet(fileFlag) && c.String(fileFlag) == "":
-		return nil, UsageErrorf("--%s is empty, but needs the name of a file; an empty variable or setting counts as this flag", fileFlag)
+		return nil, usage.Errorf("--%s is empty, but needs the name of a file; an empty variable or setting counts as this flag", fileFlag)
 	case c.IsSet(fileFlag):
 		flag, read = fileFlag, credential.ReadFile
 	case !c.IsSet(flag): // an empty value is an error, so that a mistake in a script cannot start an open farm
@@ -58,7 +59,7 @@ func TokenFromFlags(c *cli.Context, fileFlag string) (*credential.Token, error) 
 	}
 	t, err := read(c.String(flag))
 	if err != nil {
-		return nil, UsageErrorf("--%s: %v", flag, err)
+		return nil, usage.Errorf("--%s: %v", flag, err)
 	}
 	return &t, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"farm/cmd/farm/internal/remote"
 	"farm/cmd/farm/internal/remote/slurm"
+	"farm/cmd/farm/internal/view/usage"
 )
 
 // Slurm has the values of --slurm and --allocations.
@@ -41,9 +42,9 @@ func (s *Slurm) Flags(usage string) []cli.Flag {
 func (s *Slurm) Check(verb string, hosts []string) error {
 	switch {
 	case s.Used && len(hosts) > 0:
-		return UsageErrorf(`%s: use either --ssh or --slurm; with one "farm worker" for each, a running farm gets both kinds of machines`, verb)
+		return usage.Errorf(`%s: use either --ssh or --slurm; with one "farm worker" for each, a running farm gets both kinds of machines`, verb)
 	case !s.Used && s.allocations > 0:
-		return UsageErrorf("%s: --allocations needs --slurm", verb)
+		return usage.Errorf("%s: --allocations needs --slurm", verb)
 	}
 	return nil
 }

@@ -18,6 +18,8 @@ import (
 	"farm/cmd/farm/internal/cli/manual"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/base/text/present"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -105,7 +107,7 @@ func (a *actions) completionCommand() *cli.Command {
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			script, ok := completionScripts[args[0]]
 			if !ok {
-				return cmdline.UsageErrorf("completion: %q is not one of %s", args[0], shells)
+				return usage.Errorf("completion: %q is not one of %s", args[0], shells)
 			}
 			fmt.Fprint(a.io.Out, script)
 			return nil
@@ -129,7 +131,7 @@ func (a *actions) completeCommand() *cli.Command {
 			ctx, cancel := context.WithTimeout(c.Context, CompleteTimeout)
 			defer cancel()
 			for _, x := range a.completions(ctx, c.App.Commands, words) {
-				fmt.Fprintf(a.io.Out, "%s\t%s\n", x.text, console.Visible(x.about))
+				fmt.Fprintf(a.io.Out, "%s\t%s\n", x.text, present.Visible(x.about))
 			}
 			return nil
 		},

@@ -15,6 +15,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/disk/datafolder"
 	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
@@ -240,12 +241,12 @@ func SplitAddrs(s string) ([]string, error) {
 			continue
 		}
 		if !strings.Contains(a, ":") || strings.HasPrefix(a, "http://") || strings.HasPrefix(a, "https://") {
-			return nil, cmdline.UsageErrorf("%q must have the form HOST:PORT", a)
+			return nil, usage.Errorf("%q must have the form HOST:PORT", a)
 		}
 		out = append(out, a)
 	}
 	if len(out) == 0 {
-		return nil, cmdline.UsageErrorf("no address in %q", s)
+		return nil, usage.Errorf("no address in %q", s)
 	}
 	return out, nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/text"
 	"farm/internal/base/text/present"
 	"farm/tasks"
@@ -53,7 +52,7 @@ func (f *Connector) holdEarlierJobs(ctx context.Context, client *tasks.Client) e
 		case j.Attendance == tasks.Detached:
 		case seemsDetached:
 			f.io.Message(`job %s of an earlier version of farm continues in %s, because it seems to have --detach; "farm job cancel %[1]s" ends it`,
-				j.ID, console.Visible(j.Folder))
+				j.ID, present.Visible(j.Folder))
 		default:
 			if j, err = hold(ctx, client, j); err != nil {
 				return err
@@ -89,7 +88,7 @@ func (f *Connector) tellOfHeld(jobs []*tasks.Job) {
 			ways = "its command"
 		}
 		f.io.Message(`job %s of an earlier command is unfinished, and waits: %s with "--id %[1]s" continues it, and "farm job remove --cancel %[1]s" removes it. It runs %[3]s`,
-			j.ID, ways, console.Visible(text.Clip(j.Command, maxShownCommand)))
+			j.ID, ways, present.Visible(text.Clip(j.Command, maxShownCommand)))
 	}
 	if n := len(jobs) - maxNamedJobs; n > 0 {
 		f.io.Message(`the same holds for %d other %s; "farm job list" lists all`, n, present.Noun(n, "job"))
@@ -121,7 +120,7 @@ func (f *Connector) continueOne(ctx context.Context, client *tasks.Client, j *ta
 	if _, err := client.AttendJob(ctx, j.ID, tasks.Attended); err != nil {
 		return err
 	}
-	f.io.Message("job %s of an earlier command continues in %s", j.ID, console.Visible(j.Folder))
+	f.io.Message("job %s of an earlier command continues in %s", j.ID, present.Visible(j.Folder))
 	return nil
 }
 

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 )
 
 // logStoreVariable is the environment variable that chooses the log store of a new local farm.
@@ -21,7 +21,7 @@ func LogStoreArgs(streams *console.Streams, dir string) ([]string, error) {
 		return nil, nil
 	case "wal", "boltdb":
 	default:
-		return nil, cmdline.UsageErrorf("%s=%.100q is unknown: the log stores are wal and boltdb", logStoreVariable, kind)
+		return nil, usage.Errorf("%s=%.100q is unknown: the log stores are wal and boltdb", logStoreVariable, kind)
 	}
 	entries, _ := os.ReadDir(dir) // a new farm has no folder, and its start reports other errors
 	for _, node := range entries {

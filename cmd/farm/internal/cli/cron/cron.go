@@ -17,7 +17,9 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/cron"
+	"farm/internal/base/text/present"
 	"farm/internal/namespace"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
@@ -69,7 +71,7 @@ func (a *actions) cronHandOverCommand() *cli.Command {
 		Flags:       cmdline.ClientFlags(&cli.StringFlag{Name: "to", Usage: "use the token with the public ID or name `TOKEN`"}),
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			if c.String("to") == "" {
-				return cmdline.UsageErrorf(`cron hand-over: --to must name a token from "farm token list"`)
+				return usage.Errorf(`cron hand-over: --to must name a token from "farm token list"`)
 			}
 			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, name string) (func() error, error) {
 				i, err := conn.HandOverSchedule(ctx, name, c.String("to"))
@@ -143,19 +145,19 @@ func (a *actions) cronAddCommand() *cli.Command {
 // validate checks the options without a farm.
 func (o *cronOptions) validate() error {
 	if !slices.Contains([]tasks.CatchUp{"", tasks.CatchUpNone, tasks.CatchUpOne, tasks.CatchUpAll}, o.schedule.CatchUp) {
-		return cmdline.UsageErrorf("cron add: --catch-up must be none, one or all")
+		return usage.Errorf("cron add: --catch-up must be none, one or all")
 	}
 	if _, err := cron.Parse(o.schedule.Spec); err != nil {
-		return cmdline.UsageErrorf("cron add: %v", err)
+		return usage.Errorf("cron add: %v", err)
 	}
 	if _, err := cron.Zone(o.schedule.Zone); err != nil {
-		return cmdline.UsageErrorf("cron add: --tz: %v", err)
+		return usage.Errorf("cron add: --tz: %v", err)
 	}
 	if o.Task.Shell && o.Task.Bash {
-		return cmdline.UsageErrorf("cron add: use either --shell or --bash")
+		return usage.Errorf("cron add: use either --shell or --bash")
 	}
 	if len(o.Task.Command) == 0 && (o.Task.Shell || o.Task.Bash || o.Task.Env != nil) {
-		return cmdline.UsageErrorf("cron add: --bash, --shell and --env are for a command: farm cron add NAME SPEC -- COMMAND")
+		return usage.Errorf("cron add: --bash, --shell and --env are for a command: farm cron add NAME SPEC -- COMMAND")
 	}
 	if err := connect.RefuseGroup(o.Task.Namespace, "a schedule submits one task: add a schedule for each namespace"); err != nil {
 		return err
@@ -302,7 +304,7 @@ func (a *actions) showTemplate(i *tasks.ScheduleInfo, line func(name, text strin
 		line(l.Name, l.Text)
 	}
 	if t.Source != "" {
-		console.Prefixed(a.io.Out, "source     ", console.Visible(t.Source))
+		console.Prefixed(a.io.Out, "source     ", present.Visible(t.Source))
 	}
 }
 

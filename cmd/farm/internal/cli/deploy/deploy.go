@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/program/deploycheck"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -106,19 +107,19 @@ func forceFlag(to *bool) cli.Flag {
 // validate checks the options without a farm.
 func (o *options) validate() error {
 	if len(o.patterns) == 0 {
-		return cmdline.UsageErrorf("deploy: --ns must name the namespaces, as in farm deploy --ns 'acct-*=Account' ./bank")
+		return usage.Errorf("deploy: --ns must name the namespaces, as in farm deploy --ns 'acct-*=Account' ./bank")
 	}
 	if strings.ContainsAny(strings.Join(o.patterns, ""), ",{") { // the farm would refuse it only after the build
-		return cmdline.UsageErrorf("deploy: --ns has one pattern such as 'acct-*', and no list or range; repeat it for further patterns")
+		return usage.Errorf("deploy: --ns has one pattern such as 'acct-*', and no list or range; repeat it for further patterns")
 	}
 	if _, err := deploycheck.ParseTargets(o.patterns); err != nil {
-		return cmdline.UsageErrorf("deploy: %v", err)
+		return usage.Errorf("deploy: %v", err)
 	}
 	if slots := o.deployment.Slots; slots < 0 || slots > kinds.MaxDeployedSlots {
-		return cmdline.UsageErrorf("deploy: --slots must be between 0 and %d", kinds.MaxDeployedSlots)
+		return usage.Errorf("deploy: --slots must be between 0 and %d", kinds.MaxDeployedSlots)
 	}
 	if !work.IsFolder(o.folder) {
-		return cmdline.UsageErrorf("deploy: %s is not the folder of a Go package", o.folder)
+		return usage.Errorf("deploy: %s is not the folder of a Go package", o.folder)
 	}
 	return cmdline.CheckOptions("deploy", &o.deployment)
 }

@@ -9,6 +9,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/tasks"
 )
 
@@ -115,7 +116,7 @@ func (a *actions) rollbackCommand() *cli.Command {
 			acceptFlag(&accept), forceFlag(&force)),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			if c.IsSet("to") && c.Int("to") < 1 {
-				return cmdline.UsageErrorf(`deployment rollback: --to must name a version from "farm deployment show"`)
+				return usage.Errorf(`deployment rollback: --to must name a version from "farm deployment show"`)
 			}
 			i, err := conn.RollbackDeployment(ctx, args[0], uint64(c.Int("to")), force, accept...)
 			if err != nil {

@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/dashboard"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/credential"
 	"farm/tasks"
 )
@@ -38,10 +39,10 @@ func (a *actions) dashboardCommand() *cli.Command {
 			&cli.StringFlag{Name: "url", Usage: "only print a link to the dashboard of a node at `URL`", Destination: &remote}),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if port < 0 || port > math.MaxUint16 {
-				return cmdline.UsageErrorf("dashboard: --port must be between 0 and %d", math.MaxUint16)
+				return usage.Errorf("dashboard: --port must be between 0 and %d", math.MaxUint16)
 			}
 			if port != 0 && remote != "" {
-				return cmdline.UsageErrorf("dashboard: use either --port or --url")
+				return usage.Errorf("dashboard: use either --port or --url")
 			}
 			if err := a.io.MakeOutPrivate(); err != nil { // the link has the rights of the token
 				return err
@@ -92,7 +93,7 @@ func (a *actions) printRemoteLink(ctx context.Context, addr, remote string) erro
 		return err
 	}
 	if token == nil {
-		return cmdline.UsageErrorf(`dashboard: --url needs a token: run "farm login" or set %s. For an open farm, omit --url`, credential.TokenVariable)
+		return usage.Errorf(`dashboard: --url needs a token: run "farm login" or set %s. For an open farm, omit --url`, credential.TokenVariable)
 	}
 	link, err := dashboard.RequestLink(ctx, remote, token.Text())
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/disk/atomicfile"
 	"farm/internal/work/problem"
 	"farm/internal/work/resources/offer"
@@ -76,7 +77,7 @@ func (a *actions) devCommand() *cli.Command {
 		}, cmdline.OfferFlags(&o.offer)...),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if o.nodes < 0 || o.slots < 0 {
-				return cmdline.UsageErrorf("dev: -n and --slots cannot be negative")
+				return usage.Errorf("dev: -n and --slots cannot be negative")
 			}
 			if c.IsSet("kill-every") {
 				if err := checkKills(o.killEvery, o.nodes); err != nil {
@@ -84,13 +85,13 @@ func (a *actions) devCommand() *cli.Command {
 				}
 			}
 			if o.noWork && slices.ContainsFunc([]string{"slots", "cpus", "memory", "resource", "grant", "pass-env"}, c.IsSet) {
-				return cmdline.UsageErrorf(`dev: with --no-work the nodes run nothing: give --slots, --cpus, --memory, --resource, --grant and --pass-env to "farm worker"`)
+				return usage.Errorf(`dev: with --no-work the nodes run nothing: give --slots, --cpus, --memory, --resource, --grant and --pass-env to "farm worker"`)
 			}
 			if err := o.offer.Check(); err != nil {
-				return cmdline.UsageErrorf("dev: %v", err)
+				return usage.Errorf("dev: %v", err)
 			}
 			if err := (worker.Allowance{PassEnv: o.passEnv}).Check(!o.open); err != nil {
-				return cmdline.UsageErrorf("dev: %v", err)
+				return usage.Errorf("dev: %v", err)
 			}
 			return a.runDev(c.Context, &o)
 		}),

@@ -8,8 +8,8 @@ import (
 	"net/netip"
 	"time"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/httpapi"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/net/ports"
 	"farm/localfarm"
 )
@@ -25,10 +25,10 @@ const (
 // unknown.
 func checkKills(every time.Duration, nodes int) error {
 	if every < minKillEvery || every > maxKillEvery {
-		return cmdline.UsageErrorf("dev: --kill-every must be between 1s and 1h")
+		return usage.Errorf("dev: --kill-every must be between 1s and 1h")
 	}
 	if nodes != 0 && nodes < minKillNodes {
-		return cmdline.UsageErrorf("dev: --kill-every needs %d nodes, because a farm of %d cannot lose one: use -n %[1]d with a new --dir", minKillNodes, nodes)
+		return usage.Errorf("dev: --kill-every needs %d nodes, because a farm of %d cannot lose one: use -n %[1]d with a new --dir", minKillNodes, nodes)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/program/gobuild"
 )
 
@@ -24,7 +25,7 @@ func Commands(streams *console.Streams) []*cli.Command {
 		Action: func(c *cli.Context) error {
 			switch c.Args().First() {
 			case "":
-				return cmdline.UsageErrorf("go: a command of Go is needed, as in \"farm go test ./...\"")
+				return usage.Errorf("go: a command of Go is needed, as in \"farm go test ./...\"")
 			case "-h", "--help":
 				return cli.ShowSubcommandHelp(c)
 			}

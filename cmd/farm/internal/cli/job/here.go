@@ -13,8 +13,8 @@ import (
 
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
-	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/lookahead"
+	"farm/internal/base/text/present"
 	"farm/internal/command/argv"
 	"farm/internal/command/named"
 	"farm/internal/tables/tablefile"
@@ -89,7 +89,7 @@ func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs
 func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
 	if o.Here {
 		if j, err := conn.JobHandle(job).Get(ctx); err == nil && j.Unseen != "" && !o.detach {
-			a.io.Message("some workers have not taken part: %s", console.Visible(j.Unseen))
+			a.io.Message("some workers have not taken part: %s", present.Visible(j.Unseen))
 		}
 		return
 	}
@@ -103,7 +103,7 @@ func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *
 			"or send that file too with --attach {}", path)
 	case path != "":
 		a.io.Message("%q exists here, but not in the private folder of the run: --here runs the command in your folder, and %s sends a copy",
-			path, console.Visible(argv.Quote([]string{"--file", fileValue(path)})))
+			path, present.Visible(argv.Quote([]string{"--file", fileValue(path)})))
 	case results.missedFile:
 		work.TellOfPrivateFolder(a.io, o.kind())
 	}

@@ -14,6 +14,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/text/present"
 	"farm/internal/tables/records"
 	"farm/tasks"
@@ -65,7 +66,7 @@ func (in *inputs) read(verb string, c *cli.Context) error {
 func refuseDataFlags(verb string, c *cli.Context, source string) error {
 	for _, flag := range []string{"in", "format", "sheet", "encoding", "separator", "decimal", "dates", "header", "rows", "no-quotes", "keep-spaces"} {
 		if c.IsSet(flag) {
-			return cmdline.UsageErrorf("%s: --%s is for data files, but the inputs come from %s; --file gives a file to all inputs", verb, flag, source)
+			return usage.Errorf("%s: --%s is for data files, but the inputs come from %s; --file gives a file to all inputs", verb, flag, source)
 		}
 	}
 	return nil
@@ -154,7 +155,7 @@ func refuseExpandedPattern(isOwn func(args []string) bool) cli.BeforeFunc {
 			return nil
 		}
 		if _, err := os.Lstat(args[0]); err == nil && !isOwn(args) {
-			return cmdline.UsageErrorf("%s: %s takes one value, but %q follows it; put quotes around the pattern, as in %[2]s '*%[4]s'",
+			return usage.Errorf("%s: %s takes one value, but %q follows it; put quotes around the pattern, as in %[2]s '*%[4]s'",
 				c.Command.Name, line[n-2], args[0], filepath.Ext(args[0]))
 		}
 		return nil

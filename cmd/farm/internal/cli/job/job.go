@@ -17,6 +17,7 @@ import (
 	"farm/cmd/farm/internal/remote"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/text/present"
 	"farm/internal/work/taskopts"
 	"farm/internal/work/warning"
@@ -53,10 +54,10 @@ func (a *actions) jobLsCommand() *cli.Command {
 			&cli.IntFlag{Name: "limit", Usage: "list at most `N` jobs", Value: 100, Destination: &f.Limit}),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if f.State != "" && !slices.Contains(view.JobStates, f.State) {
-				return cmdline.UsageErrorf("job list: --state %q is not one of %s", f.State, strings.Join(view.JobStates, ", "))
+				return usage.Errorf("job list: --state %q is not one of %s", f.State, strings.Join(view.JobStates, ", "))
 			}
 			if f.Limit < 1 {
-				return cmdline.UsageErrorf("job list: --limit must be positive")
+				return usage.Errorf("job list: --limit must be positive")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				return a.runJobLs(ctx, conn, f, c.Bool("json"))
@@ -275,7 +276,7 @@ func (a *actions) jobWaitCommand() *cli.Command {
 		Flags: cmdline.ClientFlags(cmdline.DurationFlag("timeout", "wait at most `TIME`, and then end with exit code 3", &timeout)),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if timeout < 0 {
-				return cmdline.UsageErrorf("job wait: --timeout cannot be negative")
+				return usage.Errorf("job wait: --timeout cannot be negative")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				if timeout > 0 {

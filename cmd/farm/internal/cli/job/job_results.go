@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/namespace"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
@@ -57,9 +58,9 @@ func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id s
 	case err != nil:
 		return err
 	case o.outDir != "" && !j.KeepFiles:
-		return cmdline.UsageErrorf("job results: job %s keeps no files", id)
+		return usage.Errorf("job results: job %s keeps no files", id)
 	case o.tag && j.Kind != string(kinds.Command):
-		return cmdline.UsageErrorf("job results: --tag is for the output of commands; for job %s use --with-inputs", id)
+		return usage.Errorf("job results: --tag is for the output of commands; for job %s use --with-inputs", id)
 	}
 	o.mayBeJoined = j.Kind == string(kinds.Program)
 	o.hasFiles = j.Kind == string(kinds.Program) || j.Kind == string(kinds.Command)

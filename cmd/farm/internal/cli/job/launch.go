@@ -9,10 +9,10 @@ import (
 	"iter"
 	"os"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/tables/records"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
@@ -56,7 +56,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) (e
 	defer conn.Close()
 	defer func() { a.leaveEarlierJobs(ctx, conn, o, err) }()
 	if o.detach && a.farm.IsUnread() { // as after a misspelt flag; the repeated pipe would run all inputs a second time
-		return cmdline.UsageErrorf("%s: the next command of the pipe has ended, so this one submits no job", o.verb)
+		return usage.Errorf("%s: the next command of the pipe has ended, so this one submits no job", o.verb)
 	}
 	if err := a.checkAtFarm(ctx, conn, o, src, &in); err != nil {
 		return err
@@ -148,7 +148,7 @@ func (a *actions) connectFor(ctx context.Context, o *jobOptions) (*connect.Conne
 	}
 	if o.noSandbox && !o.hasFleet() && !conn.StartedFarm() {
 		conn.Close()
-		return nil, cmdline.UsageErrorf(`%s: --no-sandbox applies to the workers that this command starts, but the farm runs already; give the flag to "farm dev" or "farm worker"`, o.verb)
+		return nil, usage.Errorf(`%s: --no-sandbox applies to the workers that this command starts, but the farm runs already; give the flag to "farm dev" or "farm worker"`, o.verb)
 	}
 	return conn, nil
 }

@@ -91,7 +91,7 @@ func (o *mapOptions) read(c *cli.Context) error {
 	}
 	for _, flag := range []string{"in", "files"} {
 		if c.NArg() > 1 && c.IsSet(flag) {
-			return cmdline.UsageErrorf("map: unexpected argument %q after the program; put quotes around a pattern: --%s '*.csv'", c.Args().Get(1), flag)
+			return usage.Errorf("map: unexpected argument %q after the program; put quotes around a pattern: --%s '*.csv'", c.Args().Get(1), flag)
 		}
 	}
 	args, err := cmdline.WantArgs(c, least, 1)
@@ -108,19 +108,19 @@ func (o *mapOptions) validate() error {
 	case o.inputs.Preview: // nothing runs, so the job may be incomplete
 		return nil
 	case o.Call == "" && o.Handler == "":
-		return cmdline.UsageErrorf("map: --call is needed: it names the function. For a handler, use --handler")
+		return usage.Errorf("map: --call is needed: it names the function. For a handler, use --handler")
 	case o.Handler != "" && (o.Call != "" || o.Chunk > 1):
-		return cmdline.UsageErrorf("map: a handler gets one input in each task: --handler has no --call and no --chunk")
+		return usage.Errorf("map: a handler gets one input in each task: --handler has no --call and no --chunk")
 	case o.Handler != "" && o.FoldCall == "" && (o.file != "" || len(o.shared) > 0 || o.Engine != "" || o.Strict):
-		return cmdline.UsageErrorf("map: with --handler, FILE.go, --file, --engine and --strict are only for --fold; name the inputs with --in")
+		return usage.Errorf("map: with --handler, FILE.go, --file, --engine and --strict are only for --fold; name the inputs with --in")
 	case o.FoldCall != "" && o.file == "":
-		return cmdline.UsageErrorf("map: --fold needs FILE.go, which declares the function %s", o.FoldCall)
+		return usage.Errorf("map: --fold needs FILE.go, which declares the function %s", o.FoldCall)
 	case o.Chunk < 0 || o.Chunk > tasks.MaxChunk:
-		return cmdline.UsageErrorf("map: --chunk must be 1 to %d", tasks.MaxChunk)
+		return usage.Errorf("map: --chunk must be 1 to %d", tasks.MaxChunk)
 	case o.file == "-" && o.inputs.stdinHasID:
-		return cmdline.UsageErrorf("map: the program and the ID of a job cannot both come from standard input")
+		return usage.Errorf("map: the program and the ID of a job cannot both come from standard input")
 	case o.file == "-" && o.inputs.fromStdin():
-		return cmdline.UsageErrorf("map: program and inputs cannot both come from standard input")
+		return usage.Errorf("map: program and inputs cannot both come from standard input")
 	}
 	if err := o.checkKind(); err != nil {
 		return err
@@ -135,18 +135,18 @@ func (o *mapOptions) checkKind() error {
 	const flags = "--files, --attach, --out-dir, --keep-files, --reuse, --use, --tags and --arch"
 	switch folder := work.IsFolder(o.file); {
 	case o.Handler != "" && folder:
-		return cmdline.UsageErrorf("map: %s is a folder, but the fold of a handler is in a file", o.file)
+		return usage.Errorf("map: %s is a folder, but the fold of a handler is in a file", o.file)
 	case o.Handler != "" && forPrograms:
-		return cmdline.UsageErrorf("map: a handler runs in its worker's own process: %s are for programs", flags)
+		return usage.Errorf("map: a handler runs in its worker's own process: %s are for programs", flags)
 	case !folder && forPrograms:
 		if _, err := os.Stat(o.file); err != nil && o.file != "-" {
 			return usage.MissingFile(err)
 		}
-		return cmdline.UsageErrorf("map: %s is a cell, which has no files and no network, so %s are not for it; %s", o.file, flags, work.ProgramAdvice)
+		return usage.Errorf("map: %s is a cell, which has no files and no network, so %s are not for it; %s", o.file, flags, work.ProgramAdvice)
 	case folder && o.Engine != "" && o.FoldCall == "":
-		return cmdline.UsageErrorf("map: a program is compiled, so --engine is only for its --fold")
+		return usage.Errorf("map: a program is compiled, so --engine is only for its --fold")
 	case files && o.Chunk > 1:
-		return cmdline.UsageErrorf("map: with --files, --attach, --out-dir, --keep-files or --reuse each input has a task of its own; remove --chunk")
+		return usage.Errorf("map: with --files, --attach, --out-dir, --keep-files or --reuse each input has a task of its own; remove --chunk")
 	}
 	return nil
 }

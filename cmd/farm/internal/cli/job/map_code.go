@@ -8,10 +8,10 @@ import (
 	"go/types"
 	"iter"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/api"
 	"farm/internal/base/text/jsonfit"
 	"farm/internal/namespace/jobcode"
@@ -96,7 +96,7 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 	sig, err := a.readFolder(ctx, o)
 	if err == nil && o.FoldCall != "" {
 		if err := o.folder.CheckFoldable(o.Call, sig); err != nil {
-			return fold, cmdline.UsageErrorf("%v", err)
+			return fold, usage.Errorf("%v", err)
 		}
 		fold, err = o.folder.Fold(ctx, a.io, o.Engine, o.FoldCall)
 		if err == nil {
@@ -153,7 +153,7 @@ func (a *actions) applyFindings(o *mapOptions, findings []*api.Finding) error {
 // refuseNew refuses a map, unless it continues a job. For a map with an ID, it leaves that question
 // to the connected farm.
 func (a *actions) refuseNew(o *mapOptions, f *api.Finding) error {
-	refusal := cmdline.UsageErrorf("map: %s", f.Message)
+	refusal := usage.Errorf("map: %s", f.Message)
 	if o.ID == "" {
 		return refusal
 	}

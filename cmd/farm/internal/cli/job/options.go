@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
@@ -104,17 +105,17 @@ func (o *jobOptions) read(c *cli.Context) error {
 func (o *jobOptions) validate() error {
 	switch {
 	case o.detach && o.out != "":
-		return cmdline.UsageErrorf("%s: use either --detach or --out; \"farm job results --out\" writes the results later", o.verb)
+		return usage.Errorf("%s: use either --detach or --out; \"farm job results --out\" writes the results later", o.verb)
 	case o.detach && o.withInputs:
-		return cmdline.UsageErrorf("%s: --detach prints no results; use \"farm job results --with-inputs\" later", o.verb)
+		return usage.Errorf("%s: --detach prints no results; use \"farm job results --with-inputs\" later", o.verb)
 	case o.detach && o.outDir != "":
-		return cmdline.UsageErrorf("%s: --detach writes no files; use \"farm job results --out-dir\" later", o.verb)
+		return usage.Errorf("%s: --detach writes no files; use \"farm job results --out-dir\" later", o.verb)
 	case o.detach && o.hasFleet():
-		return cmdline.UsageErrorf("%s: the workers of %s end with this command, so it cannot --detach; \"farm worker %[2]s\" keeps them running", o.verb, o.slurm.FleetFlag())
+		return usage.Errorf("%s: the workers of %s end with this command, so it cannot --detach; \"farm worker %[2]s\" keeps them running", o.verb, o.slurm.FleetFlag())
 	case o.Handler != "" && o.hasFleet():
-		return cmdline.UsageErrorf("%s: a handler runs in a program of your own, which %s cannot start", o.verb, o.slurm.FleetFlag())
+		return usage.Errorf("%s: a handler runs in a program of your own, which %s cannot start", o.verb, o.slurm.FleetFlag())
 	case o.withInputs && o.FoldCall != "" && o.out == "":
-		return cmdline.UsageErrorf("%s: --fold prints only its own value, so --with-inputs needs --out FILE", o.verb)
+		return usage.Errorf("%s: --fold prints only its own value, so --with-inputs needs --out FILE", o.verb)
 	}
 	if err := connect.RefuseGroup(o.FoldNamespace, "a fold combines all results in one"); err != nil {
 		return err

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cli/work"
-	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/text/present"
 	"farm/internal/work/warning"
 	"farm/tasks"
@@ -46,7 +45,7 @@ func (r *resultFile) tellNotice(notice string) {
 	matters := len(r.side.noticed) == 0 || strings.HasPrefix(notice, "warning: ")
 	isNew := !slices.Contains(r.side.noticed, start)
 	if matters && isNew && len(r.side.noticed) < maxNotices {
-		r.io.Message("%s", console.Visible(notice))
+		r.io.Message("%s", present.Visible(notice))
 		r.side.noticed = append(r.side.noticed, start)
 	}
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/namespace/jobcode"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
@@ -106,7 +106,7 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 	}
 	output, err := a.outputOf(o.out)
 	if err != nil {
-		return nil, cmdline.UsageErrorf("--out %s: %v", o.out, err)
+		return nil, usage.Errorf("--out %s: %v", o.out, err)
 	}
 	r.format = output.Format
 	if r.format == records.XLSX {
@@ -115,7 +115,7 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 		}
 	}
 	if r.file, err = tablefile.CreateOutput(o.out, output); err != nil {
-		return nil, cmdline.UsageErrorf("%v", err)
+		return nil, usage.Errorf("%v", err)
 	}
 	r.to, r.plain = r.file, o.asText(r.format)
 	if output.IsTable() && a.io.Template == nil { // a template produces the rows itself

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/chunk/bundle"
 	"farm/internal/command/shell"
 	"farm/tasks"
@@ -37,7 +37,7 @@ func (o *runOptions) refuseLostAppends(ctx context.Context) {
 	}
 	o.check = func(ctx context.Context, conn *connect.Connection) error {
 		if lacking != "" && !o.continuesJob(ctx, conn) {
-			return cmdline.UsageErrorf("run: the command appends to %q, but that file does not travel, so each run would begin an empty one. "+
+			return usage.Errorf("run: the command appends to %q, but that file does not travel, so each run would begin an empty one. "+
 				"To append to your file, use --here without --out-dir; to collect the rows, leave out >> and append farm's own output; for a new file, write >", lacking)
 		}
 		if check == nil {

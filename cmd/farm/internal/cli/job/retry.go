@@ -12,6 +12,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/command/named"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
@@ -48,7 +49,7 @@ func (a *actions) jobRetryCommand() *cli.Command {
 				return err
 			}
 			if o.Timeout != 0 && o.attemptTimeout != 0 {
-				return cmdline.UsageErrorf("job retry: use either --timeout or --attempt-timeout")
+				return usage.Errorf("job retry: use either --timeout or --attempt-timeout")
 			}
 			return cmdline.ForEach(named.WithCheckedRetries(ctx, ignored), a.io, args, func(ctx context.Context, id string) (func() error, error) {
 				return a.retryJob(ctx, conn, c, &o, id)

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/cli/connect"
-	"farm/cmd/farm/internal/view/console"
 	"farm/cmd/farm/internal/view/datafile"
 	"farm/internal/base/text/present"
 )
@@ -76,7 +75,7 @@ func (a *actions) tellWhatRuns(ctx context.Context, o *runOptions, in datafile.I
 	reused := len(inputs) - len(sentences)
 	sentences = append(sentences, fmt.Sprintf("would reuse %d %s, and compute %d", reused, present.Noun(reused, "input"), len(sentences)))
 	for _, sentence := range append(sentences, run.Doubts()...) {
-		a.io.Message("%s", console.Visible(sentence))
+		a.io.Message("%s", present.Visible(sentence))
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/command/argv"
 	"farm/internal/command/here"
 	"farm/internal/command/shell"
@@ -103,25 +104,25 @@ func (o *runOptions) read(c *cli.Context) error {
 func (o *runOptions) validate() (err error) {
 	switch {
 	case len(o.Command) == 0:
-		return cmdline.UsageErrorf("run: the command is missing; write it after --, as in: farm run -- uname -a")
+		return usage.Errorf("run: the command is missing; write it after --, as in: farm run -- uname -a")
 	case slices.Contains(o.Command, ":::") || slices.Contains(o.Command, "::::"):
-		return cmdline.UsageErrorf("run: farm has no :::; name the inputs before the command, with --files PATTERN, --grid NAME=a,b,c or --in FILE")
+		return usage.Errorf("run: farm has no :::; name the inputs before the command, with --files PATTERN, --grid NAME=a,b,c or --in FILE")
 	case o.FoldCall == "" && (o.foldFile != "" || o.Strict):
-		return cmdline.UsageErrorf("run: --fold-source and --strict are only for --fold NS:FUNC")
+		return usage.Errorf("run: --fold-source and --strict are only for --fold NS:FUNC")
 	case o.Shell && o.Bash:
-		return cmdline.UsageErrorf("run: use either --shell or --bash")
+		return usage.Errorf("run: use either --shell or --bash")
 	case o.foldFile == "-":
-		return cmdline.UsageErrorf("run: --fold-source needs a file")
+		return usage.Errorf("run: --fold-source needs a file")
 	case o.tag && (o.json || o.withInputs):
-		return cmdline.UsageErrorf("run: --tag is for plain output; --with-inputs puts the inputs into JSON and tables")
+		return usage.Errorf("run: --tag is for plain output; --with-inputs puts the inputs into JSON and tables")
 	case o.Here && o.Speculate != nil && *o.Speculate:
-		return cmdline.UsageErrorf("run: %v", here.ErrSpeculation)
+		return usage.Errorf("run: %v", here.ErrSpeculation)
 	case o.Here && (o.outDir != "" || o.KeepFiles):
-		return cmdline.UsageErrorf("run: with --here the files stay where the command writes them, so leave out --out-dir and --keep-files")
+		return usage.Errorf("run: with --here the files stay where the command writes them, so leave out --out-dir and --keep-files")
 	case slices.Contains(o.IgnoreChanges, ""):
-		return cmdline.UsageErrorf("run: --ignore-changes needs a path or a pattern")
+		return usage.Errorf("run: --ignore-changes needs a path or a pattern")
 	case o.tag && o.detach:
-		return cmdline.UsageErrorf("run: --detach prints no results; use \"farm job results --tag\" later")
+		return usage.Errorf("run: --detach prints no results; use \"farm job results --tag\" later")
 	}
 	if o.template, err = shell.Template(o.Command, o.Shell, o.Bash); err != nil {
 		return templateError(err)

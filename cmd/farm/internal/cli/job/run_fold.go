@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/namespace"
 	"farm/tasks"
 )
@@ -50,6 +50,6 @@ func (o *runOptions) checkFoldFunction(ctx context.Context, conn *connect.Connec
 	if err != nil || slices.ContainsFunc(variables, func(v namespace.VarInfo) bool { return v.Name == o.FoldCall && strings.HasPrefix(v.Type, "func") }) {
 		return err
 	}
-	return cmdline.UsageErrorf("run: namespace %s has no function %s; name the file that declares it with --fold-source FILE.go, or first run \"farm submit --ns %s FILE.go\"",
+	return usage.Errorf("run: namespace %s has no function %s; name the file that declares it with --fold-source FILE.go, or first run \"farm submit --ns %s FILE.go\"",
 		o.FoldNamespace, o.FoldCall, o.FoldNamespace)
 }

@@ -10,10 +10,11 @@ import (
 	"os"
 	"slices"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/base/text/present"
 	"farm/internal/command/argv"
 	"farm/internal/tables/records"
 	"farm/internal/work/warning"
@@ -96,7 +97,7 @@ func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, er
 		}
 		number++
 		if a.io.OutTerm {
-			line = console.Visible(line)
+			line = present.Visible(line)
 		}
 		fmt.Fprintln(a.io.Out, line)
 	}
@@ -152,5 +153,5 @@ func templateError(err error) error {
 	if errors.Is(err, argv.ErrLimit) {
 		return fmt.Errorf("%w: %w", tasks.ErrLimit, err)
 	}
-	return cmdline.UsageErrorf("run: %v", err)
+	return usage.Errorf("run: %v", err)
 }

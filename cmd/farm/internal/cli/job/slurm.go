@@ -13,10 +13,10 @@ import (
 	"sync"
 	"time"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/remote"
 	"farm/cmd/farm/internal/remote/slurm"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
@@ -37,7 +37,7 @@ func (o *jobOptions) requireSlurm() error {
 	labels := o.slurm.Labels()
 	maps.Copy(labels, o.Labels)
 	if !maps.Equal(labels, o.slurm.Labels()) || len(o.Grants) > 0 {
-		return cmdline.UsageErrorf(`%s: the workers of --slurm have no grants and no further labels; "farm worker --slurm" can have both`, o.verb)
+		return usage.Errorf(`%s: the workers of --slurm have no grants and no further labels; "farm worker --slurm" can have both`, o.verb)
 	}
 	o.Labels = labels
 	return nil
@@ -48,9 +48,9 @@ func (o *jobOptions) checkOwnAllocation() error {
 	switch {
 	case !o.ownAllocation:
 	case !o.slurm.Used:
-		return cmdline.UsageErrorf("%s: --own-allocation needs --slurm", o.verb)
+		return usage.Errorf("%s: --own-allocation needs --slurm", o.verb)
 	case o.Speculate != nil && *o.Speculate:
-		return cmdline.UsageErrorf("%s: --speculate needs idle workers, and --own-allocation keeps none; --timeout with --retries repeats a slow input", o.verb)
+		return usage.Errorf("%s: --speculate needs idle workers, and --own-allocation keeps none; --timeout with --retries repeats a slow input", o.verb)
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connecti
 	if first.Labels[remote.OwnLabel] == remote.OwnValue {
 		o.useOwnAllocations()
 	} else if o.ownAllocation {
-		return cmdline.UsageErrorf("%s: job %s began without --own-allocation, and would keep its results from shared workers: "+
+		return usage.Errorf("%s: job %s began without --own-allocation, and would keep its results from shared workers: "+
 			"use another --id, with which the work would run twice", o.verb, o.ID)
 	}
 	if hash, has := first.Labels[remote.OptionsLabel]; has {
@@ -164,7 +164,7 @@ func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connecti
 		return slices.ContainsFunc(s.Nodes, func(n tasks.NodeStatus) bool { return n.ID == w.Node })
 	}
 	if slices.ContainsFunc(s.Workers, isOfNode) {
-		return cmdline.UsageErrorf(`%s: job %s began without --slurm, so its inputs would also run on the nodes of the farm: `+
+		return usage.Errorf(`%s: job %s began without --slurm, so its inputs would also run on the nodes of the farm: `+
 			`start "farm dev --no-work" first, or use another --id, with which the work would run twice`, o.verb, o.ID)
 	}
 	return nil

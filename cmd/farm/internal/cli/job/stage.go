@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/text/present"
 	"farm/internal/work/names"
 	"farm/tasks"
@@ -58,14 +59,14 @@ func (o *jobOptions) readStage(c *cli.Context) error {
 	in.fromFarm = len(o.From) > 0 || (o.getsProducts && o.verb == "map")
 	switch {
 	case slices.Contains(o.earlierJobs(), ""):
-		return cmdline.UsageErrorf("%s: the ID of an earlier job is empty; the command that was to print it has failed", o.verb)
+		return usage.Errorf("%s: the ID of an earlier job is empty; the command that was to print it has failed", o.verb)
 	case !in.fromFarm:
 		return nil
 	case in.named && len(o.From) > 0:
-		return cmdline.UsageErrorf("%s: --from takes the inputs of the earlier job, so leave out --in, --files and --grid; "+
+		return usage.Errorf("%s: --from takes the inputs of the earlier job, so leave out --in, --files and --grid; "+
 			"--from-all and --after go with inputs of a command's own", o.verb)
 	case in.named:
-		return cmdline.UsageErrorf("map: with --from-all the function gets the results in place of an input, so leave out --in, --files and --grid; " +
+		return usage.Errorf("map: with --from-all the function gets the results in place of an input, so leave out --in, --files and --grid; " +
 			"--from adds the result of each input of another job")
 	}
 	return refuseDataFlags(o.verb, c, "an earlier job")
@@ -92,7 +93,7 @@ func (a *actions) followPipe(ctx context.Context, o *jobOptions) (release func()
 	case !o.inputs.stdinHasID:
 		return func() {}, nil
 	case o.inputs.fromStdin():
-		return nil, cmdline.UsageErrorf("%s: standard input has the ID of the earlier job, so name the inputs with --in FILE, --files or --grid, "+
+		return nil, usage.Errorf("%s: standard input has the ID of the earlier job, so name the inputs with --in FILE, --files or --grid, "+
 			"or take those of that job with --from", o.verb)
 	case o.noSandbox: // it needs a farm of its own
 		return func() {}, read()
@@ -103,7 +104,7 @@ func (a *actions) followPipe(ctx context.Context, o *jobOptions) (release func()
 // readID returns the one word on standard input.
 func (a *actions) readID(ctx context.Context, verb string) (string, error) {
 	if a.io.InTerm {
-		return "", cmdline.UsageErrorf("%s: - reads the ID of a job from a pipe, as in: farm run --detach ... | farm %[1]s --from - ...", verb)
+		return "", usage.Errorf("%s: - reads the ID of a job from a pipe, as in: farm run --detach ... | farm %[1]s --from - ...", verb)
 	}
 	var data []byte
 	done := make(chan error, 1)
@@ -122,9 +123,9 @@ func (a *actions) readID(ctx context.Context, verb string) (string, error) {
 	}
 	switch words := strings.Fields(string(data)); {
 	case len(words) == 0:
-		return "", cmdline.UsageErrorf("%s: standard input has no ID of a job, so nothing runs; the command before this one must succeed, with --detach", verb)
+		return "", usage.Errorf("%s: standard input has no ID of a job, so nothing runs; the command before this one must succeed, with --detach", verb)
 	case len(words) > 1 || strings.HasPrefix(words[0], "{"):
-		return "", cmdline.UsageErrorf("%s: standard input must have only the ID of one job, but begins with %s; "+
+		return "", usage.Errorf("%s: standard input must have only the ID of one job, but begins with %s; "+
 			"the command before this one needs --detach, without --json or --preview", verb, names.Quote(strings.TrimSpace(string(data))))
 	default:
 		return words[0], nil
@@ -140,7 +141,7 @@ func (a *actions) checkStage(ctx context.Context, conn *connect.Connection, o *j
 			return nil //nolint:nilerr // the map explains it
 		}
 		if o.hasFleet() && j.Finished.IsZero() {
-			return cmdline.UsageErrorf(`%s: the workers of %s would serve only this stage, but job %s has not ended. Start "farm worker %[2]s" for the whole `+
+			return usage.Errorf(`%s: the workers of %s would serve only this stage, but job %s has not ended. Start "farm worker %[2]s" for the whole `+
 				`pipeline and leave the flag out here, or run the earlier stages to their end first`, o.verb, o.slurm.FleetFlag(), id)
 		}
 		if i == 0 && len(o.From) > 0 {

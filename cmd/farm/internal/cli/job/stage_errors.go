@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cli/connect"
-	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/text/present"
 	"farm/internal/work/warning"
 	"farm/tasks"
@@ -29,7 +28,7 @@ func skippedError(ctx context.Context, conn *connect.Connection, stage string, p
 		return fmt.Errorf("job %s lacks results, because %s was cancelled in job %s; %s", stage, describeFailed(cause), job, retry)
 	}
 	if j, err := conn.InspectJob(ctx, job); err == nil { // a generated ID does not tell the user which stage it is
-		job += " (" + console.Visible(shortenText(cmp.Or(j.Command, j.Call))) + ")"
+		job += " (" + present.Visible(shortenText(cmp.Or(j.Command, j.Call))) + ")"
 	}
 	reason := failureText(cause.Err)
 	if cause.Err != nil && cause.Err.Kind == "exit" { // its message has that word

@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/tables/grid"
 	"farm/internal/tables/records"
 )
@@ -90,7 +91,7 @@ func (s *sweep) open(streams *console.Streams, o *records.ReaderOptions) (in dat
 		axes = slices.Insert(slices.Clone(axes), 0, grid.Texts(nameOfPath(t, names), paths))
 		names = slices.Insert(names, 0, axes[0].Name)
 		if c, err := records.NewColumns(names, t, nil); err == nil && c.Type(0).Kind != records.String && c.Type(0).Kind != records.Any {
-			return in, cmdline.UsageErrorf("--files: the function gets the path of each file, so it must take a string and not %s; os.ReadFile reads the file", c.Type(0).Name)
+			return in, usage.Errorf("--files: the function gets the path of each file, so it must take a string and not %s; os.ReadFile reads the file", c.Type(0).Name)
 		}
 	}
 	g, err := grid.New(axes, grid.Options{Type: t, AsText: s.asText, Missing: o.Missing, DurationUnit: o.DurationUnit})
@@ -101,7 +102,7 @@ func (s *sweep) open(streams *console.Streams, o *records.ReaderOptions) (in dat
 		err = t.RequireValues(names, o.Zero)
 	}
 	if err != nil {
-		return in, cmdline.UsageErrorf("%s: %v", s.flag(), err)
+		return in, usage.Errorf("%s: %v", s.flag(), err)
 	}
 	if len(s.patterns) > 0 {
 		s.filesOf = func(input json.RawMessage) ([]string, error) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/cli/connect"
-	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
@@ -52,7 +52,7 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 			w.last.Store(j)
 			stages := append(connect.StagesBefore(j), j)
 			if len(stages) > 1 && !a.io.CanReplaceLine() && time.Since(begun) > quietStart && plain.due(stages, time.Now()) {
-				a.io.Message("%s", console.Visible(plain.told))
+				a.io.Message("%s", present.Visible(plain.told))
 			}
 			for _, stage := range stages {
 				notes[stage.ID] = cmp.Or(notes[stage.ID], &stuckNotes{})
@@ -60,7 +60,7 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 					a.io.Message("%s", stage.WaitText())
 				}
 				for _, s := range late.due(stage.Stragglers()) {
-					a.io.Message("%s; %s", console.Visible(s.String()), s.Remedy())
+					a.io.Message("%s; %s", present.Visible(s.String()), s.Remedy())
 				}
 			}
 		}

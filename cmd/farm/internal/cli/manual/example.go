@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/usage"
 	included "farm/examples"
 	"farm/tasks"
 )
@@ -44,7 +45,7 @@ func ExampleNames() (names []string) {
 func (a *actions) runExample(name string) error {
 	i := slices.Index(ExampleNames(), name)
 	if i < 0 {
-		return cmdline.UsageErrorf("example: %q is not one of %s", name, strings.Join(ExampleNames(), ", "))
+		return usage.Errorf("example: %q is not one of %s", name, strings.Join(ExampleNames(), ", "))
 	}
 	files, err := filesOfExample(name)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 )
 
 // These are numbers of columns.
@@ -96,7 +97,7 @@ func (t *terminal) wrap(first, further, mark string, words []string) {
 		if i < len(words)-1 {
 			width -= len(mark)
 		}
-		if longer := line + " " + words[i]; console.Columns(longer) <= width {
+		if longer := line + " " + words[i]; present.Columns(longer) <= width {
 			line = longer
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/remote"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/resources"
 	"farm/internal/worker"
 )
@@ -53,7 +54,7 @@ func allowFlags(a *worker.Allowance) []cli.Flag {
 // checkHidden returns an error if nothing would keep commands from the paths of --hide.
 func checkHidden(c *cli.Context) error {
 	if c.Bool("no-sandbox") && c.IsSet("hide") {
-		return cmdline.UsageErrorf("--hide needs the sandbox: remove it or --no-sandbox")
+		return usage.Errorf("--hide needs the sandbox: remove it or --no-sandbox")
 	}
 	return nil
 }

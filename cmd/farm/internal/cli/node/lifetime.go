@@ -12,6 +12,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/agent"
 	"farm/internal/agent/leaderstream"
 	"farm/internal/agent/leaderstream/uplink"
@@ -57,19 +58,19 @@ func (o *lifeOptions) validateLife(c *cli.Context) error {
 	}
 	seconds, err := strconv.ParseUint(text, 10, 40)
 	if err != nil {
-		return cmdline.UsageErrorf("%s is %.40q, but must be a time in seconds since 1970: remove it, or set --lifetime", batch.EndVariable, text)
+		return usage.Errorf("%s is %.40q, but must be a time in seconds since 1970: remove it, or set --lifetime", batch.EndVariable, text)
 	}
 	end := time.Unix(int64(seconds), 0)
 	o.lifetime, o.slurmJob = min(end.Sub(o.born), maxWorkerTime), os.Getenv("SLURM_JOB_ID")
 	if o.lifetime < minWorkerTime {
-		return cmdline.UsageErrorf("%s says that the allocation is over at %s: if it lasts longer, set --lifetime", batch.EndVariable, end.UTC().Format(time.RFC3339))
+		return usage.Errorf("%s says that the allocation is over at %s: if it lasts longer, set --lifetime", batch.EndVariable, end.UTC().Format(time.RFC3339))
 	}
 	return nil
 }
 
 func checkWorkerTime(flag string, d time.Duration) error {
 	if d != 0 && (d < minWorkerTime || d > maxWorkerTime) {
-		return cmdline.UsageErrorf("--%s must be between %v and %d days, or 0 for no limit, not %v", flag, minWorkerTime, maxWorkerTime/(24*time.Hour), d)
+		return usage.Errorf("--%s must be between %v and %d days, or 0 for no limit, not %v", flag, minWorkerTime, maxWorkerTime/(24*time.Hour), d)
 	}
 	return nil
 }

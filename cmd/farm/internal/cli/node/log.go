@@ -10,6 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 )
 
 // logOptions are the settings of the log of a node or worker.
@@ -31,10 +32,10 @@ func (o *logOptions) logFlags() []cli.Flag {
 func (o *logOptions) logger(verb string, s *console.Streams) (*slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
-		return nil, cmdline.UsageErrorf("%s: --log-level %q is not debug, info, warn or error", verb, o.logLevel)
+		return nil, usage.Errorf("%s: --log-level %q is not debug, info, warn or error", verb, o.logLevel)
 	}
 	if o.logFormat != "text" && o.logFormat != "json" {
-		return nil, cmdline.UsageErrorf("%s: --log-format %q is not text or json", verb, o.logFormat)
+		return nil, usage.Errorf("%s: --log-format %q is not text or json", verb, o.logFormat)
 	}
 	direct := slog.New(o.handler(s.Err, slog.LevelWarn))
 	o.logQueue = &lineQueue{to: s.Err, onDropped: func(lines int) {

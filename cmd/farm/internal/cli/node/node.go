@@ -18,6 +18,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/memory/gcpace"
 	"farm/internal/work/resources/offer"
 	"farm/replica"
@@ -127,7 +128,7 @@ func (o *nodeOptions) validate(c *cli.Context, s *console.Streams) error {
 		o.Join, joinErr = connect.SplitAddrs(c.String("join"))
 	}
 	if o.NoWork && (o.Slots != 0 || len(o.Labels) > 0) {
-		workErr = cmdline.UsageErrorf("a node with --no-work has no slots and labels: remove --slots and --label")
+		workErr = usage.Errorf("a node with --no-work has no slots and labels: remove --slots and --label")
 	}
 	o.defaultAddrs = !c.IsSet("listen") && !c.IsSet("raft")
 	o.defaultSample = !c.IsSet("trace-sample")

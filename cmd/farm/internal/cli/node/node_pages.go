@@ -8,9 +8,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/dashboard"
 	"farm/cmd/farm/internal/httpapi"
+	"farm/cmd/farm/internal/view/usage"
 )
 
 // pageOptions are the settings of the dashboard that a node serves.
@@ -35,7 +35,7 @@ func (o *nodeOptions) setUpPages() error {
 	if o.dashboardURL != "" {
 		var err error
 		if public, err = dashboard.ParseURL(o.dashboardURL); err != nil {
-			return cmdline.UsageErrorf("node: --dashboard-url: %v", err)
+			return usage.Errorf("node: --dashboard-url: %v", err)
 		}
 	}
 	o.Pages = func(ctx context.Context, api string) http.Handler {

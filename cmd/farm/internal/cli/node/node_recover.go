@@ -6,6 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/replica"
 )
 
@@ -23,7 +24,7 @@ func (a *actions) nodeRecoverCommand() *cli.Command {
 		},
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if c.String("data") == "" {
-				return cmdline.UsageErrorf("node recover: --data is needed")
+				return usage.Errorf("node recover: --data is needed")
 			}
 			lost := strings.FieldsFunc(c.String("lost"), func(r rune) bool { return r == ',' || r == ' ' })
 			if err := replica.Recover(c.Context, c.String("data"), lost); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cli/cmdline"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/disk"
 	"farm/internal/tables/scan"
 )
@@ -75,9 +76,9 @@ func findFlag(flags []cli.Flag, name string) cli.Flag {
 // to its form in the source.
 func unknownSetting(flags []cli.Flag, origin, name string, spell func(string) string) error {
 	if similar := cmdline.SimilarFlag(flags, name); similar != "" {
-		return cmdline.UsageErrorf("%s is not a setting; did you mean %s?", origin, spell(similar))
+		return usage.Errorf("%s is not a setting; did you mean %s?", origin, spell(similar))
 	}
-	return cmdline.UsageErrorf("%s is not a setting", origin)
+	return usage.Errorf("%s is not a setting", origin)
 }
 
 func environmentSettings(prefix string, flags []cli.Flag, environment []string) (settings []nodeSetting, ignored []error) {
@@ -103,20 +104,20 @@ func environmentSettings(prefix string, flags []cli.Flag, environment []string) 
 func fileSettings(flags []cli.Flag, path string) ([]nodeSetting, error) {
 	table, err := readSettingsFile(path)
 	if syntax, ok := errors.AsType[toml.ParseError](err); ok {
-		return nil, cmdline.UsageErrorf(`%s:%d: %s (a setting has the form name = "value")`, path, syntax.Position.Line, syntax.Message)
+		return nil, usage.Errorf(`%s:%d: %s (a setting has the form name = "value")`, path, syntax.Position.Line, syntax.Message)
 	} else if err != nil {
-		return nil, cmdline.UsageErrorf("--config: %v", err)
+		return nil, usage.Errorf("--config: %v", err)
 	}
 	var settings []nodeSetting
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		s := nodeSetting{flag: findFlag(flags, key), origin: path + ": " + key}
 		if _, section := table[key].(map[string]any); section {
-			errs = append(errs, cmdline.UsageErrorf(`%s is a table, but settings have the form name = "value" or name = ["a", "b"]`, s.origin))
+			errs = append(errs, usage.Errorf(`%s is a table, but settings have the form name = "value" or name = ["a", "b"]`, s.origin))
 		} else if s.flag == nil {
 			errs = append(errs, unknownSetting(flags, s.origin, key, strings.ToLower))
 		} else if s.values, err = flagValues(s.flag, table[key]); err != nil {
-			errs = append(errs, cmdline.UsageErrorf("%s %v", s.origin, err))
+			errs = append(errs, usage.Errorf("%s %v", s.origin, err))
 		} else {
 			settings = append(settings, s)
 		}
@@ -198,14 +199,14 @@ func applySettings(c *cli.Context, settings []nodeSetting) error {
 func (s nodeSetting) apply(c *cli.Context) error {
 	name := s.flag.Names()[0]
 	if c.IsSet(name) {
-		return cmdline.UsageErrorf("%s sets --%s a second time", s.origin, name)
+		return usage.Errorf("%s sets --%s a second time", s.origin, name)
 	}
 	for _, value := range s.values {
 		if err := c.Set(name, value); err != nil {
 			if _, explains := s.flag.(*cli.GenericFlag); explains {
-				return cmdline.UsageErrorf("%s %v", s.origin, err)
+				return usage.Errorf("%s %v", s.origin, err)
 			}
-			return cmdline.UsageErrorf("%s needs %s, not %q", s.origin, expectedValue(s.flag), value)
+			return usage.Errorf("%s needs %s, not %q", s.origin, expectedValue(s.flag), value)
 		}
 	}
 	return nil

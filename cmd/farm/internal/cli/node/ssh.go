@@ -16,6 +16,8 @@ import (
 	"farm/cmd/farm/internal/remote"
 	"farm/cmd/farm/internal/remote/tunnel"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/base/text/present"
 	"farm/internal/credential"
 	"farm/internal/work/kinds"
 )
@@ -79,11 +81,11 @@ func (o *sshOptions) passedFlags(c *cli.Context) (args []string) {
 func checkFleet(c *cli.Context, flag string) error {
 	switch {
 	case c.IsSet("token") || c.IsSet("token-file"):
-		return cmdline.UsageErrorf("worker: %s creates the token of its workers, and takes no --token or --token-file; it uses your login or FARM_TOKEN", flag)
+		return usage.Errorf("worker: %s creates the token of its workers, and takes no --token or --token-file; it uses your login or FARM_TOKEN", flag)
 	case c.IsSet("name"):
-		return cmdline.UsageErrorf("worker: %s names each worker after its host, and takes no --name", flag)
+		return usage.Errorf("worker: %s names each worker after its host, and takes no --name", flag)
 	case c.Bool("check"):
-		return cmdline.UsageErrorf("worker: --check examines only this machine, so it does not go with %s", flag)
+		return usage.Errorf("worker: --check examines only this machine, so it does not go with %s", flag)
 	}
 	return nil
 }
@@ -133,7 +135,7 @@ func printsMessages(c *cli.Context, s *console.Streams) bool {
 func (o *workerOptions) useMessages(c *cli.Context, cfg *remote.Config) {
 	cfg.Notify = func(n remote.Notice) {
 		if o.log.Enabled(c.Context, n.Level) {
-			fmt.Fprintf(o.logQueue, "farm: %s\n", console.Visible(n.String()))
+			fmt.Fprintf(o.logQueue, "farm: %s\n", present.Visible(n.String()))
 		}
 	}
 	if !c.IsSet("log-level") {
@@ -154,7 +156,7 @@ func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	defer out.flush()
 	cfg := remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c), NeedsSandbox: c.IsSet("hide"),
 		Notify: func(n remote.Notice) { o.log.Log(c.Context, n.Level, n.String()) },
-		Ready:  func(host, line string) { fmt.Fprintf(out, "%s host=%s\n", console.Visible(line), host) }}
+		Ready:  func(host, line string) { fmt.Fprintf(out, "%s host=%s\n", present.Visible(line), host) }}
 	if o.slurm.Used {
 		o.addSlurm(c, &cfg)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/remote/tunnel"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/worker"
 )
 
@@ -36,7 +37,7 @@ func (a *actions) runWorkerRole(c *cli.Context, o *workerOptions) error {
 // all output.
 func (a *actions) runBehindTunnel(c *cli.Context, o *workerOptions, unprepared []error) (err error) {
 	if o.tunnel, err = tunnel.Inherit(); err != nil {
-		return cmdline.UsageErrorf("%v", err)
+		return usage.Errorf("%v", err)
 	}
 	if o.tunnel.Token != "" {
 		if err := c.Set("token", o.tunnel.Token); err != nil {

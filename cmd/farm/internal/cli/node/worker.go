@@ -18,6 +18,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/agent/leaderstream/uplink"
 	"farm/internal/api"
 	"farm/internal/base/memory/gcpace"
@@ -146,18 +147,18 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 	o.offer, o.slots = o.machine.Complete(o.offer, o.slots, offer.WorkerReserve)
 	switch {
 	case offerErr != nil:
-		limitErr = cmdline.UsageErrorf("%v", offerErr)
+		limitErr = usage.Errorf("%v", offerErr)
 	case o.patience < 0 || o.patience > maxWorkerPatience:
-		limitErr = cmdline.UsageErrorf("--patience must be 0 to %v, not %v", maxWorkerPatience, o.patience)
+		limitErr = usage.Errorf("--patience must be 0 to %v, not %v", maxWorkerPatience, o.patience)
 	case o.slots < 0 || o.slots > tasks.MaxSlots:
-		limitErr = cmdline.UsageErrorf("a worker can have 1 to %d slots, not %d", tasks.MaxSlots, o.slots)
+		limitErr = usage.Errorf("a worker can have 1 to %d slots, not %d", tasks.MaxSlots, o.slots)
 	case len(o.labels) > maxWorkerLabels:
-		limitErr = cmdline.UsageErrorf("the worker has %d labels; the limit is %d", len(o.labels), maxWorkerLabels)
+		limitErr = usage.Errorf("the worker has %d labels; the limit is %d", len(o.labels), maxWorkerLabels)
 	case o.drainTimeout <= 0:
-		limitErr = cmdline.UsageErrorf("--drain-timeout must be more than 0, not %v", o.drainTimeout)
+		limitErr = usage.Errorf("--drain-timeout must be more than 0, not %v", o.drainTimeout)
 	}
 	if err := o.allow.Check(o.token != nil || tokenErr != nil); err != nil {
-		allowErr = cmdline.UsageErrorf("%v", err)
+		allowErr = usage.Errorf("%v", err)
 	}
 	return errors.Join(tokenErr, joinErr, logErr, limitErr, allowErr, checkHidden(c), o.validateLife(c), names.Name.Check("worker name", o.name))
 }

@@ -9,6 +9,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/disk/datafolder"
 	"farm/internal/credential"
 	"farm/localfarm"
@@ -24,28 +25,28 @@ func (o *workerOptions) findFarm(c *cli.Context) (err error) {
 	const advice = `name a node of the farm with --join HOST:PORT; "farm node list" shows the addresses`
 	if list := os.Getenv(cmdline.AddrEnv); list != "" && !c.IsSet("join") {
 		if o.join, err = connect.SplitAddrs(list); err != nil {
-			return cmdline.UsageErrorf("worker: %s: %v: %s", cmdline.AddrEnv, err, advice)
+			return usage.Errorf("worker: %s: %v: %s", cmdline.AddrEnv, err, advice)
 		}
 		return nil
 	}
 	hasSettings := slices.ContainsFunc([]string{"join", "config", "token", "token-file"}, c.IsSet)
 	if hasSettings {
-		return cmdline.UsageErrorf("worker: %s", advice)
+		return usage.Errorf("worker: %s", advice)
 	}
 	dir, _ := datafolder.FindLocal()
 	local, err := localfarm.Attach(c.Context, dir)
 	if errors.Is(err, localfarm.ErrNotRunning) {
-		return cmdline.UsageErrorf(`worker: start "farm dev" in this folder, or %s`, advice)
+		return usage.Errorf(`worker: start "farm dev" in this folder, or %s`, advice)
 	}
 	if err != nil {
-		return cmdline.UsageErrorf("worker: %v: %s", err, advice)
+		return usage.Errorf("worker: %v: %s", err, advice)
 	}
 	defer local.Release()
 	if local.Gated {
-		return cmdline.UsageErrorf(`worker: the farm of this folder ends with the command that has started it: use "farm dev", or %s`, advice)
+		return usage.Errorf(`worker: the farm of this folder ends with the command that has started it: use "farm dev", or %s`, advice)
 	}
 	if own, _ := os.Hostname(); local.Host != "" && local.Host != own {
-		return cmdline.UsageErrorf(`worker: the farm of this folder runs on the machine %s: use "farm worker --ssh" there`, local.Host)
+		return usage.Errorf(`worker: the farm of this folder runs on the machine %s: use "farm worker --ssh" there`, local.Host)
 	}
 	o.join = local.Addrs
 	o.token = credential.Announced(dir, local.Addrs)

@@ -12,6 +12,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/jupyter"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/names"
 )
 
@@ -34,14 +35,14 @@ func (a *actions) installCommand() *cli.Command {
 
 func (a *actions) runInstall(name, environment, addr, nsPrefix string) error {
 	if err := names.Name.Check("name of the kernel", name); err != nil {
-		return cmdline.UsageErrorf("%v", err)
+		return usage.Errorf("%v", err)
 	}
 	program, err := commandPath()
 	if err != nil {
 		return err
 	}
 	if isFromGoRun(program) {
-		return cmdline.UsageErrorf(`the go command will remove %s, so Jupyter could not start it: run "go install ./cmd/farm", and then "farm jupyter install"`, program)
+		return usage.Errorf(`the go command will remove %s, so Jupyter could not start it: run "go install ./cmd/farm", and then "farm jupyter install"`, program)
 	}
 	argv := []string{program, "jupyter", "kernel", "--ns-prefix", nsPrefix}
 	if addr != "" {

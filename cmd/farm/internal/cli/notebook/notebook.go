@@ -9,6 +9,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/jupyter"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/names"
 )
 
@@ -46,7 +47,7 @@ func prefixFlag() cli.Flag {
 	return &cli.StringFlag{Name: "ns-prefix", Value: "notebook-", Usage: "begin the names of the notebooks' namespaces with `TEXT`, for a token that is limited to a pattern",
 		Action: func(_ *cli.Context, prefix string) error {
 			if err := names.Name.UpTo(jupyter.MaxPrefix).Check("prefix", prefix); err != nil {
-				return cmdline.UsageErrorf("--ns-prefix: %v", err)
+				return usage.Errorf("--ns-prefix: %v", err)
 			}
 			return nil
 		}}

@@ -8,6 +8,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/tables/npy"
 	"farm/internal/work/warning"
 	"farm/tasks"
@@ -32,7 +33,7 @@ func (a *actions) setArray(c *cli.Context, files *datafile.Reader, array *npy.Ar
 func (a *actions) scatterArray(c *cli.Context, files *datafile.Reader, array *npy.Array, selection, key string) error {
 	switch {
 	case len(array.Shape) == 0:
-		return cmdline.UsageErrorf("scatter: %s has a single value, and no rows to split; farm set --in gives it to each namespace", files.Paths[0])
+		return usage.Errorf("scatter: %s has a single value, and no rows to split; farm set --in gives it to each namespace", files.Paths[0])
 	case files.Preview:
 		return files.PreviewArray(array)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/text/plainjson"
 	"farm/tasks"
 )
@@ -17,7 +18,7 @@ import (
 // for each variable. As in a table, a namespace can lack a variable that another one has.
 func (a *actions) runGetSeveral(ctx context.Context, conn *connect.Connection, o *getOptions, keys []string) error {
 	if len(slices.Compact(slices.Sorted(slices.Values(keys)))) < len(keys) {
-		return cmdline.UsageErrorf("a variable occurs twice in %s", strings.Join(keys, ", "))
+		return usage.Errorf("a variable occurs twice in %s", strings.Join(keys, ", "))
 	}
 	group, err := a.groupToRead(ctx, conn, o.selection, o.stale)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 	"farm/internal/namespace"
 	"farm/internal/work/warning"
 	"farm/tasks"
@@ -112,7 +113,7 @@ func (a *actions) printNamespace(n *tasks.NamespaceInfo, deployment *tasks.Deplo
 		a.io.Message("its methods run version %d of the deployment %s", deployment.Version, deployment.Pattern)
 	}
 	for _, d := range n.Declarations {
-		fmt.Fprintln(a.io.Out, console.Visible(view.DeclarationText(d)))
+		fmt.Fprintln(a.io.Out, present.Visible(view.DeclarationText(d)))
 	}
 	if len(n.Declarations) > 0 && len(n.Variables) > 0 && a.io.OutTerm {
 		fmt.Fprintln(a.io.Out)

@@ -12,7 +12,6 @@ import (
 
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
-	"farm/cmd/farm/internal/view/console"
 	"farm/internal/base/text/present"
 	"farm/tasks"
 )
@@ -100,7 +99,7 @@ func printSection(out io.Writer, title string, rows []string) {
 		fmt.Fprintf(w, "\n  %s", strings.TrimRight(row, "\t"))
 	}
 	_ = w.Flush() // a builder never fails
-	fmt.Fprintf(out, "\n%s:%s\n", title, console.Visible(b.String()))
+	fmt.Fprintf(out, "\n%s:%s\n", title, present.Visible(b.String()))
 }
 
 // taskRows describes tasks that concern the given namespace.

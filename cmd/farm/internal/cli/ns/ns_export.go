@@ -29,7 +29,7 @@ func (a *actions) nsExportCommand() *cli.Command {
 				return err
 			}
 			if args[1] == "-" && a.io.OutTerm {
-				return cmdline.UsageErrorf("ns export: a terminal cannot show an export: name a file, or redirect the output")
+				return usage.Errorf("ns export: a terminal cannot show an export: name a file, or redirect the output")
 			}
 			if err := checkExportName(args[1]); err != nil {
 				return err
@@ -145,5 +145,5 @@ func checkExportName(path string) error {
 	if err == nil && (o == records.Output{} || o == records.Output{Format: records.JSON}) {
 		return nil
 	}
-	return cmdline.UsageErrorf("ns export: the name %s promises another format than that of an export, which only farm reads; end it in .farm, or print a variable with \"farm get\"", path)
+	return usage.Errorf("ns export: the name %s promises another format than that of an export, which only farm reads; end it in .farm, or print a variable with \"farm get\"", path)
 }

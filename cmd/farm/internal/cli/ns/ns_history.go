@@ -8,6 +8,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/tasks"
 )
 
@@ -71,7 +72,7 @@ func (a *actions) nsRestoreCommand() *cli.Command {
 		Flags: cmdline.ClientFlags(&cli.Uint64Flag{Name: "version", Usage: "restore `VERSION`"}),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if c.Uint64("version") == 0 {
-				return cmdline.UsageErrorf("ns restore: --version is needed: \"farm ns history\" lists the versions")
+				return usage.Errorf("ns restore: --version is needed: \"farm ns history\" lists the versions")
 			}
 			if err := connect.RefuseGroup(args[0], "each namespace numbers its own versions: restore one at a time"); err != nil {
 				return err

@@ -7,7 +7,8 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
-	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/work/group"
 )
 
 func (a *actions) nsUndoCommand() *cli.Command {
@@ -19,7 +20,7 @@ func (a *actions) nsUndoCommand() *cli.Command {
 		Flags: cmdline.AddrFlags(&cli.StringFlag{Name: "id", Usage: "take back the step `ID`. If the step had no --id, name one of its tasks from \"farm ns history\""}),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if c.String("id") == "" {
-				return cmdline.UsageErrorf("ns undo: --id is needed: if the step had none, name one of its tasks from \"farm ns history\"")
+				return usage.Errorf("ns undo: --id is needed: if the step had none, name one of its tasks from \"farm ns history\"")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				return a.runNsUndo(ctx, conn, args[0], c.String("id"))
@@ -29,13 +30,13 @@ func (a *actions) nsUndoCommand() *cli.Command {
 }
 
 func (a *actions) runNsUndo(ctx context.Context, conn *connect.Connection, selection, step string) error {
-	group, err := conn.Select(ctx, selection)
+	selected, err := conn.Select(ctx, selection)
 	if err != nil {
 		return err
 	}
-	restored, err := group.Undo(a.io.WithRemarks(ctx), step)
+	restored, err := selected.Undo(a.io.WithRemarks(ctx), step)
 	if len(restored) > 0 {
-		a.io.Message("restored %s; sent messages stay sent, so their effects in other namespaces remain", view.Selection(restored))
+		a.io.Message("restored %s; sent messages stay sent, so their effects in other namespaces remain", group.Selection(restored))
 	} else if ctx.Err() == nil {
 		a.io.Message("restored no namespace")
 	}

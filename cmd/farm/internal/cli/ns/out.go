@@ -6,8 +6,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/tasks"
 	"farm/tasks/export"
 )
@@ -29,10 +29,10 @@ func writesFile(c *cli.Context) bool { return c.String("out") != "" && c.String(
 func (a *actions) runOut(ctx context.Context, conn *connect.Connection, c *cli.Context, selection string, requestFor func(*tasks.View) *export.Request) error {
 	path := c.String("out")
 	if c.Bool("json") || c.Bool("type") || c.Bool("lines") {
-		return cmdline.UsageErrorf("the name of the file chooses what --out writes, so remove --json, -o, --type and --lines")
+		return usage.Errorf("the name of the file chooses what --out writes, so remove --json, -o, --type and --lines")
 	}
 	if err := requestFor(nil).Check(path); err != nil {
-		return cmdline.UsageErrorf("--out %s: %v", path, err)
+		return usage.Errorf("--out %s: %v", path, err)
 	}
 	group, err := a.groupToRead(ctx, conn, selection, c.Bool("stale"))
 	if err != nil {

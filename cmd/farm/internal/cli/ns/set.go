@@ -17,6 +17,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/console"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/tables/records"
 	"farm/internal/work/warning"
 	"farm/tasks"
@@ -101,7 +102,7 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 	if len(args) == 3 && args[2] != records.Stdin {
 		if err := datafile.CheckJSON(args[2]); err != nil {
 			if st, err := os.Stat(args[2]); err == nil && st.Mode().IsRegular() {
-				return nil, cmdline.UsageErrorf("%s is a file, not JSON: use --in %s to read it", console.QuoteStart(args[2]), args[2])
+				return nil, usage.Errorf("%s is a file, not JSON: use --in %s to read it", console.QuoteStart(args[2]), args[2])
 			}
 			return nil, err
 		}

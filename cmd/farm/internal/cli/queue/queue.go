@@ -12,6 +12,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/tasks"
 )
 
@@ -205,24 +206,24 @@ func readQueueChange(c *cli.Context) (x tasks.QueueChange, err error) {
 		to          **tasks.Rate
 	}{{"rate", "burst", &x.Rate}, {"key-rate", "key-burst", &x.KeyRate}} {
 		if c.IsSet(r.burst) && !c.IsSet(r.rate) {
-			return x, cmdline.UsageErrorf("queue set: --%s needs --%s", r.burst, r.rate)
+			return x, usage.Errorf("queue set: --%s needs --%s", r.burst, r.rate)
 		}
 		if !c.IsSet(r.rate) {
 			continue
 		}
 		rate, err := tasks.ParseRate(c.String(r.rate))
 		if err != nil {
-			return x, cmdline.UsageErrorf("queue set: --%s: %v", r.rate, err)
+			return x, usage.Errorf("queue set: --%s: %v", r.rate, err)
 		}
 		rate.Burst = c.Int(r.burst)
 		*r.to = &rate
 	}
 	if x == (tasks.QueueChange{}) {
-		return x, cmdline.UsageErrorf("queue set: set at least one of --concurrency, --rate, --key-concurrency and --key-rate")
+		return x, usage.Errorf("queue set: set at least one of --concurrency, --rate, --key-concurrency and --key-rate")
 	}
 	for name, n := range map[string]*int{"concurrency": x.Concurrency, "key-concurrency": x.KeyConcurrency, "burst": new(c.Int("burst")), "key-burst": new(c.Int("key-burst"))} {
 		if n != nil && *n < 0 {
-			return x, cmdline.UsageErrorf("queue set: --%s cannot be negative", name)
+			return x, usage.Errorf("queue set: --%s cannot be negative", name)
 		}
 	}
 	return x, nil

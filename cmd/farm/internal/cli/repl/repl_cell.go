@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
@@ -84,7 +85,7 @@ func (r *repl) runCell(ctx context.Context, p *replContexts, text string) error 
 	if errors.Is(failure, tasks.ErrCancelled) && r.interactive {
 		r.io.Message("cancelled; the namespace is unchanged")
 	} else {
-		fmt.Fprint(r.io.Err, console.Visible(r.failureText(ctx, text, failure)))
+		fmt.Fprint(r.io.Err, present.Visible(r.failureText(ctx, text, failure)))
 	}
 	return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 }

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view"
-	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/base/text/present"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
@@ -44,7 +44,7 @@ func (r *repl) command(ctx context.Context, text string) error {
 			continue
 		}
 		if (arg == "") != (c.arg == "") {
-			return cmdline.UsageErrorf("usage: %s", strings.TrimSpace(c.name+" "+c.arg))
+			return usage.Errorf("usage: %s", strings.TrimSpace(c.name+" "+c.arg))
 		}
 		defer r.reportSlowCall()()
 		err := c.run(r, ctx, arg)
@@ -53,7 +53,7 @@ func (r *repl) command(ctx context.Context, text string) error {
 		}
 		return err
 	}
-	return cmdline.UsageErrorf("there is no command %s; :help lists them", name)
+	return usage.Errorf("there is no command %s; :help lists them", name)
 }
 
 // commandsWithPrefix returns the sorted names of commands. A space follows those with an argument.
@@ -105,7 +105,7 @@ func (r *repl) decls(ctx context.Context, _ string) error {
 		return err
 	}
 	for _, d := range info.Declarations {
-		fmt.Fprintln(r.io.Out, console.Visible(view.DeclarationText(d)))
+		fmt.Fprintln(r.io.Out, present.Visible(view.DeclarationText(d)))
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func (r *repl) undo(ctx context.Context, _ string) error {
 func (r *repl) setTimeout(_ context.Context, text string) error {
 	d, err := taskopts.ParseDuration(text)
 	if err != nil || d <= 0 {
-		return cmdline.UsageErrorf(":timeout needs a duration above 0, such as 90s or 2h")
+		return usage.Errorf(":timeout needs a duration above 0, such as 90s or 2h")
 	}
 	r.timeout = d
 	return nil

@@ -16,6 +16,7 @@ import (
 	"farm/cmd/farm/internal/bench"
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/memory/gcpace"
 )
 
@@ -82,11 +83,11 @@ func setNumbers(list *[]int) func([]string) error {
 
 func (o *benchOptions) validate() error {
 	if o.seconds <= 0 || o.seconds > 600 || o.Runs < 1 || o.Nodes < 1 {
-		return cmdline.UsageErrorf("bench: --seconds, --runs and --nodes must be positive, and --seconds at most 600")
+		return usage.Errorf("bench: --seconds, --runs and --nodes must be positive, and --seconds at most 600")
 	}
 	for _, n := range o.InFlight {
 		if n < 1 || n > bench.MaxInFlight {
-			return cmdline.UsageErrorf("bench: --in-flight must be 1 to %d", bench.MaxInFlight)
+			return usage.Errorf("bench: --in-flight must be 1 to %d", bench.MaxInFlight)
 		}
 	}
 	o.Run = time.Duration(o.seconds * float64(time.Second))
@@ -94,11 +95,11 @@ func (o *benchOptions) validate() error {
 		o.Only = strings.Split(o.only, ",")
 	}
 	if len(o.Workers) > 0 && (slices.Min(o.Workers) < 1 || !slices.Contains(o.Only, "workers")) {
-		return cmdline.UsageErrorf("bench: --workers must be positive, and needs --only workers")
+		return usage.Errorf("bench: --workers must be positive, and needs --only workers")
 	}
 	for _, name := range o.Only {
 		if !bench.HasCase(name) {
-			return cmdline.UsageErrorf("bench: there is no case %q; the cases are %s and workers", name, strings.Join(bench.Cases(), ", "))
+			return usage.Errorf("bench: there is no case %q; the cases are %s and workers", name, strings.Join(bench.Cases(), ", "))
 		}
 	}
 	if o.logStore != "" {

@@ -14,6 +14,7 @@ import (
 	"farm/chaos"
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/released"
 )
 
@@ -72,13 +73,13 @@ func (a *actions) chaosCommand() *cli.Command {
 
 func (o *chaosOptions) validate() ([]chaos.Scenario, error) {
 	if o.minutes < 0 || o.minutes > 7*24*60 {
-		return nil, cmdline.UsageErrorf("chaos: --minutes must be 0 to %d", 7*24*60)
+		return nil, usage.Errorf("chaos: --minutes must be 0 to %d", 7*24*60)
 	}
 	if o.Nodes != 0 && (o.Nodes < 3 || o.Nodes > 9) {
-		return nil, cmdline.UsageErrorf("chaos: --nodes must be 3 to 9, because a smaller farm cannot lose a node")
+		return nil, usage.Errorf("chaos: --nodes must be 3 to 9, because a smaller farm cannot lose a node")
 	}
 	if o.LogStore != "wal" && o.LogStore != "boltdb" {
-		return nil, cmdline.UsageErrorf("chaos: --log-store must be wal or boltdb")
+		return nil, usage.Errorf("chaos: --log-store must be wal or boltdb")
 	}
 	if o.scenario == "all" {
 		return chaos.Scenarios(), nil
@@ -87,7 +88,7 @@ func (o *chaosOptions) validate() ([]chaos.Scenario, error) {
 	for _, name := range strings.Split(o.scenario, ",") {
 		s, ok := chaos.Find(name)
 		if !ok {
-			return nil, cmdline.UsageErrorf("chaos: there is no scenario %q; \"farm chaos --list\" lists the scenarios", name)
+			return nil, usage.Errorf("chaos: there is no scenario %q; \"farm chaos --list\" lists the scenarios", name)
 		}
 		out = append(out, s)
 	}

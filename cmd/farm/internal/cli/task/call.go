@@ -16,6 +16,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
@@ -37,7 +38,7 @@ func (a *actions) callCommand() *cli.Command {
 		Flags: cmdline.ClientFlags(append(flags, read)...),
 		Action: cmdline.Action(2, -1, func(c *cli.Context, args []string) error {
 			if args[0] == "" {
-				return cmdline.UsageErrorf("call: the name of the namespace is empty")
+				return usage.Errorf("call: the name of the namespace is empty")
 			}
 			if err := o.read(c); err != nil {
 				return err
@@ -110,7 +111,7 @@ func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []str
 		}
 		agrees := call.method == next.method && bytes.Equal(call.input, next.input)
 		if call.method != "" && !agrees {
-			return call, cmdline.UsageErrorf("call: %s is another method in %s than in the namespaces before it: call them separately", method, namespaces[0])
+			return call, usage.Errorf("call: %s is another method in %s than in the namespaces before it: call them separately", method, namespaces[0])
 		}
 		call = next
 		namespaces = slices.DeleteFunc(namespaces[1:], func(name string) bool {
@@ -137,20 +138,20 @@ func parseCall(d *tasks.DeploymentInfo, method string, words []string) (call met
 	}
 	areTooMany := len(words) > fixed && !s.Variadic
 	if len(words) < fixed || areTooMany {
-		return call, cmdline.UsageErrorf("call: the arguments do not fit %s%s: it takes %d, and the call has %d", method, s.Text, fixed, len(words))
+		return call, usage.Errorf("call: the arguments do not fit %s%s: it takes %d, and the call has %d", method, s.Text, fixed, len(words))
 	}
 	values := slices.Clone(words)
 	for i, word := range words {
 		if !utf8.ValidString(word) { // JSON would replace such bytes
-			return call, cmdline.UsageErrorf("call: argument %d is not valid UTF-8", i+1)
+			return call, usage.Errorf("call: argument %d is not valid UTF-8", i+1)
 		}
 		if s.IsString[min(i, fixed)] {
 			quoted, _ := json.Marshal(word) // a string always has JSON
 			values[i] = string(quoted)
 		} else if err := datafile.CheckJSON(word); err != nil {
-			return call, cmdline.UsageErrorf("call: argument %d of %s%s: %v", i+1, method, s.Text, err)
+			return call, usage.Errorf("call: argument %d of %s%s: %v", i+1, method, s.Text, err)
 		} else if strings.TrimSpace(word) == "null" && !s.Nullable[min(i, fixed)] { // jq prints that for a missing field, and it would become 0
-			return call, cmdline.UsageErrorf("call: argument %d of %s%s cannot be null", i+1, method, s.Text)
+			return call, usage.Errorf("call: argument %d of %s%s cannot be null", i+1, method, s.Text)
 		}
 	}
 	if s.Variadic {

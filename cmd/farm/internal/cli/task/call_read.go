@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/kinds"
 	"farm/internal/work/warning"
 	"farm/tasks"
@@ -30,7 +31,7 @@ const readsAtOnce = 32
 func checkReadFlags(c *cli.Context, ofCalls []cli.Flag) error {
 	for _, f := range ofCalls {
 		if name := f.Names()[0]; name != "timeout" && c.IsSet(name) {
-			return cmdline.UsageErrorf("call: --read leaves no task, so it cannot have --%s", name)
+			return usage.Errorf("call: --read leaves no task, so it cannot have --%s", name)
 		}
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
@@ -69,7 +70,7 @@ var goFileName = regexp.MustCompile(`^(/?[\w.-]+)+\.go$`)
 // runExec runs the cell in each selected namespace. Only the farm can check its options.
 func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 	if goFileName.MatchString(o.code) {
-		return cmdline.UsageErrorf("exec: %s is a file name, not code: use \"farm exec %s - < %s\"", o.code, o.task.Namespace, o.code)
+		return usage.Errorf("exec: %s is a file name, not code: use \"farm exec %s - < %s\"", o.code, o.task.Namespace, o.code)
 	}
 	src := work.Source{Name: "cell", Text: o.code}
 	if o.code == "-" {

@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/tasks"
 )
 
@@ -40,13 +41,13 @@ func (a *actions) logsCommand() *cli.Command {
 				return a.namespaceLogs(c, args)
 			}
 			if len(args) == 0 || c.IsSet("limit") {
-				return cmdline.UsageErrorf("logs: give the ID of a task, job or loop, or --ns NS with an optional --limit")
+				return usage.Errorf("logs: give the ID of a task, job or loop, or --ns NS with an optional --limit")
 			}
 			if follow && c.Bool("json") {
-				return cmdline.UsageErrorf("logs: use either -f or --json")
+				return usage.Errorf("logs: use either -f or --json")
 			}
 			if c.IsSet("attempt") && (attempt < 1 || follow || c.Bool("json")) {
-				return cmdline.UsageErrorf("logs: --attempt needs a number from 1, and excludes -f and --json")
+				return usage.Errorf("logs: --attempt needs a number from 1, and excludes -f and --json")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				if attempt > 0 {

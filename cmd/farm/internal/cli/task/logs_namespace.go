@@ -10,10 +10,10 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/tasks"
 )
 
@@ -23,11 +23,11 @@ const logsPoll = time.Second
 func (a *actions) namespaceLogs(c *cli.Context, args []string) error {
 	switch {
 	case len(args) > 0 || c.IsSet("attempt"):
-		return cmdline.UsageErrorf("logs: --ns excludes an ID and --attempt")
+		return usage.Errorf("logs: --ns excludes an ID and --attempt")
 	case c.String("ns") == "":
-		return cmdline.UsageErrorf("logs: --ns is empty")
+		return usage.Errorf("logs: --ns is empty")
 	case c.Int("limit") < 1:
-		return cmdline.UsageErrorf("logs: --limit must be positive")
+		return usage.Errorf("logs: --limit must be positive")
 	}
 	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 		ends := &endedTasks{conn: conn, namespace: c.String("ns"), newest: map[tasks.State][]*tasks.Info{}}

@@ -14,6 +14,8 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
+	"farm/internal/work/group"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
 )
@@ -54,7 +56,7 @@ func (a *actions) showRounds(ctx context.Context, news *view.LoopNews, folder *l
 		folder.watch(ctx, l)
 		for _, text := range news.Next(l) {
 			resume := bar.Pause()
-			a.io.Message("%s", console.Visible(text))
+			a.io.Message("%s", present.Visible(text))
 			resume()
 		}
 		if l.Problem != problem {
@@ -63,10 +65,10 @@ func (a *actions) showRounds(ctx context.Context, news *view.LoopNews, folder *l
 		if problem != "" && problem != shown && time.Since(since) >= problemGracePeriod {
 			shown = problem
 			defer bar.Pause()()
-			a.io.Message("loop %s does not continue: %s", l.ID, console.Visible(problem))
+			a.io.Message("loop %s does not continue: %s", l.ID, present.Visible(problem))
 		}
 		text := view.LoopProgress(l, meter.Figures(l, time.Now()))
-		line.Store(new(console.ShortBar(int64(console.RoundsRun(l)), int64(l.Rounds)) + " " + console.Visible(text)))
+		line.Store(new(console.ShortBar(int64(console.RoundsRun(l)), int64(l.Rounds)) + " " + present.Visible(text)))
 	}
 	return watch, sync.OnceFunc(func() {
 		folder.endWatch()
@@ -75,10 +77,10 @@ func (a *actions) showRounds(ctx context.Context, news *view.LoopNews, folder *l
 }
 
 // runLoop starts, finds or continues a loop, and shows the results of its last round.
-func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t tasks.Task) error {
+func (s *stepOutput) runLoop(ctx context.Context, selected, resumed *tasks.View, t tasks.Task) error {
 	o := s.options
 	if isCell := t.Source != "" && t.Call == ""; isCell { // a typo would leave a failed loop behind
-		first := group.Names()[0]
+		first := selected.Names()[0]
 		if err := s.src.CheckIn(ctx, s.conn, first); err != nil && !assist.IsLoopSkipped(ctx, s.conn.Client, first, t.ID, resumed != nil) {
 			return work.TaskEnd(s.io, s.src, nil, err, "")
 		}
@@ -92,7 +94,7 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	s.lastParts = map[string]*tasks.Info{}
 	watch, endBar := s.showRounds(ctx, &news, folder)
 	cmdline.NeedsCleanup(ctx)
-	report, err := group.Step(s.io.WithRemarks(ctx), t, tasks.StepOptions{
+	report, err := selected.Step(s.io.WithRemarks(ctx), t, tasks.StepOptions{
 		Rounds:     o.rounds,
 		StoreEvery: o.storeEvery,
 		Detach:     o.detach,
@@ -109,7 +111,7 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	endBar()
 	s.end()
 	if report == nil {
-		return o.withWayOn(err, t.ID, group.Names(), s.src)
+		return o.withWayOn(err, t.ID, selected.Names(), s.src)
 	}
 	report.Notices = news.Untold(report.Notices)
 	s.showNotices(report)
@@ -122,12 +124,12 @@ func (s *stepOutput) runLoop(ctx context.Context, group, resumed *tasks.View, t 
 	}
 	switch {
 	case report.Loop.State == tasks.Succeeded && len(s.failed) > 0: // its last results are gone, or cannot be shown
-		return cmdline.ReportedFailures(len(group.Names()), s.failed)
+		return cmdline.ReportedFailures(len(selected.Names()), s.failed)
 	case err != nil:
 		if ofFiles != nil { // only printed, because the command returns the loop's error
 			s.io.Message("%v", ofFiles)
 		}
-		return s.reportUnfinishedLoop(report, group, err)
+		return s.reportUnfinishedLoop(report, selected, err)
 	case o.detach:
 		s.farm.WarnLocalFarmStops(s.conn)
 		return s.showSubmitted(&tasks.Submitted{ID: report.ID}, t.Call, o.json)
@@ -163,14 +165,14 @@ func (s *stepOutput) lastSummary(l *tasks.Loop) string {
 
 // reportUnfinishedLoop shows the state of a loop and the command that continues it. It returns the
 // error of the command.
-func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, group *tasks.View, err error) error {
+func (s *stepOutput) reportUnfinishedLoop(report *tasks.StepReport, selected *tasks.View, err error) error {
 	l := report.Loop
 	for _, line := range view.FailedMessages(report) {
 		s.io.Message("%s", line)
 	}
 	s.io.Message("%s", s.lastSummary(l))
 	s.adviseOnStop(l)
-	command := s.options.completion(report, view.Selection(group.Names()))
+	command := s.options.completion(report, group.Selection(selected.Names()))
 	switch {
 	case l.State == tasks.Succeeded:
 	case l.State == tasks.Running && !l.Stopping:

@@ -26,7 +26,7 @@ func (o *stepOptions) withWayOn(err error, id string, names []string, src work.S
 	if !ok {
 		return err
 	}
-	words := o.repetition(id, view.ResumeValue(refusal.Resume), view.Selection(names))
+	words := o.repetition(id, view.ResumeValue(refusal.Resume), group.Selection(names))
 	last := len(words) - 1
 	if o.verb == "exec" && strings.ContainsFunc(words[last], unicode.IsControl) { // the command must fit into one line
 		words[last] = "-"

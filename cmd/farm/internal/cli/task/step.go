@@ -17,6 +17,8 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
+	"farm/internal/work/group"
 	"farm/internal/work/warning"
 	"farm/tasks"
 )
@@ -63,7 +65,7 @@ func (o *stepOptions) stepFlags() []cli.Flag {
 // read takes the remaining options from the command line.
 func (o *stepOptions) read(c *cli.Context) error {
 	if o.storeEvery > 0 && o.rounds == 0 {
-		return cmdline.UsageErrorf("%s: --store-every needs --rounds", c.Command.Name)
+		return usage.Errorf("%s: --store-every needs --rounds", c.Command.Name)
 	}
 	o.addr, o.json = c.String("addr"), c.Bool("json")
 	o.partsOnly = c.IsSet("messages") && !o.messages
@@ -126,27 +128,27 @@ func (o *stepOptions) repetition(id, resume, selection string) []string {
 
 // runStep runs a task in each namespace that its Namespace selects, and shows the results.
 func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src work.Source, t tasks.Task, o *stepOptions) error {
-	group, err := conn.Select(ctx, t.Namespace)
+	selected, err := conn.Select(ctx, t.Namespace)
 	if err != nil {
 		return err
 	}
 	if o.messages && o.rounds == 0 {
-		group = group.WithMessages()
+		selected = selected.WithMessages()
 	} else if o.partsOnly {
-		group = group.WithoutMessages()
+		selected = selected.WithoutMessages()
 	}
 	resumed, err := view.Resumed(ctx, conn.Client, o.resume)
 	if err != nil {
 		return err
 	}
 	out := &stepOutput{actions: a, conn: conn, src: src, options: o, call: t.Call, labelled: tasks.IsSelection(t.Namespace)}
-	out.alone = len(group.Names()) == 1
+	out.alone = len(selected.Names()) == 1
 	out.typos.SetLimit(parallelRemovals)
 	t.Namespace = ""
 	if o.rounds > 0 {
-		return out.runLoop(ctx, group, resumed, t)
+		return out.runLoop(ctx, selected, resumed, t)
 	}
-	if err := a.warnOfLoop(ctx, conn, t.ID, group.Names()...); err != nil {
+	if err := a.warnOfLoop(ctx, conn, t.ID, selected.Names()...); err != nil {
 		return err
 	}
 
@@ -158,7 +160,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 		defer bar.Pause()()
 		a.io.Message("%s", text)
 	}
-	report, err := group.Step(warning.To(ctx, tell), t, tasks.StepOptions{
+	report, err := selected.Step(warning.To(ctx, tell), t, tasks.StepOptions{
 		Detach: o.detach,
 		Cancel: !o.detach,
 		Resume: resumed,
@@ -175,7 +177,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	bar.End()
 	out.end()
 	if report == nil {
-		return o.withWayOn(err, t.ID, group.Names(), src)
+		return o.withWayOn(err, t.ID, selected.Names(), src)
 	}
 	out.showNotices(report)
 	ofFiles := out.saveFilesOfMessages(ctx, report, t.KeepFailedFiles)
@@ -187,14 +189,14 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	}
 	lacksOnlyResults := len(out.failed) > 0 && view.IsComplete(report)
 	if err != nil && !lacksOnlyResults {
-		out.reportIncomplete(report, group, t.ID != "")
+		out.reportIncomplete(report, selected, t.ID != "")
 		if t.FailAfterLosses == 1 {
 			a.io.Message("--resume repeats a part in spite of --fail-after-losses 1, so first check what that part has done outside farm")
 		}
 	}
 	switch {
 	case len(out.failed) > 0:
-		return cmdline.ReportedFailures(len(group.Names()), out.failed)
+		return cmdline.ReportedFailures(len(selected.Names()), out.failed)
 	case len(report.Messages.Failed) > 0:
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, report.Messages.Failed[0])
 	}
@@ -208,7 +210,7 @@ func (s *stepOutput) showNotices(report *tasks.StepReport) {
 }
 
 // reportIncomplete says where a step has taken effect, and how to complete it.
-func (s *stepOutput) reportIncomplete(report *tasks.StepReport, group *tasks.View, hasOwnID bool) {
+func (s *stepOutput) reportIncomplete(report *tasks.StepReport, selected *tasks.View, hasOwnID bool) {
 	for _, line := range view.FailedMessages(report) {
 		s.io.Message("%s", line)
 	}
@@ -218,6 +220,6 @@ func (s *stepOutput) reportIncomplete(report *tasks.StepReport, group *tasks.Vie
 	}
 	if hasOwnID || len(report.Changed)+len(report.Unknown) > 0 { // otherwise the same command does it
 		// The command has no pattern, because that can match other namespaces later.
-		s.io.Message("to complete the step: %s", s.options.completion(report, view.Selection(group.Names())))
+		s.io.Message("to complete the step: %s", s.options.completion(report, group.Selection(selected.Names())))
 	}
 }

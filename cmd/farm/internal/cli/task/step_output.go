@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/work/group"
 	"farm/tasks"
 )
 
@@ -129,7 +130,7 @@ func (s *stepOutput) repeats(ns, text string) bool {
 
 func (s *stepOutput) showRepeated() {
 	if len(s.repeated) > 0 {
-		s.io.Message("the same error in %s", view.Selection(s.repeated))
+		s.io.Message("the same error in %s", group.Selection(s.repeated))
 		s.repeated = nil
 	}
 }

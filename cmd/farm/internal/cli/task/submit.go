@@ -16,6 +16,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
 	"farm/internal/work/warning"
@@ -48,7 +49,7 @@ func (a *actions) submitCommand() *cli.Command {
 		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
 			args, o.Task.Argv = work.SplitArgs(args)
 			if len(args) > 1 && work.IsFolder(args[0]) {
-				return cmdline.UsageErrorf("submit: put -- between the folder %s and the arguments of the program", args[0])
+				return usage.Errorf("submit: put -- between the folder %s and the arguments of the program", args[0])
 			}
 			if err := cmdline.CountArgs(c, args, 0, 1); err != nil {
 				return err
@@ -120,23 +121,23 @@ func (o *submitOptions) validate() error {
 	}
 	switch {
 	case len(when) > 1:
-		return cmdline.UsageErrorf("submit: use only one of --after-all, --after-any and --after-finished")
+		return usage.Errorf("submit: use only one of --after-all, --after-any and --after-finished")
 	case len(when) > 0 && len(t.After) == 0:
-		return cmdline.UsageErrorf("submit: --after-%s needs --after with the IDs of tasks", when[0])
+		return usage.Errorf("submit: --after-%s needs --after with the IDs of tasks", when[0])
 	case len(when) == 1:
 		t.AfterWhen = when[0]
 	}
 	if t.Delay > 0 && !t.At.IsZero() {
-		return cmdline.UsageErrorf("%s: use either --delay or --at", o.verb)
+		return usage.Errorf("%s: use either --delay or --at", o.verb)
 	}
 	if o.detach && o.outDir != "" {
-		return cmdline.UsageErrorf("submit: --detach writes no files; use \"farm task wait --out-dir\" later")
+		return usage.Errorf("submit: --detach writes no files; use \"farm task wait --out-dir\" later")
 	}
 	if o.isStep(t.Namespace) && t.Namespace == "" {
-		return cmdline.UsageErrorf("submit: --messages, --rounds and --resume need --ns")
+		return usage.Errorf("submit: --messages, --rounds and --resume need --ns")
 	}
 	if tasks.IsSelection(t.Namespace) && t.Unique.Key != "" {
-		return cmdline.UsageErrorf("%s: only one task can hold a unique key, so --unique needs a single namespace", o.verb)
+		return usage.Errorf("%s: only one task can hold a unique key, so --unique needs a single namespace", o.verb)
 	}
 	if err := work.CheckOutDir(o.outDir); err != nil {
 		return err

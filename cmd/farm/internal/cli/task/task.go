@@ -17,6 +17,7 @@ import (
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/text/present"
 	"farm/internal/work/kinds"
 	"farm/internal/work/taskopts"
@@ -60,7 +61,7 @@ func (a *actions) taskLsCommand() *cli.Command {
 			&cli.IntFlag{Name: "limit", Usage: "list at most `N` tasks", Value: 100, Destination: &f.Limit})...),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if f.Limit < 1 {
-				return cmdline.UsageErrorf("task list: --limit must be positive")
+				return usage.Errorf("task list: --limit must be positive")
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				list, err := conn.List(ctx, f)
@@ -160,7 +161,7 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON, source strin
 	line("worker", i.Worker)
 	line("kind", i.Kind)
 	line("handler", i.Handler)
-	line("code", present.Truncate(console.Visible(strings.Join(strings.Fields(source), " ")), maxShownCode))
+	line("code", present.Truncate(present.Visible(strings.Join(strings.Fields(source), " ")), maxShownCode))
 	process.Lines(func(name, text string) { line(name, text) })
 	line("version", i.DeploymentVersion)
 	line("uses", strings.Join(i.Grants, ", "))
@@ -189,13 +190,13 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON, source strin
 		line("earlier", fmt.Sprintf("attempt %d: %s", e.Number, view.UsageText(e.Usage.CPU.Seconds(), e.Usage.PeakMemory)))
 	}
 	for _, step := range i.Slow {
-		line("slow", console.Visible(step.Text))
+		line("slow", present.Visible(step.Text))
 	}
 	line("reused from", i.ReusedFrom)
 	line("receipt", view.ReceiptText(i))
 	line("created", view.SizeText(i.CreatedBytes))
-	line("discarded", console.Visible(i.Discarded))
-	line("notice", console.Visible(i.Notice))
+	line("discarded", present.Visible(i.Discarded))
+	line("notice", present.Visible(i.Notice))
 	if i.Kind == string(kinds.Command) && i.Value != nil {
 		if out, err := tasks.CommandOutput(i.Value); err == nil {
 			line("output", fmt.Sprintf("%d bytes; \"farm task wait %s\" prints them", len(out), i.ID))
@@ -217,16 +218,16 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON, source strin
 		line("caution", code+": "+caution.Text(code, caution.Details{Refusal: i.RetryRefusal, KeySince: i.KeySince}))
 	}
 	if i.Stdout != "" {
-		console.Prefixed(a.io.Out, "stdout     ", console.Visible(i.Stdout))
+		console.Prefixed(a.io.Out, "stdout     ", present.Visible(i.Stdout))
 	}
 	if i.StdoutEnd != "" {
-		console.Prefixed(a.io.Out, "stdout end ", console.Visible(i.StdoutEnd))
+		console.Prefixed(a.io.Out, "stdout end ", present.Visible(i.StdoutEnd))
 	}
 	if i.Stderr != "" {
-		console.Prefixed(a.io.Out, "stderr     ", console.Visible(i.Stderr))
+		console.Prefixed(a.io.Out, "stderr     ", present.Visible(i.Stderr))
 	}
 	if i.StderrEnd != "" {
-		console.Prefixed(a.io.Out, "stderr end ", console.Visible(i.StderrEnd))
+		console.Prefixed(a.io.Out, "stderr end ", present.Visible(i.StderrEnd))
 	}
 }
 
@@ -242,7 +243,7 @@ func (a *actions) taskWaitCommand() *cli.Command {
 			cmdline.DurationFlag("timeout", "wait at most `TIME`, and then end with exit code 3", &timeout)),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if timeout < 0 {
-				return cmdline.UsageErrorf("task wait: --timeout cannot be negative")
+				return usage.Errorf("task wait: --timeout cannot be negative")
 			}
 			if err := work.CheckOutDir(outDir); err != nil {
 				return err

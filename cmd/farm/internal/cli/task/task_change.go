@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/base/text/present"
 	"farm/internal/work/source"
 	"farm/internal/work/warning/caution"
@@ -133,13 +134,13 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 			many := every || isSelective(&f)
 			switch {
 			case many == (len(args) > 0):
-				return cmdline.UsageErrorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --cause and others", verb)
+				return usage.Errorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --cause and others", verb)
 			case !many && f.State != "":
-				return cmdline.UsageErrorf("%s: --state needs --all or another flag that selects tasks", verb)
+				return usage.Errorf("%s: --state needs --all or another flag that selects tasks", verb)
 			case !many && len(f.Accept) > 0:
-				return cmdline.UsageErrorf("%s: --accept needs --all or another flag that selects tasks; an ID accepts all cautions of its task", verb)
+				return usage.Errorf("%s: --accept needs --all or another flag that selects tasks; an ID accepts all cautions of its task", verb)
 			case !many && f.WithoutCautions:
-				return cmdline.UsageErrorf("%s: --without-cautions needs --all or another flag that selects tasks", verb)
+				return usage.Errorf("%s: --without-cautions needs --all or another flag that selects tasks", verb)
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				ctx = a.io.WithRemarks(ctx)

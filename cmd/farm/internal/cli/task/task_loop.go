@@ -8,7 +8,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
-	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 	"farm/internal/work/resources"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
@@ -75,7 +75,7 @@ func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tas
 	}
 	line := func(name, text string) {
 		if text != "" {
-			a.io.PrintField(10, name, console.Visible(text))
+			a.io.PrintField(10, name, present.Visible(text))
 		}
 	}
 	return a.io.PrintObject(asJSON, object, func() {

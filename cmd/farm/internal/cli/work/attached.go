@@ -117,17 +117,17 @@ func SharedFiles(flags []string) (shared map[string]string, err error) {
 	for _, f := range flags {
 		name, path := nameOfFile(f)
 		if name == "" || path == "" {
-			return nil, cmdline.UsageErrorf("--file %q is not FILE or NAME=FILE", f)
+			return nil, usage.Errorf("--file %q is not FILE or NAME=FILE", f)
 		}
 		if _, err := os.Stat(path); err != nil {
 			return nil, usage.MissingFile(err)
 		}
 		name = filepath.Clean(name)
 		if !filepath.IsLocal(name) {
-			return nil, cmdline.UsageErrorf("--file: the name %q leads outside the folder of the task; NAME=FILE sets another one", name)
+			return nil, usage.Errorf("--file: the name %q leads outside the folder of the task; NAME=FILE sets another one", name)
 		}
 		if _, twice := shared[name]; twice {
-			return nil, cmdline.UsageErrorf("--file: two files have the name %q; NAME=FILE gives one of them another name", name)
+			return nil, usage.Errorf("--file: two files have the name %q; NAME=FILE gives one of them another name", name)
 		}
 		if shared == nil {
 			shared = map[string]string{}
@@ -155,15 +155,15 @@ func CheckOutDir(dir string) error {
 	switch st, err := os.Stat(dir); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return cmdline.UsageErrorf("--out-dir: %v", err)
+		return usage.Errorf("--out-dir: %v", err)
 	case !st.IsDir():
-		return cmdline.UsageErrorf("--out-dir: %s is a file, not a folder", dir)
+		return usage.Errorf("--out-dir: %s is a file, not a folder", dir)
 	}
 	if dir == "" {
 		return nil
 	}
 	if err := bundle.CheckOutDir(dir, credential.PossiblePlaces()...); err != nil {
-		return cmdline.UsageErrorf("--out-dir: %v", err)
+		return usage.Errorf("--out-dir: %v", err)
 	}
 	return nil
 }

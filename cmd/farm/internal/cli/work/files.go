@@ -35,10 +35,10 @@ func ReadFiles(flags []string) (map[string][]byte, error) {
 		for _, f := range splitFiles(f) {
 			name, path := nameOfFile(f)
 			if name == "" || path == "" {
-				return nil, cmdline.UsageErrorf("--file %q is not FILE or NAME=FILE", f)
+				return nil, usage.Errorf("--file %q is not FILE or NAME=FILE", f)
 			}
 			if _, twice := files[name]; twice {
-				return nil, cmdline.UsageErrorf("--file: two files have the name %q; NAME=FILE gives one of them another name", name)
+				return nil, usage.Errorf("--file: two files have the name %q; NAME=FILE gives one of them another name", name)
 			}
 			b, err := readAtMost(path, tasks.MaxFiles-total)
 			if err != nil {
@@ -85,7 +85,7 @@ func exists(path string) bool {
 
 func readAtMost(path string, limit int) ([]byte, error) {
 	if IsFolder(path) {
-		return nil, cmdline.UsageErrorf("--file: %s is a folder, which a cell cannot read; %s", path, ProgramAdvice)
+		return nil, usage.Errorf("--file: %s is a folder, which a cell cannot read; %s", path, ProgramAdvice)
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -94,7 +94,7 @@ func readAtMost(path string, limit int) ([]byte, error) {
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, int64(limit)+1))
 	if err != nil {
-		return nil, cmdline.UsageErrorf("read %s: %v", path, err)
+		return nil, usage.Errorf("read %s: %v", path, err)
 	}
 	if len(b) > limit {
 		return nil, fmt.Errorf("%w: the files of a task can have at most %d bytes together, and %s exceeds this; for larger data use \"farm set\", the inputs of \"farm map\", or a program (docs/programs.md)", tasks.ErrLimit, tasks.MaxFiles, path)

@@ -14,6 +14,7 @@ import (
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/program/gobuild"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -65,7 +66,7 @@ func readFolder(ctx context.Context, streams *console.Streams, dir string, o tas
 		return nil, BuildFailed(streams, err)
 	}
 	if err := check(p); err != nil {
-		return nil, cmdline.UsageErrorf("%v", err)
+		return nil, usage.Errorf("%v", err)
 	}
 	return &Folder{Package: p, options: o}, nil
 }

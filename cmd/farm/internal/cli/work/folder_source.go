@@ -9,6 +9,7 @@ import (
 
 	"farm/cmd/farm/internal/cli/cmdline"
 	"farm/cmd/farm/internal/view/console"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/program/gobuild"
 	"farm/tasks"
 )
@@ -29,7 +30,7 @@ func sourceFailed(ctx context.Context, streams *console.Streams, err error) erro
 	if _, compile := errors.AsType[*gobuild.CompileError](err); compile || err == nil || ctx.Err() != nil {
 		return BuildFailed(streams, err)
 	}
-	return cmdline.UsageErrorf("%v", err)
+	return usage.Errorf("%v", err)
 }
 
 // Fold returns the cell with the function of a fold and the declarations that it needs. If a cell

@@ -10,6 +10,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 	"farm/internal/work/kinds"
 	"farm/internal/work/warning"
 	"farm/tasks"
@@ -79,10 +80,10 @@ func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, pr
 		fmt.Fprintf(&b, "\tat %s\n", src.nameFrame(frame))
 	}
 	if prefix == "" {
-		fmt.Fprint(streams.Err, console.Visible(b.String()))
+		fmt.Fprint(streams.Err, present.Visible(b.String()))
 		return
 	}
-	console.Prefixed(streams.Err, prefix, console.Visible(b.String()))
+	console.Prefixed(streams.Err, prefix, present.Visible(b.String()))
 }
 
 // ReportWorkContinues tells the user after Ctrl-C that the work continues, and which

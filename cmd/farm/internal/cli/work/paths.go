@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 )
 
 // maxSearchedBytes is the greatest size of a shared file in which adviseOnPaths looks for the paths
@@ -76,7 +77,7 @@ func adviseOnPaths(streams *console.Streams, shared map[string]string, paths []s
 		for _, path := range paths {
 			if path != filepath.Clean(file) && hasPath(string(content), path) {
 				streams.Message("warning: %s names %s, which arrives as %s; to keep its path, write --file %[2]s=%[2]s",
-					console.Visible(file), console.Visible(path), console.Visible(filepath.Base(path)))
+					present.Visible(file), present.Visible(path), present.Visible(filepath.Base(path)))
 				return
 			}
 		}

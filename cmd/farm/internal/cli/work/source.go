@@ -135,10 +135,10 @@ func (s Source) Refusal(f *api.Finding) error {
 	case warning.IsTaskError(f.Code):
 		return &tasks.TaskError{Kind: f.Code, Message: f.Message}
 	case f.Code == warning.NoFunction:
-		return cmdline.UsageErrorf("%s declares no function %s that can be called", s.Name, f.Function)
+		return usage.Errorf("%s declares no function %s that can be called", s.Name, f.Function)
 	case f.Code == warning.TakesContext:
-		return cmdline.UsageErrorf("%s takes a context.Context, which farm gives only to programs, and %s is a cell: "+
+		return usage.Errorf("%s takes a context.Context, which farm gives only to programs, and %s is a cell: "+
 			"remove the parameter, or name the folder of the package instead of the file (see docs/programs.md)", f.Function, s.Name)
 	}
-	return cmdline.UsageErrorf("map: %s", f.Message)
+	return usage.Errorf("map: %s", f.Message)
 }

@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/view/console"
 	"farm/cmd/farm/internal/view/datafile"
+	"farm/cmd/farm/internal/view/usage"
 	"farm/internal/program/gobuild"
 	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
@@ -154,20 +155,20 @@ func (o *TaskOptions) Validate(verb string) error {
 	hasCodeTwice := o.HasCode && o.File != ""
 	switch {
 	case t.Handler == "" && t.Call == "" && o.input != "":
-		return cmdline.UsageErrorf("%s: --json-input needs --handler or --call; code receives data through --arg and --file", verb)
+		return usage.Errorf("%s: --json-input needs --handler or --call; code receives data through --arg and --file", verb)
 	case o.callsDeployment() && len(o.files)+len(o.build.Tags)+len(o.build.Archs) > 0:
-		return cmdline.UsageErrorf("%s: a deployed method has the code and the files of its deployment: give --file, --tags and --arch to \"farm deploy\"", verb)
+		return usage.Errorf("%s: a deployed method has the code and the files of its deployment: give --file, --tags and --arch to \"farm deploy\"", verb)
 	case t.Handler == "" && (lacksWork || hasCodeTwice):
-		return cmdline.UsageErrorf("%s: give one of FILE.go, FOLDER, -c CODE and - (standard input), or --handler NAME", verb)
+		return usage.Errorf("%s: give one of FILE.go, FOLDER, -c CODE and - (standard input), or --handler NAME", verb)
 	case t.Handler != "" && hasCode:
-		return cmdline.UsageErrorf("%s: give code or --handler, not both", verb)
+		return usage.Errorf("%s: give code or --handler, not both", verb)
 	case t.Handler != "" && (t.Namespace != "" || len(o.files) > 0 || t.Engine != ""):
-		return cmdline.UsageErrorf("%s: a handler runs in its worker's own process: it has no --ns, no --file and no --engine", verb)
+		return usage.Errorf("%s: a handler runs in its worker's own process: it has no --ns, no --file and no --engine", verb)
 	case t.Unique.Key == "" && t.Unique != (tasks.Unique{}):
-		return cmdline.UsageErrorf("%s: --unique-while needs --unique", verb)
+		return usage.Errorf("%s: --unique-while needs --unique", verb)
 	case o.input != "" && o.input != "-":
 		if err := datafile.CheckJSON(o.input); err != nil {
-			return cmdline.UsageErrorf("%s: --json-input: %v", verb, err)
+			return usage.Errorf("%s: --json-input: %v", verb, err)
 		}
 	}
 	return cmdline.CheckOptions(verb, t)
@@ -179,22 +180,22 @@ func (o *TaskOptions) checkKind(verb string) error {
 	inFolder := kind == kinds.Program || kind == kinds.Command
 	switch {
 	case kind == kinds.Command && (o.HasCode || t.Handler != ""):
-		return cmdline.UsageErrorf("%s: give a command after --, or -c or --handler, not both", verb)
+		return usage.Errorf("%s: give a command after --, or -c or --handler, not both", verb)
 	case t.Call != "" && !o.callsMethod():
-		return cmdline.UsageErrorf("%s: --call needs a namespace, a method, and a folder unless the namespace has a deployment, as in --ns c0 --call Shard.Assign ./model; \"farm map\" calls functions", verb)
+		return usage.Errorf("%s: --call needs a namespace, a method, and a folder unless the namespace has a deployment, as in --ns c0 --call Shard.Assign ./model; \"farm map\" calls functions", verb)
 	case t.Call != "" && (t.Engine != "" || t.Argv != nil):
-		return cmdline.UsageErrorf("%s: a method has no --engine, and gets its arguments from --json-input", verb)
+		return usage.Errorf("%s: a method has no --engine, and gets its arguments from --json-input", verb)
 	case t.Call != "":
 	case kind == kinds.Program && t.Namespace != "":
-		return cmdline.UsageErrorf("%s: the function main has no --ns: name a method with --call TYPE.METHOD (docs/methods.md)", verb)
+		return usage.Errorf("%s: the function main has no --ns: name a method with --call TYPE.METHOD (docs/methods.md)", verb)
 	case inFolder && (t.Namespace != "" || t.Engine != ""):
-		return cmdline.UsageErrorf("%s: a %s runs in a process of its own: it has no --ns and no --engine", verb, kind)
+		return usage.Errorf("%s: a %s runs in a process of its own: it has no --ns and no --engine", verb, kind)
 	case kind != kinds.Program && t.Argv != nil:
-		return cmdline.UsageErrorf("%s: arguments after -- are for the function main of a program; use --arg, or %s", verb, ProgramAdvice)
+		return usage.Errorf("%s: arguments after -- are for the function main of a program; use --arg, or %s", verb, ProgramAdvice)
 	case kind != kinds.Program && len(o.build.Tags)+len(o.build.Archs) > 0:
-		return cmdline.UsageErrorf("%s: --tags and --arch are not for a %s; %s", verb, kind, ProgramAdvice)
+		return usage.Errorf("%s: --tags and --arch are not for a %s; %s", verb, kind, ProgramAdvice)
 	case !inFolder && (t.KeepFiles || t.KeepFailedFiles || len(t.Grants) > 0):
-		return cmdline.UsageErrorf("%s: --out-dir, --keep-files and --use are not for a %s; %s", verb, kind, ProgramAdvice)
+		return usage.Errorf("%s: --out-dir, --keep-files and --use are not for a %s; %s", verb, kind, ProgramAdvice)
 	}
 	return nil
 }
@@ -290,7 +291,7 @@ func handlerInput(ctx context.Context, streams *console.Streams, flag string) (j
 	case err != nil || len(list) == 0:
 		return nil, err
 	case len(list) > 1:
-		return nil, cmdline.UsageErrorf("--json-input: standard input has %d JSON values, not one", len(list))
+		return nil, usage.Errorf("--json-input: standard input has %d JSON values, not one", len(list))
 	}
 	return list[0], nil
 }

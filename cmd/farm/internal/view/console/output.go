@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
@@ -49,7 +50,7 @@ func (o *Output) progress(p *tasks.Progress) {
 	if !o.io.CanReplaceLine() || p.Attempt < o.attempt {
 		return
 	}
-	fmt.Fprintf(o.io.Err, "%s%s", EraseLine, Visible(ProgressText(p)))
+	fmt.Fprintf(o.io.Err, "%s%s", EraseLine, present.Visible(ProgressText(p)))
 	o.progressShown = true
 }
 
@@ -123,7 +124,7 @@ func (o *Output) Finish(t *tasks.Info) {
 func (o *Output) ShowWarnings(t *tasks.Info) {
 	for line := range strings.Lines(t.Stderr + "\n" + t.StderrEnd) {
 		if strings.HasPrefix(line, "warning: ") {
-			fmt.Fprintln(o.err, Visible(strings.TrimSpace(line)))
+			fmt.Fprintln(o.err, present.Visible(strings.TrimSpace(line)))
 		}
 	}
 }
@@ -134,7 +135,7 @@ func SlowWarning(t *tasks.Info) string {
 	if len(t.Slow) == 0 {
 		return ""
 	}
-	return Visible(t.Notice)
+	return present.Visible(t.Notice)
 }
 
 // printEnd prints the end of a stream whose last bytes are missing. It returns the number of those

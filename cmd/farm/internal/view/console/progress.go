@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 
@@ -65,11 +66,11 @@ func (p *Progress) draw(lines []string) {
 		return
 	}
 	for i, line := range lines {
-		lines[i] = Visible(line)
+		lines[i] = present.Visible(line)
 		// EraseLine erases only the last row of a line that has wrapped, so each update would leave
 		// a row behind.
 		if p.s.errWidth > 0 {
-			lines[i] = truncate(lines[i], p.s.errWidth-1)
+			lines[i] = present.Truncate(lines[i], p.s.errWidth-1)
 		}
 	}
 	text := strings.Join(lines, "\n")

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"farm/internal/base/disk/atomicfile"
+	"farm/internal/base/text/present"
 )
 
 // Streams has the inputs and outputs of a command, and the properties of their terminals.
@@ -121,20 +122,20 @@ func (s *Streams) MakeOutPrivate() error {
 // Message writes a message to standard error.
 func (s *Streams) Message(format string, args ...any) {
 	defer s.bar.Load().hide()()
-	fmt.Fprintf(s.Err, "farm: %s\n", Visible(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(s.Err, "farm: %s\n", present.Visible(fmt.Sprintf(format, args...)))
 }
 
 // Lines writes the lines of another program to standard error.
 func (s *Streams) Lines(text string) {
 	defer s.bar.Load().hide()()
-	fmt.Fprintln(s.Err, Visible(text))
+	fmt.Fprintln(s.Err, present.Visible(text))
 }
 
 // JSONText returns a JSON value as text for standard output. For a terminal it writes control
 // characters as JSON escapes, which have the same meaning.
 func (s *Streams) JSONText(json []byte) string {
 	if s.OutTerm {
-		return Visible(string(json))
+		return present.Visible(string(json))
 	}
 	return string(json)
 }
@@ -180,7 +181,7 @@ func (t terminalText) Write(b []byte) (int, error) {
 
 // PrintField writes one line with a name and its value. The name fills nameWidth columns.
 func (s *Streams) PrintField(nameWidth int, name, value string) {
-	fmt.Fprintf(s.Out, "%-*s %s\n", nameWidth, Visible(name), Visible(value))
+	fmt.Fprintf(s.Out, "%-*s %s\n", nameWidth, present.Visible(name), present.Visible(value))
 }
 
 // CanReplaceLine reports whether standard error is a terminal on which a line can be replaced.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"farm/internal/base/text/present"
 )
 
 // Table collects rows and prints them. A terminal receives aligned columns with headings.
@@ -41,7 +43,7 @@ func (t *Table) Row(cells ...any) {
 		if t.s.OutTerm && r[i] == "" {
 			r[i] = "-"
 		}
-		r[i] = Visible(strings.NewReplacer("\t", " ", "\n", " ").Replace(r[i]))
+		r[i] = present.Visible(strings.NewReplacer("\t", " ", "\n", " ").Replace(r[i]))
 	}
 	t.rows = append(t.rows, r)
 }
@@ -65,8 +67,8 @@ func (t *Table) Print() {
 			if widths[i] == 0 {
 				continue
 			}
-			shown := truncate(cell, widths[i])
-			pad := strings.Repeat(" ", widths[i]-Columns(shown)+columnGap)
+			shown := present.Truncate(cell, widths[i])
+			pad := strings.Repeat(" ", widths[i]-present.Columns(shown)+columnGap)
 			if i == last {
 				pad = ""
 			}
@@ -87,7 +89,7 @@ func (t *Table) widths() []int {
 	widths := make([]int, len(t.head))
 	for _, r := range append([][]string{t.head}, t.rows...) {
 		for i, cell := range r {
-			widths[i] = max(widths[i], Columns(cell))
+			widths[i] = max(widths[i], present.Columns(cell))
 		}
 	}
 	cause := slices.Index(t.head, t.cause)
