@@ -8,6 +8,9 @@ import (
 )
 
 // farmSource declares package farm for cells. The engine's host contains the function bodies.
+//
+// Programs get the same declarations from the root of the module. The comments differ, because
+// they describe cells. TestSameMembersAsInCells, in the root, fails if a declaration differs.
 const farmSource = `package farm
 
 import "time"
