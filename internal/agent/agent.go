@@ -109,7 +109,7 @@ type Agent struct {
 	warnedAt  time.Time     // see warnUnanswered
 	patience  time.Duration // Config.Patience, after the leader has confirmed it
 	ticker    ticker
-	account   account
+	budget    memoryBudget
 	absence   absence
 	pageCalls pageCalls
 

@@ -164,7 +164,7 @@ func TestChildOfAShrunkNamespaceEnds(t *testing.T) {
 }
 
 // Each namespace takes at least 48 MiB in its child, so four of them are beyond the offer and the
-// account's reserve.
+// budget's reserve.
 func TestIdleNamespacesFitIntoTheOffer(t *testing.T) {
 	tier.Gate(t)
 	const offered = 100 * mib

@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// A working copy is work, so the worker's account (package agent) never evicts it. The tracker
-// makes the loop store while the working copies and their largest store still fit into that
-// account, and into two further limits:
+// A working copy is work, so the worker's memory budget (package agent) never evicts it. The
+// tracker makes the loop store while the working copies and their largest store still fit into that
+// budget, and into two further limits:
 //
 //   - A process has each variable twice, encoded and decoded. So the variables of all working
 //     copies get workingCopyPercent of the memory that the worker offers, less what other tasks
@@ -32,7 +32,7 @@ const (
 	// does. Executors have further places for the processes of such working copies.
 	LargeWorkingCopyBytes = 4 << 20
 	// ReserveBytes is the most memory that a worker takes for its namespaces beyond its --memory.
-	// The account uses half of it. The rest is for the worker's own process, its unused children,
+	// The budget uses half of it. The rest is for the worker's own process, its unused children,
 	// and the growth of a process between two measurements.
 	ReserveBytes = 128 << 20
 	// statefulProcessBytes is the garbage that the process of a small namespace has before Go
@@ -263,7 +263,7 @@ func (t *Tracker) refuseIfFull(a *Attempt) {
 
 // relieve gives up the store interval with the largest working copy if the worker cannot wait for a
 // store: another task uses the memory that it was promised, the stateful processes have outgrown
-// the account within one round, or the worker's own process could run out of memory.
+// the budget within one round, or the worker's own process could run out of memory.
 func (t *Tracker) relieve() {
 	maxPinned, _ := t.Limits.pinnedLimit()
 	switch d := &t.workingCopies; {

@@ -26,7 +26,7 @@ func TestAttemptWithoutALimitExceedsNone(t *testing.T) {
 	}
 }
 
-// The kernel does not count the shared memory of large messages as private, but the account of the
+// The kernel does not count the shared memory of large messages as private, but the budget of the
 // worker must.
 func TestLentMemoryIsPrivate(t *testing.T) {
 	m := NewMeter(nil) // a child without any other memory

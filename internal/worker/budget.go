@@ -34,7 +34,7 @@ func (c *child) Evict() {
 // Abort implements agent.Process.
 func (c *child) Abort() { _ = c.process.cmd.Process.Kill() } // it fails only if the child has ended
 
-// followRefusal replaces the result of an attempt that the account has refused, and may have
+// followRefusal replaces the result of an attempt that the budget has refused, and may have
 // killed.
 func (c *child) followRefusal(cr *childRequest, res result) result {
 	err := c.process.entry.Refusal()

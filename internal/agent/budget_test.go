@@ -29,10 +29,10 @@ func (p *sizedProcess) Evict() {
 	p.Close()
 }
 
-// newAccount returns a worker of 256 MiB. Only the test measures its processes.
-func newAccount() *Agent {
+// newSmallAgent returns a worker of 256 MiB. Only the test measures its processes.
+func newSmallAgent() *Agent {
 	g := New(Config{Node: "n", Slots: 2, WorkingCopies: attempts.WorkingCopyLimits{Offered: 256 * megabytes, IsStated: true}})
-	g.account.isWatched = true
+	g.budget.isWatched = true
 	return g
 }
 
@@ -64,8 +64,8 @@ func (p *sizedProcess) store(t *testing.T) (hasWaited bool) {
 	return hasWaited
 }
 
-func TestAccountEvictsWhatIsWorthLeast(t *testing.T) {
-	g := newAccount()
+func TestMemoryBudgetEvictsWhatIsWorthLeast(t *testing.T) {
+	g := newSmallAgent()
 	process, awaiting := g.addProcess(150, Irreplaceable), g.addProcess(100, AwaitsWorkingCopy)
 	small, large, useless := g.addProcess(20, Warm), g.addProcess(60, Warm), g.addProcess(5, Useless)
 	g.evict()
@@ -82,7 +82,7 @@ func TestAccountEvictsWhatIsWorthLeast(t *testing.T) {
 
 func TestLargeNamespacesTakeTurnsToStore(t *testing.T) {
 	for variables, mustWait := range map[int64]bool{20: false, 40: true} {
-		g := newAccount()
+		g := newSmallAgent()
 		first, second := g.addRunning(variables), g.addRunning(variables)
 		if first.store(t) {
 			t.Errorf("with %d MiB, a store waits for code that runs", variables)
@@ -95,7 +95,7 @@ func TestLargeNamespacesTakeTurnsToStore(t *testing.T) {
 
 func TestTurnLastsUntilTheLeaderHasTheChanges(t *testing.T) {
 	for state, mustWait := range map[attempts.Phase]bool{attempts.Reported: true, attempts.Removed: false} {
-		g := newAccount()
+		g := newSmallAgent()
 		first := g.addRunning(55)
 		a := first.attempt
 		first.store(t)
@@ -110,8 +110,8 @@ func TestTurnLastsUntilTheLeaderHasTheChanges(t *testing.T) {
 	}
 }
 
-func TestAccountRefusesOnlyTheMemoryOfANamespace(t *testing.T) {
-	g := newAccount()
+func TestMemoryBudgetRefusesOnlyTheMemoryOfANamespace(t *testing.T) {
+	g := newSmallAgent()
 	p := g.addRunning(40)
 	p.size = 900 * megabytes
 	g.review()

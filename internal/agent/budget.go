@@ -9,18 +9,18 @@ import (
 	"farm/internal/base/memory/gcpace"
 )
 
-// One account has all the memory that namespaces take on a worker: their processes, the cache, the
-// working copies, and the changes on their way to the farm. Its limit is the worker's --memory. The
-// account has three means, from the mildest to the hardest:
+// One memory budget has all the memory that namespaces take on a worker: their processes, the
+// cache, the working copies, and the changes on their way to the farm. Its limit is the worker's
+// --memory. The budget has three means, from the mildest to the hardest:
 //
 //   - It evicts cached variables and idle processes (this file).
-//   - It lets large namespaces take turns to load and to store (accountturns.go).
-//   - It refuses an attempt whose namespace does not fit even alone (accountphases.go).
+//   - It lets large namespaces take turns to load and to store (budget_turns.go).
+//   - It refuses an attempt whose namespace does not fit even alone (budget_phases.go).
 //
 // Only the turns assume the worst. Any task can change all its variables, but most change few. So
 // evictions and refusals follow measurements, and the sizes of the variables that are on their way.
 //
-// The account never ends the process of a working copy. It asks the tracker for a store instead.
+// The budget never ends the process of a working copy. It asks the tracker for a store instead.
 
 const (
 	// watchInterval is the time between two measurements while a large namespace is loaded or
@@ -64,7 +64,7 @@ type Process interface {
 	Abort()
 }
 
-// Entry is a process in the account. A nil Entry stands for a process that does not count.
+// Entry is a process in the budget. A nil Entry stands for a process that does not count.
 type Entry struct {
 	agent     *Agent
 	process   Process
@@ -74,8 +74,8 @@ type Entry struct {
 	claim
 }
 
-// account is guarded by the agent's lock.
-type account struct {
+// memoryBudget is guarded by the agent's lock.
+type memoryBudget struct {
 	entries      []*Entry
 	processBytes int64
 	busy         []*Entry  // those whose attempt has a claim
@@ -99,10 +99,10 @@ func (t transit) isOver() bool {
 	return t.attempt.State == attempts.Removed || (t.attempt.State == attempts.Waiting && !t.attempt.Stores())
 }
 
-// Open adds a process to the account. The caller must hold the lock.
+// Open adds a process to the budget. The caller must hold the lock.
 func (g *Agent) Open(p Process) *Entry {
 	e := &Entry{agent: g, process: p}
-	g.account.entries = append(g.account.entries, e)
+	g.budget.entries = append(g.budget.entries, e)
 	return e
 }
 
@@ -113,7 +113,7 @@ func (e *Entry) Close() {
 	}
 	e.Release(0)
 	e.isClosed = true
-	c := &e.agent.account
+	c := &e.agent.budget
 	c.entries = slices.DeleteFunc(c.entries, func(other *Entry) bool { return other == e })
 }
 
@@ -123,7 +123,7 @@ func (e *Entry) Release(bytes int64) {
 	if e == nil || e.isClosed {
 		return
 	}
-	c := &e.agent.account
+	c := &e.agent.budget
 	if e.attempt != nil {
 		c.busy = slices.DeleteFunc(c.busy, func(other *Entry) bool { return other == e })
 	}
@@ -135,7 +135,7 @@ func (e *Entry) Release(bytes int64) {
 }
 
 func (e *Entry) setBytes(bytes int64) {
-	e.agent.account.processBytes += bytes - e.bytes
+	e.agent.budget.processBytes += bytes - e.bytes
 	e.bytes = bytes
 }
 
@@ -143,7 +143,7 @@ func (e *Entry) measure() { e.setBytes(e.process.Private()) }
 
 func (e *Entry) isEvictable() bool { return e.attempt == nil && e.process.Worth() < Irreplaceable }
 
-// ownShare returns the part of some bytes in the worker's own process that counts in the account.
+// ownShare returns the part of some bytes in the worker's own process that counts in the budget.
 // A node with --own-memory has them there.
 func (g *Agent) ownShare(bytes int64) int64 {
 	if g.tracker.Limits.IsApart() {
@@ -154,7 +154,7 @@ func (g *Agent) ownShare(bytes int64) int64 {
 
 // transitBytes returns the variables in the worker's own process that the cache does not count.
 func (g *Agent) transitBytes() (bytes int64) {
-	c := &g.account
+	c := &g.budget
 	c.reports = slices.DeleteFunc(c.reports, transit.isOver)
 	for _, t := range c.reports {
 		if !t.attempt.InStoreInterval() { // a working copy has no undo
@@ -167,15 +167,15 @@ func (g *Agent) transitBytes() (bytes int64) {
 	return g.ownShare(bytes)
 }
 
-// usedBytes returns the sum of the account.
+// usedBytes returns the sum of the budget.
 func (g *Agent) usedBytes() int64 {
-	return g.account.processBytes + g.tracker.TakenFromOffer() + g.transitBytes()
+	return g.budget.processBytes + g.tracker.TakenFromOffer() + g.transitBytes()
 }
 
-// evict frees memory until the account is within its limit, or has nothing left that could go.
+// evict frees memory until the budget is within its limit, or has nothing left that could go.
 // While a namespace is loaded or stored, it leaves room for the growth until the next measurement.
 func (g *Agent) evict() {
-	t, c := g.tracker, &g.account
+	t, c := g.tracker, &g.budget
 	if t.Limits.Offered == 0 {
 		return
 	}
@@ -217,7 +217,7 @@ func hasEnded(p Process) bool { return p.Private() == 0 }
 // released meanwhile.
 func (g *Agent) makeRoom() {
 	g.evict()
-	c := &g.account
+	c := &g.budget
 	for began := time.Now(); time.Since(began) < deathGracePeriod; {
 		c.dying = slices.DeleteFunc(c.dying, hasEnded)
 		if len(c.dying) == 0 {
@@ -234,7 +234,7 @@ func (g *Agent) makeRoom() {
 // first, then prefers one that has been idle for staleTime, and then the largest. It does not evict
 // the least recently used one, because a step visits its namespaces in turn, and needs exactly that
 // process next.
-func (c *account) chooseVictim(now time.Time) (victim *Entry) {
+func (c *memoryBudget) chooseVictim(now time.Time) (victim *Entry) {
 	staleSize := func(e *Entry) int64 {
 		if now.Sub(e.idleSince) > staleTime {
 			return e.bytes
@@ -259,7 +259,7 @@ func (c *account) chooseVictim(now time.Time) (victim *Entry) {
 // review measures the processes with a claim, and restores the limit. The caller must hold the
 // lock.
 func (g *Agent) review() {
-	for _, e := range g.account.busy {
+	for _, e := range g.budget.busy {
 		e.measure()
 		if e.isConverting() && e.refuseIfTooLarge() != nil {
 			e.process.Abort()
@@ -271,7 +271,7 @@ func (g *Agent) review() {
 // watchSoon repeats review for as long as a namespace is loaded or stored. The caller must hold the
 // lock.
 func (g *Agent) watchSoon() {
-	c := &g.account
+	c := &g.budget
 	isNeeded := len(c.reports) > 0 || slices.ContainsFunc(c.busy, (*Entry).isConverting)
 	if isNeeded && !c.isWatched && !g.tracker.Draining {
 		c.isWatched = true
@@ -284,23 +284,23 @@ func (g *Agent) watch() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.review()
-	g.account.isWatched = false
+	g.budget.isWatched = false
 	g.watchSoon()
 }
 
-// trim returns the garbage of the worker's own process to the system, if the account lacks the room
+// trim returns the garbage of the worker's own process to the system, if the budget lacks the room
 // for it. The garbage of a node belongs to its --own-memory. The caller must not hold the lock.
 func (g *Agent) trim() {
 	if !g.cfg.WorkingCopies.IsStated || g.cfg.Node != "" {
 		return
 	}
 	g.mu.Lock()
-	room := g.tracker.Limits.Plan() + ownBytes - g.account.processBytes
+	room := g.tracker.Limits.Plan() + ownBytes - g.budget.processBytes
 	live := g.tracker.LoadedBytes + g.transitBytes()
 	var arriving int64
-	for _, e := range g.account.busy {
+	for _, e := range g.budget.busy {
 		arriving += e.passing
 	}
 	g.mu.Unlock()
-	g.account.garbage.Trim(room-arriving, live)
+	g.budget.garbage.Trim(room-arriving, live)
 }

@@ -12,7 +12,7 @@ type resident struct {
 	*process
 }
 
-// openEntry gives the process of a method to the account, and then to the attempt. The caller must
+// openEntry gives the process of a method to the budget, and then to the attempt. The caller must
 // hold the lock.
 func (x *execution) openEntry(p *process) {
 	if x.method == nil {

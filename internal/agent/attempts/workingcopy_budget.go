@@ -1,7 +1,7 @@
 package attempts
 
-// This file has what the worker's account (package agent) needs to know about the cache, and to
-// free it.
+// This file has what the worker's memory budget (package agent) needs to know about the cache, and
+// to free it.
 
 // LoadedBytes returns the memory of the namespace in the worker's own process.
 func (ns *CachedNamespace) LoadedBytes() int64 { return ns.loadedBytes }

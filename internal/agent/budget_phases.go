@@ -10,7 +10,7 @@ import (
 	"farm/internal/work/resources"
 )
 
-// An executor tells the account what the process of an attempt does. While the code of a task runs,
+// An executor tells the budget what the process of an attempt does. While the code of a task runs,
 // the limit of that task applies: it may ask for the whole offer. While farm loads or stores
 // variables, all new memory belongs to the namespace. If the namespace alone then exceeds a stated
 // --memory, the attempt is refused like any other whose values do not fit, so a larger worker can
@@ -57,7 +57,7 @@ func (e *Entry) Claim(a *attempts.Attempt, held int64) {
 	if a.StatefulProcess() == nil {
 		e.changing = max(min(held/2, a.Namespace.ItemBytes), a.Namespace.SmallBytes)
 	}
-	e.agent.account.busy = append(e.agent.account.busy, e)
+	e.agent.budget.busy = append(e.agent.budget.busy, e)
 }
 
 // hasClaim is safe without the lock for the goroutine of the attempt.
@@ -197,7 +197,7 @@ func (e *Entry) afterFetch() {
 }
 
 func (g *Agent) entryOf(a *attempts.Attempt) *Entry {
-	for _, e := range g.account.busy {
+	for _, e := range g.budget.busy {
 		if e.attempt == a {
 			return e
 		}
@@ -249,7 +249,7 @@ func (o oversized) Error() string { return o.cause.Reason }
 
 func (o oversized) Unwrap() error { return o.cause }
 
-// Refusal returns the *headroom.Error with which the account has refused the present attempt, or
+// Refusal returns the *headroom.Error with which the budget has refused the present attempt, or
 // nil.
 func (e *Entry) Refusal() error {
 	if !e.hasClaim() {

@@ -39,8 +39,8 @@ const (
 // meanwhile.
 func (e *Entry) awaitTurn(stop func() bool) {
 	g := e.agent
-	g.account.lastTicket++
-	e.ticket = g.account.lastTicket
+	g.budget.lastTicket++
+	e.ticket = g.budget.lastTicket
 	for began := time.Now(); !e.attempt.IsRead(); {
 		isShort := e.isLarge() && g.plannedBytes(e) > g.tracker.Limits.Plan()
 		e.awaitsWorkingCopies = isShort && time.Since(began) < workingCopyTimeout && e.mayAwaitWorkingCopies()
@@ -65,7 +65,7 @@ func (e *Entry) waits() bool { return e.ticket != 0 }
 // mustLetPass reports whether a waiting attempt comes after another one. isShort means that its
 // claim does not fit.
 func (e *Entry) mustLetPass(isShort bool) bool {
-	c := &e.agent.account
+	c := &e.agent.budget
 	isReported := func(t transit) bool { return t.attempt.State == attempts.Reported }
 	if isShort && slices.ContainsFunc(c.reports, isReported) {
 		return true
@@ -91,7 +91,7 @@ func (e *Entry) mayAwaitWorkingCopies() bool {
 		return false
 	}
 	waiting := 0
-	for _, other := range g.account.busy {
+	for _, other := range g.budget.busy {
 		if other.waits() && !other.attempt.InStoreInterval() {
 			waiting++
 		}
@@ -102,7 +102,7 @@ func (e *Entry) mayAwaitWorkingCopies() bool {
 // askForStores tells the tracker for how much memory attempts wait.
 func (g *Agent) askForStores() {
 	g.tracker.Awaited = 0
-	for _, e := range g.account.busy {
+	for _, e := range g.budget.busy {
 		if e.awaitsWorkingCopies {
 			g.tracker.Awaited = max(g.tracker.Awaited, e.peakBytes())
 		}
@@ -112,7 +112,7 @@ func (g *Agent) askForStores() {
 // plannedBytes estimates the memory that no eviction can free, if the given attempt goes on beside
 // those that do not wait. It includes room for the largest store that is yet to begin.
 func (g *Agent) plannedBytes(next *Entry) int64 {
-	c := &g.account
+	c := &g.budget
 	bytes := g.tracker.PinnedShare() + g.transitBytes()
 	for _, t := range c.reports {
 		bytes += g.ownShare(t.bytes)
