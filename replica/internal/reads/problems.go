@@ -16,7 +16,7 @@ import (
 // The status of the farm then shows these problems.
 //
 // For example, three reads of Account.Balance time out, half a minute apart. They form one series,
-// a setback, and the third read makes that series a problem. The problem ends after 300 answers of
+// and the third read makes that series a problem. The problem ends after 300 answers of
 // Account.Balance, or when no further read has timed out for about a minute. Reads that find no
 // suitable worker form a separate series. It becomes a problem after two seconds, and also ends
 // when such a worker connects.
@@ -38,24 +38,24 @@ const (
 // method is a method of a deployment.
 type method struct{ pattern, name string }
 
-// setback is a series of reads without an answer.
-type setback struct {
+// missSeries is a series of reads without an answer.
+type missSeries struct {
 	last         *api.ReadObject // without its arguments
 	since, until time.Time
 	reads        int
 	answers      int // since the first of these reads
 }
 
-// setbacks has the present series of each method.
-type setbacks map[method]*setback
+// missesByMethod has the present series of each method.
+type missesByMethod map[method]*missSeries
 
 // add records a read without an answer. The series lasts until a caller has had the time to repeat
 // that read.
-func (m setbacks) add(r *read, now time.Time) {
+func (m missesByMethod) add(r *read, now time.Time) {
 	key := method{r.version.Pattern, r.Method}
 	x := m[key]
 	if x == nil || now.After(x.until) {
-		x = &setback{since: now}
+		x = &missSeries{since: now}
 		m[key] = x
 	}
 	x.last = &api.ReadObject{Namespace: r.Namespace, Method: r.Method}
@@ -64,7 +64,7 @@ func (m setbacks) add(r *read, now time.Time) {
 }
 
 // addAnswer ends a series that the answers of its method outweigh.
-func (m setbacks) addAnswer(r *read) {
+func (m missesByMethod) addAnswer(r *read) {
 	key := method{r.version.Pattern, r.Method}
 	if x := m[key]; x != nil {
 		x.answers++
@@ -76,8 +76,8 @@ func (m setbacks) addAnswer(r *read) {
 
 // current removes the series that are over, or whose deployment has gone. It returns the methods of
 // the others that a token sees, in order. limited is nil for a token without patterns.
-func (m setbacks) current(s *scheduler.State, limited *record.Token, now time.Time) []method {
-	maps.DeleteFunc(m, func(key method, x *setback) bool {
+func (m missesByMethod) current(s *scheduler.State, limited *record.Token, now time.Time) []method {
+	maps.DeleteFunc(m, func(key method, x *missSeries) bool {
 		d := s.DeploymentOf(x.last.Namespace)
 		return now.After(x.until) || d == nil || d.Pattern != key.pattern
 	})

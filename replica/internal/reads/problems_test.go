@@ -14,7 +14,7 @@ func TestSeriesOfTimeouts(t *testing.T) {
 		version: &version{Deployment: &record.Deployment{Pattern: "acct-*"}},
 		timeout: 10 * time.Minute,
 	}
-	m, key, now := setbacks{}, method{"acct-*", "Account.Total"}, time.Now()
+	m, key, now := missesByMethod{}, method{"acct-*", "Account.Total"}, time.Now()
 	for _, c := range []struct {
 		pause time.Duration
 		want  int

@@ -42,8 +42,8 @@ type Table struct {
 	lastNumber uint64
 	ended      []*read // their Done follows when the locks are free
 
-	late     setbacks // reads that a worker has not answered in time
-	unplaced setbacks // reads for which there was no worker
+	late     missesByMethod // reads that a worker has not answered in time
+	unplaced missesByMethod // reads for which there was no worker
 }
 
 // read is an unanswered request.
@@ -78,8 +78,8 @@ func New(st *store.Store) *Table {
 		allowance: newAllowance(),
 		workers:   map[string]*Worker{},
 		versions:  map[string]*version{},
-		late:      setbacks{},
-		unplaced:  setbacks{},
+		late:      missesByMethod{},
+		unplaced:  missesByMethod{},
 	}
 }
 
