@@ -89,7 +89,7 @@ func RestoreNamespace(ctx context.Context, c *tasks.Client, r io.Reader, name st
 		return 0, err
 	}
 	if to != name {
-		saved.remarkOnCopy(ctx)
+		saved.warnAboutCopy(ctx)
 		return saved.Version, c.Namespace(to).Import(ctx, saved.Items)
 	}
 	timers, err := saved.chooseTimers(ctx, c, o.Timers)
@@ -119,7 +119,7 @@ func ReadNamespace(ctx context.Context, r io.Reader, name string, keys ...AgeKey
 	if err != nil {
 		return nil, err
 	}
-	saved.remarkOnCopy(ctx)
+	saved.warnAboutCopy(ctx)
 	return &saved.Contents, nil
 }
 
@@ -184,7 +184,7 @@ func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 	}
 	slices.SortStableFunc(n.timers, func(a, b *api.RestoredTimer) int { return cmp.Compare(a.Task.At, b.Task.At) })
 	n.requests = kinds.RequestList(s.OpenRequests(n.name, func(*record.Task) bool { return true }))
-	remarkOnLoop(ctx, s, n.name)
+	warnAboutLoop(ctx, s, n.name)
 }
 
 // unrepaired returns the failed tasks that the present content of a namespace can still get by a
@@ -260,8 +260,8 @@ func timerList(timers []*api.RestoredTimer) string {
 	return kinds.TimerList(len(timers), titles)
 }
 
-// remarkOnCopy names what a copy of the namespace lacks, in the words of a fork.
-func (n *savedNamespace) remarkOnCopy(ctx context.Context) {
+// warnAboutCopy names what a copy of the namespace lacks, in the words of a fork.
+func (n *savedNamespace) warnAboutCopy(ctx context.Context) {
 	if len(n.timers) > 0 {
 		warn(ctx, fmt.Sprintf("the copy lacks the timers of %s, which has %s", n.name, timerList(n.timers)))
 	}
@@ -270,8 +270,8 @@ func (n *savedNamespace) remarkOnCopy(ctx context.Context) {
 	}
 }
 
-// remarkOnLoop warns if the backup has met a loop in the middle of a round.
-func remarkOnLoop(ctx context.Context, s *scheduler.State, name string) {
+// warnAboutLoop warns if the backup has met a loop in the middle of a round.
+func warnAboutLoop(ctx context.Context, s *scheduler.State, name string) {
 	_, loops := s.StepsIn(name)
 	if len(loops) == 0 || s.Membership(name).WholeRounds {
 		return

@@ -71,9 +71,9 @@ func (a *NamespaceActivity) timerList() string {
 	return kinds.TimerList(a.TimerCount, titles)
 }
 
-// timersForRemark returns the timers and open requests after a request that has succeeded. An error
-// must not look like the failure of that request.
-func (n *Namespace) timersForRemark(ctx context.Context) *NamespaceActivity {
+// timersForWarning returns the timers and open requests after a request that has succeeded. An
+// error must not look like the failure of that request.
+func (n *Namespace) timersForWarning(ctx context.Context) *NamespaceActivity {
 	a, err := n.activity(ctx, &api.GetActivity{Namespace: n.name, OnlyTimers: true})
 	if err != nil {
 		tellOrWarn(ctx, "cannot look for timers: %v", err)
@@ -82,8 +82,8 @@ func (n *Namespace) timersForRemark(ctx context.Context) *NamespaceActivity {
 	return a
 }
 
-func (n *Namespace) remarkOnExport(ctx context.Context) {
-	a := n.timersForRemark(ctx)
+func (n *Namespace) warnAboutExport(ctx context.Context) {
+	a := n.timersForWarning(ctx)
 	if a.openRequests != "" {
 		tellOrWarn(ctx, "the export lacks the replies for %s, which has %s", n.name, a.openRequests)
 	}
@@ -92,8 +92,8 @@ func (n *Namespace) remarkOnExport(ctx context.Context) {
 	}
 }
 
-func (n *Namespace) remarkOnImport(ctx context.Context) {
-	a := n.timersForRemark(ctx)
+func (n *Namespace) warnAboutImport(ctx context.Context) {
+	a := n.timersForWarning(ctx)
 	if a.openRequests != "" {
 		tellOrWarn(ctx, "the new content of %s still gets the replies to %s", n.name, a.openRequests)
 	}

@@ -101,8 +101,8 @@ func (e *cautionError) Error() string {
 
 func (*cautionError) Unwrap() error { return ErrConflict }
 
-// remarkOnCautions names the cautions that a task had before its retry. The task can be nil.
-func remarkOnCautions(ctx context.Context, before *api.Task) {
+// warnAboutCautions names the cautions that a task had before its retry. The task can be nil.
+func warnAboutCautions(ctx context.Context, before *api.Task) {
 	for _, code := range before.GetCautions().GetCodes() {
 		switch code {
 		case caution.Refused: // the retry has worked, so only a selection would have been refused

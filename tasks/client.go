@@ -375,7 +375,7 @@ func (c *Client) Cancel(ctx context.Context, id string) (*Info, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cancel %s: %w", id, err)
 	}
-	remarkOnLoss(ctx, r.GetTask(), " unless you retry it")
+	warnAboutLoss(ctx, r.GetTask(), " unless you retry it")
 	return newInfo(r.GetTask()), nil
 }
 

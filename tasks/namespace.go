@@ -242,7 +242,7 @@ func (n *Namespace) drop(ctx context.Context, withTimers bool) error {
 	if err := n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: q}}); err != nil {
 		return err
 	}
-	warning.Inquire(ctx, n.name, n.c.remarkOnFailedMessages)
+	warning.Inquire(ctx, n.name, n.c.warnAboutFailedMessages)
 	return nil
 }
 
@@ -306,7 +306,7 @@ func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
 	n.warnOfUnfinishedLoop(ctx)
 	c, err := n.readContents(ctx, func(string) bool { return true })
 	if err == nil {
-		n.remarkOnExport(ctx)
+		n.warnAboutExport(ctx)
 	}
 	return c, err
 }
@@ -317,7 +317,7 @@ func (n *Namespace) Import(ctx context.Context, items map[string][]byte) error {
 	if err := n.ImportWithTimers(ctx, items, nil, nil); err != nil {
 		return err
 	}
-	n.remarkOnImport(ctx)
+	n.warnAboutImport(ctx)
 	return nil
 }
 

@@ -29,12 +29,12 @@ import (
 // Errors include ErrNotFound, and ErrConflict if the task succeeded, if a task in After failed, or
 // if farm no longer keeps something that the task needs.
 func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
-	before := c.taskForRemark(ctx, id)
+	before := c.taskForWarning(ctx, id)
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_RetryTask{RetryTask: &api.RetryTask{Id: id, Request: NewID()}}}, false)
 	if err != nil {
 		return nil, fmt.Errorf("retry %s: %w", id, err)
 	}
-	remarkOnCautions(ctx, before)
+	warnAboutCautions(ctx, before)
 	return newInfo(r.GetTask()), nil
 }
 
@@ -46,11 +46,11 @@ func (c *Client) Retry(ctx context.Context, id string) (*Info, error) {
 // A job keeps its results and can still retry its inputs. So its failed or cancelled task leaves
 // the lists and the problems, but keeps its ID until its job is removed, or until it expires.
 func (c *Client) Drop(ctx context.Context, id string) error {
-	before := c.taskForRemark(ctx, id)
+	before := c.taskForWarning(ctx, id)
 	if _, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_DropTask{DropTask: &api.DropTask{Id: id}}}, false); err != nil {
 		return fmt.Errorf("remove %s: %w", id, err)
 	}
-	c.remarkOnRemoved(ctx, before)
+	c.warnAboutRemoved(ctx, before)
 	return nil
 }
 
@@ -98,7 +98,7 @@ func (c *Client) CancelAll(ctx context.Context, f Filter) iter.Seq2[string, erro
 			}
 			return yield(id, err)
 		})
-		remarkOnCancelled(ctx, cancelled)
+		warnAboutCancelled(ctx, cancelled)
 	}
 }
 
@@ -153,7 +153,7 @@ func (c *Client) dropParked(ctx context.Context, f Filter) iter.Seq2[string, err
 		})
 		warning.Tell(ctx, removed.Removal())
 		if removed[source.Job] > 0 {
-			remarkOnKeptFailures(ctx)
+			warnAboutKeptFailures(ctx)
 		}
 		if replies > 0 {
 			warning.Tell(ctx, fmt.Sprintf("the removed tasks include replies (%d), for which their objects may now wait for ever", replies))

@@ -48,18 +48,18 @@ func (c *Client) removeSucceeded(ctx context.Context, change string, f Filter, w
 	warning.Tell(ctx, c.removeSelected(ctx, change, ids, sources, yield).Removal())
 }
 
-// remarkOnKeptFailures explains what remains of the failed or cancelled tasks of jobs after their
+// warnAboutKeptFailures explains what remains of the failed or cancelled tasks of jobs after their
 // removal.
-func remarkOnKeptFailures(ctx context.Context) {
+func warnAboutKeptFailures(ctx context.Context) {
 	warning.Tell(ctx, "a job keeps the inputs and results of its removed failures until they expire or the job is removed; "+
 		"a new task with the same ID replaces one that is no batch or fold")
 }
 
-// remarkOnRemoved explains the consequences of the removal of one task, which can be nil.
-func (c *Client) remarkOnRemoved(ctx context.Context, t *api.Task) {
-	remarkOnLoss(ctx, t, "")
+// warnAboutRemoved explains the consequences of the removal of one task, which can be nil.
+func (c *Client) warnAboutRemoved(ctx context.Context, t *api.Task) {
+	warnAboutLoss(ctx, t, "")
 	if t.GetJob() != "" && State(t.GetState()) != Succeeded {
-		remarkOnKeptFailures(ctx)
+		warnAboutKeptFailures(ctx)
 	}
 }
 
@@ -70,9 +70,9 @@ const maxNamedMessages = 5
 // can outlast it. The filter for timers includes the named ones.
 var messageSources = []source.Source{source.Message, source.Request, source.Reply, source.Timer, source.Delayed, source.Job}
 
-// remarkOnFailedMessages names the failed messages to namespaces that have just been removed. An
+// warnAboutFailedMessages names the failed messages to namespaces that have just been removed. An
 // error must not look like a failure of the removal.
-func (c *Client) remarkOnFailedMessages(ctx context.Context, namespaces []string) {
+func (c *Client) warnAboutFailedMessages(ctx context.Context, namespaces []string) {
 	failed := map[string][]*api.Task{}
 	err := c.listFailedMessages(ctx, namespaces, func(t *api.Task) bool {
 		// Named timers and replies have ended with the object, and nothing can run them again.

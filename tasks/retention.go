@@ -42,7 +42,7 @@ func newRetention(r *api.Retention) *Retention {
 //
 // Purge also removes a failed message for which a loop waits. The loop then continues without it.
 func (c *Client) Purge(ctx context.Context, id string) error {
-	before := c.taskForRemark(ctx, id)
+	before := c.taskForWarning(ctx, id)
 	var result error
 	c.changeTasks(ctx, "purge", []string{id}, func(_ string, err error) bool {
 		result = err
@@ -52,7 +52,7 @@ func (c *Client) Purge(ctx context.Context, id string) error {
 		result = c.skipMessage(ctx, id, result)
 	}
 	if result == nil {
-		c.remarkOnRemoved(ctx, before)
+		c.warnAboutRemoved(ctx, before)
 	}
 	return result
 }

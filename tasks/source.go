@@ -25,9 +25,9 @@ func checkSourceFilter(name string) error {
 // nil.
 func isEarly(t *api.Task) bool { return unixTime(t.GetUnusedStart()).After(time.Now()) }
 
-// remarkOnCancelled names the cancelled tasks on which objects count, given the number for each
+// warnAboutCancelled names the cancelled tasks on which objects count, given the number for each
 // source.
-func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
+func warnAboutCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	if n := cancelled[source.Timer]; n > 0 {
 		warning.Tell(ctx, fmt.Sprintf("the cancelled tasks include timers of objects (%d), which do not fire unless you retry them", n))
 	}
@@ -36,9 +36,9 @@ func remarkOnCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	}
 }
 
-// remarkOnLoss names the loss of an object after the cancellation or removal of a task, which can
+// warnAboutLoss names the loss of an object after the cancellation or removal of a task, which can
 // be nil.
-func remarkOnLoss(ctx context.Context, t *api.Task, condition string) {
+func warnAboutLoss(ctx context.Context, t *api.Task, condition string) {
 	if State(t.GetState()) == Succeeded || t.GetFinalAnswer() { // its object has got it, or has ended it
 		return
 	}
@@ -50,9 +50,9 @@ func remarkOnLoss(ctx context.Context, t *api.Task, condition string) {
 	}
 }
 
-// taskForRemark returns a task that is about to change. It returns nil if nobody reads remarks, and
-// after an error, which the change reports better.
-func (c *Client) taskForRemark(ctx context.Context, id string) *api.Task {
+// taskForWarning returns a task that is about to change. It returns nil if nobody reads warnings,
+// and after an error, which the change reports better.
+func (c *Client) taskForWarning(ctx context.Context, id string) *api.Task {
 	if !warning.Wanted(ctx) {
 		return nil
 	}

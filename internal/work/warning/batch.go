@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Inquiry asks the farm about some subjects, such as namespaces, and tells its remarks about them.
+// Inquiry asks the farm about some subjects, such as namespaces, and tells its warnings about them.
 type Inquiry func(ctx context.Context, subjects []string)
 
 type batchKey struct{}

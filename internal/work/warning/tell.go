@@ -7,13 +7,13 @@ import (
 	"farm/internal/work/warning/advice"
 )
 
-// This file carries the remarks of a successful request to the interface that shows them. For
+// This file carries the warnings of a successful request to the interface that shows them. For
 // example, the removal of a namespace names the timers that it leaves. The released functions for
 // such requests return only an error.
 
 type receiverKey struct{}
 
-// To returns a context whose requests pass their remarks to a function, one at a time.
+// To returns a context whose requests pass their warnings to a function, one at a time.
 func To(ctx context.Context, show func(text string)) context.Context {
 	var mu sync.Mutex
 	return context.WithValue(ctx, receiverKey{}, func(text string) {
@@ -26,7 +26,7 @@ func To(ctx context.Context, show func(text string)) context.Context {
 // Wanted reports whether the context has a receiver.
 func Wanted(ctx context.Context) bool { return ctx.Value(receiverKey{}) != nil }
 
-// Tell passes on a remark unless it is empty, and reports whether the context has a receiver.
+// Tell passes on a warning unless it is empty, and reports whether the context has a receiver.
 func Tell(ctx context.Context, text string) bool {
 	show, found := ctx.Value(receiverKey{}).(func(string))
 	if found && text != "" {
@@ -35,7 +35,7 @@ func Tell(ctx context.Context, text string) bool {
 	return found
 }
 
-// Join returns two remarks as one. Each can be empty.
+// Join returns two warnings as one. Each can be empty.
 func Join(first, second string) string {
 	if first == "" {
 		return second

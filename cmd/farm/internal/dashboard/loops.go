@@ -201,7 +201,7 @@ func stopLoop(ctx context.Context, v *visit) (next, done string, err error) {
 
 func cutRound(ctx context.Context, v *visit) (next, done string, err error) {
 	done = "The loop gives up its present round."
-	_, err = v.client.StopLoop(withRemarks(ctx, &done), v.arg("id"))
+	_, err = v.client.StopLoop(withWarnings(ctx, &done), v.arg("id"))
 	return address("loop", "id", v.arg("id")), done, err
 }
 

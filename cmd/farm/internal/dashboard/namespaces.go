@@ -179,7 +179,7 @@ func restoreNamespace(ctx context.Context, v *visit) (next, done string, err err
 	version, err := v.number("version")
 	done = fmt.Sprintf("Version %d is restored, as a new version.", version)
 	if err == nil {
-		err = v.client.Namespace(v.arg("name")).Restore(withRemarks(ctx, &done), uint64(version))
+		err = v.client.Namespace(v.arg("name")).Restore(withWarnings(ctx, &done), uint64(version))
 	}
 	return address("namespace", "name", v.arg("name")), done, err
 }
@@ -187,13 +187,13 @@ func restoreNamespace(ctx context.Context, v *visit) (next, done string, err err
 func forkNamespace(ctx context.Context, v *visit) (next, done string, err error) {
 	from, to := v.arg("name"), strings.TrimSpace(v.arg("to"))
 	done = "This is a copy of " + from + "."
-	if err := v.client.Namespace(from).Fork(withRemarks(ctx, &done), to); err != nil {
+	if err := v.client.Namespace(from).Fork(withWarnings(ctx, &done), to); err != nil {
 		return address("namespace", "name", from), "", err
 	}
 	return address("namespace", "name", to), done, nil
 }
 
-// withRemarks returns a context whose requests append their remarks to the message of an action.
-func withRemarks(ctx context.Context, message *string) context.Context {
+// withWarnings returns a context whose requests append their warnings to the message of an action.
+func withWarnings(ctx context.Context, message *string) context.Context {
 	return warning.To(ctx, func(text string) { *message += " Note: " + text + "." })
 }

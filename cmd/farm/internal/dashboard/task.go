@@ -214,7 +214,7 @@ func (d *taskData) loadChanges(ctx context.Context, v *visit) error {
 
 func retryTask(ctx context.Context, v *visit) (next, done string, err error) {
 	done = "The task runs again."
-	_, err = v.client.Retry(withRemarks(ctx, &done), v.arg("id"))
+	_, err = v.client.Retry(withWarnings(ctx, &done), v.arg("id"))
 	return address("task", "id", v.arg("id")), done, err
 }
 

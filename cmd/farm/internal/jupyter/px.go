@@ -122,7 +122,7 @@ func (r *run) parallel(s step) error {
 	} else if err := r.warnOfLoop(o.id, targets); err != nil {
 		return err
 	}
-	report, err := o.group(r.conn, targets).Step(r.io.WithRemarks(r.work), task, options)
+	report, err := o.group(r.conn, targets).Step(r.io.WithWarnings(r.work), task, options)
 	if strings.ContainsAny(choice, "*?[") { // a pattern can match other namespaces later
 		choice = group.Selection(targets)
 	}

@@ -39,7 +39,7 @@ type Reader struct {
 
 	joined *joined // nil before the end of the inputs
 
-	sawPrints bool // see remarkOnPrints
+	sawPrints bool // see warnAboutPrints
 
 	last, lastBatch string // the tasks whose standard error has had its turn; retries interrupt the inputs of a batch
 }
@@ -132,7 +132,7 @@ func (r *Reader) nextTask(ctx context.Context) (more bool, err error) {
 	if t.Task == nil || err != nil {
 		return false, err
 	}
-	r.remarkOnPrints(ctx, t.Task)
+	r.warnAboutPrints(ctx, t.Task)
 	r.gaps.Add(r.position, r.position+t.Skipped)
 	r.position += t.Skipped
 	r.task, r.input = t, Input{Task: t.Task, Of: len(t.Results)}
@@ -147,9 +147,9 @@ func (r *Reader) nextTask(ctx context.Context) (more bool, err error) {
 	return err == nil, err
 }
 
-// remarkOnPrints points to the output of the first task that has printed something. The results
+// warnAboutPrints points to the output of the first task that has printed something. The results
 // lack that output, unless the task is a command.
-func (r *Reader) remarkOnPrints(ctx context.Context, t *api.Task) {
+func (r *Reader) warnAboutPrints(ctx context.Context, t *api.Task) {
 	if r.sawPrints || t.StdoutBytes+t.StderrBytes == 0 || t.Kind == string(kinds.Command) {
 		return
 	}

@@ -109,7 +109,7 @@ func (a *actions) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey)
 		restore, dir = backup.Restore, c.String("data")
 		next = fmt.Sprintf("start the node in %s, and the other nodes with empty folders", dir)
 	}
-	v, err := restore(a.io.WithRemarks(c.Context), r, dir, o)
+	v, err := restore(a.io.WithWarnings(c.Context), r, dir, o)
 	if errors.Is(err, backup.ErrNotEmpty) {
 		return fmt.Errorf("%w: %w", tasks.ErrConflict, err)
 	} else if err != nil {
@@ -155,7 +155,7 @@ func (a *actions) restoreNamespace(c *cli.Context, r io.Reader, keys []backup.Ag
 	from := c.String("ns")
 	o := backup.NamespaceOptions{Keys: keys, As: c.String("as"), Timers: backup.Timers(c.String("timers"))}
 	return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-		version, err := backup.RestoreNamespace(a.io.WithRemarks(ctx), conn.Client, r, from, o)
+		version, err := backup.RestoreNamespace(a.io.WithWarnings(ctx), conn.Client, r, from, o)
 		if open, needsChoice := errors.AsType[*backup.ChoiceError](err); needsChoice {
 			return fmt.Errorf("%w: %s%s", tasks.ErrConflict, open.Cause, commandsFor(c, open.Ways))
 		} else if err != nil {

@@ -51,7 +51,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	defer watch.stop()
 	bar := a.showProgress(watch, (&mapProgress{conn: conn, run: run, watch: watch, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
-	failed, err := results.addAll(o.outcomes(a.io.WithRemarks(ctx), run), o.maxFailures)
+	failed, err := results.addAll(o.outcomes(a.io.WithWarnings(ctx), run), o.maxFailures)
 	if results.lines.flush() != nil && !detached(ctx) && !o.endedEarly { // the last lines can fail after the loop, when the map no longer cancels its job
 		a.cancelJob(ctx, conn, run.ID)
 	}

@@ -42,7 +42,7 @@ func (a *actions) nsExportCommand() *cli.Command {
 }
 
 func (a *actions) runNsExport(ctx context.Context, conn *connect.Connection, name, file string, asJSON bool) error {
-	held, err := conn.Namespace(name).Export(a.io.WithRemarks(ctx))
+	held, err := conn.Namespace(name).Export(a.io.WithWarnings(ctx))
 	if err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func (a *actions) nsRestoreCommand() *cli.Command {
 				return err
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				return conn.Namespace(args[0]).Restore(a.io.WithRemarks(ctx), c.Uint64("version"))
+				return conn.Namespace(args[0]).Restore(a.io.WithWarnings(ctx), c.Uint64("version"))
 			})
 		}),
 	}

@@ -34,7 +34,7 @@ func (a *actions) runNsUndo(ctx context.Context, conn *connect.Connection, selec
 	if err != nil {
 		return err
 	}
-	restored, err := selected.Undo(a.io.WithRemarks(ctx), step)
+	restored, err := selected.Undo(a.io.WithWarnings(ctx), step)
 	if len(restored) > 0 {
 		a.io.Message("restored %s; sent messages stay sent, so their effects in other namespaces remain", group.Selection(restored))
 	} else if ctx.Err() == nil {

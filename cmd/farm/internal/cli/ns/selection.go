@@ -17,7 +17,7 @@ func (a *actions) forEachNamespace(ctx context.Context, conn *connect.Connection
 		return err
 	}
 	if !many {
-		return do(a.io.WithRemarks(ctx), names[0])
+		return do(a.io.WithWarnings(ctx), names[0])
 	}
 	return a.forEachName(ctx, names, do)
 }
@@ -30,13 +30,13 @@ func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, 
 		return err
 	}
 	if !many {
-		return do(a.io.WithRemarks(ctx), conn.Namespace(names[0]))
+		return do(a.io.WithWarnings(ctx), conn.Namespace(names[0]))
 	}
 	remarks, errs := map[string]*[]string{}, map[string]error{}
 	for _, name := range names {
 		remarks[name] = new([]string)
 	}
-	err = conn.View(names...).Together(a.io.WithRemarks(ctx), func(ctx context.Context, n *tasks.Namespace) error {
+	err = conn.View(names...).Together(a.io.WithWarnings(ctx), func(ctx context.Context, n *tasks.Namespace) error {
 		own := remarks[n.Name()]
 		return do(warning.To(ctx, func(text string) { *own = append(*own, text) }), n)
 	})
@@ -59,7 +59,7 @@ func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, 
 func (a *actions) forEachName(ctx context.Context, names []string, do func(ctx context.Context, ns string) error) error {
 	var shown sync.Map // the copies of a fork share the remarks about their original
 	var batch warning.Batch
-	defer batch.Flush(a.io.WithRemarks(ctx), names)
+	defer batch.Flush(a.io.WithWarnings(ctx), names)
 	return cmdline.ForEach(batch.Gather(ctx), a.io, names, func(ctx context.Context, ns string) (func() error, error) {
 		var remarks []string
 		err := do(warning.To(ctx, func(text string) { remarks = append(remarks, text) }), ns)

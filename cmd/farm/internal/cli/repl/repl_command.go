@@ -136,7 +136,7 @@ func (r *repl) undo(ctx context.Context, _ string) error {
 	if from <= 1 { // version 1 has no predecessor
 		return fmt.Errorf("%w: there is nothing to undo", tasks.ErrNotFound)
 	}
-	if err := r.ns.Restore(r.io.WithRemarks(ctx), from-1); err != nil {
+	if err := r.ns.Restore(r.io.WithWarnings(ctx), from-1); err != nil {
 		return err
 	}
 	after, err := r.show(ctx)

@@ -94,7 +94,7 @@ func (s *stepOutput) runLoop(ctx context.Context, selected, resumed *tasks.View,
 	s.lastParts = map[string]*tasks.Info{}
 	watch, endBar := s.showRounds(ctx, &news, folder)
 	cmdline.NeedsCleanup(ctx)
-	report, err := selected.Step(s.io.WithRemarks(ctx), t, tasks.StepOptions{
+	report, err := selected.Step(s.io.WithWarnings(ctx), t, tasks.StepOptions{
 		Rounds:     o.rounds,
 		StoreEvery: o.storeEvery,
 		Detach:     o.detach,

@@ -143,7 +143,7 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 				return usage.Errorf("%s: --without-cautions needs --all or another flag that selects tasks", verb)
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				ctx = a.io.WithRemarks(ctx)
+				ctx = a.io.WithWarnings(ctx)
 				if many {
 					return a.runBulk(&b, b.changeSelected(conn, ctx, f), &f, c.Bool("json"))
 				}

@@ -182,7 +182,7 @@ func stopLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*ta
 }
 
 func (a *actions) retryLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
-	return conn.RetryLoop(a.io.WithRemarks(ctx), l.ID)
+	return conn.RetryLoop(a.io.WithWarnings(ctx), l.ID)
 }
 
 // removeLoop ends a loop for good. As for a task, a success needs force.
