@@ -102,7 +102,7 @@ func HandOver(ctx context.Context, farm record.Farm, m *describe.Map, progress *
 		return record.Job{}, job.Abandon(ctx, err)
 	}
 	job.LeaveFolder(ctx)
-	job.DoubtReused(sealed)
+	job.WarnOfReused(sealed)
 	return sealed, nil
 }
 

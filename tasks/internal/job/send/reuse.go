@@ -311,9 +311,9 @@ func (j *Job) CompareShared(ctx context.Context) {
 	}
 }
 
-// DoubtReused records a doubt about the reused results of a job that goes on without its client,
+// WarnOfReused records a warning about the reused results of a job that goes on without its client,
 // which therefore cannot call CompareShared at the end.
-func (j *Job) DoubtReused(sealed record.Job) {
+func (j *Job) WarnOfReused(sealed record.Job) {
 	if sealed.Reused == 0 || j.change != "" {
 		return
 	}
