@@ -107,6 +107,8 @@ func sequence(s string) (items []string, err error) {
 	if m == nil {
 		return nil, nil
 	}
+	// m[1] and m[2] are the ends of a range of numbers, m[3] and m[4] the ends of a range of
+	// letters, and m[5] is the step.
 	number := func(text string) int64 {
 		n, _ := strconv.ParseInt(text, 10, 64) // a missing number is 0
 		return n

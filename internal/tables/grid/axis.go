@@ -20,7 +20,7 @@ type Axis struct {
 	Name string
 
 	spans []span
-	kind  records.CellKind // what all values are for a function that takes any type
+	kind  records.CellKind // number, bool or text; it applies if the function takes any type
 }
 
 // span is one text, or a range of numbers.
@@ -28,7 +28,7 @@ type span struct {
 	end  int64 // number of the values of the axis up to the end of this span
 	text string
 
-	// The numbers of a range are multiples of a tenth to the power of places.
+	// A range counts in units of 10^-places: 0..1..0.25 has first 0, step 25 and places 2.
 	first, step *big.Int // nil for a text
 	places      int
 	width       int // least number of digits before the point
@@ -171,50 +171,60 @@ func (a *Axis) add(s span, n int64, kind records.CellKind) {
 	a.spans, a.kind = append(a.spans, s), kind
 }
 
-// addRange appends FIRST..LAST or FIRST..LAST..STEP.
+// numeral is a number of a range as the user wrote it: -01.50 is "-", "01" and "50".
+type numeral struct{ sign, whole, fraction string }
+
+// scaled returns the number multiplied by 10^places. places must cover the digits of the fraction.
+func (n numeral) scaled(places int) *big.Int {
+	zeros := strings.Repeat("0", places-len(n.fraction))
+	x, _ := new(big.Int).SetString(n.sign+n.whole+n.fraction+zeros, 10)
+	return x
+}
+
+func (n numeral) hasLeadingZero() bool { return len(n.whole) > 1 && n.whole[0] == '0' }
+
+// addRange appends FIRST..LAST or FIRST..LAST..STEP. It calculates with scaled integers, so that a
+// step such as 0.1 causes no rounding errors.
 func (a *Axis) addRange(text string) error {
 	parts := strings.Split(text, "..")
-	var numbers [][]string // the sign, the digits before the point and those after it
+	var numbers []numeral
 	for _, part := range parts {
 		m := decimal().FindStringSubmatch(part)
 		if m == nil || len(parts) > 3 {
 			return fmt.Errorf(`has %s, which is not a range such as 1..100 or 0..1..0.25; put it in double quotes if it is text`, text)
 		}
-		numbers = append(numbers, m[1:])
+		numbers = append(numbers, numeral{sign: m[1], whole: m[2], fraction: m[3]})
 	}
-	if len(numbers) == 2 {
-		if numbers[0][2]+numbers[1][2] != "" {
-			return fmt.Errorf("has the range %s, which needs a step: write %[1]s..STEP", text)
-		}
-		numbers = append(numbers, []string{"", "1", ""})
+	first, last, step := numbers[0], numbers[1], numeral{whole: "1"}
+	if len(numbers) == 3 {
+		step = numbers[2]
+	} else if first.fraction != "" || last.fraction != "" {
+		return fmt.Errorf("has the range %s, which needs a step: write %[1]s..STEP", text)
 	}
-	scaled := func(n []string, places int) *big.Int {
-		x, _ := new(big.Int).SetString(n[0]+n[1]+n[2]+strings.Repeat("0", places-len(n[2])), 10)
-		return x
-	}
-	distance, step := new(big.Int).Sub(scaled(numbers[1], maxDigits), scaled(numbers[0], maxDigits)), scaled(numbers[2], maxDigits)
-	if step.Sign() == 0 || step.Sign() < 0 && distance.Sign() > 0 {
+	distance := new(big.Int).Sub(last.scaled(maxDigits), first.scaled(maxDigits))
+	stride := step.scaled(maxDigits)
+	if stride.Sign() == 0 || stride.Sign() < 0 && distance.Sign() > 0 {
 		return fmt.Errorf("has the range %s, whose step never reaches its end; the form is FIRST..LAST..STEP", text)
 	}
-	steps := new(big.Int).Quo(distance, step)
+	steps := new(big.Int).Quo(distance, stride)
 	if steps.Abs(steps).Cmp(big.NewInt(MaxInputs-a.Len())) >= 0 {
 		return fmt.Errorf("has more than %d values, the limit of a grid", MaxInputs)
 	}
 	if steps.Sign() == 0 && distance.Sign() != 0 {
+		// The user probably wrote FIRST..STEP..LAST, so the advice swaps the last two numbers.
 		return fmt.Errorf("has the range %s, whose first step passes its end; the form is FIRST..LAST..STEP, so write %s..%s..%s, or %[2]s for that one value",
 			text, parts[0], parts[len(parts)-1], parts[1])
 	}
-	s := span{places: max(len(numbers[0][2]), len(numbers[2][2]))}
-	s.first, s.step = scaled(numbers[0], s.places), scaled(numbers[2], s.places)
+
+	s := span{places: max(len(first.fraction), len(step.fraction))}
+	s.first, s.step = first.scaled(s.places), step.scaled(s.places)
 	s.step.Abs(s.step)
 	if distance.Sign() < 0 {
 		s.step.Neg(s.step)
 	}
 	kind := records.NumberCell
-	for _, n := range numbers[:2] {
-		if len(n[1]) > 1 && n[1][0] == '0' {
-			s.width, kind = max(len(numbers[0][1]), len(numbers[1][1])), records.TextCell
-		}
+	if first.hasLeadingZero() || last.hasLeadingZero() { // 01..12 gives texts of equal width
+		s.width, kind = max(len(first.whole), len(last.whole)), records.TextCell
 	}
 	a.add(s, steps.Int64()+1, kind)
 	return nil
@@ -256,7 +266,10 @@ func (a *Axis) Value(position int64) string {
 func (a *Axis) samples(yield func(int64) bool) {
 	first := int64(0)
 	for _, s := range a.spans {
-		if !yield(first) || s.end-first > 1 && !(yield(first+1) && yield(s.end-1)) {
+		if !yield(first) {
+			return
+		}
+		if count := s.end - first; count > 1 && (!yield(first+1) || !yield(s.end-1)) {
 			return
 		}
 		first = s.end

@@ -16,12 +16,13 @@ const MaxInputs = 10_000_000
 
 // Options say how values become the inputs of a function.
 type Options struct {
-	// Type is the type of an input. If it is nil or takes any value, an input is an object. A name
-	// then has numbers or bools if all its values are such in JSON, and otherwise texts.
+	// Type is the type of an input. If it is nil or takes any value, an input is an object. The
+	// values of an axis are then numbers or bools if each of them is a JSON number or bool, and
+	// otherwise texts.
 	Type    *records.Type
 	AsText  bool     // without a Type, all values stay texts
 	Missing []string // values that mean "no value"
-	// DurationUnit is what a plain number counts if it becomes a time.Duration. With 0, such a
+	// DurationUnit is the unit of a plain number that becomes a time.Duration. With 0, such a
 	// number is an error.
 	DurationUnit time.Duration
 }
@@ -85,6 +86,7 @@ func (g *Grid) value(i int, position int64) (json.RawMessage, error) {
 // fastest.
 func (g *Grid) Inputs(yield func(json.RawMessage, error) bool) {
 	positions, values := make([]int64, len(g.axes)), make([]json.RawMessage, len(g.axes))
+	// positions counts like an odometer. changed is the first axis that has a new value.
 	for changed := 0; changed >= 0; {
 		for i := changed; i < len(values); i++ {
 			var err error

@@ -5,8 +5,8 @@ import (
 	"reflect"
 )
 
-// convert copies numbers into a slice of one of their commonTypes, until one would change. It
-// returns the number of copied elements.
+// convert copies numbers into a slice whose element type is one of commonTypes. It stops at the
+// first number that the new type cannot hold exactly, and returns how many it has copied.
 func convert(to, from reflect.Value) int {
 	for i := range from.Len() {
 		if !assign(to.Index(i), from.Index(i)) {
@@ -16,7 +16,7 @@ func convert(to, from reflect.Value) int {
 	return from.Len()
 }
 
-// assign sets a number, and reports whether it now has the value of the other one.
+// assign stores the number from in the variable to, and reports whether the value has stayed exact.
 func assign(to, from reflect.Value) bool {
 	switch {
 	case from.CanComplex():

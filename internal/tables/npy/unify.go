@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// commonTypes returns the types that elements of different types can share, the best first. None
-// is smaller than a present type, so the elements can grow within the file.
+// commonTypes returns the candidates for the one element type of an array that got numbers of
+// different types, the best first. No candidate is smaller than a type in runs, so the elements can
+// be converted in place, from the end of the file.
 func commonTypes(runs []run) []reflect.Type {
 	has := func(letter byte) bool {
 		return slices.ContainsFunc(runs, func(r run) bool { return letterOf(r.elem.Kind()) == letter })
@@ -32,7 +33,7 @@ func (w *Writer) unify() (all run, err error) {
 	}
 	var misfits []string
 	for _, all.elem = range commonTypes(w.runs) {
-		misfit, err := w.convertAll(all, false)
+		misfit, err := w.convertAll(all, false) // a dry run, because a conversion cannot be undone
 		if err != nil {
 			return all, err
 		}
@@ -45,9 +46,9 @@ func (w *Writer) unify() (all run, err error) {
 	return all, invalid("the numbers have different types, and no type holds each of them exactly: %s", strings.Join(misfits, ", "))
 }
 
-// convertAll converts the elements to those of one run, and returns an element that does not fit,
-// if there is one. With store, it replaces them in the file. It goes from the last block to the
-// first, so that no block overwrites elements that it has yet to read.
+// convertAll converts all elements to the type all.elem, and returns an element that does not fit,
+// if there is one. Without store it only checks, and with store it replaces the elements in the
+// file. It goes from the last block to the first, so that no block overwrites unread elements.
 func (w *Writer) convertAll(all run, store bool) (misfit reflect.Value, err error) {
 	const blockElements = bufferBytes / 8
 	fromEnd, toEnd := int64(w.start), int64(w.start)+all.bytes()

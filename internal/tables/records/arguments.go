@@ -2,12 +2,12 @@ package records
 
 import "encoding/json"
 
-// A list of arguments has no place for the columns that are no parameter. So if
-// ReaderOptions.KeepAll asks for such columns, the record is an object in which the arguments have
-// the names of their parameters.
+// The record for a function of several parameters is usually a JSON array of arguments, which has
+// no place for further columns. If ReaderOptions.KeepAll asks for these columns, the record is an
+// object instead. For func(x, y int) and the columns x, y and note, it is {"x":1,"y":2,"note":"a"}.
 
-// nameArguments makes the records of a function with several parameters such objects, if the table
-// has further columns.
+// nameArguments switches the reader to records that are objects, if the table has columns that
+// belong to no parameter.
 func (b *tableReader) nameArguments() {
 	taken := map[string]bool{}
 	var others []*column
@@ -23,6 +23,7 @@ func (b *tableReader) nameArguments() {
 		name := argumentName(f.Name, n)
 		taken[name] = true
 		for i := range b.columns {
+			// Each parameter has its own *Type, so the pointer identifies its column.
 			if b.columns[i].typ == f.Type {
 				b.columns[i].key = append(appendText(nil, name), ':')
 			}
@@ -52,7 +53,7 @@ func Arguments(input json.RawMessage, parameters []string) (list json.RawMessage
 	list = []byte{'['}
 	for n, parameter := range parameters {
 		value, ok := values[argumentName(parameter, n)]
-		if !ok { // the user has accepted its zero
+		if !ok { // --zero has allowed the table to lack this parameter
 			value = json.RawMessage("null")
 		}
 		list = append(appendKey(list, nil), value...)

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// The parts of a row of a Beside. They begin the names of its waiting columns.
+// The parts of a row of a Beside. Until Beside.Table chooses the final names, a column has the name
+// of its part as a prefix, as in input_x.
 const (
 	inputPart  = "input"
 	resultPart = "result"

@@ -16,12 +16,12 @@ import (
 // converter converts the cells of every format to JSON.
 type converter struct {
 	numbers notation
-	dates   DateOrder     // as in style
-	relied  bool          // as in style
+	dates   DateOrder     // the orders of day and month that the current column has shown
+	relied  bool          // an ambiguous date of the column has been read in that order
 	order   DateOrder     // the order of day and month that the user has set for all columns; 0: none
 	missing []string      // cells that mean "no value", besides empty ones
-	unit    time.Duration // what a plain number counts if it becomes a duration; 0: unknown
-	floats  bool          // a number of the current row becomes a float64 for the type any, and never was one
+	unit    time.Duration // the unit of a plain number that becomes a duration; 0: unknown
+	floats  bool          // the type any will get the row's numbers as float64, which can lose digits
 	// remark, if set, adds a note for the user, unless there is one with this format.
 	remark func(format string, args ...any)
 }
@@ -64,8 +64,9 @@ func (c *converter) isMissingNumber(n *number) bool {
 	})
 }
 
-// appendCell adds the JSON of a cell to b. A function that takes any value gets the type that
-// the file gives to the cell. Other functions get their own type.
+// appendCell adds the JSON of a cell to b. A function that takes any value gets the type that the
+// file gives to the cell. Other functions get their own type. The cases that do not return convert
+// the cell like text.
 func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
 	switch lacks := c.lacks(cell, t); {
 	case lacks && (t.Kind == Any || t.Kind == Bytes && !t.array) && (cell.Kind == NullCell || cell.Text != ""):
@@ -93,12 +94,13 @@ func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
 	return c.append(b, cell.Text, t)
 }
 
-// append adds the JSON of a text to b.
+// append adds the JSON of a text to b. For a field with the tag option "string" (t.Quoted), it
+// wraps that JSON in a string.
 func (c *converter) append(b []byte, s string, t *Type) ([]byte, error) {
 	if !t.Quoted {
 		return c.appendValue(b, s, t)
 	}
-	if t.Kind == String && strings.HasPrefix(s, `"`) && json.Valid([]byte(s)) { // it has the inner marks already
+	if t.Kind == String && strings.HasPrefix(s, `"`) && json.Valid([]byte(s)) { // the text is a JSON string already
 		return appendText(b, s), nil
 	}
 	j, err := c.appendValue(nil, s, t)
@@ -136,7 +138,8 @@ func (c *converter) appendValue(b []byte, s string, t *Type) ([]byte, error) {
 	return c.appendParsed(b, s, t)
 }
 
-// holdsJSON reports whether a text is the JSON of a type that usually takes the text itself.
+// holdsJSON reports whether a text is to be read as JSON, although the type usually takes the text
+// itself. An example is [1,2] for a [2]byte, or for a type with UnmarshalJSON.
 func (t *Type) holdsJSON(s string) bool {
 	nested := strings.HasPrefix(s, "[") || strings.HasPrefix(s, "{")
 	return (t.method == rawMethod || nested && (t.method == ownMethod || t.Kind == Bytes && t.array)) && json.Valid([]byte(s))
@@ -177,7 +180,8 @@ func (c *converter) appendParsed(b []byte, s string, t *Type) ([]byte, error) {
 	return c.appendJSON(b, compactLines(value), t)
 }
 
-// needsOrder reports whether only other dates of its column can give a text its meaning.
+// needsOrder reports whether a text is an ambiguous date, such as 2/4/2012, and the user has set no
+// order. Only the other dates of its column can then decide.
 func (c *converter) needsOrder(text string) bool { return c.order == 0 && ordersOf(text) == bothOrders }
 
 // appendTime adds the JSON of a time, with its day and month in the order that the user has set or

@@ -8,7 +8,9 @@ import (
 // maxSpellings is the number of different values of a column whose spelling a Survey remembers.
 const maxSpellings = 10_000
 
-// codeSurvey collects the evidence that the numbers in the texts of a column are codes or lists.
+// codeSurvey collects the evidence that the cells of a column only look like numbers, so that type
+// inference leaves them text. There are three signs: twins such as the versions 3.1 and 3.10, which
+// would become equal; an ID such as 12E3; and a list such as 101,102,103.
 type codeSurvey struct {
 	spellings map[string]string // the first text of each value, by this text without the zeros that end its fraction
 	twins     map[byte]string   // by decimal sign: the longer one of the first two texts that differ only in such zeros
@@ -36,7 +38,8 @@ func (c *codeSurvey) add(text string, n *number) {
 	}
 }
 
-// addPower records a number with an exponent. Programs write 1.2e4 or 1E+04, and people write 1e4.
+// addPower records a number with an exponent that looks like an ID, such as 12E3. Real numbers look
+// different: programs write 1.2e4 or 1E+04, and people write 1e4.
 func (c *codeSurvey) addPower(text string, n *number) {
 	hasOnlyDigits := digits(text[:len(n.whole)]) && digits(text[len(n.whole)+1:])
 	isUnusual := len(n.whole) > 1 || strings.Contains(text, "E")
@@ -45,8 +48,8 @@ func (c *codeSurvey) addPower(text string, n *number) {
 	}
 }
 
-// addSpelling looks for another text with the value of a number. Zero does not count, because 0
-// often stands among prices such as 0.00.
+// addSpelling looks for twins: an earlier text that has the same value as this one. Zero does not
+// count, because 0 often stands among prices such as 0.00.
 func (c *codeSurvey) addSpelling(text string, n *number) {
 	value := text
 	if n.decimal != 0 {

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// Columns turns named values that are not in a file into the input of a function, like the cells
-// of a table. Unlike the columns of a file, each name must reach the function.
+// Columns turns named values that are not in a file, such as those of --grid, into the input of a
+// function. It converts them like the cells of a table. A file can have unused columns, but here a
+// name that fits no field or parameter is an error.
 type Columns struct {
 	typ   *Type
 	conv  converter
@@ -99,8 +100,8 @@ func (t *Type) Unfilled(names []string) (fields []Field) {
 // SetDurationUnit sets what a plain number counts if it becomes a time.Duration.
 func (c *Columns) SetDurationUnit(unit time.Duration) { c.conv.unit = unit }
 
-// RequireValues returns an error if a field of the type, which can be nil, needs a value and has
-// none of the names. zero is as in ReaderOptions.
+// RequireValues returns an error if a required field of the type, which can be nil, is not among
+// the names. zero lists the fields that may stay zero, like ReaderOptions.Zero.
 func (t *Type) RequireValues(names, zero []string) error {
 	if t == nil {
 		return nil

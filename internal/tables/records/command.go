@@ -29,7 +29,8 @@ func (c *lineChecker) next() (Record, error) {
 	}
 }
 
-// findsLine reports whether an earlier record, or one of the next, gives a command line.
+// findsLine reports whether any record gives a command line: an earlier one, or one within the next
+// maxLookahead bytes. If none does, the fault lies in the command and not in the record.
 func (c *lineChecker) findsLine() bool {
 	for size := 0; !c.hasLine && size < maxLookahead && c.hold(); {
 		rec := c.held[len(c.held)-1]

@@ -48,8 +48,8 @@ func FormatOf(path string) Format {
 	return Auto
 }
 
-// detect chooses the format of a file by the flags, its extension and its first line. Files that
-// are detected as JSON Lines must always remain so, because existing scripts rely on it.
+// detect chooses the format of a file by the flags, its extension and its first line. A change to
+// these rules must not take a file away from JSON Lines, because existing scripts rely on them.
 func (r *Reader) detect(t *scan.Text, o *ReaderOptions) (Format, error) {
 	if o.Format != Auto {
 		return o.Format, nil
@@ -76,6 +76,7 @@ func (r *Reader) detect(t *scan.Text, o *ReaderOptions) (Format, error) {
 		return "", err
 	}
 	line = trimBlank(line)
+	// After the checks above, an error means a line that is too long, as a whole array can be.
 	nested := err != nil || ((line[0] == '{' || line[0] == '[') && beginsJSON(scan.WithoutPythonWords(line)))
 	switch {
 	case format == CSV || format == TSV:
@@ -156,8 +157,8 @@ func (o *ReaderOptions) needsTable(line []byte) bool {
 	return o.Header > 0 || o.Separator != 0 || o.DescribesTable() && !oneValue
 }
 
-// describesText reports whether an option is set that JSON does not have, and lines of text
-// would fit the type.
+// describesText reports whether the flags suggest lines of text: the type takes a single value, and
+// the user has set --decimal , or --missing.
 func (o *ReaderOptions) describesText() bool {
 	return o.Type.Kind.scalar() && !o.Type.takesJSON() && (o.Decimal == ',' || len(o.Missing) > 0)
 }

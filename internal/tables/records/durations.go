@@ -66,7 +66,7 @@ func (s *Schema) HasDurations(column string) bool {
 	return (s != nil && s.Duration) || (member != nil && member.Duration)
 }
 
-// unitOf returns what a plain number in a cell counts if it becomes a duration, or 0 if that is
+// unitOf returns the unit of a plain number in a cell that becomes a duration, or 0 if the unit is
 // unknown.
 func (c *converter) unitOf(cell Cell) time.Duration {
 	if cell.Nanoseconds {
@@ -75,9 +75,10 @@ func (c *converter) unitOf(cell Cell) time.Duration {
 	return c.unit
 }
 
-// findNanoseconds finds the columns of durations that a release up to 0.11 has written, as plain
-// nanoseconds. The file has farm's form, the column has the very name that farm gives it, and one
-// of its numbers is too large for another unit.
+// findNanoseconds marks the columns of durations that hold plain nanoseconds, as farm 0.11 and
+// earlier wrote them. It requires three signs: the file has the layout that farm writes, the column
+// has exactly the name that farm would give it, and one of its numbers is too large for another
+// unit.
 func (b *tableReader) findNanoseconds(rows []row) {
 	const leastDigits = 9 // 100 ms; as milliseconds, that is more than a day
 	if b.conv.unit != 0 || b.header != 1 || (b.separator != ',' && b.separator != '\t' && len(b.columns) > 1) {

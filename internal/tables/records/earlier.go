@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// The functions in this file compare an inferred type with the one that an earlier file gave to the
-// same variable.
+// When a user loads a file into a variable again, the new data can give another inferred type. The
+// functions in this file compare that type with the earlier one, and describe the differences.
 
 // maxNamedColumns is the number of columns that one remark names.
 const maxNamedColumns = 20
@@ -19,6 +19,7 @@ const maxNamedColumns = 20
 func elementOf(t types.Type) types.Type {
 	switch t := t.(type) {
 	case *types.Slice:
+		// A named type of package main is the name that the inferred struct of a row was given.
 		if row, ok := t.Elem().(*types.Named); ok && row.Obj().Pkg().Name() == "main" {
 			return row.Underlying()
 		}
@@ -105,8 +106,8 @@ func Changes(variable string, before, after types.Type) (remarks []string) {
 // changes has the parts of the remarks of Changes.
 type changes struct{ retyped, moved []string }
 
-// compare adds the changes of the values that subject describes. path precedes the keys inside
-// these values.
+// compare records how the type of some values has changed. subject names the values in a remark, as
+// in `the column "a"`. path is the prefix for the keys inside them, as in "a.".
 func (c *changes) compare(subject, path string, before, after types.Type) {
 	old, oldSource := innerStruct(before)
 	now, source := innerStruct(after)

@@ -13,7 +13,9 @@ import (
 const keyColumn = "key"
 
 // MapRows returns a row for each entry of a map, in the order in which a notebook shows them, and
-// the schema of these rows. Their first column has the key.
+// the schema of these rows. The first column has the key: {"a":1} gives {"key":"a","value":1}. A
+// value that is an object gets a column for each of its keys. Lists get a column for each element
+// only if they form a matrix: all have the same length, and none is nested.
 func MapRows(object json.RawMessage, s *Schema) (rows []json.RawMessage, row *Schema) {
 	type entry struct {
 		key   string
@@ -92,7 +94,7 @@ func compareNumbers(a, b string) int {
 // writes it.
 type MapLayout struct {
 	Row  *Type  // the type with which to read the rows
-	Note string // names the choice for a table that can have two meanings
+	Note string // tells the user how farm reads an ambiguous table; "": no remark
 
 	key   string // the column of the keys; "": the only row is the map
 	shape Shape  // of the value that the other columns make; NullShape: the map is empty
@@ -130,7 +132,7 @@ func LayoutOfMap(t *Type, rows []json.RawMessage) (*MapLayout, error) {
 		l.Row.Fields = append(l.Row.Fields, elem.Fields...)
 		l.Row.Private, l.Row.Hidden, l.Row.renames = elem.Private, elem.Hidden, elem.renames
 		return l, nil
-	case elem.Kind == Map:
+	case elem.Kind == Map: // the inner maps can have different keys, so any cell can be empty
 		optional := *part
 		optional.Pointer, part = true, &optional
 	case slices.Equal(others, []string{valueColumn}):

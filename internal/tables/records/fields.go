@@ -23,7 +23,7 @@ type Field struct {
 	// has Name.
 	Tag string
 
-	column string // Tag, unless that may be a name with an unknown option
+	column string // the name under which a table gets the field; "": Name
 
 	behindPointer bool // the field belongs to a struct that is embedded as a pointer
 }
@@ -57,8 +57,9 @@ func (t *Type) fields(s *types.Struct, depth int) {
 	}
 }
 
-// readTags sets the name of the field's column. hasKey reports whether encoding/json takes a name
-// from the tags.
+// readTags sets Tag and column from the tags of a struct field. hasKey reports whether
+// encoding/json accepts the name in the json tag. A tag such as `json:"Pay (£)"` or `json:"Name,
+// first"` is meant as the name of a column, although encoding/json reads it differently.
 func (f *Field) readTags(tags reflect.StructTag, hasKey bool) {
 	tag := tags.Get("json")
 	name, _, _ := strings.Cut(tag, ",")
@@ -73,8 +74,8 @@ func (f *Field) readTags(tags reflect.StructTag, hasKey bool) {
 	}
 }
 
-// pointersTo returns the way to the last embedded pointer before a field, as in "A.B*", or "" if
-// there is none.
+// pointersTo returns the chain of embedded fields up to the last embedded pointer before a field,
+// or "" if there is no such pointer. "A.B*" means that the struct embeds A, which embeds *B.
 func pointersTo(s *types.Struct, path []int) string {
 	var way string
 	for _, embedded := range jsonfields.Vars(s, path[:len(path)-1]) {
@@ -144,6 +145,7 @@ func (t *Type) assign(columns []string) []*Field {
 	if !slices.Contains(filled, false) {
 		return fields
 	}
+	// Collect the pairs {column, field} with the same words, and count the candidates of each side.
 	var pairs [][2]int
 	ofColumn, ofField := make([]int, len(columns)), make([]int, len(t.Fields))
 	for i, column := range columns {
@@ -209,6 +211,7 @@ func (b *tableReader) matchFields() error {
 	fillsNone := !slices.ContainsFunc(fields, func(f *Field) bool { return f != nil })
 	for i := range b.columns {
 		col := &b.columns[i]
+		// A table without names fills the fields in their order.
 		if fillsNone && b.numbered && len(b.columns) == len(b.typ.Fields) {
 			fields[i] = &b.typ.Fields[i]
 		}
@@ -236,7 +239,7 @@ func (b *tableReader) matchFields() error {
 		return at(1, "begins a %s without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", tableOf(len(b.columns)), b.typ.Name, len(b.typ.Fields))
 	}
 	advice := ""
-	if len(names) == len(b.typ.Fields) && !b.schema {
+	if len(names) == len(b.typ.Fields) && !b.hasStoredNames {
 		advice = "; if the table has no names, --header none fills the fields in their order"
 	}
 	return at(line, "is the header of a table: %s%s", b.typ.describeLack("column", b.typ.Names(), names), advice)

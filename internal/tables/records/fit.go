@@ -103,8 +103,9 @@ func (t *Type) appendRenamed(b, value []byte) []byte {
 	return append(b, value[len(value)-1])
 }
 
-// unfit returns an object of which no key fits its struct, and the type of this struct. It looks
-// at the value itself, and through lists and arguments. It returns nil if there is no such object.
+// unfit searches a value for an object of which no key fits its struct, and returns that object and
+// the type of the struct. It looks at the value itself, and inside lists and arguments. It returns
+// nil if there is no such object.
 func (t *Type) unfit(value []byte) ([]byte, *Type) {
 	if t == nil || t.Kind != Struct && (t.Kind != List || t.Elem.Kind != Struct && t.Elem.Kind != List) {
 		return nil, nil
@@ -126,22 +127,26 @@ func (t *Type) unfit(value []byte) ([]byte, *Type) {
 	return nil, nil
 }
 
-// fitter converts JSON records for the type of the function. The records of a file follow the rules
-// of tables. Arguments can be partial, so there a key or value that does not reach the function
-// gets only a note.
+// fitter converts JSON records for the type of the function, by the rules for the cells of a table.
+// It has two modes. In the records of a file, a missing key or an unreadable value makes the record
+// a misfit. With partial, the JSON is an argument from which the caller may omit fields, so these
+// get only a note.
+//
+// A place is a position within a record without the indexes of lists, such as items[].price. It
+// plays the role of a column: it has its own style of numbers and dates, and its own notes.
 type fitter struct {
 	lookahead
 	r     *Reader
 	whole *Type // of a record that is a list
 	typ   *Type // of other records
-	max   int
+	max   int   // largest size of a record
 	conv  converter
 
-	strict, partial bool   // as in ReaderOptions
-	setsPrivate     bool   // likewise
+	strict, partial bool   // ReaderOptions.Strict and Partial
+	setsPrivate     bool   // keys can fill unexported fields
 	isProduct       bool   // the record is a result of an earlier job, see Products
 	hasPositions    bool   // Record.Line is the position of an input, from 0
-	skipsUnfitKeys  bool   // a key that has only the words of a field stays unread if its value does not fit
+	skipsUnfitKeys  bool   // a key such as created_at for CreatedAt stays unread if its value does not fit
 	skipNote        string // if the current key is such a key: the format of its note
 	hasUnreadKey    bool   // some key has filled no field
 	failure         string // the note about the first record that its function cannot read
@@ -156,10 +161,10 @@ type fitter struct {
 	assigned map[*Field]assignment // by the first field of a struct
 	styles   map[string]style      // by place
 	searched map[string]bool       // the places for which the fitter has looked ahead
-	noted    map[string]bool       // see noteAt
+	noted    map[string]bool       // the notes that noteOnce has added
 	settled  map[*Field]bool       // the fields that some object has filled, or if partial, whose missing key has a note
 
-	begun     bool
+	begun     bool // the first record has been converted
 	isGuessed bool // neither a flag nor the name of the file says that it is JSON
 	unfits    int  // number of records with an object of which no key fits
 }

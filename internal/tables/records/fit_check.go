@@ -6,17 +6,17 @@ import (
 )
 
 // Most JSON records need neither a conversion nor a note. The functions in this file recognize such
-// a record in one pass, without allocations. They take valid JSON, and the position at which a
-// value begins in it.
+// a record in one pass, without allocations, and leave all others to the slow fitter.fit. They take
+// valid JSON in b and the offset at which a value begins, and return the offset after the value.
 
-// unsure is the position that stands for a value which fitter.fit must examine.
+// unsure is returned in place of an offset for a value that fitter.fit must examine.
 const unsure = -1
 
 // knownKey describes a key that the objects for a struct have had.
 type knownKey struct {
 	quoted  []byte
-	field   *Field // nil if the key has the name of none
-	similar bool   // it has only the same words as a field
+	field   *Field // nil if no field has this name
+	similar bool   // it matches a field only by its words, as created_at does CreatedAt
 	awaited bool   // each object must have a key for the field
 	seenIn  *int   // nil without a field: the number of the last object that had a key for it
 }
@@ -27,7 +27,7 @@ type knownKeys struct {
 	index map[string]int
 
 	seenIn  map[*Field]*int // knownKey.seenIn for each field
-	awaited map[*Field]bool // see fitter.awaitsKey
+	awaited map[*Field]bool // the fields for which an object needs a key to pass
 	objects int             // the number of objects so far
 }
 
@@ -101,6 +101,7 @@ func (f *fitter) skipStruct(b []byte, at int, t *Type) int {
 	object, hasField, lacking := known.objects, false, len(known.awaited)
 	at = skipSeparators(b, at+1)
 	for i := 0; b[at] != '}'; i++ {
+		// Objects usually have their keys in the same order, so try the next known key first.
 		if i >= len(known.list) || !bytes.HasPrefix(b[at:], known.list[i].quoted) {
 			i = known.find(b[at:skipText(b, at)], t)
 		}

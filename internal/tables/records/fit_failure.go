@@ -41,7 +41,8 @@ func (t *Type) overflows(number []byte) bool {
 	return err != nil && string(number) != "-0"
 }
 
-// readsEncoded reports whether a type of the kind Bytes, or a Quoted one, reads a value.
+// readsEncoded reports whether a value can be read by a type whose JSON is wrapped in a string:
+// bytes in base64, or a field with the tag option "string".
 func (t *Type) readsEncoded(value []byte) bool {
 	if t.Kind == Bytes {
 		return json.Unmarshal(value, new([]byte)) == nil
@@ -60,7 +61,8 @@ func (t *Type) mayReadEncoded(value []byte) bool {
 	return t.readsEncoded(value) || isNotFiniteJSON(value)
 }
 
-// The notes about a key that stays unread. They get its place and the name of its field.
+// The formats of the notes about a key that stays unread. Their arguments are the position of the
+// key in the record, and the name of its field.
 const (
 	unfitKeyNote     = "has a value%s that does not fit the field %s, which stays zero"
 	uncheckedKeyNote = "has a value%s, but the field %s stays zero, because its type reads JSON by itself and may refuse the value; give the field a json tag with this key"
@@ -76,7 +78,9 @@ func (t *Type) mayRefuse(value []byte) bool {
 
 func (t *Type) isImported() bool { return strings.Contains(t.Name, ".") }
 
-// maySkipKey reports whether the current part of the record is below a key that can stay unread.
+// maySkipKey reports whether the current part of the record is below a key that may be ignored if
+// its value does not fit. Such a key matches its field only by its words, as created_at does
+// CreatedAt.
 func (f *fitter) maySkipKey() bool {
 	return f.skipsUnfitKeys && slices.ContainsFunc(f.path, func(s step) bool { return s.similar != nil })
 }
@@ -118,8 +122,9 @@ func shorten(value []byte) string {
 	return strings.ToValidUTF8(text, "")
 }
 
-// refuse reports the current part of a file's record, which the function would read, but wrongly.
-// It returns a replacement that the function cannot read.
+// refuse reports a misfit for a part of a record that the function would accept but misread, such
+// as null for an int. It returns replacement JSON that the function cannot read, so that the input
+// fails.
 func (f *fitter) refuse(t *Type, cause string) []byte {
 	f.reportFailure(cause)
 	return appendUnfit(nil, t, f.record.Line, cause)
@@ -167,7 +172,9 @@ func (f *fitter) checkKeys(t *Type, keys, values [][]byte, fields []*Field) (cau
 	return f.checkMissingKeys(t, keys, values, fields)
 }
 
-// checkMissingKeys is the part of checkKeys for the fields that have no key.
+// checkMissingKeys is the part of checkKeys for the fields that have no key. It tells two cases
+// apart. A gap is a key that this record lacks, and concerns only the record. An absent key is in
+// no record at all, as with a misspelt field, and stops the whole file.
 func (f *fitter) checkMissingKeys(t *Type, keys, values [][]byte, fields []*Field) (cause string) {
 	var absent, gaps []string
 	mayFail := f.r.failsUnfit || len(f.r.rowRules) > 0 // a misspelt field must not cost all records
@@ -210,7 +217,7 @@ func (f *fitter) checkSettable(t *Type, key string) {
 	}
 }
 
-// settle records that the file has a key for a field of a struct.
+// settle records that some object of the file has a key for a field, so the field is not misspelt.
 func (f *fitter) settle(t *Type, field *Field) {
 	if !f.settled[field] {
 		f.settled[field] = true
@@ -218,9 +225,9 @@ func (f *fitter) settle(t *Type, field *Field) {
 	}
 }
 
-// hasKeyAnywhere reports whether some object at the current place has a key for a field of a
-// struct, or for any field if that is nil. A type that %load has inferred can come from other files
-// too.
+// hasKeyAnywhere reports whether some object at the current place, in this record or the next ones,
+// has a key for a field. A nil field stands for any field of the struct. The answer is always yes
+// for a type that %load has inferred, because its fields can come from other files.
 func (f *fitter) hasKeyAnywhere(t *Type, field *Field) bool {
 	isKnown := f.settled[field] || f.r.survey != nil
 	hasKey := isKnown || f.search(func(object []byte) bool {

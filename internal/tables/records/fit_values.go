@@ -9,6 +9,10 @@ import (
 	"time"
 )
 
+// This file is the slow path of a fitter: it walks a JSON record together with its Type, and
+// converts each part. fitter.path leads to the current part. A key is similar to a field if it
+// matches only by its words, as created_at does CreatedAt; such a key is renamed to the field.
+
 // maxFitNotes is the number of places in the records of a JSON file about which the user gets a
 // note.
 const maxFitNotes = 20
@@ -59,8 +63,8 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 	return nil
 }
 
-// fitNull is like fit for null. The scanner has decided about a whole record of a file that is
-// null.
+// fitNull is like fit for null. A whole record of a file that is null passes here, because
+// jsonReader has already decided about it.
 func (f *fitter) fitNull(t *Type) []byte {
 	switch {
 	case t.takesEmpty():
@@ -146,8 +150,8 @@ func joinMembers(value []byte, keys, values [][]byte) []byte {
 	return append(out, value[len(value)-1])
 }
 
-// fitMember is like fit for the value of a key. similar is the key's field if the two have only the
-// same words.
+// fitMember is like fit for the value of a key. similar is the key's field if the key is only
+// similar to it. isRead is false if such a key is ignored because its value may not fit.
 func (f *fitter) fitMember(value []byte, t *Type, similar *Field) (converted []byte, isRead bool) {
 	if similar == nil {
 		return f.fit(value, t), true
@@ -201,7 +205,7 @@ func (f *fitter) fieldsFor(t *Type, keys [][]byte) []*Field {
 	return fields
 }
 
-// awaitsKey reports whether an object without a key for a field needs a closer look.
+// awaitsKey reports whether an object that lacks the key for a field may need an error or a note.
 func (f *fitter) awaitsKey(field *Field) bool {
 	if f.partial {
 		return !field.Type.mayBeNull() && !field.Type.takesJSON() && !field.behindPointer && !f.settled[field]
@@ -241,7 +245,7 @@ type similarKey struct {
 	name  string
 }
 
-// keyUse is what the objects so far have shown about a similarKey.
+// keyUse records how the objects so far have used a similarKey.
 type keyUse int
 
 const (
@@ -260,8 +264,9 @@ func (t *Type) similarField(key string) *Field {
 	return nil
 }
 
-// takesSimilar reports whether a key of an object may fill a field that has only the same words. An
-// object can omit the field's own key, so the other objects count too.
+// takesSimilar reports whether the key name may fill the field to which it is similar. It may not
+// if this object, whose keys are given, or an earlier one also has the field's own key: created_at
+// beside CreatedAt means something else.
 func (f *fitter) takesSimilar(t *Type, name string, keys []string) bool {
 	key := similarKey{t.similarField(name), name}
 	use, isKnown := f.similar[key]

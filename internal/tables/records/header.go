@@ -10,10 +10,12 @@ import (
 	"farm/internal/tables/scan"
 )
 
-// The work decides where a table begins. If it names columns, the header is the first line that has
-// these names, and that also gives the separator. Otherwise the header is the first row with
-// several cells. A work that takes the cells by their position needs a proof that this row is no
-// record.
+// This file finds the separator and the header of a table, which can have titles and comments above
+// it. The work is the function or command that gets the records. If it names columns, by the fields
+// of a struct or by placeholders, the header is the first line with these names, and that line also
+// gives the separator. Otherwise the header is the first row with several cells. If the work takes
+// the cells by their position, farm must prove that this row is not a record, or else ask for
+// --header.
 
 // separators are the characters that may separate the columns of a table.
 var separators = []rune{',', ';', '\t', '|'}
@@ -21,7 +23,8 @@ var separators = []rune{',', ';', '\t', '|'}
 // searchedRows is the number of rows in which farm looks for the header. Comments do not count.
 const searchedRows = 100
 
-// reading is the beginning of a table, split at one separator.
+// reading is one interpretation of the beginning of a table: its rows for one separator, and the
+// row that would then be the header.
 type reading struct {
 	separator rune
 	rows      []row // without empty rows
@@ -33,7 +36,7 @@ type reading struct {
 type fit struct {
 	isComplete bool // the row has all names that the work needs
 	names      int  // number of its cells that the work names
-	rows       int  // without names: the rows of its width from there on, less the other rows
+	rows       int  // if names is 0: the rows below that have its width, minus those that do not
 }
 
 func (f fit) compare(other fit) int {
@@ -233,8 +236,9 @@ func (b *tableReader) fitOf(r *row) (f fit) {
 	return f
 }
 
-// hasOwnHeader reports whether the first row is a header that only a Table writes: the column of
-// values, the columns of lists, or names in quotation marks above cells without needless ones.
+// hasOwnHeader reports whether the first row is a header that only farm writes. That is the single
+// name "value", the names column1, column2 and so on, or unusual names in quotation marks above
+// rows that have no needless quotation marks.
 func (g *reading) hasOwnHeader() bool {
 	first, below := &g.rows[0], g.rows[1:]
 	names := first.texts()

@@ -30,8 +30,8 @@ const (
 const wideRemark = "the table has %d columns, and an inferred struct has at most %d fields, so each row is a %s, " +
 	"which has one type for all columns and does not keep their order; declare a struct with the columns that you need"
 
-// Inference finds a Go type for data that was read without one. Reading the data again with this
-// type loses nothing.
+// Inference finds a Go type for data that was read without one, as %load does. Reading the data
+// again with this type loses nothing. The type is returned as Go source.
 type Inference struct {
 	// Table is nil for JSON. For records that come from rows or lines, it is the Survey of their
 	// reading.
@@ -94,7 +94,7 @@ type place struct {
 	depth   int
 	absent  bool // some objects lack the key
 	row     bool // the values are the rows of a table
-	cell    bool // their texts are those of cells
+	cell    bool // the values are the cells of a column
 }
 
 func elementsOf(values [][]byte) (elements [][]byte) {
@@ -174,8 +174,8 @@ func (in *Inference) withoutMissing(values [][]byte) [][]byte {
 	return values
 }
 
-// statedType returns the type that the file gives to scalars, or "" if it gives none or the values
-// must decide.
+// statedType returns the type that the schema of a Parquet file gives to scalars. It returns "" if
+// there is no schema, or if the values must decide.
 func (in *Inference) statedType(values [][]byte, at place) string {
 	if at.stated == nil {
 		return ""
@@ -233,6 +233,7 @@ func (in *Inference) objectType(objects [][]byte, at place) string {
 	}
 	isData := func(key string) bool { return key == "" || !at.row && digit(key[0]) }
 	all := elementsOf(objects)
+	// An object at the top with only numbers, such as counts by word, is a map too.
 	alike := at.depth == 0 && !slices.ContainsFunc(all, func(v []byte) bool { return !isJSONNumber(v) })
 	if len(keys) == 0 || len(keys) > maxInferredFields || slices.ContainsFunc(keys, isData) || alike {
 		inner := place{key: at.key, earlier: elementOf(at.earlier), depth: at.depth + 1, cell: at.row}
@@ -267,7 +268,8 @@ func (in *Inference) objectType(objects [][]byte, at place) string {
 	return source.String() + "}"
 }
 
-// nameFields returns the fieldNames, and records those that the earlier fields have decided.
+// nameFields returns the field name for each key. It records in in.kept each name that differs from
+// the one that a first load would have chosen.
 func (in *Inference) nameFields(keys []string, earlier map[string]*types.Var) []string {
 	names := fieldNames(keys, earlier)
 	for i, byOrder := range fieldNames(keys, nil) {

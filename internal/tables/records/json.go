@@ -70,7 +70,8 @@ func (j *jsonReader) next() (Record, error) {
 	}
 }
 
-// takesNull reports whether the work can tell the latest record, which is null, from a value.
+// takesNull reports whether the latest record, which is null, can be passed on. It can if the user
+// has said so, or if the work can tell null from a value.
 func (j *jsonReader) takesNull() bool {
 	if keep, hasRule := j.r.rowRules[emptyRow]; hasRule || j.o.Partial {
 		return keep || j.o.Partial
@@ -92,7 +93,10 @@ func (j *jsonReader) finish(err error) error {
 	return err
 }
 
-// isSequence reports whether the elements of the array that begins the file are its records.
+// isSequence reports whether the file begins with an array whose elements are the records.
+// Otherwise each value at the top, array or not, is one record. The flags and the type decide
+// first. After them the layout does: an array over several lines is split, and an array on a line
+// of its own that more values follow is a record of JSON Lines.
 func (j *jsonReader) isSequence(text *scan.Text, format Format) bool {
 	t := j.o.Type
 	if _, first := text.PeekPast(0, blank); first != '[' || j.o.Arrays == ArraysWhole || j.o.Format == Lines {
@@ -133,9 +137,9 @@ func (j *jsonReader) isSequence(text *scan.Text, format Format) bool {
 	return true
 }
 
-// mayTakeArray reports whether the type may take an array that begins with some brackets, and then
-// with the byte first. Any does not take an array of objects, because that is the usual form of a
-// whole table.
+// mayTakeArray reports whether the type may take a whole array as one record. brackets is the
+// number of opening brackets with which the array begins, and first is the byte after them. Any
+// does not take an array of objects, because that is the usual form of a whole table.
 func (t *Type) mayTakeArray(brackets int, first byte) bool {
 	switch t.Kind {
 	case Other, Bytes, List:

@@ -10,10 +10,10 @@ import (
 	"farm/internal/base/text/jsonfields"
 )
 
-// farm invents no value. The rules in this file hold for the columns of tables and for the keys of
-// JSON. An empty cell, null and a key that one record lacks are the same: only a text and a type
-// that can be nil take them. A key that no record has is a missing column, which only an optional
-// field accepts.
+// farm invents no value for missing data. The rules in this file hold for the columns of tables and
+// for the keys of JSON. An empty cell, null and a key that one record lacks all mean "no value",
+// which only a string and a type that can be nil accept. A key that no record has is a missing
+// column, which only an optional field accepts.
 
 // isOptional reports whether a field needs no column at all. A lock or a channel can have none.
 func (f *Field) isOptional() bool {
@@ -40,7 +40,8 @@ func (t *Type) lacking(filled []*Field) (names []string) {
 	return names
 }
 
-// describeLack returns the words for fields without a column or key, which is the noun.
+// describeLack returns the message for fields that have no column or key. noun is "column" or
+// "key", and present has the names that the file does have.
 func (t *Type) describeLack(noun string, fields, present []string) string {
 	what := fmt.Sprintf("no %s is called %s; the %[1]ss are %[3]s", noun, strings.Join(fields, ", "), quote(strings.Join(present, ", ")))
 	if t.Tuple {
@@ -68,9 +69,9 @@ func (e *noValueError) Error() string {
 	return fmt.Sprintf("%s, but %s needs a value: use *%[2]s, which is nil for missing values", e.what, e.of.Name)
 }
 
-// withZeros returns a copy of a type, which can be nil, in which the named fields are optional at
-// any depth. So are their elements and their own fields. Each of the lists has names with commas
-// between them.
+// withZeros applies --zero. It returns a copy of a type, which can be nil, in which the named
+// fields are optional at any depth, together with their elements and their own fields. Each string
+// in lists has names with commas between them.
 func (t *Type) withZeros(lists []string) *Type {
 	if t == nil || len(lists) == 0 {
 		return t

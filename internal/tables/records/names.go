@@ -7,6 +7,10 @@ import (
 	"slices"
 )
 
+// A field can have one name in JSON and another as a column, through a tag such as `column:"Pay
+// (£)"`. The functions in this file give results the names of the columns before they are written
+// to a table.
+
 // ColumnOfTag returns the name of the column for a field with a tag, or "" if that is its name in
 // JSON.
 func ColumnOfTag(tag string) string {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Need tells a Source what the work needs of a row, or of a part of it. The zero Need takes
-// everything as it is.
+// Need tells a Source which values of a row, or of a part of it, the work uses, and as which types.
+// A reader of Parquet can then skip the other columns. The zero Need takes everything unchanged.
 type Need struct {
 	typ       *Type                           // nil: unknown
 	arguments func(columns []string) []string // nil unless the work is a command
@@ -105,8 +105,8 @@ func (n Need) Element() Need {
 	}
 }
 
-// Welcomes reports whether the work has a place for a column that the file does not store among the
-// others.
+// Welcomes reports whether the work has a place for a column that the file does not store, such as
+// one that comes from the name of a folder.
 func (n Need) Welcomes(column string) bool {
 	if n.kind() == Struct {
 		member, used := n.Member(column)
@@ -118,7 +118,8 @@ func (n Need) Welcomes(column string) bool {
 // ChoosesColumns reports whether the work takes its columns by their names, and not a row as a
 // whole.
 func (n Need) ChoosesColumns(all []string) bool {
-	const unnamed = "\x00" // no command line can contain it
+	// A command that takes the whole row also takes a column that no placeholder can name.
+	const unnamed = "\x00"
 	return n.kind() == Struct || n.arguments != nil && len(n.arguments(append(slices.Clip(all), unnamed))) <= len(all)
 }
 

@@ -8,7 +8,10 @@ import (
 	"unicode"
 )
 
-// notation describes the format of the numbers in a file.
+// notation tracks the decimal sign of the numbers in a file. A number such as 1.234 or 1,234 is
+// ambiguous, because its separator can also group thousands. The sign is then taken from the flag
+// --decimal, from the other numbers of the column, from the other columns, or from the layout of
+// the file, in this order. If none of them decides, the number is an error.
 type notation struct {
 	flag    byte         // the decimal sign that the user has set for all columns; 0: none
 	decimal byte         // the decimal sign of the current column, '.' or ','; 0: unknown
@@ -19,8 +22,8 @@ type notation struct {
 	lacksFlags bool // the numbers are in no file, so the flags for files cannot help
 }
 
-// usualPoint says for which floats the layout of a file decides that the point in 1.234 is the
-// decimal sign, unless another number shows the opposite.
+// usualPoint selects the ambiguous floats, such as 1.234, whose point counts as the decimal sign
+// just because of the layout of the file. Another number can still show the opposite.
 type usualPoint uint8
 
 const (
@@ -85,7 +88,7 @@ func parseNumber(s string) (n number, ok bool) {
 	if i < 0 {
 		return n, grouped(s, 0)
 	}
-	sign, other := s[i], '.'+','-s[i]
+	sign, other := s[i], '.'+','-s[i] // other is the comma for a point, and the point for a comma
 	before, after := s[:i], s[i+1:]
 	switch {
 	case strings.Count(s, string(sign)) > 1: // separates thousands; there is no fraction
@@ -142,9 +145,9 @@ func grouped(s string, sign byte) bool {
 // columns decide only if neither the user nor the column has, and if they agree.
 func (d *notation) sign() byte { return cmp.Or(d.flag, d.decimal, d.lent(d.shown)) }
 
-// lent returns the decimal sign that a column gets from others which have shown some signs, or 0.
-// In a comma-separated file, a decimal comma can be the habit of one column: 3.459 beside "40,5"
-// has two meanings.
+// lent returns the decimal sign that a column borrows from the other columns, which have shown the
+// given signs, or 0. A comma-separated file lends no decimal comma, because that can be the habit
+// of one column: 3.459 beside "40,5" stays ambiguous.
 func (d *notation) lent(shown decimalSigns) byte {
 	if d.usual == allFloats && shown == commaSign {
 		return 0

@@ -27,8 +27,9 @@ const (
 	unfitRow   oddKind = "unfit"
 )
 
-// keeping describes the effect of keeping each kind. Records that do not fit can only be skipped.
-var keeping = map[oddKind]string{
+// keeping has, for each kind, the words with which messages describe --rows KIND=keep. They are
+// empty for records that do not fit, which can only be skipped.
+var keepEffects = map[oddKind]string{
 	totalsRow:  "reads it as a record",
 	unitsRow:   "reads it as a record",
 	commentRow: "reads them as records",
@@ -44,7 +45,7 @@ var keeping = map[oddKind]string{
 
 // RowKinds lists the kinds that --rows accepts.
 func RowKinds() (names []string) {
-	for _, kind := range slices.Sorted(maps.Keys(keeping)) {
+	for _, kind := range slices.Sorted(maps.Keys(keepEffects)) {
 		names = append(names, string(kind))
 	}
 	return names
@@ -59,7 +60,7 @@ func ParseRowRules(values []string) (RowRules, error) {
 	for _, value := range values {
 		for rule := range strings.SplitSeq(value, ",") {
 			name, action, _ := strings.Cut(rule, "=")
-			effect, isKnown := keeping[oddKind(name)]
+			effect, isKnown := keepEffects[oddKind(name)]
 			switch {
 			case !isKnown, action != "skip" && action != "keep":
 				return nil, fmt.Errorf("--rows %q is neither KIND=skip nor KIND=keep; the kinds are %s", rule, strings.Join(RowKinds(), ", "))
@@ -80,16 +81,17 @@ func (r *Reader) settle(kind oddKind, line int, cause string) (keep bool, err er
 	case hasRule:
 		r.skipped += boolInt(!keep)
 		return keep, nil
-	case keeping[kind] == "":
+	case keepEffects[kind] == "":
 		return false, at(line, "%s; --rows %s=skip leaves out such records", cause, kind)
 	case kind == totalsRow, kind == unitsRow:
-		return false, at(line, "%s: --rows %s=skip leaves it out, --rows %[2]s=keep %s", cause, kind, keeping[kind])
+		return false, at(line, "%s: --rows %s=skip leaves it out, --rows %[2]s=keep %s", cause, kind, keepEffects[kind])
 	}
-	return false, at(line, "%s: --rows %s=skip leaves out such rows, --rows %[2]s=keep %s", cause, kind, keeping[kind])
+	return false, at(line, "%s: --rows %s=skip leaves out such rows, --rows %[2]s=keep %s", cause, kind, keepEffects[kind])
 }
 
-// settleUnfit is settle for a record that does not fit the work. With ReaderOptions.FailsUnfit the
-// record stays instead of an error, and its caller makes it one that the function refuses.
+// settleUnfit is settle for a record that does not fit the work. With ReaderOptions.FailsUnfit, a
+// missing rule is no error: keep and fails are true, and the caller turns the record into a failed
+// input.
 func (r *Reader) settleUnfit(kind oddKind, line int, cause string) (keep, fails bool, err error) {
 	if keep, err = r.settle(kind, line, cause); err == nil || !r.failsUnfit {
 		return keep, false, err
@@ -109,8 +111,9 @@ func (r *Reader) failedInput(t *Type, line int, cause string) []byte {
 	return appendUnfit(nil, t, line, cause)
 }
 
-// appendUnfit appends JSON that a function refuses for a type. It contains the cause, which thus
-// shows in the failed input. Workers of every release fail such an input.
+// appendUnfit appends JSON that cannot be decoded into the type: a string, or a list if the type
+// may take a string. Workers of every release fail such an input. The JSON contains the cause, so
+// the user sees it in the failed input.
 func appendUnfit(b []byte, t *Type, line int, cause string) []byte {
 	text := fmt.Sprintf("line %d %s", line, cause)
 	if mayTakeText := t.isText() || t.Kind == Other || (t.Kind == Struct && t.isImported()); mayTakeText {
@@ -134,7 +137,7 @@ func (b *tableReader) classify(r *row) (kind oddKind, cause string) {
 		return totalsRow, "has a formula that sums up its column"
 	case r.marks.IsStale:
 		return staleRow, "has a formula whose stored value may be wrong, because the workbook asks for a new calculation (a spreadsheet does that when it saves the file)"
-	case b.schema, b.isOwnColumn(), b.isMarked(r):
+	case b.hasStoredNames, b.isOwnColumn(), b.isMarked(r):
 	case b.repeatsHeader(r):
 		return headerRow, "repeats the name of the column"
 	case r.lines != "" && b.joinsRows(r):
@@ -156,7 +159,7 @@ func (b *tableReader) classifyWidth(r *row) (kind oddKind, cause string) {
 		r.cells = r.cells[:len(r.cells)-1]
 	}
 	switch cells := len(r.cells); {
-	case cells > width && b.ragged && (b.choosesColumns || b.schema): // a remark beside a sheet's table
+	case cells > width && b.ragged && (b.choosesColumns || b.hasStoredNames): // a remark beside a sheet's table
 	case cells > width:
 		return longRow, fmt.Sprintf("has %d columns, but the table has %d (a cell with the separator needs quotation marks)", cells, width)
 	case cells < width && !b.ragged && !b.columns[cells].sparse:
@@ -207,10 +210,10 @@ func (b *tableReader) admit(r *row) (keep bool, failure string, err error) {
 
 // isBlank reports whether r is an empty row. Quotation marks make such a row a record.
 func (b *tableReader) isBlank(r *row) bool {
-	if b.schema || !r.empty() {
+	if b.hasStoredNames || !r.empty() {
 		return false
 	}
-	return !slices.ContainsFunc(r.cells, isQuoted) || len(r.cells) != len(b.columns) || (!b.marks && len(b.columns) > 1)
+	return !slices.ContainsFunc(r.cells, isQuoted) || len(r.cells) != len(b.columns) || (!b.hasMinimalQuotes && len(b.columns) > 1)
 }
 
 // isOwnColumn reports whether the table is the single column into which farm writes values.
@@ -218,10 +221,10 @@ func (b *tableReader) isOwnColumn() bool {
 	return len(b.columns) == 1 && b.columns[0].name == valueColumn
 }
 
-// isMarked reports whether quotation marks around all cells set a row apart. A Table writes the
-// records that look odd in this way.
+// isMarked reports whether a row has quotation marks around all cells, in a file whose other cells
+// do not. A Table marks real records in this way if they look like totals, comments or a header.
 func (b *tableReader) isMarked(r *row) bool {
-	return b.marks && b.hasBareCells && !slices.ContainsFunc(r.cells, isBare)
+	return b.hasMinimalQuotes && b.hasBareCells && !slices.ContainsFunc(r.cells, isBare)
 }
 
 // looksOdd reports whether a reader may take the cells of a record for something else.
@@ -280,8 +283,8 @@ func isTotal(cells []Cell) bool {
 	return slices.ContainsFunc(totalLabels, func(s string) bool { return strings.EqualFold(s, label) }) && slices.ContainsFunc(cells[i+1:], hasDigit)
 }
 
-// findSums reports whether a row with the label of a total proves to be one: in some column it has
-// the sum of the rows since the previous total, or up to the next one.
+// findSums reports whether some row with a label such as "Total" really is a total: one of its
+// cells is the sum of its column since the previous total, or up to the next total.
 func findSums(rows []row) bool {
 	start := 0
 	for i := range rows {
@@ -337,9 +340,9 @@ func (b *tableReader) isLast() bool {
 	return true
 }
 
-// joinsRows reports whether the lines of a row with several would each be a full row. That happens
-// if a program writes no quotation marks, one text begins with a mark, and a later text ends with
-// one.
+// joinsRows reports whether a row that spans several lines is really several rows, because each
+// line would be a full row. That happens if a program does not quote its cells, one text begins
+// with a quotation mark, and a later text ends with one.
 func (b *tableReader) joinsRows(r *row) bool {
 	hasReturn := func(c Cell) bool { return !c.quoted && strings.Contains(c.Text, "\r") }
 	if slices.ContainsFunc(r.cells, hasReturn) {
@@ -368,13 +371,14 @@ func (b *tableReader) learnQuoting(rows []row) {
 		isMarked := !slices.ContainsFunc(filled[0].cells, isBare)
 		rows = filled[boolInt(isMarked):]
 	}
-	b.marks = !quotesNeedlessly(rows, b.headerRow.texts())
+	b.hasMinimalQuotes = !quotesNeedlessly(rows, b.headerRow.texts())
 	for _, r := range rows {
 		b.hasBareCells = b.hasBareCells || slices.ContainsFunc(r.cells, isBare)
 	}
 }
 
-// unitsRows is the number of rows that show words above numbers.
+// unitsRows is the number of rows that farm needs to recognize a row of units: that row, with words
+// such as "kg", and the rows of numbers below it.
 const unitsRows = 3
 
 // looksLikeUnits reports whether findUnits can be true for some work, judging by the first rows

@@ -1,10 +1,10 @@
 package records
 
-// A workbook or Parquet file that farm wrote also tells the record of each row: whether it is null,
-// a list or an object, and which keys it has. Its values pass the same conversion as those of other
-// files.
+// A workbook or Parquet file that farm wrote also stores the original JSON record of each row,
+// which arrives in row.exact. Unlike the cells, it tells whether the record was null, a list or an
+// object, and which keys it had. Its values are converted like those of other files.
 
-// spreadObject gives each cell of a row its member of the object that farm wrote there.
+// spreadObject sets r.values: for each column, the value of its key in the original record.
 func (b *tableReader) spreadObject(r *row) {
 	if b.positions == nil {
 		b.positions = map[string]int{}

@@ -5,14 +5,15 @@ import (
 	"slices"
 )
 
-// Pair is an entry of a map whose keys have no text. The JSON of such a map is a list of [key,
-// value].
+// Pair is an entry of a map whose keys cannot be the keys of a JSON object, such as structs. The
+// JSON of such a map is a list of [key, value]. In this file, side 0 is the key and side 1 the
+// value.
 type Pair [2]json.RawMessage
 
 // pairColumns has the columns for the keys and for the values, if these are not objects.
 var pairColumns = [2]string{keyColumn, valueColumn}
 
-// Pairs returns the entries in the JSON of a map whose keys have no text.
+// Pairs returns the entries in a JSON list of [key, value].
 func Pairs(list json.RawMessage) (pairs []Pair) {
 	for _, entry := range members(list) {
 		key, rest := cutValue(entry[1 : len(entry)-1])

@@ -10,9 +10,9 @@ import (
 	"farm/internal/tables/scan"
 )
 
-// Products fits the results of an earlier job to a parameter, by the rules for the records of a
-// JSON file. It treats each result as a file of its own, so that the size of a batch changes
-// nothing.
+// Products converts the results of an earlier job for a parameter of the next job's function, by
+// the rules for the records of a JSON file. It treats each result as a file of its own, so that the
+// outcome does not depend on which results share a batch.
 type Products struct {
 	strict bool
 	quick  *fitter // only recognizes the results that fit as they are, so it learns nothing from them
@@ -60,11 +60,13 @@ func (f *fitter) zeroAdvice(fields ...string) string {
 	return zeroAdvice(fields...)
 }
 
-// TakesNothing reports whether a result of Parameters describes a function without parameters.
+// TakesNothing reports whether t, which comes from Parameters, describes a function without
+// parameters.
 func (t *Type) TakesNothing() bool { return t.Kind == Any && t.Name == "" }
 
-// Arguments returns the type of each argument for a result of Parameters. A single list can take
-// several arguments, and a single argument can be an array for several parameters.
+// Arguments returns the types of count arguments, one from each earlier job. t comes from
+// Parameters. A single parameter that is a list takes several arguments as its elements. A single
+// argument for several parameters is an array with a value for each.
 func (t *Type) Arguments(count int) ([]*Type, error) {
 	parameters := []*Type{t}
 	if t.Tuple && count > 1 {

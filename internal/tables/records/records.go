@@ -6,7 +6,21 @@
 // Package scan parses the text. This package finds the header by the names that the work needs, and
 // converts the cells. It invents no value and lets no guess decide a record: in doubt it returns an
 // error with the file, the line, the cause, and the command-line flag that settles the doubt. A
-// note tells only what is certain.
+// note for the user tells only certain facts.
+//
+// The comments use these terms:
+//
+//   - The work is the consumer of the records: a Go function, a variable or a command line. A Type
+//     describes the JSON that it accepts, and a Schema the JSON that a Go type produces.
+//   - A record fits if the work can read it. To fit a value is to convert it for a Type, such as
+//     the text "12" for an int. Such a conversion of JSON is the job of a fitter.
+//   - A member is an element of a JSON array, or a key of an object with its value.
+//   - A key and a field have the same words if they differ only in case and in the signs between
+//     words, as created_at and CreatedAt do.
+//   - A failed input stands for a record that does not fit: its task fails, and the job goes on.
+//   - A note, or remark, is a message for the user that does not stop the reading.
+//
+// The text of an error continues a sentence about a file or a line, as in "is not JSON".
 package records
 
 import (
@@ -63,7 +77,7 @@ type ReaderOptions struct {
 	Separator    rune          // character between the fields of a table
 	Decimal      rune          // decimal sign of the numbers in tables and text: '.' or ','
 	Dates        DateOrder     // order of day and month in dates that end with the year; 0: each column shows its own
-	DurationUnit time.Duration // what a plain number counts if it becomes a time.Duration; 0: the format decides
+	DurationUnit time.Duration // the unit of a plain number that becomes a time.Duration; 0: the format decides
 	Header       int           // line of the column names; NoHeader: there is none
 	NoQuotes     bool          // quotation marks in tables are ordinary characters
 	Strict       bool          // a named column without a field in Type is an error
@@ -161,13 +175,13 @@ func (e *FileError) Unwrap() error { return e.Err }
 type Reader struct {
 	name  string
 	parse scanner
-	about string
+	about string // the detected format, for Layout
 	notes []string
-	rules []string // see Rules
+	rules []string // remarks that all files of one kind share; unrelated to rowRules
 
 	command    Command
 	rowRules   RowRules
-	skipped    int // number of the rows that these rules have left out
+	skipped    int // number of the rows that rowRules have left out
 	failsUnfit bool
 	hasFailed  bool // a record has become a failed input
 
@@ -200,6 +214,7 @@ func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 	} else if o.Command == nil {
 		o.GoValues = true
 	}
+	// A record can become a failed input only if there is some JSON that the work refuses.
 	canRefuse := o.Command != nil || (o.Type.Kind != Any && !o.Type.takesJSON())
 	r.failsUnfit = o.FailsUnfit && canRefuse
 	var err error
@@ -220,7 +235,7 @@ func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 		return nil, err
 	}
 	if packed != "" {
-		file = nil
+		file = nil // the unpacked content has no random access
 		defer func() { r.about += ", " + packed }()
 	}
 	format := sourceFormat(raw, r.name, o)

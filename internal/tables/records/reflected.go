@@ -10,7 +10,8 @@ import (
 // TypeOfReflected is TypeOf for a type of the running program.
 func TypeOfReflected(t reflect.Type) *Type { return TypeOf(checkedTypes{}.of(t)) }
 
-// checkedTypes has the named types so far, so that a recursive type has an end.
+// checkedTypes translates types of package reflect into those of go/types. It remembers the named
+// types, so that the translation of a recursive type ends.
 type checkedTypes map[reflect.Type]*types.Named
 
 // of returns a type with the same name and structure. Of the methods it has only those that read

@@ -9,9 +9,10 @@ import (
 	"farm/internal/base/text/jsonfields"
 )
 
-// FoldKeys matches the keys of results with the fields of a fold's parameter, by the rules for the
-// keys of inputs. Unlike Inputs, it converts no values, and decides each result alone, so that the
-// size of a batch changes no total.
+// FoldKeys renames the keys of results to the fields of a fold's parameter, such as num_reads to
+// NumReads. A fold is the function that combines the results of a job. Unlike Inputs, FoldKeys
+// converts no values, and decides about each result alone, so that the total does not depend on
+// which results share a batch.
 type FoldKeys struct {
 	typ  *Type
 	last map[*Type]assignment // most objects of a type have the keys of the previous one

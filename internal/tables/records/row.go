@@ -14,7 +14,7 @@ type row struct {
 	cells  []Cell
 	line   int
 	size   int      // bytes, with the end of the line
-	lines  string   // as in scan.Row
+	lines  string   // the text of the row if it spans several lines, or else ""
 	exact  []byte   // the record that farm wrote into this row, if a Source knows it
 	values [][]byte // for each column, its member of that record if this is an object
 	marks  RowMarks

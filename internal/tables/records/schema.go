@@ -29,7 +29,7 @@ type Schema struct {
 	Tuple    bool // the Fields of a Struct have no names, and the JSON is an array
 
 	isPointer bool      // an empty text differs from no value
-	omission  *omission // of a field; nil if its tag takes no value from a table
+	omission  *omission // set for a field whose zero omitempty or omitzero drops, and a table needs
 	omits     bool      // some part has an omission
 }
 
@@ -185,7 +185,8 @@ func methodOf(t types.Type, name string, addressable bool) *types.Func {
 	return method
 }
 
-// hasJSONWriter is plainjson.WritesJSON for a type or its pointer.
+// hasJSONWriter reports whether a type or its pointer has its own method to write JSON. It is the
+// counterpart of plainjson.WritesJSON for go/types.
 func hasJSONWriter(t types.Type) bool {
 	streams := methodOf(t, "MarshalJSONTo", true)
 	return methodOf(t, "MarshalJSON", true) != nil || (streams != nil && streams.Pkg().Path() != "encoding/json")
@@ -247,12 +248,13 @@ func (m *schemaMaker) structSchema(s *types.Struct) *Schema {
 type writtenField struct {
 	name     string
 	typ      types.Type
-	pointers string // see pointersTo
+	pointers string // the embedded pointers that lead to the field, as in "A.B*"; "": none
 
 	quoted, omitEmpty, omitZero bool
 }
 
-// writtenFields returns the fields of a struct and of those that it embeds.
+// writtenFields returns the fields of a struct and of the structs that it embeds. With unexported,
+// it adds the user's unexported fields, unless another field has the same name apart from case.
 func writtenFields(s *types.Struct, unexported bool) (all []*writtenField) {
 	fields := jsonfields.OfChecked(s)
 	for _, f := range fields {

@@ -2,7 +2,8 @@ package records
 
 import "strconv"
 
-// rowLayout is what a schema says about the columns of its records. The zero value says nothing.
+// rowLayout describes the columns that follow from the schema of a table's records. With the zero
+// value, the records alone decide.
 type rowLayout struct {
 	fixed []SchemaField // the columns that exist whatever the records are
 	rest  *Schema       // of the columns for the elements of a list or map

@@ -45,8 +45,8 @@ func SignatureOf(sig *types.Signature) Signature {
 
 type signatureKey struct{}
 
-// WithSignature returns a context that tells a map the types of its function. It is for a caller
-// who has checked the code.
+// WithSignature returns a context that carries the types of a job's function to the code that
+// submits the job. It is for a caller that has already type-checked the function.
 func WithSignature(ctx context.Context, sig *types.Signature) context.Context {
 	return context.WithValue(ctx, signatureKey{}, sig)
 }
@@ -65,13 +65,13 @@ func listOf(element *Type) *Type {
 	return &Type{Kind: List, Name: "[]" + element.Name, Elem: element}
 }
 
-// CheckFit returns an error if the JSON of one type cannot fill another type, or would leave a
-// field zero that cannot do without a value. It has the rules of jsonfit.CheckFold for types whose
-// code is not at hand. A type that fits can still have values that do not, such as a nil pointer or
-// a number that is too large.
+// CheckFit checks that the results of one job can be the inputs of another. It returns an error if
+// the JSON of the type from cannot fill the type to, or would leave a required field zero. It has
+// the rules of jsonfit.CheckFold, for types whose code is not at hand. A type that fits can still
+// have values that do not, such as a nil pointer or a number that is too large.
 //
-// exact tells that the values also travel in farm's own encoding, which has their unexported
-// fields. Only the same type reads it.
+// exact means that the values also travel in farm's own encoding, which keeps their unexported
+// fields. Only an identical type can read that encoding.
 func CheckFit(from, to *Type, exact bool) error {
 	return checkFit(from, to, exact && sameType(from, to))
 }

@@ -190,7 +190,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 	}
 	source, rows, table, sample := chosen.rows.source, chosen.rows, chosen.table, chosen.sample
 	rows.r = r
-	rows.tell()
+	rows.forwardNotes() // the notes have waited until this table was chosen
 	var names []Cell
 	if columns := source.Columns(); columns == nil {
 		names, err = table.readHeader(&chosen.reading, o.Header)
@@ -211,7 +211,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 		if o.Header != 0 {
 			return nil, fmt.Errorf("has the format %s, which stores the names of its columns: remove --header", format)
 		}
-		table.schema, table.literal = true, true
+		table.hasStoredNames, table.literal = true, true
 		for _, name := range columns {
 			names = append(names, Cell{Text: rows.name(name), quoted: true, trimmed: rows.name(name) != name})
 		}
@@ -257,8 +257,8 @@ func (r *Reader) beginTable(source Source, o *ReaderOptions) (t sourceTable, err
 	return t, nil
 }
 
-// rank tells how well the table suits the work: by its names, or else by having columns of data at
-// all, which a sheet with notes has not.
+// rank rates a sheet as the table for the work. From the best to the worst, it has: all names that
+// the work needs (4), some of them (3), columns of data (2), any rows (1), or nothing (0).
 func (t *sourceTable) rank() int {
 	g := &t.reading
 	if len(g.rows) == 0 {
@@ -311,12 +311,12 @@ func (r *Reader) chooseTable(source Source, o *ReaderOptions) (sourceTable, erro
 
 // sourceRows reads the rows of a Source.
 type sourceRows struct {
-	source Source
-	r      *Reader // for its notes; nil until farm has chosen this table
-	max    int
-	ahead  []row // rows of the sample that next has not returned yet
-	ended  bool
-	told   int // number of the source's notes that r has
+	source         Source
+	r              *Reader // for its notes; nil until farm has chosen this table
+	max            int
+	ahead          []row // rows of the sample that next has not returned yet
+	ended          bool
+	forwardedNotes int // number of the source's notes that r has
 
 	keepSpaces bool
 	own        bool // farm wrote the file
@@ -359,7 +359,7 @@ func (s *sourceRows) read() (row, error) {
 		return row{}, nil
 	}
 	cells, number, err := s.source.Next()
-	s.tell()
+	s.forwardNotes()
 	s.ended = errors.Is(err, io.EOF)
 	if s.ended {
 		return row{}, nil
@@ -410,13 +410,13 @@ func (s *sourceRows) name(stored string) string {
 }
 
 // tell passes new notes of the source to the reader.
-func (s *sourceRows) tell() {
+func (s *sourceRows) forwardNotes() {
 	if s.r == nil {
 		return
 	}
 	notes := s.source.Notes()
-	s.r.notes = append(s.r.notes, notes[s.told:]...)
-	s.told = len(notes)
+	s.r.notes = append(s.r.notes, notes[s.forwardedNotes:]...)
+	s.forwardedNotes = len(notes)
 	if source, ok := s.source.(RuleSource); ok {
 		s.r.rules = source.Rules()
 	}

@@ -6,11 +6,11 @@ import "strings"
 // and month.
 const maxLookahead = 16 << 20
 
-// style is what the texts of one column have shown about their spelling.
+// style describes how one column writes numbers and dates, as far as its cells have shown.
 type style struct {
 	decimal byte      // '.' or ','; 0: unknown
 	dates   DateOrder // the orders that its dates have proved
-	relied  bool      // a date was read in that order, although it has two meanings
+	relied  bool      // an ambiguous date was read in that order, so the other order is an error now
 }
 
 // decimalSigns is a set of decimal signs.

@@ -10,9 +10,10 @@ import (
 	"unicode"
 )
 
-// Survey collects what the whole columns of some files show. A first reading without a type fills
-// it, and an Inference then decides about each column. A later reading with the same Survey follows
-// these decisions.
+// Survey collects statistics about all cells of each column, so that a Go type can be inferred for
+// some files. The files are read twice. The first reading has no type, and fills the Survey. An
+// Inference then decides the type and the style of each column. The second reading, with the same
+// Survey, follows these decisions.
 type Survey struct {
 	files   []*fileSurvey
 	decided bool
@@ -27,7 +28,7 @@ type fileSurvey struct {
 
 	isWorkbook bool
 	stated     map[string]*Schema // the types of a Parquet file, by column
-	numbers    notation           // what the flags and the layout say
+	numbers    notation           // the decimal sign according to the flags and the layout
 }
 
 // columnSurvey describes the cells of one column of one file.
@@ -35,12 +36,12 @@ type columnSurvey struct {
 	name    string
 	classes scalarClass
 	first   string // the first cell with a value
-	word    string // a text that is no value of another class
-	words   bool   // there are different ones
+	word    string // the latest text that is no number, bool or time
+	words   bool   // there are different such texts, so the column is text
 	stored  bool   // the file gives a cell another type than text
 	hasNull bool   // the file stores null in a cell
 
-	signs     decimalSigns // that some number proves
+	signs     decimalSigns // the decimal signs that unambiguous numbers have shown
 	ambiguous string       // the first number that has two meanings
 	unusual   bool         // the layout of the file does not decide about some such number
 	comma     string       // the first number with a comma
@@ -411,7 +412,8 @@ func (s *Survey) classes(column string) (classes scalarClass) {
 	return classes
 }
 
-// hasGaps reports whether a column of numbers lacks values that a reading without a type delivers.
+// hasGaps reports whether a column has a number that means "no value" in another spelling, such as
+// -999.0 for --missing -999. The first reading delivers it as a value, and the second will not.
 func (s *Survey) hasGaps(column string) bool {
 	return slices.ContainsFunc(s.files, func(f *fileSurvey) bool {
 		c := f.byName[cmp.Or(column, valueColumn)]

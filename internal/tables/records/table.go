@@ -20,19 +20,19 @@ type rowReader interface {
 
 // tableReader reads the rows of a table as objects.
 type tableReader struct {
-	r        *Reader // for its notes
-	rows     rowReader
-	held     []row // rows that rows has returned, but that are not records yet
-	heldErr  error // the error that follows them
-	survey   *fileSurvey
-	max      int  // largest size of a record
-	ragged   bool // rows may lack empty cells at their end
-	schema   bool // the names of the columns are not in a row, and every row is a record
-	typ      *Type
-	conv     converter
-	command  Command // nil unless the records become its arguments
-	goValues bool    // as in ReaderOptions
-	need     Need
+	r              *Reader // for its notes
+	rows           rowReader
+	held           []row // rows that rows has returned, but that are not records yet
+	heldErr        error // the error that follows them
+	survey         *fileSurvey
+	max            int  // largest size of a record
+	ragged         bool // rows may lack empty cells at their end
+	hasStoredNames bool // the names of the columns are not in a row, and every row is a record
+	typ            *Type
+	conv           converter
+	command        Command // nil unless the records become its arguments
+	goValues       bool    // as in ReaderOptions
+	need           Need
 
 	header    int // line number of the header; 0: none
 	headerRow row
@@ -43,13 +43,13 @@ type tableReader struct {
 	twins     [][2]int       // pairs of columns with one name that the work needs; it gets the first
 	positions map[string]int // of the columns, by their stored names
 
-	namesArguments bool // see nameArguments
-	choosesColumns bool // the work takes columns by their names
-	marks          bool // only cells that need them have quotation marks, so "" differs from no value
-	literal        bool // "" in the header is a name
-	hasBareCells   bool // some cell has no quotation marks
-	hasUnits       bool // the first row has words above numbers
-	hasSums        bool // each row with the label of a total is one, and not only the last
+	namesArguments   bool // the arguments are the keys of an object, and not a JSON array
+	choosesColumns   bool // the work takes columns by their names
+	hasMinimalQuotes bool // only cells that need them have quotation marks, so "" differs from no value
+	literal          bool // "" in the header is a name
+	hasBareCells     bool // some cell has no quotation marks
+	hasUnits         bool // the first row has words above numbers
+	hasSums          bool // each row with the label of a total is one, and not only the last
 
 	misfit string          // the cause why the current row does not fit, or ""
 	begun  bool            // a row has been classified
@@ -68,7 +68,7 @@ type column struct {
 	base64  bool   // its texts are bytes in base64
 	style   style
 
-	nanoseconds bool // see findNanoseconds
+	nanoseconds bool // its plain numbers are durations in nanoseconds, from farm 0.11 or earlier
 }
 
 func (r *Reader) newTable(rows rowReader, o *ReaderOptions) *tableReader {
@@ -89,6 +89,7 @@ func (r *Reader) openTable(t *scan.Text, f Format, o *ReaderOptions) (scanner, e
 	if err != nil {
 		return nil, err
 	}
+	// Some rules hold only for a file that farm may have written: UTF-8 with Unix line ends.
 	plain := t.IsPlain || bytes.HasPrefix(sample, []byte("\"\x00")) // such a name needs a byte-order mark
 	asWritten := plain && !bytes.HasSuffix(sample, []byte("\r\n"))  // a TableWriter may have written it
 	t.SkipTo(chosen.firstLine(o.Header))                            // the lines above a table need not be rows
@@ -108,7 +109,7 @@ func (r *Reader) openTable(t *scan.Text, f Format, o *ReaderOptions) (scanner, e
 		b.conv.numbers.usual = shortFloats
 	}
 	b.learnQuoting(rows)
-	b.literal = asWritten && b.marks
+	b.literal = asWritten && b.hasMinimalQuotes
 	if err := b.begin(names, rows, o); err != nil {
 		return nil, err
 	}
@@ -168,9 +169,9 @@ func (b *tableReader) findSparse(rows []row) {
 	}
 }
 
-// keepAll makes the records look as in a JSON file: they have the names of the columns as keys, and
-// also the columns without a field. But a name that differs from a field's only in case would
-// replace the value of the field.
+// keepAll applies ReaderOptions.KeepAll: the records get the names of the columns as keys, and also
+// the columns without a field. It leaves out an extra column whose name differs from a field's only
+// in case, because encoding/json would let that column overwrite the field.
 func (b *tableReader) keepAll(strict bool) {
 	if b.typ.Tuple {
 		b.nameArguments()
@@ -417,13 +418,14 @@ func (b *tableReader) surveyRow(r *row, record []byte) {
 	}
 }
 
-// convertVoid is the end of convert for a row without values, whose cells have given the record
-// out. farm writes null, the result of a failed input, as such a row. So the work must be able to
-// tell it from values.
+// convertVoid finishes convert for a row without values. out is the record that its empty cells
+// have given. farm writes the result of a failed input, null, as such a row, so the row must not
+// pass for real zeros. It becomes a record if the work can see that values are missing, and
+// otherwise --rows empty= decides.
 func (b *tableReader) convertVoid(r *row, out []byte) ([]byte, error) {
 	wasNull := r.exact != nil && isNull(r.exact)
 	hasOnlyTexts := len(r.cells) > 1 && !slices.ContainsFunc(r.cells, func(c Cell) bool { return !c.quoted })
-	mayBeNull := wasNull || (r.exact == nil && !b.schema && !hasOnlyTexts)
+	mayBeNull := wasNull || (r.exact == nil && !b.hasStoredNames && !hasOnlyTexts)
 	if !mayBeNull && b.misfit == "" {
 		return out, nil
 	}
@@ -529,7 +531,7 @@ func (b *tableReader) omits(r *row, i int) bool {
 // the shorter ones end in empty cells.
 func (b *tableReader) appendList(out []byte, r *row) []byte {
 	n := len(r.cells)
-	for b.numbered && (b.header > 0 || b.schema) && n > 0 && (r.cells[n-1] == Cell{} || n == 1 && r.empty() && !b.typ.Elem.isText()) {
+	for b.numbered && (b.header > 0 || b.hasStoredNames) && n > 0 && (r.cells[n-1] == Cell{} || n == 1 && r.empty() && !b.typ.Elem.isText()) {
 		n--
 	}
 	out = append(out, '[')
@@ -571,7 +573,7 @@ func (b *tableReader) appendCell(out []byte, r *row, i int) []byte {
 		out, err = b.conv.appendJSON(out, r.values[i], col.typ)
 	case c == Cell{} && col.typ.Kind == Bytes && !col.typ.array:
 		return append(out, "null"...)
-	case c.quoted && c.Text == "" && b.marks && col.typ.Kind == String && !col.typ.Quoted && (i > 0 || !r.empty()):
+	case c.quoted && c.Text == "" && b.hasMinimalQuotes && col.typ.Kind == String && !col.typ.Quoted && (i > 0 || !r.empty()):
 		return append(out, `""`...)
 	case col.base64 && !b.conv.isMissing(c.Text):
 		_, err = base64.StdEncoding.DecodeString(c.Text)

@@ -39,6 +39,8 @@ func timeText(s string, order DateOrder) (string, error) {
 		n, _ := strconv.Atoi(m[i]) // a part that is absent is 0
 		return n
 	}
+	// The groups of m are: 1 date, 2 hours, 3 minutes, 4 seconds, 5 fraction, 6 A or P, and then 7
+	// sign, 8 hours and 9 minutes of the offset.
 	hour, half := number(2), strings.ToUpper(m[6])
 	if date == nil || hour > 23 || half != "" && hour > 12 || number(3) > 59 || number(4) > 59 || number(8) > 23 || number(9) > 59 {
 		return "", notTime(s)

@@ -78,7 +78,8 @@ func (t *Type) mayBeNull() bool {
 // isOmittedFromMaps reports whether a map of this type has no entry for a missing value.
 func (t *Type) isOmittedFromMaps() bool { return t.Kind != String && !t.mayBeNull() }
 
-// complete returns the type with a description of its parts.
+// complete returns the type with a description of its parts. A type that is nested more than
+// maxTypeDepth levels deep is only a stub until then.
 func (t *Type) complete() *Type {
 	if t.deeper == nil {
 		return t

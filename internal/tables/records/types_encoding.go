@@ -7,7 +7,7 @@ import (
 	"go/types"
 )
 
-// A node describes the parameters of a function for clients that have no compiler. The encoding is
+// A node of the farm describes the parameters of a function for clients that have no compiler. The encoding is
 // a JSON list of encodedType, of which the first is the type itself. Clients and nodes of different
 // versions exchange it, so its keys and the numbers of Kind and jsonMethod must keep their meaning.
 

@@ -32,7 +32,7 @@ type Table struct {
 	spreads  map[int]Spreading // for the columns that hold a whole result or input that is a list or map
 	rows     int
 	nulls    int    // number of rows whose record is null
-	recent   []part // those of the last record, which the next one usually has too
+	recent   []part // the keys of the last record, as a cache: the next one usually has the same
 }
 
 // part is an element or a key of a record, and the position of its column.
@@ -132,7 +132,8 @@ func (t *Table) Write(line []byte) (int, error) {
 	return len(line), t.buffered.WriteByte('\n')
 }
 
-// eachCell is spread with the positions of the columns. It adds those that the table lacks.
+// eachCell calls f with each value of a record and the position of its column. It adds the columns
+// that the table lacks.
 func (t *Table) eachCell(record []byte, shape Shape, f func(column int, value json.RawMessage)) error {
 	if shape == NullShape {
 		return nil
@@ -356,11 +357,13 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 			}
 			cells[i] = c
 		}
+		// A record that a Reader could take for a blank line, a comment, totals or units gets
+		// quotation marks around all its cells, which tell the Reader to keep it.
 		isEmpty := !slices.ContainsFunc(cells, hasText)
 		hasOnlyTexts := !slices.ContainsFunc(cells, func(c Cell) bool { return c.Kind != TextCell })
 		isLikeUnits := isFirst && hasUnits && !isEmpty
 		isFirst = isFirst && isEmpty
-		if (isEmpty && hasOnlyTexts) || looksOdd(cells, names) || isLikeUnits { // see tableReader.isMarked
+		if (isEmpty && hasOnlyTexts) || looksOdd(cells, names) || isLikeUnits {
 			for i := range cells {
 				cells[i].quoted = cells[i].Kind != NullCell
 			}
@@ -403,8 +406,8 @@ func (t *Table) beginsLikeUnits() (bool, error) {
 	return looksLikeUnits(rows), nil
 }
 
-// isPlainHeader reports whether a Reader takes the names for a header even without quotation
-// marks, and not for data, JSON, a comment or a line such as sep=;.
+// isPlainHeader reports whether a Reader takes the names for a header even without quotation marks,
+// and not for data, JSON, a comment, a line such as sep=; or the signature of bzip2, BZh.
 func isPlainHeader(names []string) bool {
 	first, _ := utf8.DecodeRuneInString(names[0])
 	if !unicode.IsLetter(first) && first != '_' || json.Valid([]byte(names[0])) || strings.HasPrefix(names[0], "BZh") {

@@ -10,12 +10,14 @@ import (
 	"strings"
 )
 
-// omission describes a field that JSON omits if it is zero, and for which an empty cell would be
-// wrong. Such a cell suits only nil, an empty text, list or map, and the zero time.
+// omission describes a field whose zero the tag option omitempty or omitzero drops from JSON,
+// although a table must show it: 0 and false are values. An empty cell is right only for nil, an
+// empty text, list or map, and the zero time.
 type omission struct {
 	zero json.RawMessage // nil if only the code of the type knows it
-	// witnesses are the positions of the fields behind the same embedded pointer. If a record has
-	// none of them, the pointer can be nil. There are no witnesses without such a pointer.
+	// witnesses matter for a field behind an embedded pointer, which also vanishes from JSON if the
+	// pointer is nil. They are the positions of all fields behind that pointer. A record with any
+	// of them proves that the pointer is set.
 	witnesses []int
 	alwaysHas bool // a record has one of the witnesses unless the pointer is nil
 }
@@ -82,7 +84,7 @@ type Zeros struct {
 // watchedKey describes the values of a key in records without a schema.
 type watchedKey struct {
 	count   int
-	cleared bool // some value shows that no tag has omitted a number or bool
+	cleared bool // a value such as 0, false or a text shows that omitempty is not at work
 }
 
 // NewZeros returns the Zeros for a table of a format.

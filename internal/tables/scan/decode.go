@@ -80,6 +80,7 @@ func (l *lineEnds) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err e
 	hasLineEnd := func() bool { return bytes.IndexByte(src, '\n') >= 0 || bytes.IndexByte(src, '\r') >= 0 } // IndexAny is slow
 	if !l.isKnown && hasLineEnd() {
 		if i := bytes.IndexAny(src, "\r\n"); i >= 0 {
+			// Only the byte after the carriage returns tells \r from \r\n, so wait for it.
 			next := bytes.TrimLeft(src[i:], "\r")
 			if len(next) == 0 && !atEOF && len(src)-i <= len("\r\r") {
 				src, err = src[:i], transform.ErrShortSrc

@@ -46,6 +46,7 @@ func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 		}
 		switch c := src[nSrc]; {
 		case f.inString:
+			// A string ends at a quotation mark that is not escaped, or at the end of the line.
 			f.inString, f.escaped = c != '\n' && (f.escaped || c != '"'), !f.escaped && c == '\\'
 		case c == '"':
 			f.inString, f.escaped = true, false
@@ -69,8 +70,8 @@ func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 	return nDst, nSrc, nil
 }
 
-// copyPlain copies a part of a long line if that has no such word, and returns its length. No word
-// continues after a comma.
+// copyPlain is the fast path within a long line. It copies src up to its last comma if that part
+// has none of pythonWords, and returns the number of copied bytes. No word spans a comma.
 func (f *pythonFilter) copyPlain(dst, src []byte) int {
 	part := src[:bytes.LastIndexByte(src[:min(len(src), len(dst))], ',')+1]
 	if f.escaped || bytes.IndexByte(part, '\n') >= 0 || mayHavePythonWord(part) {

@@ -115,6 +115,7 @@ func (r *Rows) findQuoted(row *Row, text []byte) error {
 		if !isQuoted {
 			continue
 		}
+		// A well-formed cell has each of its own quotation marks twice, and two more around it.
 		if bytes.Count(raw, []byte{'"'}) != 2*strings.Count(row.Cells[i], `"`)+len(`""`) {
 			first, _, _ := bytes.Cut(raw, newline)
 			return Errorf(row.Line, "has a cell that begins with a quotation mark and does not end with one, %.40q: --no-quotes reads the marks as text", bytes.TrimSpace(first))

@@ -9,9 +9,10 @@ import (
 // SampleBytes is the size of the sample in which farm looks for the layout of a table.
 const SampleBytes = 64 << 10
 
-// Text is a window over decoded text. It begins at the current record, counts lines, and holds
-// little more than one record or one sample. Where the reads of the file end never shows in a
-// result: Text reports the end, an error or its limit only to a caller that needs more text.
+// Text is a sliding window over decoded text. The window begins at the current record, and holds
+// little more than one record or one sample. Text counts lines. Its results never depend on how the
+// file arrives in pieces, because it reports the end, an error or its limit only to a caller that
+// needs more text.
 type Text struct {
 	IsPlain bool // the file is UTF-8 without a byte-order mark
 

@@ -108,8 +108,8 @@ func (v *Values) refuse(err error) error {
 	return v.skipBroken(Errorf(v.t.line, "is not JSON: %.60q: %v%s", line, cause, v.advice(line)))
 }
 
-// skipBroken lets the parser begin again after the current line, which has an error, if each line
-// is a value.
+// skipBroken handles an error in the current line. If the text has one value on each line, it
+// restarts the parser at the next line and returns a BrokenLineError. Otherwise it returns err.
 func (v *Values) skipBroken(err error) error {
 	cause, _ := errors.AsType[*LineError](err)
 	_, n, readErr := v.t.PeekLine()
@@ -122,7 +122,7 @@ func (v *Values) skipBroken(err error) error {
 	return BrokenLineError{cause}
 }
 
-// passBrackets reads the ends and the beginnings of the arrays whose elements are the values.
+// passBrackets reads past the [ and ] of the arrays at the top, if their elements are the values.
 func (v *Values) passBrackets() error {
 	for v.split {
 		switch kind := v.parser.PeekKind(); {

@@ -24,7 +24,9 @@ func (t flatTable) long(at int) int  { return int(int32(binary.LittleEndian.Uint
 // follow returns the object to which the offset at a position points.
 func (t flatTable) follow(at int) flatTable { return flatTable{t.data, at + t.long(at)} }
 
-// slot returns the position of a member, or 0 if it has its default value.
+// slot returns the position of a member, or 0 if it has its default value. A table begins with the
+// distance back to its vtable. That has its own size, the size of the table, and then the offset of
+// each member, all in two bytes.
 func (t flatTable) slot(member int) int {
 	index := t.at - t.long(t.at)
 	if 4+2*member >= t.short(index) || t.short(index+4+2*member) == 0 {

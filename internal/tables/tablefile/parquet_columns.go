@@ -45,8 +45,9 @@ func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame)
 	p.names = namesOf(p.fields)
 }
 
-// chooseWhole makes the column with the whole records the only one, if the work asks for it. See
-// makeWhole.
+// chooseWhole applies to a file in which farm wrote lists or maps both in a column for each part
+// and, as a whole, in the last column. If the work asks for that last column by name, it becomes
+// the only one.
 func (p *parquetFile) chooseWhole(row records.Need) {
 	if p.plan == nil || p.plan.Whole == "" || !row.AsksFor(p.plan.Whole, namesOf(p.fields)) {
 		return
@@ -83,9 +84,9 @@ func (p *parquetFile) addPartitions(partitions []partition, row records.Need, fr
 	}
 }
 
-// addComputed adds a column that the file does not store, unless the table has its name or the work
-// no place for it. Work that takes whole rows has not asked for the column, so the user hears of
-// its origin.
+// addComputed adds a column that the file does not store, unless the table has a column with this
+// name or the work has no place for it. Work that takes whole rows has not asked for the column, so
+// the user gets a note about its origin.
 func (p *parquetFile) addComputed(name, origin string, row records.Need, value func(row int) records.Cell) {
 	if !row.Welcomes(name) || slices.ContainsFunc(p.fields, func(f *field) bool { return strings.EqualFold(f.name, name) }) {
 		return

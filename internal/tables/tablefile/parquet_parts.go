@@ -8,8 +8,9 @@ import (
 	"farm/internal/tables/records"
 )
 
-// A result or input that is a list or map has one column of that type, which is the same in every
-// file. Before it stands a column for each element or key, as in the other tables.
+// In a Parquet file, a result or input that is a list or map is stored twice. One column holds it
+// as a whole, and has the same type in every file. Before that column stands a column for each
+// element or key, as in a CSV file. These are the parts: [3,4] gives column1, column2 and value.
 
 // MaxEmptyParts is the largest number of empty cells in the columns for the elements or keys of a
 // Parquet file. They cost time although they hold nothing.
@@ -69,7 +70,8 @@ func (p *partColumns) appendValues(values []json.RawMessage, raw json.RawMessage
 	return values
 }
 
-// fields returns the columns. A name that taken has in lower case gets a prefix.
+// fields returns the columns. taken has the names in use, in lower case, and a column with such a
+// name gets a prefix.
 func (p *partColumns) fields(taken map[string]bool, changes *Changes) (fields []records.SchemaField) {
 	names := slices.Clone(p.names)
 	if p.Prefix != "" {
@@ -111,8 +113,9 @@ func (p *parquetPlan) limitParts(t *records.Table, changes *Changes) {
 	}
 }
 
-// makeWhole lets the readers take the records from the last column, which is the only one of the
-// table. The columns before it have its parts.
+// makeWhole completes the plan for a table whose records are just lists or maps. Readers are to
+// take each record from the last column, which holds it as a whole, and not from the columns of its
+// parts.
 func (p *parquetPlan) makeWhole(columns []records.SchemaField, changes *Changes) {
 	whole, parts := &columns[len(columns)-1], p.columns[0].parts
 	name := whole.Name

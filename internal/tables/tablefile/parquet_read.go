@@ -27,7 +27,7 @@ type parquetFile struct {
 	rows         int64
 	hasLostUnits bool // the metadata that would give durations their units cannot be read
 	notes        []string
-	rules        []string // see Rules
+	rules        []string // remarks that the other files of the same table have too
 
 	hasUnnamed bool // the table lacks columns, because the command does not name them
 
@@ -209,6 +209,7 @@ func (p *parquetFile) Next() (cells []records.Cell, number int, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
+		// Each column must now be at the beginning of a row, or at its end after the last row.
 		if more != (p.left > 0) || v.RepetitionLevel() > 0 {
 			return nil, 0, damaged(fmt.Errorf("the columns have different lengths at row %d", p.number))
 		}
@@ -368,8 +369,8 @@ func (p *parquetFile) newField(c *parquet.Column, elements *[]format.SchemaEleme
 	_, isMap := e.LogicalType.Value.(*format.MapType)
 	switch item, old := f.children[0], e.ConvertedType; {
 	case isList || old.Valid && old.V == deprecated.List:
-		// In old files the repeated field is the element itself. The format defines these signs of
-		// it.
+		// A list is usually a group around a repeated group around the element. In old files the
+		// repeated field is the element itself, which the format recognizes by the signs below.
 		name := item.column.Name()
 		f.wrapper = true
 		item.wrapper = item.wrapper || len(item.children) == 1 && !item.children[0].column.Repeated() && name != "array" && name != c.Name()+"_tuple"

@@ -36,8 +36,8 @@ type plan struct {
 	Shape   records.Shape `json:"shape"`             // of a row
 	Nulls   bool          `json:"nulls,omitempty"`   // a row without values is the record null
 	Omitted []string      `json:"omitted,omitempty"` // columns in which null means that the record lacks the key
-	// Whole is the name of a further, last column. It has the records for which the rules above are
-	// wrong, and can have others.
+	// Whole is the name of an extra last column that holds whole records. A record is there if the
+	// fields above cannot restore it from the other columns, and can be there otherwise.
 	Whole string `json:"whole,omitempty"`
 	// Spread names the columns of lists or maps whose parts have columns too, in a table with
 	// further columns.
@@ -83,7 +83,7 @@ func kindsOf(c records.Cell) (kinds columnKind) {
 
 // schema returns the preferred one of the types.
 func (kinds columnKind) schema() *records.Schema {
-	switch kinds & -kinds {
+	switch kinds & -kinds { // the lowest bit
 	case textColumn:
 		return &records.Schema{Kind: records.String}
 	case boolColumn:
@@ -173,6 +173,7 @@ func makePlan(t *records.Table) (*parquetPlan, error) {
 	for i := range names {
 		p.columns[i] = newColumnPlan(t, i)
 	}
+	// mixed: the records have different shapes. blank: a record that is not null has no values.
 	var begun, mixed, blank bool
 	err := t.Each(func(r records.TableRow) error {
 		p.recordBytes += len(r.Record)

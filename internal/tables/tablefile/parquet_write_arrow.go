@@ -50,6 +50,7 @@ func describeField(name string, s *records.Schema, nullable bool) flatObject {
 		microseconds, nanoseconds                                  = 2, 3
 	)
 	field := func(kind int, details flatObject, children ...flatObject) flatObject {
+		// The members of a Field are name, nullable, type_type, type, dictionary and children.
 		return flatObject{name, nullable, kind, details, nil, children}
 	}
 	switch {
@@ -133,8 +134,8 @@ func (w *flatWriter) link(slot int, value any) {
 	}
 }
 
-// directory appends the positions of the fields of a table that follows. It returns the size of
-// this list.
+// directory appends the vtable of a table that follows: its own size, the size of the table, and
+// the position of each field. It returns the size of the vtable.
 func (w *flatWriter) directory(table flatObject) int {
 	w.pad(flatSlot)
 	start := len(w.data)

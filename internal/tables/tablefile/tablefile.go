@@ -3,7 +3,11 @@
 // because its libraries are large: programs that use farm/tasks must not link them.
 //
 // A table alone does not tell null from an omitted key, or 7 from {"value":7}. The writers store
-// this where other programs ignore it, so that the readers return the records that were written.
+// this where other programs ignore it, so that the readers return the records that were written. A
+// Parquet file has it in its metadata, as a plan, and a workbook in the names of its cell styles.
+//
+// The work is the function or command that gets the records. A records.Need describes which values
+// it uses. The text of an error continues a sentence about the file, as in "has no columns".
 package tablefile
 
 import (

@@ -107,9 +107,10 @@ func parseRange(name string) (m mergedRange, err error) {
 	return m, err
 }
 
-// fill copies the value of each range into its other cells in a row, which is as wide as all
-// earlier rows. It leaves out what is only layout: a range that has the row for itself is a title,
-// and a column without any value above is a part of the wide column to its left.
+// fill copies the value of each merged range into the other cells of the range in one row. That row
+// is at least as wide as all earlier rows. fill skips merges that are only layout: a range that has
+// the row for itself is a title, and a column without any value above is part of a wide column to
+// its left.
 func (m *mergedCells) fill(r *sheetRow, number int) error {
 	if len(m.waiting)+len(m.open) == 0 {
 		return nil

@@ -218,8 +218,8 @@ type sheet struct {
 // sheetRow is a row of a sheet.
 type sheetRow struct {
 	cells []records.Cell
-	marks []mark
-	plain int // number of stored empty cells in the style Normal, as farm writes null
+	marks []mark // for each cell, what the name of its style means to farm
+	plain int    // number of stored empty cells in the style Normal, as farm writes null
 }
 
 // isUnused reports whether a row of a table with n columns has only a height, borders or colours. A
@@ -421,7 +421,8 @@ func writtenDuration(c records.Cell) records.Cell {
 	return c
 }
 
-// cellOf returns the cell for a stored value of the given kind.
+// cellOf returns the cell for a stored value. kind is the attribute t of the cell: "s" for a shared
+// text, "b" for a bool, "d" for a date in ISO 8601, and "" or "n" for a number.
 func (s *sheet) cellOf(kind, text string, style cellStyle) (records.Cell, error) {
 	switch {
 	case kind == "inlineStr", kind == "str", kind == "e": // e is an error such as #N/A
@@ -465,6 +466,7 @@ func (s *sheet) numberOf(text string, style cellStyle) (records.Cell, error) {
 	}
 	as := style.display
 	isTooEarly := f < firstDay && as != asDuration
+	// The negated comparison is also true for NaN.
 	if as == asNumber || !(math.Abs(f) < lastDay+1) || isTooEarly {
 		if as != asNumber {
 			s.note("the sheet has a date outside the years 1 to 9999, and farm reads it as the stored number")

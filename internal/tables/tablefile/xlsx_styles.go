@@ -8,8 +8,9 @@ import (
 	"farm/internal/tables/records"
 )
 
-// mark is what the style of a cell tells farm about it. A spreadsheet keeps the style with its
-// cell when the user sorts or edits the sheet.
+// mark is the information that farm stores in the named style of a cell, so that it can restore the
+// original record from a row. A spreadsheet keeps the style with its cell when the user sorts or
+// edits the sheet.
 type mark struct {
 	header bool
 	shape  records.Shape // of the record in this row
