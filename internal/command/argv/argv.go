@@ -1,5 +1,11 @@
 // Package argv makes the command lines of commands from a template and an input, and converts
 // between the output of a command and its result. It never starts a process or reads a file.
+//
+// A Template is a command line with placeholders in the style of GNU Parallel, such as
+// "gzip -c {} >{.}.gz". The comments call it the line. An input is a JSON value; an object or an
+// array is a row, whose columns a placeholder such as {name} or {2} selects. Braces are also the
+// syntax of awk, jq and others, so the package calls them doubtful if only the input can tell
+// whether they are a placeholder.
 package argv
 
 import (

@@ -14,6 +14,7 @@ func (t *Template) Columns(all []string) []string {
 		if p.form == literal || p.form == sequence {
 			continue
 		}
+		// Braces without a column are an error, unless they are doubtful and resemble no column.
 		found := row.find(p)
 		if len(found) == 0 && (p.form != doubtful || row.rightSpelling(p) != "") {
 			return all
@@ -22,6 +23,7 @@ func (t *Template) Columns(all []string) []string {
 			used[all[i]] = true
 		}
 	}
+	// Keep the column for ${name} too, so that CheckSpelling can suggest {name}.
 	variables := t.Variables()
 	return slices.DeleteFunc(slices.Clone(all), func(column string) bool {
 		return !used[column] && !slices.ContainsFunc(variables, input{columns: []string{column}}.isMeantBy)

@@ -19,10 +19,11 @@ const MaxFolders = 100
 // folderOption matches the options after which programs expect a folder for their output.
 var folderOption = regexp.MustCompile(`^-[oOdCP]$|^-.*(out|dir|dest|folder)`)
 
-// token is a part of a command line between two of pathEnds. Values never end one.
+// token is a part of a command line that can be a path: the text between two of pathEnds. A value
+// of the input is never split, even if it contains such characters.
 type token struct {
 	text     string
-	hasValue bool
+	hasValue bool // a part of the text comes from the input
 }
 
 // Folder is a folder that a command line names.
@@ -31,10 +32,10 @@ type Folder struct {
 	IsParent bool // the line names only paths in it, and never the folder itself
 }
 
-// Folders returns the relative folders that the line for an input names, and expects to exist.
-// These are the part of a path before its last slash, and a fixed word after a folderOption, as in
-// -o reports. Any other word may be something that the command creates, so it only tells that the
-// line names such a folder itself too. A line with mkdir expects no folders.
+// Folders returns the relative folders that the line for an input expects to exist. These are the
+// part of a path before its last slash, and a fixed word after a folderOption, as in -o reports. No
+// other word counts as a folder, because the command may want to create it. A line with mkdir
+// expects no folders.
 func (t *Template) Folders(input json.RawMessage, number int64) ([]Folder, error) {
 	if IsFailing(input) {
 		return nil, nil
@@ -101,8 +102,8 @@ var separated = func() *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }()
 
-// IsWithin reports whether the name of a Folder is the folder with a path of this machine, or lies
-// below it.
+// IsWithin reports whether name, which comes from a Folder, is folder or lies below it. folder is a
+// path in the notation of this machine.
 func IsWithin(name, folder string) bool {
 	return strings.HasPrefix(name+"/", filepath.ToSlash(filepath.Clean(folder))+"/")
 }

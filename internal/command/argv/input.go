@@ -90,7 +90,9 @@ func (in input) indexes(name string, fits func(name, column string) bool) (found
 
 func isEqual(a, b string) bool { return a == b }
 
-// resolve is like splitCut, but it prefers a column whose own name ends like an element of cuts.
+// resolve splits the text between braces into the name of a column and an ending from cuts, such as
+// "." in {file.}. Unlike splitCut, it prefers a column whose own name ends in this way, such as
+// "No.".
 func (in input) resolve(inner string) (name, how string) {
 	name, how = splitCut(inner)
 	switch {
@@ -161,7 +163,8 @@ func Tag(raw json.RawMessage) (string, error) {
 // cuts are the endings of placeholders that select a part of a path. Longer ones come first.
 var cuts = []string{"/..", "//", "/.", "..", "/", "."}
 
-// cutAll returns the texts of values, each reduced to the part that an element of cuts selects.
+// cutAll returns the text of each value, reduced to the part of a path that the ending how selects.
+// how is an element of cuts, or "" for the whole text.
 func cutAll(values []json.RawMessage, how string) ([]string, error) {
 	texts := make([]string, len(values))
 	for i, value := range values {

@@ -14,9 +14,10 @@ type Language interface {
 	Preview(texts []string, values []Value) (string, error)
 }
 
-// Quoter returns the values of a line that no shell reads, with quotes for those in the script of
-// a command such as sh -c. The line is divided as for a Language, and has Separator between its
-// arguments.
+// Quoter quotes values for a line that farm starts without a shell, but that starts one itself, as
+// in sh -c 'wc {}'. It returns the values, with quotes for those inside such a script. texts and
+// values alternate as for a Language, and the texts have Separator between the arguments of the
+// line.
 type Quoter func(texts []string, values []Value) ([]Value, error)
 
 // Separator is a text that no argument can contain.
@@ -31,7 +32,8 @@ type Value struct {
 // Script returns the script that the arguments of a command line form.
 func Script(args []string) string { return strings.TrimSpace(strings.Join(args, " ")) }
 
-// divide returns the words of a line as a Language or a Quoter needs them.
+// divide splits a filled line into its values and the fixed texts around them, as a Language or a
+// Quoter needs it.
 func divide(line [][]word) (texts []string, values []Value) {
 	var text strings.Builder
 	for i, arg := range line {

@@ -19,9 +19,9 @@ func UnmarshalOutput(result []byte, v any) error {
 	return ReadOutput(result, to, func(j []byte) error { return json.Unmarshal(j, v) })
 }
 
-// ReadOutput stores the output of a command in to. A string or a slice of bytes gets it unchanged,
-// and a number gets it without the space around it. For other types, and if to is not valid, it
-// calls fromJSON.
+// ReadOutput stores the output of a command in the variable to. A string or a slice of bytes gets
+// the output unchanged, and a number gets it without the space around it. For other types, and for
+// the zero reflect.Value, it calls fromJSON with the output.
 func ReadOutput(result json.RawMessage, to reflect.Value, fromJSON func([]byte) error) error {
 	out, err := DecodeOutput(result)
 	switch {
@@ -46,7 +46,8 @@ func ReadOutput(result json.RawMessage, to reflect.Value, fromJSON func([]byte) 
 	return nil
 }
 
-// setNumber reports whether a text is a decimal number that fits into to, and stores it.
+// setNumber stores a decimal number in a variable, and reports whether the text is such a number
+// and fits the variable's type.
 func setNumber(to reflect.Value, text string) bool {
 	switch bits := to.Type().Bits(); {
 	case to.CanInt():

@@ -10,7 +10,9 @@ import (
 	"unicode"
 )
 
-// This file finds the parts of a line that stay text, although the user has meant a placeholder.
+// Braces that name no column can stay in the command line as text, because they may be code for awk
+// or jq. This file finds those that the user probably meant as a placeholder, such as ${name} for
+// {name}, or {actor.login}, and explains the right spelling.
 
 var (
 	// wordsOfName matches the braces that are no code, as {first name} and {actor.login}.
@@ -63,6 +65,7 @@ func (t *Template) CheckSpelling(raw json.RawMessage, unset []string) error {
 				"${%[1]s:?} reads a variable from elsewhere, and ${{%[1]s}} is the text", name)
 		}
 	}
+	// A line without a placeholder gets the input as its last argument, which can hide a typo.
 	appends := !t.NeedsInput()
 	var unused []piece
 	pieces := slices.Concat(t.args...)

@@ -27,7 +27,7 @@ type Template struct {
 	args     [][]piece // for a shell, one element with the whole script
 	language Language  // nil without a shell
 	quote    Quoter    // can be nil
-	isClosed bool      // see Close
+	isClosed bool      // the input is never added as the last argument
 }
 
 // Close keeps a line without a placeholder from getting the input as its last argument. Call it
@@ -41,7 +41,7 @@ type piece struct {
 
 	doubled bool // doubtful braces have a second pair around them
 	inPath  bool // the text next to a word in braces can be a part of a path
-	inCode  bool // its argument is code for another program; see isCode
+	inCode  bool // its argument is code for another program, as in print(f"{x}")
 }
 
 // form is the kind of a piece: plain text, a placeholder, or braces whose meaning depends on the
@@ -101,13 +101,15 @@ func isCode(arg string, pieces []piece) bool {
 	return strings.ContainsAny(arg, `($\`) && !slices.ContainsFunc(pieces, func(p piece) bool { return p.form == whole })
 }
 
-// split returns the pieces of one argument.
+// split divides one argument into plain text and pairs of braces. shell means that the argument is
+// a script.
 func split(arg string, shell bool) (pieces []piece) {
 	add := func(text string, f form) {
 		if text != "" {
 			pieces = append(pieces, piece{text: text, form: f})
 		}
 	}
+	// arg[:done] has become pieces, and open is the position of the latest opening brace.
 	done, open := 0, -1
 	for i := 0; i < len(arg); i++ {
 		if arg[i] == '{' {
@@ -122,6 +124,8 @@ func split(arg string, shell bool) (pieces []piece) {
 			done = i + 1
 			continue
 		}
+		// Count the nested pairs. Two pairs stand for one pair as text, so {{x}} is the text {x},
+		// and {{{x}}} is a placeholder between braces.
 		f, pairs := formOf(arg[open+1:i]), 1
 		for f != doubtful && open-pairs >= done && i+pairs < len(arg) && arg[open-pairs] == '{' && arg[i+pairs] == '}' {
 			pairs++
@@ -178,8 +182,8 @@ func isOtherSyntax(before, braces, after string) bool {
 	return braces == "{..}" && !inPath && typeName.MatchString(before)
 }
 
-// formOfNumberAfter returns the form of a number in braces, which can also count repetitions in a
-// regular expression.
+// formOfNumberAfter returns the form of a number in braces, from the text before it. After a class
+// or group, as in [0-9]{3} or \d{3}, it is probably a count in a regular expression.
 func formOfNumberAfter(before string) form {
 	switch n := len(before); {
 	case n == 0:
@@ -399,6 +403,7 @@ func (f *filler) word(p piece) (w word, err error) {
 		w.values = []string{strconv.FormatInt(f.number, 10)}
 	case p.form == attached && name == "1" && f.usesWhole && !f.isRow:
 		return w, errors.New("{1} can be the input or a part of a regular expression here; write {} for the input, or {{1}} for the text {1}")
+	// An input with a single value has it as {1}, whatever its column is called.
 	case len(found) == 0 && name == "1" && p.form != doubtful && len(f.values) == 1:
 		w.values, err = cutAll(f.values, how)
 	case len(found) == 0:

@@ -21,7 +21,8 @@ const EndVariable = "SLURM_JOB_END_TIME"
 // wrapper begins the name of a variable whose value is another variable.
 const wrapper = "FARM_BATCH_"
 
-// Wrap returns variables that carry some others past srun and sh, which would obey or remove them.
+// Wrap hides each variable in the value of another one, as in FARM_BATCH_0=NAME=VALUE. The
+// variables then get past srun, which would obey them, and sh, which would remove them.
 func Wrap(env []string) (wrapped []string) {
 	for i, v := range env {
 		wrapped = append(wrapped, wrapper+strconv.Itoa(i)+"="+v)

@@ -5,16 +5,18 @@ import (
 	"strings"
 )
 
-// srun runs the task prolog of the site again, which sets the site's variables back to the folders
-// of the whole job. It then runs the program in SLURM_TASK_PROLOG, and obeys the lines
-// "export NAME=VALUE" in its output.
+// A task prolog is a script that Slurm runs before each task. Sites use theirs to set variables
+// such as TMPDIR to folders of the job, while farm gives each input its own. If the input's script
+// calls srun, the site's prolog runs again, and resets these variables. srun then runs the program
+// in SLURM_TASK_PROLOG, and obeys the lines "export NAME=VALUE" in its output. farm uses that
+// second prolog to restore the input's values.
 
 // PrologVariable names the task prolog of the user.
 const PrologVariable = "SLURM_TASK_PROLOG"
 
-// PrologProgram is the same for all inputs, because a job that a script submits inherits its path,
-// and outlives the input. Slurm passes on a variable whose name begins with SLURM_ even after
-// --export=NONE.
+// PrologProgram is the text of farm's prolog. It only evaluates a variable, and is the same for all
+// inputs, because a Slurm job that a script submits inherits its path and outlives the input. Slurm
+// passes on a variable whose name begins with SLURM_ even after --export=NONE.
 const PrologProgram = "#!/bin/sh\neval \"$SLURM_FARM_PROLOG\"\n"
 
 // Prolog describes the work of PrologProgram for one input.
@@ -32,10 +34,11 @@ func (a *Allocation) PrologVariables(p Prolog) []string {
 	for _, site := range a.site {
 		own, has := p.Paths[site.Name]
 		if has && !strings.ContainsFunc(site.Name, isNotInName) {
-			// Another value is the choice of the script.
+			// Replace only the site's value. Any other one was set by the script, and stays.
 			lines = append(lines, fmt.Sprintf(`[ "$%s" != %s ] || { export %[3]s; printf 'export %%s\n' %[3]s; }`, site.Name, quote(site.Value), quote(site.Name+"="+own)))
 		}
 	}
+	// Create the file p.Alarm if srun gives a task a GPU outside the input's share.
 	if own := a.gpusOf(p.Share); len(own) > 0 && len(own) < len(a.gpus) {
 		lines = append(lines, fmt.Sprintf(`(IFS=,; for gpu in $SLURM_STEP_GPUS; do case %s in *,$gpu,*) ;; *) true >%s;; esac; done)`,
 			quote(","+strings.Join(own, ",")+","), quote(p.Alarm)))

@@ -12,14 +12,18 @@ import (
 	"farm/internal/base/disk"
 )
 
+// The site is the cluster with its configuration. It can give each Slurm job folders of its own,
+// and name them in variables such as TMPDIR. This file tells these variables from the user's.
+
 // ScratchVariable names a folder that the site makes for a job, and removes with it.
 const ScratchVariable = "SLURM_TMPDIR"
 
 // knownVariable has a digest of each path in the environment of the user.
 const knownVariable = wrapper + "KNOWN"
 
-// Known returns the variable with which Read tells the paths in the user's environment from the
-// paths that the site sets.
+// Known returns a variable, as NAME=VALUE, with a digest of each variable of the user that holds an
+// absolute path. The client passes it to the worker, where Read takes all other paths for the
+// site's.
 func Known(environ []string) string {
 	var digests []string
 	for _, v := range environ {
@@ -50,7 +54,8 @@ func (a *Allocation) SitePaths() []SitePath { return a.site }
 func (a *Allocation) ID() string { return a.env["SLURM_JOB_ID"] }
 
 // findSitePaths returns the paths in an environment that come from neither the user nor the shell.
-// The variables of salloc are wrapped.
+// wrapped has the variables that the client has passed through Wrap, and known is the value from
+// Known.
 func findSitePaths(env, wrapped variables, known string) (paths []SitePath) {
 	id := regexp.MustCompile(`\D` + regexp.QuoteMeta(env["SLURM_JOB_ID"]) + `(\D|$)`)
 	for _, name := range slices.Sorted(maps.Keys(env)) {

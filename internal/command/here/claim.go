@@ -28,7 +28,8 @@ func Open(h *api.Here) (*os.File, error) {
 	return f, err
 }
 
-// refresh makes a client of NFS forget that a folder has lacked an entry.
+// refresh opens a folder, so that a client of NFS forgets its cached answer that an entry does not
+// exist.
 func refresh(folder string) {
 	if f, err := os.OpenFile(folder+"/.", os.O_RDONLY, 0); err == nil {
 		_ = f.Close()
@@ -102,8 +103,8 @@ var (
 	ErrPosition   = fmt.Errorf("a job with --here can have at most %d inputs", uint64(maxInputs))
 )
 
-// Claim locks an input in a result of Open, without waiting. The lock lasts until all processes
-// have closed that file.
+// Claim locks the bytes of an input in a mark that Open has returned, without waiting, and records
+// the attempt there. The lock lasts until all processes have closed that file.
 func Claim(mark *os.File, a Attempt) error {
 	if a.Input >= maxInputs {
 		return ErrPosition

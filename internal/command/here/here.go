@@ -4,7 +4,7 @@
 // An equal path proves nothing, because each machine has its own /tmp, and people copy their
 // folders. So the client creates a new file for each job, its mark:
 //
-//	FOLDER/.farm-here/.gitignore   keeps git quiet, and has the locks of the command lines (line.go)
+//	FOLDER/.farm-here/.gitignore   keeps git quiet, and has the locks of the command lines
 //	FOLDER/.farm-here/NAME         the mark, with a random name
 //
 // A worker sees the same folder if it finds that mark, and if folder and mark have the client's
@@ -15,11 +15,10 @@
 // processes, so that two attempts never run at the same time. It writes its number there, so that
 // an earlier attempt cannot start after a later one.
 //
-// Each task gets a need that only its job has. Every worker counts as satisfying it until it ends
-// an attempt as Elsewhere (scheduler/internal/workers/cooldown.go);
-// internal/worker/internal/command/here.go compares folder and mark before each attempt. A command
-// that starts a local farm holds the jobs of earlier commands, and the nodes admit workers only
-// after that (localfarm/gate.go).
+// For the scheduler, each task requires a label, its need, that is unique to its job. Every worker
+// counts as having that label until it ends an attempt as Elsewhere, which it does if Open finds
+// another folder. A worker calls Open before each attempt. A command that starts a local farm holds
+// the jobs of earlier commands, and the nodes admit workers only after that.
 package here
 
 import (
@@ -61,8 +60,8 @@ func Check(h *api.Here) error {
 	return argv.CheckEnv(h.Env)
 }
 
-// Need returns the need of the tasks of a job. It differs from that of every other job, so that no
-// job can keep workers from another one.
+// Need returns the label that the tasks of a job require of a worker. It is unique to the job, so
+// that a worker which cannot see the folder of one job is still tried for the others.
 func Need(job string, h *api.Here) string {
 	sum := sha256.Sum256([]byte(job + "\x00" + h.GetMark().GetPath()))
 	return kinds.FolderNeed(hex.EncodeToString(sum[:10]))

@@ -27,8 +27,8 @@ const (
 var ErrOtherJob = errors.New("another job runs the same command line in this folder")
 
 // ClaimLine keeps other jobs from running a command line with the same variables and arguments,
-// until the caller closes the returned file. It does not wait. The file is nil if somebody has
-// removed or hidden it.
+// until the caller closes the returned file. It does not wait. It returns no file and no error if
+// somebody has removed the .gitignore with the locks, or made it unreadable.
 func ClaimLine(h *api.Here, w *api.Work) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(filepath.Dir(h.Mark.Path), ignoreName), os.O_RDONLY|openSafely, 0)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
@@ -38,7 +38,9 @@ func ClaimLine(h *api.Here, w *api.Work) (*os.File, error) {
 		return nil, err
 	}
 	first := (1 + hashBelow(lineRanges, fmt.Sprintf("%d %q %q %q", h.Folder.Inode, w.Argv, w.Env, w.Args))) * rangeBytes
-	own := first + 1 + hashBelow(rangeBytes-2, h.Mark.Path) // a length of 0 would mean the whole file
+	// The job's byte is never at an end of the range. The rest on that side would have the length
+	// 0, which means "to the end of the file" for a lock.
+	own := first + 1 + hashBelow(rangeBytes-2, h.Mark.Path)
 	switch alone, err := shareAlone(f, own, first, first+rangeBytes); {
 	case err != nil:
 		return nil, errors.Join(err, f.Close())

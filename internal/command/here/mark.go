@@ -47,7 +47,8 @@ func Create(folder string, o Owner) (*api.Here, error) {
 	return h, nil
 }
 
-// describe returns the description of a folder with a new mark, after it has tried the locks.
+// describe returns the description of a folder with a new mark, and checks that the mark can be
+// locked. inside means that the mark lies in the folder itself.
 func describe(folder, mark string, inside bool) (*api.Here, error) {
 	f, err := os.OpenFile(mark, os.O_RDWR, 0)
 	if err != nil {
@@ -64,6 +65,7 @@ func describe(folder, mark string, inside bool) (*api.Here, error) {
 	if h.Mark, err = identify(mark); err != nil {
 		return nil, err
 	}
+	// In these cases only workers on this machine can be trusted with the job.
 	if storageOf(mark) == unsharedLocks || !inside && storageOf(folder) == localDisk {
 		if h.Host, err = os.Hostname(); err != nil {
 			return nil, err

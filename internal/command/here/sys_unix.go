@@ -42,8 +42,8 @@ func tryLock(f *os.File, offset, length int64) (bool, error) {
 		"mount Lustre with the option flock and NFS with its lock service, or let the files travel without --here", f.Name(), err)
 }
 
-// shareAlone takes a shared lock of one byte, and reports whether no other byte from first to
-// before end has a lock.
+// shareAlone takes a shared lock of the byte at the offset own, and reports whether no other byte
+// in the range [first, end) has a lock.
 func shareAlone(f *os.File, own, first, end int64) (bool, error) {
 	if err := unix.FcntlFlock(f.Fd(), setLock, &unix.Flock_t{Type: unix.F_RDLCK, Start: own, Len: 1}); err != nil {
 		return false, err

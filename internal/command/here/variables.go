@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// The lists have whole names instead of patterns, because a name such as VAULT_TOKEN_PATH can lead
-// to a secret.
+// These are the environment variables that a command inherits. The lists have whole names instead
+// of patterns such as *_PATH, because a name such as VAULT_TOKEN_PATH can lead to a secret.
 const (
 	searchPaths = `
 	PATH LD_LIBRARY_PATH DYLD_LIBRARY_PATH DYLD_FALLBACK_LIBRARY_PATH MANPATH XDG_DATA_DIRS
@@ -27,7 +27,7 @@ const (
 	R_PROFILE_USER R_ENVIRON_USER PERL_LOCAL_LIB_ROOT GOROOT GOPATH CARGO_HOME RUSTUP_HOME LMOD_CMD MODULES_CMD SPACK_ROOT SPACK_ENV
 	` + threadLimit
 
-	// threadLimit changes no result, and the jobs of earlier releases lack it.
+	// Changed ignores threadLimit: it changes no result, and the jobs of earlier releases lack it.
 	threadLimit = "OMP_THREAD_LIMIT"
 )
 

@@ -8,8 +8,9 @@ import (
 
 // This file recognizes the virtual environments of Python and conda on this machine.
 
-// VirtualEnvOf returns the folder of the environment whose interpreter or activation a program is,
-// or "". Such a file would silently use other packages on a worker without that folder.
+// VirtualEnvOf returns the folder of a virtual environment if program is its interpreter or its
+// activate script, and otherwise "". On a worker without that folder, such a file would silently
+// use other packages.
 func VirtualEnvOf(program string) string {
 	base := path.Base(program)
 	if !strings.HasPrefix(base, "python") && !strings.HasPrefix(base, "pypy") && base != "activate" && base != "R" && base != "Rscript" {

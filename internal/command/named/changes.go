@@ -17,8 +17,8 @@ import (
 //   - The command's own products, and the logs of farm.
 //   - The scripts of other commands.
 //   - In a pipeline, the inputs of the earlier stages and the products of the later ones. A stage
-//     is later if it names a product. pipeline.go has the rule for the jobs that name their earlier
-//     jobs.
+//     is later if it names a product. For jobs that state their earlier jobs, pipeline.explains
+//     decides.
 //
 // A new file is no change, unless the line names its folder, and that folder is too large to
 // follow.
@@ -33,6 +33,7 @@ func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 	if v == nil {
 		return nil
 	}
+	// holder is the job that has the results now, and first is the job that has computed them.
 	holder, first := v.ledger.visit(job.Id), v.ledger.visit(origin)
 	if holder.Created != job.Created { // an earlier job has had that ID
 		holder = visitRecord{}
@@ -53,7 +54,7 @@ func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 	return paths
 }
 
-// judge applies the rule to some results.
+// judge decides which changed files matter for the results of one job.
 type judge struct {
 	*Visit
 	stages  pipeline
@@ -62,6 +63,7 @@ type judge struct {
 	ended   int64 // no input has run after this time
 }
 
+// isChange reports whether the last change of a file can have made the results stale.
 func (j *judge) isChange(name string, e *entry) bool {
 	own := j.record.Command
 	isInView := j.here || j.modules.match(name)
@@ -70,8 +72,11 @@ func (j *judge) isChange(name string, e *entry) bool {
 	switch {
 	case !isInView, !mayBeInput, isOwnOutput, e.Log, j.ignored.match(name), e.isUnchanged(j.checked, j.ended):
 		return false
+	// A stage of the pipeline has made the change, or has run again because of it.
 	case !j.declaredInUse.has(name) && j.stages.explains(e, own):
 		return false
+	// A continued job cannot run an input again, so even a named file counts, unless the command
+	// itself has written it.
 	case j.inUse.has(name):
 		return e.Handmade || e.Command != own || j.declaredInUse.has(name)
 	case j.followed.has(name), slices.Contains(e.Readers, own), j.isOwnProduct(e), e.Script && !j.modules.match(name):
@@ -96,12 +101,14 @@ func (v *Visit) isOwnProduct(e *entry) bool {
 	return isSharedLog || (hasMadeIt && isOwnOrRemoved)
 }
 
-// isInputOfEarlierStage reports whether an earlier stage has carried a change to its products,
-// which the command names.
+// isInputOfEarlierStage reports whether an earlier stage reads a file, and has run since its
+// change. The change has then reached the products of that stage, which the present command names.
 func (j *judge) isInputOfEarlierStage(e *entry) bool {
 	return slices.ContainsFunc(e.Readers, func(c commandID) bool { return j.earlierStages[c] && j.ledger.Steps[c].Ended >= e.Changed })
 }
 
+// isProductOfLaterStage reports whether only later stages have written a file, and the user has
+// neither created nor edited it.
 func (j *judge) isProductOfLaterStage(e *entry) bool {
 	isEdited := e.Command == 0 && e.Stamp != 0
 	return !e.Handmade && !isEdited && !slices.ContainsFunc(e.Owners, func(c commandID) bool { return !j.laterStages[c] })
@@ -123,8 +130,8 @@ func (l *ledger) stages(own commandID) (earlier, later map[commandID]bool) {
 	return reachable(backward, own), reachable(forward, own)
 }
 
-// reachable returns the commands or jobs to which some links lead from the starts, without the
-// starts.
+// reachable returns the commands or jobs that can be reached from starts, without starts
+// themselves. Each key of links is an edge {from, to}.
 func reachable[T comparable](links map[[2]T]bool, starts ...T) map[T]bool {
 	found := map[T]bool{}
 	for _, start := range starts {
@@ -144,9 +151,9 @@ func reachable[T comparable](links map[[2]T]bool, starts ...T) map[T]bool {
 	return found
 }
 
-// RecordUse tells Changes of a task of the job that the client continues. That job cannot run an
-// input again, so the files that all its inputs name count too, and so do those of a running input.
-// Finder.Changed compares the files of finished inputs.
+// RecordUse records the named files of a task of the job that the client continues, for Changes.
+// That job cannot run an input again, so Changes must also report the files that all its inputs
+// name, and the files of a running input. Finder.Changed compares the files of finished inputs.
 func (v *Visit) RecordUse(t *api.Task, isRunning bool) {
 	for _, file := range t.Named {
 		if file.Appended || (!isRunning && !file.Common) {
@@ -162,8 +169,8 @@ func (v *Visit) RecordUse(t *api.Task, isRunning bool) {
 // Knows reports whether the ledger has a visit of a job.
 func (v *Visit) Knows(job *api.Job) bool { return v.ledger.visit(job.Id).Created == job.Created }
 
-// RecordReads is RecordUse for a client without a Finder: each named file counts that a successful
-// task has not written.
+// RecordReads is RecordUse for a client without a Finder. It records each named file of a task,
+// except those that the task has written.
 func (v *Visit) RecordReads(t *api.Task) {
 	read, written := &api.Task{}, t.GetLeft().GetWritten()
 	for i, file := range t.Named {
@@ -202,7 +209,8 @@ func (v *Visit) lostOutput(since int64) (first string) {
 	return first
 }
 
-// overlap counts the files that a job with another command has written last.
+// overlap divides the files that a job with another command has written last: those that the
+// present command also writes without naming them, and the number of the others.
 type overlap struct {
 	paths  []string // unnamed outputs of the present command
 	others int

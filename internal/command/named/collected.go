@@ -10,9 +10,11 @@ import (
 	"farm/internal/api"
 )
 
-// In "cat {} >>all.csv", each input changes the file after the end of the earlier ones. That is no
-// reason to run them again. So while such a file has lost nothing, the client states it for each
-// input as the earlier run of that input has left it.
+// In "cat {} >>all.csv", each input changes the file after the earlier inputs have ended. That is
+// no reason to run them again. So as long as such a file has lost nothing, the client does not
+// submit its true state. For each input it submits the state in which the earlier run of that input
+// has left the file, and the scheduler then sees no change. The earlier jobs whose output the file
+// still has are its collectors.
 
 // appendedByAll returns the files to which all inputs append.
 func (f *Finder) appendedByAll() (paths []string) {
@@ -66,8 +68,9 @@ func (f *Finder) Collectors() (jobs []string) {
 	return jobs
 }
 
-// Restate hides the command's own changes of common files in the work of an input. earlier is the
-// last task with that input, or nil. Call Collectors first.
+// Restate replaces the states of the common files in the work of an input, to hide the changes that
+// the command itself has made. earlier is the last task with that input, or nil. Call Collectors
+// first.
 func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
 	left := earlier.GetLeft()
 	for i, file := range w.Named {

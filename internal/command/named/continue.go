@@ -7,9 +7,9 @@ import (
 	"farm/internal/api"
 )
 
-// A job that is continued keeps the results that it has. So their files must be as the runs have
-// left them, except for the changes that the job's other runs have made. A changed output is only
-// named, because users move or compress finished outputs.
+// A job that is continued with --id keeps the results that it has. So their files must be as the
+// runs have left them, except for the changes that the job's other runs have made. A changed output
+// causes only a warning, because users move or compress finished outputs.
 
 // maxUses is the number of paths for which a Finder records whether several inputs name them.
 const maxUses = 1 << 18
@@ -20,8 +20,8 @@ type use struct {
 	written bool // one has written it without reading it first
 }
 
-// RecordUses tells Changed of a task of the job, which need not have ended. Call it at most once
-// for each task.
+// RecordUses records which paths a task of the job names and has written, for Changed. The task
+// need not have ended. Call it at most once for each task.
 func (f *Finder) RecordUses(t *api.Task) {
 	f.restoreValues(t.Named)
 	left := t.GetLeft()
@@ -69,9 +69,11 @@ func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []
 		isOutput := written && !file.Declared && left.Unsteady != file.Path
 		switch {
 		case same:
+		// The job's other inputs write this file too.
 		case !alone && (file.Appended || (written && file.Common)):
 		case isOutput:
 			f.doubtOutput(file.Path, t.Job)
+		// No other task can have made the change.
 		case alone:
 			paths = append(paths, file.Path)
 		case written && !file.Declared && (file.Scope == api.NamedFile_PATTERN || isFolder(file.Path)):
@@ -85,8 +87,9 @@ func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []
 	return paths, nil
 }
 
-// contentChanged reports whether somebody else than the job has changed the content of a common
-// name. A job in private folders seldom writes outside them, so each change counts for it.
+// contentChanged reports whether the files in a common folder or pattern have changed, and not
+// through the job itself. A job without --here seldom writes outside its private folders, so each
+// change counts for it.
 func (f *Finder) contentChanged(ctx context.Context, file *api.NamedFile) (bool, error) {
 	c := f.common[file.Path]
 	if c == nil || !file.Common || file.Scope != api.NamedFile_ENTRY {

@@ -10,13 +10,13 @@ import (
 
 // entry is what a ledger knows about a file.
 type entry struct {
-	Stamp, Size int64  // time of the last change of the inode, and size; Stamp is 0 after a removal
-	Sum         uint64 // hash of the content
-	Past        []pastContent
+	Stamp, Size int64         // time of the last change of the inode, and size; Stamp is 0 after a removal
+	Sum         uint64        // hash of the content
+	Past        []pastContent // the oldest first
 
 	Seen     int64     // when the file has first appeared; 0 if it can have been there before the first look
 	Handmade bool      // it has appeared while no job ran
-	Maker    commandID // otherwise the programs of that job
+	Maker    commandID // if it is not Handmade: hash of the programs of the job that has created it
 	Script   bool      // a command runs it
 
 	Printer commandID // command whose client writes its results or messages there
@@ -90,6 +90,8 @@ type version struct {
 	grown       bool
 }
 
+// change records that a file has become the version to, at a time and through a job. by is zero for
+// a change by the user.
 func (e *entry) change(to version, at int64, by visitRecord) {
 	if last := len(e.Past) - 1; last >= 0 && e.Past[last].Sum == e.Sum {
 		e.Past[last].Until = at
@@ -106,12 +108,12 @@ func (e *entry) change(to version, at int64, by visitRecord) {
 	e.Stamp, e.Size, e.Sum, e.Grown = to.stamp, to.size, to.sum, to.grown
 	e.Changed, e.Job, e.Command = at, by.Job, by.Command
 	if by.Command != 0 {
-		e.Owners = with(e.Owners, by.Command)
+		e.Owners = withCommand(e.Owners, by.Command)
 	}
 }
 
-// with returns a list that ends with a command, and has at most maxCommands elements.
-func with(list []commandID, c commandID) []commandID {
+// with moves or appends a command to the end of a list, and keeps the last maxCommands elements.
+func withCommand(list []commandID, c commandID) []commandID {
 	list = append(slices.DeleteFunc(list, func(other commandID) bool { return other == c }), c)
 	return list[max(len(list)-maxCommands, 0):]
 }
@@ -153,6 +155,7 @@ func (r *contentReader) read(name string, info os.FileInfo, old *entry) (sum uin
 	defer f.Close()
 	hash := crc64.New(crc64.MakeTable(crc64.ECMA))
 	_, _ = io.WriteString(hash, "file") // an empty file must not get a special value; a hash has no errors
+	// Hash the old length first: if that gives the old hash, the file has only been appended to.
 	start, _ := io.CopyBuffer(hash, io.LimitReader(f, min(old.Size, info.Size())), r.buffer)
 	hasOldStart := old.Sum <= absentSum || hash.Sum64() == old.Sum
 	rest, _ := io.CopyBuffer(hash, io.LimitReader(f, info.Size()-start), r.buffer)

@@ -30,20 +30,20 @@ func fileState(path string, info fs.FileInfo) uint64 {
 	sum := sha256.New()
 	_, _ = io.WriteString(sum, facts) // a hash has no errors
 	if changed%int64(time.Second) != 0 || info.Size() > maxCoarseBytes {
-		return short(sum)
+		return shortSum(sum)
 	}
 	if state, found := settled.get(facts + path); found {
 		return state
 	}
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have become a pipe
 	if err != nil {
-		return short(sum)
+		return shortSum(sum)
 	}
 	defer f.Close()
 	if _, err := io.Copy(sum, io.LimitReader(f, maxCoarseBytes)); err == nil && time.Since(time.Unix(0, changed)) > settleTime {
-		settled.put(facts+path, short(sum))
+		settled.put(facts+path, shortSum(sum))
 	}
-	return short(sum)
+	return shortSum(sum)
 }
 
 // settled has the states of old files with coarse times, such as the programs of a system image.

@@ -51,7 +51,7 @@ type Finder struct {
 	programs  programFinder
 	common    map[string]*commonName // by path
 	journal   *journal
-	uses      map[string]use // by path; see RecordUses
+	uses      map[string]use // by path: what the tasks of a continued job do with it
 
 	mu     sync.Mutex
 	doubts []string
@@ -64,15 +64,15 @@ type commonName struct {
 	declared bool
 	appended bool
 
-	collectors []string // see Finder.collectors
+	collectors []string // the earlier jobs whose output the file still has
 	size       int64    // of a regular file before the job; Collectors sets it
 	isCompared bool     // contentChanged has accepted its change
 
 	looked    bool   // lookOnce has set the other fields
-	content   uint64 // as in api.NamedFile
+	content   uint64 // hash of the files in a folder, or of the matches of a pattern
 	isEmpty   bool   // it is a pattern without matches, which the commands may create
-	isTooWide bool   // the content lacks its files
-	isEarlier bool   // the content is that before an earlier job, during which the folder has changed
+	isTooWide bool   // it has too many files, or contains the current folder, so content is 0
+	isEarlier bool   // an earlier job has changed the folder, and content is its hash before that job
 }
 
 // NewFinder returns the Finder for a job.
@@ -102,7 +102,7 @@ func variablesOf(job Job) map[string]string {
 	return v
 }
 
-// lookOnce sets the content of a common name, unless it has one.
+// lookOnce scans a common folder or pattern and sets c.content, unless that has been done.
 func (f *Finder) lookOnce(ctx context.Context, path string, c *commonName) (err error) {
 	switch {
 	case c.looked, c.scope == api.NamedFile_ENTRY:
@@ -212,9 +212,9 @@ func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, decla
 	return nil
 }
 
-// addOwnFolders lets all files count in the folders that only this input enters, as with
-// "cd {} && make". The folders above the input itself, as with "cd {//}", belong to other inputs
-// too.
+// addOwnFolders adds the whole tree of each folder that only this input enters, as with "cd {} &&
+// make". It leaves out a folder above the input, as with "cd {//}", because other inputs use that
+// folder too.
 func (f *Finder) addOwnFolders(list *nameList, words shell.Words, input []byte) {
 	for _, w := range words.Known {
 		if w.Use != shell.Entered || filepath.Base(w.Text) == ".." {
@@ -254,6 +254,7 @@ func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
 	}
 	isWhole := file.Scope == api.NamedFile_TREE
 	switch {
+	// The client has scanned the name once for all inputs, so workers need not.
 	case file.Common && c.scope == file.Scope && !c.isEmpty:
 		file.Scope, file.Content = api.NamedFile_ENTRY, c.content
 		isWhole = isWhole && !c.isTooWide && !c.isEarlier
@@ -285,11 +286,12 @@ func shorten(files []*api.NamedFile) []*api.NamedFile {
 	sum := sha256.New()
 	_, _ = sum.Write(digest(files[MaxNames-1:], true)) // a hash has no errors
 	last := files[MaxNames-1]
-	last.Content, last.Common = short(sum), false
+	last.Content, last.Common = shortSum(sum), false
 	return files[:MaxNames]
 }
 
-// digest returns a hash of the names and their contents, and if wanted of their states.
+// digest returns a hash of the paths, scopes and contents of some names. withStates adds their
+// states.
 func digest(files []*api.NamedFile, withStates bool) []byte {
 	sum := sha256.New()
 	for _, file := range files {

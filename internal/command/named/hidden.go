@@ -33,12 +33,13 @@ func HideValues(w *api.Work) {
 		}
 	}
 	values := slices.Collect(maps.Keys(references))
+	// The paths of existing files lose only whole values, and other names also pieces of values.
 	inExisting, inMissing := replacer(values, references), replacer(slices.Concat(values, pieces), references)
 	for _, file := range w.Named {
 		isWithinPiece := func(piece string) bool { return piece != file.Path && strings.Contains(piece, file.Path) }
 		switch replaced := inMissing.Replace(file.Path); {
 		case strings.Contains(line, file.Path): // the reader sees the command line
-		case file.State != short(sha256.New()): // the client has found the file
+		case file.State != shortSum(sha256.New()): // not the state of a missing file, which is the empty hash
 			file.Path = inExisting.Replace(file.Path)
 		case strings.Contains(replaced, hiddenPath), slices.ContainsFunc(pieces, isWithinPiece):
 			file.Path = hiddenPath

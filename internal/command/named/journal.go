@@ -13,10 +13,11 @@ import (
 	"farm/internal/base/disk"
 )
 
-// In "tool -o out {}", later inputs change the folder after the end of the earlier ones. So the
-// client records the folder at the end of the job. If the next job with the same command finds it
-// in that state, the folder has the content of the earlier tasks, but only for the tasks of that
-// job. Without the record, the inputs run again.
+// In "tool -o out {}", later inputs change the folder out after the earlier inputs have ended. That
+// alone would make them all run again. So the client keeps a journal with the state of the folder
+// at the end of the job. If the next job with the same command finds the folder in that state, it
+// submits the hash that the earlier tasks have recorded. That hash is valid only for the tasks of
+// that one job. Without the journal, the inputs run again.
 
 // maxJournals is the number of commands that the user's cache folder has a journal for.
 const maxJournals = 256
@@ -59,8 +60,9 @@ func folderState(ctx context.Context, path string) (uint64, error) {
 	return view{datesFolders: true}.state(ctx, path, api.NamedFile_TREE, maxCommonEntries)
 }
 
-// begin returns the content of a common name, which need not be a folder. explained means that the
-// content is an earlier one.
+// begin records the present state of a common name, which need not be a folder, and returns the
+// hash that tasks get for it. explained means that this is the hash from before the last job,
+// because only that job has changed the folder since.
 func (j *journal) begin(ctx context.Context, path string) (content uint64, explained bool, err error) {
 	state, err := folderState(ctx, path)
 	if err != nil {

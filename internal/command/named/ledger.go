@@ -29,7 +29,7 @@ type ledger struct {
 	Files    map[string]*entry // by path
 	Listed   map[string]int64  // for each known folder: when a look has last recorded all its entries, or 0
 	Visits   []visitRecord     // the oldest first
-	Steps    map[commandID]step
+	Steps    map[commandID]commandHistory
 	Complete int64 // time of the last look that has reached its end
 
 	written os.FileInfo // of its file after the last write; can be nil
@@ -53,7 +53,7 @@ type visitRecord struct {
 	Checked           int64    // last start of a client, which has found its results up to date
 	Accepted          []string // the patterns of the changes that its clients have ignored
 	EarlierJobs       []string // of a stage of a pipeline
-	Progress          uint64   // see progressOf
+	Progress          uint64   // grows with each finished task and retry, and so shows whether it has run since
 	Inputs            int
 	Open              bool // it can run inputs after End, without a client
 }
@@ -64,8 +64,8 @@ func (r visitRecord) isIdle() bool { return r.End == r.Start }
 // ranAt reports whether the job can have written a file at a time.
 func (r visitRecord) ranAt(at int64) bool { return r.Start < at && at <= r.End }
 
-// step describes all jobs with one command line.
-type step struct {
+// step describes all jobs with one command line, such as one stage of a pipeline.
+type commandHistory struct {
 	LastJob string
 	Ended   int64    // when the client of that job has left
 	Wide    []string // the folders and patterns that it names, and that have too many files to follow
@@ -89,7 +89,7 @@ func lockLedger() (unlock func()) {
 // readLedger returns the ledger of the current folder, or an empty one.
 func readLedger() *ledger {
 	empty := func() *ledger {
-		return &ledger{Files: map[string]*entry{}, Listed: map[string]int64{}, Steps: map[commandID]step{}}
+		return &ledger{Files: map[string]*entry{}, Listed: map[string]int64{}, Steps: map[commandID]commandHistory{}}
 	}
 	l := empty()
 	if gob.NewDecoder(bytes.NewReader(ledgerCache().Read(ledgerKey()))).Decode(l) != nil {
@@ -99,12 +99,14 @@ func readLedger() *ledger {
 	return l
 }
 
+// write stores the ledger in the user's cache. If the ledger has grown too large, it first drops
+// old jobs and removed files.
 func (l *ledger) write() {
 	if len(l.Visits) > maxVisits {
 		middle := l.Visits[maxVisits/2].Start
 		l.Visits = slices.DeleteFunc(l.Visits, func(job visitRecord) bool { return job.isIdle() && job.Start < middle })
 		l.Visits = l.Visits[max(len(l.Visits)-maxVisits, 0):]
-		maps.DeleteFunc(l.Steps, func(_ commandID, s step) bool { return s.Ended < l.Visits[0].Start })
+		maps.DeleteFunc(l.Steps, func(_ commandID, s commandHistory) bool { return s.Ended < l.Visits[0].Start })
 	}
 	if len(l.Files)+len(l.Listed) > 3*maxSurveyed {
 		maps.DeleteFunc(l.Files, func(_ string, e *entry) bool { return e.Stamp == 0 })
@@ -173,6 +175,7 @@ func (l *ledger) lastListed(name string) int64 {
 // update records the changes that a look has found. guess returns the writer of a file whose
 // history the ledger lacks.
 func (l *ledger) update(s *survey, now int64, guess func(at int64) visitRecord) {
+	// The recorded sizes can be out of date if a job has run after the last complete look.
 	hasOldSizes := slices.ContainsFunc(l.Visits, func(job visitRecord) bool { return job.End > l.Complete })
 	reader := newContentReader()
 	for _, name := range s.order {
@@ -198,6 +201,7 @@ func (l *ledger) update(s *survey, now int64, guess func(at int64) visitRecord) 
 		}
 		by := l.writer(at, e.Maker)
 		switch {
+		// The change is a client's printing of results or messages.
 		case stamp <= e.Printed:
 			by = visitRecord{Command: e.Printer}
 		case listed == 0 && e.Changed == 0: // it can have been there for ever
@@ -228,6 +232,7 @@ func (l *ledger) update(s *survey, now int64, guess func(at int64) visitRecord) 
 	}
 }
 
+// updateRemoved records the removal of the known files that a look should have found, and has not.
 func (l *ledger) updateRemoved(s *survey, now int64) {
 	for name, e := range l.Files {
 		if e.Stamp == 0 || s.files[name] != nil {

@@ -21,7 +21,7 @@ type nameList struct {
 	relative bool // relative paths count, because the command runs in the folder of the client
 	files    []*api.NamedFile
 	byPath   map[string]*api.NamedFile
-	replaced map[string]bool // paths that the line has opened with >
+	replaced map[string]bool // paths that the line has opened with >, so that a later >> keeps no old content
 }
 
 func newNameList(relative bool) *nameList {
@@ -42,6 +42,7 @@ func (l *nameList) add(name string, scope api.NamedFile_Scope) *api.NamedFile {
 		file = &api.NamedFile{Path: name, Scope: scope}
 		l.files, l.byPath[name] = append(l.files, file), file
 	}
+	// A path that the line names several times gets the widest scope.
 	if file.Scope == api.NamedFile_ENTRY || scope == api.NamedFile_PATTERN {
 		file.Scope = scope
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// pathSet has paths as the ledger spells them. A value is true if the files below the path belong
-// to the set too.
+// pathSet is a set of paths in the form of the ledger's keys. A value is true if the files below
+// the path belong to the set too.
 type pathSet map[string]bool
 
 func (s pathSet) add(name string, withFilesBelow bool) {

@@ -19,10 +19,12 @@ import "slices"
 type pipeline struct {
 	jobs    map[string]bool
 	all     map[commandID]bool // the commands of these jobs
-	inLine  map[commandID]bool // those that have run before or after it, and not on another branch
-	earlier map[commandID]bool // those that it follows now, also indirectly
+	inLine  map[commandID]bool // the stages before or after the present command, but not those on other branches
+	earlier map[commandID]bool // the stages that the present job follows, also indirectly
 }
 
+// pipeline builds the graph of the jobs in the ledger from their EarlierJobs, and returns the part
+// that is connected to the jobs of the present command.
 func (v *Visit) pipeline() pipeline {
 	backward, forward, both := map[[2]string]bool{}, map[[2]string]bool{}, map[[2]string]bool{}
 	commands := map[string]commandID{}
@@ -67,7 +69,8 @@ func (p pipeline) explains(e *entry, own commandID) bool {
 }
 
 // replacedInPipeline returns a job that may have overwritten an unnamed output of the command, and
-// that file. It returns "" if there is none, or if the command has never been in a pipeline.
+// that file. It searches the jobs since the command's last complete run, the newest first. It
+// returns "" if there is none, or if the command has never been in a pipeline.
 func (v *Visit) replacedInPipeline(p pipeline) (job, path string) {
 	if len(p.all) == 0 {
 		return "", ""

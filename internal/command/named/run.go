@@ -26,10 +26,10 @@ type Run struct {
 	watches map[string]*watch // by path
 }
 
-// sight is a name as a worker has seen it.
+// sight is the state of a name that a worker has observed before or after the command.
 type sight struct {
 	state    uint64
-	files    map[string]uint64 // as in view
+	files    map[string]uint64 // the state of each regular file, by path
 	tooLarge bool
 }
 
@@ -100,6 +100,8 @@ func (r *Run) End(ctx context.Context) (*api.LeftFiles, error) {
 	for i, name := range r.names {
 		before, state := r.before[i], after[i].state
 		written := state != before.state
+		// An absolute path on another machine can be another file, whose state the client can never
+		// match. Report the client's state then, and that the file is not followed.
 		isOtherFile := r.remote && path.IsAbs(name.Path) && before.state != name.State
 		switch {
 		case isOtherFile && !written:
@@ -123,7 +125,9 @@ func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after sight) boo
 	return name.Common && !name.Appended && isFile && (changedEarlier || after.state != before.state)
 }
 
-// isUnsteady reports whether the effect of a run may depend on what a name was before its change.
+// isUnsteady is for a name that has changed during the run. It reports whether the command may have
+// read the earlier content, as when a script is edited meanwhile. The state after the run then does
+// not prove that the result is up to date.
 func (r *Run) isUnsteady(name *api.NamedFile, before, after sight) bool {
 	_, wasFile := before.files[shell.Join(r.view.folder, name.Path)]
 	wasDeclaredFile := name.Declared && wasFile
@@ -131,8 +135,8 @@ func (r *Run) isUnsteady(name *api.NamedFile, before, after sight) bool {
 	if appendsAlone || before.tooLarge || wasDeclaredFile {
 		return true
 	}
-	isMadeByJob := name.Common && wasFile && name.State == short(sha256.New()) // the client has found no file
-	if name.Appended || isMadeByJob {                                          // it collects the outputs of all inputs, so another run would add to it twice
+	isMadeByJob := name.Common && wasFile && name.State == shortSum(sha256.New()) // the empty hash: the client has found no file
+	if name.Appended || isMadeByJob {                                             // it collects the outputs of all inputs, so another run would add to it twice
 		return false
 	}
 	for file, old := range before.files {

@@ -57,9 +57,9 @@ func programsIn(words shell.Words) commandID {
 	return hashCommand(strings.Join(programs, "\x00"))
 }
 
-// modulesOf returns patterns for the files that the scripts of a job can import although no look
-// through its folder finds them: those with the same extension beside a script that lies outside
-// that folder, and does not travel.
+// modulesOf returns patterns for the modules that the scripts of a job may import, and that a scan
+// of the client's folder would miss. For a script outside that folder, such as /opt/tools/run.py,
+// these are the files with the same extension beside it: /opt/tools/*.py.
 func modulesOf(job Job, words shell.Words) (found []string) {
 	for _, script := range scriptsIn(words) {
 		staysOutside := path.IsAbs(script) || (job.Here && strings.HasPrefix(script, "../"))

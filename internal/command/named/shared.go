@@ -13,7 +13,7 @@ import (
 // can still change them then, as in a chain of steps with -j 1. So the client looks again at the
 // end of the job.
 
-// firstSight is a path as the first input that names it has found it.
+// firstSight is the state of a path when the client has described the first input that names it.
 type firstSight struct {
 	state  uint64
 	shared bool // a further input names it

@@ -33,7 +33,8 @@ type view struct {
 	hides  func(path string) bool // reports the files that must look missing; can be nil
 	// files, unless it is nil, gets the state of each regular file by its path.
 	files map[string]uint64
-	// datesFolders lets each change of a folder count, even if it was undone.
+	// datesFolders adds the change time of each folder to the state, so that even a file that was
+	// created and removed again counts.
 	datesFolders bool
 }
 
@@ -58,7 +59,7 @@ func (v view) state(ctx context.Context, path string, scope api.NamedFile_Scope,
 	w := &walk{view: v, ctx: ctx, sum: sha256.New(), remaining: limit}
 	if scope != api.NamedFile_PATTERN {
 		err := w.add(shell.Join(v.folder, path), "", scope == api.NamedFile_TREE, nil)
-		return short(w.sum), err
+		return shortSum(w.sum), err
 	}
 	start := "."
 	switch {
@@ -68,17 +69,18 @@ func (v view) state(ctx context.Context, path string, scope api.NamedFile_Scope,
 		start = v.folder
 	}
 	err := w.addMatches(start, "", strings.FieldsFunc(path, func(r rune) bool { return r == '/' }))
-	return short(w.sum), err
+	return shortSum(w.sum), err
 }
 
-func short(sum hash.Hash) uint64 { return binary.BigEndian.Uint64(sum.Sum(nil)) }
+func shortSum(sum hash.Hash) uint64 { return binary.BigEndian.Uint64(sum.Sum(nil)) }
 
 func (w *walk) write(values ...any) { _, _ = fmt.Fprintln(w.sum, values...) } // a hash has no errors
 
 func (w *walk) isHidden(path string) bool { return w.hides != nil && w.hides(path) }
 
-// add adds a file or a folder under a name. above lists the folders through which the walk has
-// come.
+// add adds the file or folder at path to the hash, under name. With deep, it also adds the entries
+// of a folder. above lists the folders through which the walk has come, so that a loop of links
+// ends.
 func (w *walk) add(path, name string, deep bool, above []fs.FileInfo) error {
 	w.remaining--
 	if w.remaining < 0 {
@@ -109,8 +111,8 @@ func (w *walk) add(path, name string, deep bool, above []fs.FileInfo) error {
 }
 
 // stat describes the file to which a path leads, or returns nil if a command cannot use it. target
-// is the text of a symbolic link, even if that leads nowhere. top is true unless the walk has come
-// from its folder.
+// is the text of a symbolic link, even if that leads nowhere. top is false if the walk has already
+// checked that the file's folder is not hidden.
 func (w *walk) stat(path string, top bool) (info fs.FileInfo, target string) {
 	info, err := os.Lstat(path)
 	if err != nil {

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// The client's own streams can be files in its folder, as in "farm run … >out.txt". This file finds
+// their paths, so that a Visit does not take their changes for the user's.
+
 // pathsOf returns the paths under which a look has found the file of a stream.
 func (s *survey) pathsOf(stream *os.File) (paths []string) {
 	own, err := stream.Stat()

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// surveyTime limits a look through the folder that only serves later jobs. After glanceTime and
-	// minSurveyed files, it also ends for a job that neither reuses results nor continues. A look
-	// on which a result depends has no limit.
+	// A look on which a result depends has no time limit. Any other look only serves later jobs,
+	// and ends after surveyTime. A glance, the look for a job that neither reuses results nor
+	// continues, ends already after glanceTime, once it has minSurveyed files.
 	surveyTime, glanceTime = 3 * time.Second, 100 * time.Millisecond
 	minSurveyed            = 1000
-	// maxSurveyed is the number of files that a look records. It then goes on, but records only as
-	// many recent ones again.
+	// maxSurveyed is the number of files that a look records. A look on which a result depends then
+	// goes on, and records up to maxSurveyed further files that have changed recently.
 	maxSurveyed = 200_000
 	// entriesPerRead is the number of entries of a folder that a look reads at once.
 	entriesPerRead = 256
@@ -30,7 +30,7 @@ type survey struct {
 	asked    []string               // the paths that it looks at first
 	skipped  patterns               // the folders that it does not enter
 	isRecent func(stamp int64) bool // nil if the look ends at maxSurveyed
-	glance   bool
+	glance   bool                   // the look can end after glanceTime
 
 	began time.Time
 
@@ -67,10 +67,12 @@ func (s *survey) walk(ctx context.Context) bool {
 		s.add(ctx, name)
 	}
 	root := realPath(".")
+	// Skip farm's own cache, which has the ledger.
 	entered := map[string]bool{realPath(filepath.Dir(ledgerCache().Path(""))): true}
 	delete(entered, root) // the user has no cache
 	for queue := []string{"."}; len(queue) > 0; queue = queue[1:] {
 		folder, target := queue[0], realPath(queue[0])
+		// Skip the links to a folder inside the root, which the walk reaches anyway, or above it.
 		isAlias := strings.HasPrefix(target, root+"/") && target != path.Join(root, folder)
 		isAbove := strings.HasPrefix(root, strings.TrimSuffix(target, "/")+"/") && target != root
 		if entered[target] || isAlias || isAbove || s.skipped.match(folder) {

@@ -47,26 +47,26 @@ func CheckedRetries(ctx context.Context) (ignored []string, checks bool) {
 	return ignored, checks
 }
 
-// Visit is the stay of a job in the current folder. It keeps the ledger of that folder. A nil Visit
-// knows and records nothing.
+// Visit tracks one job in the current folder, from Arrive through Begin to Leave, and updates the
+// ledger of that folder. A nil Visit knows and records nothing.
 type Visit struct {
 	ledger  *ledger
 	record  visitRecord
-	here    bool
-	glance  bool       // see survey
-	earlier []*api.Job // see Job
+	here    bool       // the commands run in this folder
+	glance  bool       // no result depends on the scans, so they can end early
+	earlier []*api.Job // the jobs whose results this one can reuse or continue
 	root    string     // real path of the folder
 
 	appended []string // files to which all inputs append; they can lie outside the folder
-	modules  patterns // see modulesOf
-	ignored  patterns // see Job
-	wide     patterns // see step
+	modules  patterns // files beside scripts outside the folder, which these may import
+	ignored  patterns // files whose changes the user accepts
+	wide     patterns // named folders and patterns with too many files to follow
 
 	followed      pathSet // paths whose change makes an input run again
 	inputs        pathSet // followed paths that are inputs, or that only some inputs name
-	scripts       pathSet // those that the command runs
-	inUse         pathSet // see RecordUse
-	declaredInUse pathSet
+	scripts       pathSet // scripts that the command runs
+	inUse         pathSet // named files for which a continued job cannot run its inputs again
+	declaredInUse pathSet // the declared ones among them
 	printed       pathSet // files that get the results or messages of the client
 	logs          pathSet // those that get the messages
 
@@ -151,7 +151,7 @@ func (v *Visit) update(s *survey, now int64) {
 			v.ledger.Files[name] = e
 		}
 		e.Printer, e.Printed, e.Log, e.Handmade = v.record.Command, now+int64(printTime), v.logs[name], false
-		e.Owners = with(e.Owners, v.record.Command)
+		e.Owners = withCommand(e.Owners, v.record.Command)
 	}
 	v.ledger.update(s, now, func(at int64) visitRecord {
 		if v.hasRunAt(at) {
@@ -166,7 +166,8 @@ func (v *Visit) update(s *survey, now int64) {
 	}
 }
 
-// catchUp records how long the jobs have run that go on without a client, or with another one.
+// catchUp brings the open jobs in the ledger up to date from the farm's records, because they can
+// have run on without a client, or with another one.
 func (v *Visit) catchUp(find func(id string) *api.Job) {
 	for i := range v.ledger.Visits {
 		other := &v.ledger.Visits[i]
@@ -313,7 +314,7 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note
 	if lost := v.lostOutput(v.ledger.Steps[v.record.Command].Ended); lost != "" && tookResults && v.here {
 		note = fmt.Sprintf("farm does not restore the output %.200q, which has been edited or removed, because the command line does not name it", lost)
 	}
-	v.ledger.Steps[v.record.Command] = step{LastJob: job.Id, Ended: now, Wide: v.wide}
+	v.ledger.Steps[v.record.Command] = commandHistory{LastJob: job.Id, Ended: now, Wide: v.wide}
 	v.ledger.write()
 	return note
 }
@@ -322,10 +323,10 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note
 func (v *Visit) markFiles() {
 	for name, e := range v.ledger.Files {
 		if v.followed.has(name) {
-			e.Followers = with(e.Followers, v.record.Command)
+			e.Followers = withCommand(e.Followers, v.record.Command)
 		}
 		if v.inputs.has(name) {
-			e.Readers = with(e.Readers, v.record.Command)
+			e.Readers = withCommand(e.Readers, v.record.Command)
 		}
 		e.Script = e.Script || v.scripts.has(name)
 	}

@@ -109,14 +109,17 @@ func unescape(text string, inDoubleQuotes bool) string {
 	return b.String()
 }
 
-// nesting has for each value its places in inner scripts, from the outermost to the innermost.
+// nesting has an element for each value of a line: its place in each of the nested inner scripts
+// around it, from the outermost to the innermost.
 type nesting [][]place
 
-// addCommand adds the places in the scripts of a command with marks. A placeholder that is a whole
-// script has no place in it, and stays code.
+// addCommand finds the inner scripts of a command whose arguments have marks for the values, and
+// adds the places of these values. A placeholder that is a whole script, as in sh -c {}, gets no
+// place: its value is meant as code.
 func (n nesting) addCommand(args []string) {
 	for _, inner := range innerScripts(args) {
 		script := args[inner.script]
+		// A lone value splits into "", its number and "".
 		pieces := strings.Split(strings.TrimSpace(script), mark)
 		isWhole := len(pieces) == 3 && pieces[0]+pieces[2] == ""
 		if len(pieces) == 1 || isWhole {
@@ -158,10 +161,11 @@ func (n nesting) quote(values []argv.Value) (quoted []argv.Value, err error) {
 	return quoted, nil
 }
 
-// quote returns the texts that an inner script reads as a value.
+// quote returns the texts of a value with the quotes that its place in an inner script needs.
 func (p place) quote(v argv.Value) ([]string, error) {
 	all := strings.Join(v.Texts, " ")
 	p.joins = p.joins || p.mayEndDocument(all)
+	// A value without special characters is safe even in a place where quotes would not help.
 	isInert := !p.joins && !slices.ContainsFunc(v.Texts, needsQuotes)
 	switch err := p.check(v); {
 	case isInert && (p.refusal != "" || p.inCommand):
@@ -208,7 +212,7 @@ func (p place) escape(value string) string {
 	case p.quoting == inDouble && !p.joins:
 		return doubleQuoted.Replace(value)
 	case p.joins && (p.quoting == inDocument || p.quoting == inArithmetic):
-		return nothing + p.quoting.literal(value)
+		return emptyExpansion + p.quoting.literal(value)
 	case p.joins:
 		return p.quoting.constant(value)
 	}

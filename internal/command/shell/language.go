@@ -29,9 +29,9 @@ type language struct {
 
 // compiled is a script in which the places of the values are known.
 type compiled struct {
-	texts   []string
-	guarded []string // the same after guardPipes
-	places  map[int]place
+	texts   []string      // the parts of the script between the values
+	guarded []string      // the texts after guardPipes has rewritten the pipes
+	places  map[int]place // by the number of the value
 	inner   nesting
 }
 
@@ -74,7 +74,7 @@ func (l *language) compile(texts []string) (*compiled, error) {
 	}
 	c.guarded = nil
 	for i, text := range strings.Split(guardPipes(script, file), mark) {
-		if i%2 == 0 {
+		if i%2 == 0 { // the odd parts are the numbers of the values
 			c.guarded = append(c.guarded, text)
 		}
 	}
@@ -103,7 +103,9 @@ func (l *language) prepare(texts []string, values []argv.Value) (c *compiled, qu
 	return c, quoted, err
 }
 
-// Args implements argv.Language.
+// Args implements argv.Language. For "wc {}" and the value a.txt, it returns
+//
+//	/bin/sh -c 'farm_1=${1}; set --; wc "${farm_1}"' sh a.txt
 func (l *language) Args(texts []string, values []argv.Value) ([]string, error) {
 	c, values, err := l.prepare(texts, values)
 	if err != nil {
@@ -145,6 +147,7 @@ func (l *language) Preview(texts []string, values []argv.Value) (string, error) 
 	return c.join(texts, values, func(value string, p place) string { return p.quoting.literal(value) }), nil
 }
 
+// join returns the script in which write has replaced each value.
 func (c *compiled) join(texts []string, values []argv.Value, write func(value string, p place) string) string {
 	var b strings.Builder
 	for i, v := range values {
@@ -199,8 +202,8 @@ func (q quoting) literal(value string) string {
 	}
 }
 
-// nothing is an expansion without a text.
-const nothing = "${0:+}"
+// nothing is an expansion that gives an empty text. Before a value, it ends the name of a variable.
+const emptyExpansion = "${0:+}"
 
 // constant is like literal, but the value never joins the text around it to a name, or to the end
 // of a here-document.
@@ -209,13 +212,14 @@ func (q quoting) constant(value string) string {
 	case inDocument:
 		return "$(printf %s " + unquoted.literal(value) + ")"
 	case inArithmetic:
-		return nothing + value
+		return emptyExpansion + value
 	default:
 		return q.outside(unquoted.literal(value))
 	}
 }
 
-// outside returns text that closes the quotes before a word, and opens them again after it.
+// outside wraps a word so that it stands outside the present quotes: it closes them before the
+// word, and opens them again after it.
 func (q quoting) outside(word string) string {
 	switch q {
 	case inSingle:

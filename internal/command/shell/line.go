@@ -38,8 +38,9 @@ func (l Line) Args() ([]string, error) {
 	return (&language{isBash: l.Bash}).Args([]string{strings.Join(l.Command, " ")}, nil)
 }
 
-// Checker returns a function that refuses the line for an input if it would run, but would not do
-// what the user has meant. t is the template of the line. The function is safe for concurrent use.
+// Checker returns a function that checks the line for one input. It refuses a line that would run,
+// but not as the user has meant it: one with a misspelt placeholder, or with syntax of bash for
+// /bin/sh. t is the template of the line. The function is safe for concurrent use.
 func (l Line) Checker(t *argv.Template) func(input json.RawMessage) error {
 	if err := l.checkPortable(); err != nil {
 		return func(json.RawMessage) error { return err }
@@ -73,6 +74,7 @@ func (l Line) unchanged() []string {
 // argument such as n=${n} or --n=1 does not.
 func assigns(code, name string) bool {
 	name = regexp.QuoteMeta(name)
+	// The group matches if the right side only passes the variable on, as in n=${n}.
 	assignment := regexp.MustCompile(`(?:^|[^-\w])` + name + ` ?=([^\s;]*\$\{` + name + `\b)?`)
 	return slices.ContainsFunc(assignment.FindAllStringSubmatch(code, -1), func(m []string) bool { return m[1] == "" })
 }
@@ -98,7 +100,8 @@ type needs struct{ args, names []string }
 // their script.
 var lastNeeds atomic.Pointer[needs]
 
-// neededBy returns variableUse.needed for some arguments. The caller can change the result.
+// neededBy returns the variables that the scripts among some arguments can only get from their
+// environment. The caller can change the result.
 func neededBy(args []string) []string {
 	end := 0
 	for _, inner := range innerScripts(args) {

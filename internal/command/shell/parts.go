@@ -8,8 +8,9 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// This file finds the parts of a script for bash in which the usual rewriting would change the
-// meaning.
+// farm rewrites a script for bash: values become variables, and the stages of pipes get subshells.
+// This file finds the parts of a script in which that rewriting would change the meaning, and which
+// therefore get another form.
 
 // parts are nodes of one script.
 type parts []syntax.Node

@@ -8,22 +8,24 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
-// The option pipefail alone would fail "seq 1000000 | head", and a test of the status of the whole
-// pipe would hide the first stage of "false | yes | head". So each stage but the last runs in a
-// subshell that still has the pipe when the stage has ended. This subshell turns the status of
-// SIGPIPE into 0 if the pipe has no reader, which "read -t 0" shows for its writing end.
+// A script for bash fails if any stage of a pipe fails, unless the stage has only died of SIGPIPE
+// because its reader had finished. The option pipefail alone would fail "seq 1000000 | head".
+// Accepting the status of SIGPIPE for the whole pipe would hide the first stage of "false | yes |
+// head". So each stage but the last runs in a subshell that still has the pipe when the stage has
+// ended. This subshell turns the status of SIGPIPE, 141, into 0 if the pipe has no reader, which
+// "read -t 0" shows for its writing end.
 const (
 	stageTrap     = `trap '[ $? != 141 ] || ! read -t 0 <&1 || exit 0' EXIT`
 	stageFunction = `farm_stage() { local s=$?; ` + stageTrap + `; return $s; }; `
 	stageStart    = ` (farm_stage && :; ( ` // this keeps $? for the stage
-	// portableStart does the same without stageFunction.
+	// portableStart does the same without stageFunction, which another shell would lack.
 	portableStart = ` (farm_status=$?; ` + stageTrap + `; (exit $farm_status) && :; ( `
 	stageEnd      = ` ) ) |`
 )
 
-// In signalledParts, the subshell also passes signals on to its stage. Bash runs a trap during
-// "wait", but not during a command in the foreground. A signal ends that "wait" early, so the
-// subshell repeats it.
+// In a background command that the script can kill, the subshell also passes signals on to its
+// stage. Bash runs a trap during "wait", but not during a command in the foreground. A signal ends
+// that "wait" early, so the subshell repeats it.
 const (
 	relayStart = ` (farm_status=$? farm_pid= farm_signal=; ` + stageTrap + `; for farm_name in HUP TERM USR1 USR2 ALRM; do ` +
 		`trap "farm_signal=$farm_name; kill -$farm_name \$farm_pid 2>&- || :" $farm_name; done; (exit $farm_status) && :; ( `
@@ -59,6 +61,7 @@ func guardPipes(script string, file *syntax.File) string {
 		if pipe == nil {
 			continue
 		}
+		// In a | b | c, the left side of the second | is a pipe itself, whose last stage is b.
 		stage := pipe.X
 		for pipeOf(stage.Cmd) != nil {
 			stage = pipeOf(stage.Cmd).Y

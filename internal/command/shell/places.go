@@ -22,10 +22,11 @@ type place struct {
 	number    bool   // the shell evaluates the value, so it must be a whole number
 	inCommand bool   // it evaluates only the output of a command with the value, as in $(($(wc -l <{}) + 1))
 	hasBase   bool   // it follows a base such as 10#
-	portable  bool   // it is in one of the portableParts
-	refusal   string // where it stands, if no value stays text there
+	portable  bool   // it is in a function that another shell may run, as after export -f
+	refusal   string // not empty if no quotes can protect a value here: describes the place for the error
 
-	// The other fields are for a value that becomes a part of the script.
+	// The other fields are for a value that is written into the script, and not passed as a
+	// variable.
 	joins              bool   // it would continue the syntax before it, as in $name{}
 	isFree             bool   // without quotes, it would be a part of an ordinary word
 	isProgram          bool   // it is in the first word of a command
@@ -65,6 +66,8 @@ const (
 
 // locate returns the place of each value in a script with marks, by the number of the value.
 func locate(script string, file *syntax.File, isBash bool) map[int]place {
+	// around has the texts before and after each value. A value that the walk below does not reach
+	// is in a comment, so each place begins with that refusal.
 	places, around := map[int]place{}, map[int][2]string{}
 	texts := strings.Split(script, mark)
 	for i := 1; i+1 < len(texts); i += 2 {
@@ -110,7 +113,8 @@ var rangeEnd = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(
 // escape.
 var joinsValue = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[^\\])(\\\\)*(\$\w*|\\)$`) })
 
-// placeOf returns the place of a value in the last node of path, between two texts.
+// placeOf returns the place of a value. path has the syntax nodes from the root down to the literal
+// with the value's mark. before and after are the texts of the script beside the mark.
 func placeOf(path []syntax.Node, before, after string, isBash bool) place {
 	p := place{quoting: quotingOf(path), isBash: isBash, hasBase: strings.HasSuffix(before, "#")}
 	p.joins = p.quoting != inSingle && joinsValue().MatchString(before)
@@ -119,7 +123,8 @@ func placeOf(path []syntax.Node, before, after string, isBash bool) place {
 	for i, node := range path[:len(path)-1] {
 		p.enter(node, path[i+1])
 	}
-	switch parent := path[len(path)-3].(type) { // of the word, if the value has no quotes
+	// Without quotes, the path ends with the parent of a word, the word, and the literal.
+	switch parent := path[len(path)-3].(type) {
 	case *syntax.CallExpr:
 		p.inList, p.isFree, p.isProgram = p.quoting == unquoted, true, parent.Args[0] == path[len(path)-2]
 	case *syntax.WordIter, *syntax.ArrayElem:
@@ -128,6 +133,7 @@ func placeOf(path []syntax.Node, before, after string, isBash bool) place {
 		p.isFree = true
 	}
 	lit, ok := path[len(path)-1].(*syntax.Lit)
+	// Digits before < or > would be a file descriptor, and {, [ and ~ begin expansions.
 	mayBeDescriptor := strings.IndexAny(after, "<>") == 0
 	if mayBeDescriptor || (ok && strings.ContainsAny(lit.Value, "{[~")) {
 		p.isFree = false
@@ -208,7 +214,8 @@ func evaluates(node, child syntax.Node) bool {
 	return false
 }
 
-// refusalIn describes a child of the node if no value stays text in it.
+// refusalIn returns the words for the place of a child of the node, if no quotes can keep a value
+// there from being evaluated. Otherwise it returns "".
 func refusalIn(node, child syntax.Node) string {
 	switch n := node.(type) {
 	case *syntax.ParamExp:

@@ -13,15 +13,14 @@ import (
 // Program is a place in which a script starts or sources a file.
 type Program struct {
 	Name     string
-	from, to uint
+	from, to uint // offsets of the name in the script
 }
 
 // starters are programs that start a later argument.
 var starters = []string{"command", "env", "exec", "ionice", "mpiexec", "mpirun", "nice", "nohup", "setsid", "stdbuf", "taskset", "time", "timeout", "xargs"}
 
 // Programs returns the programs of a script, which can have placeholders. It leaves out a relative
-// path that the script may create, because it has named the file before, or that follows a change
-// of the folder.
+// path after cd, and one that the script has named before, because it may have created that file.
 func Programs(script string) (programs []Program) {
 	named := map[string]bool{}
 	moved := false
@@ -65,8 +64,8 @@ func programIn(args []string) int {
 	return -1
 }
 
-// Rename returns a script in which some of its Programs have the names that are now in their field
-// Name.
+// Rename returns the script with each of the given programs replaced by its Name. The caller takes
+// the programs from Programs, and changes their names.
 func Rename(script string, programs []Program) string {
 	var edits []edit
 	for _, p := range programs {

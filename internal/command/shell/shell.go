@@ -1,6 +1,11 @@
 // Package shell reads the scripts of --shell, --bash and sh -c. It puts values into them as text,
 // finds what /bin/sh would misread, and finds the programs, the variables and the words of a
 // script. It never starts a process or reads a file.
+//
+// A value is the text that an input gives to a placeholder such as {}. The shell must never run a
+// value as code. To learn how a value must be quoted, the package parses the script with a mark in
+// the position of each value. The syntax around a mark is the place of that value, such as "inside
+// double quotes". An inner script is one that a command passes to another shell, as with sh -c.
 package shell
 
 import (

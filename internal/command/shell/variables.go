@@ -18,7 +18,7 @@ var (
 type variableUse struct {
 	unset  []string        // variables that the script reads without setting them or giving a default
 	needed []string        // unset variables that can only come from the environment of the command
-	known  map[string]bool // are set or have a default, anywhere
+	known  map[string]bool // variables that any of the scripts sets or gives a default
 }
 
 // variablesOf returns the use of variables in the scripts among some arguments.
@@ -135,7 +135,8 @@ func (s *scope) operands(list ...syntax.ArithmExpr) {
 	}
 }
 
-// parameter reports whether the shell always expands the words inside an expansion.
+// parameter records the variable of an expansion such as $x or ${x:-y}. It reports whether the walk
+// must go on into the expansion, which it skips for a default.
 func (s *scope) parameter(p *syntax.ParamExp) bool {
 	switch {
 	case p.Param == nil, p.Names != 0:

@@ -87,7 +87,8 @@ type wordReader struct {
 	steps     int  // expanded words
 	certain   bool // the present statement runs exactly once
 
-	// An expansion sets these fields.
+	// The expansion of a word sets these fields: it has needed a value that only a run can tell,
+	// and it has tried to match files.
 	unsure, globbed bool
 }
 
@@ -95,7 +96,8 @@ func textVariable(value string) expansion.Variable {
 	return expansion.Variable{Set: true, Kind: expansion.String, Str: value}
 }
 
-// Get implements expansion.Environ.
+// Get implements expansion.Environ. It marks the current word as unsure if the variable has no
+// known value, except for those that package expand looks up by itself.
 func (r *wordReader) Get(name string) expansion.Variable {
 	v := r.values[name]
 	askedByExpand := name == "IFS" || name == "PWD" || strings.HasPrefix(name, "HOME ")
@@ -111,7 +113,8 @@ func (r *wordReader) recordGlob(string) ([]fs.DirEntry, error) {
 	return nil, nil
 }
 
-// substitute writes the output of pwd, basename and dirname, which depends on no file.
+// substitute stands in for a command substitution. It writes the output of pwd, basename and
+// dirname, which depends on no file. Any other command makes the current word unsure.
 func (r *wordReader) substitute(w io.Writer, s *syntax.CmdSubst) error {
 	var args []string
 	if len(s.Stmts) == 1 && len(s.Stmts[0].Redirs) == 0 {
@@ -156,6 +159,7 @@ func (r *wordReader) script(script string) {
 	for _, s := range file.Stmts {
 		call, isCall := s.Cmd.(*syntax.CallExpr)
 		_, isDeclaration := s.Cmd.(*syntax.DeclClause)
+		// A plain assignment at the top of the script is in no branch or loop.
 		r.certain = isDeclaration || (isCall && len(call.Args) == 0)
 		syntax.Walk(s, r.visit)
 	}
@@ -237,7 +241,7 @@ func (r *wordReader) expand(source *syntax.Word) (values []Word, known bool) {
 	return values, true
 }
 
-// add records the value of a word. A pattern stays one.
+// add records the value of a word with a use. A pattern keeps the use Glob.
 func (r *wordReader) add(value Word, use Use) {
 	if value.Use != Glob {
 		value.Use = use
