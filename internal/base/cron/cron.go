@@ -204,11 +204,12 @@ func (s *Spec) matchesDay(d time.Time) bool {
 
 const secondsPerDay = 24 * 3600
 
-// firstOnDay returns the first matching time on a day after t, or 0. day is the start of
-// the day on the clocks of the time zone, in seconds.
+// firstOnDay returns the first matching time of a day that is after t, in Unix seconds, or 0. day
+// is midnight of that date as if the zone were UTC, also in Unix seconds.
 func (s *Spec) firstOnDay(day int64, t time.Time) (best int64) {
 	z := zone{loc: t.Location()}
 	z.before, z.after = z.offset(day-secondsPerDay), z.offset(day+2*secondsPerDay)
+	// Both loops visit the set bits, the lowest first.
 	for hours := s.hour; hours != 0; hours &= hours - 1 {
 		for minutes := s.minute; minutes != 0; minutes &= minutes - 1 {
 			wall := day + int64(bits.TrailingZeros64(hours))*3600 + int64(bits.TrailingZeros64(minutes))*60
@@ -237,8 +238,8 @@ func (z *zone) offset(at int64) int64 {
 	return int64(o)
 }
 
-// instants returns the moments at which clocks show the time wall. If all is true, a time
-// that clocks show twice has two moments, and a time that they skip has none. Otherwise the
+// instants returns the moments at which the zone's clocks show the time wall. If all is true, a
+// time that clocks show twice has two moments, and a time that they skip has none. Otherwise the
 // result has exactly one moment.
 func (z *zone) instants(wall int64, all bool) []int64 {
 	early, late := wall-z.before, wall-z.after
@@ -277,7 +278,7 @@ func (z *zone) transition(lo, hi int64) int64 {
 // MaxCounted is the number at which Count gives up, except for "@every D".
 const MaxCounted = 100_000
 
-// Count returns the number of times from first on, which must be one of them, and before end.
+// Count returns the number of matching times in [first, end). first must be a matching time.
 func (s *Spec) Count(first, end time.Time) (n uint64) {
 	if s.every > 0 && first.Before(end) {
 		return uint64((end.Sub(first)-1)/s.every) + 1

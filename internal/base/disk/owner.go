@@ -15,7 +15,7 @@ import (
 type Owner struct{ uid, gid int }
 
 // OwnerOf returns the owner of the first path that exists and does not belong to root. It returns
-// the zero User if there is none, or if this process does not run as root.
+// the zero Owner if there is none, or if this process does not run as root.
 func OwnerOf(paths ...string) Owner {
 	if os.Geteuid() != 0 {
 		return Owner{}
@@ -46,8 +46,8 @@ func (u Owner) GiveFile(f *os.File) error {
 	return f.Chown(u.uid, u.gid)
 }
 
-// Give makes u the owner of root's files in dir. It changes the entries for whose names selected
-// is true, and everything below them. The name of dir itself is ".".
+// Give makes u the owner of root's files in dir. selected chooses among the entries of dir by name,
+// and Give changes these with everything below them. The name of dir itself is ".".
 //
 // Give ignores symbolic links and files with several names, because these can stand for files
 // outside the folder.
@@ -64,7 +64,7 @@ func (u Owner) Give(dir string, selected func(name string) bool) error {
 		switch {
 		case err != nil:
 		case name == "." && !selected(name):
-		case name == entry.Name() && !selected(name):
+		case name == entry.Name() && !selected(name): // an entry directly in dir
 			if entry.IsDir() {
 				return fs.SkipDir
 			}
@@ -82,7 +82,8 @@ func (u Owner) Give(dir string, selected func(name string) bool) error {
 	return nil
 }
 
-// giveEntry examines and changes one open file, because u can replace a name at any time.
+// giveEntry opens a file, and then examines and changes it through the descriptor, because the user
+// u can put another file at that name at any time.
 func (u Owner) giveEntry(root *os.Root, name string) error {
 	seen, err := root.Lstat(name)
 	if err != nil || userOf(seen).uid != 0 {

@@ -54,6 +54,7 @@ func parseVariable(s string) *point {
 	if s == "" {
 		return nil
 	}
+	// f becomes NAME, N, ACTION and FILE, with the defaults for the last two.
 	f := strings.SplitN(s, ":", 4)
 	if len(f) == 2 {
 		f = append(f, "kill")

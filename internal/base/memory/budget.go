@@ -11,7 +11,7 @@ import (
 // This file shares an amount of something, such as memory, among the callers of a node. One caller
 // gets at most half, so neither its slow nor its large requests hold up the others.
 
-// The reasons why a wait has ended without credit.
+// The reasons why a wait has ended without the requested amount.
 var (
 	ErrShareUsed = errors.New("other requests of this token use its share")
 	ErrUsed      = errors.New("other requests use the budget")
@@ -32,8 +32,8 @@ func NewBudget[K comparable](size int64) *Budget[K] {
 	return &Budget[K]{total: semaphore.NewWeighted(size), half: size / 2, shares: map[K]*Share{}}
 }
 
-// Share is the part of a budget that one caller can use. Each amount counts at most as the whole
-// share, so a larger request runs alone in it.
+// Share is the part of a budget that one caller can use: half of it. A request for more counts as
+// the whole share, so it runs alone and does not wait for ever.
 type Share struct {
 	total, own *semaphore.Weighted
 	size       int64
@@ -76,7 +76,7 @@ func (b *Budget[K]) Take(ctx context.Context, caller K, amount int64) (release f
 	return b.releaser(caller, s, amount), nil
 }
 
-// TryTake is Take without the wait. It returns nil if there is no credit.
+// TryTake is Take without the wait. It returns nil if the amount is not available now.
 func (b *Budget[K]) TryTake(caller K, amount int64) (release func()) {
 	s := b.Open(caller)
 	if !s.TryTake(amount) {
@@ -105,7 +105,7 @@ func (s *Share) take(ctx context.Context, amount int64) error {
 	return nil
 }
 
-// TryTake takes an amount if there is credit for it now.
+// TryTake takes an amount if it is available now, and reports whether it was.
 func (s *Share) TryTake(amount int64) bool {
 	amount = min(amount, s.size)
 	if !s.own.TryAcquire(amount) {

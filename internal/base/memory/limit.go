@@ -8,7 +8,7 @@ import (
 // leastMemory keeps budgets usable under a tiny GOMEMLIMIT.
 const leastMemory = 64 << 20
 
-// loan is the part of the memory limit of the Go runtime that Borrow has added.
+// loan is the amount by which Borrow has raised the memory limit of the Go runtime.
 var loan struct {
 	sync.Mutex
 	bytes int64
@@ -22,8 +22,8 @@ func PartOfLimit(parts int64) int64 {
 	return max(debug.SetMemoryLimit(-1)-loan.bytes, leastMemory) / parts
 }
 
-// Borrow raises the memory limit of the Go runtime, which must have one. A negative number returns
-// memory.
+// Borrow raises the memory limit of the Go runtime by a number of bytes. The process must have a
+// limit. A negative number gives borrowed memory back.
 func Borrow(bytes int64) {
 	loan.Lock()
 	defer loan.Unlock()

@@ -52,7 +52,7 @@ func SetTimerSlack(d time.Duration) error {
 }
 
 // InheritTimerSlack calls start, which starts a process, and gives that process a timer slack of at
-// least d. SetProcess then has nothing to do in it.
+// least d. SetTimerSlack then has nothing to do in it.
 func InheritTimerSlack(d time.Duration, start func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -62,9 +62,9 @@ func InheritTimerSlack(d time.Duration, start func() error) error {
 	return start()
 }
 
-// WithoutTimerSlack calls start, which starts a process, and keeps NodeTimerSlack from that
-// process. It gets the usual timer slack of Linux instead. Any other slack is the choice of the
-// operator, and stays.
+// WithoutTimerSlack calls start, which starts a process, and gives that process the usual timer
+// slack of Linux in place of NodeTimerSlack. Any other slack is the choice of the operator, and is
+// inherited.
 func WithoutTimerSlack(start func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

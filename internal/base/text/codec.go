@@ -45,6 +45,7 @@ func encode(m proto.Message) (mem.BufferSlice, error) {
 	if bulk.HasChunks(m) {
 		return encodeChunks(m)
 	}
+	// A message that consists of one large piece of data is sent without a copy of that data.
 	if head, data := bulk.MarshalPiece(m); head != nil {
 		return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(data)}, nil
 	}

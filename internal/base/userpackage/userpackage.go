@@ -1,7 +1,8 @@
 // Package userpackage tells package value which package of a program has the user's functions.
 //
-// The fold of a program runs as a cell, where the declarations of that package belong to package
-// main. So encoded values must give their types the same names.
+// A program is the user's compiled Go code. Its fold, the function that combines its results, runs
+// as an interpreted cell, where the declarations of that package belong to package main. So the
+// program must encode its values with the names that their types have in the cell.
 package userpackage
 
 import (
@@ -14,8 +15,8 @@ var (
 	arguments *strings.Replacer // rewrites type arguments; nil outside programs
 )
 
-// Set names the user's package as the linker does, which escapes some characters of an import path.
-// Only a program calls it, before it encodes a value.
+// Set records the user's package. symbol is its import path as the linker writes it, with some
+// characters escaped. Only a program calls Set, before it encodes a value.
 func Set(symbol string) {
 	path, _ = url.PathUnescape(symbol) // the linker's escapes are valid
 	pairs := []string{"interface {}", "any"}

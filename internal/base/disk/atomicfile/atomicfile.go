@@ -32,7 +32,7 @@ type File struct {
 	done    bool
 }
 
-// Create is Data.Create.
+// Create begins to write a file of the kind Data, as Kind.Create does.
 func Create(path string, perm fs.FileMode) (*File, error) { return Data.Create(path, perm) }
 
 // Create begins to write a file of this kind at path. An existing file must pass CheckReplace and
@@ -50,7 +50,7 @@ func (k Kind) Create(path string, perm fs.FileMode) (*File, error) {
 	}
 	for _, f := range []*os.File{os.Stdout, os.Stderr} { // as in /dev/stdout
 		if own, err := f.Stat(); err == nil && os.SameFile(old, own) {
-			if perm == 0o600 {
+			if perm == 0o600 { // the caller writes a secret
 				err = MakePrivate(f)
 			}
 			return &File{File: f, shared: true}, err

@@ -152,13 +152,15 @@ func kindOfContent(start []byte) Kind {
 // extensions has the kinds that the content of a file does not show.
 var extensions = map[string]Kind{".key": secret, ".secret": secret, ".token": secret, ".go": program, ".toml": settings}
 
-// companions maps the files of a farm that have no signature to another name in their folder.
+// companions recognizes the data files of a farm that have no signature. Such a file counts only if
+// its folder also has the companion, such as LOCK beside node.json.
 var companions = map[string]string{
 	"node.json": "LOCK", "state.db": "LOCK", "log-store": "lock", "raft.db": "lock",
 	"nodes.json": "n1", "cluster.json": "n1", "embedded.json": "n1",
 }
 
-// kindOfName returns the kind that the path of a file shows, or else other.
+// kindOfName returns the kind that the path of a file shows. If it shows none, the result is the
+// parameter other.
 func kindOfName(path string, other Kind) Kind {
 	if k, ok := extensions[filepath.Ext(path)]; ok {
 		return k

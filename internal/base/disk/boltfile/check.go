@@ -90,12 +90,13 @@ func (c *checker) read(b []byte, offset uint64) error {
 //
 // bbolt ignores a meta page with a wrong checksum, and so can silently lose the last transaction. A
 // crash does not cause such a page, because its content lies in one sector. checkHead therefore
-// requires both.
+// requires that both meta pages are intact.
 func checkHead(f *os.File) (*checker, error) {
 	c := &checker{file: f}
 	var newest []byte
 	for page := range uint64(metaPages) {
 		b := make([]byte, metaBytes+numberBytes)
+		// Page 0 is at offset 0, and tells the size of a page.
 		if err := c.read(b, page*c.pageSize); err != nil {
 			return nil, err
 		}
@@ -247,7 +248,7 @@ func (c *checker) element(p page, i, keyAt uint64) (e element, err error) {
 	var valueBytes uint64
 	if p.kind() == leafKind {
 		e.flags, valueBytes = native.Uint32(b), uint64(native.Uint32(b[12:]))
-		b = b[4:]
+		b = b[4:] // after its flags, a leaf element begins like a branch element
 	} else {
 		e.child = native.Uint64(b[8:])
 	}

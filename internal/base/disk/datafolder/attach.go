@@ -24,9 +24,11 @@ type Running struct {
 	PIDs  []int    `json:"pids"`
 	HTTP  []string `json:"http"`
 
+	// Lacks has the kinds of work that the system cannot run, each with the reason.
 	Lacks map[string]string `json:"lacks,omitempty"`
-	Gated bool              `json:"gated,omitempty"`
-	Host  string            `json:"host,omitempty"`
+	// Gated means that the farm was started with localfarm.ClusterOptions.BeforeWork.
+	Gated bool   `json:"gated,omitempty"`
+	Host  string `json:"host,omitempty"`
 }
 
 // Attach describes the farm that another process runs in dir, and returns a lock that keeps a
@@ -42,6 +44,7 @@ func Attach(ctx context.Context, dir string) (*Running, *os.File, error) {
 		if err != nil {
 			return nil, nil, err
 		}
+		// A running farm holds this lock, so getting it shows that there is none.
 		lock, err := Lock(filepath.Join(dir, "lock"), disk.SharedLock)
 		if err == nil {
 			Unlock(lock)

@@ -31,6 +31,8 @@ func FindLocal() (path string, found bool) {
 // may not if another user could have put the farm there, as into /tmp.
 func IsTrusted(dir string) bool { return isGuarded(filepath.Dir(dir)) && isGuarded(dir) }
 
+// isGuarded reports whether dir is a folder that not everybody can write to. The folder of a local
+// farm must also belong to this user.
 func isGuarded(dir string) bool {
 	const anybodyWrites = 0o002
 	info, err := os.Stat(dir)

@@ -2,8 +2,8 @@ package gcpace
 
 import "runtime/metrics"
 
-// HeapGoal returns the size below which the garbage collector tries to keep a child with this much
-// memory.
+// HeapGoal returns the size below which the garbage collector tries to keep a child process, given
+// the memory limit of that process.
 func HeapGoal(memory int64) int64 { return memory / 10 * 9 }
 
 // AllocationCounter counts the bytes that a child allocates.

@@ -19,11 +19,12 @@ const (
 )
 
 const (
-	// Less stored data, and less new memory, need no limit of their own for Loading and Storing.
+	// A task that decodes less than smallStoredBytes skips the phase Loading. It skips Storing if
+	// its namespace is that small, and it has allocated less than smallNewBytes.
 	smallStoredBytes = 64 << 10
 	smallNewBytes    = 4 << 20
 
-	maxUnmeasured = 64 << 20 // see Gauge.measure
+	maxUnmeasured = 64 << 20 // the greatest growth of the heap that never forces a measurement
 
 	// Small steps allocate too little to start a collection, so the garbage of a large step would
 	// stay for minutes.
@@ -31,23 +32,28 @@ const (
 	tidyDelay      = time.Second // time without a large step after which the process returns its garbage
 )
 
-// WithGarbage returns the memory that a process can use for held bytes before its Gauge collects
-// the garbage.
+// WithGarbage returns how large a process that holds some bytes can grow, with its garbage, before
+// its Gauge forces a collection.
 func WithGarbage(held int64) int64 { return held + held/2 }
 
-// Gauge measures the memory that a process holds for its namespace: the stored form, the values,
-// and the records that find their changes. The worker adds that memory to the limit of each task.
-// Use NewGauge. The methods whose names begin with Before accept a nil Gauge.
+// Gauge measures the memory that a child process of a worker holds for its namespace: the stored
+// form, the values, and the records that find their changes. The worker adds that memory to the
+// limit of each task, so that a large namespace does not count against the task.
+//
+// A task calls Begin, then the methods whose names begin with Before as it changes between the
+// phases, and then End. At each change, the Gauge announces the held memory to the worker, and gets
+// a new goal: the memory limit for the Go runtime. Use NewGauge. The Before methods accept a nil
+// Gauge.
 type Gauge struct {
 	// announce tells the worker that a phase begins, and returns the memory limit for the Go
 	// runtime.
 	announce func(p Phase, held int64) (goal int64)
 
-	memory    int64 // of the present task
+	memory    int64 // memory limit of the present task
 	stored    int64 // size of its namespace
 	phase     Phase
 	loaded    int64 // stored bytes that the task has decoded
-	goal      int64
+	goal      int64 // present memory limit of the Go runtime
 	empty     int64 // memory in use without a namespace
 	measured  int64 // memory in use after the last collection by the gauge, or less
 	announced int64 // the result of Held that the worker has heard last
@@ -71,7 +77,7 @@ func (g *Gauge) Zero() {
 	g.empty, g.measured, g.allocated = r.inUse, r.inUse, r.allocated
 }
 
-// reading has the figures of the Go runtime, in bytes.
+// reading has the metrics of the Go runtime, in bytes.
 type reading struct {
 	retained  int64 // taken from the system
 	inUse     int64 // the part of it that has objects or garbage
@@ -85,9 +91,9 @@ func (g *Gauge) read() reading {
 	return reading{retained: retained, inUse: retained - value(2), allocated: value(3)}
 }
 
-// measure updates the measurement. A collection takes time for all objects, so it waits until the
-// heap has grown by a part of its size, and by more than the worker tolerates beside the memory of
-// a task.
+// measure updates the measurement. An exact one needs a collection, which takes time for all
+// objects. So measure collects only after the heap has grown by half, plus the margin that the
+// worker tolerates beyond the memory of a task.
 func (g *Gauge) measure() reading {
 	r := g.read()
 	tolerated := min(16<<20+g.memory/32, maxUnmeasured)
@@ -133,7 +139,7 @@ func (g *Gauge) enter(p Phase) {
 	g.setGoal(g.announce(p, g.announced))
 }
 
-// BeforeLoading gets the memory for decoding so many stored bytes.
+// BeforeLoading asks the worker for the memory to decode a number of stored bytes.
 func (g *Gauge) BeforeLoading(stored int) {
 	if g == nil {
 		return
@@ -144,7 +150,7 @@ func (g *Gauge) BeforeLoading(stored int) {
 	}
 }
 
-// BeforeStoring gets the memory for encoding the variables.
+// BeforeStoring asks the worker for the memory to encode the variables.
 func (g *Gauge) BeforeStoring() {
 	if g == nil || g.phase == Storing {
 		return
@@ -208,9 +214,9 @@ func (g *Gauge) End() (allocated int64) {
 	return allocated
 }
 
-// Tidy returns the garbage of a large namespace at once, after the process has loaded or encoded it
-// for a working copy. All processes of a loop do that at the same time, and would have that garbage
-// together.
+// Tidy returns the garbage of a large namespace to the system at once. Call it after the process
+// has loaded or encoded the uncommitted state of a namespace in a loop. All processes of a loop do
+// that at the same time, so their garbage would add up.
 func (g *Gauge) Tidy() {
 	if g.stored < smallNewBytes && g.Held() < smallNewBytes {
 		return

@@ -17,9 +17,9 @@ type Trimmer struct {
 	mostLive  int64 // since then
 }
 
-// Trim returns the garbage to the system if the process has more than limit bytes. live is the part
-// of them that the caller knows to be in use. A fall of that number shows garbage without
-// allocations.
+// Trim returns the garbage to the system if the process has more than limit bytes. live is the
+// memory that the caller knows to be in use. Trim collects only if there can be enough garbage:
+// from new allocations, or because live has fallen.
 func (t *Trimmer) Trim(limit, live int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -3,7 +3,8 @@
 // The timeouts of farm's connections are a few seconds at most, but a resolver waits 5 seconds
 // before it asks the second name server. So a lookup continues after its caller has given up, and
 // the next attempt uses its answer. While the name server is slow or silent, connections use the
-// previous answer. That is safe for callers that check who they have reached; others call Refresh.
+// previous answer. That is safe for callers that verify which server they have reached. Other
+// callers call Refresh first.
 package hosts
 
 import (
@@ -37,7 +38,8 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // Await waits until the process has looked up the host of an address once, or until ctx ends. Call
-// it before a timeout begins whose end would mean that the host is down.
+// it before you start a timeout for that host, so that a slow name server does not make the host
+// look down.
 func Await(ctx context.Context, address string) {
 	if replacement.Load() == nil { // a replacement has its own names
 		system.await(ctx, address)

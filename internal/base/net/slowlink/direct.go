@@ -19,9 +19,9 @@ func EndsOf(stream context.Context) Ends {
 	return Ends{p.LocalAddr.String(), p.Addr.String()}
 }
 
-// Relayed reports whether a tunnel or proxy lies between a server and its client. Such a relay can
-// close the connection while the client lives. A router that only replaces the client's address is
-// no relay.
+// Relayed reports whether a tunnel or proxy lies between a server and its client, from the
+// addresses that each side sees. Such a relay can close the connection while the client lives. A
+// router with NAT, which only replaces the client's address, is no relay.
 func Relayed(server, client Ends) bool {
 	own, peer := parseEnd(server.Local), parseEnd(server.Remote)
 	switch {

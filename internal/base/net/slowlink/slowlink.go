@@ -127,6 +127,7 @@ func NewProbe(stream context.Context) *Probe {
 // no timer. Await returns false if ctx ends first.
 func (p *Probe) Await(ctx context.Context) bool {
 	arrived := make(chan struct{})
+	// All waiters share one channel: install this one, or take the one that is there.
 	for own := &arrived; !p.awaited.CompareAndSwap(nil, own); {
 		if shared := p.awaited.Load(); shared != nil {
 			arrived = *shared

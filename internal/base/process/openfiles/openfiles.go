@@ -9,9 +9,9 @@ const Least = 512
 // Numbers of connections that a high limit permits.
 const (
 	MaxWeb        = 512  // at the HTTP port
-	MaxStrangers  = 128  // that have not been admitted, at each other port
+	MaxStrangers  = 128  // not yet authenticated, at each other port
 	MaxHandshakes = 2048 // likewise at the API port, where many callers arrive at once
-	MaxPeers      = 256  // admitted ones at the raft port; each peer needs about four
+	MaxPeers      = 256  // authenticated ones at the raft port; each peer needs about four
 	MaxRelays     = 4096 // to the leader, for workers that cannot reach it
 )
 
@@ -22,8 +22,9 @@ const (
 	// leastOwn is the least number of descriptors for the data folder, a growing log, and outgoing
 	// connections.
 	leastOwn = 160
-	// leastFree is what the smallest limit leaves for clients and processes. They also get it
-	// beside a very long log, at the expense of the other ports, which are rarely full.
+	// leastFree is the number of descriptors that the smallest limit leaves for clients and
+	// processes. They get this many even if a very long log needs more, at the expense of the other
+	// ports, which are rarely full.
 	leastFree = 192
 )
 
@@ -61,25 +62,25 @@ type Limit int
 // Web returns the greatest number of connections at the HTTP port.
 func (l Limit) Web() int { return l.share(8, MaxWeb) }
 
-// Strangers returns the greatest number of connections at one port that have not been admitted.
+// Strangers returns the greatest number of connections at one port that are not yet authenticated.
 func (l Limit) Strangers() int { return l.share(8, MaxStrangers) }
 
 // Handshakes is like Strangers, for the API port. These connections are part of Needs.Connections.
 func (l Limit) Handshakes() int { return l.share(8, MaxHandshakes) }
 
-// Peers returns the greatest number of admitted connections at the raft port.
+// Peers returns the greatest number of authenticated connections at the raft port.
 func (l Limit) Peers() int { return l.share(16, MaxPeers) }
 
 // Relays returns the greatest number of connections that a node opens to the leader for workers.
 // They are part of the descriptors for outgoing connections.
 func (l Limit) Relays() int { return l.share(32, MaxRelays) }
 
-// Receivers returns the number of waiting processes that can hold a namespace, beyond IdlePrograms
-// for each slot. Their files are a sixty-fourth of the limit.
+// Receivers returns how many idle processes of programs can keep a namespace loaded, in addition to
+// IdlePrograms for each slot. Their files take a sixty-fourth of the limit.
 func (l Limit) Receivers() int { return l.share(64*PerProgram, MaxReceivers) }
 
-// Contexts returns the number of waiting processes with a namespace beyond Receivers, for a worker
-// with spare memory. Their files are at most a quarter of the limit, and Grant sets them aside.
+// Contexts returns how many more such processes a worker with spare memory can keep, in addition to
+// Receivers. Their files take at most a quarter of the limit, and Grant reserves them.
 func (l Limit) Contexts() int { return min(max(int(l)-contextsAbove, 0)/(4*PerProgram), maxContexts) }
 
 // SlotProcesses returns the number of processes for the slots of all deployments. Their open files
@@ -87,6 +88,7 @@ func (l Limit) Contexts() int { return min(max(int(l)-contextsAbove, 0)/(4*PerPr
 // so a low limit permits very few processes.
 func (l Limit) SlotProcesses() int { return (l - 2*Least).share(16*PerProgram, maxSlotProcesses) }
 
+// share returns the limit divided by parts, but at least 1 and no more than most.
 func (l Limit) share(parts, most int) int { return min(max(int(l)/parts, 1), most) }
 
 // Needs are the users of files whose number depends on the settings of a node.
@@ -101,8 +103,8 @@ type Needs struct {
 // attempt keep namespaces loaded.
 func ProcessesFor(slots int) int { return max(4*slots, 16) }
 
-// Grant returns as much of want as fits beside the other ports and the node's own files. segments
-// is the number of files that the log has at the start.
+// Grant returns the part of the wanted connections, slots and processes that fits beside the other
+// ports and the node's own files. segments is the number of files that the log has at the start.
 func (l Limit) Grant(want Needs, segments int) Needs {
 	free := max(leastFree, int(l)-segments-l.Web()-l.Strangers()-l.Peers()-max(leastOwn, int(l)/8))
 	n, perSlot := Needs{Sandboxed: want.Sandboxed}, 0
@@ -110,7 +112,8 @@ func (l Limit) Grant(want Needs, segments int) Needs {
 		perSlot = perSandboxedSlot
 		free = max(leastFree, free-l.Contexts()*PerProgram)
 	}
-	// Further processes only save time, so they leave more for clients than slots do.
+	// Slots can take two thirds of the free descriptors. Further processes only save time, so they
+	// stop at half. Connections get the rest.
 	n.Slots = min(want.Slots, free*2/3/(filesPerProcess+perSlot))
 	sandboxes := n.Slots * perSlot
 	n.Processes = max(n.Slots, min(want.Processes, (free/2-sandboxes)/filesPerProcess))

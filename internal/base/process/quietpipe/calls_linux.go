@@ -54,11 +54,12 @@ func (c *calls) writeSome(parts [][]byte) (int, error) {
 	return c.transfer(c.raw.Write, syscall.SYS_WRITEV, unsafe.Pointer(&vectors[0]), len(vectors))
 }
 
-// transfer repeats a system call until it has transferred something or failed, or the deadline has
-// passed.
-func (c *calls) transfer(when func(func(uintptr) bool) error, trap uintptr, data unsafe.Pointer, length int) (int, error) {
+// transfer repeats the system call with the number trap until it has transferred something or
+// failed, or the deadline has passed. whenReady is the method Read or Write of the RawConn, which
+// waits in the poller between the tries.
+func (c *calls) transfer(whenReady func(func(uintptr) bool) error, trap uintptr, data unsafe.Pointer, length int) (int, error) {
 	c.trap, c.data, c.length = trap, data, length
-	err := when(c.try)
+	err := whenReady(c.try)
 	c.data = nil
 	switch {
 	case err != nil:
@@ -90,7 +91,8 @@ func (c *calls) hasWaited() bool {
 	return waited
 }
 
-// wakeMonitor makes a system call that the runtime knows about.
+// wakeMonitor wakes the monitor thread of the runtime (sysmon), by making a system call that the
+// runtime knows about.
 func wakeMonitor() { _, _, _ = syscall.Syscall(syscall.SYS_GETPID, 0, 0, 0) }
 
 // IsEmpty reports whether a descriptor is an end of a pipe that certainly has no data.

@@ -13,9 +13,10 @@ const napTime = 50 * time.Millisecond
 // turns, as the programs of a large group do, because each of them waits long enough for its
 // monitor to fall asleep.
 //
-// The monitor also preempts tight loops, and the poller does not wake it. So while requests keep
-// coming, a deadline wakes it. After a whole napTime without data, the deadline goes, so that an
-// idle child costs nothing. The reader then wakes the monitor itself when data arrives.
+// The runtime's monitor thread also preempts tight loops, and the poller does not wake it. So while
+// requests keep coming, a read deadline wakes the monitor every napTime. After a whole napTime
+// without data, the reader removes the deadline, so that an idle child costs nothing. It then wakes
+// the monitor itself when data arrives.
 type PollingReader struct {
 	pipe        *Pipe
 	hasDeadline bool

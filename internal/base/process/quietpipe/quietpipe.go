@@ -1,5 +1,5 @@
 // Package quietpipe reads and writes the pipes between a worker and its children without waking the
-// monitor thread of the Go runtime.
+// monitor thread of the Go runtime, sysmon.
 //
 // An ordinary system call after a short idle time wakes that thread, which then looks for blocked
 // calls every 20 µs. For a process with many short requests, this costs more than the requests. So

@@ -1,9 +1,9 @@
 // Package directjson converts between JSON and variables of the usual types, with one look at the
 // type for many values.
 //
-// It is a shortcut for the inputs and results of a batch, and has no rules of its own. It never
+// It is a fast path for the inputs and results of a batch, and has no rules of its own. It never
 // reports an error: for an unusual type, text or value it gives up, and the caller uses package
-// value.
+// value. So each method that returns a bool returns false to give up.
 package directjson
 
 import (
@@ -98,6 +98,7 @@ func (b *builder) containerCodec(t reflect.Type) *codec {
 		}
 	}
 	c.refers = c.kind != reflect.Array || c.elem.refers
+	// Two elements that refer to memory can share it, which JSON does not show.
 	c.lossy = c.elem.lossy || c.elem.refers
 	return c
 }

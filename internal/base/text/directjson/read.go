@@ -34,8 +34,9 @@ func NewArguments(vars []reflect.Value) *Arguments {
 	return a
 }
 
-// Set sets a single variable from a value, or several from an array. It never writes to memory to
-// which they have referred. If it reports false, they can have any values. a can be nil.
+// Set decodes the JSON of an input into the variables: a single variable from the value, or several
+// from an array. It never writes to memory to which the variables referred before. If it reports
+// false, it has given up, and they can have any values. a can be nil.
 func (a *Arguments) Set(input []byte) bool {
 	if a == nil {
 		return false
@@ -205,7 +206,8 @@ var (
 // floatDigits is the length up to which a float64 holds every integer.
 const floatDigits = 15
 
-// heldValue reads the value for an interface.
+// heldValue reads the value for a variable of the type any. It gives up at an integer that a
+// float64 may not hold exactly.
 func (r *reader) heldValue(v reflect.Value) bool {
 	number := r.peekNumber()
 	if len(r.rest) == 0 || r.depth == maxDepth || len(number) > floatDigits && !bytes.ContainsRune(number, '.') {

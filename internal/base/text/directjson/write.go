@@ -25,14 +25,14 @@ const (
 // Results writes the JSON of many values with few allocations.
 type Results struct {
 	codec *codec
-	out   []byte // the current value
-	block []byte
+	out   []byte                  // the current value
+	block []byte                  // memory that the returned slices share
 	held  map[reflect.Type]*codec // of the types that interfaces have held
 	depth int                     // interfaces around the current value
 }
 
-// NewResults returns nil if the type has no codec, or if exact is set and its JSON can lack
-// something.
+// NewResults returns the writer for the values of a type. It returns nil if the type has no codec,
+// or if exact is set and JSON can lose a part of such a value, such as a time zone.
 func NewResults(t reflect.Type, exact bool) *Results {
 	c := codecOf(t)
 	if c == nil || exact && c.lossy {

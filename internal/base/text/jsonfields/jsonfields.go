@@ -134,8 +134,9 @@ func (e *embedding[T]) isInside(t T) bool {
 	return false
 }
 
-// Read applies the tag of a field, without regard to other fields. promotes reports whether the
-// fields of the struct inner take its place.
+// Read interprets the declaration of one field, without regard to other fields. inner is the type
+// of the field, or the type to which it points. promotes reports whether the field is an embedded
+// struct whose own fields take its place in JSON.
 func Read[T comparable](d Declared[T], shape func(T) Shape[T]) (f Field[T], inner T, promotes bool) {
 	f, inner = Field[T]{Declared: d, Key: d.Name}, d.Type
 	target := shape(inner)
@@ -196,6 +197,7 @@ func IsValidKey(key string) bool {
 // settleKeys decides between fields with the same key. The outermost field wins, and among those
 // the one with a tag.
 func settleKeys[T comparable](all []Field[T]) {
+	// The lowest rank wins.
 	rank := func(f *Field[T]) int {
 		if f.Tagged {
 			return 2 * len(f.Path)

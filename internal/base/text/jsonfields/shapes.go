@@ -30,7 +30,7 @@ func MayShow(t reflect.Type, i int) bool {
 	return f.Fate == Shown && !embedsItself
 }
 
-// OfChecked is All for a struct of the type checker.
+// OfChecked is All for a struct of package go/types.
 func OfChecked(s *types.Struct) []Field[types.Type] {
 	all := All[types.Type](s, func(t types.Type) Shape[types.Type] {
 		shape := checked(t)
@@ -51,7 +51,7 @@ func OfChecked(s *types.Struct) []Field[types.Type] {
 	return all
 }
 
-// checked returns the shape of a type of the type checker.
+// checked returns the shape of a type of package go/types.
 func checked(t types.Type) (s Shape[types.Type]) {
 	if p, ok := t.(*types.Pointer); ok {
 		return Shape[types.Type]{Kind: Pointer, Elem: types.Unalias(p.Elem())}
@@ -71,7 +71,7 @@ func checked(t types.Type) (s Shape[types.Type]) {
 	return s
 }
 
-// Vars returns the fields on a path through a struct of the type checker.
+// Vars returns each field on a Field.Path through a struct of package go/types.
 func Vars(t types.Type, path []int) (way []*types.Var) {
 	for _, i := range path {
 		if p, ok := t.Underlying().(*types.Pointer); ok {

@@ -58,9 +58,10 @@ func target(t types.Type) types.Type {
 	return types.Unalias(t)
 }
 
-// method looks for the method that writes or reads the JSON of a type. verb is "Marshal" or
-// "Unmarshal". If the method belongs to an embedded field, it also returns that field and the first
-// other one, which JSON then omits.
+// method reports whether a type has a method that writes or reads its JSON. verb is "Marshal" or
+// "Unmarshal". A struct can inherit that method from an embedded field, such as a time.Time, and
+// its JSON is then that field alone. In this case method also returns the embedded field, and the
+// first other field, which JSON omits.
 func method(t types.Type, verb string) (found bool, embedded, omitted *types.Var) {
 	for _, name := range []string{verb + "JSON", verb + "Text"} {
 		m, path, _ := types.LookupFieldOrMethod(t, true, nil, name)

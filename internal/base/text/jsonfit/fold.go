@@ -16,11 +16,12 @@ type Function struct {
 	*types.Signature
 }
 
-// CheckFold returns an error if the results of call do not fit the parameters of fold.
+// CheckFold returns an error if the results of the function call do not fit the parameters of the
+// function fold, which combines the results of a job.
 //
-// One result reaches a parameter of its own type exactly. All others pass through JSON, and then
-// fit unless the fold would miss a part of them. The warning is not empty if a value can change or
-// fail on that way.
+// A single result reaches a parameter of the same type unchanged. All other results pass through
+// JSON, and then fit unless the fold would miss a part of them. The warning is not empty if a value
+// can change or fail on that way.
 func CheckFold(call, fold Function) (warning string, err error) {
 	results := valueTypes(call.Signature)
 	var parameters []types.Type
@@ -53,6 +54,8 @@ func (c *comparison) warn(format string, args ...any) {
 	}
 }
 
+// arguments compares the results with the parameters. If their numbers differ, a single list on one
+// side stands for all values on the other.
 func (c *comparison) arguments(results, parameters []types.Type) error {
 	switch {
 	case len(results) == len(parameters):
@@ -75,7 +78,8 @@ func (c *comparison) arguments(results, parameters []types.Type) error {
 	return nil
 }
 
-// isOpen reports whether a type leaves the form of its JSON open. verb is as for method.
+// isOpen reports whether the structure of a type does not tell the form of its JSON, as with an
+// interface or a type with JSON methods. verb is "Marshal" or "Unmarshal".
 func isOpen(t types.Type, verb string) bool {
 	t = target(t)
 	found, _, _ := method(t, verb)
@@ -168,7 +172,8 @@ func holds(to, from *types.Basic) bool {
 	return to.Info()&class == from.Info()&class
 }
 
-// narrows reports whether a basic type reads some floats, and warns of the others.
+// narrows reports whether a float is read into an integer or a float32. That works for some values,
+// so it adds a warning.
 func (c *comparison) narrows(to, from *types.Basic) bool {
 	switch {
 	case from.Info()&types.IsFloat == 0:
@@ -193,8 +198,9 @@ func (c *comparison) structToMap(from *types.Struct, to *types.Map) error {
 	return nil
 }
 
-// structs compares two structs. The fold may omit fields or have further ones, but both together
-// look like a wrong name. It may have hidden fields of its own.
+// structs compares the struct of a result with that of the fold's parameter. The parameter may omit
+// fields of the result, or have further ones. If it does both, a name is probably misspelt, and
+// that is an error. It may have hidden fields that the result does not have.
 func (c *comparison) structs(from, to types.Type) error {
 	given, withheld, _ := fieldsOf(from.Underlying().(*types.Struct))
 	wanted, hidden, clashing := fieldsOf(to.Underlying().(*types.Struct))

@@ -10,11 +10,15 @@ import (
 	"farm/internal/base/text/jsonfields"
 )
 
+// A field with a tag such as `json:"Amount (€)"` has two keys. farm writes the name of the field,
+// as Go 1.26 does, while encoding/json of Go 1.27 expects the name in the tag, its alias. This file
+// rewrites the keys so that encoding/json can read farm's JSON.
+
 // Unmarshal is json.Unmarshal for JSON that farm may have written.
 func Unmarshal(j []byte, v any) error { return json.Unmarshal(WithAliases(j, reflect.TypeOf(v)), v) }
 
-// WithAliases returns JSON in which each field with a [jsonfields.Field.Alias] has the one of its
-// two keys that encoding/json expects for the type. It returns invalid JSON unchanged.
+// WithAliases returns JSON in which each field with an alias has the key that encoding/json expects
+// for the type. It returns invalid JSON unchanged.
 func WithAliases(j []byte, t reflect.Type) []byte {
 	if !HasAlias(t) {
 		return j
@@ -101,6 +105,7 @@ func (r *renamer) member(t reflect.Type) error {
 	}
 	if f.Alias != "" {
 		expected, end := f.Alias, int(r.parser.InputOffset())
+		// The run-time tag of a cell's struct hides the alias from encoding/json.
 		if isOfCell := string(t.FieldByIndex(f.Path).Tag) != f.Tag; isOfCell {
 			expected = f.Key
 		}

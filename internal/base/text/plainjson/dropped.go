@@ -21,8 +21,8 @@ func CheckWritten(v reflect.Value) error { return unwritten.check(v, "JSON would
 // CheckArguments is CheckWritten for the arguments of a call.
 func CheckArguments(args []any) error { return CheckWritten(reflect.ValueOf(args)) }
 
-// CheckResult returns an error if j, which is the JSON of a result, has nothing but {} for a struct
-// with data.
+// CheckResult returns an error if a result contains a struct with data of which JSON shows nothing,
+// as when all its fields are unexported. j is the JSON of the result.
 func CheckResult(v reflect.Value, j []byte) error {
 	if !bytes.Contains(j, []byte("{}")) {
 		return nil
@@ -30,8 +30,8 @@ func CheckResult(v reflect.Value, j []byte) error {
 	return emptied.check(v, "the JSON of the result would have only {} for")
 }
 
-// CheckDecoded returns an error if a value that JSON has set has a field that JSON cannot set.
-// Nothing tells whether the original had data there.
+// CheckDecoded checks a value that was decoded from JSON. It returns an error if the value has a
+// field that JSON cannot set, because the original may have had data there.
 func CheckDecoded(v any) error { return unread.check(reflect.ValueOf(v), "JSON cannot set") }
 
 func (s lossSearch) check(v reflect.Value, problem string) error {

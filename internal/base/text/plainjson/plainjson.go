@@ -1,5 +1,6 @@
 // Package plainjson writes and measures the JSON of users' values, so that escapes do not count
-// against limits.
+// against limits. It also finds the data that encoding/json would silently lose or change, such as
+// unexported fields and invalid UTF-8.
 package plainjson
 
 import (

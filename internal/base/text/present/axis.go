@@ -23,7 +23,8 @@ func (e *extent) add(v float64) {
 	e.low, e.high, e.count, e.fractions = min(e.low, v), max(e.high, v), e.count+1, e.fractions || v != math.Trunc(v)
 }
 
-// widened returns a range that float64 can divide into parts. Constant data is in its middle.
+// widened returns a range that is wide enough for ticks. If all numbers are equal, they lie in its
+// middle. Here and below, the ends are halved before a subtraction, so that it cannot overflow.
 func (e extent) widened() extent {
 	const (
 		precision = 1e-13  // relative distance of numbers that count as equal

@@ -240,6 +240,7 @@ func (d *drawing) axes() {
 		left += lineHeight
 		d.text(-d.top-d.plotHeight/2, margin+fontSize/2, centered+` transform="rotate(-90)"`, fit(d.YLabel, d.plotHeight))
 	}
+	// Try fewer and fewer ticks until their labels fit side by side.
 	n := int((d.width - left) / tickWidth)
 	for ; ; n-- {
 		d.x = d.newXAxis(n)

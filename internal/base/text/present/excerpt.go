@@ -29,6 +29,7 @@ func excerptOf(v Value) *excerpt {
 	if total == 0 || v.isTuple() || !isList(data) && !isMap {
 		return nil
 	}
+	// head and tail are the numbers of rows to show from each end. A cut value has no real end.
 	head, tail := total, 0
 	if cut {
 		head = min(total, firstRows+lastRows)

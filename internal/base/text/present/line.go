@@ -12,7 +12,7 @@ const (
 	maxLineMembers = 100 // members of each list or object in a line
 )
 
-// Line returns a value on one line of at most limit bytes, and a mark if the value was cut. Long
+// Line returns a value on one line. A line of more than limit bytes is cut, and ends with "…". Long
 // lists end with the number of omitted elements.
 func Line(v Value, limit int) string {
 	const endBytes = len(", … 1,000,000 more]")
@@ -59,7 +59,9 @@ func (w *lineWriter) members(data []byte, whole bool, depth int, brackets string
 	w.WriteByte(brackets[0])
 	written, omitted, separator := 0, 0, ""
 	for m := range orderedMembers(data) {
-		if omitted > 0 || written == maxLineMembers || depth == maxDepth || w.Len() >= w.limit || !m.whole && !isList(m.value) && !isObject(m.value) && !isString(m.value) {
+		isFull := omitted > 0 || written == maxLineMembers || depth == maxDepth || w.Len() >= w.limit
+		isCutScalar := !m.whole && !isList(m.value) && !isObject(m.value) && !isString(m.value)
+		if isFull || isCutScalar { // a part of a number would look like another number
 			omitted++
 			continue
 		}

@@ -44,6 +44,8 @@ type vertex struct {
 // disappears. It reports false if the line changes its direction too often.
 func linePath(s *Series, xAxis, yAxis *axis) (p path, ok bool) {
 	var first, lowest, highest, last vertex
+	// open: the four vertices describe a column of pixels. gap: a point that is not finite has come
+	// since the last vertex. connected: the line continues from the previous column.
 	open, gap, connected := false, false, false
 	flush := func() {
 		kept := []vertex{first, lowest, highest, last}

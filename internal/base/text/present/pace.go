@@ -3,8 +3,8 @@ package present
 import "time"
 
 const (
-	// MaxTimeLeft is the longest remaining time that is worth showing. A loop with more rounds
-	// relies on a vote.
+	// MaxTimeLeft is the longest remaining time that is worth showing. A loop whose limit of rounds
+	// would take longer is meant to end by a vote of its members.
 	MaxTimeLeft = 1000 * time.Hour
 	// paceWindow is the least time over which a Pace measures, once a loop has run so long.
 	paceWindow = 10 * time.Second
@@ -12,8 +12,9 @@ const (
 
 // Pace measures the recent rate of a loop. The zero value is ready.
 type Pace struct {
-	// The rate counts from older to newest. Each mark is the first sight of its round, so slow
-	// rounds do not make the rate jump. recent replaces older after paceWindow.
+	// The rate is measured between older and newest. recent replaces older after paceWindow. Each
+	// mark has the time at which its number of rounds was first seen, so that slow rounds do not
+	// make the rate jump.
 	older, recent, newest roundMark
 	hasSeen               bool
 }
@@ -27,7 +28,7 @@ type roundMark struct {
 // rounds end.
 func (m *Pace) Rate(rounds int, now time.Time) float64 {
 	switch {
-	case !m.hasSeen || rounds < m.newest.rounds: // a loss has dropped rounds
+	case !m.hasSeen || rounds < m.newest.rounds: // the loop has gone back to an earlier round
 		*m = Pace{hasSeen: true, newest: roundMark{rounds: rounds}}
 	case rounds > m.newest.rounds:
 		m.newest = roundMark{rounds, now}

@@ -118,7 +118,7 @@ type pixels struct {
 	YStride, CStride, AStride int
 	SubsampleRatio            image.YCbCrSubsampleRatio
 
-	RasterOf *image.Point // see Raster
+	RasterOf *image.Point // size of the original image, if Raster has sampled it
 }
 
 // image returns the image that the fields describe, or nil. A cell can set them to anything, so it

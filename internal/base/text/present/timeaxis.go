@@ -56,6 +56,7 @@ func newTimeAxis(e extent, n int) *axis {
 		}
 		return a
 	}
+	// The range is too long for days, so the ticks are at whole years, or at 6, 3 or 1 months.
 	months, layout := 12*int(stepFor(extent{high: (a.high - a.low) / (12 * month)}, max(n, 3)).times(1)), "2006"
 	for _, few := range []int{6, 3, 1} {
 		if float64(few*month) >= least {

@@ -15,8 +15,9 @@ type Edit struct {
 // overlap. All offsets refer to the base.
 type Patch []Edit
 
-// Replace adds an edit that replaces old, which the base has at an offset, unless the new bytes are
-// equal. The edit refers to the memory of the new bytes.
+// Replace adds an edit that replaces the bytes old, which the base has at an offset, by the bytes
+// now. It leaves out equal blocks at both ends, and adds nothing if all bytes are equal. The edit
+// refers to the memory of now.
 func (p *Patch) Replace(offset int, old, now []byte) {
 	if bytes.Equal(old, now) {
 		return

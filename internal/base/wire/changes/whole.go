@@ -28,7 +28,8 @@ const (
 	EarlierRelease Cause = "release"    // only in stored results: its references have changed while the farm had workers of 0.6
 )
 
-// Whole records that a task has loaded or encoded all of a large variable.
+// Whole records that a task has loaded or encoded all of a large variable, and not only its
+// changes. farm uses these records to tell the user why a task was slow.
 type Whole struct {
 	Namespace string // empty for the task's own one
 	Variable  string // the first of those that share memory

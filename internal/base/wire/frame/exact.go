@@ -7,9 +7,10 @@ import (
 	"farm/internal/base/wire"
 )
 
-// This file lists the parts of a call's arguments that also travel in farm's own encoding, because
-// JSON lacks something of them. The receiver first decodes the JSON, and then replaces each part
-// that has the type of its unit.
+// JSON cannot carry everything of an argument, such as its unexported fields. Such parts of a
+// call's arguments also travel in farm's own encoding, each as a unit: one value that package value
+// has encoded. This file writes and reads the list of these units. The receiver first decodes the
+// JSON, and then replaces each part whose type equals that of its unit.
 
 // AppendExact adds a unit of package value to a list. path has the index of a parameter, and then
 // those of elements.

@@ -33,6 +33,7 @@ func Unclaimed(t testing.TB, n int) []string {
 		for i := range addrs {
 			addrs[i] = fmt.Sprint("127.0.0.1:", base+i)
 		}
+		// The first port stays claimed and marks the block as taken. The others are only checked.
 		var rest ports.Claim
 		if owner.Reserve(addrs[0]) == "" && rest.Reserve(addrs[1:]...) == "" {
 			rest.Release()

@@ -11,8 +11,9 @@ import (
 	"farm/internal/base/net/hosts"
 )
 
-// Wall gives the clients and workers of this process another network than its nodes and proxies. It
-// applies to the connections of slowlink.Dial, so its test must not be parallel.
+// Wall is a firewall for the clients and workers of this process. It can refuse, drop or divert
+// their connections, which come from slowlink.Dial, while nodes and proxies still get through. It
+// applies to the whole process, so its test must not be parallel.
 type Wall struct {
 	hosts.Network
 	rules sync.Map // of string to dialFunc

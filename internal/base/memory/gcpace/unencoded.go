@@ -2,14 +2,14 @@ package gcpace
 
 import "runtime/debug"
 
-// In a store interval of a loop, a process keeps its changes for many tasks without encoding them.
+// Between two stores of a loop, a process keeps its changes for many tasks without encoding them.
 // If memory is short, the worker asks it to collect after a task. The process then returns two
 // kinds of garbage:
 //
 //   - Unreachable objects, which Go would keep until the heap has doubled.
-//   - Objects that the variables had at the last encoding. The records that find changes refer to
-//     them. After "u = next", these records keep the old u alive. Without them, the next store
-//     encodes everything.
+//   - Objects that the variables had at the last encoding. The records with which the process finds
+//     changes still refer to them: after "u = next", they keep the old u alive. Dropping the records
+//     frees these objects, but the next store must then encode everything.
 
 // keptChanges is the part of a Gauge for such a process.
 type keptChanges struct {
@@ -47,6 +47,7 @@ func (g *Gauge) Collect() {
 	}
 	g.measureExactly()
 	tolerated := g.stored/toleratedPart + toleratedBytes
+	// The stored form and the values together need about twice the stored size.
 	mayHaveOldObjects := g.Held() > 2*(g.stored+tolerated) && r.allocated-g.kept.since > tolerated
 	if mayHaveOldObjects && !g.kept.hasForgotten {
 		g.kept.forget()
