@@ -21,6 +21,6 @@ func (t *Token) FetchAuthority(ctx context.Context, addr string) ([]byte, error)
 		return nil, err
 	}
 	chain := c.(abruptConn).ConnectionState().PeerCertificates
-	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return KeyOf(c) == t.Authority }) // the handshake has found it
+	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return KeyOf(c) == t.Authority }) // the handshake has verified that it exists
 	return trustAnchor(chain[i])
 }

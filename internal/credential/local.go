@@ -15,19 +15,20 @@ const TrustFile = "trust.key"
 func SecretPath(dir string) string { return filepath.Join(dir, "secret") }
 
 // LocalSecret returns the token of the local farm whose nodes have their folders in dir. If the
-// farm is new or open, LocalSecret creates a secret, with which the nodes secure the farm. With
-// open, it returns nil instead.
+// farm is new, or open and so without tokens, LocalSecret creates a secret, with which the nodes
+// secure the farm. The parameter open asks for an open farm instead, and the result is then nil.
 func LocalSecret(dir string, open bool) (*Token, error) {
 	path := SecretPath(dir)
 	t, err := ReadFile(path)
 	node := filepath.Join(dir, "n1")
-	_, notSecured := os.Stat(filepath.Join(node, TrustFile))
+	_, trustErr := os.Stat(filepath.Join(node, TrustFile))
+	isSecured := trustErr == nil
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case open && notSecured == nil && !missing: // without a secret, "farm secure" has begun, and the user may need to finish it
+	case open && isSecured && !missing: // without a secret, "farm secure" has begun, and the user may need to finish it
 		return nil, fmt.Errorf("the farm in %s is secured, and cannot be opened again", dir)
 	case open:
 		return nil, nil
-	case missing && notSecured == nil:
+	case missing && isSecured:
 		return nil, fmt.Errorf(`%s is missing: restore it with "farm secret recover --data %s %[1]s"`, path, node)
 	case missing:
 		t = NewFounder()

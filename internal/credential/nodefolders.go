@@ -31,7 +31,7 @@ const (
 	memosAge = 5 * time.Second
 )
 
-// nodeMemo is the content of a memo. Its paths are real.
+// nodeMemo is the content of a memo. Its paths are absolute, and have no symbolic links.
 type nodeMemo struct {
 	Cluster string   `json:"cluster"`
 	Host    string   `json:"host"`
@@ -89,8 +89,8 @@ func mayCreate(path string) bool {
 	return disk.OwnerIsCaller(f)
 }
 
-// StoredPath returns the real path of a regular file or a folder, and otherwise "". A token can
-// come from a pipe.
+// StoredPath returns the absolute path of a regular file or a folder, without symbolic links. It
+// returns "" for anything else, such as the pipe from which a token can come.
 func StoredPath(path string) string {
 	if info, err := os.Stat(path); err != nil || !isStored(info) {
 		return ""
@@ -198,8 +198,9 @@ func pathsIn(memos []nodeMemo, cluster string) (p NodePaths) {
 	return NodePaths{slices.Compact(p.Own), slices.Compact(p.Others)}
 }
 
-// keys returns the paths of a memo without the folder of a local farm that may have the user's own
-// files too.
+// keys returns the paths of a memo that a worker hides. The folder of a local farm can have the
+// user's own files too, unless it is called .farm. For such a folder, keys returns only the secret
+// and the tokens in it.
 func (n nodeMemo) keys() []string {
 	paths := []string{n.Data}
 	for _, path := range n.Secrets {

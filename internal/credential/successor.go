@@ -20,8 +20,9 @@ type Successor struct {
 	err   error
 }
 
-// Record keeps the error of a call that has named the worker's farm. addr must be an address that
-// the user has given, and err must come from Channel.Explain.
+// Record takes the error of a call that was meant for the worker's farm, and checks whether another
+// farm has answered. addr must be an address that the user has given, and err must come from
+// Channel.Explain.
 func (s *Successor) Record(addr string, err error) {
 	if status.Code(err) != codes.FailedPrecondition && !errors.Is(err, ErrOtherFarm) && !errors.Is(err, ErrOpenFarm) {
 		return
