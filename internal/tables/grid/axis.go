@@ -203,7 +203,7 @@ func (a *Axis) addRange(text string) error {
 	}
 	distance := new(big.Int).Sub(last.scaled(maxDigits), first.scaled(maxDigits))
 	stride := step.scaled(maxDigits)
-	if stride.Sign() == 0 || stride.Sign() < 0 && distance.Sign() > 0 {
+	if stride.Sign() == 0 || (stride.Sign() < 0 && distance.Sign() > 0) {
 		return fmt.Errorf("has the range %s, whose step never reaches its end; the form is FIRST..LAST..STEP", text)
 	}
 	steps := new(big.Int).Quo(distance, stride)

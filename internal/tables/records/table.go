@@ -531,7 +531,7 @@ func (b *tableReader) omits(r *row, i int) bool {
 // the shorter ones end in empty cells.
 func (b *tableReader) appendList(out []byte, r *row) []byte {
 	n := len(r.cells)
-	for b.numbered && (b.header > 0 || b.hasStoredNames) && n > 0 && (r.cells[n-1] == Cell{} || n == 1 && r.empty() && !b.typ.Elem.isText()) {
+	for b.numbered && (b.header > 0 || b.hasStoredNames) && n > 0 && (r.cells[n-1] == Cell{} || (n == 1 && r.empty() && !b.typ.Elem.isText())) {
 		n--
 	}
 	out = append(out, '[')

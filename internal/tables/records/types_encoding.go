@@ -7,9 +7,10 @@ import (
 	"go/types"
 )
 
-// A node of the farm describes the parameters of a function for clients that have no compiler. The encoding is
-// a JSON list of encodedType, of which the first is the type itself. Clients and nodes of different
-// versions exchange it, so its keys and the numbers of Kind and jsonMethod must keep their meaning.
+// A node of the farm describes the parameters of a function for clients that have no compiler. The
+// encoding is a JSON list of encodedType, of which the first is the type itself. Clients and nodes
+// of different versions exchange it, so its keys and the numbers of Kind and jsonMethod must keep
+// their meaning.
 
 // MaxEncodedType is the greatest size of an encoded Type, in bytes.
 const MaxEncodedType = 512 << 10

@@ -8,8 +8,8 @@ import "runtime/debug"
 //
 //   - Unreachable objects, which Go would keep until the heap has doubled.
 //   - Objects that the variables had at the last encoding. The records with which the process finds
-//     changes still refer to them: after "u = next", they keep the old u alive. Dropping the records
-//     frees these objects, but the next store must then encode everything.
+//     changes still refer to them: after "u = next", they keep the old u alive. Dropping the
+//     records frees these objects, but the next store must then encode everything.
 
 // keptChanges is the part of a Gauge for such a process.
 type keptChanges struct {

@@ -6,12 +6,13 @@ package openfiles
 // Least is the smallest limit with which a node works, not counting the segments of its log.
 const Least = 512
 
-// Numbers of connections that a high limit permits.
+// Numbers of connections that a high limit permits. A connection is a stranger until the node has
+// checked it and admitted it to the server behind the port.
 const (
 	MaxWeb        = 512  // at the HTTP port
-	MaxStrangers  = 128  // not yet authenticated, at each other port
+	MaxStrangers  = 128  // not yet admitted, at each other port
 	MaxHandshakes = 2048 // likewise at the API port, where many callers arrive at once
-	MaxPeers      = 256  // authenticated ones at the raft port; each peer needs about four
+	MaxPeers      = 256  // admitted ones at the raft port; each peer needs about four
 	MaxRelays     = 4096 // to the leader, for workers that cannot reach it
 )
 
@@ -62,13 +63,13 @@ type Limit int
 // Web returns the greatest number of connections at the HTTP port.
 func (l Limit) Web() int { return l.share(8, MaxWeb) }
 
-// Strangers returns the greatest number of connections at one port that are not yet authenticated.
+// Strangers returns the greatest number of connections at one port that are not yet admitted.
 func (l Limit) Strangers() int { return l.share(8, MaxStrangers) }
 
 // Handshakes is like Strangers, for the API port. These connections are part of Needs.Connections.
 func (l Limit) Handshakes() int { return l.share(8, MaxHandshakes) }
 
-// Peers returns the greatest number of authenticated connections at the raft port.
+// Peers returns the greatest number of admitted connections at the raft port.
 func (l Limit) Peers() int { return l.share(16, MaxPeers) }
 
 // Relays returns the greatest number of connections that a node opens to the leader for workers.
