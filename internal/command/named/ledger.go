@@ -29,7 +29,7 @@ type ledger struct {
 	Files    map[string]*entry // by path
 	Listed   map[string]int64  // for each known folder: when a look has last recorded all its entries, or 0
 	Visits   []visitRecord     // the oldest first
-	Steps    map[commandID]commandHistory
+	Steps    map[commandID]step
 	Complete int64 // time of the last look that has reached its end
 
 	written os.FileInfo // of its file after the last write; can be nil
@@ -65,7 +65,7 @@ func (r visitRecord) isIdle() bool { return r.End == r.Start }
 func (r visitRecord) ranAt(at int64) bool { return r.Start < at && at <= r.End }
 
 // step describes all jobs with one command line, such as one stage of a pipeline.
-type commandHistory struct {
+type step struct {
 	LastJob string
 	Ended   int64    // when the client of that job has left
 	Wide    []string // the folders and patterns that it names, and that have too many files to follow
@@ -89,7 +89,7 @@ func lockLedger() (unlock func()) {
 // readLedger returns the ledger of the current folder, or an empty one.
 func readLedger() *ledger {
 	empty := func() *ledger {
-		return &ledger{Files: map[string]*entry{}, Listed: map[string]int64{}, Steps: map[commandID]commandHistory{}}
+		return &ledger{Files: map[string]*entry{}, Listed: map[string]int64{}, Steps: map[commandID]step{}}
 	}
 	l := empty()
 	if gob.NewDecoder(bytes.NewReader(ledgerCache().Read(ledgerKey()))).Decode(l) != nil {
@@ -106,7 +106,7 @@ func (l *ledger) write() {
 		middle := l.Visits[maxVisits/2].Start
 		l.Visits = slices.DeleteFunc(l.Visits, func(job visitRecord) bool { return job.isIdle() && job.Start < middle })
 		l.Visits = l.Visits[max(len(l.Visits)-maxVisits, 0):]
-		maps.DeleteFunc(l.Steps, func(_ commandID, s commandHistory) bool { return s.Ended < l.Visits[0].Start })
+		maps.DeleteFunc(l.Steps, func(_ commandID, s step) bool { return s.Ended < l.Visits[0].Start })
 	}
 	if len(l.Files)+len(l.Listed) > 3*maxSurveyed {
 		maps.DeleteFunc(l.Files, func(_ string, e *entry) bool { return e.Stamp == 0 })

@@ -314,7 +314,7 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note
 	if lost := v.lostOutput(v.ledger.Steps[v.record.Command].Ended); lost != "" && tookResults && v.here {
 		note = fmt.Sprintf("farm does not restore the output %.200q, which has been edited or removed, because the command line does not name it", lost)
 	}
-	v.ledger.Steps[v.record.Command] = commandHistory{LastJob: job.Id, Ended: now, Wide: v.wide}
+	v.ledger.Steps[v.record.Command] = step{LastJob: job.Id, Ended: now, Wide: v.wide}
 	v.ledger.write()
 	return note
 }
