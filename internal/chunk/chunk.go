@@ -23,8 +23,9 @@ const (
 	MaxBytes = 512 << 10
 )
 
-// Chunks that begin after FineBytes of a value are longer: on average 32 KiB more than
-// coarseMinBytes. So the manifest of the largest bundle fits into a log entry and a message.
+// After the first FineBytes of a value, chunks are longer: on average 32 KiB more than
+// coarseMinBytes. That keeps the manifest of the largest bundle small enough for a log entry and a
+// message.
 const (
 	FineBytes      = 1<<30 + 32<<20
 	coarseMinBytes = 384 << 10
@@ -104,13 +105,14 @@ const (
 	// larger, the largest ones are stored in chunks too, down to SmallBytes.
 	EntryBytes = 512 << 10
 	SmallBytes = 2 << 10
-	// CrowdedBytes is the maximum total size of the values of a namespace that are not in
-	// chunks. Beyond it, all values from SmallBytes on are stored in chunks.
+	// CrowdedBytes is the maximum total size of the values of a namespace that are not in chunks.
+	// Above that total, every value of at least SmallBytes is stored in chunks.
 	CrowdedBytes = 16 << 20
 )
 
-// SelectChunked reports which values of a delta must be stored in chunks. whole is the
-// total size of the values in the namespace that are not in chunks.
+// SelectChunked reports which values of a delta, the changes that one task makes to a namespace,
+// must be stored in chunks. The parameter whole is the total size of the values in the namespace
+// that are not in chunks.
 func SelectChunked(sizes []int, whole uint64) []bool {
 	in := make([]bool, len(sizes))
 	order := make([]int, len(sizes))
@@ -137,11 +139,11 @@ func SelectChunked(sizes []int, whole uint64) []bool {
 // windowBytes is the number of bytes on which the rolling hash depends.
 const windowBytes = 64
 
-// rule determines the length of a chunk. The chunk ends after least bytes as soon as the rolling
-// hash is below a number.
+// A rule determines the length of a chunk, by content-defined chunking with a gear hash. The chunk
+// ends at the first byte after the minimum length at which the rolling hash is under the threshold.
 type rule struct {
-	least, most int
-	below       uint64
+	least, most int    // minimum and maximum length
+	below       uint64 // the threshold
 }
 
 // ruleAt returns the rule of Cut for a chunk that begins at an offset in its value.
@@ -164,8 +166,8 @@ func (r rule) length(b []byte) int {
 	return r.least + findEnd(b[r.least:min(len(b), r.most)], sum, r.below)
 }
 
-// findEnd continues the rolling hash until it is below a number, and returns how many bytes it has
-// added.
+// findEnd adds bytes of b to the rolling hash sum until it is under the threshold below. It returns
+// how many bytes it has added.
 func findEnd(b []byte, sum, below uint64) int {
 	i := 0
 	for ; i+4 <= len(b); i += 4 { // four bytes at a time, whose sums do not wait for each other

@@ -2,16 +2,16 @@ package chunk
 
 import "iter"
 
-// Cutting is a way to cut the item of a variable. Readers take chunks of any size, so they need not
-// know it.
+// Cutting is a way to cut an item, the stored bytes of a variable, into chunks. Readers take chunks
+// of any size, so they need not know the cutting.
 //
-// Each chunk costs a file, a sync and some links, so a new variable should have few. Each change
-// stores the chunks that it touches, so a variable that changes in small steps should have short
-// ones. Long gives a new variable long chunks, and a worker divides a chunk when a small change
-// first touches it.
+// Each chunk costs a file, a sync and some links, so a new variable should have few chunks. Each
+// change stores the chunks that it touches, so a variable that changes in small steps should have
+// short chunks. Long gives a new variable long chunks, and a worker divides a chunk when a small
+// change first touches it.
 //
-// Other values always get the chunks of Cut. Their manifests identify them, for example when a job
-// reuses results.
+// Values other than variables always get the chunks of Cut, because their manifests identify them,
+// for example when a job reuses results.
 type Cutting uint8
 
 const (
@@ -26,8 +26,8 @@ const LongLevel = 12
 
 // Sizes of the chunks of Long, in bytes. The content determines their ends.
 const (
-	// The first chunk of a variable passes through the log, and is rewritten whenever a length at
-	// the start of the item changes. It ends on average 4 KiB after MinFirstBytes.
+	// The first chunk of a variable passes through the Raft log, and is rewritten whenever a length
+	// at the start of the item changes. It ends on average 4 KiB after MinFirstBytes.
 	MinFirstBytes = 64 << 10
 	MaxFirstBytes = 96 << 10
 

@@ -2,12 +2,14 @@ package chunk
 
 import "slices"
 
-// Salt begins each chunk of a value that no other value may share. The farm removes a chunk with
-// its last reference, so a short use of equal chunks would take them from a client that has just
-// uploaded them.
+// A Salt is a prefix for each chunk of a value, which keeps the value from sharing chunks with
+// other values. It is for values that live only briefly. The farm removes a chunk with its last
+// reference, so the end of such a value could otherwise remove an equal chunk that a client has
+// just uploaded and not yet used.
 type Salt [16]byte
 
-// saltedBytes is the size of all salted chunks but the last. It is small enough for the log.
+// saltedBytes is the size of all salted chunks but the last. Such a chunk is small enough to travel
+// in the Raft log.
 const saltedBytes = MinBytes - 1
 
 // Split returns the salted chunks of a value, and their manifest.

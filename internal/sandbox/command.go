@@ -12,8 +12,9 @@ type CommandRules struct {
 	// Work contains the folders of tasks. It is like Hidden, except for Command.Folders.
 	Work []string
 	// Conceal also hides the names and sockets in Hidden, where the system permits mounts. It
-	// matters only for a member of a project's group, who otherwise gets no mounts, because
-	// commands in a user namespace know only the first group.
+	// matters only if the user has a supplementary group, such as that of a project. Mounts need a
+	// user namespace, in which commands know only the primary group, so without Conceal the
+	// commands of such a user mostly run without mounts.
 	Conceal bool
 	Grants  Grants // all that the worker offers; no command can change the folders for reading
 	// Plain runs the commands without the sandbox. The other fields then have no effect.
@@ -53,12 +54,13 @@ type Linger struct {
 	Most time.Duration // and at the latest after this one
 
 	// If the first process has died of the signal Warning, the others may be saving their state.
-	// They then get at least Warned.
+	// They then get at least the time in Warned.
 	Warning syscall.Signal
 	Warned  time.Duration
 }
 
-// first returns the first period after the first process has ended with a status.
+// first returns how long the other processes get at first, after the first process has ended with
+// the given status.
 func (l Linger) first(status syscall.WaitStatus) time.Duration {
 	if status.Signaled() && status.Signal() == l.Warning {
 		return max(l.Idle, l.Warned)
@@ -66,8 +68,8 @@ func (l Linger) first(status syscall.WaitStatus) time.Duration {
 	return l.Idle
 }
 
-// Binding describes the CPUs to which a process has bound itself. The zero value means that it can
-// use all CPUs of the worker.
+// Binding describes the CPU affinity that a process has set for itself. The zero value means that
+// it can use all CPUs of the worker.
 type Binding struct {
 	First int // the lowest number
 	CPUs  int // how many they are

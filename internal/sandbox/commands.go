@@ -20,7 +20,7 @@ func CheckCommands() error { return checkCommands() }
 
 var checkCommands = sync.OnceValue(func() error { return tryPair(protection{}) })
 
-// tryPair starts and ends a pair.
+// tryPair starts and ends a guard and a supervisor, to learn whether the system permits that.
 func tryPair(protected protection) error {
 	p, err := startPair(protected)
 	if err == nil {
@@ -60,7 +60,8 @@ func NewCommands(rules CommandRules) *Commands {
 	return c
 }
 
-// protection resolves the paths, and decides which of them mounts can cover.
+// protection resolves the protected paths, and divides them between mounts and Landlock. If the
+// parameter mounts is true, mounts cover the paths that exist and contain no work folder.
 func (c *Commands) protection(mounts bool) (p protection) {
 	for _, path := range c.work {
 		p.Hidden = append(p.Hidden, realPath(path))
@@ -79,6 +80,7 @@ func (c *Commands) protection(mounts bool) (p protection) {
 	}
 	sort(slices.Concat(c.hidden, existing(c.foundHidden(mounts)), disks()), &p.CoveredHidden, &p.Hidden)
 	sort(c.readOnly, &p.CoveredReadOnly, &p.ReadOnly)
+	// confine.Cover needs a hidden folder.
 	if mounts && len(p.CoveredHidden) == 0 {
 		return c.protection(false)
 	}
@@ -99,8 +101,8 @@ func disks() (paths []string) {
 	return paths
 }
 
-// inodes returns the files that the protected paths name now. A supervisor protects only those that
-// it knows.
+// inodes returns the inodes that the protected paths have now. A supervisor protects only the files
+// that existed at its start, so it cannot be reused after one of them was replaced.
 func (c *Commands) inodes() (found []uint64) {
 	for _, path := range slices.Concat(c.hidden, c.readOnly, c.foundHidden(!c.noMounts.Load())) {
 		found = append(found, inodeOf(path))
@@ -158,8 +160,8 @@ func (p *pair) close() {
 	_ = p.guard.Wait() // its status does not matter
 }
 
-// abandon gives up a pair whose command has a survivor. A guard in the sandbox stays, and keeps
-// killing it.
+// abandon gives up a pair whose command has left a process that survives SIGKILL. In the sandbox,
+// the guard stays and keeps trying to kill that process.
 func (p *pair) abandon() {
 	if p.protected.Plain {
 		_ = p.guard.Process.Kill()
@@ -167,7 +169,8 @@ func (p *pair) abandon() {
 	go p.close()
 }
 
-// take returns an idle or a new pair.
+// take returns an idle pair whose protection is still right, or else a new pair. It prefers the
+// pair whose last command had the folder with the given inode.
 func (c *Commands) take(folder uint64, mounts bool, settings []settingsFile) (*pair, error) {
 	inodes := c.inodes()
 	for p := c.takeIdle(folder); p != nil; p = c.takeIdle(folder) {
@@ -191,6 +194,7 @@ func (c *Commands) take(folder uint64, mounts bool, settings []settingsFile) (*p
 	if err != nil && !slices.Equal(inodes, c.inodes()) { // a path has vanished before its mount
 		return c.take(folder, mounts, settings)
 	}
+	// The system may refuse mounts. If a pair without them starts, later pairs do not try.
 	if err != nil && mounts {
 		p, err = startPair(c.protection(false))
 		c.noMounts.Store(err == nil)
@@ -343,7 +347,8 @@ func (t *Tree) follow(c *Commands, name string) {
 	}
 }
 
-// tell sends an order once. So few small messages always fit into the link.
+// tell sends an order to the supervisor, unless *sent shows that it has gone out before. With each
+// order sent only once, the socket buffer cannot fill up, so tell never blocks.
 func (t *Tree) tell(sent *bool, o order) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -31,7 +31,9 @@ func confineGuard(protected protection) error {
 	return confine.EnterSupervision(protected.MaxLandlock)
 }
 
-// confinedStarter starts commands in the sandbox.
+// confinedStarter starts commands in the sandbox. Landlock and seccomp confine a thread, and its
+// children inherit that. So the starter keeps one confined thread, and replaces it when a command
+// needs other rules.
 type confinedStarter struct {
 	family     descendants
 	protected  protection
@@ -47,7 +49,8 @@ func confineSupervisor(protected protection) (family, starter, error) {
 	s.rules = confine.CommandRules{Hidden: s.protected.Hidden, ReadOnly: s.protected.ReadOnly, MaxLandlock: s.protected.MaxLandlock}
 	var err error
 	s.family, err = newDescendants()
-	// A command shares its rules with the thread that starts it, and could otherwise trace that.
+	// A command is in the Landlock domain of the thread that starts it, and could trace that thread
+	// if this process were dumpable.
 	err = errors.Join(err, unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0), s.newThread(confine.Access{}))
 	return s.family, s, err
 }

@@ -12,6 +12,9 @@ import (
 	"farm/internal/sandbox/procfs"
 )
 
+// A deleted file takes disk space as long as a process has it open or mapped, but no walk of a
+// folder finds it. This file measures such files through /proc.
+
 // deletedSuffix ends the path of a file without a name.
 const deletedSuffix = " (deleted)"
 

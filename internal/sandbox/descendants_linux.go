@@ -19,7 +19,8 @@ import (
 // process inherits all orphans among them, so none is left when it has no child.
 //
 // In the sandbox, its methods run on a thread that confine.EnterSupervision has confined. A recent
-// kernel then refuses every signal to a stranger, which also makes the search fast.
+// kernel then refuses every signal to a process outside the family (a stranger), which also makes
+// the search fast.
 type descendants struct{ head int }
 
 func newDescendants() (descendants, error) {
@@ -42,8 +43,8 @@ func (f descendants) has(pid int) bool {
 	return false
 }
 
-// climb follows the parents of a process. It returns whether they lead to the head, and otherwise
-// the last one.
+// climb follows the parents of a process. It returns whether they lead to the head of the family,
+// and the last process that it has examined.
 func (f descendants) climb(pid int) (found bool, last int) {
 	for range MaxProcesses {
 		// This test also works for a child that /proc hides.
@@ -134,7 +135,8 @@ func (f descendants) kill(pid int) {
 	}
 }
 
-// killAll implements family.
+// killAll implements family. Besides the processes that /proc lists, it tries the newest IDs, and
+// now and then all IDs.
 func (f descendants) killAll(round int) {
 	const (
 		newest      = 32 // a process that keeps moving to a new ID has one of the newest

@@ -10,12 +10,18 @@
 //
 //	worker ── guard ── supervisor ── command ── its descendants
 //
-// The supervisor starts one command after the other, measures it, and ends all its processes. It
-// also does so when the worker dies. The guard does the same when the supervisor dies.
+// A guard and its supervisor are a pair. The worker talks to them over a link, a Unix socket. The
+// supervisor starts one command after the other, measures it, and ends all its processes. It also
+// does so when the worker dies. The guard does the same when the supervisor dies.
 //
-// Both can also run plain, which means without any confinement. A plain command needs only the
-// calls of POSIX, so it also runs on other systems than Linux. The build tag "portable" leaves out
-// the calls of Linux, for tests.
+// Programs and commands can also run plain, which means without any confinement. A plain command
+// needs only the calls of POSIX, so it also runs on other systems than Linux. The build tag
+// "portable" leaves out the calls of Linux, for tests.
+//
+// The sandbox of a command uses Landlock, a seccomp filter and, where the system permits, mounts
+// that cover hidden paths. The filter passes some system calls to a broker outside the sandbox
+// (package confine). A grant gives a task access to a further folder or to the network. A real path
+// is an absolute path without symbolic links.
 //
 // A [Witness] shows whether somebody has signalled all processes of the worker.
 //

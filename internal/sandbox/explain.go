@@ -14,9 +14,10 @@ import (
 	"farm/internal/sandbox/confine"
 )
 
-// This file tells users where the sandbox has changed what a command does. The broker knows its own
-// answers. But the kernel reports a denial of Landlock only to the command, so the only trace of
-// that is the command's message.
+// This file tells users where the sandbox has changed what a command does. The broker, which
+// answers some system calls for the command, records where it deviates from the kernel. But the
+// kernel reports a denial of Landlock only to the command, so the only trace of that is the
+// command's message.
 
 // deviationTexts describes the bits of confine.Deviations that always matter.
 var deviationTexts = []struct {
@@ -86,9 +87,9 @@ func (t *Tree) Explain(messages string) (notes []string) {
 	return []string{mayBeCause + generalRules()}
 }
 
-// Outdated returns an error if a mount has taken a folder from the command, and the command seems
-// to have missed it. The next command can reach that folder. The arguments and conditions are those
-// of Explain.
+// Outdated returns an error if a file system was mounted on a folder while the command ran, and the
+// command has failed or reported a denial. Such a mount ends the folder's Landlock rule. The next
+// command can reach that folder. The arguments and conditions are those of Explain.
 func (t *Tree) Outdated(messages string) error {
 	if t.last.Remounted == "" || t.exit.Code == 0 && lastDenial(messages) == "" {
 		return nil
@@ -147,6 +148,8 @@ func (c confinement) ruleAt(path string) string {
 		}
 	}
 	folder := filepath.Dir(path)
+	// Landlock needs a rule for each entry of a folder above a protected path, and the sandbox can
+	// make none if it cannot list that folder.
 	for _, way := range confine.Ways(slices.Concat(c.access.ReadOnly, c.ReadOnly, c.Hidden)) {
 		if confine.Within(folder, way) && unix.Access(way, unix.R_OK) != nil && unix.Access(path, unix.R_OK) == nil {
 			return "it cannot list " + way + ", so commands reach only granted folders there: use --grant and --use"

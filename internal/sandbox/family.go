@@ -21,8 +21,8 @@ type family interface {
 	empty(count counter) bool
 	// awaitEmpty waits until no process is left.
 	awaitEmpty(count counter)
-	// sample measures the processes. A memory up to exactAbove may count shared pages several
-	// times.
+	// sample measures the processes. The memory may count shared pages several times, unless it
+	// exceeds the parameter exactAbove.
 	sample(folders []string, exactAbove int64) sample
 }
 
@@ -41,8 +41,8 @@ type sample struct {
 // killTimeout lets tests shorten KillTimeout.
 var killTimeout = KillTimeout
 
-// killUntil kills the family until gone is closed. It returns false if patience has passed before;
-// 0 means no limit.
+// killUntil kills the family until the channel gone is closed. It returns false if that takes
+// longer than the timeout patience; 0 means no limit.
 func killUntil(f family, gone <-chan struct{}, patience time.Duration) bool {
 	const longestPause = time.Second
 	began := time.Now()

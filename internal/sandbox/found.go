@@ -7,15 +7,17 @@ import (
 
 // This file has the rules for hidden paths that a worker finds while it runs.
 
-// foundPaths are the arguments of HideFound, and those of them that no other rule hides.
+// foundPaths are the paths that HideFound has received.
 type foundPaths struct {
-	own, others         []string
-	required, ifCovered []string
+	own, others []string // the arguments of HideFound
+	required    []string // those in own that no other rule hides
+	ifCovered   []string // those in others that no other rule hides; only mounts hide them
 }
 
-// HideFound replaces the real paths that later commands cannot reach besides CommandRules.Hidden.
-// Paths that do not exist have no effect. The others are hidden only where mounts cover them,
-// because no folder above them loses a right then.
+// HideFound sets the real paths that later commands cannot reach besides CommandRules.Hidden. Paths
+// that do not exist have no effect. The paths in own are always hidden. The paths in others are
+// hidden only where mounts cover them, because Landlock would also keep commands from creating
+// entries in the folders above them.
 func (c *Commands) HideFound(own, others []string) {
 	if old := c.found.Load(); old != nil && slices.Equal(old.own, own) && slices.Equal(old.others, others) {
 		return

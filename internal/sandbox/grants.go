@@ -103,9 +103,10 @@ func (gs Grants) folders(access kinds.Access) (paths []string) {
 	return paths
 }
 
-// access returns the access of a command that has asked for some of these grants. It cannot change
-// a folder that the worker offers for reading, or that it has asked for in this way, except in a
-// folder that it has asked to write.
+// access returns the access of a command that has asked for some of these grants. A folder is
+// read-only if the worker offers it for reading or the command has asked to read it, unless it lies
+// in a folder that the command has asked to write. The parameter own has the command's private
+// folders.
 func (gs Grants) access(own []string, asked Grants) confine.Access {
 	read, write := asked.folders(kinds.Read), asked.folders(kinds.Write)
 	a := confine.Access{Own: own, Granted: slices.Concat(read, write), Writable: write}

@@ -16,11 +16,11 @@ type protection struct {
 	Hidden, ReadOnly []string // for Landlock
 	// The guard covers these with mounts.
 	CoveredHidden, CoveredReadOnly []string
-	Copied                         []string // files that the guard covers with copies of its own, see sshsettings.go
-	MaxLandlock                    int
+	Copied                         []string // files that the guard covers with copies that the user owns: settings of ssh
+	MaxLandlock                    int      // for tests: the highest version of Landlock to use; 0: any
 
 	Plain    bool          // the commands run without the sandbox, so the fields above have no effect
-	Patience time.Duration // see killUntil
+	Patience time.Duration // how long to keep killing processes; 0: no limit
 }
 
 // hasUserNamespace reports whether the commands know only their own user and group.
@@ -82,7 +82,7 @@ func guard(fd int) {
 		f.awaitEmpty(ignore)
 	}()
 	if !protected.Plain {
-		protected.Patience = 0 // a stranger's process must not outlast its guard
+		protected.Patience = 0 // an untrusted process must not outlast its guard
 	}
 	f.terminate()
 	select {

@@ -7,7 +7,8 @@ import (
 	"farm/internal/sandbox/confine"
 )
 
-// This file has the rules for a command with a working directory that is not its own.
+// This file has the rules for a command whose working directory is a folder of the user, and not
+// one of its private folders.
 
 // Hides returns the hidden path that contains a path, or "".
 func (c *Commands) Hides(path string) string {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// link carries values and descriptors between two of farm's own processes. One goroutine can
-// receive.
+// link is a Unix socket that carries gob values and descriptors between two of farm's own
+// processes. Only one goroutine may receive.
 type link struct {
 	file     *os.File
 	raw      syscall.RawConn

@@ -9,9 +9,11 @@ import (
 	"farm/internal/sandbox/confine"
 )
 
-// Mounts leave the folders above protected paths usable, but unless the user is root they need a
-// user namespace, in which files lose their groups. So the member of a project's group gets them
-// only for a command that would be denied without them.
+// This file decides whether mounts or Landlock hide paths from a command. With Landlock, the
+// command cannot create entries in the folders above a protected path. Mounts leave these folders
+// usable, but unless the user is root they need a user namespace, in which the user's supplementary
+// groups are unknown. So a user who is in the group of a project gets mounts only for a command
+// that would be denied without them.
 
 const (
 	// firstProjectGroup is the lowest ID that Linux distributions give to a group of people. Those
@@ -28,8 +30,8 @@ func hasProjectGroup() bool {
 	return err != nil || slices.ContainsFunc(groups, func(id int) bool { return id >= firstProjectGroup && id != os.Getegid() })
 }
 
-// wantsMounts reports whether mounts are better for a command. A wrong no ends in a denial, which
-// Explain describes.
+// wantsMounts reports whether mounts are better for a command. If it wrongly returns false, the
+// command gets a denial, which Explain describes.
 func (c *Commands) wantsMounts(cmd Command) bool {
 	switch {
 	case c.plain || c.noMounts.Load():

@@ -101,8 +101,8 @@ func StartProgram(spec Program) (*Process, error) {
 	return p, nil
 }
 
-// live starts the launcher, and reaps it or the program. The kernel kills the process when this
-// thread ends.
+// live starts the launcher, and reaps that process, which becomes the program. The kernel kills the
+// process when this thread ends.
 func (p *Process) live(started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -170,7 +170,8 @@ func (p *Process) awaitKill(patience time.Duration) {
 	close(p.done)
 }
 
-// launch takes the launcher through its steps.
+// launch sends the launcher its order, and waits for two answers: that the launcher has confined
+// itself, and that it has become the program. The second success shows as the end of the link.
 func (p *Process) launch(l *link, spec Program, rules confine.ProgramRules) (err error) {
 	confine.LowerPriority(p.cmd.Process)
 	order := launcher.Order{Executable: spec.Path, Folder: rules.Write[0], Args: spec.Args, Env: spec.Env, Plain: p.plain, Limits: p.kernelLimits()}
@@ -202,7 +203,8 @@ func (p *Process) launch(l *link, spec Program, rules confine.ProgramRules) (err
 	return fault(answer).err(spec.Path)
 }
 
-// startBroker serves the listener that the launcher has sent.
+// startBroker starts the broker, which decides the system calls that the program's seccomp filter
+// passes on. They arrive at the listener, a descriptor that the launcher has sent.
 func (p *Process) startBroker(l *link) error {
 	listener := l.take()
 	if listener < 0 {
@@ -252,7 +254,7 @@ func (p *Process) setFirstLimits() error {
 	return setLimits(p.Pid(), p.kernelLimits())
 }
 
-// SetLimits replaces the limits of the program. It keeps the memory that it has mapped.
+// SetLimits replaces the limits of the program. The program keeps the memory that it has mapped.
 func (p *Process) SetLimits(l Limits) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,8 +12,9 @@ import (
 	"farm/internal/sandbox/role"
 )
 
-// The roles in which the sandbox starts this binary. Each is also the name of its process. The
-// names lack the word farm, so that whoever kills farm by its name leaves those that clean up.
+// The sandbox starts this binary again for its helper processes. A role tells the new process which
+// helper to be, and is also its name. The names lack the word farm, so that whoever kills farm by
+// its name leaves those that clean up.
 const (
 	guardRole      = "task-guard"
 	supervisorRole = "task-supervisor"
@@ -39,7 +40,7 @@ func roleCommand(name string, attr *syscall.SysProcAttr, files ...*os.File) *exe
 		Env: []string{role.LinkVariable + "=" + strconv.Itoa(2+len(files)), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"}}
 }
 
-// fault is an error in a message. The zero value means success.
+// fault is an error in a form that can cross a link. The zero value means success.
 type fault struct {
 	Text  string        // of a fault of the sandbox
 	Cause syscall.Errno // of that fault; 0 if it has none

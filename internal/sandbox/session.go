@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// session is the family for systems without a subreaper. It has the processes in the session of the
-// guard, and their descendants. So it loses a process that has started a session of its own, once
-// the parent of that has ended.
+// session is the family, the set of a command's processes, on systems without Linux's subreapers.
+// It has the processes in the session of the guard, and their descendants. So it loses a process
+// that has started a session of its own, once the parent of that has ended.
 //
 // It needs only the calls of POSIX and the program ps.
 type session struct{ id int }

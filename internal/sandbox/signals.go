@@ -32,8 +32,9 @@ func (set Signals) All() iter.Seq[syscall.Signal] {
 }
 
 // expects reports whether a process with this set of handlers is prepared for a signal. A bash with
-// a trap for EXIT catches each deadly signal, but only to clean up before it dies. It catches
-// SIGVTALRM, and unlike the runtime of Go not SIGURG.
+// a trap for EXIT is not: it catches each deadly signal, but only to clean up before it dies. Such
+// a bash is recognized by its handler for SIGVTALRM. A Go program catches that signal too, but also
+// SIGURG.
 func (set Signals) expects(s syscall.Signal) bool {
 	onlyCleansUp := set.Has(syscall.SIGVTALRM) && !set.Has(syscall.SIGURG)
 	return set.Has(s) && !onlyCleansUp

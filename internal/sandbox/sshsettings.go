@@ -39,8 +39,9 @@ type settingsSearch struct {
 	found   []settingsFile // the files of owner that ssh would check and accept
 }
 
-// rootsSSHSettings returns the files of root whose owner ssh checks: with the usual settings, and
-// with those of an option -F in the command.
+// rootsSSHSettings returns the configuration files that belong to root and whose owner ssh checks.
+// It follows the includes of the default configuration, and of each file that the command names
+// with -F.
 func (c *Commands) rootsSSHSettings(cmd Command) []settingsFile {
 	s := settingsSearch{home: os.Getenv("HOME"), isShown: func(path string) bool { return c.Hides(path) == "" }}
 	userFolder := filepath.Join(s.home, ".ssh")

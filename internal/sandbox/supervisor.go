@@ -45,7 +45,7 @@ type run struct {
 	Access             confine.Access
 }
 
-// news is a message of a supervisor about its command.
+// news is a status message of a supervisor about its command.
 type news struct {
 	Usage       Usage
 	HiddenBytes int64
@@ -73,8 +73,8 @@ const (
 
 var limitErrors = [...]error{memoryLimit: ErrMemory, processLimit: ErrProcesses, killLimit: ErrSurvivor}
 
-// keepStarter is the time for which an idle supervisor keeps its starter, whose rules keep deleted
-// files on the disk.
+// keepStarter is the time for which an idle supervisor keeps its confined thread for the next
+// command. The time is short, because the thread's Landlock rules keep deleted files on the disk.
 const keepStarter = time.Second
 
 // starter starts the commands of a supervisor.
@@ -185,6 +185,10 @@ type running struct {
 }
 
 // run runs a command and reports its end. It returns false if the supervisor must end.
+//
+// To stop a command, it sends SIGTERM, and SIGKILL when the timer grace fires. If the first process
+// ends before the others, the timer patience checks periodically whether they still work, and stops
+// them once they are idle or Linger.Most has passed.
 func (s *supervisor) run(o order) (goOn bool) {
 	r := &running{run: o.Run, family: s.family, output: o.output, lock: o.lock, input: o.input,
 		started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
@@ -275,7 +279,7 @@ func (r *running) warn(o order) bool {
 	}
 }
 
-// remainder has the times of the processes that a command has left.
+// remainder tracks the activity of the processes that outlive the first process of a command.
 type remainder struct {
 	Linger
 	since   time.Time
@@ -288,7 +292,7 @@ type remainder struct {
 // daemon leaves it.
 type group struct {
 	written int64 // bytes that its present members have written
-	pauses  bool  // a member waits for its sleep, and then goes on
+	pauses  bool  // a member waits for a child "sleep", so it will go on
 }
 
 func groupOf(leader int) (g group) {
@@ -306,8 +310,8 @@ func groupOf(leader int) (g group) {
 	return g
 }
 
-// extend returns the end of a further period for processes that have computed, written or paused in
-// the last one, and otherwise nil.
+// extend returns a timer for a further period if the processes have computed, written or paused in
+// the last period and have time left. Otherwise it returns nil.
 func (m *remainder) extend(cpu time.Duration, g group) <-chan time.Time {
 	const workShare = 20 // a server that only polls uses less than this part of the time
 	left := m.Most - time.Since(m.since)
@@ -436,9 +440,9 @@ func (r *running) candidates() (paths []string) {
 	return paths
 }
 
-// emptyLater returns a function that frees the disk of the folders of a dead worker. It leaves
-// alone any folders that a new worker has created under the same names. That worker also removes
-// what remains.
+// emptyLater opens the folders of a command whose worker has died, and returns a function that
+// removes them. Because they are opened first, it leaves alone any folders that a new worker has
+// created under the same names. That worker also removes what remains.
 func emptyLater(folders []string) func() {
 	var roots []*os.Root
 	for _, folder := range folders {

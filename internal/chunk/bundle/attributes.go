@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Attributes are the permissions of a file and its place in the order of the modification times. A
-// bundle never has the times themselves, so touching a file changes the bundle only if it changes
-// that order.
+// Attributes are the permissions of a file and its rank in the order of the modification times. For
+// example, files from 9:00, 9:00 and 11:30 have the ranks 0, 0 and 1. A bundle never has the times
+// themselves, so touching a file changes the bundle only if it changes that order.
 //
-// If any entry has attributes, the bundle has the second format.
+// If any entry has attributes, the bundle is written in the second version of the format.
 type Attributes struct {
 	Mode fs.FileMode // permissions, which include reading for the owner; 0: the usual ones of the kind
 	Rank uint32      // number of different times in the bundle before that of the file
@@ -27,15 +27,15 @@ func (k Kind) UsualMode() fs.FileMode {
 // ModeOf returns the part of a file's mode that a bundle can have.
 func ModeOf(mode fs.FileMode) fs.FileMode { return mode.Perm() | 0o400 }
 
-// suit reports whether an entry of a kind can have the attributes.
-func (a Attributes) suit(k Kind) bool {
+// validFor reports whether an entry of the given kind can have the attributes.
+func (a Attributes) validFor(k Kind) bool {
 	if k == Folder {
 		return a == Attributes{}
 	}
 	return a.Rank < MaxFiles && (a.Mode == 0 || a.Mode == ModeOf(a.Mode) && KindOf(a.Mode) == k)
 }
 
-// Order is the different modification times of some files, sorted.
+// Order is a sorted list of the distinct modification times of some files.
 type Order []int64
 
 // NewOrder returns the order of some times. It changes the slice.
@@ -56,8 +56,8 @@ type Dates struct {
 	step   time.Duration
 }
 
-// NewDates returns times within a span that ends at newest. They are a second apart if they fit,
-// because some programs compare only seconds.
+// NewDates returns a time for each rank, all within the given span before the time newest. The
+// times are a second apart if they fit, because some programs compare only seconds.
 func NewDates(entries []Entry, newest time.Time, span time.Duration) Dates {
 	var last uint32
 	for _, e := range entries {
@@ -97,5 +97,5 @@ func (l *List) addAttributes() {
 	}
 }
 
-// HasAttributes reports whether the bundle has the second format.
+// HasAttributes reports whether the bundle needs the second version of the format.
 func (l *List) HasAttributes() bool { return l.index.attributed }

@@ -28,21 +28,21 @@ const (
 	MaxSize       = MaxBytes + MaxIndexBytes // the whole value
 )
 
-// Limits of a small bundle, such as the files of a checkpoint. A task with a larger one has the
-// need level:5.
+// Limits of a small bundle, such as the files of a checkpoint. A task with a larger bundle runs
+// only on workers of feature level 5 or higher.
 const (
 	MaxSmallBytes = 1 << 30
 	MaxSmallSize  = MaxSmallBytes + MaxIndexBytes
 )
 
-// InHome begins the name of a discarded file that a task has written below its private HOME, where
-// no bundle has it.
+// InHome is the prefix for the name of a file that a task has written below its private HOME. Such
+// a file is discarded: it is in no bundle.
 const InHome = "$HOME/"
 
-// ErrLimit is in the errors about more files or bytes than a bundle can have.
+// ErrLimit is wrapped by the errors about more files or bytes than a bundle can have.
 var ErrLimit = errors.New("the files exceed a limit")
 
-// ErrInvalid is in the errors about bytes that are not a bundle.
+// ErrInvalid is wrapped by the errors about bytes that are not a bundle.
 var ErrInvalid = errors.New("invalid bundle of files")
 
 // Kind is the kind of an entry.
@@ -148,7 +148,7 @@ func (x *Index) Add(e Entry) error {
 	switch {
 	case e.Kind > Folder || e.Size < 0 || e.Kind == Folder && e.Size > 0:
 		return fmt.Errorf("%q is neither a file nor a folder", e.Name)
-	case !e.suit(e.Kind):
+	case !e.validFor(e.Kind):
 		return fmt.Errorf("%q has an invalid mode or rank", e.Name)
 	case e.Name == last:
 		return fmt.Errorf("the name %q occurs twice", e.Name)

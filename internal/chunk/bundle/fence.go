@@ -11,9 +11,9 @@ import (
 	"farm/internal/base/disk/datafolder"
 )
 
-// fence keeps the files of an OutDir out of the data folders of farms, and away from the user's
-// tokens. It judges real paths, so no link leads around it. It judges each folder once, before a
-// job has written into it.
+// A fence keeps the files of an OutDir out of protected paths: the data folders of farms and the
+// user's tokens. It checks real paths, which have no symbolic links, so no link leads around it. It
+// checks each folder once, before a job has written into it.
 type fence struct {
 	out     string            // real path of the OutDir
 	private []string          // real paths of further files and folders
@@ -33,13 +33,14 @@ func newFence(folder string, private []string) (*fence, error) {
 	return f, nil
 }
 
-// CheckOutDir returns the error of OpenOutDir for a folder that is protected.
+// CheckOutDir returns the error that OpenOutDir would return if the folder is protected.
 func CheckOutDir(folder string, private ...string) error {
 	_, err := newFence(folder, private)
 	return err
 }
 
-// realPath returns the absolute path without links. Its end need not exist.
+// realPath returns the absolute path without symbolic links. The last parts of the path need not
+// exist.
 func realPath(p string) string {
 	if !filepath.IsAbs(p) {
 		dir, _ := os.Getwd() // without it, the write fails too
@@ -55,7 +56,7 @@ func realPath(p string) string {
 	return filepath.Join(realPath(dir), name)
 }
 
-// within reports whether a clean path is a folder or lies in it.
+// within reports whether a clean path is the given folder or lies in it.
 func within(p, folder string) bool {
 	const separator = string(filepath.Separator)
 	return strings.HasPrefix(p+separator, strings.TrimSuffix(folder, separator)+separator)
@@ -83,7 +84,8 @@ func (f *fence) around(name string) string {
 	return ""
 }
 
-// aroundFolder returns the protected path that is or contains the folder with a real path, or "".
+// aroundFolder returns the protected path that is or contains a folder, or "". The folder is given
+// as a real path.
 func (f *fence) aroundFolder(folder string) string {
 	protected, known := f.closed[folder]
 	if known || filepath.Dir(folder) == folder {
@@ -97,8 +99,9 @@ func (f *fence) aroundFolder(folder string) string {
 	return protected
 }
 
-// isProtected judges a folder without those above it. A user can put an OutDir beside the files of
-// a local farm on purpose.
+// isProtected reports whether the folder itself is protected, whatever the folders above it are.
+// The folder of a local farm is not protected if it contains the OutDir, because a user can put an
+// OutDir beside the files of a local farm on purpose.
 func (f *fence) isProtected(folder string) bool {
 	if f.hasProtectedName(folder) || datafolder.OfNode(folder) {
 		return true

@@ -12,9 +12,10 @@ import (
 )
 
 // The ledger in the user's cache folder lists the files that an OutDir may replace: those that farm
-// has written, and those that it has sent to a task. It is a set of hashes in two files. When the
-// newer file is full, it replaces the older one. A lost entry only turns a replacement into a
-// conflict, so errors do not matter.
+// has written, and those that it has sent to a task. Each entry is a fact, the hash of a statement
+// such as "farm wrote this content to this path". The facts are in two files, and when the newer
+// file is full, it replaces the older one. If a fact is lost, an OutDir only keeps the old file and
+// reports a conflict, so errors do not matter.
 
 const (
 	factBytes = 8
@@ -113,8 +114,8 @@ func (l *ledger) has(f fact) bool {
 	return found
 }
 
-// Sent collects the files that tasks and jobs have received, so that these can edit them in place.
-// See Origin.Task.
+// Sent collects the files that tasks and jobs have received, so that their results may replace
+// those files. See Origin.Task.
 type Sent struct{ facts []fact }
 
 // Add adds the files on disk of a list, which can be nil. receiver is the ID of a task or job.

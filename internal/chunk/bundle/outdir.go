@@ -20,19 +20,21 @@ import (
 // maxUnpublished is the number of staged files from which Write waits for the disk.
 const maxUnpublished = 4096
 
-// OutDir writes the bundles of many inputs into one folder, with the names of places.go. It is safe
-// for concurrent use.
+// OutDir writes the bundles of many inputs into one folder. The first input that creates a name
+// keeps it. A different file with that name is a conflict, and goes below ConflictFolder. An OutDir
+// is safe for concurrent use.
 //
-// Write puts files into a hidden staging folder. One goroutine syncs all files that wait there
-// together, and then renames them. So even after a power failure each file is whole, and small
-// files share the wait.
+// Write stages files: it puts them into a hidden staging folder. One goroutine then publishes all
+// files that wait there: it syncs them together, and renames them. So even after a power failure
+// each file is whole, and small files share the wait.
 //
 // OutDir follows the links to folders that it finds. They are the user's own, because a bundle
 // cannot contain a link. It never writes into the data folder of a farm, and treats such a name as
 // a conflict.
 type OutDir struct {
-	// Overwrite lets a bundle replace any file. Products can be nil. Set both before the first
-	// Write; see replace.go.
+	// Overwrite lets a bundle replace any file. Otherwise an existing file is replaced only if
+	// nothing is lost, for example because it is in Products. Products can be nil. Set both fields
+	// before the first Write.
 	Overwrite bool
 	Products  Products
 
@@ -61,7 +63,7 @@ type OutDir struct {
 	distant map[uint64]*staging // for each other file system that has received files
 }
 
-// staged is an entry that waits for its place.
+// staged is an entry that waits to be published.
 type staged struct {
 	Entry
 	origin   Origin
@@ -92,8 +94,8 @@ func OpenOutDir(path string, private ...string) (*OutDir, error) {
 }
 
 // Write reads a bundle. Its files appear soon afterwards, each as a whole, and replace the existing
-// files that replace.go permits. Write has no effect if it cannot read the bundle. It also fails if
-// the file of an earlier call could not be put into its place.
+// files that mayTakeName permits. Write has no effect if it cannot read the bundle. It also fails
+// if the file of an earlier call could not be put into its place.
 func (d *OutDir) Write(o Origin, r *Reader) error {
 	var files []staged
 	err := r.Each(func(e Entry, content io.Reader) error {
@@ -171,7 +173,7 @@ func (d *OutDir) writeError(f *staged, err error) error {
 	return fmt.Errorf("cannot write the file %q of %s into %s: %w", f.Name, f.origin.Text, d.path, err)
 }
 
-// enqueue passes the files of one input on.
+// enqueue hands the files of one input to the goroutine that publishes, and starts it if necessary.
 func (d *OutDir) enqueue(files []staged) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -244,7 +246,9 @@ func (d *OutDir) publish(files []staged) (done Delivery, first error) {
 	return done, first
 }
 
-// place is places.place, but also finds a file of an earlier input that has another name too.
+// place returns the name that a staged entry gets in the folder, or "" if the folder has received
+// that file already. It extends places.place by two cases: protected paths, and a name that leads
+// to a file which an earlier input has written under another name.
 func (d *OutDir) place(f *staged, done *Delivery) string {
 	if !f.origin.Failed && d.fence.around(f.Name) != "" {
 		return done.divert(Conflict{Origin: f.origin, Name: f.Name})

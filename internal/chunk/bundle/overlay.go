@@ -85,7 +85,8 @@ func (j *joined) ReadAt(p []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
-// HashOfNames lets a loop recognize a bundle that replaces all files of an earlier one.
+// HashOfNames returns a hash of the names in a bundle. By it, a loop recognizes a bundle that
+// replaces all files of an earlier bundle.
 func HashOfNames(entries []Entry) []byte {
 	h := sha256.New()
 	for _, e := range entries {

@@ -70,7 +70,7 @@ func ScanWithAttributes(sources ...Source) (*List, error) {
 	return l.indexed()
 }
 
-// indexed returns a list from find with its index.
+// indexed adds the index to a list that find has returned.
 func (l *List) indexed() (*List, error) {
 	for _, f := range l.files {
 		if err := l.index.Add(f.Entry); err != nil {

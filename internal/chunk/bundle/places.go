@@ -82,13 +82,13 @@ type claim struct {
 	sum    contentSum
 }
 
-// places has the claims by name, also those for the folders of files.
+// places maps each name that is in use to its claim. The folders above a file have claims too.
 type places map[string]claim
 
 func isOwnFolder(name string) bool { return name == ConflictFolder || name == FailedFolder }
 
-// isReserved reports whether farm uses a name itself. It would take a folder .farm at any depth for
-// that of a local farm.
+// isReserved reports whether farm uses a name itself. That includes a folder .farm at any depth,
+// which farm would mistake for the folder of a local farm.
 func isReserved(name string) bool {
 	parts := strings.Split(name, "/")
 	if slices.ContainsFunc(parts, datafolder.HasLocalName) {
@@ -100,8 +100,8 @@ func isReserved(name string) bool {
 	return len(parts) == 1 || strings.HasPrefix(parts[1], InputPrefix) || strings.HasPrefix(parts[1], TaskPrefix)
 }
 
-// owner returns the claim that is in the way of an entry. Unless sameName is set, it is no file
-// with that name.
+// owner returns the claim that is in the way of an entry, if one is found. sameName is true if both
+// are files with the same name. Otherwise a file clashes with a folder, or the name is reserved.
 func (p places) owner(e Entry) (c claim, sameName, found bool) {
 	if isReserved(e.Name) {
 		return claim{}, false, true

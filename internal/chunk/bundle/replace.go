@@ -13,15 +13,16 @@ import (
 	"syscall"
 )
 
-// A run starts in an empty folder, so it cannot know that the name of its file is taken in the
+// A task starts in an empty folder, so it cannot know that the name of its file is taken in the
 // user's folder. An OutDir therefore replaces an existing file only if nothing is lost:
 //
-//   - The file has the same content.
-//   - The run has received the file as it is now, and so edits it in place.
-//   - farm has written the file, and nobody has changed it. The ledger knows that, or else the farm
-//     still keeps a created file with the same name and content.
+//   - The old file has the same content as the new one.
+//   - The task has received the old file as it is now, and so edits it in place.
+//   - The old file is a product: farm has written it, and nobody has changed it. The ledger, a
+//     record in the user's cache folder, knows that, or else the farm still keeps a created file
+//     with the same name and content.
 //
-// The new file is a conflict in all other cases.
+// In all other cases the new file is a conflict, and goes below ConflictFolder.
 
 type overwriteKey struct{}
 
@@ -33,8 +34,8 @@ func WithOverwrite(ctx context.Context) context.Context {
 // Overwrites reports whether the user lets created files replace any file.
 func Overwrites(ctx context.Context) bool { return ctx.Value(overwriteKey{}) != nil }
 
-// Products yields the bundles that the farm keeps. It may leave out those whose entries are not
-// wanted.
+// Products yields the bundles of created files that the farm still keeps. It may leave out a bundle
+// if the callback wanted returns false for its entries.
 type Products func(wanted func([]Entry) bool) iter.Seq[*Reader]
 
 // checksum identifies the content of a file in all processes. It detects edits, but no forgery.
@@ -61,8 +62,8 @@ func checksumOfFile(path string) (sum checksum, err error) {
 	return sum, err
 }
 
-// mayTakeName reports whether a staged entry can have its name without a loss. It leaves the errors
-// to move.
+// mayTakeName reports whether a staged entry can have its name without the loss of an existing
+// file. Where the write must fail, it can return true, and the method move reports the error.
 func (d *OutDir) mayTakeName(f *staged) bool {
 	path := inFolder(d.path, f.Name)
 	old, err := os.Stat(path)
@@ -86,8 +87,9 @@ func (d *OutDir) mayTakeName(f *staged) bool {
 	return err == nil && (content == f.checksum || d.isProduct(d.factOf(f.Name, content)))
 }
 
-// hasReceived reports whether the origin of a staged file has received the old one. A retry or a
-// part gets the files of the task or loop with whose ID its own begins.
+// hasReceived reports whether the task or job that has created a staged file had received the old
+// file. The ID of a retry, or of a task of a loop, extends the ID of the task or loop that has
+// received the files, so the parents of the ID count too.
 func (d *OutDir) hasReceived(f *staged, old fs.FileInfo) bool {
 	receivers := append(slices.Collect(Parents(f.origin.Task)), f.origin.Task, f.origin.Job)
 	return slices.ContainsFunc(receivers, func(id string) bool { return d.ledger.has(sentFact(id, f.Name, versionOf(old))) })
@@ -109,7 +111,7 @@ func (d *OutDir) isProduct(wanted fact) bool {
 	}
 	if d.search.next == nil {
 		d.search.found = map[fact]bool{}
-		d.search.next, d.search.stop = iter.Pull(d.Products(func(all []Entry) bool { return slices.ContainsFunc(all, d.hasNamesake) }))
+		d.search.next, d.search.stop = iter.Pull(d.Products(func(all []Entry) bool { return slices.ContainsFunc(all, d.isInFolder) }))
 	}
 	for !d.search.found[wanted] {
 		product, more := d.search.next()
@@ -125,17 +127,17 @@ func (d *OutDir) isProduct(wanted fact) bool {
 type productSearch struct {
 	next  func() (*Reader, bool) // nil before the search
 	stop  func()
-	found map[fact]bool // the products that have a namesake
+	found map[fact]bool // the products for which isInFolder is true
 }
 
-// hasNamesake reports whether the folder has a file with the name and the size of an entry.
-func (d *OutDir) hasNamesake(e Entry) bool {
+// isInFolder reports whether the folder has a file with the name and the size of an entry.
+func (d *OutDir) isInFolder(e Entry) bool {
 	old, err := os.Stat(inFolder(d.path, e.Name))
 	return err == nil && e.Kind != Folder && old.Size() == e.Size
 }
 
 func (d *OutDir) learnProduct(e Entry, content io.Reader) error {
-	if !d.hasNamesake(e) {
+	if !d.isInFolder(e) {
 		return nil
 	}
 	var sum checksum

@@ -29,7 +29,7 @@ const (
 )
 
 // staging is the folder for the incomplete files of one OutDir. Its process holds a lock in it, so
-// others recognise an abandoned one.
+// that other processes can recognise an abandoned folder.
 type staging struct {
 	root  *os.Root
 	name  string

@@ -39,8 +39,8 @@ func (s *Stream) Write(o Origin, r *Reader) error {
 	})
 }
 
-// passIfDifferent handles a file whose name belongs to another file. It waits in a temporary file
-// until its hash is known.
+// passIfDifferent handles a file whose name belongs to another file. The content waits in a
+// temporary file until its hash is known.
 func (s *Stream) passIfDifferent(o Origin, e Entry, content io.Reader) error {
 	spool, err := os.CreateTemp("", "farm-file-")
 	if err != nil {

@@ -8,11 +8,12 @@ import (
 	"time"
 )
 
-// The files of a reused result are usually in their places already. They then keep their times, so
-// that the work which depends on them need not run again either.
+// When a job reuses the result of an earlier task, the files of that result are usually in the
+// output folder already. They are then left alone and keep their modification times, so that the
+// work which depends on them need not run again either.
 
 // hasAll reports whether the folder has each staged file of a bundle with its content and mode, and
-// none is older than a file that it must follow.
+// whether their modification times are in the order of their ranks.
 func (d *OutDir) hasAll(files []staged) bool {
 	type dated struct {
 		rank uint32

@@ -16,7 +16,8 @@ func Create(root *os.Root, e Entry, content io.Reader) error {
 	return create(root, e, content, false)
 }
 
-// eagerBytes is the amount after which an eager fileWriter starts the disk.
+// eagerBytes is the number of bytes after which an eager fileWriter makes the kernel start writing
+// to the disk.
 const eagerBytes = 2 << 20
 
 // fileWriter hides the method ReadFrom of a file, which would allocate a buffer of its own for each

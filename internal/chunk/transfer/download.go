@@ -9,12 +9,14 @@ import (
 	"farm/internal/chunk"
 )
 
-// Get downloads chunks, usually with Download. It checks them against their hashes, and calls have
-// for each one that exists, in any order. It repeats what fails as often as its user wants.
+// Get downloads chunks, usually with Download. It checks them against their hashes, and passes each
+// chunk that exists to the callback have, in any order. Retries are the business of the Get.
 type Get func(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error
 
 // Reader downloads values of any size with a few MiB of memory, one after the other. Small values
 // share their requests. It is not safe for concurrent use. Create it with NewReader.
+//
+// It holds one batch of chunks, and downloads the next batch in the background.
 type Reader struct {
 	// Progress can be nil. It gets the number of further bytes that have arrived, within Read.
 	Progress func(bytes int64)

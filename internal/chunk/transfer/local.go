@@ -32,8 +32,7 @@ func folderOf(c api.PartsClient) farmFolder {
 	return local.folder
 }
 
-// chunksOf returns the chunks of the node that an answer names, or nil if this process has no
-// access to them.
+// chunksOf returns the chunks of the given node, or nil if this process has no access to them.
 func (f farmFolder) chunksOf(node string) *chunkdir.Dir {
 	if f == "" || !filepath.IsLocal(node) {
 		return nil
@@ -43,7 +42,8 @@ func (f farmFolder) chunksOf(node string) *chunkdir.Dir {
 
 func isWorthStaging(c chunk.Chunk) bool { return len(c.Bytes) >= chunk.MinBytes }
 
-// putStaged sends one message, and stages its large chunks in a folder unless that is nil.
+// putStaged sends one message. If dir is not nil, it stages the large chunks: it writes them into
+// that folder of the node, and the message carries only the names of the files.
 func (r *remote) putStaged(ctx context.Context, dir *chunkdir.Dir, chunks []chunk.Chunk) (*api.PartsKept, error) {
 	m := &api.PutParts{Owner: r.owner}
 	for _, c := range chunks {

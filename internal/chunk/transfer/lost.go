@@ -11,7 +11,8 @@ import (
 // LostRemedy tells a user what to do about lost chunks.
 const LostRemedy = "set the variable or run the job again, or restore a backup"
 
-// Lost returns the refusal to read a chunk that the state has, but no disk.
+// Lost returns the error for a chunk that the replicated state lists, but that no node has on its
+// disk.
 func Lost(h chunk.Hash) error {
 	message := fmt.Sprintf(`no node has an intact copy of chunk %x: %s; "farm status" names the jobs and namespaces with lost data`, h[:6], LostRemedy)
 	return &RefusedError{&api.Error{Code: api.Code_DATA_LOST, Message: message}}

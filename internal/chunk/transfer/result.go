@@ -13,8 +13,9 @@ import (
 	"farm/internal/work/mapjob"
 )
 
-// CutOutcome returns the manifest and the chunks of an outcome, or of some fields of one. The
-// chunks share memory with its large values.
+// CutOutcome encodes the outcome of a task, or some fields of it, as protobuf, and returns the
+// manifest and the chunks of the encoding. It writes the byte fields itself, so that the chunks
+// share memory with large values instead of copying them.
 func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
 	var c sharingCutter
 	var head []byte
@@ -49,8 +50,9 @@ func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
 	return EncodeManifest(&m), parts, nil
 }
 
-// FoldInputs gives a fold the results of a task, except for inputs that failed. part is
-// Work.FoldPart.
+// FoldInputs puts the results in an outcome into the assignment of a fold, the task that combines
+// the results of a map job. It leaves out the inputs that failed, and those outside the range part,
+// which is Work.FoldPart.
 func FoldInputs(a *api.Assign, o *api.Outcome, part *api.InputRange) {
 	missing := map[int]bool{} // results without JSON
 	for _, m := range o.Missing {
@@ -71,6 +73,7 @@ func FoldInputs(a *api.Assign, o *api.Outcome, part *api.InputRange) {
 		}
 		a.Results = append(a.Results, r)
 		if i < len(o.Encoded) && len(o.Encoded[i]) > 0 {
+			// Encoded runs parallel to Results, so earlier results without an encoding get nil.
 			a.Encoded = append(a.Encoded, make([][]byte, len(a.Results)-len(a.Encoded))...)
 			a.Encoded[len(a.Results)-1] = o.Encoded[i]
 		}

@@ -112,8 +112,9 @@ func splitStream(content io.WriterTo, emit func(...chunk.Chunk) error) (*api.Man
 	return EncodeManifest(&m), nil
 }
 
-// sharingCutter cuts a value of less than chunk.FineBytes like chunk.Cut. The pieces share memory
-// with the writes of at least chunk.MaxBytes, except near their ends.
+// sharingCutter cuts a value of less than chunk.FineBytes like chunk.Cut, and avoids copies. A
+// piece that lies well inside one write of at least chunk.MaxBytes shares memory with that write.
+// The other pieces are copied.
 type sharingCutter struct {
 	pieces  [][]byte
 	pending []byte // follows the pieces

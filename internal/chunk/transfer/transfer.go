@@ -1,6 +1,7 @@
-// Package transfer uploads the chunks of large values to a farm and downloads them. It
-// sends only chunks that the farm lacks, limits the messages in flight, and checks each
-// downloaded chunk against its hash. Large chunks reach a local farm through its folder (local.go).
+// Package transfer uploads the chunks of large values to a farm and downloads them. It sends only
+// chunks that the farm lacks, limits the messages in flight, and checks each downloaded chunk
+// against its hash. Large chunks reach a local farm through its folder, see [ThroughFolder]. The
+// protobuf messages call a chunk a part.
 package transfer
 
 import (
@@ -80,12 +81,13 @@ func refusal(e *api.Error) error {
 
 // renewInterval is the time after which an upload that makes progress offers its earlier chunks
 // again. The farm removes a chunk that is unused for ten minutes, and an offer in the second half
-// of that time starts it again.
+// of that time restarts the ten minutes.
 const renewInterval = time.Minute
 
-// Upload uploads the chunks that the farm lacks. A chunk without bytes is only offered, so that the
-// farm keeps it longer. owner is the ID of the worker that sends them, or empty for a client.
-// Errors are *RefusedError or errors of the connection. Repeating the call is safe.
+// Upload offers the hashes of the chunks to the farm, and uploads the chunks that it lacks. A chunk
+// without bytes is only offered, so that the farm keeps it longer. owner is the ID of the worker
+// that sends them, or empty for a client. Errors are *RefusedError or errors of the connection.
+// Repeating the call is safe.
 func Upload(ctx context.Context, c api.PartsClient, owner string, chunks []chunk.Chunk) error {
 	r := &remote{client: c, owner: owner}
 	if slices.ContainsFunc(chunks, isWorthStaging) {
@@ -192,9 +194,9 @@ func (r *remote) Put(ctx context.Context, chunks []chunk.Chunk) error {
 // WithoutCopies selects the codec of farm, which saves copies of the chunks in a call.
 func WithoutCopies() grpc.CallOption { return grpc.ForceCodecV2(text.NewCodec(text.Repair)) }
 
-// Download downloads chunks and calls have once for each chunk that exists, in the order of
-// hashes. It returns ErrMismatch if the farm sends wrong chunks, *RefusedError, or an error
-// of the connection.
+// Download downloads chunks and passes each chunk that exists to the callback have, in the order of
+// the hashes. It returns ErrMismatch if the farm sends wrong chunks, *RefusedError, or an error of
+// the connection.
 func Download(ctx context.Context, c api.PartsClient, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	return download(ctx, c.Get, folderOf(c), hashes, have)
 }
@@ -227,8 +229,8 @@ func download(ctx context.Context, get GetCall, folder farmFolder, hashes []chun
 
 var errUnreadable = errors.New("the file of a chunk is missing or damaged")
 
-// deliver checks the chunks of an answer and passes them to have. It returns the number of answered
-// hashes. dir can be nil.
+// deliver checks the chunks of an answer and passes them to the callback have. It returns the
+// number of answered hashes. dir can be nil.
 func deliver(found *api.PartsFound, dir *chunkdir.Dir, asked []chunk.Hash, have func(chunk.Hash, []byte)) (done int, err error) {
 	sent := hashAll(slices.Values(found.Parts))
 	inFiles := found.InFiles
@@ -287,8 +289,8 @@ func (c *reusingCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return bulk.UnmarshalChunks(c.buffer, v.(*api.PartsFound))
 }
 
-// AssembleIfFits is like DownloadValue, but get downloads the chunks. In a node or worker, both can
-// return a *headroom.Error.
+// AssembleIfFits is like DownloadValue, but the callback get downloads the chunks. In a node or a
+// worker, both functions return a *headroom.Error if the process lacks the memory for the value.
 func AssembleIfFits(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error) ([]byte, error) {
 	if m.Size > limit {
 		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d", chunk.ErrMismatch, m.Size, limit)

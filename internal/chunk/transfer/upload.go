@@ -10,13 +10,13 @@ import (
 )
 
 // Limits of the chunks that an Uploader passes on together, and of those that a Reader asks for
-// together. Each holds two such batches.
+// together. An Uploader or a Reader holds two such batches at a time.
 const (
 	batchBytes  = maxInFlight * MessageBytes
 	batchChunks = 1024
 )
 
-// Put uploads chunks, usually with Upload. It repeats what fails as often as its user wants.
+// Put uploads chunks, usually with Upload. Retries are the business of the Put.
 type Put func(context.Context, []chunk.Chunk) error
 
 // Uploader uploads values of any size with a few MiB of memory. Small values share their requests.
@@ -95,9 +95,9 @@ func (u *Uploader) send() {
 	u.batch, u.size = nil, 0
 }
 
-// renew offers the earlier chunks again if that is due. They do not join a batch, because put
-// repeats a batch while the farm has no room. Uploads that wait for each other would then keep
-// their chunks for ever.
+// renew offers the hashes of the earlier chunks again after renewInterval, because the farm removes
+// chunks that stay unused. The offer is not part of a batch, because put repeats a batch while the
+// farm has no room. Uploads that wait for each other would then keep their chunks for ever.
 func (u *Uploader) renew() {
 	if u.err == nil && len(u.earlier) > 0 && time.Since(u.renewed) >= renewInterval {
 		u.renewed = time.Now()

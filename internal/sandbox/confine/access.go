@@ -10,8 +10,8 @@ type Access struct {
 	Writable []string // also inside ReadOnly
 }
 
-// sameGrants ignores Own. The worker renames these folders for each command, and their rules follow
-// them.
+// sameGrants reports whether two commands have the same access apart from Own. The worker renames
+// the same folders for each command, and a Landlock rule follows a renamed folder.
 func (a Access) sameGrants(b Access) bool {
 	return slices.Equal(a.Granted, b.Granted) && slices.Equal(a.ReadOnly, b.ReadOnly) && slices.Equal(a.Writable, b.Writable)
 }

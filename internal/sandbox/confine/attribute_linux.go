@@ -9,9 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// attributeChanges change extended attributes, which include access lists. Only commands can make
-// these calls. Their broker has no capabilities, so the kernel permits it no more than it would
-// permit the command.
+// attributeChanges are the system calls that change extended attributes, which include access
+// lists. The Broker makes each call for the confined process, with the arguments that it reads from
+// that process. Only commands can make these calls. Their broker has no capabilities, so the kernel
+// permits it no more than it would permit the command.
 var attributeChanges = []change{
 	{unix.SYS_SETXATTR, byPath, noFlags, setAttribute},
 	{unix.SYS_LSETXATTR, byLink, noFlags, setAttribute},
@@ -24,6 +25,8 @@ var attributeChanges = []change{
 // maxAttributeBytes is the kernel's limit for the value of an attribute.
 const maxAttributeBytes = 64 << 10
 
+// setAttribute carries out setxattr. args has the address of the name, the address of the value,
+// the size of the value, and the flags.
 func setAttribute(t target, args []uint64) error {
 	name, err := t.readText(args[0])
 	if err != nil {

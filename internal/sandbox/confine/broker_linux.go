@@ -23,8 +23,8 @@ type Broker struct {
 	IsPrivate func(path string) bool
 	// OnDeviation, unless it is nil, learns of a deviation before the caller gets its answer.
 	OnDeviation func(Deviations)
-	// MayReach reports whether a process or thread can get signals, and other limits, priorities
-	// and processors. A number below -1 stands for a process group.
+	// MayReach reports whether a process or thread may be signalled, or have its limits, priority
+	// or CPU affinity changed. A number below -1 stands for a process group.
 	MayReach func(pid int) bool
 	// MayExecute reports whether this thread of a program can replace its process with an
 	// executable.
@@ -94,6 +94,8 @@ func (b Broker) recordDeviation(e Deviations) {
 	}
 }
 
+// answer decides one system call. The broker carries out a change of a file itself. For other calls
+// it only tells the kernel whether to continue.
 func (b Broker) answer(listener int, r *request) response {
 	var permitted bool
 	if c, ok := changeOf(r.call); ok {
@@ -113,6 +115,7 @@ func (b Broker) answer(listener int, r *request) response {
 	case unix.SYS_CLONE:
 		permitted = b.MayStartThread != nil && b.MayStartThread()
 	default:
+		// The call signals or adjusts another process. index is the argument with its ID.
 		index, isSignal := signalCalls[r.call]
 		if i := slices.IndexFunc(adjustments, func(a adjustment) bool { return a.call == r.call }); !isSignal && i >= 0 {
 			index = int(adjustments[i].pid)

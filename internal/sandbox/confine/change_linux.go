@@ -80,6 +80,8 @@ func changeOf(call uint32) (change, bool) {
 	return truncation, call == truncation.call
 }
 
+// carryOut opens the file that a request names, checks that the caller may change it, and makes the
+// change.
 func (b Broker) carryOut(listener int, r *request, c change) error {
 	fd, args, err := c.open(r)
 	if err != nil {
@@ -95,8 +97,10 @@ func (b Broker) carryOut(listener int, r *request, c change) error {
 	if err != nil || unix.Fstat(fd, &file) != nil {
 		return unix.EPERM
 	}
-	// A file in a mount of the caller's own would show a misleading path.
+	// The path of a file in a mount that the caller has made would mislead, so the path must lead
+	// to the same file here. Deleted files and pipes have no path to check.
 	known := file.Nlink == 0 || !strings.HasPrefix(path, "/") || unix.Lstat(path, &named) == nil && named.Dev == file.Dev && named.Ino == file.Ino
+	// The broker's capabilities must not let the caller change another user's file.
 	lendsPrivilege := int(file.Uid) != os.Geteuid() && restrict.HasCapabilities()
 	if !known || lendsPrivilege || b.MayChange == nil || !b.MayChange(path) {
 		b.recordDeviation(RefusedChange)
@@ -105,8 +109,8 @@ func (b Broker) carryOut(listener int, r *request, c change) error {
 	return c.apply(target{r, b, opened, path, file}, args)
 }
 
-// ownPaths has the beginnings of the paths that differ for each process, and what they mean in its
-// folder in /proc.
+// ownPaths maps the path prefixes whose meaning depends on the process to their equivalents below
+// /proc/PID. The broker must resolve them for the caller, not for itself.
 var ownPaths = map[string]string{"/proc/self/": "/", "/proc/thread-self/": "/", "/dev/fd/": "/fd/", "/dev/stdout": "/fd/1", "/dev/stderr": "/fd/2"}
 
 // open opens the file that a request names, and returns the remaining arguments.
@@ -226,8 +230,8 @@ func changeOwner(t target, args []uint64) error {
 	return unix.EPERM
 }
 
-// changeTimes returns the function for a call whose two times have fractions of this unit, or none
-// for a second.
+// changeTimes returns the function that applies a call such as utimes. The call has two times, each
+// in seconds and a fraction in the given unit. If the unit is a second, there is no fraction.
 func changeTimes(unit time.Duration) func(target, []uint64) error {
 	return func(t target, args []uint64) error {
 		if args[0] == 0 {

@@ -23,7 +23,7 @@ var adjustments = []adjustment{
 }
 
 // commandFilter returns a filter that permits all calls except those that would get around
-// Landlock.
+// Landlock. The parameter is the version of Landlock in use.
 func commandFilter(landlock int) filter {
 	f := newFilter()
 	if landlock < truncateLandlock {
@@ -33,7 +33,8 @@ func commandFilter(landlock int) filter {
 		f.askForSignals(uint32(unix.Getpgrp()))
 	}
 	f.askFor(changes)
-	f.answerIf(allow, unix.SYS_PRLIMIT64, arg(2).is(0), arg(2).upperHalf().is(0)) // reads a limit
+	f.answerIf(allow, unix.SYS_PRLIMIT64, arg(2).is(0), arg(2).upperHalf().is(0)) // only reads a limit
+	// A process may adjust itself (ID 0). The Broker decides about any other single process.
 	for _, a := range adjustments {
 		f.answerIf(allow, a.call, append([]condition{arg(a.pid).is(0)}, a.only...)...)
 		f.answerIf(ask, a.call, a.only...)
@@ -66,8 +67,8 @@ func EnterSupervision(maxLandlock int) error {
 	return rules.EnterUnprivileged()
 }
 
-// newScopedRuleset returns a set that takes away these rights and signals to strangers, as far as
-// the version can.
+// newScopedRuleset returns a Landlock ruleset that denies the given file rights, and signals to
+// processes outside the domain, as far as the given version of Landlock supports that.
 func newScopedRuleset(rights uint64, version int) (*restrict.Ruleset, error) {
 	denied := restrict.Rights{Files: rights & allRights(version).Files}
 	if version >= signalLandlock {

@@ -16,8 +16,10 @@
 // Those steps rely on the child's own code. For an executable that nobody trusts,
 // [ProgramRules.Plan] confines a thread that then runs it. [EnterSupervision] and [CommandRules]
 // confine commands, which reach all but a few paths. These fail if the kernel lacks a measure.
-// Landlock does not govern the modes, owners and times of files, so both pass such calls to a
-// [Broker] outside the sandbox.
+// Landlock does not govern the modes, owners and times of files, so the seccomp filters of programs
+// and commands pass such calls to a [Broker] outside the sandbox. The broker receives them on a
+// listener, the descriptor of seccomp's user notification. A real path is an absolute path without
+// symbolic links.
 package confine
 
 import "strings"

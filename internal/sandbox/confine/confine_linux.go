@@ -48,9 +48,9 @@ func EnterThread(program string) (*Thread, error) {
 // Close releases the resources. The thread stays confined.
 func (s *Thread) Close() { _ = s.descriptors.Close() }
 
-// LastInherited returns the highest descriptor that a child would inherit, at least
-// last. Files that Go opens are closed in children, but descriptors that this process
-// got from its parent are not.
+// LastInherited returns the highest descriptor that a child would inherit, or the parameter last if
+// that is higher. Files that Go opens are closed in children, but descriptors that this process got
+// from its parent are not.
 func (s *Thread) LastInherited(last int) int {
 	if _, err := s.descriptors.Seek(0, io.SeekStart); err != nil {
 		return last
@@ -69,9 +69,9 @@ func (s *Thread) LastInherited(last int) int {
 }
 
 // Self restricts this process further than EnterThread did. A child calls it once, before it runs
-// foreign code. memory is its limit in bytes, which the parent can raise up to ceiling with
-// SetDataLimit. Self returns the measures that the system denied, as "name: reason". The others are
-// in force.
+// foreign code. The parameter memory is its limit in bytes. The parent can raise the limit with
+// SetDataLimit, up to the given ceiling. Self returns the measures that the system denied, as
+// "name: reason". The others are in force.
 //
 // Go reserves much more address space than it uses. So memory is limited by RLIMIT_DATA,
 // which counts only private writable pages. RLIMIT_NPROC is not useful, because it counts
@@ -107,9 +107,9 @@ func Self(memory, ceiling int64) (denied []string) {
 	return denied
 }
 
-// DataLimit returns the bytes that a child with this memory and these processors can map. The
-// kernel refuses mappings only after the child has exceeded them, if it had reserved the addresses
-// before, as Go does for its heap.
+// DataLimit returns the RLIMIT_DATA for a child with the given memory and number of processors. The
+// limit is not exact: where the child has reserved the addresses before, as Go does for its heap,
+// the kernel refuses mappings only after the child has exceeded the limit.
 func DataLimit(memory int64, processors int) uint64 {
 	return uint64(memory) + uint64(processors)*processorBytes
 }

@@ -15,9 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CoverAttr returns the attributes of a child in a session of its own that can call Cover. Many
-// systems refuse to start it. Unless the user is root, the child has a user namespace, in which all
-// other users and groups appear as nobody.
+// CoverAttr returns the attributes for starting a child that can call Cover: the child gets its own
+// session and mount namespace. Unless the user is root, it also needs a user namespace, in which
+// all other users and groups appear as nobody. Many systems forbid these namespaces, and the child
+// then fails to start.
 func CoverAttr() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Setsid: true, Cloneflags: unix.CLONE_NEWNS}
 	if user, group := os.Geteuid(), os.Getegid(); user != 0 {
@@ -31,8 +32,14 @@ func CoverAttr() *syscall.SysProcAttr {
 
 // Cover protects existing paths with mounts. In contrast to CommandRules, this leaves the folders
 // above them fully usable. Only a process that was started with CoverAttr may call it. Landlock
-// keeps commands from changing the mounts. The files in copied are replaced by read-only copies
-// that belong to this user. They must not be hidden.
+// keeps commands from changing the mounts.
+//
+// A path in the list hidden is covered by an empty folder, or by a device that cannot be opened. A
+// path in readOnly is mounted on itself, read-only. A file in the list copied is replaced by a
+// read-only copy that belongs to this user; such a file must not be hidden.
+//
+// At least one hidden path must be a folder, because Cover uses hidden folders as scratch mount
+// points before it covers them.
 func Cover(hidden, readOnly, copied []string) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil { // the machine must not see what follows
 		return fmt.Errorf("mount: %w", err)
@@ -57,6 +64,8 @@ func Cover(hidden, readOnly, copied []string) error {
 		return err
 	}
 	for i, path := range folders {
+		// pinFolders leaves a copy of the whole tree in a folder. It takes the last folder, so that
+		// all other covers exist by then, and mountEmpty hides the copy right away.
 		if i == len(folders)-1 {
 			if err := pinFolders(slices.Concat(hidden, readOnly), path); err != nil {
 				return err
@@ -69,7 +78,8 @@ func Cover(hidden, readOnly, copied []string) error {
 	return nil
 }
 
-// coverWithCopies shows a copy in the place of each file. It uses the folder at place for a moment.
+// coverWithCopies shows a copy in the place of each file. It writes the copies to a tmpfs, which it
+// mounts for a moment on the folder in the parameter place.
 func coverWithCopies(files []string, place string) error {
 	if len(files) == 0 {
 		return nil
@@ -103,9 +113,11 @@ func bindReadOnly(file, path string) error {
 	return unix.MountSetattr(unix.AT_FDCWD, path, 0, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NODEV})
 }
 
-// pinFolders prevents that a command renames the folders above the paths, and puts others in their
-// place. The kernel refuses that for a folder with a mount anywhere in the namespace. The mounts
-// are in a second copy of the tree at place, which the caller then covers.
+// pinFolders keeps a command from renaming the folders above the paths, and putting other folders
+// in their place. The kernel refuses to rename a folder that is a mount point anywhere in the mount
+// namespace. A mount on the folder itself would hide its content, so pinFolders binds a second view
+// of the whole tree to the folder in the parameter place, and mounts on the folders in that view.
+// The caller must then cover the view.
 func pinFolders(paths []string, place string) error {
 	var folders []string
 	for _, path := range paths {

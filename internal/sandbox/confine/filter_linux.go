@@ -51,7 +51,8 @@ func finish(a action) syscall.SockFilter {
 	return syscall.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: uint32(a)}
 }
 
-// compare skips some instructions, depending on whether the loaded value is k.
+// compare returns a jump that skips ifEqual instructions if the loaded value is k, and otherwise
+// ifNot instructions.
 func compare(k uint32, ifEqual, ifNot int) syscall.SockFilter {
 	return syscall.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jt: uint8(ifEqual), Jf: uint8(ifNot), K: k}
 }
@@ -75,6 +76,8 @@ func (f *filter) answer(a action, calls ...uint32) {
 
 // answerIf adds a rule for a call whose arguments meet all conditions.
 func (f *filter) answerIf(a action, call uint32, conditions ...condition) {
+	// The rule is built from its end, so that each test knows how far to jump if it fails. It then
+	// lands on the last instruction, which loads the number of the call for the next rule.
 	body := filter{finish(a)}
 	for _, c := range conditions {
 		test := filter{load(c.offset), {Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: c.mask}}

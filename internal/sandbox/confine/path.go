@@ -17,7 +17,8 @@ func WithinAny(path string, dirs []string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool { return Within(path, dir) })
 }
 
-// Ways returns the folders above the protected paths that are not protected themselves.
+// Ways returns the folders above the protected paths that are not protected themselves: the ways
+// from the root to them. For /home/a/.farm, these are /home/a, /home and /.
 func Ways(protected []string) (ways []string) {
 	for _, path := range protected {
 		for path != "/" {

@@ -24,10 +24,13 @@ const MaxHeld = 512
 
 // CommandRules lets a command reach all files except some.
 //
-// Landlock can only permit a folder with all that it contains. The rules therefore permit each
-// entry beside the way from the root to a protected path. In the folders on that way, a command
-// cannot create, remove or rename entries. A rule belongs to a file, not to its path, so it ends
-// when another file or a mount takes the place.
+// Landlock can only permit a folder with all that it contains. So the rules follow the way from the
+// root to each protected path, and permit every other entry of the folders on that way. To hide
+// /home/a/.farm, they permit the entries of / except home, those of /home except a, and those of
+// /home/a except .farm. In these three folders, a command cannot create, remove or rename entries.
+//
+// A rule belongs to a file, not to its path, so it ends when another file or a mount takes the
+// place.
 type CommandRules struct {
 	Hidden, ReadOnly []string // real paths
 	MaxLandlock      int      // as in ProgramRules
@@ -36,7 +39,7 @@ type CommandRules struct {
 	access  Access
 	folders []identity        // of access
 	stamps  map[string]stamp  // of the folders on the ways
-	mounts  map[string]uint64 // of the entries beside the ways
+	mounts  map[string]uint64 // mount IDs of the permitted paths
 	watch   *mountWatch
 	held    []int // see hold
 }
@@ -47,7 +50,8 @@ type identity struct {
 	inode        uint64
 }
 
-// stamp changes with the entries of a folder.
+// A stamp is the state of a folder. It changes when an entry is added, removed or renamed, and when
+// another folder or a mount takes the place.
 type stamp struct {
 	identity
 	mount   uint64
@@ -152,7 +156,8 @@ func (c *CommandRules) Current(access Access) bool {
 	return slices.Equal(identities(access.Own, access.Granted), c.folders)
 }
 
-// Remounted returns a folder whose rule a mount has ended since Enter, or "".
+// Remounted returns a folder that has lost its rule since Enter because another file system is
+// there now, or "".
 func (c *CommandRules) Remounted() string {
 	if c.watch == nil || !c.watch.changed() {
 		return ""
@@ -171,13 +176,13 @@ func (c *CommandRules) allowSurroundings(set *restrict.Ruleset) error {
 		return set.AllowAll(commandRights, "/")
 	}
 	ways := Ways(protected)
-	// A rule applies to a file under all its names, so these are compared instead of paths.
+	// A rule applies to a file under all its names, so identities are compared instead of paths.
 	excluded := identitySet(protected, ways)
 	for _, folder := range ways {
 		s := stampOf(unix.AT_FDCWD, folder)
 		const clockStep = 20 * time.Millisecond // a second change within it can leave the same time
 		if time.Since(time.Unix(s.changed.Sec, int64(s.changed.Nsec))).Abs() < clockStep {
-			s.changed.Sec = 0
+			s.changed.Sec = 0 // so that Current finds a difference
 		}
 		c.stamps[folder] = s
 	}

@@ -6,7 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This file contains the rules that stand in for later versions of Landlock.
+// This file has the seccomp rules that replace protections which older versions of Landlock lack:
+// against truncating a file (before version 3) and against signals to other processes (before
+// version 6).
 
 // Versions of Landlock.
 const (

@@ -13,8 +13,9 @@ import (
 
 func init() { role.TakeOver(Role, launch) }
 
-// launch confines this process and replaces it with a program. It answers twice: with the listener
-// for the broker, and then with a fault or, if the program runs, by closing the link.
+// launch confines this process and replaces it with a program. It answers twice: with the
+// descriptor on which the worker's confine.Broker receives system calls (the listener), and then
+// with a fault or, if the program runs, by closing the link.
 func launch(fd int) {
 	syscall.CloseOnExec(fd)
 	l := link(fd)

@@ -6,14 +6,15 @@ const (
 	// calmCPU is the processor time below which a child cannot have allocated or written more than
 	// some tens of MB.
 	calmCPU = 10 * time.Millisecond
-	// maxSkips is the number of measurements in a row that a Calm saves, so that a small excess is
-	// noticed too.
+	// maxSkips is the number of measurements in a row that a Calm skips at most, so that a small
+	// excess is noticed too.
 	maxSkips = 40
 )
 
-// Calm saves regular measurements of a child that has hardly run since the last one. Reading its
-// processor time costs a tenth of such a measurement, and a worker can have hundreds of children
-// that wait. It is not safe for concurrent use.
+// Calm decides whether a periodic measurement of a child can be skipped, because the child has
+// hardly run since the last measurement. Reading its processor time costs a tenth of such a
+// measurement, and a worker can have hundreds of children that wait. It is not safe for concurrent
+// use.
 type Calm struct {
 	cpu   time.Duration // at the last measurement; 0 if unknown
 	skips int

@@ -35,7 +35,8 @@ const (
 )
 
 // Enter confines the calling thread, which must then replace this process with the executable. It
-// returns the listener for a confine.Broker, which has to permit that call and each new thread.
+// returns the listener of its seccomp filter. On that descriptor a confine.Broker has to permit the
+// exec and each new thread.
 func (p Plan) Enter() (listener int, err error) {
 	rules, err := NewRuleset(p.Denied)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// LinkVariable contains the descriptor of the link with which a process in a role starts.
+// LinkVariable is the environment variable that tells a process in a role the descriptor of its
+// link, the socket to the worker.
 const LinkVariable = "FARM_SANDBOX_LINK"
 
 // TakeOver returns at once unless this process has the role with the given name. Otherwise it calls
