@@ -12,6 +12,10 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file compiles binary operators, comparisons and conversions. A number register always holds
+// an integer extended to 64 bits, so an operation that can overflow a narrower type is followed by
+// emitExtend. A complex number has two number registers; "small" means complex64.
+
 var intOps = map[token.Token]op{
 	token.ADD: opAdd, token.SUB: opSub, token.MUL: opMul, token.AND: opAnd, token.OR: opOr, token.XOR: opXor, token.AND_NOT: opAndNot,
 }
@@ -68,6 +72,8 @@ func (f *funcCompiler) compileBinOp(dst regs, o token.Token, x, y ssa.Value, t t
 	}
 }
 
+// compileInteger emits an operation of intOps. It puts a small constant into the instruction if the
+// operation has such a form, and for that swaps the operands of a commutative operation.
 func (f *funcCompiler) compileInteger(dst int32, o token.Token, x, y ssa.Value) {
 	if k, ok := f.smallConst(x); ok && (o == token.ADD || o == token.MUL || o == token.AND) {
 		if _, both := f.smallConst(y); !both {
@@ -128,6 +134,7 @@ func (f *funcCompiler) compileShift(dst int32, o token.Token, x, y ssa.Value, b 
 func (f *funcCompiler) compileDivide(dst int32, o token.Token, x, y ssa.Value, b *types.Basic) {
 	signed := b.Info()&types.IsUnsigned == 0
 	left := f.operand(x).num * 8
+	// A power of two needs only shifts and masks.
 	if k, ok := f.smallConst(y); ok && k > 0 && k&(k-1) == 0 {
 		i := instr{op: opDivPow2, a: dst * 8, b: left, c: k - 1, d: int32(bits.TrailingZeros32(uint32(k)))}
 		switch {
@@ -141,6 +148,7 @@ func (f *funcCompiler) compileDivide(dst int32, o token.Token, x, y ssa.Value, b
 		f.emit(i)
 		return
 	}
+	// Any other constant needs no checks, unless it is 0, which panics, or -1, which can overflow.
 	if k, ok := f.smallConst(y); ok && signed && k != 0 && k != -1 {
 		i := instr{op: opDivK, a: dst * 8, b: left, c: k}
 		if o == token.REM {
@@ -295,8 +303,8 @@ func (f *funcCompiler) compileEqualInterfaces(dst int32, neg bool, left, right i
 	})
 }
 
-// interfaceAt converts an interface value in registers to an any. tab reports whether its type word
-// is an itab.
+// interfaceAt converts an interface value in registers to an any. The parameter at is the number of
+// its first register, and tab reports whether its type word is an itab.
 func interfaceAt(pregs rtype.Pointer, at int32, tab bool) any {
 	w := rtype.At[[2]rtype.Pointer](pregs, at*8)
 	if tab {

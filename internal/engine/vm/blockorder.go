@@ -65,8 +65,8 @@ func (o *blockOrder) countLoops(fn *ssa.Function) {
 	}
 }
 
-// visit appends the blocks that can be reached from b in reverse order. It visits the blocks
-// outside of a loop first, so that they come after the loop.
+// visit appends the blocks that can be reached from b in postorder, which the caller reverses. It
+// visits the blocks outside of a loop first, so that they end up after the loop.
 func (o *blockOrder) visit(b *ssa.BasicBlock, seen []bool) {
 	seen[b.Index] = true
 	next := slices.Clone(b.Succs)

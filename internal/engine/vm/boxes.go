@@ -8,11 +8,11 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
-// A boxed value is a copy that nobody changes, and package ssa copies it again into each variable
-// whose elements the program names. This file finds the copies that the program cannot notice. For
-// example, "pose = pose.Mul(turn)" with matrices of 3 by 3 numbers would allocate six times: two
-// arguments, two parameters, the variable for the result, and the result. It needs only that
-// variable.
+// A boxed value is an immutable copy on the heap, and package ssa copies it again into each
+// variable whose elements the program names. This file finds the copies that can be left out
+// without the program noticing. For example, "pose = pose.Mul(turn)" with matrices of 3 by 3
+// numbers would allocate six times: two arguments, two parameters, the variable for the result, and
+// the result. Only the variable for the result is necessary.
 
 // variableUses describes all uses of the address of a variable, or of its parts.
 type variableUses struct {
@@ -53,7 +53,8 @@ func (f *funcCompiler) usesOf(x *ssa.Alloc) (u variableUses) {
 	return u
 }
 
-// planBoxes fills in plan.sharesBox for a block.
+// planBoxes marks the instructions of a block that can use an existing box instead of a copy, in
+// plan.sharesBox.
 func (f *funcCompiler) planBoxes(b *ssa.BasicBlock) {
 	for at, in := range b.Instrs {
 		switch x := in.(type) {
@@ -96,8 +97,8 @@ func (f *funcCompiler) onlyStore(x *ssa.Alloc, rest []ssa.Instruction) *ssa.Stor
 	return u.stores[0]
 }
 
-// afterReads returns the first instruction that may change memory, run other code or leave the
-// block.
+// afterReads skips the instructions that only read, and returns the first one that may change
+// memory, run other code or leave the block.
 func afterReads(list []ssa.Instruction) ssa.Instruction {
 	for _, in := range list {
 		if !onlyReads(in) {

@@ -8,6 +8,10 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// This file compiles jumps and conditions. On each edge between two blocks, moves give the phi
+// values of the target their operands (emitPhis). Where possible, a comparison, the addition before
+// it and the jump become one instruction.
+
 func (f *funcCompiler) compileJump(x *ssa.Jump) {
 	from, to := x.Block(), x.Block().Succs[0]
 	f.emitPhis(from, to)
@@ -55,7 +59,8 @@ func (f *funcCompiler) shortLoopHeader(b *ssa.BasicBlock) *ssa.If {
 	return last
 }
 
-// normJumps maps a comparison to the operation that compares the sum of two products.
+// normJumps maps a conditional jump to the operation that first computes the sum of two products,
+// as in "x*x+y*y <= 4".
 var normJumps = map[op]op{opIfLeF: opIfNormLe, opIfNotLeF: opIfNormNotLe, opIfLtF: opIfNormLt, opIfNotLtF: opIfNormNotLt}
 
 // edgeMoves reports whether the edge between two blocks needs moves to phi values.
@@ -78,8 +83,9 @@ func (f *funcCompiler) edgeMoves(from, to *ssa.BasicBlock) bool {
 	return false
 }
 
-// compileBranch emits a branch at the end of block here: a jump to one target, followed by the
-// other one. here is not the block of x if the compiler repeats a loop condition.
+// compileBranch emits the branch x: a conditional jump to one target, followed by the way to the
+// other target. The parameter here is the block at whose end the code goes. It differs from the
+// block of x if the compiler repeats a loop condition.
 func (f *funcCompiler) compileBranch(x *ssa.If, here *ssa.BasicBlock) {
 	b := x.Block()
 	yes, no := b.Succs[0], b.Succs[1]
@@ -91,6 +97,9 @@ func (f *funcCompiler) compileBranch(x *ssa.If, here *ssa.BasicBlock) {
 	cond := f.condition(x.Cond)
 	turn := here != b // the condition is repeated at the end of the loop
 	stays := f.order.isBackEdge(here, yes)
+	// A conditional jump can lead straight to a block only if that edge needs no moves. If both
+	// edges are free, the jump takes the true edge when that continues a loop, and else the false
+	// edge. If both need moves, the jump skips those of the true edge.
 	switch {
 	case stays && !f.edgeMoves(b, yes), !(turn && f.order.isBackEdge(here, no)) && f.edgeMoves(b, no) && !f.edgeMoves(b, yes):
 		f.jumpTo(cond(true), yes)
@@ -191,8 +200,8 @@ var addJumps = map[[2]op]op{
 	{opAddK, opIfLtK}: opAddKIfLtK, {opAddK, opIfLeK}: opAddKIfLeK, {opAddK, opIfGtK}: opAddKIfGtK, {opAddK, opIfGeK}: opAddKIfGeK,
 }
 
-// condition returns a function that returns the jump for a condition: the jump is taken if the
-// condition is true, or if it is false.
+// condition returns a function that builds the conditional jump for v. If its argument holds is
+// true, the jump is taken when v is true. Otherwise it is taken when v is false.
 func (f *funcCompiler) condition(v ssa.Value) func(holds bool) instr {
 	c, ok := v.(*ssa.BinOp)
 	if !ok || !f.fused[c] {
@@ -241,7 +250,8 @@ var jumpConstOps = map[token.Token]op{
 	token.EQL: opIfEqK, token.NEQ: opIfNeK, token.LSS: opIfLtK, token.LEQ: opIfLeK, token.GTR: opIfGtK, token.GEQ: opIfGeK,
 }
 
-// comparisonFor returns the comparison operator that is true exactly if the result of o is holds.
+// comparisonFor returns the comparison operator o if the parameter holds is true, and otherwise its
+// negation.
 func comparisonFor(o token.Token, holds bool) token.Token {
 	if holds {
 		return o

@@ -39,6 +39,8 @@ func (f *funcCompiler) builtinCode(b *ssa.Builtin, x *ssa.CallCommon) *funcCode 
 		return c
 	}
 	c := &funcCode{machine: f.machine, fn: f.fn, name: b.Name(), recoverIndex: -1}
+	// The size of the frame must be known before the code is emitted. So the loop guesses it, and
+	// starts again if the code needs more.
 	frame := regs{16, 16}
 	p := newPlan(f.fn, f.mode)
 	for {
@@ -203,6 +205,7 @@ func (f *funcCompiler) compilePrint(line bool, args []ssa.Value) {
 			case a.iface:
 				w := rtype.At[[2]rtype.Pointer](pregs, a.at.ptr*8)
 				fmt.Fprintf(&s, "(%#x,%#x)", rtype.Address(w[0]), rtype.Address(w[1]))
+			// Only a slice is left with two number registers.
 			case a.shape.size.num == 2:
 				w := rtype.At[[2]uint64](nregs, a.at.num*8)
 				fmt.Fprintf(&s, "[%d/%d]%#x", w[0], w[1], rtype.Address(*rtype.At[rtype.Pointer](pregs, a.at.ptr*8)))

@@ -14,7 +14,7 @@ import (
 // operand a.
 type instr struct {
 	op            op
-	entry         op // selects the case of the interpreter: op, or a chain; see chains.go
+	entry         op // selects the case of the interpreter: op, or a chain of operations that begins here
 	x             uint16
 	a, b, c, d, e int32
 }

@@ -38,7 +38,7 @@ func (m *Machine) newCallback(code *funcCode, sig *types.Signature, recv *shape,
 	} else if recv != nil {
 		b.passedSize = b.argSize.plus(recv.size)
 	}
-	// The reserve holds the receiver, and gives an empty last operand an address.
+	// The further registers hold the receiver, and give an empty last operand an address.
 	b.need = b.argSize.atLeast(b.resultSize).plus(regs{maxValueRegisters + 1, maxValueRegisters + 1})
 	return b
 }
@@ -114,7 +114,8 @@ func (b *callback) withWords(closure *rtype.Func, w *rtype.Words) {
 	t.finishCallback()
 }
 
-// withValues calls the function with values of package reflect. in begins with the receiver.
+// withValues calls the function with values of package reflect. The list in begins with the
+// receiver, if there is one.
 func (b *callback) withValues(closure *rtype.Func, in []reflect.Value) []reflect.Value {
 	t := b.newThread()
 	put := func(s *shape, at regs, mem rtype.Pointer) {
@@ -189,8 +190,8 @@ func (t *thread) finishCallback() {
 }
 
 // call runs the function, whose arguments are in the first registers of t. It returns false if the
-// function has no results, and native code must get zero values instead of a panic. Only
-// after the result true must the caller use finishCallback.
+// function did not return, and native code must get zero values instead of a panic. The caller must
+// call finishCallback only if the result is true.
 func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
 	m := t.machine
 	defer func() {

@@ -94,6 +94,9 @@ func (s *invokeSite) remember(x *invokeTarget) {
 	s.cached.CompareAndSwap(old, &list) // if another thread was faster, the next call tries again
 }
 
+// compileCall emits a call, or the call in a defer or go statement. It copies the arguments to the
+// first registers of the callee's frame, with the receiver last. The callee leaves its results in
+// the same place, from where they move to dst.
 func (f *funcCompiler) compileCall(x *ssa.CallCommon, dst regs, mode callMode, stack ssa.Value) {
 	if b, ok := x.Value.(*ssa.Builtin); ok {
 		f.compileBuiltinCall(b, x, dst, mode, stack)
@@ -187,8 +190,10 @@ func (f *funcCompiler) compileNativeCall(c *funcCode, out regs) {
 	})
 }
 
-// compileDeferOrGo emits a deferred call or the start of a goroutine. find returns the function to
-// call and the size of the receiver, which it must store after the arguments.
+// compileDeferOrGo emits a deferred call or the start of a goroutine. The arguments are in the
+// registers from out, and have the size args. At run time, the callback find returns the function
+// to call and the size of the receiver, which it must store after the arguments. The value stack is
+// the list of deferred calls to add to, or nil for that of the current frame.
 func (f *funcCompiler) compileDeferOrGo(mode callMode, stack ssa.Value, out, args regs, find func(t *thread, pregs, nregs rtype.Pointer) (target, regs)) {
 	var list regs
 	if stack != nil {

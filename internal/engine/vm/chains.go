@@ -2,11 +2,12 @@ package vm
 
 import "slices"
 
-// The jump to the case of an operation takes most of the time of a simple instruction. So the
-// interpreter has cases for chains: frequent sequences around calls, returns and elements of
-// slices, which need one such jump in all. For example, "return true" is opConstInt32 and opReturn.
-// The first instruction gets the entry chainConstReturn, whose case stores the constant and falls
-// through to opReturn.
+// For a simple instruction, most of the time goes into the dispatch, the jump to its case in the
+// interpreter. So the interpreter has cases for chains (superinstructions): frequent sequences
+// around calls, returns and elements of slices, which need only one dispatch. The field entry of an
+// instruction selects the case. For example, "return true" is opConstInt32 and opReturn. The first
+// instruction gets the entry chainConstReturn, whose case stores the constant and falls through to
+// opReturn.
 //
 // A chain changes nothing but the entry of its first instruction. So a jump may lead into its
 // middle, a panic has the usual position, and the optimiser and the inliner know no chains.

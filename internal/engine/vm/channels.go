@@ -36,7 +36,7 @@ func (f *funcCompiler) compileMakeChan(x *ssa.MakeChan) {
 	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
 		k := *rtype.At[int64](nregs, n)
 		if k < 0 || uint64(k) > uint64(t.machine.limits.Memory)/size {
-			_ = make(chan int, minusOne)
+			_ = make(chan int, minusOne) // raises the panic of the Go runtime for a bad size
 		}
 		*rtype.At[rtype.Pointer](pregs, dst) = reflect.MakeChan(rt, int(k)).UnsafePointer()
 	})
@@ -55,7 +55,8 @@ func (f *funcCompiler) compileSend(x *ssa.Send) {
 }
 
 // waitForCase blocks until one of the cases can proceed. It ends the thread if the run is stopped.
-// timed reports whether a timer may send to one of the channels.
+// The parameter timed reports whether a timer may send to one of the channels; such a wait is never
+// a deadlock.
 func (t *thread) waitForCase(cases []reflect.SelectCase, timed bool) (int, reflect.Value, bool) {
 	w := waiter{thread: t}
 	defer w.end()

@@ -7,6 +7,10 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// This file has the optimiser's peephole passes, which merge two or three instructions into one.
+// The producer of a register is the instruction that computes it, and a user is an instruction that
+// reads it.
+
 // maxDistance is the greatest number of nodes between two instructions that combine merges.
 const maxDistance = 32
 
@@ -159,7 +163,8 @@ func (o *optimizer) mergeOperand(at int) {
 	}
 }
 
-// mergedArithmetic returns one instruction for p and the user n of its result, if there is one.
+// mergedArithmetic returns a single instruction that does the work of the producer p and of its
+// user n, and whether there is such an instruction.
 func mergedArithmetic(p, n instr) (instr, bool) {
 	other := n.b
 	if other == p.a {

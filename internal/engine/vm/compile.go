@@ -42,7 +42,9 @@ type funcCompiler struct {
 	typeIndexes        map[*vmType]int32
 }
 
-// compileMode selects the optimisations of a compilation. stack.go explains why there are three.
+// compileMode selects the optimisations of a compilation. Normal code has modeFast. A deep stack
+// runs code with small frames, in modeCompact, and the limit of a stack counts the frames of
+// modePlain.
 type compileMode uint8
 
 const (
@@ -69,7 +71,7 @@ type plan struct {
 	ownsConstants  bool                              // each constant gets registers of its own, so it can leave the loop of a caller
 	frameless      map[*ssa.Call]func(*funcCompiler) // emits a call that needs no frame
 	reserved       map[ssa.Value]bool                // see reserve
-	sharesBox      map[ssa.Instruction]bool          // variables, stores and loads that need no copy; see boxes.go
+	sharesBox      map[ssa.Instruction]bool          // variables, stores and loads that use a box without a copy
 	spareRegisters int32
 }
 
@@ -117,6 +119,8 @@ func generate(c *funcCode, mode compileMode) {
 	c.paramSize, c.argSize, c.recvShape, c.resultSize = regs{}, regs{}, nil, regs{}
 	frame := regs{}
 	p := newPlan(c.fn, max(mode, c.machine.leastMode))
+	// Temporaries and the frame of a callee lie at the end of the frame, so the code depends on the
+	// size of the frame. The loop below emits the code again until the size suffices.
 	newFuncCompiler(c, frame, p).makePlan()
 	for {
 		f := newFuncCompiler(c, frame, p)
@@ -272,7 +276,7 @@ func (f *funcCompiler) finish() {
 const flagLocalTarget = 1 << 15
 
 // flagSingleUse in operand x marks a jump that is the only user of its first operand. emitBranch
-// removes it.
+// removes the flag.
 const flagSingleUse = 1 << 14
 
 // fitsOperandX reports whether operand x can hold the number of a register or type. It has only 16
@@ -823,7 +827,8 @@ func (f *funcCompiler) emitParallelMoves(list []regMove) {
 // latter. The operands of phi instructions have the same index.
 func edgeIndex(from, to *ssa.BasicBlock) int { return slices.Index(to.Preds, from) }
 
-// emitPhis emits the moves to the phi values of block to for the edge that comes from block from.
+// emitPhis emits the moves that give the phi values of a block their operands, for the edge between
+// the two given blocks.
 func (f *funcCompiler) emitPhis(from, to *ssa.BasicBlock) {
 	at := edgeIndex(from, to)
 	var list []regMove

@@ -9,6 +9,9 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file has the compiler's switch over the instructions of package ssa, and the cases for
+// returns, loads, stores, unary operators and indexes.
+
 // compileInstr emits the VM instructions for one instruction of package ssa.
 //
 //nolint:gocyclo // one case for each instruction
@@ -100,8 +103,8 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 	}
 }
 
-// emptyInterfaceAt returns the interface value in two pointer registers, of which the first is
-// number at. The static type of the interface must have no methods.
+// emptyInterfaceAt returns the interface value in two pointer registers. The parameter at is the
+// number of the first register. The static type of the interface must have no methods.
 func emptyInterfaceAt(pregs rtype.Pointer, at int32) any {
 	w := rtype.At[[2]rtype.Pointer](pregs, at*8)
 	return rtype.Interface(w[0], w[1])
@@ -221,6 +224,9 @@ func (f *funcCompiler) emitExtend(at int32, t types.Type) {
 	}
 }
 
+// compileIndexLoad emits the load of a slice element whose address x is fused with the load. If the
+// slice is itself a fused element, a row as in m[i][j], one instruction does both steps. The two
+// lowest bits of its operand x then tell which of the indexes are unsigned.
 func (f *funcCompiler) compileIndexLoad(dst regs, x *ssa.IndexAddr, k scalarKind) {
 	n := f.operand(x.Index)
 	i := instr{e: n.num * 8}

@@ -21,8 +21,9 @@ import (
 //
 // A callback can run in a goroutine that native code has started. Such a goroutine does not belong
 // to the program, and must not count. Only a slow look at the stack shows who has started a
-// goroutine, and most waits are short. So a callback counts at first, as a doubtful waiter. A check
-// that finds doubtful waiters wakes them, and each of them then looks at its own stack.
+// goroutine, and most waits are short. So a callback counts at first, as a doubtful waiter: one
+// that may not belong to the program. A check that finds doubtful waiters wakes them, and each of
+// them then looks at its own stack.
 
 // deadlockDetector detects that no goroutine of a run can continue.
 type deadlockDetector struct {
@@ -141,8 +142,8 @@ func (r *run) allWaiting() bool {
 	return r.waiting.Load() > r.others.Load() && !r.firstReturned.Load() && r.timers.Load() == 0
 }
 
-// expectDeadline counts the timer of a context until the context is done. The clock would not do,
-// because a timer can be late by any time.
+// expectDeadline counts the timer of a context until the context is done. Comparing the deadline
+// with the clock would not be enough, because a timer can fire arbitrarily late.
 func (r *run) expectDeadline(ctx context.Context) {
 	r.timers.Add(1)
 	owner := weak.Make(r) // the deadline can lie long after the end of the run
@@ -170,6 +171,8 @@ func (r *run) checkDeadlock() {
 		time.AfterFunc(deadlockRecheck, r.checkDeadlock)
 		return
 	}
+	// A goroutine that waits for a lock polls it. It is asleep only if it has tried the lock since
+	// the last transition.
 	r.lockWaiters.Range(func(t, _ any) bool {
 		asleep = t.(*thread).lockTriedAt.Load() == moves
 		return asleep

@@ -72,7 +72,8 @@ func (f *funcCompiler) compileDirectCall(x *ssa.CallCommon, dst regs) bool {
 	for _, a := range x.Args {
 		shapes = append(shapes, f.shapeOf(a))
 	}
-	// The method operand emits instructions, so the check uses provisional registers.
+	// Asking for the real registers with f.operand can emit instructions. So the check whether a
+	// direct call is possible uses provisional registers.
 	args, argSize := operandsFrom(regs{}, shapes)
 	results, _ := operandsFrom(dst, f.machine.tupleShapes(fn.Signature.Results()))
 	if rtype.NewSignature(v.Type(), args, results) == nil {
@@ -91,8 +92,8 @@ func (f *funcCompiler) compileDirectCall(x *ssa.CallCommon, dst regs) bool {
 	return true
 }
 
-// callNativeValue executes opCallValue directly if its function is native. It reports whether it
-// has.
+// callNativeValue executes the opCallValue in i as a direct call, if its function is native and
+// allows that. It reports whether it has made the call.
 func (t *thread) callNativeValue(c *funcCode, i *instr, pregs, nregs rtype.Pointer) bool {
 	fn := *rtype.At[rtype.Pointer](pregs, i.c)
 	if fn == nil || rtype.FuncOf(fn) != nil {

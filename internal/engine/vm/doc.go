@@ -14,7 +14,12 @@
 // A function works on registers. There are two kinds: pointer registers, which the garbage
 // collector sees, and number registers. A value needs as many registers as it has scalars. For
 // example, a string needs one pointer register and one number register. Most arrays and large
-// structs are boxed: a pointer register holds the address of a copy that nobody changes.
+// structs are boxed: a pointer register holds the address of a copy that nobody changes. The shape
+// of a type describes which registers its values need.
+//
+// An interface value needs two pointer registers, as in compiled Go: the type word and the data
+// word. If the interface type has methods, the type word is an itab, which leads to the dynamic
+// type.
 //
 // Functions that work on registers get the addresses pregs and nregs. These are the first pointer
 // register and the first number register of a frame, or of a value.
@@ -22,10 +27,30 @@
 // # Execution
 //
 // The VM compiles a function when the program first calls it. The interpreter then executes its
-// instructions. Each goroutine of the program is a goroutine of the process.
+// instructions. Each goroutine of the program is a goroutine of the process, and a thread is the
+// interpreter's state for it. A run is one call into the machine with all goroutines that it
+// starts.
 //
 // A run can be stopped at any time. Its goroutines notice this at the next loop iteration, call or
 // wait. A panic that nobody recovers, in any goroutine, ends the run and becomes its error.
+//
+// # Reading the compiler
+//
+// The compile methods of funcCompiler emit the code for one ssa instruction, such as
+//
+//	instr{op: opAdd, a: dst.num * 8, b: x.num * 8, c: y.num * 8}
+//
+// Operand a is usually the result, and b to e are the inputs. The list of the operations gives
+// their meaning for each one. A register has 8 bytes, and an operand is its byte offset in the
+// frame, hence the "* 8". A name that ends in K, such as opAddK, takes a constant. The method
+// operand returns the registers that hold an ssa value, and resultOf those that receive it.
+//
+// Work that has no operation of its own is a Go closure, which emitGoFunc adds to the code. The
+// code around the closure runs once, at compile time. The closure runs each time that the program
+// gets there, and reaches a register with rtype.At[T](nregs, offset).
+//
+// An ssa instruction is fused if it gets no code of its own, because the code of its user includes
+// it. The optimiser then works on the finished instructions, which it calls nodes.
 //
 // # Files
 //

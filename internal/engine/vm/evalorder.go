@@ -17,12 +17,12 @@ import (
 // variable where it appears, but the Go compiler first makes the calls. Programs rely on that, as
 // in "return v, json.Unmarshal(b, &v)".
 
-// statements has the syntax of a function by the positions that package ssa gives to its
-// instructions.
+// statements maps the positions that package ssa gives to instructions back to the syntax of a
+// function.
 type statements struct {
-	// at has the simple statement that evaluates an expression. A condition or another expression
-	// in a compound statement counts as a statement of its own. The value is nil if several
-	// statements have the position.
+	// at maps the position of an expression to the simple statement that evaluates it. A condition
+	// or another expression in a compound statement counts as a statement of its own. The value is
+	// nil if several statements have the position.
 	at      map[token.Pos]ast.Node
 	indexes map[token.Pos]*ast.IndexExpr
 }
@@ -152,8 +152,9 @@ func indexLast(list []ssa.Instruction, x *ssa.Index, e *ast.IndexExpr) {
 	}
 }
 
-// delayReads moves each instruction that can wait to the first one that needs it and cannot wait,
-// or else to the end of the list.
+// delayReads reorders the instructions of one statement. An instruction for which canWait is true
+// moves down to just before the first instruction that needs its result and cannot wait, or else to
+// the end of the list. The map due has the index to which each instruction moves.
 func delayReads(list []ssa.Instruction) {
 	due := make(map[ssa.Instruction]int, len(list))
 	for _, in := range list {

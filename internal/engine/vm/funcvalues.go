@@ -19,6 +19,11 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file lets a namespace store function values. DescribeFunc turns a function value into a name
+// for its code and a list of its captured variables, and MakeFunc does the reverse in another
+// process. To resolve a name such as "slices.Values[int]", it loads a snippet: a tiny generated
+// declaration that mentions the name.
+
 // FuncDescription describes a function value, so that another process can create it again.
 type FuncDescription struct {
 	// Name identifies the code. A function or method has a name such as "f", "T.M" or
@@ -38,8 +43,7 @@ type FuncDescription struct {
 }
 
 // ReservedPrefix begins the names of generated functions that contain the statements of a cell and
-// are not stored. KeptPrefix begins the names of generated functions that a namespace stores all
-// the same.
+// are not stored. KeptPrefix begins the names of generated functions that a namespace does store.
 const (
 	ReservedPrefix = "__"
 	KeptPrefix     = "__lit_"
@@ -156,7 +160,7 @@ func typeArgList(args []types.Type) string {
 	return "[" + strings.Join(texts, ",") + "]"
 }
 
-// cutTypeArgList splits a name before the result of typeArgList at its end.
+// cutTypeArgList splits the type arguments off the end of a name: "f[int]" gives "f" and "[int]".
 func cutTypeArgList(name string) (before, list string) {
 	depth, plain := 0, withoutTags(name)
 	for i := len(name) - 1; i >= 0; i-- {
@@ -189,6 +193,8 @@ func withoutTags(name string) string {
 	}
 }
 
+// receiverType returns the type of a method's receiver. For a function it returns int, which the
+// callers treat as neither an interface nor a named type.
 func receiverType(f *types.Func) types.Type {
 	r := f.Signature().Recv()
 	if r == nil {
@@ -365,7 +371,7 @@ func (p *Incremental) genericMethodCode(recv, method string, scope []types.Objec
 }
 
 // functionOf returns the function that an expression denotes. The expression can use the variable
-// __r, whose type is recv.
+// __r, whose type is recv. Callers that need no such variable pass "int".
 func (p *Incremental) functionOf(recv, expr string, scope []types.Object) (*ssa.Function, error) {
 	pkg, err := p.loadSnippet("func __probe(__r "+recv+") any { return "+expr+" }", scope)
 	if err != nil {

@@ -8,6 +8,10 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// This file decides which ssa instructions are fused: they get no code of their own, because the
+// instruction that uses them does their work too. For example, the address of s[i] is fused with
+// the load from it, and a comparison with the jump that tests it.
+
 // markFused marks the instructions of a block that can be emitted as a part of the instructions
 // that use them.
 func (f *funcCompiler) markFused(b *ssa.BasicBlock) {
@@ -101,8 +105,9 @@ func (f *funcCompiler) canFoldAddress(x *ssa.FieldAddr) bool {
 	return true
 }
 
-// canDelayNilCheck reports whether the first use of a field's address can check the pointer instead
-// of x, because nothing happens in between. rest has the instructions after x.
+// canDelayNilCheck reports whether the nil check of the field address x can be left to the first
+// load or store through it, because nothing observable happens in between. The list rest has the
+// instructions after x.
 func canDelayNilCheck(x *ssa.FieldAddr, rest []ssa.Instruction) bool {
 	switch x.X.(type) {
 	case *ssa.Alloc, *ssa.Global, *ssa.FieldAddr, *ssa.IndexAddr:
@@ -157,8 +162,8 @@ func (f *funcCompiler) canFuseIndex(b *ssa.BasicBlock, i int, x *ssa.IndexAddr) 
 	return false
 }
 
-// fuseRow marks the load of an inner slice as a part of the load of its element, if it directly
-// precedes that.
+// fuseRow fuses the load of the inner slice m[i] with the load of its element m[i][j], if it comes
+// directly before x, the address of that element.
 func (f *funcCompiler) fuseRow(b *ssa.BasicBlock, i int, x *ssa.IndexAddr) {
 	row, ok := x.X.(*ssa.UnOp)
 	if !ok || i == 0 || b.Instrs[i-1] != ssa.Instruction(row) || len(*row.Referrers()) != 1 {

@@ -7,6 +7,10 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// This file fuses float64 operations, so that an expression such as x*y + z or x*y - z*w needs one
+// instruction. Each intermediate result is still rounded. fuseFloats chooses the operands to fuse,
+// and compileFusedFloat emits the instruction.
+
 // fusedFloat describes a float64 operation that can be emitted together with the operation that
 // uses its result. It directly precedes that operation, which is its only user.
 type fusedFloat struct {
@@ -60,7 +64,8 @@ func (f *funcCompiler) fuseFloats(b *ssa.BasicBlock, i int, x *ssa.BinOp) {
 	}
 }
 
-// fusibleOperand returns v if it is the operation with index at and has only one user.
+// fusibleOperand returns v and its description if v is the operation at the given index of the
+// block and has only one user. Otherwise the description is zero.
 func (f *funcCompiler) fusibleOperand(b *ssa.BasicBlock, at int, v ssa.Value) (*ssa.BinOp, fusedFloat) {
 	x, ok := v.(*ssa.BinOp)
 	if !ok || at < 0 || b.Instrs[at] != ssa.Instruction(x) || len(*x.Referrers()) != 1 {
@@ -89,13 +94,13 @@ func (f *funcCompiler) compileFusedFloat(dst int32, o token.Token, x, y ssa.Valu
 	n := func(v ssa.Value) int32 { return f.operand(v).num * 8 }
 	i := instr{a: dst * 8}
 	switch {
-	case left != nil && right != nil:
+	case left != nil && right != nil: // a*b + c*d or a*b - c*d
 		i.b, i.c, i.d, i.e = n(left.X), n(left.Y), n(right.X), n(right.Y)
 		i.op = opMulMulAddF
 		if o == token.SUB {
 			i.op = opMulMulSubF
 		}
-	case left != nil && left.Op == token.SUB:
+	case left != nil && left.Op == token.SUB: // (a*b - c*d) + y
 		m, k := f.fusedOperand(left.X), f.fusedOperand(left.Y)
 		i.b, i.c, i.d, i.e = n(m.X), n(m.Y), n(k.X), n(k.Y)
 		summand := f.operand(y).num
@@ -105,13 +110,13 @@ func (f *funcCompiler) compileFusedFloat(dst int32, o token.Token, x, y ssa.Valu
 			f.emit(i)
 			i = instr{op: opAddF, a: dst * 8, b: i.a, c: summand * 8}
 		}
-	case o == token.MUL:
+	case o == token.MUL: // a*b * y
 		i.op, i.b, i.c, i.d = opMul3F, n(left.X), n(left.Y), n(y)
-	case o == token.SUB && left != nil:
+	case o == token.SUB && left != nil: // a*b - y
 		i.op, i.b, i.c, i.d = opMulSubF, n(left.X), n(left.Y), n(y)
-	case o == token.SUB:
+	case o == token.SUB: // x - a*b
 		i.op, i.b, i.c, i.d = opSubMulF, n(x), n(right.X), n(right.Y)
-	default:
+	default: // y + a*b or y + a*b*c, in either order
 		if left == nil {
 			left, y = right, x
 		}

@@ -2,8 +2,9 @@ package vm
 
 import "slices"
 
-// hoist moves instructions before a loop if they have the same result in each iteration. It begins
-// with the inner loops, so an instruction can leave several loops.
+// hoist is the optimiser's pass for loop-invariant code motion. It moves instructions before a loop
+// if they have the same result in each iteration. It begins with the inner loops, so an instruction
+// can leave several loops.
 func (o *optimizer) hoist() {
 	jumps := map[*node]int{}  // the number of jumps to each label
 	last := map[*node]*node{} // the last one
@@ -41,8 +42,8 @@ func hasOneEntry(loop []*node, jumps map[*node]int) bool {
 	return !slices.ContainsFunc(loop, func(n *node) bool { return inside[n] != jumps[n] })
 }
 
-// isCounted reports whether the condition of a loop tests a counter. Other loops keep their loads:
-// "for len(queue) == 0 {}" is a data race, but its author expects that it ends.
+// isCounted reports whether the condition of a loop tests a counter. Loads stay inside all other
+// loops: "for len(queue) == 0 {}" is a data race, but its author expects that it ends.
 func isCounted(loop []*node) bool {
 	first := loop[slices.IndexFunc(loop, func(n *node) bool { return n.target != nil })]
 	return testsCounter(loop, loop[len(loop)-1]) || (!slices.Contains(loop, first.target) && testsCounter(loop, first))
@@ -76,6 +77,7 @@ func (o *optimizer) hoistFrom(loop []*node) {
 		if n.class() != classLoads {
 			return true
 		}
+		// A loop may poll a flag that another goroutine sets, and a bool is loaded as a byte.
 		mayBeFlag := !counted || n.op == opLoadU8
 		return !mayBeFlag && !slices.ContainsFunc(loop, func(other *node) bool { return other.mayChange(n) })
 	}

@@ -40,9 +40,10 @@ type sourcePackage struct {
 	info  *types.Info
 }
 
-// NewImporter returns an importer. export returns the export data of a native package. sources maps
-// import paths to the files of the packages that the VM compiles from source, by file name. given
-// contains finished packages, which take precedence over all others with the same path.
+// NewImporter returns an importer. The callback export returns the export data of a native package.
+// The map sources has the packages that the VM compiles from source: import path → file name →
+// text. Any further arguments are finished packages, which take precedence over all others with the
+// same path.
 func NewImporter(fset *token.FileSet, export func(path string) ([]byte, error), sources map[string]map[string]string, given ...*types.Package) (*Importer, error) {
 	im := &Importer{provided: map[string]*types.Package{}, fset: fset, export: export, sources: sources, pkgs: map[string]*types.Package{}, fromSource: map[string]*sourcePackage{}}
 	for _, p := range given {

@@ -151,7 +151,7 @@ func addFieldNames(file *ast.File, info *types.Info) {
 	})
 }
 
-// linkImports adds the packages that pkg imports to the program, unless known contains them.
+// linkImports adds the packages that pkg imports to the program, unless they are in the set known.
 func (im *Importer) linkImports(prog *ssa.Program, pkg *types.Package, known map[*types.Package]bool) {
 	im.mu.Lock()
 	defer im.mu.Unlock()

@@ -24,9 +24,9 @@ func (f *funcCompiler) reserve(v ssa.Value, size regs) bool {
 	return f.reserved[v]
 }
 
-// mayRecurse reports whether fn leads to a call that could be a call of fn. Such a function
-// returns to a small frame in a deep stack; see deepStack. The answer is an estimate, which misses
-// callbacks, so no limit depends on it. It is also true if fn leads to very many functions.
+// mayRecurse reports whether fn leads to a call that could be a call of fn. In a deep stack, such a
+// function switches to code with a small frame; see deepStack. The answer is an estimate, which
+// misses callbacks, so no limit depends on it. It is also true if fn leads to very many functions.
 func mayRecurse(fn *ssa.Function) bool {
 	reached := []*ssa.Function{fn}
 	for i := 0; i < len(reached); i++ {
@@ -135,6 +135,7 @@ func (f *funcCompiler) compileInlined(x *ssa.Call, callee *funcCode) {
 		f.emitMove(at, f.operand(a), size)
 		at = at.plus(size)
 	}
+	// The code for a recovered panic is left out, and each return becomes a jump to the end.
 	body := callee.instrs[:callee.recoverIndex]
 	if last := len(body) - 1; body[last].op == opReturn {
 		body = body[:last]
@@ -152,7 +153,8 @@ func (f *funcCompiler) compileInlined(x *ssa.Call, callee *funcCode) {
 	f.emitMove(f.resultOf(x), frame, callee.resultSize)
 }
 
-// relocated returns an instruction of the callee with the registers and tables of the caller.
+// relocated returns an instruction of the callee with the registers and tables of the caller. The
+// parameter frame is the place of the callee's registers in the caller's frame.
 func (f *funcCompiler) relocated(i instr, callee *funcCode, frame regs) instr {
 	i.entry = 0 // the optimiser compares whole instructions
 	for k, letter := range opInfos[i.op].operands {

@@ -9,6 +9,11 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file compiles conversions to and from interfaces. An interface value is a type word and a
+// data word, in two pointer registers. The type word is an itab if the interface type has methods
+// (tab in the code), and otherwise the dynamic type. The data word is the value itself if that is a
+// single pointer (rtype.IsDirectIface), and otherwise its address.
+
 // compileMakeInterface emits the conversion of a value to an interface type.
 func (f *funcCompiler) compileMakeInterface(dst regs, x ssa.Value, to *vmType) {
 	t := f.typeOf(x.Type())
@@ -92,7 +97,7 @@ func (f *funcCompiler) compileChangeInterface(dst, v regs, from, to *vmType) {
 			w[0], implements = to.itabFor(ty)
 			if !implements {
 				// Package ssa also converts an operand of == to the type of the other. A comparison
-				// reads only the type of an itab.
+				// reads only the type in an itab, so a fake itab with just that type will do.
 				w[0] = rtype.PointerTo(&[2]rtype.Pointer{1: ty})
 			}
 		}
@@ -196,8 +201,9 @@ func missingMethod(ty rtype.Type, to *vmType) string {
 	return ""
 }
 
-// sameMethod compares the type of a method expression, which has a receiver, with the type of an
-// interface method.
+// sameMethod guesses whether a method has the type that an interface demands. It gets the type of
+// the method expression, with the receiver, and the type of the interface's method, without one.
+// The answer only affects the text of a panic.
 func sameMethod(with, without string) bool {
 	return len(with) >= len(without) // both have the same name; a rough comparison of the types is enough
 }

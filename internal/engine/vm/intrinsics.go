@@ -15,8 +15,9 @@ import (
 )
 
 // intrinsics contains the functions of native packages that the VM implements itself, by full name.
-// They print; they block, and the VM must be able to stop them; they start goroutines; or they are
-// generic.
+// The VM needs its own version if a function prints, if it blocks and must be stoppable, if it
+// starts a goroutine, or if it is generic. An intrinsic finds its arguments at the start of pregs
+// and nregs, with the receiver last, and overwrites them with its results.
 var intrinsics map[string]func(m *Machine, fn *ssa.Function) nativeFunc
 
 func init() {
@@ -95,6 +96,7 @@ const (
 	addressSpace  = "it changes memory that the whole farm process uses"
 )
 
+// sameForAll wraps an intrinsic that depends neither on the machine nor on the ssa function.
 func sameForAll(fn nativeFunc) func(*Machine, *ssa.Function) nativeFunc {
 	return func(*Machine, *ssa.Function) nativeFunc { return fn }
 }
@@ -163,6 +165,9 @@ func (t *thread) lockOrStop(try func() bool) {
 	}
 	w := waiter{thread: t}
 	for i := 0; ; i++ {
+		// The first 20 attempts only yield the processor. After them the goroutine counts as
+		// waiting, and sleeps for up to a millisecond. lockTriedAt lets the deadlock detector see
+		// that the last attempt is recent.
 		moves := t.run.transitions.Load()
 		if try() {
 			return

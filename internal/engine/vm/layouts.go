@@ -42,7 +42,8 @@ func (im *Importer) adjustLayouts() {
 }
 
 // adjustLayout gives a named struct type the fields of rt, unless it has their layout already.
-// Fields that both types have remain. The others become private fields.
+// Fields that both types have remain. The other fields of rt get private stand-ins with the same
+// layout.
 func adjustLayout(t types.Type, rt reflect.Type) {
 	named, isNamed := t.(*types.Named)
 	s, isStruct := t.Underlying().(*types.Struct)

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
-// liveness records where a function still needs its values. It covers only the candidates for
-// shared registers.
+// liveness records where a function still needs its values. It covers only the candidates: the phi
+// values and their operands, which the register allocator tries to put into the same registers.
 type liveness struct {
 	compiler        *funcCompiler
 	index           map[ssa.Value]int
@@ -167,6 +167,8 @@ func (l *liveness) definingBlock(v ssa.Value) *ssa.BasicBlock {
 // interfere reports whether two values need different registers, because one of them is live where
 // the other one is defined.
 func (l *liveness) interfere(a, b ssa.Value) bool {
+	// The switch orders the values so that a is defined first. They interfere if a is still live
+	// where b is defined.
 	ab, bb := l.definingBlock(a), l.definingBlock(b)
 	switch {
 	case ab == bb && l.definedAt[a] == l.definedAt[b]:
@@ -181,7 +183,7 @@ func (l *liveness) interfere(a, b ssa.Value) bool {
 		return false
 	}
 	at := l.definedAt[b]
-	if at < 0 {
+	if at < 0 { // b is a phi or a parameter
 		return l.liveIn[bb.Index].has(l.index[a])
 	}
 	last, used := l.lastRead[bb.Index][a]

@@ -142,7 +142,8 @@ func (l *local) loadsFromBox(store instr, size int64) []instr {
 	return list
 }
 
-// access returns the replacement for the load or store of one scalar, or nil if there is none.
+// access returns the moves that replace the load or store n of one scalar of the variable. It
+// returns nil if no scalar has that offset, or the operation does not fit the scalar.
 func (l *local) access(n *node) []instr {
 	_, offset := n.address()
 	index := slices.IndexFunc(l.scalars, func(x scalar) bool { return x.offset == *offset })

@@ -12,6 +12,10 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// This file gives types the names that compiled Go gives them, as %T prints them. The hard case is
+// a type that is declared inside a generic function: in F[int], the type T has the name
+// "main.T[int]".
+
 // recordLocalTypes records the types that fn declares if it is an instance of a generic function,
 // because the names of these types contain the type arguments of fn. It must run before the first
 // of these types is created.

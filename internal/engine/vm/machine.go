@@ -135,7 +135,8 @@ func (m *Machine) globalAddr(g *ssa.Global) rtype.Pointer {
 }
 
 // FreeMethodEntries returns the number of method entries that this process can still assign to new
-// types. Each method of a type needs up to three entries.
+// types. A method entry is a stub of machine code through which native code calls a method of the
+// program, and the binary has a fixed number of them. Each method of a type needs up to three.
 func FreeMethodEntries() int { return rtype.FreeMethodEntries() }
 
 // Close releases the method entries of the machine's types. When Close is called, no code of the

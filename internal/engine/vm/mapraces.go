@@ -32,6 +32,7 @@ const (
 
 // entry returns the entry for the map with the given address.
 func (x *mapUses) entry(address uint64) *atomic.Uint64 {
+	// This is Fibonacci hashing: the top 12 bits of the product select the entry.
 	return &x.entries[address>>4*0x9e3779b97f4a7c15>>(64-12)]
 }
 
@@ -79,7 +80,8 @@ func endMapUse(place *atomic.Uint64) {
 	}
 }
 
-// reportMapRace ends the run with the message of the Go runtime.
+// reportMapRace ends the run with the message of the Go runtime. The parameters tell whether this
+// goroutine and the other one write.
 func (t *thread) reportMapRace(write, other bool) {
 	text := "fatal error: concurrent map read and map write"
 	if write && other {

@@ -11,6 +11,11 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file compiles the operations on maps, and range statements over maps and strings. They call
+// the Go runtime's own map functions. Once a run has several goroutines (run.mapUses is not nil),
+// each operation registers itself with beginMapUse, which detects concurrent writes before the
+// runtime would end the process.
+
 // mapType contains what the operations on maps need to know about a map type.
 type mapType struct {
 	runtimeType  rtype.Type
@@ -63,8 +68,9 @@ func (mt *mapType) assignSlot(m, pregs, nregs rtype.Pointer, key regs) rtype.Poi
 	return rtype.MapInsertStr(mt.runtimeType, m, stringAt(pregs, nregs, key))
 }
 
-// operandMemory returns an address at which a value in registers can be read as memory. It is valid
-// until the next call with the same value of which.
+// operandMemory returns an address at which a value in registers can be read as memory. A string is
+// copied to one of the thread's two scratch slots, which the last parameter selects. The address is
+// valid until the next call with the same slot.
 func (t *thread) operandMemory(s *shape, pregs, nregs rtype.Pointer, at regs, which int) rtype.Pointer {
 	if s.boxed {
 		return *rtype.At[rtype.Pointer](pregs, at.ptr*8)
@@ -217,7 +223,8 @@ func isRealNumber(t types.Type) bool {
 	return ok && b.Info()&(types.IsInteger|types.IsFloat) != 0
 }
 
-// mapValue returns the map in the pointer register that is at bytes after pregs.
+// mapValue returns the map in a pointer register. The parameter at is the register's byte offset
+// from pregs.
 func mapValue(mt *mapType, pregs rtype.Pointer, at int32) reflect.Value {
 	return rtype.Value(mt.runtimeType, rtype.Add(pregs, int(at)))
 }

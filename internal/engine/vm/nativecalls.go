@@ -44,9 +44,9 @@ func (m *Machine) bindNative(c *funcCode) nativeFunc {
 	return m.nativeCaller(v, fn.Signature, nil)
 }
 
-// foreignMethods has the methods that read the Value of a json.UnsupportedValueError and the Root
-// of a template. Cells cannot import their packages, so the VM builds types with the same layout,
-// which have no native methods.
+// foreignMethods has a few methods of packages that cells cannot import, but whose values they can
+// meet: the Value of a json.UnsupportedValueError and the Root of a template. For such packages the
+// VM builds types with the same layout, which have no native methods.
 var foreignMethods = map[string]any{
 	"(reflect.Value).Float": reflect.Value.Float, "(reflect.Value).Interface": reflect.Value.Interface,
 	"(reflect.Value).IsValid": reflect.Value.IsValid, "(reflect.Value).Kind": reflect.Value.Kind,

@@ -11,6 +11,10 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file has the fastest calls of native code, for the functions of math, math/bits and
+// math/rand. Such a call is one instruction and needs no frame. An adapter wraps a function of one
+// Go type as a numericFunc, which takes and returns the raw bits of number registers.
+
 // numericFunc calls a native function with the contents of registers, and without package reflect.
 // It ignores the arguments that the function does not have.
 type numericFunc func(receiver rtype.Pointer, x, y uint64) uint64

@@ -17,8 +17,10 @@ const (
 )
 
 // opInfo describes an operation for the optimiser. operands has one letter for each of a, b, c, d,
-// e and x. The operation reads the operands with small letters, and then writes the others. An
-// operation without letters is opaque: the optimiser takes its registers from opaqueUses.
+// e and x. The operation reads the operands with lower-case letters, and then writes those with
+// capitals. For example, opAdd has "Nnn": it reads the number registers b and c, and writes the
+// number register a. An operation without letters is opaque: the optimiser takes its registers from
+// opaqueUses.
 type opInfo struct {
 	operands string
 	class    opClass
@@ -110,7 +112,8 @@ var opInfos = func() (infos [opCount]opInfo) {
 	return infos
 }()
 
-// reg identifies a register of either kind. Number registers are even, and pointer registers odd.
+// reg identifies a register of either kind. Number registers are even, and pointer registers odd:
+// the register at byte offset 8*i is 2*i or 2*i+1.
 type reg int32
 
 func numReg(offset int32) reg { return reg(offset / 4) }
@@ -198,8 +201,9 @@ func (i *instr) registers() (reads, writes []reg) {
 	return reads, writes
 }
 
-// address returns the operands of an instruction that begins with a nil check of a pointer, and
-// adds a constant offset to it. For other instructions the offset is nil.
+// address is for an instruction that checks a pointer for nil and adds a constant offset to it. It
+// returns the index of the pointer's operand, and the operand with the offset. For other
+// instructions the offset is nil.
 func (i *instr) address() (pointer int, offset *int32) {
 	switch {
 	case i.op >= opLoadI8 && i.op <= opLoadBoxed, i.op == opFieldAddr:

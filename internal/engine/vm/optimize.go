@@ -14,8 +14,9 @@ const (
 	maxRounds             = 4    // repetitions of the passes in simplify
 )
 
-// mayOptimize reports whether a function is worth the optimiser's time, and keeps its assumptions.
-// A function without parameters, results and loops is usually a cell, which runs once.
+// mayOptimize reports whether a function is worth the optimiser's time, and does not break its
+// assumptions by converting an unsafe.Pointer. A function without parameters, results and loops is
+// usually a cell, which runs once.
 func mayOptimize(fn *ssa.Function, order *blockOrder) bool {
 	if len(fn.Params) == 0 && fn.Signature.Results().Len() == 0 && !order.hasLoop() {
 		return false

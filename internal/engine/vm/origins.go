@@ -15,8 +15,8 @@ type sourcePlace struct {
 	inlined *codeLocation
 }
 
-// origin has what only the source says about an instruction. It is small, because a long literal
-// has millions of instructions.
+// origin has the facts about an instruction that come from the source and not from its operands. It
+// must be small, because a long literal has millions of instructions.
 type origin struct {
 	sourcePlace
 	facts *facts // nil unless the optimiser may see the function
@@ -30,9 +30,10 @@ type facts struct {
 	local      *local      // only for opNew
 }
 
-// opaqueUses has all registers that the code for one ssa instruction may use. The methods operand,
-// resultOf and temporary of the compiler record them, so a Go function must use no other registers
-// of its frame.
+// opaqueUses lists the registers of an opaque instruction, such as the call of a Go closure, whose
+// operands do not show them. It has all registers that the code for the ssa instruction may use.
+// The compiler's methods operand, resultOf and temporary record them, so a closure must use no
+// other registers of its frame.
 type opaqueUses struct{ reads, writes []reg }
 
 // usedValue is an operand or the result of the current ssa instruction.

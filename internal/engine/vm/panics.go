@@ -72,6 +72,8 @@ func (t *thread) unwind(base int) {
 				continue
 			}
 		}
+		// The new panic leaves a deferred call that an older panic has started, and so replaces
+		// that panic.
 		if old := f.deferPanic; old != nil && old != p && f.flags&flagUnwinding != 0 {
 			p.resumeGoexit = p.resumeGoexit || old.goexit || old.resumeGoexit
 			t.removePanic(old)

@@ -2,15 +2,17 @@ package vm
 
 import "slices"
 
-// available has earlier instructions that would still give the values that their result registers
-// hold. For example, "a = b + c" is available until an instruction writes a, b or c.
+// available is the list of available expressions: earlier instructions whose result registers still
+// hold what the instruction would compute now. For example, "a = b + c" is available until an
+// instruction writes a, b or c.
 type available []*node
 
 // maxAvailable bounds the time that propagate spends on one instruction.
 const maxAvailable = 64
 
-// propagate reads the source of a move instead of its copy, and replaces a repeated computation by
-// a move. It forgets everything at the head of a loop, so it needs only one pass.
+// propagate is the optimiser's pass for copy propagation and common subexpressions. It makes
+// instructions read the source of a move instead of its copy, and replaces a repeated computation
+// by a move. It forgets everything at the head of a loop, so it needs only one pass.
 func (o *optimizer) propagate() {
 	var known available
 	var out []*node
@@ -84,7 +86,8 @@ func (known available) withSources(i instr) instr {
 		if w == nil || !w.isMove() {
 			continue
 		}
-		// A jump such as opAddKIfLt reads its limit after it has written its sum.
+		// A jump such as opAddKIfLt reads its limit after it has written its sum, so the limit must
+		// not come from a move that involves the register of the sum.
 		isLimit := k == operandD && operands[operandB] == writesNum
 		movesSum := w.a == i.b || w.b == i.b
 		if !isLimit || !movesSum {

@@ -7,6 +7,10 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// This file saves moves. By default each ssa value gets registers of its own. Three steps do
+// better: a phi shares registers with its operands, an argument is computed right where the callee
+// expects it, and a result right where the caller expects it.
+
 // regGroup is a set of values that share registers, because at most one of them is live at any
 // time.
 type regGroup struct {
@@ -124,7 +128,8 @@ func isStringValue(v ssa.Value) bool {
 	return ok && b.Info()&types.IsString != 0
 }
 
-// occupancy records that a value uses registers of a call between two instructions of a block.
+// occupancy records that a value holds some registers of a call, between the instructions with the
+// indexes from and to in a block.
 type occupancy struct {
 	from, to   int
 	regs, size regs
@@ -181,7 +186,9 @@ func (f *funcCompiler) placeCallValues(b *ssa.BasicBlock) {
 	}
 }
 
-// placeArgs selects the arguments of a call that can be computed in its registers.
+// placeArgs selects the arguments of a call that can be computed in its registers, and passes them
+// to the callback try. The parameters at and before are the indexes of this call and of the
+// previous one in the block.
 func (f *funcCompiler) placeArgs(c *ssa.Call, at, before int, uses map[ssa.Value]*valueUses, try func(ssa.Value, occupancy)) {
 	args, recv := c.Call.Args, ssa.Value(nil)
 	if fn, ok := c.Call.Value.(*ssa.Function); ok && fn.Signature.Recv() != nil {
@@ -299,8 +306,9 @@ func (f *funcCompiler) placeResults(b *ssa.BasicBlock) {
 	}
 }
 
-// registersFreeAfter reports whether the block reads no parameter, and no other result in the same
-// registers, after the instruction with index place.
+// registersFreeAfter reports whether a result can be written to the given registers at the
+// instruction with index place. Results overwrite the registers of the parameters, so the rest of
+// the block must read no parameter, and no other result in the same registers.
 func (f *funcCompiler) registersFreeAfter(b *ssa.BasicBlock, place int, at, size regs) bool {
 	free := true
 	for _, in := range b.Instrs[place+1:] {

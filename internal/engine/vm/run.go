@@ -103,8 +103,9 @@ func (r *run) goroutines() int {
 	return r.goroutineCount
 }
 
-// waitForGoroutines waits until all goroutines have ended, stop is closed, or watch reports that
-// the time is over. It returns the number of goroutines that are left.
+// waitForGoroutines waits until all goroutines have ended, the channel stop is closed, or the
+// timeout is over. The callback watch measures the timeout. It returns the number of goroutines
+// that are left.
 func (r *run) waitForGoroutines(stop <-chan struct{}, timeout time.Duration, watch func(time.Duration, func()) (stop func())) int {
 	if r.goroutines() == 0 {
 		return 0
@@ -161,8 +162,8 @@ func (m *Machine) RunMain(ctx context.Context, pkg *ssa.Package) error {
 	return err
 }
 
-// runFirst calls a function without parameters and results as the first goroutine of a run. again
-// is as in CallOptions.
+// runFirst calls a function without parameters and results as the first goroutine of a run. The
+// callback again is CallOptions.Again.
 func (m *Machine) runFirst(r *run, fn *ssa.Function, again func() bool) (err error) {
 	t := m.threads.Get().(*thread)
 	t.run, t.isCallback, t.isFirst = r, false, true
@@ -186,8 +187,8 @@ func (m *Machine) runFirst(r *run, fn *ssa.Function, again func() bool) (err err
 	return nil
 }
 
-// likeNew reports whether the run continues, has had only one goroutine, and has not concerned its
-// deadlockDetector.
+// likeNew reports whether the run can be reused for another call: it has not been stopped, has had
+// only one goroutine, has no timer, and has never waited.
 func (r *run) likeNew() bool {
 	return !r.stop.Load() && r.mapUses.Load() == nil && r.timers.Load() == 0 && r.transitions.Load() == 0
 }

@@ -11,6 +11,11 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file replaces the functions of package runtime that inspect the stack, such as
+// runtime.Caller, so that they show the program's calls and not those of the interpreter. They work
+// with invented program counters. Each function finds its arguments at the start of pregs and
+// nregs, and overwrites them with its results.
+
 // pcTable contains the program counters that runtime.Caller and similar functions have returned.
 // Each one denotes an instruction of a VM function.
 type pcTable struct {

@@ -8,6 +8,9 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file compiles make, slice expressions, append and copy. A slice has its data in a pointer
+// register, and its length and capacity in two number registers.
+
 func (f *funcCompiler) compileMakeSlice(x *ssa.MakeSlice) {
 	elem := f.typeOf(x.Type().Underlying().(*types.Slice).Elem())
 	dst, n, c := f.resultOf(x), f.operand(x.Len).num*8, f.operand(x.Cap).num*8
@@ -26,6 +29,8 @@ func (f *funcCompiler) compileMakeSlice(x *ssa.MakeSlice) {
 	})
 }
 
+// minusOne is an invalid size that the Go compiler does not see. A call of make with it raises the
+// Go runtime's own panic for a size that is out of range.
 var minusOne = -1
 
 func (f *funcCompiler) compileSlice(x *ssa.Slice) {
@@ -114,7 +119,8 @@ func isSignedType(t types.Type) bool {
 	return ok && b.Info()&types.IsUnsigned == 0
 }
 
-// panicSliceBounds panics like the Go runtime for invalid bounds of a slice expression.
+// panicSliceBounds panics like the Go runtime for the invalid slice expression s[l:h:m], where s
+// has the capacity c. The parameter three reports whether the expression has the third index.
 func panicSliceBounds(kind int, sign signedBounds, c, l, h, m uint64, three bool) {
 	ofArray := kind != sliceOfSlice
 	pick := func(len, cap uint8) uint8 {

@@ -24,6 +24,7 @@ func addSortIntrinsics() {
 		} else {
 			at = sort.Search(size, *rtype.As[func(int) bool](rtype.PointerTo(&f)))
 		}
+		// The calls may have moved the registers, so nregs is no longer valid.
 		_, n := t.frameEnd()
 		t.nums[n] = uint64(at)
 	})
@@ -57,9 +58,9 @@ func vmFuncOf(f rtype.Pointer) (target, bool) {
 	return target{body.code(), fn}, true
 }
 
-// withGoFunc calls do with a Go function that calls tg. The function tg must have one or two
-// parameters of type int and return a bool. Its frames are above those of the caller in this
-// thread, so do must not keep the function.
+// withGoFunc wraps the VM function callee as a Go function, and passes that to the callback do. The
+// callee must have one or two parameters of type int and return a bool. Its frames are above those
+// of the caller in this thread, so the callback must not keep the Go function.
 func (t *thread) withGoFunc(callee target, do func(call func(i, j int) bool)) {
 	pc := t.pc
 	if t.top >= 0 { // there is no frame if a goroutine begins with this call

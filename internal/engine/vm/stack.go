@@ -1,8 +1,8 @@
 package vm
 
 // Optimisations enlarge frames, but must not make a stack overflow earlier. So the limit
-// MachineLimits.Registers applies to the charges of the frames. The charge of a function is the
-// size that its frame has in modePlain.
+// MachineLimits.Registers does not apply to the real sizes of the frames, but to their charges. The
+// charge of a function is the size that its frame has without optimisations, in modePlain.
 //
 // Almost all stacks stay below the limit with their real sizes, and nobody computes a charge. A
 // call whose frame would end beyond the limit adds up the charges, and overflows if their sum
@@ -20,7 +20,8 @@ package vm
 // tracer thus gets inlined vectors, while a search through a million nodes keeps its small frames.
 const deepStack = 512
 
-// fallback has the facts about a function that a stack needs beyond its limit.
+// fallback has the small code and the charge of a function, for a stack that is deep or has reached
+// its limit.
 type fallback struct {
 	code   *funcCode // the function in modeCompact
 	charge regs

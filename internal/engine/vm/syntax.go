@@ -161,9 +161,9 @@ func hasEffects(x ast.Expr) (found bool) {
 	return found
 }
 
-// isImpliedField reports whether outer selects an embedded field that the source does not name, on
-// the way to the field that named selects. Package ssa gives such a field the position of the whole
-// selector.
+// isImpliedField reports whether the instruction outer selects an embedded field that the source
+// leaves out, on the way to the field of the instruction named. Package ssa gives such a field the
+// position of the whole selector.
 func isImpliedField(fn *ssa.Function, outer, named *ssa.FieldAddr) (yes bool) {
 	if fn.Syntax() == nil {
 		return false

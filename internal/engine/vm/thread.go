@@ -82,7 +82,8 @@ func newThread(m *Machine, r *run) *thread {
 	return t
 }
 
-// maxPooledRegisters is the greatest size of a thread that is kept for reuse.
+// maxPooledRegisters is the greatest number of registers, or of frames, in a thread that is kept
+// for reuse.
 const maxPooledRegisters = 16 << 10
 
 // release makes a thread available for reuse after its call has returned.

@@ -8,9 +8,10 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
-// typedCaller returns a function that calls a native function of one common type. It saves about a
-// quarter of the time of a direct call. args contains the registers of the arguments, beginning
-// with the receiver. The results go to the registers that begin at dst.
+// typedCaller returns a function that calls a native function of one common type. It is written for
+// that Go type, and so saves about a quarter of the time of the general call through an
+// rtype.Signature. The list args contains the registers of the arguments, beginning with the
+// receiver. The results go to the registers that begin at dst.
 type typedCaller func(args []regs, dst regs) nativeFunc
 
 // typedCallerOf returns the typedCaller for a function of a common type. It returns nil for other
@@ -78,7 +79,7 @@ func typedCallerOf(fn any) typedCaller {
 	return typedMethodCaller(fn)
 }
 
-// typedMethodCaller does the same for methods of types that build text.
+// typedMethodCaller is typedCallerOf for the methods of strings.Builder and bytes.Buffer.
 func typedMethodCaller(fn any) typedCaller {
 	switch f := fn.(type) {
 	case func(*strings.Builder, string) (int, error):

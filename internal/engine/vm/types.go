@@ -220,6 +220,8 @@ func (tt *typeTable) reflectType(t types.Type) reflect.Type {
 	tt.depth--
 	tt.reflectTypes.Set(t, rt)
 	tt.staticTypes.LoadOrStore(rtype.TypeOf(rt), t)
+	// Methods are added only at the outermost call, when the types in their signatures can be
+	// completed.
 	for tt.depth == 0 && len(tt.pending) > 0 {
 		p := tt.pending[0]
 		tt.pending = tt.pending[1:]
@@ -456,8 +458,9 @@ func (tt *typeTable) setMethods(p pendingMethods) {
 	}
 }
 
-// methodFuncs returns the functions by which native code calls a method: call receives the data
-// word of an interface, direct receives the receiver itself.
+// methodFuncs returns the two function values by which native code calls a method. The first
+// receives the data word of an interface, and the second receives the receiver itself. The second
+// is nil if the data word is the receiver.
 func (tt *typeTable) methodFuncs(rt reflect.Type, recv types.Type, sel *types.Selection, sig *types.Signature) (call, direct rtype.Pointer) {
 	out := tt.tupleTypes(sig.Results())
 	fn := func(arg reflect.Type, indirect bool) rtype.Pointer {

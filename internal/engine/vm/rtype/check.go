@@ -88,8 +88,9 @@ func abiOf[T any]() *abiType { return (*abiType)(TypeOf(reflect.TypeFor[T]())) }
 const maxHeadSize = 512
 
 // headSizes returns the size of the run-time type for each kind that has more than the common
-// fields, in bytes. The uncommon part follows it, and is the same in all samples. The size is 0 if
-// that part is not found.
+// fields, in bytes. It measures them in the sample types. Each is followed by its uncommon part
+// (abi.UncommonType, with the package and the methods), which has the same content in all samples,
+// so the search looks for that content. The size is 0 if it is not found.
 var headSizes = sync.OnceValue(func() map[reflect.Kind]uintptr {
 	want := (*abiUncommon)(unsafe.Add(unsafe.Pointer(abiOf[sampleInt]()), unsafe.Sizeof(abiType{})))
 	sizes := map[reflect.Kind]uintptr{}

@@ -6,6 +6,11 @@
 // program. Supported checks all other assumptions, so a Go version that breaks one causes an error
 // and no wrong result.
 //
+// Native code is compiled Go, and the program is the code that the VM runs. A run-time type is the
+// descriptor behind a reflect.Type. The Go runtime expects each method of such a type to be machine
+// code, so the binary contains a fixed number of method entries: assembly stubs, each of which
+// jumps to the function value that a type has assigned to it.
+//
 // The package and its users maintain these invariants:
 //
 //  1. Pointers are always stored where the garbage collector sees them. That is why pointer

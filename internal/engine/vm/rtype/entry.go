@@ -5,8 +5,13 @@ import (
 	"unsafe"
 )
 
+// This file is the fast way for native code to call a function of the VM. A function value of
+// reflect.MakeFunc turns each argument into a reflect.Value. The function values here begin with an
+// assembly routine instead, the word entry, which copies the processor's registers to a Words as a
+// Signature describes.
+
 // Words has the arguments of a call from native code as registers of the VM, and later its results.
-// The operands of the Signature count from the first elements.
+// The register numbers in the Signature are indexes of these arrays.
 type Words struct {
 	Ptrs [maxIntWords]Pointer
 	Nums [maxIntWords + maxFloatWords]uint64
@@ -42,8 +47,8 @@ var wordEntryCode = func() uintptr {
 // results.
 //
 // The garbage collector does not see the pointers in r. But the runtime stops a goroutine neither
-// in machine code nor in a function that cannot split the stack. So the function must call nothing
-// but the body, and must hold all pointers in w during that call.
+// in assembly nor in a function that cannot split the stack. So the function must call nothing but
+// the body, and must hold all pointers in w during that call.
 //
 //go:nosplit
 //go:norace

@@ -6,13 +6,23 @@ import (
 	"unsafe"
 )
 
+// A Go function value is a pointer to a block of memory whose first word is the address of machine
+// code. This file builds such blocks for the functions of the VM, in one of two forms:
+//
+// A value of NewFuncMaker imitates one of reflect.MakeFunc, and gets its arguments as
+// reflect.Values. This form works for all function types.
+//
+// A value of NewWordFuncMaker begins with wordEntryCode, the address of an assembly routine that
+// passes the processor's registers to the VM without package reflect. It is faster, and is used
+// where the routine exists and all arguments and results fit into registers.
+
 // Caller executes a function value of the VM when native code calls it.
 type Caller interface {
 	CallFromGo(f *Func, in []reflect.Value) []reflect.Value
 }
 
 // Func is a function value of the VM. Native code can call it like any Go function, because its
-// memory begins like a function value of reflect.MakeFunc, or with wordEntryCode.
+// memory begins with one of the two forms above.
 type Func struct {
 	head     makeFuncValue
 	callback callbackClosure
@@ -25,7 +35,7 @@ type Func struct {
 // makeFuncValue has the layout of the function values that reflect.MakeFunc returns.
 type makeFuncValue struct {
 	code   uintptr
-	stack  unsafe.Pointer // after wordEntryCode: the *Signature
+	stack  unsafe.Pointer // if code is wordEntryCode, this is the *Signature instead
 	argLen uintptr
 	regs   [2]uint8
 	typ    unsafe.Pointer
@@ -57,7 +67,7 @@ func newCallback(f *Func) func([]reflect.Value) []reflect.Value {
 // FuncMaker creates function values of one type.
 type FuncMaker struct{ head makeFuncValue }
 
-// NewFuncMaker returns a maker for function values of type t.
+// NewFuncMaker returns a maker for function values of type t, in the form of reflect.MakeFunc.
 func NewFuncMaker(t reflect.Type) *FuncMaker {
 	fn := reflect.MakeFunc(t, func([]reflect.Value) []reflect.Value { return nil })
 	return &FuncMaker{head: *(*makeFuncValue)(PointerWord(fn))}
@@ -107,12 +117,14 @@ type sampleReceiver int
 // Call exists because the type needs a method.
 func (sampleReceiver) Call() {}
 
-// IsAdapter reports whether a function value only calls the function from which it was made.
-// Package reflect makes such values, and so does this package for the methods of its types. For a
-// defer statement, an adapter and its function count as one call.
+// IsAdapter reports whether a function value only forwards calls to another function. Package
+// reflect makes such values, and so does this package for the methods of its types. This matters
+// for recover, which works only in a function that is deferred directly: an adapter and the
+// function behind it count as one call.
 func IsAdapter(p Pointer) bool {
 	pc := *(*uintptr)(p)
 	isMade := pc == makeFuncCode || pc == wordEntryCode
+	// The method entries are a row of assembly stubs, which call the methods of built types.
 	isMethodEntry := pc-firstEntry() < entrySize*maxMethodEntries
 	return isMade || isMethodEntry || pc == methodValueCode
 }

@@ -169,8 +169,8 @@ type anyFunc func(a, b, c, d, e, f, g, h, i uint64, s, t, u, v, w, x, y, z float
 // shortFunc is like anyFunc, for short signatures.
 type shortFunc func(a, b, c, d, e uint64) (_, _, _, _, _ uint64)
 
-// Call calls the function value fn, which must not be nil. ptrs and nums are the addresses of the
-// registers from which the operands count.
+// Call calls the function value fn, which must not be nil. The parameters ptrs and nums are the
+// addresses of the VM's pointer register 0 and number register 0.
 //
 // Returned pointers are plain numbers until Call has stored them. The garbage collector still finds
 // them, because Call calls nothing in that time: the runtime can then stop the goroutine only with

@@ -9,6 +9,10 @@ import (
 	"unsafe"
 )
 
+// Package reflect cannot create named types, recursive types or types with methods. This file does,
+// by writing the memory of a run-time type itself: the common fields (abiType), the fields of its
+// kind, the uncommon part with the package and the number of methods, and then the methods.
+
 // The following types have the layouts of the types in internal/abi.
 
 type abiType struct {
@@ -131,6 +135,8 @@ func keepForever(v any) {
 	permanent.all = append(permanent.all, v)
 }
 
+// encodeName returns a name in the encoding of abi.Name: a byte of flags, then the name and any
+// tag, each after its length.
 func encodeName(s, tag string, exported, embedded bool) *byte {
 	b := []byte{0}
 	if exported {

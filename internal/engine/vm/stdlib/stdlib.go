@@ -69,6 +69,8 @@ const maxString = 4 << 20
 // text.
 var Sources = sync.OnceValues(func() (map[string]map[string]string, error) { return parse(blob) })
 
+// parse decodes the embedded sources. Each file consists of three strings, each after its length:
+// the import path, the file name and the text.
 func parse(blob []byte) (map[string]map[string]string, error) {
 	r := bufio.NewReader(flate.NewReader(bytes.NewReader(blob)))
 	next := func() (string, error) {
