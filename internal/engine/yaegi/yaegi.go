@@ -95,6 +95,7 @@ func nativeSymbols(opt InterpreterOptions) interp.Exports {
 		}
 	}
 	ex[celljson.Path+"//json"] = jsonSymbols()
+	// Each entry has the function of package fmt, and its replacement for cells.
 	printFuncs := map[string][2]any{
 		"Print":   {fmt.Print, func(a ...any) (int, error) { return fmt.Fprint(opt.Stdout, a...) }},
 		"Printf":  {fmt.Printf, func(f string, a ...any) (int, error) { return fmt.Fprintf(opt.Stdout, f, a...) }},
@@ -127,6 +128,8 @@ func nativeSymbols(opt InterpreterOptions) interp.Exports {
 			if printingPackages[p] && v.Kind() == reflect.Func && v.Type().IsVariadic() && v.Type().NumOut() == 0 {
 				wrapperTypes[v] = withErrorType(stdlib.Interfaces()[reflect.ValueOf(fmt.Print)])
 			}
+			// The member "_I" is the wrapper that lets interpreted values implement the interface
+			// I.
 			if wrapper, ok := real["_"+n]; ok {
 				m["_"+n] = wrapper
 			}

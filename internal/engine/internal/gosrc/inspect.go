@@ -98,7 +98,8 @@ func MemberName(o types.Object) string {
 	return o.Name()
 }
 
-// IsImportedNamespace reports whether p is the package of an imported namespace.
+// IsImportedNamespace reports whether p is the package of an imported namespace: another namespace
+// whose declarations a cell uses. Such a package has the path "main", but another name.
 func IsImportedNamespace(p *types.Package) bool {
 	return p != nil && p.Path() == "main" && p.Name() != "main"
 }

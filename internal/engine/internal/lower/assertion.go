@@ -13,9 +13,13 @@ import (
 
 // Yaegi often decides wrongly whether a type implements an interface that the cell declares. It
 // accepts a value if only the pointer has the methods, and it rejects a pointer if the value has
-// them. The front end knows the types, so it replaces an assertion to such an interface by a
-// generated function. The function decides by the name of the value's type. If the name is not
-// known, it asks yaegi first, and then tests the types for which yaegi is wrong.
+// them. The type checker knows the right answer, so this file replaces an assertion to such an
+// interface by a call of a generated function. That function decides by the name of the value's
+// type. If the name is not known, it asks yaegi first, and then tests the types for which yaegi is
+// wrong.
+//
+// The functions come in two kinds: "to" stands for v := x.(T) and panics on failure, and "is"
+// stands for v, ok := x.(T).
 
 // isCellInterface reports whether a type is an interface with methods that the cell declares or
 // writes as a literal.
@@ -23,8 +27,8 @@ func (l *lowerer) isCellInterface(t types.Type) bool {
 	return t != nil && isDeclaredInterface(t, l.pkg)
 }
 
-// lowerAssertion replaces an assertion to an interface by a call. For a concrete type it checks the
-// name.
+// lowerAssertion replaces an assertion to an interface by a call. For an assertion to a concrete
+// type, it adds a check of the type's name.
 func (l *lowerer) lowerAssertion(cur *astutil.Cursor, n *ast.TypeAssertExpr) {
 	from, to := l.typeOf(n.X), l.typeOf(n.Type)
 	kind, panicsFor := "to", from
@@ -75,8 +79,8 @@ func hasAssignableTwins(t types.Type) bool {
 	return false
 }
 
-// assertExactFunc is assertFunc for such a type, because yaegi accepts each value that is
-// assignable.
+// assertExactFunc is assertFunc for a type with assignable twins, because yaegi would accept every
+// value that is assignable to the type.
 func (l *lowerer) assertExactFunc(kind string, to types.Type) string {
 	text, same := l.typeSource(to), hostName+".SameType(x, v)"
 	if kind == "is" {
@@ -97,8 +101,9 @@ func (l *lowerer) assertsToStandard(from, to types.Type) bool {
 	return from != nil && l.isStandardInterface(to)
 }
 
-// namedCases returns code that ends an assertion of x if the host knows the name of its type. yes
-// is the statement that returns v, and no returns the statement for an error text.
+// namedCases returns the part of a generated assertion that decides by the name of the type of x,
+// if the host knows that name. The parameter yes is the statement for success, which returns v. The
+// callback no returns the statement for a failure with the given error text.
 func (l *lowerer) namedCases(from, to types.Type, yes string, no func(text string) string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\tvar held interface{} = x\n\tname := %s.NameOf(held)\n\t_ = name\n", hostName)
@@ -125,7 +130,8 @@ func (l *lowerer) namedCases(from, to types.Type, yes string, no func(text strin
 }
 
 // isAssertedByForm reports whether an assertion to a standard interface must recognise values of
-// type t without a name. A variable can store a struct that only inherits methods in that way.
+// type t by their structure. That concerns a struct that only inherits its methods, because a
+// variable can store such a value without its name.
 func (l *lowerer) isAssertedByForm(t, from, to types.Type) bool {
 	if !isEmpty(from) || !l.isStandardInterface(to) || !types.AssignableTo(t, to) {
 		return false
@@ -194,7 +200,10 @@ func (l *lowerer) assertFunc(kind string, from, to types.Type, pos token.Pos) (s
 	return l.generate(kind, head+" {\n"+b.String()+"}", from), true
 }
 
-// formCases returns code that ends an assertion of a value whose type has no known name.
+// formCases returns the part of a generated assertion that decides for a value whose type has no
+// known name. It asks yaegi with a type switch, and corrects its errors with three lists of tests:
+// kept rejects the types that yaegi would accept wrongly, missed accepts the types that it has
+// rejected wrongly, and others gives the remaining failures the right error text.
 func (l *lowerer) formCases(kind, subject string, from, to types.Type, pos token.Pos, yes string, no func(text string) string) string {
 	wanted, shown := to.Underlying().(*types.Interface), l.typeName(to)
 	var kept, missed, others strings.Builder

@@ -9,6 +9,9 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
+// This file rewrites assignments and declarations of variables. Its usual remedy is a temporary: "x
+// = f()" becomes "t := f(); x = t", because yaegi would write the result straight into x.
+
 // needsOwnCopy reports whether each iteration needs a new copy of the variable that id defines.
 func (s *stmtLowerer) needsOwnCopy(id *ast.Ident) bool {
 	o := s.l.info.Defs[id]
@@ -271,8 +274,8 @@ func (s *stmtLowerer) needsTemps(x *ast.AssignStmt) bool {
 	return !ok || s.captured[v] || v.Parent() == s.l.pkg.Scope()
 }
 
-// mayNameResult reports whether the called function can have a named result. That would be the
-// target itself, even after the call.
+// mayNameResult reports whether the called function can have a named result. In yaegi, such a
+// result shares its memory with the target of the assignment, even after the call.
 func (l *lowerer) mayNameResult(call *ast.CallExpr) bool {
 	f := l.namedFunc(call.Fun)
 	if f == nil {

@@ -8,9 +8,9 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// For "type D time.Duration", yaegi uses the run-time type time.Duration. The packages fmt and json
-// then find methods that D does not have. This file finds the operands that the host must examine
-// for that reason.
+// For "type D time.Duration", yaegi uses the run-time type time.Duration. D thus borrows methods
+// that it does not have in Go, and the packages fmt and json would find them. This file finds the
+// operands that the host must examine for that reason.
 
 // findDefinitions returns the type from which each declared type of a file is defined.
 func findDefinitions(file *ast.File, info *types.Info) map[types.Type]types.Type {
@@ -24,8 +24,8 @@ func findDefinitions(file *ast.File, info *types.Info) map[types.Type]types.Type
 }
 
 // writeStruct replaces the name in "type B A" by the fields of A if that is a struct of the cell.
-// Yaegi finds no fields in B if A is local or is declared later. A struct that contains a recursive
-// one stays, because it would get another form.
+// Yaegi finds no fields in B if A is local or is declared later. If A leads to a recursive struct,
+// the name stays, because the fields would give B another run-time type.
 func (l *lowerer) writeStruct(n *ast.TypeSpec) {
 	o := l.info.Defs[n.Name]
 	if o == nil || n.Assign.IsValid() {

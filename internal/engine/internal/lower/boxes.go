@@ -24,8 +24,9 @@ var openers = map[string]string{
 	"text/template.Template.Execute": "Opened", "text/template.Template.ExecuteTemplate": "Opened",
 }
 
-// openBoxes passes an operand that can hold boxes through a function of the host. texts are for
-// doubtText.
+// openBoxes passes an operand that can hold boxes through a function of the host, which takes the
+// values out. The parameter use names that function: "Printed" for package fmt, or a value of
+// openers. Further texts go to the host's check of the operand, see doubtText.
 func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 	if use == "Encoded" && l.isStandardInterface(l.typeOf(x)) {
 		l.doubtWrapper(&x, "DoubtEncoded")
@@ -45,9 +46,9 @@ func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 	return callFunc(l.operandFunc(use), x, x.Pos())
 }
 
-// hasDoubtfulField reports whether t contains a field that the host must examine for a use. Package
-// fmt would call the methods of an unexported field, and package json would miss the method IsZero,
-// and the methods of map keys.
+// hasDoubtfulField reports whether t contains a field that the host must examine before the given
+// use, because compiled code could treat it wrongly. Package fmt would call the methods of an
+// unexported field. Package json would miss the method IsZero, and the methods of map keys.
 func (l *lowerer) hasDoubtfulField(t types.Type, use string, seen map[types.Type]bool) bool {
 	isDoubtful := func(s *types.Struct, i int) bool {
 		field := s.Field(i)
@@ -187,7 +188,8 @@ func hasEmptyPart(t types.Type) bool {
 	return false
 }
 
-// compareAt replaces a comparison by a function of the host that also receives its place.
+// compareAt replaces a comparison by a function of the host that also receives the position of the
+// comparison, for its errors.
 func (l *lowerer) compareAt(n *ast.BinaryExpr, function string) {
 	l.usesTags = true
 	call := function + "(a, b, at)"

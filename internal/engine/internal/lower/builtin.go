@@ -13,6 +13,9 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
+// This file rewrites the calls of built-in functions that yaegi lacks or executes wrongly. Most
+// become calls of a generated function or of the host.
+
 func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string) {
 	switch name {
 	case "min", "max":
@@ -102,9 +105,10 @@ func (l *lowerer) keepPrecision(cur *astutil.Cursor, n *ast.CallExpr) {
 	}
 }
 
-// lowerAppend calls a generated function where yaegi would append wrong values. It writes the first
-// value before it reads the next, possibly from the same array. It also takes a single value for
-// all values if that is a list of elements. It cannot append a declared function.
+// lowerAppend calls a generated function in three cases where yaegi would append wrongly. Yaegi
+// writes the first value before it reads the next, possibly from the same array. It treats
+// append(s, x) as append(s, x...) if x is itself a list of such elements. And it cannot append a
+// declared function.
 func (l *lowerer) lowerAppend(cur *astutil.Cursor, n *ast.CallExpr) {
 	l.refuseTupleArgs(n, "append")
 	s, ok := l.info.TypeOf(n).Underlying().(*types.Slice)

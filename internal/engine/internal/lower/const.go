@@ -29,6 +29,7 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 		return true
 	}
 	tv, ok := l.info.Types[x]
+	// The type checker records some names of constants only as uses.
 	if id, is := x.(*ast.Ident); is && !ok {
 		c, isConst := l.info.Uses[id].(*types.Const)
 		if !isConst || c.Val() == nil {
@@ -63,9 +64,9 @@ func isTypedConstant(o types.Object) bool {
 	return named
 }
 
-// isConvertedThroughInt reports whether yaegi would give a literal its default type first: as a
-// result, a sent value or a case. It reports true for each integer that does not fit into that
-// type.
+// isConvertedThroughInt reports whether yaegi would give a literal its default type first, which it
+// does for a result, a sent value or a case. The function also returns true for an integer literal
+// that does not fit into an int64.
 func isConvertedThroughInt(cur *astutil.Cursor) bool {
 	switch cur.Parent().(type) {
 	case *ast.ReturnStmt, *ast.SendStmt, *ast.CaseClause:

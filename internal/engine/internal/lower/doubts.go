@@ -13,11 +13,12 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// A value in an empty interface can lack its tag: see tags.go. This file shows the host each
-// operand whose type decides a result, so that the host can refuse the cell if the name of that
-// type is lost.
+// Yaegi's run-time types have no names, so the host attaches the name as a tag to a value that
+// enters an empty interface. But some values arrive there without a tag. This file adds doubts:
+// calls that show the host each operand whose type decides a result, as in an assertion or a map
+// key. The host refuses the cell if it cannot tell which type the operand has.
 
-// place returns a position as an argument for the host.
+// place returns a string literal "file:line", with which the host names a position in its errors.
 func (l *lowerer) place(pos token.Pos) *ast.BasicLit {
 	p := l.fset.Position(pos)
 	return stringLiteral(fmt.Sprintf("%s:%d", p.Filename, p.Line), pos)
@@ -27,17 +28,19 @@ func stringLiteral(text string, pos token.Pos) *ast.BasicLit {
 	return &ast.BasicLit{Kind: token.STRING, ValuePos: pos, Value: strconv.Quote(text)}
 }
 
-// doubt passes an operand through a generated function that shows it to a function of the host,
-// with its place and further texts.
+// doubt wraps an operand in a generated function that shows it to the host's function with the name
+// check, together with its position and further texts. It does nothing if the namespace declares no
+// types, because no name can be lost then.
 func (l *lowerer) doubt(x *ast.Expr, check string, texts ...string) {
 	if len(l.declaredTypes()) > 0 {
 		l.showToHost(x, check, texts...)
 	}
 }
 
-// refuseAtStart refuses each cell that can reach a node before it runs, through a function of the
-// host. RefuseHidden takes the name of a type that compiled code sees wrongly as its detail, and
-// RefuseResult takes what yaegi does.
+// refuseAtStart makes the host refuse each cell that can reach the node, before the cell runs. The
+// parameter refuse names the host's function, and result describes what would be wrong. For
+// "RefuseHidden", detail is the name of a type that compiled code sees wrongly. For "RefuseResult",
+// it describes what yaegi does.
 func (l *lowerer) refuseAtStart(n ast.Node, refuse, result, detail string) {
 	l.usesHelpers = true // each cell that reaches this code must see it again
 	l.refusals = append(l.refusals, fmt.Sprintf("%s.%s(%s, %q, %q)", hostName, refuse, l.place(n.Pos()).Value, result, detail))
@@ -78,8 +81,9 @@ func (l *lowerer) declaredTypes() []types.Type {
 	return l.declared
 }
 
-// pinDeclaredForms adds a definition without code if the declarations lowered so far depend on
-// declaredTypes. Its hash changes with their code, so that an engine loads them again.
+// pinDeclaredForms makes an engine reload the declarations lowered so far if their code depends on
+// declaredTypes. It adds a definition without code, whose hash covers the facts about these types
+// on which that code depends.
 func (l *lowerer) pinDeclaredForms() {
 	if l.declared == nil {
 		return
@@ -148,14 +152,14 @@ func (l *lowerer) doubtTypeSwitch(s *ast.TypeSwitchStmt) {
 	}
 }
 
-// comparesWithForm reports whether x is an empty interface, and y can look like a type of the
-// namespace.
+// comparesWithForm reports whether x is an empty interface, and a value of type y can be confused
+// at run time with a value of a type of the namespace.
 func (l *lowerer) comparesWithForm(x, y types.Type) bool {
 	return isEmpty(x) && l.isFormOfDeclared(y)
 }
 
-// doubtText rewrites an operand for package fmt, json or template. use is the function of the host
-// that prepares it.
+// doubtText rewrites an operand for package fmt, json or template. The parameter use names the
+// function of the host that prepares the operand.
 func (l *lowerer) doubtText(x *ast.Expr, use string, texts ...string) {
 	if t := l.typeOf(*x); isEmpty(t) || !types.IsInterface(t) || use == "Opened" {
 		l.doubt(x, "Doubt"+use, texts...)

@@ -175,8 +175,9 @@ func (se *sourceEmitter) addImports(imports map[string]string, code string) stri
 	return code
 }
 
-// assignSourceResult replaces the last statement by an assignment to the result variables. It uses
-// temporary variables for the reason that assignThroughTemps explains.
+// assignSourceResult replaces the last statement by an assignment to the result variables. It goes
+// through temporary variables, because yaegi would write a call's result into the variable too
+// early.
 func (se *sourceEmitter) assignSourceResult() {
 	list := se.Stmts.Body.List
 	if len(se.Out) == 0 || len(list) == 0 {

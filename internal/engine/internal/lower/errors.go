@@ -82,7 +82,8 @@ func (l *lowerer) errorsUnwrap(n *ast.CallExpr) {
 
 // errorTreeFunc generates a function that tests an error and all errors that it wraps, depth first,
 // and returns the function's name. In the generated code, e is the error as yaegi represents it, in
-// an empty interface.
+// an empty interface. The function has one more parameter: param declares it, and arg passes it on.
+// The callback test returns the code that tests e itself.
 func (l *lowerer) errorTreeFunc(what, param, arg string, n *ast.CallExpr, test func(self string) string) (string, bool) {
 	if !l.checkErrorTypes(n) {
 		return "", false
@@ -103,7 +104,8 @@ func (l *lowerer) errorTreeFunc(what, param, arg string, n *ast.CallExpr, test f
 }
 
 // errorCases generates a test for each of the cell's pointer types that are errors and have the
-// given method. do returns the statement for a type, depending on the method's result type.
+// given method. The callback do returns the statement for a type, depending on the method's result
+// type.
 func (l *lowerer) errorCases(method string, do func(result string) string) string {
 	var b strings.Builder
 	for _, t := range l.methodTypes() {
@@ -137,6 +139,7 @@ func (l *lowerer) errorMethodResult(t types.Type, method string) string {
 		}
 	}
 	result := sig.Results().At(0).Type().String()
+	// The signature must be Is(error) bool, As(any) bool, or Unwrap with error or []error.
 	if have != params || method == "Unwrap" != (result == "error" || result == "[]error") || method != "Unwrap" && result != "bool" {
 		return ""
 	}

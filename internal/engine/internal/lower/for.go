@@ -73,7 +73,8 @@ func not(x ast.Expr) ast.Expr {
 }
 
 // copyPerIteration renames a loop variable in the clause, and defines a copy with its old name in
-// the body. The value returns through a pointer, because the body can hide that name.
+// the body. At the end of an iteration, the value of the copy goes back to the loop variable. It
+// does so through a pointer, because the body can hide the old name.
 func (s *stmtLowerer) copyPerIteration(x *ast.ForStmt, id *ast.Ident) {
 	o := s.l.info.Defs[id]
 	outer := s.l.newTemp(id.Pos())

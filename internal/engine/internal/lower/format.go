@@ -9,10 +9,11 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// The host needs the format of a call to prepare each operand. This file lets lowered code read a
-// format again without evaluating it twice.
+// To prepare an operand of a call such as fmt.Printf, the host needs the format too. A format with
+// side effects must not be evaluated twice, so this file keeps its value in a variable.
 
-// printerOf returns the entry of printers for the function of a call.
+// printerOf looks up the function of a call in the table printers. It returns the argument indexes
+// of the format (-1 if there is none) and of the first operand.
 func (l *lowerer) printerOf(n *ast.CallExpr) (at [2]int, ok bool) {
 	sel, ok := n.Fun.(*ast.SelectorExpr)
 	if !ok {
@@ -26,14 +27,15 @@ func (l *lowerer) printerOf(n *ast.CallExpr) (at [2]int, ok bool) {
 	return at, ok && slices.Contains([]string{"fmt", "log", "farm"}, f.Pkg().Path())
 }
 
-// keepFormat copies a format with effects to a new variable of the innermost of the functions
-// around the call.
+// keepFormat rewrites a call whose format has side effects, so that it also stores the format in a
+// new variable. The variable belongs to the innermost function around the call.
 func (l *lowerer) keepFormat(n *ast.CallExpr, around []ast.Node) {
 	at, ok := l.printerOf(n)
-	if !ok || at[0] < 0 || len(n.Args) <= at[1] {
+	formatIndex, firstOperand := at[0], at[1]
+	if !ok || formatIndex < 0 || len(n.Args) <= firstOperand {
 		return
 	}
-	format, body := &n.Args[at[0]], enclosingBody(around)
+	format, body := &n.Args[formatIndex], enclosingBody(around)
 	if body == nil || l.info.Types[*format].Value != nil || !gosrc.MayHaveEffects(*format) {
 		return
 	}

@@ -79,8 +79,8 @@ func (s *stmtLowerer) deferStmt(x *ast.DeferStmt) []ast.Stmt {
 }
 
 // restoreReceiver returns the statement that must follow a deferred call of a cell's method, or
-// nil. In a loop, yaegi would give each call the receiver of the last iteration, so another
-// deferred call puts the right one there first.
+// nil. In a loop, yaegi would give each call the receiver of the last iteration, so the statement
+// defers another call, which runs first and restores the right receiver.
 func (s *stmtLowerer) restoreReceiver(c *ast.CallExpr) []ast.Stmt {
 	method := s.l.namedFunc(c.Fun)
 	if !s.mayRepeat() || method == nil || method.Pkg() != s.l.pkg {
@@ -104,7 +104,9 @@ func (s *stmtLowerer) restoreReceiver(c *ast.CallExpr) []ast.Stmt {
 	}
 }
 
-// deferEvaluated lowers a defer statement whose operands are evaluated.
+// deferEvaluated lowers a defer statement whose operands are already evaluated. recoversInVain is
+// true if it calls a stored function literal with recover, which has no effect in yaegi; the host
+// then checks for a panic.
 func (s *stmtLowerer) deferEvaluated(x *ast.DeferStmt, recoversInVain bool) (pre []ast.Stmt) {
 	if x.Call.Ellipsis.IsValid() {
 		pre = append(pre, s.deferWithList(x)...)

@@ -8,11 +8,13 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// An instance is a declaration of the package, so it cannot mention a type that is declared in a
-// function. For such a type, a function in lib/ becomes a function literal at the place of its use.
+// An instance, the copy of a generic declaration for one list of type arguments, is declared at
+// package level, so it cannot mention a type that is declared in a function. For such a type, a
+// generic function of slices, maps or cmp (their source is in lib/) becomes a function literal at
+// the place of its use.
 
-// inline returns that literal for the use of a generic function, or nil if the function needs or
-// has none.
+// inline returns the function literal that replaces the use of a generic function. It returns nil
+// if an ordinary instance will do, or if the function is not in lib/.
 func (m *specializer) inline(id *ast.Ident, sc *sourceScope) ast.Expr {
 	o := sc.info.Uses[id]
 	typeArgs := slices.Collect(sc.info.Instances[id].TypeArgs.Types())

@@ -22,7 +22,7 @@ import (
 // This file replaces such an operand x by a call of a generated function. For a standard interface,
 // the function returns the interface. Otherwise it returns the address of a copy, and x becomes
 // *f(x). That operand keeps its type, so the conversion stays the same. For an empty interface, the
-// function returns the value with a tag: see tags.go.
+// function returns the value with a tag, which has the name of its type.
 
 // copyIntoInterfaces rewrites the operands under a node that become values of interfaces.
 func (l *lowerer) copyIntoInterfaces(root ast.Node) {
@@ -140,8 +140,9 @@ func (l *lowerer) copyValues(values []ast.Expr, targets []types.Type) {
 	}
 }
 
-// omitUnconvertedTags omits the tags of the results that convertResults has not converted, where
-// spreadResults cannot.
+// omitUnconvertedTags handles the results of a call that become empty interfaces although
+// convertResults has not converted them, in places where spreadResults cannot either. It records
+// that values of their types can lack a tag.
 func (l *lowerer) omitUnconvertedTags(values []ast.Expr, targets []types.Type) {
 	if len(values) != 1 {
 		return
@@ -203,7 +204,8 @@ func paramType(sig *types.Signature, i int, ellipsis bool) (t types.Type, isElem
 	return t, false
 }
 
-// callsKeeper reports whether a call passes its operands to one of keepers, or to a function value.
+// callsKeeper reports whether the operands of a call must keep their tags: it calls a function
+// value, or a function of keepers, which gives its operands back later.
 func (l *lowerer) callsKeeper(n *ast.CallExpr) bool {
 	if sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr); ok {
 		if f, ok := l.info.Uses[sel.Sel].(*types.Func); ok {
@@ -213,8 +215,8 @@ func (l *lowerer) callsKeeper(n *ast.CallExpr) bool {
 	return true
 }
 
-// keepListWhole hides the type of a list that is one element of a variadic parameter. Yaegi would
-// take the list for all elements.
+// keepListWhole hides the type of a []any that is passed as one element of a variadic parameter.
+// Yaegi would treat f(list) as f(list...).
 func (l *lowerer) keepListWhole(x *ast.Expr) {
 	if list, ok := l.underlying(*x).(*types.Slice); !ok || !isEmpty(list.Elem()) {
 		return
@@ -319,7 +321,8 @@ func (l *lowerer) converted(x ast.Expr, from, to types.Type) ast.Expr {
 }
 
 // converterFunc returns the name of a generated function that converts a value to a standard or an
-// empty interface. It reports false if the assignment needs none. For unboxed, see markUnboxed.
+// empty interface. It reports false if the assignment needs none. The parameter unboxed is true for
+// an operand that must be stored without a box.
 func (l *lowerer) converterFunc(from, to types.Type, unboxed bool) (name string, ok bool) {
 	if isEmpty(to) {
 		return l.tagFunc(from, unboxed)
@@ -327,10 +330,12 @@ func (l *lowerer) converterFunc(from, to types.Type, unboxed bool) (name string,
 	return l.wrapperFunc(from, to)
 }
 
-// wrapperSource returns the signature and body of a function that converts a value of type t, whose
-// source is from, to the standard interface whose source is to. The methods of yaegi's wrapper read
-// their receiver from the wrapped variable at each call. So for nil, the function wraps another
-// value and then sets the variable to nil.
+// wrapperSource returns the signature and body of a function that converts a value of type t to a
+// standard interface. The parameters from and to are the two types as source.
+//
+// Yaegi would turn a nil value into a nil interface. But the methods of its wrapper read their
+// receiver from the wrapped variable at each call. So for nil, the function wraps another value and
+// then sets the variable to nil.
 func wrapperSource(t types.Type, from, to string) string {
 	other := ""
 	switch t.Underlying().(type) {

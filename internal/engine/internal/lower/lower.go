@@ -28,11 +28,11 @@ type lowerer struct {
 	helperAdded map[string]bool           // names in helpers
 	usesHelpers bool                      // whether the current unit uses helpers
 	usesTags    bool                      // whether the current unit makes or reads tags
-	untagged    map[string]bool           // see omitTags
+	untagged    map[string]bool           // names of the types whose values can lack a tag
 	skipping    map[*ast.SwitchStmt]bool  // results of skipsOperand
-	recoverers  map[*types.Var]bool       // see markRecoverers
+	recoverers  map[*types.Var]bool       // variables and fields with a function literal that calls recover
 	immediate   map[*ast.FuncLit]bool     // generated literals that are called at once, and so capture nothing
-	unboxed     map[ast.Expr]bool         // see markUnboxed
+	unboxed     map[ast.Expr]bool         // operands that enter an empty interface without a box
 	tagged      map[string][]types.Type   // see Unit.Tagged
 	refusals    []string                  // calls of the host; see refuseAtStart
 	unseenKeys  []string                  // places of the map keys that the host cannot examine

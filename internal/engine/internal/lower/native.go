@@ -148,8 +148,8 @@ func (l *lowerer) holdsInterface(t types.Type, seen map[types.Type]bool) bool {
 	return false
 }
 
-// misreadReason explains why reflection would see a type wrongly. It returns "" if reflection sees
-// it correctly.
+// misreadReason explains why reflection would see a type wrongly. With the flag methods, any method
+// of the type is such a reason. It returns "" if reflection sees it correctly.
 func (l *lowerer) misreadReason(t types.Type, methods bool, seen map[types.Type]bool) string {
 	if t == nil || seen[t] {
 		return ""
@@ -213,7 +213,8 @@ func (l *lowerer) hasFormatMethod(t types.Type) bool {
 	return false
 }
 
-// hidesFormatMethod reports whether a value inside t has a method that fmt would call.
+// hidesFormatMethod reports whether a value inside t has a method that fmt would call. The flag top
+// is true for the operand itself, whose own methods do not count.
 func (l *lowerer) hidesFormatMethod(t types.Type, top bool, seen map[types.Type]bool) bool {
 	if seen[t] {
 		return false
@@ -349,8 +350,8 @@ var basicVerbs = map[types.BasicInfo]string{
 	types.IsBoolean: "t", types.IsInteger: "bcdoOqxXU", types.IsFloat: "beEfFgGxX", types.IsComplex: "beEfFgGxX", types.IsString: "sqxX",
 }
 
-// doubtVerb refuses the cell if operand i has a wrong verb or none, because the note of package fmt
-// about that names its type.
+// doubtVerb refuses the cell if operand i has a wrong verb or none. Package fmt would print a note
+// such as %!d(main.T=a), which names the operand's type.
 func (l *lowerer) doubtVerb(x ast.Expr, verbs []verb, i int) {
 	t := l.typeOf(x)
 	if l.needsTag(t) && (i >= len(verbs) || l.rejectsVerb(t, verbs[i].char, map[types.Type]bool{})) {
@@ -540,8 +541,8 @@ func isErrorType(t types.Type) bool {
 	return ok && n.Obj().Pkg() == nil && n.Obj().Name() == "error"
 }
 
-// lowerOperand lowers one operand of a formatting function. edit is the verb to use instead of the
-// original one, or 0.
+// lowerOperand lowers one operand of a formatting function. The result edit is the verb to use
+// instead of the original one, or 0. For example, %T becomes %s with the name of the type.
 func (l *lowerer) lowerOperand(a ast.Expr, t types.Type, v verb) (x ast.Expr, edit byte) {
 	_, isUnnamedInterface := types.Unalias(t).(*types.Interface) // the host examines its value
 	switch {

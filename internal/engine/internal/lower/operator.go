@@ -52,8 +52,8 @@ func (l *lowerer) checkShiftCount(count *ast.Expr) {
 	l.setType(*count, types.Typ[types.Uint64])
 }
 
-// hideZero passes a divisor through a function if it is zero, because yaegi rejects that for
-// floating-point numbers too.
+// hideZero passes a divisor through a function if it is a literal zero, because yaegi rejects such
+// a division even for floating-point numbers.
 func (l *lowerer) hideZero(divisor *ast.Expr) {
 	lit, ok := ast.Unparen(*divisor).(*ast.BasicLit)
 	if !ok {

@@ -12,8 +12,9 @@ import (
 )
 
 // In a standard interface, a value of the cell has only the methods of that interface. Some
-// compiled functions look for further methods, and give another result without them. This file lets
-// the host refuse that.
+// compiled functions look for optional methods too, as io.Copy looks for WriteTo in its reader, and
+// give another result without them. This file lets the host refuse a cell in which that would
+// happen.
 
 // extensions maps a method of an interface to the optional methods of its values.
 var extensions = map[string][]string{
@@ -62,8 +63,8 @@ var seekers = map[string][]string{
 	"text/template":    fileSystemMethods,
 }
 
-// indirectSeekers maps a function to a method and an optional method that it looks for in a value
-// other than its operands.
+// indirectSeekers has the functions that look for an optional method in a value other than their
+// operands. Each entry has a method by which such a value is recognized, and the optional method.
 var indirectSeekers = map[string][2]string{
 	"crypto/cipher.StreamWriter.Close": {"Write", "Close"},
 	"io/fs.Glob":                       {"Stat", "ReadDir"},
@@ -122,8 +123,9 @@ func (l *lowerer) doubtOptional(n *ast.SelectorExpr, call *ast.CallExpr) {
 	}
 }
 
-// doubtDeclared refuses a function whose operands are not known if a declared type that fits has
-// one of the methods.
+// doubtDeclared is for the use of a compiled function whose operands are not known. It refuses the
+// cell if a declared type could be such an operand, as the callback fits decides, and has one of
+// the optional methods.
 func (l *lowerer) doubtDeclared(n *ast.SelectorExpr, methods []string, fits func(types.Type) bool) {
 	if len(methods) == 0 {
 		return

@@ -11,11 +11,10 @@ import (
 
 // For a value in an interface, yaegi takes the first promoted method that it finds, even if another
 // one hides it. It looks for a method of an embedded standard type in the wrong field. This file
-// declares such methods for the outer type, and refuses the conversion to an interface where it
-// cannot.
+// declares a forwarder for such a method: a method of the outer type that calls the promoted one.
+// Where that is impossible, it refuses the conversion to an interface.
 
-// forwarders returns the source of the methods that a type of the package gets in addition to its
-// own.
+// forwarders returns the source of the forwarders for the type with the given name.
 func (l *lowerer) forwarders(name string) string {
 	o, ok := l.pkg.Scope().Lookup(name).(*types.TypeName)
 	if !ok || o.IsAlias() {

@@ -11,7 +11,7 @@ import (
 )
 
 // rangeStmt lowers a range statement. It evaluates a channel or calls in the range expression once,
-// before the loop, because yaegi would repeat that.
+// before the loop, because yaegi would evaluate them again in each iteration.
 func (s *stmtLowerer) rangeStmt(x *ast.RangeStmt) []ast.Stmt {
 	s.funcLiterals(x.X)
 	t := s.l.typeOf(x.X)

@@ -58,9 +58,9 @@ func (s *stmtLowerer) rangeFunc(x *ast.RangeStmt, sig *types.Signature) []ast.St
 	return []ast.Stmt{&ast.BlockStmt{Lbrace: pos, List: append(returns.before, run, returns.after), Rbrace: pos}}
 }
 
-// returnRewrite replaces return statements in the body of a range over a function. The body stores
-// the results in variables declared in before. The statement after returns them when the call has
-// ended.
+// returnRewrite has the statements around a range over a function whose body returns. The field
+// before declares variables in which the body stores the results. The field after returns them when
+// the call has ended.
 type returnRewrite struct {
 	before []ast.Stmt
 	after  ast.Stmt
@@ -167,6 +167,8 @@ func (s *stmtLowerer) findUnsupportedExit(x *ast.RangeStmt) (out ast.Stmt) {
 // branchesToReturns replaces break and continue statements of the loop by returns of the body
 // function.
 func branchesToReturns(list []ast.Stmt, label string) []ast.Stmt {
+	// The flags loop and sw are true inside an inner loop, and inside a switch or select. A break
+	// or continue without a label can belong to these.
 	var walk func(st ast.Stmt, loop, sw bool) ast.Stmt
 	lists := func(in []ast.Stmt, loop, sw bool) {
 		for i := range in {

@@ -12,10 +12,10 @@ import (
 
 // Yaegi makes the run-time type of a struct when it first needs it. If the struct refers to itself
 // and is first needed as a part of another struct, some of its fields keep a placeholder as their
-// type. This file declares a variable directly after such a struct, so that the struct is first
-// needed by itself.
+// type. So this file adds a first use directly after such a struct: "var x T", which makes yaegi
+// build the struct on its own.
 
-// firstUses returns the source of these variables for the named types of the package.
+// firstUses returns the source of the first uses for the types with the given names.
 func (l *lowerer) firstUses(names ...string) (code string) {
 	for _, name := range names {
 		o, ok := l.pkg.Scope().Lookup(name).(*types.TypeName)
@@ -44,9 +44,10 @@ func (l *lowerer) localFirstUses(g *ast.GenDecl) (list []ast.Stmt) {
 	return list
 }
 
-// needsFirstUse reports whether a struct gets such a variable. Yaegi repairs a placeholder in a
-// function type by making the types in it again, and it never repairs one in the key of a map. The
-// variable would do harm to both structs.
+// needsFirstUse reports whether a struct gets a first use. It gets none if it and another recursive
+// struct are linked through a function type or the key of a map (isHarmedBy). Yaegi repairs a
+// placeholder in a function type by making the types in it again, and it never repairs one in the
+// key of a map, so the variable would do harm to both structs.
 func (l *lowerer) needsFirstUse(o *types.TypeName) bool {
 	if !refersOnlyToItself(o) {
 		return false
@@ -61,8 +62,8 @@ func (l *lowerer) needsFirstUse(o *types.TypeName) bool {
 	})
 }
 
-// isHarmedBy reports whether the struct other refers to itself, and has a field that mentions t in
-// one of these places.
+// isHarmedBy reports whether t and the struct other both refer to themselves, and a field of other
+// leads to t through a function type or the key of a map.
 func isHarmedBy(t, other types.Type) bool {
 	s, ok := other.Underlying().(*types.Struct)
 	if !ok || !leadsTo(s, other) || !leadsTo(t.Underlying(), t) {
@@ -79,7 +80,8 @@ func isHarmedBy(t, other types.Type) bool {
 	})
 }
 
-// leadsTo reports whether a type mentions the named struct to, directly or through other structs.
+// leadsTo reports whether the first type mentions the second, a named struct, directly or through
+// other structs.
 func leadsTo(from, to types.Type) bool { return slices.Contains(structsBehind(from), to) }
 
 // structsBehind returns the named structs that a type mentions, directly or through other structs.
@@ -108,8 +110,8 @@ func refersOnlyToItself(o *types.TypeName) bool {
 	return !slices.ContainsFunc(parts, func(t types.Type) bool { return t != o.Type() && leadsTo(t, o.Type()) })
 }
 
-// mentionedStructs returns the named structs of the namespace that a type mentions, except through
-// one of them.
+// mentionedStructs returns the named structs of the namespace that a type mentions directly. It
+// does not look into these structs.
 func mentionedStructs(t types.Type) (list []types.Type) {
 	seen := map[*types.Named]bool{}
 	w := &gosrc.TypeWriter{Param: func(*gosrc.TypeWriter, *types.TypeParam) {}, Bad: func(types.Type) {}}

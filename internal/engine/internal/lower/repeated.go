@@ -9,8 +9,8 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// Yaegi has one piece of memory for each expression in a call of a function. This file corrects the
-// expressions that need new memory when they run again.
+// Yaegi has one piece of memory for each expression in a call of a function, and reuses it in every
+// iteration of a loop. This file corrects the expressions that need new memory when they run again.
 
 // renewLiterals replaces &T{…} by &[]T{T{…}}[0] under a node, unless T is a struct.
 func (l *lowerer) renewLiterals(root ast.Node) {

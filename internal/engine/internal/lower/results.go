@@ -11,9 +11,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// Yaegi forwards the results of a call as a whole, which is right only if they need no conversion.
-// Otherwise a return statement loses results, and a call converts all arguments or none, as its
-// first parameter demands.
+// This file handles calls with several results that are passed on, as in f(g()) or "return g()".
+// Yaegi forwards the results as a whole, which is right only if they need no conversion. Otherwise
+// a return statement loses results, and a call converts either all arguments or none, depending on
+// its first parameter. The remedy is to put each result into a variable first.
 
 // passesWrongly reports whether yaegi would convert the results of a call wrongly for the
 // parameters of a function, even after convertResults.

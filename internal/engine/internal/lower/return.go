@@ -9,6 +9,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
+// This file rewrites results and return statements. In yaegi, the results of a function are not
+// variables of its own: they are the memory of the caller's destination. So they can start with old
+// values, and other code can see them too early.
+
 // zeroResults sets named results to zero. Yaegi stores them directly in the caller's destination,
 // which may contain an old value.
 func (l *lowerer) zeroResults(ft *ast.FuncType) (list []ast.Stmt) {
@@ -195,9 +199,10 @@ func (s *stmtLowerer) showsResults() bool {
 	return s.mayHaveDeferred() || (s.sig != nil && slices.ContainsFunc(slices.Collect(s.sig.Results().Variables()), isCaptured))
 }
 
-// isStoredWrongly reports whether one of several results must not be computed in its place, as
-// yaegi does with calls and operations. A deferred call could see it there after a panic in a later
-// result, and an operation takes its place for an interface if the first result is one.
+// isStoredWrongly reports whether one of several results must be computed in a temporary. Yaegi
+// computes a call or an operation directly in the memory of the result. A deferred call could see
+// the value there after a panic in a later result. And if the first result is an interface of the
+// cell, yaegi treats the memory of the others as such an interface too.
 func (s *stmtLowerer) isStoredWrongly(x ast.Expr) bool {
 	switch ast.Unparen(x).(type) {
 	case *ast.BinaryExpr, *ast.UnaryExpr, *ast.CallExpr:

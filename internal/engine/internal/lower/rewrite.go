@@ -9,6 +9,26 @@
 //
 // Package lower never runs code and does not link the interpreter, because client programs check
 // cells too. It sees a namespace only through Cell.
+//
+// # Terms
+//
+// Yaegi is an interpreter for Go with many known faults, and almost every function here works
+// around one of them. "Yaegi would …" in a comment describes what happens without the rewrite.
+//
+//   - Compiled code is the Go code in farm's binary that a cell calls, such as package fmt.
+//   - The host is a compiled package of helpers that lowered code calls as __host.F. The engine
+//     provides it (see [HostPath]).
+//   - A generated function, or helper, is source text that this package adds to the cell.
+//   - An interface of the cell has methods, and the user's code declares it. A standard interface
+//     has methods and comes from compiled code, such as error. An empty interface is any.
+//   - The form of a type is all that yaegi keeps of it at run time: its structure, without a name
+//     or methods. After "type C int", the types C and int have the same form.
+//   - A tag is the name of a type, which the host attaches to a value that enters an empty
+//     interface, so that the value can be told from others of the same form.
+//   - A box is the struct in which yaegi keeps a value with methods inside an interface.
+//   - A doubt is a check at run time. The host examines an operand, and refuses the cell if the
+//     result depends on a name or a method that was lost. So a cell fails rather than gives a
+//     wrong result.
 package lower
 
 import (

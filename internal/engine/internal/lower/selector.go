@@ -13,10 +13,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// writeEmbeddedFields writes the embedded fields on the path to a promoted field, because yaegi
-// also searches the fields that are not embedded. For a method it writes them if the name occurs
-// more than once, for a method value, which binds the field, and for a call that would go through a
-// generated method.
+// writeEmbeddedFields turns the selector of a promoted member into its full path: x.f becomes
+// x.E.f. A field needs that because yaegi also searches the fields that are not embedded. A method
+// needs it if its name occurs more than once, if it is used as a value, which binds the embedded
+// field, or if the call would go through a generated forwarder.
 func (l *lowerer) writeEmbeddedFields(cur *astutil.Cursor, n *ast.SelectorExpr) {
 	sel := l.info.Selections[n]
 	if sel == nil || sel.Kind() == types.MethodExpr {

@@ -17,10 +17,10 @@ import (
 //   - When a method is called through an interface, yaegi passes the receiver in an unnamed
 //     parameter, and it has no memory for an unnamed variadic one. simplify names such parameters
 //     "_".
-//   - Yaegi misplaces a default clause that is not the last one: see defaultcase.go.
+//   - Yaegi misplaces a default clause that is not the last one. simplify moves it.
 //   - Yaegi misunderstands parentheses around the target of an assignment, and around a declared
 //     function.
-//   - Some names would hide those that generated code needs: see rename.go.
+//   - Some names would hide those that generated code needs. simplify renames them.
 func (l *lowerer) simplify(n ast.Node) {
 	ast.Inspect(n, func(n ast.Node) bool {
 		if n != nil {

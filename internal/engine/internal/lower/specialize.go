@@ -52,7 +52,7 @@ type sourceScope struct {
 	pkg     *types.Package
 	params  map[*types.TypeParam]string
 	library bool
-	inlined bool // whether the copy stands where the cell uses it, and so can mention local types: see inline.go
+	inlined bool // whether the copy stands where the cell uses it, and so can mention local types
 }
 
 // specialize replaces the generic code that the cell uses, if there is any.
@@ -99,8 +99,9 @@ func (se *sourceEmitter) specialize() error {
 	return nil
 }
 
-// replaceInDecls returns copies without generic code of the declarations that the engine needs, or
-// of the others.
+// replaceInDecls returns copies of declarations in which instances replace the generic code. If the
+// parameter needed is true, it copies the declarations that the engine needs, and otherwise all
+// others.
 func (m *specializer) replaceInDecls(sc *sourceScope, needed bool) (decls []ast.Decl) {
 	for _, d := range m.cell.Decls {
 		if d.isGeneric() || needed != (d.Reached || d.Rewrite) {
@@ -286,6 +287,7 @@ func (m *specializer) replaceGeneric(x ast.Expr, sc *sourceScope) ast.Node {
 		return nil
 	}
 	if t, ok := o.(*types.TypeName); ok {
+		// The [1:] removes the star of the pointer type again.
 		return m.parseType(m.typeSource(types.NewPointer(inst.Type), sc)[1:], t.Pos())
 	}
 	if fn := m.inline(id, sc); fn != nil {

@@ -151,10 +151,9 @@ func (s *stmtLowerer) bindWholeValue(x *ast.TypeSwitchStmt, guard *ast.AssignStm
 	return inBlock(pre, x)
 }
 
-// lowerTypeSwitch replaces a type switch unless yaegi finds its case.
-// A generated function finds the number of the case by assertions, and an ordinary switch selects
-// the case. Yaegi finds some types in assertions that it misses in type switches. lowerTypeSwitch
-// returns nil for other type switches.
+// lowerTypeSwitch replaces a type switch in which yaegi could choose the wrong case. A generated
+// function finds the number of the case by assertions, which yaegi gets right more often, and an
+// ordinary switch selects the case. It returns nil if the type switch can stay.
 func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 	var v *ast.Ident
 	var value ast.Expr
@@ -232,7 +231,9 @@ func (s *stmtLowerer) yaegiFindsCase(x *ast.TypeSwitchStmt, from types.Type) boo
 	return cases != nil && !slices.ContainsFunc(cases, isMissed)
 }
 
-// clauseValue returns the value that the variable of a type switch has in a clause.
+// clauseValue returns the value that the variable of a type switch has in a clause. A clause with
+// one type asserts the expression value to it. Any other clause gets the expression all, the
+// operand in its original type.
 func (s *stmtLowerer) clauseValue(c *ast.CaseClause, value, all ast.Expr, from types.Type) ast.Expr {
 	if len(c.List) != 1 || s.l.info.Types[c.List[0]].IsNil() {
 		return all

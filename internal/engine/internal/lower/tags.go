@@ -17,8 +17,8 @@ import (
 
 var anyType = types.NewInterfaceType(nil, nil)
 
-// keepers lists the packages that store operands of type any and give them back, and so get them
-// with their tags.
+// keepers lists the compiled packages that store operands of type any and give them back. Their
+// operands must keep their tags.
 var keepers = []string{"container/heap", "container/list", "container/ring", "context", "sync", "sync/atomic"}
 
 // everyType is the name for omitTags that stands for all types.
@@ -72,7 +72,8 @@ func (l *lowerer) declaredFunc(x ast.Expr) *types.Func {
 }
 
 // tagFunc returns the name of a generated function that converts a value of type t to an empty
-// interface. It reports false if the value gets no tag. For unboxed, see markUnboxed.
+// interface. It reports false if the value gets no tag. The parameter unboxed is true for an
+// operand that must be stored without a box.
 func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 	if l.isCellInterface(t) {
 		return l.operandFunc("TagContent"), true
@@ -266,7 +267,8 @@ func (l *lowerer) omitTagsForFuncValue(n *ast.SelectorExpr, parent ast.Node) {
 	}
 }
 
-// omitTagsForMethods does the same for the methods of a value that enters an interface of the cell.
+// omitTagsForMethods omits all tags if a value enters an interface of the cell, and one of the
+// methods is a compiled function that knows no tags.
 func (l *lowerer) omitTagsForMethods(from, to types.Type) {
 	for m := range to.Underlying().(*types.Interface).Methods() {
 		o, _, _ := types.LookupFieldOrMethod(from, false, m.Pkg(), m.Name())
@@ -301,8 +303,8 @@ func (l *lowerer) untagOperands(n *ast.CallExpr, f *types.Func) {
 }
 
 // onlyFunc returns the name of a generated function that opens an interface for an assertion to t.
-// The assertion fails for the function's result if the value has another type. If from is not nil,
-// the function panics instead, as an assertion from that interface does.
+// The assertion fails for the function's result if the value has another type. If the type from is
+// not nil, the function panics instead, as an assertion from that interface does.
 func (l *lowerer) onlyFunc(t, from types.Type) string {
 	l.usesTags = true
 	source := ""

@@ -9,8 +9,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// typeArgsPrefix begins the name of a variable whose parameters are the type arguments of an
-// instance. The name of the instance follows. Only the type checker sees these variables.
+// typeArgsPrefix begins the name of a variable that records the type arguments of an instance of a
+// generic type, as the parameters of its function type. The name of the instance follows. Only the
+// type checker sees these variables; declaredName reads them to print a name such as
+// main.List[int].
 const typeArgsPrefix = gosrc.Reserved + "typeArgs"
 
 // typeName returns the text that %T prints for a type in compiled Go.

@@ -11,9 +11,9 @@ import (
 	"farm/internal/engine/typeinfo/packages"
 )
 
-// Many rewritings must write a type. None of them can give up for lack of its name: typeSource
-// either returns the name or refuses the cell. It can write local types, types whose names are
-// hidden (see rename.go), and types of packages that the namespace does not import.
+// Many rewrites need a type as source text. They need not handle a failure, because typeSource
+// either returns the text or refuses the cell. It can write local types, types whose names a local
+// declaration hides, and types of packages that the namespace does not import.
 
 // typeSource returns the source of a type for the place that is being lowered. It refuses the cell
 // if there is none.
@@ -40,8 +40,9 @@ func (l *lowerer) isGlobal(list ...types.Type) bool {
 	})
 }
 
-// writeType returns the source of a type, a part of it that has no source or nil, and whether it
-// mentions a local type.
+// writeType returns the source of a type. The result hidden is a part of the type that cannot be
+// written, or nil. The result local reports whether the type mentions a type that is declared in a
+// function.
 func (l *lowerer) writeType(t types.Type) (text string, hidden types.Type, local bool) {
 	w := &gosrc.TypeWriter{
 		Param: func(_ *gosrc.TypeWriter, t *types.TypeParam) { hidden = t },
@@ -100,9 +101,10 @@ func reservedPath(name string) string {
 	return ""
 }
 
-// generate returns an expression for a function whose source, after the keyword, is code. It is the
-// name of a new declaration, or a function literal if one of the types that the code mentions is
-// local.
+// generate returns an expression for a generated function. The parameter code is its source after
+// the keyword func, such as "(a int) int { return a }", and the parameter what becomes part of its
+// name. The result is the name of a new declaration, or a function literal if one of the mentioned
+// types is local.
 func (l *lowerer) generate(what, code string, mentioned ...types.Type) string {
 	if !l.isGlobal(mentioned...) {
 		return "func" + code

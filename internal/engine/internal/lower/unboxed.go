@@ -6,14 +6,14 @@ import (
 	"go/types"
 )
 
-// Released workers put no tags on values. For them, yaegi decides by the place of an operand
-// whether its value gets a box in an empty interface. Their maps and package json miss a value with
-// a box, and their assertions miss the methods of a value without one. So a variable stores each
-// value in the form that such a worker would have given it. This file finds the operands that get
-// no box.
+// This file keeps stored variables readable for workers of earlier releases, which put no tags on
+// values. On such a worker, the syntax around an operand decides whether yaegi boxes its value in
+// an empty interface. The form matters there: maps and package json miss a value with a box, and
+// assertions miss the methods of a value without one. So a variable stores each value in the form
+// that such a worker would have given it, and this file finds the operands that get no box.
 
-// markUnboxed records these operands among the children of a node. It must see the children before
-// they are rewritten.
+// markUnboxed records in l.unboxed which children of a node get no box. It must see the children
+// before they are rewritten.
 func (l *lowerer) markUnboxed(n ast.Node) {
 	mark := func(test func(ast.Expr) bool, list ...ast.Expr) {
 		for _, x := range list {
@@ -46,7 +46,8 @@ func (l *lowerer) markUnboxed(n ast.Node) {
 }
 
 // literalAmongNils returns the literal of an assignment such as v, err = T{}, nil, or nil for other
-// assignments. Released workers assign the nils apart, and then build the literal in its variable.
+// assignments. Workers of earlier releases assign the nils apart, and then build the literal in its
+// variable.
 func (l *lowerer) literalAmongNils(n *ast.AssignStmt) (lit ast.Expr) {
 	if len(n.Rhs) == 1 {
 		return nil

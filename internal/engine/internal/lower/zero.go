@@ -87,7 +87,8 @@ func (l *lowerer) isConstant(x ast.Expr) bool {
 }
 
 // exactParam returns the parameter and the first statement of a generated function that receives
-// its argument in the variable v.
+// its argument in the variable v. A value with floating-point numbers travels in a variadic
+// parameter, which keeps the sign of a zero.
 func exactParam(t types.Type, text string) (param, start string) {
 	if holdsFloat(t) {
 		return "list ..." + text, "v := list[0]; "

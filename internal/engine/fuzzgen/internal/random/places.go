@@ -140,8 +140,8 @@ func (g *generator) findTarget(test func(place) bool) (p place, ok bool) {
 	return p, ok
 }
 
-// require makes conditions the guards of the current statement, or lets the statement panic if they
-// are false.
+// require makes the conditions guards of the current statement. If the statement may still panic,
+// it uses up that permission instead, and adds no guards.
 func (g *generator) require(conditions ...string) {
 	switch {
 	case len(conditions) == 0:

@@ -1,6 +1,8 @@
 package random
 
-// sharedCode is the code that all programs use.
+// sharedCode is the code that all programs use. Among its functions, turn spends fuel and so ends
+// loops, cut marks where a program can be split into cells, tr traces the order of evaluation, and
+// id keeps a value from being a constant.
 const sharedCode = `import (
 	"cmp"
 	"errors"

@@ -25,8 +25,10 @@ var (
 	limit = regexp.MustCompile(`turn\(\)|\) < (20|100)\b`)
 )
 
-// Shrink returns a smaller program for which fails is still true. fails also gets programs that are
-// invalid.
+// Shrink returns a smaller program for which the callback fails is still true. The callback also
+// gets programs that do not compile. Shrink applies the largest edit that keeps the failure, until
+// none does. Before it gives up, it retries the removal of declarations, which may have lost their
+// last use.
 func Shrink(p Program, fails func(Program) bool) Program {
 	tried := map[string]bool{} // an edit that has failed seldom works later, unless it removes a declaration
 	for progress, mustRepeat := true, false; progress || mustRepeat; {

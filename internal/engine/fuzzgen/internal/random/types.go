@@ -25,7 +25,7 @@ const (
 	kError
 )
 
-// receiver says how a type has the method M.
+// receiver tells whether a type has the method M, and with which kind of receiver.
 type receiver int
 
 const (

@@ -28,7 +28,8 @@ func bare(x string) string {
 	return x
 }
 
-// header returns an expression in a form that is valid in the header of a statement.
+// header returns an expression in a form that is valid in the header of an if, for or switch
+// statement, where a composite literal needs parentheses.
 func header(x string) string {
 	if strings.Contains(x, "{") {
 		return "(" + bare(x) + ")"
