@@ -42,9 +42,9 @@ func (l *lowerer) lowerAssertion(cur *astutil.Cursor, n *ast.TypeAssertExpr) {
 	switch {
 	case l.isCellInterface(to) || l.assertsToStandard(from, to):
 		fn, _ = l.assertFunc(kind, from, to, n.Pos())
-	case isEmpty(to):
+	case isEmptyInterface(to):
 		fn = l.assertEmptyFunc(kind, from, to)
-	case isEmpty(from) && !l.needsTag(to) && hasAssignableTwins(to):
+	case isEmptyInterface(from) && !l.needsTag(to) && hasAssignableTwins(to):
 		fn = l.assertExactFunc(kind, to)
 	default:
 		return
@@ -133,7 +133,7 @@ func (l *lowerer) namedCases(from, to types.Type, yes string, no func(text strin
 // type t by their structure. That concerns a struct that only inherits its methods, because a
 // variable can store such a value without its name.
 func (l *lowerer) isAssertedByForm(t, from, to types.Type) bool {
-	if !isEmpty(from) || !l.isStandardInterface(to) || !types.AssignableTo(t, to) {
+	if !isEmptyInterface(from) || !l.isStandardInterface(to) || !types.AssignableTo(t, to) {
 		return false
 	}
 	return !declaresMethods(t) && !hasTextMethod(t) && l.isDistinctStruct(t) && l.interpretsAll(t, to)
@@ -180,7 +180,7 @@ func (l *lowerer) assertFunc(kind string, from, to types.Type, pos token.Pos) (s
 	case l.isStandardInterface(from):
 		subject = "e"
 		fmt.Fprintf(&b, "\te := %s.Value(x)\n", hostName)
-	case isEmpty(from):
+	case isEmptyInterface(from):
 		subject = "e"
 		fmt.Fprintf(&b, "\tvar e interface{} = %s.Boxed(held)\n", hostName)
 	}
@@ -288,8 +288,8 @@ func (l *lowerer) methodTypes() []types.Type {
 	return out
 }
 
-// isEmpty reports whether a type is an interface without methods.
-func isEmpty(t types.Type) bool {
+// isEmptyInterface reports whether a type is an interface without methods.
+func isEmptyInterface(t types.Type) bool {
 	if t == nil {
 		return false
 	}

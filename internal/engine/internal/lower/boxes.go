@@ -158,7 +158,7 @@ func (l *lowerer) holdsBox(t types.Type, seen map[types.Type]bool) bool {
 // confuse with another.
 func (l *lowerer) compareBoxes(n *ast.BinaryExpr) {
 	x, y := l.typeOf(n.X), l.typeOf(n.Y)
-	bothEmpty := isEmpty(x) && isEmpty(y)
+	bothEmpty := isEmptyInterface(x) && isEmptyInterface(y)
 	if !bothEmpty && !l.comparesWithForm(x, y) && !l.comparesWithForm(y, x) {
 		return
 	}
@@ -178,7 +178,7 @@ func hasEmptyPart(t types.Type) bool {
 	if t == nil {
 		return false
 	}
-	isOrHas := func(part types.Type) bool { return isEmpty(part) || hasEmptyPart(part) }
+	isOrHas := func(part types.Type) bool { return isEmptyInterface(part) || hasEmptyPart(part) }
 	switch u := t.Underlying().(type) {
 	case *types.Array:
 		return isOrHas(u.Elem())

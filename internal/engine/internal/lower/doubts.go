@@ -116,13 +116,13 @@ func (l *lowerer) isFormOfDeclared(t types.Type) bool {
 // doubtAssertion rewrites the operand of an assertion or a type switch that tests for the listed
 // types.
 func (l *lowerer) doubtAssertion(n *ast.TypeAssertExpr, list []ast.Expr) {
-	if !isEmpty(l.typeOf(n.X)) {
+	if !isEmptyInterface(l.typeOf(n.X)) {
 		return
 	}
 	var names []string // in pairs: the names of a type and of its underlying type, or "" and the methods of an interface
 	for _, e := range list {
 		t := l.typeOf(e)
-		hasMethods := types.IsInterface(t) && !isEmpty(t)
+		hasMethods := types.IsInterface(t) && !isEmptyInterface(t)
 		switch {
 		case hasMethods:
 			var methods []string
@@ -155,13 +155,13 @@ func (l *lowerer) doubtTypeSwitch(s *ast.TypeSwitchStmt) {
 // comparesWithForm reports whether x is an empty interface, and a value of type y can be confused
 // at run time with a value of a type of the namespace.
 func (l *lowerer) comparesWithForm(x, y types.Type) bool {
-	return isEmpty(x) && l.isFormOfDeclared(y)
+	return isEmptyInterface(x) && l.isFormOfDeclared(y)
 }
 
 // doubtText rewrites an operand for package fmt, json or template. The parameter use names the
 // function of the host that prepares the operand.
 func (l *lowerer) doubtText(x *ast.Expr, use string, texts ...string) {
-	if t := l.typeOf(*x); isEmpty(t) || !types.IsInterface(t) || use == "Opened" {
+	if t := l.typeOf(*x); isEmptyInterface(t) || !types.IsInterface(t) || use == "Opened" {
 		l.doubt(x, "Doubt"+use, texts...)
 	}
 }

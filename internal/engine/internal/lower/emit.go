@@ -44,7 +44,7 @@ type sourceEmitter struct {
 	namespacePkg *types.Package     // package before specialization; it defines the namespace's types
 	lowered      map[string]*Code   // lowered declarations of this compilation, by key
 
-	mono            *specializer      // set if the cell uses generic code
+	specializer     *specializer      // set if the cell uses generic code
 	instances       []Def             // instances of generic declarations
 	instanceImports map[string]string // imports of instances
 	usesInstances   map[*Decl]bool    // declarations whose lowered form uses instances
@@ -123,7 +123,7 @@ func (se *sourceEmitter) isLoaded(name string) bool {
 	if d := se.byName[name]; d != nil {
 		return d.Reached
 	}
-	return se.mono == nil || slices.ContainsFunc(se.mono.instances, func(in specializedDecl) bool { return in.key == name })
+	return se.specializer == nil || slices.ContainsFunc(se.specializer.instances, func(in specializedDecl) bool { return in.key == name })
 }
 
 // printDecl returns the code of a lowered declaration that other code can refer to.
@@ -159,8 +159,8 @@ func (se *sourceEmitter) importsOf(n ast.Node) map[string]string {
 			out[m] = p
 		} else if !token.IsIdentifier(m) { // generated source in the place of a name
 			maps.Copy(out, se.importsOf(gosrc.MustParseExpr(m, se.NoPos)))
-		} else if se.mono != nil && se.mono.extraImports[m] != "" {
-			out[m] = se.mono.extraImports[m]
+		} else if se.specializer != nil && se.specializer.extraImports[m] != "" {
+			out[m] = se.specializer.extraImports[m]
 		}
 	}
 	return out
@@ -225,8 +225,8 @@ func (se *sourceEmitter) sourceDefs(lw *lowerer, fn *Code) []Def {
 		for m := range mentionsInType(t) {
 			if p, ok := se.Imports[m]; ok {
 				imports[m] = p
-			} else if se.mono != nil && se.mono.extraImports[m] != "" {
-				imports[m] = se.mono.extraImports[m]
+			} else if se.specializer != nil && se.specializer.extraImports[m] != "" {
+				imports[m] = se.specializer.extraImports[m]
 			}
 		}
 		vars = append(vars, Def{Key: v.Name, Hash: gosrc.HashOf("var", v.Expr), Code: "var " + v.Name + " " + t})
@@ -252,10 +252,10 @@ func (se *sourceEmitter) loweredCode(d *Decl) *Code {
 
 // lowerInstances lowers the instances of generic declarations.
 func (se *sourceEmitter) lowerInstances(lw *lowerer) error {
-	if se.mono == nil {
+	if se.specializer == nil {
 		return nil
 	}
-	for _, in := range se.mono.instances {
+	for _, in := range se.specializer.instances {
 		var code []string
 		imports := map[string]string{}
 		for _, n := range in.nodes {
@@ -276,10 +276,10 @@ func (se *sourceEmitter) lowerInstances(lw *lowerer) error {
 
 // loweredType returns the source of a variable's type with instances instead of generic types.
 func (se *sourceEmitter) loweredType(v Var) string {
-	if se.mono == nil {
+	if se.specializer == nil {
 		return v.Expr
 	}
-	return se.mono.typeSource(v.Type, &sourceScope{pkg: se.namespacePkg})
+	return se.specializer.typeSource(v.Type, &sourceScope{pkg: se.namespacePkg})
 }
 
 // typeDef returns the definition of a type with all its methods, because yaegi cannot add methods

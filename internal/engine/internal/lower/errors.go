@@ -134,7 +134,7 @@ func (l *lowerer) errorMethodResult(t types.Type, method string) string {
 	have := ""
 	if sig.Params().Len() == 1 {
 		have = sig.Params().At(0).Type().String()
-		if isEmpty(sig.Params().At(0).Type()) {
+		if isEmptyInterface(sig.Params().At(0).Type()) {
 			have = "any"
 		}
 	}

@@ -149,7 +149,7 @@ func (l *lowerer) omitUnconvertedTags(values []ast.Expr, targets []types.Type) {
 	}
 	results, ok := l.typeOf(values[0]).(*types.Tuple)
 	for i, to := range targets {
-		if ok && isEmpty(to) {
+		if ok && isEmptyInterface(to) {
 			l.omitTags(results.At(i).Type())
 		}
 	}
@@ -169,7 +169,7 @@ func (l *lowerer) copyArguments(n *ast.CallExpr) {
 		l.tagKey(&n.Args[1], l.underlying(n.Args[0]))
 		return
 	}
-	compiled := sig.Params().At(0).Pkg() != l.pkg && !fun.IsBuiltin() && !l.callsKeeper(n)
+	compiled := sig.Params().At(0).Pkg() != l.pkg && !fun.IsBuiltin() && !l.keepsTags(n)
 	if len(n.Args) == 1 && !compiled && !fun.IsBuiltin() {
 		if results, ok := l.typeOf(n.Args[0]).(*types.Tuple); ok {
 			targets := make([]types.Type, results.Len())
@@ -183,11 +183,11 @@ func (l *lowerer) copyArguments(n *ast.CallExpr) {
 	}
 	for i := range n.Args {
 		t, isElement := paramType(sig, i, n.Ellipsis.IsValid())
-		if compiled && isEmpty(t) { // compiled code gets a copy
+		if compiled && isEmptyInterface(t) { // compiled code gets a copy
 			continue
 		}
 		l.copyOperand(&n.Args[i], t)
-		if isElement && isEmpty(t) {
+		if isElement && isEmptyInterface(t) {
 			l.keepListWhole(&n.Args[i])
 		}
 	}
@@ -204,12 +204,12 @@ func paramType(sig *types.Signature, i int, ellipsis bool) (t types.Type, isElem
 	return t, false
 }
 
-// callsKeeper reports whether the operands of a call must keep their tags: it calls a function
-// value, or a function of keepers, which gives its operands back later.
-func (l *lowerer) callsKeeper(n *ast.CallExpr) bool {
+// keepsTags reports whether the operands of a call must keep their tags: it calls a function
+// value, or a function of storingPackages, which gives its operands back later.
+func (l *lowerer) keepsTags(n *ast.CallExpr) bool {
 	if sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr); ok {
 		if f, ok := l.info.Uses[sel.Sel].(*types.Func); ok {
-			return f.Pkg() != nil && slices.Contains(keepers, f.Pkg().Path())
+			return f.Pkg() != nil && slices.Contains(storingPackages, f.Pkg().Path())
 		}
 	}
 	return true
@@ -218,7 +218,7 @@ func (l *lowerer) callsKeeper(n *ast.CallExpr) bool {
 // keepListWhole hides the type of a []any that is passed as one element of a variadic parameter.
 // Yaegi would treat f(list) as f(list...).
 func (l *lowerer) keepListWhole(x *ast.Expr) {
-	if list, ok := l.underlying(*x).(*types.Slice); !ok || !isEmpty(list.Elem()) {
+	if list, ok := l.underlying(*x).(*types.Slice); !ok || !isEmptyInterface(list.Elem()) {
 		return
 	}
 	name, h := helperName("element")
@@ -258,7 +258,7 @@ func (l *lowerer) copyOperand(x *ast.Expr, to types.Type) {
 	switch {
 	case from == nil || to == nil || !types.IsInterface(to):
 		return
-	case isEmpty(to):
+	case isEmptyInterface(to):
 		l.tagOperand(x)
 		return
 	case l.isCellInterface(to):
@@ -324,7 +324,7 @@ func (l *lowerer) converted(x ast.Expr, from, to types.Type) ast.Expr {
 // empty interface. It reports false if the assignment needs none. The parameter unboxed is true for
 // an operand that must be stored without a box.
 func (l *lowerer) converterFunc(from, to types.Type, unboxed bool) (name string, ok bool) {
-	if isEmpty(to) {
+	if isEmptyInterface(to) {
 		return l.tagFunc(from, unboxed)
 	}
 	return l.wrapperFunc(from, to)

@@ -391,7 +391,7 @@ func (l *lowerer) openOperand(x ast.Expr, t types.Type, v verb, appends bool) as
 		return l.keepFormatMethod(x, t, appends)
 	case v.char != 'T' && l.hasFormatMethod(types.NewPointer(t)): // yaegi would call the method of the pointer
 		l.tagOperand(&x)
-	case v.char == 'p' && isEmpty(t):
+	case v.char == 'p' && isEmptyInterface(t):
 		return callFunc(l.operandFunc("Untagged"), x, x.Pos())
 	case v.char == 'T' || v.char == 'p':
 		return x
@@ -414,7 +414,7 @@ func (l *lowerer) openList(n *ast.CallExpr, formatIndex, first int) ast.Expr {
 func (l *lowerer) openForVerb(x, format ast.Expr, i int) ast.Expr {
 	pos, find := x.Pos(), l.methodFinder(token.NoPos)
 	doubt := ""
-	if isEmpty(l.typeOf(x)) && len(l.declaredTypes()) > 0 {
+	if isEmptyInterface(l.typeOf(x)) && len(l.declaredTypes()) > 0 {
 		l.usesTags = true
 		doubt = hostName + ".DoubtOperand(x, at, format, i); "
 	}
@@ -547,7 +547,7 @@ func (l *lowerer) lowerOperand(a ast.Expr, t types.Type, v verb) (x ast.Expr, ed
 	_, isUnnamedInterface := types.Unalias(t).(*types.Interface) // the host examines its value
 	switch {
 	case v.char == 'T' && types.IsInterface(t):
-		if isEmpty(t) {
+		if isEmptyInterface(t) {
 			l.doubt(&a, "DoubtTypeName")
 		}
 		return callFunc(l.operandFunc("TypeName"), a, a.Pos()), 's'

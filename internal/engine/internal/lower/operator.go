@@ -225,7 +225,7 @@ func (l *lowerer) lowerInterfaceConversion(cur *astutil.Cursor, n *ast.CallExpr)
 	if !ok || !tv.IsType() || len(n.Args) != 1 || l.info.Types[n.Args[0]].IsNil() {
 		return
 	}
-	changesNothing := isEmpty(tv.Type) && isEmpty(l.typeOf(n.Args[0]))
+	changesNothing := isEmptyInterface(tv.Type) && isEmptyInterface(l.typeOf(n.Args[0]))
 	if types.IsInterface(tv.Type) && !changesNothing {
 		l.callHelper(cur, n, l.identityFunc(tv.Type))
 	}

@@ -166,7 +166,7 @@ func (l *lowerer) lowerScanners(n *ast.CallExpr, f *types.Func) {
 		isList := n.Ellipsis.IsValid() && i == len(n.Args)-1
 		switch {
 		case t == nil:
-		case isList || isEmpty(t) || l.hasSeveralResults(a):
+		case isList || isEmptyInterface(t) || l.hasSeveralResults(a):
 			l.doubtDeclared(n.Fun.(*ast.SelectorExpr), []string{"Scan"}, isScanner)
 		case i > 0 && isScanner(t):
 			n.Args[i], _ = l.toStandardInterface(a, t, scanner)

@@ -27,7 +27,7 @@ func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool
 		switch {
 		case l.isCellInterface(to):
 			return true
-		case staysUnconverted && types.IsInterface(to) && !isEmpty(to) && l.hasCellMethods(from):
+		case staysUnconverted && types.IsInterface(to) && !isEmptyInterface(to) && l.hasCellMethods(from):
 			return true
 		}
 	}

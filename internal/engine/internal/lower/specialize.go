@@ -61,7 +61,7 @@ func (se *sourceEmitter) specialize() error {
 		return nil
 	}
 	m := &specializer{cell: se, extraImports: map[string]string{}, names: map[string]string{}}
-	se.mono = m
+	se.specializer = m
 	sc := &sourceScope{info: se.Info, pkg: se.Pkg}
 	decls := m.replaceInDecls(sc, true)
 	se.Stmts = gosrc.CopyTree(se.Stmts, m.replacer(sc))

@@ -169,7 +169,7 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 	for _, c := range x.Body.List {
 		for _, e := range c.(*ast.CaseClause).List {
 			t := s.l.typeOf(e)
-			interfaces = interfaces || s.l.isCellInterface(t) || isEmpty(t)
+			interfaces = interfaces || s.l.isCellInterface(t) || isEmptyInterface(t)
 			own = own || interfaces || s.l.needsTag(t) || s.l.assertsToStandard(from, t)
 			if !s.isNil(e) {
 				mentioned = append(mentioned, t)
@@ -219,7 +219,7 @@ func (s *stmtLowerer) yaegiFindsCase(x *ast.TypeSwitchStmt, from types.Type) boo
 	_, hasVariable := x.Assign.(*ast.AssignStmt)
 	isMissed := func(e ast.Expr) bool {
 		if s.isNil(e) {
-			return !isEmpty(from)
+			return !isEmptyInterface(from)
 		}
 		_, isBasic := types.Unalias(s.l.typeOf(e)).(*types.Basic)
 		return !hasVariable && !isBasic
@@ -239,7 +239,7 @@ func (s *stmtLowerer) clauseValue(c *ast.CaseClause, value, all ast.Expr, from t
 		return all
 	}
 	t := s.l.typeOf(c.List[0])
-	if isEmpty(t) {
+	if isEmptyInterface(t) {
 		return callFunc(s.l.identityFunc(t), s.l.converted(value, from, t), c.Pos())
 	}
 	if s.l.isCellInterface(t) || s.l.assertsToStandard(from, t) {
@@ -266,7 +266,7 @@ func (w *caseFinder) addCase(i int, list []ast.Expr) {
 		switch {
 		case w.l.info.Types[e].IsNil():
 			w.nilCase = fmt.Sprintf("\tif __x == nil { return %d }\n", i)
-		case isEmpty(t):
+		case isEmptyInterface(t):
 			fmt.Fprintf(&w.tests, "\tif __x != nil { return %d }\n", i)
 		case w.l.isCellInterface(t) || w.l.assertsToStandard(w.from, t):
 			fn, _ := w.l.assertFunc("is", w.from, t, e.Pos())

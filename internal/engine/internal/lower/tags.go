@@ -17,9 +17,9 @@ import (
 
 var anyType = types.NewInterfaceType(nil, nil)
 
-// keepers lists the compiled packages that store operands of type any and give them back. Their
-// operands must keep their tags.
-var keepers = []string{"container/heap", "container/list", "container/ring", "context", "sync", "sync/atomic"}
+// storingPackages lists the compiled packages that store operands of type any and give them back.
+// Their operands must keep their tags.
+var storingPackages = []string{"container/heap", "container/list", "container/ring", "context", "sync", "sync/atomic"}
 
 // everyType is the name for omitTags that stands for all types.
 const everyType = ""
@@ -158,7 +158,7 @@ func (l *lowerer) tagKey(x *ast.Expr, m types.Type) {
 	if !ok {
 		return
 	}
-	if !isEmpty(table.Key()) {
+	if !isEmptyInterface(table.Key()) {
 		l.doubtKeyParts(x, table.Key())
 		return
 	}
@@ -169,9 +169,9 @@ func (l *lowerer) tagKey(x *ast.Expr, m types.Type) {
 		*x = callFunc(l.operandFunc("Key"), *x, (*x).Pos())
 		l.setType(*x, anyType)
 	}
-	if isEmpty(t) || l.needsTag(t) || l.isFormOfDeclared(t) {
+	if isEmptyInterface(t) || l.needsTag(t) || l.isFormOfDeclared(t) {
 		name := ""
-		if !isEmpty(t) {
+		if !isEmptyInterface(t) {
 			name = l.typeName(types.Default(t))
 		}
 		l.doubt(x, "DoubtKey", name)
@@ -181,7 +181,7 @@ func (l *lowerer) tagKey(x *ast.Expr, m types.Type) {
 
 // tagCompared rewrites an operand that is compared with a value of another type.
 func (l *lowerer) tagCompared(x *ast.Expr, other types.Type) {
-	if isEmpty(other) && l.needsTag(l.typeOf(*x)) {
+	if isEmptyInterface(other) && l.needsTag(l.typeOf(*x)) {
 		l.tagOperand(x)
 	}
 }
@@ -189,7 +189,7 @@ func (l *lowerer) tagCompared(x *ast.Expr, other types.Type) {
 // tagCases rewrites the values of a case for their comparison with the value of the switch.
 func (l *lowerer) tagCases(s *ast.SwitchStmt, c *ast.CaseClause) {
 	for i, x := range c.List {
-		if isEmpty(l.typeOf(x)) {
+		if isEmptyInterface(l.typeOf(x)) {
 			l.omitTags(l.typeOf(s.Tag))
 		}
 		l.tagCompared(&c.List[i], l.typeOf(s.Tag))
@@ -201,7 +201,7 @@ func (l *lowerer) tagRange(n *ast.RangeStmt) {
 	if n.Tok != token.ASSIGN || !l.losesName(l.typeOf(n.X)) {
 		return
 	}
-	isAny := func(x ast.Expr) bool { return x != nil && isEmpty(l.typeOf(x)) }
+	isAny := func(x ast.Expr) bool { return x != nil && isEmptyInterface(l.typeOf(x)) }
 	if !isAny(n.Key) && !isAny(n.Value) {
 		return
 	}
@@ -244,7 +244,7 @@ func rangeValues(t types.Type) (values []types.Type) {
 // readsOperands reports whether f is a compiled function that inspects an operand of type any and
 // knows no tags.
 func (l *lowerer) readsOperands(f *types.Func) bool {
-	if f.Pkg() == nil || f.Pkg() == l.pkg || slices.Contains(keepers, f.Pkg().Path()) {
+	if f.Pkg() == nil || f.Pkg() == l.pkg || slices.Contains(storingPackages, f.Pkg().Path()) {
 		return false
 	}
 	if _, prints := printers[f.Name()]; prints {
@@ -252,7 +252,7 @@ func (l *lowerer) readsOperands(f *types.Func) bool {
 	}
 	return slices.ContainsFunc(slices.Collect(f.Signature().Params().Variables()), func(v *types.Var) bool {
 		list, isList := v.Type().(*types.Slice)
-		return isEmpty(v.Type()) || (isList && isEmpty(list.Elem()))
+		return isEmptyInterface(v.Type()) || (isList && isEmptyInterface(list.Elem()))
 	})
 }
 
@@ -290,13 +290,13 @@ func (l *lowerer) untagOperands(n *ast.CallExpr, f *types.Func) {
 		results, isTuple := t.(*types.Tuple)
 		switch {
 		case isTuple:
-			if slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return isEmpty(v.Type()) }) {
+			if slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return isEmptyInterface(v.Type()) }) {
 				l.omitTagsNamed(everyType)
 			}
-		case !isEmpty(param) || l.info.Types[a].IsNil():
+		case !isEmptyInterface(param) || l.info.Types[a].IsNil():
 		case isList:
 			n.Args[i] = hostCall("UntaggedList", a)
-		case isEmpty(t):
+		case isEmptyInterface(t):
 			n.Args[i] = callFunc(l.operandFunc("Untagged"), a, a.Pos())
 		}
 	}
