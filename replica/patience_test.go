@@ -11,11 +11,13 @@ import (
 
 	"google.golang.org/grpc"
 
+	"farm/internal/agent/leaderstream"
 	"farm/internal/api"
 	"farm/internal/base/net/slowlink/slowlinktest"
 	"farm/internal/testutil/faketime"
 	"farm/internal/testutil/tier"
 	"farm/internal/worker"
+	"farm/replica/internal/dispatch"
 	"farm/scheduler"
 	"farm/scheduler/record"
 	"farm/tasks"
@@ -76,7 +78,7 @@ func (f *patientFarm) startCellWorker() *grpc.ClientConn {
 	faketime.Forbid(f.t)
 	conn := connectTo(f.t, f.cable.Addr)
 	w, err := worker.New(worker.Setup{ID: "far", Incarnation: 1, Slots: 2, Has: []string{"label:remote=1"}, Logger: testLogger(f.t), Limits: worker.Limits{DrainTimeout: time.Millisecond},
-		Dial: func(ctx context.Context) (worker.Stream, error) {
+		Dial: func(ctx context.Context) (leaderstream.Stream, error) {
 			conn.ResetConnectBackoff()
 			return api.NewWorkersClient(conn).Attach(ctx)
 		}})
@@ -147,7 +149,7 @@ func TestClosedConnectionEndsLongCell(t *testing.T) {
 	f := startPatientFarm(t, false)
 	conn := f.startCellWorker()
 	f.submit(tasks.Task{ID: "long", Labels: remote, Source: `import "time"; time.Sleep(time.Hour)`})
-	f.awaitAge("long", 2*LeaseTime)
+	f.awaitAge("long", 2*dispatch.LeaseTime)
 	f.must(conn.Close())
 	i := f.until("long", "is queued again", func(i *tasks.Info) bool { return i.State == tasks.Queued })
 	if len(i.Causes) != 1 || !strings.Contains(i.Causes[0], "its connection broke") {
@@ -172,7 +174,7 @@ func TestPatientHandlerEndsBeforeNextAttempt(t *testing.T) {
 			return f.Serve(ctx, mux, tasks.WorkerOptions{Patience: time.Hour, DrainTimeout: time.Millisecond, Logger: testLogger(t)})
 		})
 		f.submit(tasks.Task{ID: "long", Handler: "h", Input: []byte("0")})
-		f.awaitAge("long", 2*LeaseTime)
+		f.awaitAge("long", 2*dispatch.LeaseTime)
 		f.cable.Cut()
 		eventually(t, "the task is queued again", func() (queued bool) {
 			f.node.store.FSM.View(func(s *scheduler.State) { queued = s.Task("long").State == record.Queued })

@@ -15,7 +15,7 @@ import (
 	"farm/internal/api"
 	"farm/internal/chunk"
 	"farm/internal/namespace/form"
-	"farm/internal/value"
+	"farm/internal/value/gotypes"
 	"farm/internal/work/group"
 	"farm/internal/work/warning"
 )
@@ -82,10 +82,10 @@ func (n *Namespace) Exec(ctx context.Context, source string) (*Info, error) {
 // methods and tags of a type define what is stored of it. Locks stay behind, and so do unexported
 // functions, channels, files and connections.
 func (n *Namespace) Set(ctx context.Context, key string, v any) error {
-	return n.set(ctx, key, reflect.ValueOf(v), value.Loose)
+	return n.set(ctx, key, reflect.ValueOf(v), gotypes.Loose)
 }
 
-func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error {
+func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode gotypes.Mode) error {
 	if err := n.check(); err != nil {
 		return err
 	}
@@ -242,7 +242,7 @@ func (n *Namespace) drop(ctx context.Context, withTimers bool) error {
 	if err := n.write(ctx, "remove", &api.Call{Op: &api.Call_Drop{Drop: q}}); err != nil {
 		return err
 	}
-	warning.Inquire(ctx, n.name, n.c.remarkOnFailedMessages)
+	warning.Inquire(ctx, n.name, n.c.warnAboutFailedMessages)
 	return nil
 }
 
@@ -306,7 +306,7 @@ func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
 	n.warnOfUnfinishedLoop(ctx)
 	c, err := n.readContents(ctx, func(string) bool { return true })
 	if err == nil {
-		n.remarkOnExport(ctx)
+		n.warnAboutExport(ctx)
 	}
 	return c, err
 }
@@ -317,7 +317,7 @@ func (n *Namespace) Import(ctx context.Context, items map[string][]byte) error {
 	if err := n.ImportWithTimers(ctx, items, nil, nil); err != nil {
 		return err
 	}
-	n.remarkOnImport(ctx)
+	n.warnAboutImport(ctx)
 	return nil
 }
 

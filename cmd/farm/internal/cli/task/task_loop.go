@@ -8,7 +8,7 @@ import (
 	"farm/cmd/farm/internal/cli/connect"
 	"farm/cmd/farm/internal/cli/work"
 	"farm/cmd/farm/internal/view"
-	"farm/cmd/farm/internal/view/console"
+	"farm/internal/base/text/present"
 	"farm/internal/work/resources"
 	"farm/internal/work/taskopts"
 	"farm/tasks"
@@ -75,7 +75,7 @@ func (a *actions) showLoop(ctx context.Context, conn *connect.Connection, l *tas
 	}
 	line := func(name, text string) {
 		if text != "" {
-			a.io.PrintField(10, name, console.Visible(text))
+			a.io.PrintField(10, name, present.Visible(text))
 		}
 	}
 	return a.io.PrintObject(asJSON, object, func() {
@@ -182,7 +182,7 @@ func stopLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*ta
 }
 
 func (a *actions) retryLoop(ctx context.Context, conn *connect.Connection, l *tasks.Loop) (*tasks.Loop, error) {
-	return conn.RetryLoop(a.io.WithRemarks(ctx), l.ID)
+	return conn.RetryLoop(a.io.WithWarnings(ctx), l.ID)
 }
 
 // removeLoop ends a loop for good. As for a task, a success needs force.
