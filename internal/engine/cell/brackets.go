@@ -19,8 +19,8 @@ var closing = map[token.Token]token.Token{token.LPAREN: token.RPAREN, token.LBRA
 // closedBy reports whether a closing bracket matches the innermost open one.
 func (b brackets) closedBy(t token.Token) bool { return len(b) > 0 && closing[b[len(b)-1].tok] == t }
 
-// bracketError returns the error for a missing or wrong closing bracket. found names the text at
-// the given position.
+// bracketError returns the error for a missing or wrong closing bracket. The parameter found
+// describes the text at the given position.
 func bracketError(at token.Position, open brackets, found string) error {
 	if len(open) == 0 {
 		return &SourceError{Msgs: []string{fmt.Sprintf("%d:%d: unexpected %s: no bracket is open", at.Line, at.Column, found)}}

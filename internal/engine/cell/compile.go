@@ -73,17 +73,20 @@ type Unit struct {
 	// Literals holds the outermost function literals in Trees.
 	Literals map[*ast.FuncLit]*Literal
 	// GuestMembers lists the members of imported namespaces that the code may use, by
-	// ImportedNamespace.Alias.
+	// ImportedNamespace.Alias. "Guest" means an imported namespace here.
 	GuestMembers map[string][]string
-	// Unkeepable is the reason why the cell can only run in a private namespace, or nil.
+	// Unkeepable is the reason why the cell's namespace cannot be stored afterwards, or nil. Such a
+	// cell can only run in a private namespace.
 	Unkeepable error
 
 	// Vars lists the variables that the code may use, including the new ones. New lists the names
 	// of the new ones.
 	Vars []Var
 	New  []string
-	// Redeclared lists the variables of Vars that take the names of existing ones. Recaptured has
-	// the successors of the stored function literals that use these, by the names of the literals.
+	// Redeclared lists the variables of Vars that take the names of existing ones. A stored
+	// function literal that uses such a name must keep the old variable, so it gets a new
+	// declaration that captures it. Recaptured has these declarations, by the names of the old
+	// ones.
 	Redeclared []Redeclared
 	Recaptured map[string]Recaptured
 	// In and Out are variables of the unit, not of the namespace. The caller sets In before the run
@@ -100,7 +103,8 @@ type Unit struct {
 	// DerivedTypes lists those of TypeChanges that change only through another declaration, as
 	// "type Grid [N]int" does with the constant N.
 	DerivedTypes []string
-	// FinalValues lists values that certainly remain in variables after the run.
+	// FinalValues lists values that certainly remain in variables after the run. The caller can
+	// thus refuse a value that cannot be stored before the cell runs.
 	FinalValues []FinalValue
 	// Result is the result's type as users see it, or "" if there is no result.
 	Result string
@@ -246,8 +250,9 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	return u, nil
 }
 
-// withPlainError returns an expression with the results of a call, of which the last has the type
-// error if it is an error of any type that can be nil, such as *MyError. Nil stays nil.
+// withPlainError wraps the source of a call whose last result has a custom error type such as
+// *MyError, so that this result has the type error. A nil *MyError becomes a nil error. Other calls
+// stay as they are.
 func (pc *parsedCell) withPlainError(call string, results *types.Tuple, pkg *types.Package) (string, error) {
 	last := results.Len() - 1
 	if last < 0 || !isCustomError(results.At(last).Type()) {

@@ -9,7 +9,8 @@ import (
 
 // BrokenWithout lists the declarations (by key) and variables that become invalid when the given
 // names are removed. A name can be a variable, an import, the key of a declaration, or a method
-// ("T.M"). Other things with the same name do not count as users.
+// ("T.M"). The type checker decides, so code that only has a field or a local variable with such a
+// name is not listed.
 func (e *Env) BrokenWithout(removed map[string]bool) (decls, vars []string) {
 	names, removesMethod := map[string]bool{}, false
 	for k := range removed {
@@ -42,8 +43,8 @@ func (e *Env) without(removed map[string]bool) *Env {
 	return e.compiler.newEnv(imports, decls, vars)
 }
 
-// faultyParts lists the declarations (by key) and the variables in which errors of the type checker
-// are.
+// faultyParts lists the declarations (by key) and the variables that contain the given errors of
+// the type checker. It finds them by the file names in the positions.
 func (e *Env) faultyParts(list []types.Error) (decls, vars []string) {
 	for _, x := range list {
 		name := strings.TrimSuffix(e.compiler.fset.Position(x.Pos).Filename, "/"+BaseFile)

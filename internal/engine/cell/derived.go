@@ -40,7 +40,8 @@ func (cc *checkedCell) derivedTypes() map[string]token.Pos {
 	return derived
 }
 
-// derivedFrom returns the constants or types of a declaration that take their form from a name.
+// derivedFrom returns the constants or types in the declaration d that change when the constant or
+// type with the name cause changes.
 func (cc *checkedCell) derivedFrom(cause string, d *Decl) (names []string) {
 	if d.Kind == KindConst && d.mentioned[cause] {
 		return d.names
@@ -48,7 +49,8 @@ func (cc *checkedCell) derivedFrom(cause string, d *Decl) (names []string) {
 	if d.Kind != KindType || !d.mentioned[cause] {
 		return nil
 	}
-	// Stored values have the name of a defined type, but not the name of a constant or alias.
+	// Stored values have the name of a defined type, but not the name of a constant or alias. So a
+	// type that only contains a changed defined type does not count; one that copies it does.
 	o, isType := cc.pkg.Scope().Lookup(cause).(*types.TypeName)
 	leavesName := isType && !o.IsAlias()
 	for _, spec := range d.node.(*ast.GenDecl).Specs {

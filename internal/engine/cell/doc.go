@@ -21,6 +21,12 @@
 // so the set can be too large but never too small. Engines load nothing else, and variables outside
 // the set cannot change during a run.
 //
+// The result is a [Unit]. Besides the variables of the namespace, a unit can have variables of its
+// own, with reserved names, which are not stored. The types parsedCell, resolvedCell and
+// checkedCell are the cell after steps 1, 2 and 3. The key of a declaration is "f", "T", "T.M", or
+// "A,B" for a group. The host is the compiled code that an engine provides to cells, such as
+// package farm.
+//
 // Package cell never runs code, links no engine and reads no files. It treats source as hostile:
 // MaxNesting limits the depth of brackets, and the caller must limit the size.
 package cell

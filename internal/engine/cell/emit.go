@@ -85,6 +85,8 @@ func (cc *checkedCell) addResult(u *Unit) {
 		t = types.Default(t)
 		names = append(names, gosrc.TypeString(t, show))
 		expr, err := typeExpr(t, cc.pkg, cc.after, imports)
+		// The result is opaque if its type cannot be written, or needs an import that the namespace
+		// lacks.
 		if err != nil || cc.resultImports == nil && len(imports) != len(cc.after.Imports) {
 			u.Opaque = true
 		}

@@ -33,7 +33,7 @@ func (cc *checkedCell) emitTrees(u *Unit) {
 }
 
 // markChecked records which declarations have been checked, so that later cells need not check them
-// again.
+// again. The mark is an entry in Env.lowered, which for the vm has no code.
 func (cc *checkedCell) markChecked() {
 	same := !cc.redefines()
 	for _, d := range cc.after.Decls {
@@ -59,8 +59,9 @@ func assignTreeResult(list []ast.Stmt, results []Var) []ast.Stmt {
 	return append(slices.Clone(list[:len(list)-1]), &ast.AssignStmt{Lhs: out, Tok: token.ASSIGN, TokPos: value.Pos(), Rhs: []ast.Expr{value}})
 }
 
-// usedImports returns the imports that occur in names. The path of an imported namespace ends with
-// its alias, so that the code does not depend on its name.
+// usedImports returns the imports whose local names are in the given set, with their paths. An
+// imported namespace gets a path that ends with its alias, so that the compiled code does not
+// depend on the name of that namespace.
 func (cc *checkedCell) usedImports(names map[string]bool) map[string]string {
 	out := map[string]string{}
 	for n := range names {

@@ -10,6 +10,11 @@ import (
 	"strings"
 )
 
+// Some values cannot be stored in a namespace, such as a locked mutex. This file finds the values
+// that a cell is sure to leave in its variables, so that the caller can refuse such a cell before
+// it runs. For example, "s.mu = sync.Mutex{}" gives a FinalValue with the name s and the path
+// ".mu".
+
 // FinalValue is a value that certainly remains in a variable after the cell.
 type FinalValue struct {
 	Name   string     // name of the variable
@@ -142,7 +147,8 @@ func (l *valueFinder) varAndPath(x ast.Expr) (root *ast.Ident, path string) {
 	return nil, ""
 }
 
-// dropReplaceable removes values that code other than the top-level statements may replace.
+// dropReplaceable removes values that code other than the top-level statements may replace. It
+// compares only names, so it can remove too many.
 func (l *valueFinder) dropReplaceable() {
 	drop := func(gone func(FinalValue) bool) {
 		maps.DeleteFunc(l.found, func(_ string, x FinalValue) bool { return gone(x) })

@@ -13,9 +13,9 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// An imported namespace is one that a cell imports. For the type checker it is another package with
-// the path main. So its types differ from the cell's types, but their unexported fields are
-// accessible.
+// An imported namespace is another namespace whose variables and declarations a cell uses through
+// an import. For the type checker it is a second package with the path "main". So its types differ
+// from the cell's types, but their unexported fields are accessible.
 
 // ImportedNamespace describes a namespace that a task imports.
 type ImportedNamespace struct {
@@ -74,8 +74,8 @@ func isImportedMember(o types.Object) bool {
 	return o != nil && gosrc.IsImportedNamespace(o.Pkg()) && o.Parent() == o.Pkg().Scope()
 }
 
-// Aliases returns the namespaces that a cell of e can name, by their names in the cell. imports are
-// those in the cell's source.
+// Aliases returns the namespaces that a cell of e can name, by their names in the cell. The
+// parameter imports has the imports of namespaces in the cell's own source.
 func (e *Env) Aliases(imports []nsimport.Spec) map[string]string {
 	aliases := map[string]string{}
 	for alias, path := range e.Imports {

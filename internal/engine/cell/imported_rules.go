@@ -44,8 +44,9 @@ func HasImportedType(t types.Type) (found bool) {
 }
 
 // checkNamespaceImportRules returns an error if the cell stores a value in an imported namespace
-// that does not declare its type. unkeepable is the error that applies only if the cell's own
-// namespace is kept.
+// that does not declare its type. The result unkeepable reports that the cell's own namespace would
+// depend on an imported one. That is an error only if the namespace is stored afterwards, so not
+// for a private one.
 func (cc *checkedCell) checkNamespaceImportRules() (unkeepable, err error) {
 	if len(cc.c.importer.importedNamespaces) == 0 {
 		return nil, nil
@@ -106,7 +107,8 @@ func (cc *checkedCell) checkStore(at ast.Expr, v types.Object, t types.Type) (er
 	return err
 }
 
-// checkKept checks the variables and declarations that the cell adds to its namespace.
+// checkKept returns an error if a new variable or declaration of the cell depends on an imported
+// namespace. Only the bodies of plain functions may use one.
 func (cc *checkedCell) checkKept() (err error) {
 	for _, name := range cc.newVars {
 		v := cc.pkg.Scope().Lookup(name)

@@ -83,7 +83,8 @@ func (cc *checkedCell) describeLiteral(lit *ast.FuncLit) *Literal {
 	return stored
 }
 
-// newLiteral returns a literal whose declaration has the parameters, and tail behind literalReturn.
+// newLiteral returns the Literal with the declaration "func NAME(params) any { return tail". The
+// parameter tail has the function literal and the closing brace.
 func newLiteral(params []string, tail string) *Literal {
 	rest := "(" + strings.Join(params, ", ") + literalReturn + tail
 	h := gosrc.HashOf("literal", rest)
@@ -91,8 +92,8 @@ func newLiteral(params []string, tail string) *Literal {
 	return &Literal{Name: name, Source: "func " + name + rest}
 }
 
-// withCaptured returns a stored literal that also captures the given variables. exprs has their
-// types.
+// withCaptured returns a stored literal that also captures the given variables. The map exprs has
+// the source of their types.
 func withCaptured(d *Decl, vars []string, exprs map[string]string) *Literal {
 	head, tail, _ := strings.Cut(d.Source, literalReturn)
 	var params []string

@@ -24,7 +24,7 @@ type parsedCell struct {
 	number      int      // number of the unit
 	before      *Env     // namespace before the cell
 	alsoTouched []string // variables that count as used even if the cell does not mention them
-	replacing   bool     // see Replacing
+	replacing   bool     // it may remove declarations that no longer fit; see Replacing
 
 	imports  map[string]string // local name → path
 	vars     map[string]string // name → type expression
@@ -154,6 +154,7 @@ func (pc *parsedCell) parseDecls(pieces []piece) error {
 	for _, d := range pc.before.Decls {
 		ordinal = max(ordinal, d.Ordinal)
 	}
+	// names has the position of each name that the cell declares.
 	names := map[string]token.Pos{}
 	var list []*Decl
 	for _, p := range pieces {
@@ -221,6 +222,8 @@ func (pc *parsedCell) parseDecls(pieces []piece) error {
 	return nil
 }
 
+// claimNames adds the names of a declaration to those of the cell, or returns an error if the cell
+// cannot declare one of them.
 func (pc *parsedCell) claimNames(d *Decl, names map[string]token.Pos) error {
 	fd, _ := d.node.(*ast.FuncDecl)
 	if d.Kind == KindFunc && (d.Key == "main" || d.Key == "init" || d.Key == "_") {

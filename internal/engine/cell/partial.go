@@ -108,10 +108,10 @@ func hiddenMemberName(info *types.Info, s *ast.SelectorExpr) (what, why string) 
 	return n.Obj().Pkg().Path() + "." + name, whyHidden(n.Obj().Pkg(), name)
 }
 
-// findForeignChange returns the first assignment to a variable of another package, or nil. The
-// whole process shares such variables. The variables of gonum are lookup tables, so assignments to
-// their elements count too. Taking the address counts for gonum and for partial packages, because
-// code could assign through the pointer.
+// findForeignChange returns the first assignment to a variable of another package, or nil. Such a
+// variable belongs to the whole process, which also runs other cells. The variables of gonum are
+// lookup tables, so assignments to their elements count too. Taking the address counts for gonum
+// and for partial packages, because code could assign through the pointer.
 func findForeignChange(info *types.Info, file *ast.File) *ast.SelectorExpr {
 	var found *ast.SelectorExpr
 	check := func(x ast.Expr, assigned bool) {

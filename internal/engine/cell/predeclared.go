@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// A variable can have the name of a built-in function. It is a package variable, so it hides the
-// function from all code of the namespace, also from code that precedes it. This file refuses the
-// variable if such code exists.
+// A top-level variable of a cell can have the name of a built-in function, as in "len := 3". It
+// becomes a package variable, so it hides the function from all code of the namespace, also from
+// code that precedes it. This file refuses the variable if such code exists.
 
 // checkPredeclared refuses a predeclared name that a variable cannot have, because generated code
 // needs it. The stored types of variables mention the predeclared types, and the rewriting for

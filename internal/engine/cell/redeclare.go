@@ -16,6 +16,9 @@ import (
 // each name at a fixed address, so the new variable gets that address, and the old one moves before
 // the cell runs: the caller decodes it into a variable of the unit. Pointers to it then lead there.
 //
+// For example, after an earlier cell with "x := 1; p := &x", the cell "x := x + 1" reads the old
+// x, and p still points to it.
+//
 // Three kinds of code refer to the old variable by its name, and this file rewrites them:
 //
 //   - Statements before the declaration use the variable of the unit.
@@ -33,7 +36,8 @@ type Redeclared struct {
 	Done string
 }
 
-// Recaptured is the successor of a stored function literal that uses redeclared variables.
+// Recaptured is the new declaration of a stored function literal that uses redeclared variables. It
+// captures the old variables, which no longer have a name in the namespace.
 type Recaptured struct {
 	Name string   // its declaration
 	Vars []string // the variables that it captures in addition
@@ -48,7 +52,8 @@ const (
 )
 
 // separateOldVars finds the redeclared variables, and rewrites the code that means the old ones.
-// uses lists the identifiers in the statements that denote variables of earlier cells.
+// The parameter uses lists the identifiers in the statements that denote variables of earlier
+// cells.
 func (rc *resolvedCell) separateOldVars(uses []*ast.Ident) error {
 	rc.findRedeclared()
 	if err := rc.checkOldTypesExist(uses); err != nil || len(rc.redeclared) == 0 {
@@ -189,7 +194,8 @@ func (rc *resolvedCell) recaptureLiterals() error {
 	return nil
 }
 
-// redirectStatements lets the statements use the old variables where they mean these.
+// redirectStatements rewrites the identifiers in the statements that mean an old variable, so that
+// they use the variable of the unit that holds it.
 func (rc *resolvedCell) redirectStatements(uses []*ast.Ident) {
 	uses = slices.DeleteFunc(uses, func(id *ast.Ident) bool { return rc.findOld(id.Name) == nil })
 	if len(uses) == 0 {
@@ -242,8 +248,8 @@ func is[N ast.Node](n ast.Node) bool {
 // pointee returns the source that uses a variable through the pointer with the given prefix.
 func pointee(prefix string, id *ast.Ident) string { return "(*" + prefix + id.Name + ")" }
 
-// throughPointers returns source that begins at start, with each of the uses in it replaced by
-// pointee.
+// throughPointers returns source in which each of the given identifiers goes through a pointer: x
+// becomes (*PREFIXx). The parameter start is the position of the first byte of src.
 func throughPointers(src string, start token.Pos, uses []*ast.Ident, prefix string) string {
 	var b strings.Builder
 	copied := 0

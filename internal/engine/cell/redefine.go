@@ -13,8 +13,8 @@ import (
 
 // retypedVars lists the existing variables whose types refer to a type that the cell changes. It
 // also returns the positions of these types. A new method signature changes a type as well: the
-// type may no longer implement the interface of a variable that holds it. derived lists the types
-// that change only through other declarations.
+// type may no longer implement the interface of a variable that holds it. The result derived lists
+// the types that change only through other declarations.
 func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]string, derived []string) {
 	changed := map[types.Object]bool{}
 	typeChanges = map[string]string{}

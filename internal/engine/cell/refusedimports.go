@@ -35,7 +35,8 @@ func (pc *parsedCell) parseImports(pieces []piece) error {
 	return pc.importsError(refused)
 }
 
-// importsError returns the first refusal of a package, extended by the fate of the other imports.
+// importsError returns the first refusal of a package. Its text also has the other refusals, and
+// names the allowed imports that have not taken effect either.
 func (pc *parsedCell) importsError(refused []*NotAllowedError) error {
 	e := refused[0]
 	for _, other := range refused[1:min(len(refused), MaxMessages)] {

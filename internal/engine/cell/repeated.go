@@ -7,9 +7,10 @@ import (
 	"slices"
 )
 
-// checkRepeatedDefinitions refuses a statement with := whose variables all belong to earlier
-// statements of the cell, if a pointer or a closure can still refer to one of them. Go refuses each
-// such statement. A cell runs the others as assignments, which cannot be told from new variables.
+// checkRepeatedDefinitions checks the statements with := that define no new variable, as in "x :=
+// 1; x := 2". Go refuses them, but a cell runs them as assignments. That cannot be told from a new
+// variable, unless a pointer or a closure still refers to the old one. Only then does
+// checkRepeatedDefinitions refuse the statement.
 func (pc *parsedCell) checkRepeatedDefinitions(info *types.Info) error {
 	referenced := map[types.Object]bool{}
 	for _, s := range pc.stmts {
@@ -32,8 +33,8 @@ func (pc *parsedCell) checkRepeatedDefinitions(info *types.Info) error {
 	return nil
 }
 
-// isInLastingReference reports whether one of the nested nodes makes a reference that can outlast
-// its statement.
+// isInLastingReference reports whether one of the nodes around an identifier takes an address or is
+// a function literal, and that reference can outlast its statement.
 func isInLastingReference(around []ast.Node, info *types.Info) bool {
 	for i, n := range around {
 		if makesReference(n) && !endsWithCall(n, around[:i], info) {

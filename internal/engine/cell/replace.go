@@ -11,8 +11,9 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// replaceMark begins the last line of a replacing cell. It is a comment, so a release that does not
-// know it refuses the cells that would remove something.
+// replaceMark begins the last line of a replacing cell, which is a result of Replacing. The mark is
+// a comment, so an older release ignores it, and refuses a cell that would have to remove
+// something.
 const replaceMark = "\n//farm:replace"
 
 // maxStaleRounds limits the length of a chain of declarations in which each becomes invalid only
@@ -44,7 +45,9 @@ type staleError struct {
 	mentioned map[string]bool // identifiers in the cell
 }
 
-// withStale returns err, the error for list, as a *staleError if earlier cells have a share in it.
+// withStale turns err, which describes the given errors of the type checker, into a *staleError if
+// the cell is a replacing one and some of the errors are in declarations or variables of earlier
+// cells.
 func (cc *checkedCell) withStale(err error, list []types.Error) error {
 	if _, ok := errors.AsType[*SourceError](err); !ok || !cc.replacing {
 		return err
@@ -77,7 +80,8 @@ func (pc *parsedCell) declares(key string) bool {
 }
 
 // compileReplacing compiles a cell without the given variables, and without everything that it
-// makes invalid.
+// makes invalid. It compiles the cell repeatedly, and each time removes the parts of earlier cells
+// that had errors.
 func (c *Compiler) compileReplacing(env *Env, src string, vars, alsoTouched []string) (*Unit, error) {
 	removed := map[string]bool{}
 	for _, n := range vars {
@@ -121,8 +125,9 @@ func mentionsAny(identifiers, parts map[string]bool) bool {
 	return false
 }
 
-// setBefore makes env the namespace before the unit, which was compiled against a part of it.
-// Values can depend on the types and methods that are gone, so these count as changes of types.
+// setBefore sets Unit.Before to the whole namespace env, after the unit was compiled against a
+// namespace without the removed parts. Stored values can depend on the types and methods that are
+// gone, so these count as changes of types.
 func (u *Unit) setBefore(env *Env) {
 	u.Before = env
 	for _, d := range env.Decls {

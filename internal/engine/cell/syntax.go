@@ -19,7 +19,8 @@ type Syntax struct {
 func (e *Env) Syntax() Syntax { return e.syntaxWith(nil) }
 
 // SyntaxOf returns the code of a cell in an empty namespace. The statements of the cell become a
-// function init. It ignores errors of types, which each use of an imported namespace causes.
+// function init. It ignores type errors, because the imported namespaces are not available, so each
+// use of them causes one.
 func (c *Compiler) SyntaxOf(src string) (Syntax, error) {
 	parsed := c.newParsedCell(c.newEnv(nil, nil, nil), nil)
 	if err := parsed.parseCell(src); err != nil {

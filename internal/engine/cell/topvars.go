@@ -106,8 +106,9 @@ type resolvedCell struct {
 	newVars     []string        // variables of topVars that are new or get another type
 	changedVars map[string]bool // names whose type or kind changes because of topVars
 
-	// If the cell redeclares variables, after also has the variables of the unit and the redirected
-	// functions. lasting then is the namespace after the cell.
+	// If the cell redeclares variables, the field after also has the variables of the unit and the
+	// redirected functions, which exist only during the run. The field lasting then is the
+	// namespace that remains after the cell.
 	lasting      *Env
 	redeclared   []*Redeclared
 	recaptured   map[string]Recaptured // by the name of the old literal

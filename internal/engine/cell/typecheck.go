@@ -39,6 +39,7 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 			cc.after.lowered[k] = d
 		}
 	}
+	// The search for the reachable part of the namespace starts at these names.
 	seeds := map[string]bool{}
 	for _, n := range cc.alsoTouched {
 		seeds[n] = true
@@ -97,9 +98,9 @@ func (cc *checkedCell) checkedNode(d *Decl) ast.Decl {
 	return d.node
 }
 
-// buildFile builds the file to type-check. withBody reports whether a declaration needs its
-// function body. node, if set, returns the syntax tree to use for such a declaration. funcs are
-// additional functions.
+// buildFile builds the file to type-check. The callback withBody reports whether a declaration
+// needs its function body. The callback node, unless it is nil, returns the syntax tree to use for
+// such a declaration. Any further arguments are additional functions.
 func (c *Compiler) buildFile(env *Env, withBody func(*Decl) bool, node func(*Decl) ast.Decl, funcs ...*ast.FuncDecl) *ast.File {
 	var decls []ast.Decl
 	for _, d := range env.Decls {

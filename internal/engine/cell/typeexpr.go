@@ -10,8 +10,8 @@ import (
 )
 
 // typeExpr returns the source of a type at package level of env, and adds the imports that it
-// needs. self is the package of the namespace. typeExpr returns an error if the type cannot be
-// written there.
+// needs. The parameter self is the package of the namespace. typeExpr returns an error if the type
+// cannot be written there.
 func typeExpr(t types.Type, self *types.Package, env *Env, imports map[string]string) (string, error) {
 	if err := gosrc.CheckWritable(t, self); err != nil {
 		return "", err
