@@ -64,7 +64,7 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 	emitted := func(d *Decl) bool {
 		return slices.Contains(cc.added, d) || cc.reachable.decls[d] && cc.after.lowered[d.Key] == nil
 	}
-	withBody := func(d *Decl) bool { return redefined && !cc.after.mentionsImportedNamespace(d) || emitted(d) }
+	withBody := func(d *Decl) bool { return (redefined && !cc.after.mentionsImportedNamespace(d)) || emitted(d) }
 	cc.bodyChecked = withBody
 	node := func(d *Decl) ast.Decl {
 		if !emitted(d) || cc.c.target == VM {
