@@ -24,8 +24,9 @@ var openers = map[string]string{
 	"text/template.Template.Execute": "Opened", "text/template.Template.ExecuteTemplate": "Opened",
 }
 
-// openBoxes passes an operand that can hold boxes through a function of the host. texts are for
-// doubtText.
+// openBoxes passes an operand that can hold boxes through a function of the host, which takes the
+// values out. The parameter use names that function: "Printed" for package fmt, or a value of
+// openers. Further texts go to the host's check of the operand, see doubtText.
 func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 	if use == "Encoded" && l.isStandardInterface(l.typeOf(x)) {
 		l.doubtWrapper(&x, "DoubtEncoded")
@@ -45,9 +46,9 @@ func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 	return callFunc(l.operandFunc(use), x, x.Pos())
 }
 
-// hasDoubtfulField reports whether t contains a field that the host must examine for a use. Package
-// fmt would call the methods of an unexported field, and package json would miss the method IsZero,
-// and the methods of map keys.
+// hasDoubtfulField reports whether t contains a field that the host must examine before the given
+// use, because compiled code could treat it wrongly. Package fmt would call the methods of an
+// unexported field. Package json would miss the method IsZero, and the methods of map keys.
 func (l *lowerer) hasDoubtfulField(t types.Type, use string, seen map[types.Type]bool) bool {
 	isDoubtful := func(s *types.Struct, i int) bool {
 		field := s.Field(i)
@@ -157,7 +158,7 @@ func (l *lowerer) holdsBox(t types.Type, seen map[types.Type]bool) bool {
 // confuse with another.
 func (l *lowerer) compareBoxes(n *ast.BinaryExpr) {
 	x, y := l.typeOf(n.X), l.typeOf(n.Y)
-	bothEmpty := isEmpty(x) && isEmpty(y)
+	bothEmpty := isEmptyInterface(x) && isEmptyInterface(y)
 	if !bothEmpty && !l.comparesWithForm(x, y) && !l.comparesWithForm(y, x) {
 		return
 	}
@@ -177,7 +178,7 @@ func hasEmptyPart(t types.Type) bool {
 	if t == nil {
 		return false
 	}
-	isOrHas := func(part types.Type) bool { return isEmpty(part) || hasEmptyPart(part) }
+	isOrHas := func(part types.Type) bool { return isEmptyInterface(part) || hasEmptyPart(part) }
 	switch u := t.Underlying().(type) {
 	case *types.Array:
 		return isOrHas(u.Elem())
@@ -187,7 +188,8 @@ func hasEmptyPart(t types.Type) bool {
 	return false
 }
 
-// compareAt replaces a comparison by a function of the host that also receives its place.
+// compareAt replaces a comparison by a function of the host that also receives the position of the
+// comparison, for its errors.
 func (l *lowerer) compareAt(n *ast.BinaryExpr, function string) {
 	l.usesTags = true
 	call := function + "(a, b, at)"

@@ -52,8 +52,8 @@ func (l *lowerer) checkShiftCount(count *ast.Expr) {
 	l.setType(*count, types.Typ[types.Uint64])
 }
 
-// hideZero passes a divisor through a function if it is zero, because yaegi rejects that for
-// floating-point numbers too.
+// hideZero passes a divisor through a function if it is a literal zero, because yaegi rejects such
+// a division even for floating-point numbers.
 func (l *lowerer) hideZero(divisor *ast.Expr) {
 	lit, ok := ast.Unparen(*divisor).(*ast.BasicLit)
 	if !ok {
@@ -225,7 +225,7 @@ func (l *lowerer) lowerInterfaceConversion(cur *astutil.Cursor, n *ast.CallExpr)
 	if !ok || !tv.IsType() || len(n.Args) != 1 || l.info.Types[n.Args[0]].IsNil() {
 		return
 	}
-	changesNothing := isEmpty(tv.Type) && isEmpty(l.typeOf(n.Args[0]))
+	changesNothing := isEmptyInterface(tv.Type) && isEmptyInterface(l.typeOf(n.Args[0]))
 	if types.IsInterface(tv.Type) && !changesNothing {
 		l.callHelper(cur, n, l.identityFunc(tv.Type))
 	}

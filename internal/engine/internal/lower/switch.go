@@ -151,10 +151,9 @@ func (s *stmtLowerer) bindWholeValue(x *ast.TypeSwitchStmt, guard *ast.AssignStm
 	return inBlock(pre, x)
 }
 
-// lowerTypeSwitch replaces a type switch unless yaegi finds its case.
-// A generated function finds the number of the case by assertions, and an ordinary switch selects
-// the case. Yaegi finds some types in assertions that it misses in type switches. lowerTypeSwitch
-// returns nil for other type switches.
+// lowerTypeSwitch replaces a type switch in which yaegi could choose the wrong case. A generated
+// function finds the number of the case by assertions, which yaegi gets right more often, and an
+// ordinary switch selects the case. It returns nil if the type switch can stay.
 func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 	var v *ast.Ident
 	var value ast.Expr
@@ -170,7 +169,7 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 	for _, c := range x.Body.List {
 		for _, e := range c.(*ast.CaseClause).List {
 			t := s.l.typeOf(e)
-			interfaces = interfaces || s.l.isCellInterface(t) || isEmpty(t)
+			interfaces = interfaces || s.l.isCellInterface(t) || isEmptyInterface(t)
 			own = own || interfaces || s.l.needsTag(t) || s.l.assertsToStandard(from, t)
 			if !s.isNil(e) {
 				mentioned = append(mentioned, t)
@@ -220,7 +219,7 @@ func (s *stmtLowerer) yaegiFindsCase(x *ast.TypeSwitchStmt, from types.Type) boo
 	_, hasVariable := x.Assign.(*ast.AssignStmt)
 	isMissed := func(e ast.Expr) bool {
 		if s.isNil(e) {
-			return !isEmpty(from)
+			return !isEmptyInterface(from)
 		}
 		_, isBasic := types.Unalias(s.l.typeOf(e)).(*types.Basic)
 		return !hasVariable && !isBasic
@@ -232,13 +231,15 @@ func (s *stmtLowerer) yaegiFindsCase(x *ast.TypeSwitchStmt, from types.Type) boo
 	return cases != nil && !slices.ContainsFunc(cases, isMissed)
 }
 
-// clauseValue returns the value that the variable of a type switch has in a clause.
+// clauseValue returns the value that the variable of a type switch has in a clause. A clause with
+// one type asserts the expression value to it. Any other clause gets the expression all, the
+// operand in its original type.
 func (s *stmtLowerer) clauseValue(c *ast.CaseClause, value, all ast.Expr, from types.Type) ast.Expr {
 	if len(c.List) != 1 || s.l.info.Types[c.List[0]].IsNil() {
 		return all
 	}
 	t := s.l.typeOf(c.List[0])
-	if isEmpty(t) {
+	if isEmptyInterface(t) {
 		return callFunc(s.l.identityFunc(t), s.l.converted(value, from, t), c.Pos())
 	}
 	if s.l.isCellInterface(t) || s.l.assertsToStandard(from, t) {
@@ -265,7 +266,7 @@ func (w *caseFinder) addCase(i int, list []ast.Expr) {
 		switch {
 		case w.l.info.Types[e].IsNil():
 			w.nilCase = fmt.Sprintf("\tif __x == nil { return %d }\n", i)
-		case isEmpty(t):
+		case isEmptyInterface(t):
 			fmt.Fprintf(&w.tests, "\tif __x != nil { return %d }\n", i)
 		case w.l.isCellInterface(t) || w.l.assertsToStandard(w.from, t):
 			fn, _ := w.l.assertFunc("is", w.from, t, e.Pos())

@@ -17,9 +17,9 @@ import (
 
 var anyType = types.NewInterfaceType(nil, nil)
 
-// keepers lists the packages that store operands of type any and give them back, and so get them
-// with their tags.
-var keepers = []string{"container/heap", "container/list", "container/ring", "context", "sync", "sync/atomic"}
+// storingPackages lists the compiled packages that store operands of type any and give them back.
+// Their operands must keep their tags.
+var storingPackages = []string{"container/heap", "container/list", "container/ring", "context", "sync", "sync/atomic"}
 
 // everyType is the name for omitTags that stands for all types.
 const everyType = ""
@@ -72,7 +72,8 @@ func (l *lowerer) declaredFunc(x ast.Expr) *types.Func {
 }
 
 // tagFunc returns the name of a generated function that converts a value of type t to an empty
-// interface. It reports false if the value gets no tag. For unboxed, see markUnboxed.
+// interface. It reports false if the value gets no tag. The parameter unboxed is true for an
+// operand that must be stored without a box.
 func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 	if l.isCellInterface(t) {
 		return l.operandFunc("TagContent"), true
@@ -157,7 +158,7 @@ func (l *lowerer) tagKey(x *ast.Expr, m types.Type) {
 	if !ok {
 		return
 	}
-	if !isEmpty(table.Key()) {
+	if !isEmptyInterface(table.Key()) {
 		l.doubtKeyParts(x, table.Key())
 		return
 	}
@@ -168,9 +169,9 @@ func (l *lowerer) tagKey(x *ast.Expr, m types.Type) {
 		*x = callFunc(l.operandFunc("Key"), *x, (*x).Pos())
 		l.setType(*x, anyType)
 	}
-	if isEmpty(t) || l.needsTag(t) || l.isFormOfDeclared(t) {
+	if isEmptyInterface(t) || l.needsTag(t) || l.isFormOfDeclared(t) {
 		name := ""
-		if !isEmpty(t) {
+		if !isEmptyInterface(t) {
 			name = l.typeName(types.Default(t))
 		}
 		l.doubt(x, "DoubtKey", name)
@@ -180,7 +181,7 @@ func (l *lowerer) tagKey(x *ast.Expr, m types.Type) {
 
 // tagCompared rewrites an operand that is compared with a value of another type.
 func (l *lowerer) tagCompared(x *ast.Expr, other types.Type) {
-	if isEmpty(other) && l.needsTag(l.typeOf(*x)) {
+	if isEmptyInterface(other) && l.needsTag(l.typeOf(*x)) {
 		l.tagOperand(x)
 	}
 }
@@ -188,7 +189,7 @@ func (l *lowerer) tagCompared(x *ast.Expr, other types.Type) {
 // tagCases rewrites the values of a case for their comparison with the value of the switch.
 func (l *lowerer) tagCases(s *ast.SwitchStmt, c *ast.CaseClause) {
 	for i, x := range c.List {
-		if isEmpty(l.typeOf(x)) {
+		if isEmptyInterface(l.typeOf(x)) {
 			l.omitTags(l.typeOf(s.Tag))
 		}
 		l.tagCompared(&c.List[i], l.typeOf(s.Tag))
@@ -200,7 +201,7 @@ func (l *lowerer) tagRange(n *ast.RangeStmt) {
 	if n.Tok != token.ASSIGN || !l.losesName(l.typeOf(n.X)) {
 		return
 	}
-	isAny := func(x ast.Expr) bool { return x != nil && isEmpty(l.typeOf(x)) }
+	isAny := func(x ast.Expr) bool { return x != nil && isEmptyInterface(l.typeOf(x)) }
 	if !isAny(n.Key) && !isAny(n.Value) {
 		return
 	}
@@ -243,7 +244,7 @@ func rangeValues(t types.Type) (values []types.Type) {
 // readsOperands reports whether f is a compiled function that inspects an operand of type any and
 // knows no tags.
 func (l *lowerer) readsOperands(f *types.Func) bool {
-	if f.Pkg() == nil || f.Pkg() == l.pkg || slices.Contains(keepers, f.Pkg().Path()) {
+	if f.Pkg() == nil || f.Pkg() == l.pkg || slices.Contains(storingPackages, f.Pkg().Path()) {
 		return false
 	}
 	if _, prints := printers[f.Name()]; prints {
@@ -251,7 +252,7 @@ func (l *lowerer) readsOperands(f *types.Func) bool {
 	}
 	return slices.ContainsFunc(slices.Collect(f.Signature().Params().Variables()), func(v *types.Var) bool {
 		list, isList := v.Type().(*types.Slice)
-		return isEmpty(v.Type()) || (isList && isEmpty(list.Elem()))
+		return isEmptyInterface(v.Type()) || (isList && isEmptyInterface(list.Elem()))
 	})
 }
 
@@ -266,7 +267,8 @@ func (l *lowerer) omitTagsForFuncValue(n *ast.SelectorExpr, parent ast.Node) {
 	}
 }
 
-// omitTagsForMethods does the same for the methods of a value that enters an interface of the cell.
+// omitTagsForMethods omits all tags if a value enters an interface of the cell, and one of the
+// methods is a compiled function that knows no tags.
 func (l *lowerer) omitTagsForMethods(from, to types.Type) {
 	for m := range to.Underlying().(*types.Interface).Methods() {
 		o, _, _ := types.LookupFieldOrMethod(from, false, m.Pkg(), m.Name())
@@ -288,21 +290,21 @@ func (l *lowerer) untagOperands(n *ast.CallExpr, f *types.Func) {
 		results, isTuple := t.(*types.Tuple)
 		switch {
 		case isTuple:
-			if slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return isEmpty(v.Type()) }) {
+			if slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return isEmptyInterface(v.Type()) }) {
 				l.omitTagsNamed(everyType)
 			}
-		case !isEmpty(param) || l.info.Types[a].IsNil():
+		case !isEmptyInterface(param) || l.info.Types[a].IsNil():
 		case isList:
 			n.Args[i] = hostCall("UntaggedList", a)
-		case isEmpty(t):
+		case isEmptyInterface(t):
 			n.Args[i] = callFunc(l.operandFunc("Untagged"), a, a.Pos())
 		}
 	}
 }
 
 // onlyFunc returns the name of a generated function that opens an interface for an assertion to t.
-// The assertion fails for the function's result if the value has another type. If from is not nil,
-// the function panics instead, as an assertion from that interface does.
+// The assertion fails for the function's result if the value has another type. If the type from is
+// not nil, the function panics instead, as an assertion from that interface does.
 func (l *lowerer) onlyFunc(t, from types.Type) string {
 	l.usesTags = true
 	source := ""
