@@ -13,7 +13,7 @@ const (
 	absenceReminder = time.Minute
 )
 
-// absence is a time in which the agent has no leader, also the time before the first one.
+// absence is a period in which the agent has no leader, including the period after its start.
 type absence struct {
 	since  time.Time // zero while the agent has a leader
 	warned time.Time // of the newest warning; zero before the first one

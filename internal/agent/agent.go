@@ -34,7 +34,8 @@ type Config struct {
 	// Fatal reports whether an error of a stream makes further streams pointless. Nil means that no
 	// error does.
 	Fatal func(error) bool
-	// LogAbsence makes the agent warn while it has no leader. It is for a Dial that does not.
+	// LogAbsence makes the agent warn while it has no leader. Set it if Dial does not warn by
+	// itself.
 	LogAbsence bool
 	// AwayLeases is the number of leases without a leader after which the agent gives up its
 	// waiting attempts and interrupts the running ones. 0 means never.
@@ -44,7 +45,8 @@ type Config struct {
 	Patience time.Duration
 
 	// Ends is the time at which draining is over at the latest. The agent takes no attempt whose
-	// stated duration reaches beyond it. The context of Run must end before. Zero means never.
+	// stated duration reaches beyond it. The context of Run must end before that time. Zero means
+	// never.
 	Ends time.Time
 
 	// IsLast reports whether the agent must start no further attempt after this one. That attempt
@@ -93,7 +95,7 @@ type Agent struct {
 	booked    map[kinds.Name]attempts.BookedUse
 	loan      int64 // bytes that followLoan has borrowed
 	running   int   // slots with an attempt
-	pooled    int   // the part that belongs to deployments, see pools.go
+	pooled    int   // those of them that deployments have for themselves, see attempts.Pool
 	withheld  int   // slots that executors occupy without an attempt
 	held      int   // running attempts whose code has ended, see Hold
 	resized   bool  // the leader has been told another number of slots
@@ -257,7 +259,7 @@ func (g *Agent) tick(now time.Time) {
 	}
 }
 
-// Stats contains the figures of an agent at one moment.
+// Stats contains the metrics of an agent at one moment.
 type Stats struct {
 	Connected        bool
 	Running          int    // running attempts
@@ -270,7 +272,7 @@ type Stats struct {
 	HasWorkingCopies bool   // a loop has rounds here that are not stored
 }
 
-// Stats returns the current figures. The caller must hold the lock.
+// Stats returns the current metrics. The caller must hold the lock.
 func (g *Agent) Stats() Stats {
 	t := g.tracker
 	return Stats{Connected: g.connected, Running: g.running, Withheld: g.withheld, Waiting: t.Count(attempts.Waiting),

@@ -12,18 +12,19 @@ import (
 	"farm/internal/work/resources"
 )
 
-// Arguments has the products for the calls of a function.
+// Arguments has the results and files of earlier jobs, as arguments for the calls of a function.
 type Arguments struct {
 	arguments.Stage
-	// Inputs has the packed results for each input. It ends early if they are large: the batch then
-	// yields.
+	// Inputs has the packed results for each input. If the results are large, the list is shorter
+	// than the task's batch of inputs. The task then runs only these inputs, and leaves the rest to
+	// a later task.
 	Inputs  [][]byte
 	Refused map[int]*api.TaskError // the errors of the inputs that must not run, by index
 
 	Files       map[int][]mapjob.Files // by index
 	CommonFiles []mapjob.Files         // the files that all inputs of the stage get
 
-	bytes int // of Inputs
+	bytes int // size of the results from the present feed
 }
 
 // errEnough ends the reading of a feed.
@@ -113,8 +114,8 @@ func (list *Arguments) addCommon(feed *api.Feed, p Product) (err error) {
 	return err
 }
 
-// refuse records the first reason why an input cannot run. A skipped input counts as such in any
-// case.
+// refuse records the first reason why an input cannot run. The reason mapjob.Skipped replaces any
+// other reason.
 func (list *Arguments) refuse(index int, e *api.TaskError) {
 	if list.Refused[index] == nil || (e.Kind == mapjob.Skipped && list.Refused[index].Kind != mapjob.Skipped) {
 		list.Refused[index] = e

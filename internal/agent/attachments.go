@@ -23,7 +23,8 @@ func (g *Agent) DownloadAll(ctx context.Context, values []*api.Manifest) *transf
 	return transfer.NewReader(ctx, g.getPatiently, values...)
 }
 
-// getPatiently implements transfer.Get.
+// getPatiently implements transfer.Get. It repeats failed transfers until ctx ends, unless a chunk
+// is lost.
 func (g *Agent) getPatiently(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	if g.cfg.GetChunks == nil {
 		return errors.New("the worker cannot read chunks")

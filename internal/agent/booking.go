@@ -16,8 +16,8 @@ import (
 // would only bring it back.
 const ResourceWait = 10 * time.Second
 
-// Grant is what a running attempt has got of the worker's offer. It is empty if the task asks for
-// nothing.
+// Grant is a running attempt's share of the worker's offer: its processors, memory and counted
+// resources, such as GPUs. It is empty if the task asks for nothing.
 type Grant struct {
 	resources.Amounts
 	Units map[string][]string // units of counted resources; no other attempt has them at the same time
@@ -66,7 +66,7 @@ func (b *bookings) fits(a *attempts.Attempt) bool {
 	return b.sum.Fits(b.offer, b.slots, requirementOf(a))
 }
 
-// book gives an attempt that fits its resources, with the first free units.
+// book grants an attempt its resources, and chooses the first free units. The attempt must fit.
 func (b *bookings) book(a *attempts.Attempt) {
 	g := Grant{Amounts: requirementOf(a)}
 	b.sum.Add(g.Amounts)
@@ -113,7 +113,8 @@ func (g *Agent) Granted(a *attempts.Attempt) Grant { return g.bookings.grants[a]
 func (g *Agent) FreeMemory() int64 { return g.bookings.sum.Free(g.bookings.offer, g.cfg.Slots).Memory }
 
 // Retain keeps the resources of an attempt booked beyond its end, because something still uses
-// them. The caller must hold the lock, also when it calls release, and then call Dispatch.
+// them. The caller must hold the lock. It must also hold the lock when it calls release, and call
+// Dispatch after release.
 func (g *Agent) Retain(a *attempts.Attempt) (release func()) {
 	b, grant := g.bookings, g.Granted(a)
 	delete(b.grants, a)

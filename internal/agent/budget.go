@@ -9,7 +9,7 @@ import (
 	"farm/internal/base/memory/gcpace"
 )
 
-// One memory budget has all the memory that namespaces take on a worker: their processes, the
+// One memory budget counts all the memory that namespaces take on a worker: their processes, the
 // cache, the working copies, and the changes on their way to the farm. Its limit is the worker's
 // --memory. The budget has three means, from the mildest to the hardest:
 //
@@ -17,10 +17,11 @@ import (
 //   - It lets large namespaces take turns to load and to store (budget_turns.go).
 //   - It refuses an attempt whose namespace does not fit even alone (budget_phases.go).
 //
-// Only the turns assume the worst. Any task can change all its variables, but most change few. So
-// evictions and refusals follow measurements, and the sizes of the variables that are on their way.
+// Any task can change all its variables, but most change few. Only the turns assume the worst case.
+// Evictions and refusals rely on measurements, and on the sizes of the variables in transit.
 //
-// The budget never ends the process of a working copy. It asks the tracker for a store instead.
+// The budget never ends the process of a working copy. It asks the tracker to make the loop store
+// its changes instead.
 
 const (
 	// watchInterval is the time between two measurements while a large namespace is loaded or
@@ -33,8 +34,7 @@ const (
 	// volatileBytes is the size from which an idle process can return enough garbage to be measured
 	// again.
 	volatileBytes = 16 << 20
-	// cachePart divides the limit to give the size down to which the cache gives way before
-	// processes do.
+	// The cache shrinks to 1/cachePart of the limit before any process is evicted.
 	cachePart = 3
 	// ownBytes is the memory of the worker's own process beside the namespaces, with some garbage.
 	ownBytes = 24 << 20
@@ -78,8 +78,8 @@ type Entry struct {
 type memoryBudget struct {
 	entries      []*Entry
 	processBytes int64
-	busy         []*Entry  // those whose attempt has a claim
-	reports      []transit // with large changes
+	busy         []*Entry  // the entries that an attempt has claimed, see Entry.Claim
+	reports      []transit // the reports with large changes
 	dying        []Process // evicted, and perhaps still in memory
 	lastTicket   uint64
 	isWatched    bool // a timer will call watch
@@ -93,8 +93,9 @@ type transit struct {
 	bytes   int64
 }
 
-// isOver reports whether the farm has the changes. A store waits once more after its stateful
-// process has encoded.
+// isOver reports whether the report needs no further memory. A task that stores a working copy is
+// not over while it waits, because it waits for a slot again after its process has encoded the
+// changes.
 func (t transit) isOver() bool {
 	return t.attempt.State == attempts.Removed || (t.attempt.State == attempts.Waiting && !t.attempt.Stores())
 }
@@ -144,7 +145,7 @@ func (e *Entry) measure() { e.setBytes(e.process.Private()) }
 func (e *Entry) isEvictable() bool { return e.attempt == nil && e.process.Worth() < Irreplaceable }
 
 // ownShare returns the part of some bytes in the worker's own process that counts in the budget.
-// A node with --own-memory has them there.
+// That is all of them, or none on a node whose --own-memory covers them.
 func (g *Agent) ownShare(bytes int64) int64 {
 	if g.tracker.Limits.IsApart() {
 		return 0
@@ -212,9 +213,9 @@ func (g *Agent) evict() {
 
 func hasEnded(p Process) bool { return p.Private() == 0 }
 
-// makeRoom is evict, and waits for the end of the processes. They have a low priority, so on a busy
-// machine they can outlast the load of their successor. The caller must hold the lock, which is
-// released meanwhile.
+// makeRoom is evict, and waits for the end of the processes. Evicted processes have a low priority,
+// so on a busy machine they could otherwise still hold their memory while the next namespace is
+// loaded. The caller must hold the lock, which is released meanwhile.
 func (g *Agent) makeRoom() {
 	g.evict()
 	c := &g.budget

@@ -16,8 +16,8 @@ import (
 // --memory, the attempt is refused like any other whose values do not fit, so a larger worker can
 // take it.
 //
-// The methods in this file take the agent's lock, except for Claim. Those with a parameter stop can
-// wait for a turn, until that function reports true.
+// The methods in this file take the agent's lock, except for Claim. The methods with a stop
+// function can wait for a turn to load or store. They give up waiting when stop returns true.
 
 const (
 	// engineBytes is the heap of a process beside its namespace, with some garbage.
@@ -35,8 +35,8 @@ type claim struct {
 	ticket              uint64 // its place among the waiting attempts; 0 unless it waits
 	awaitsWorkingCopies bool
 
-	held     int64 // that the process has measured for its namespace
-	garbage  int64 // that the code of tasks has left in the process
+	held     int64 // memory that the process has measured for its namespace
+	garbage  int64 // memory that the code of tasks has left in the process
 	planned  int64 // size of the process after its load
 	expected int64 // size to which it will probably grow in the present phase
 	changing int64 // variables that a store may have to encode
@@ -63,8 +63,8 @@ func (e *Entry) Claim(a *attempts.Attempt, held int64) {
 // hasClaim is safe without the lock for the goroutine of the attempt.
 func (e *Entry) hasClaim() bool { return e != nil && e.attempt != nil }
 
-// Begin precedes a request to the process. It lets attempts pass that wait for their turn. Like
-// Enter, it returns the heap goal.
+// Begin must be called before a request to the process. It lets the attempts that already wait for
+// their turn go first. Like Enter, it returns the heap goal.
 func (e *Entry) Begin(stop func() bool) (goal int64) {
 	if !e.hasClaim() || !e.isLarge() {
 		return math.MaxInt64
@@ -79,8 +79,9 @@ func (e *Entry) Begin(stop func() bool) (goal int64) {
 	return e.heapGoal()
 }
 
-// Enter follows the announcement of a phase, with the memory that the process holds. It returns the
-// size below which the process should keep its heap. The error is a *headroom.Error.
+// Enter must be called when the process announces a phase. The argument held is the memory that the
+// process has measured. It returns the size below which the process should keep its heap. The error
+// is a *headroom.Error.
 func (e *Entry) Enter(phase gcpace.Phase, held int64, stop func() bool) (goal int64, err error) {
 	if !e.hasClaim() {
 		return math.MaxInt64, nil
@@ -133,9 +134,9 @@ func (e *Entry) beginStore(stop func() bool) {
 	}
 }
 
-// Receive makes room for changes that the worker is about to take from the process. It will keep
-// the first number of bytes, and needs the second only for a moment. The error is a
-// *headroom.Error.
+// Receive makes room for changes that the worker is about to take from the process. The argument
+// kept is the bytes that the worker will keep, and passing the bytes that it needs only for a
+// moment. The error is a *headroom.Error.
 func (e *Entry) Receive(kept, passing int64) error {
 	if !e.hasClaim() || !e.stores {
 		return nil
@@ -205,8 +206,8 @@ func (g *Agent) entryOf(a *attempts.Attempt) *Entry {
 	return nil
 }
 
-// heapGoal leaves the process half of the memory that nobody has planned, and at least what its
-// work needs.
+// heapGoal returns the size below which the process should keep its heap: the memory that its work
+// needs, plus half of the memory that no attempt has planned to use.
 func (e *Entry) heapGoal() int64 {
 	g := e.agent
 	if !g.cfg.WorkingCopies.IsStated {

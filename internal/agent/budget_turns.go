@@ -62,8 +62,8 @@ func (e *Entry) awaitTurn(stop func() bool) {
 
 func (e *Entry) waits() bool { return e.ticket != 0 }
 
-// mustLetPass reports whether a waiting attempt comes after another one. isShort means that its
-// claim does not fit.
+// mustLetPass reports whether a waiting attempt must let another attempt go first, by the rules at
+// the top of the file. isShort means that its claim does not fit.
 func (e *Entry) mustLetPass(isShort bool) bool {
 	c := &e.agent.budget
 	isReported := func(t transit) bool { return t.attempt.State == attempts.Reported }
@@ -109,8 +109,8 @@ func (g *Agent) askForStores() {
 	}
 }
 
-// plannedBytes estimates the memory that no eviction can free, if the given attempt goes on beside
-// those that do not wait. It includes room for the largest store that is yet to begin.
+// plannedBytes estimates the memory that no eviction can free, if the attempt of next runs together
+// with all attempts that do not wait. It includes room for the largest store that is yet to begin.
 func (g *Agent) plannedBytes(next *Entry) int64 {
 	c := &g.budget
 	bytes := g.tracker.PinnedShare() + g.transitBytes()
@@ -150,8 +150,8 @@ func (e *Entry) storeBytes() int64 { return e.changing + e.agent.ownShare(e.chan
 // peakBytes estimates the most memory that the attempt will take.
 func (e *Entry) peakBytes() int64 { return max(e.bytes, e.planned) + e.ownBytes() + e.storeBytes() }
 
-// isLarge reports whether the attempt takes turns, and is watched. The memory of the others counts
-// after their end.
+// isLarge reports whether the attempt has so many variables that it takes turns, and that the
+// budget measures it often. The memory of a smaller attempt counts after its end.
 func (e *Entry) isLarge() bool {
 	return e.changing >= largeChange || e.held/2 >= attempts.LargeWorkingCopyBytes
 }

@@ -37,6 +37,8 @@ func (g *Agent) SaveCheckpointFiles(ctx context.Context, a *attempts.Attempt, in
 		var r *api.CheckpointReply
 		var err error
 		g.inLane(ctx, attempts.LaneOf(files.Size()), func() { r, err = g.uploadCheckpoint(ctx, a, input, data, files) })
+		// Try again only if the leader misses the uploaded files, or has given no reply and no
+		// error.
 		if r != nil && !r.Missing || r == nil && err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ import (
 type ChunkStore interface {
 	// Put uploads the chunks that the cluster does not have. It can be repeated.
 	Put(ctx context.Context, worker string, chunks []chunk.Chunk) error
-	// Get calls have for each of the chunks that the cluster has, in any order.
+	// Get calls the callback for each of the chunks that the cluster has, in any order.
 	Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error
 }
 
@@ -70,8 +70,9 @@ func (g *Agent) WorkingCopyShortage(err error) string {
 	return ""
 }
 
-// fetchLargeItems fetches the values in chunks of a namespace, but of a large variable only the
-// beginning. No attempt in the namespace starts before that.
+// fetchLargeItems downloads the items of a namespace that the leader has sent only as lists of
+// chunks. Of a large variable it downloads only the first chunk. No attempt in the namespace starts
+// before that.
 func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {
 	delay := TransferDelayMin
 	var checked int64 // bytes of small items at the last check of the memory

@@ -3,7 +3,8 @@
 // their ends, and drains. Each attempt runs in the [Executor] of its kind.
 //
 // The agent never runs an attempt itself, and never interprets code, inputs, results or the items
-// of a namespace. Package attempts is its memory, and package leaderstream its connection.
+// of a namespace. Package attempts keeps the agent's records, and package leaderstream its
+// connection.
 //
 // # Reports
 //
@@ -15,29 +16,31 @@
 // Attempts never wait for the leader. The agent keeps reports until the leader answers, and drops
 // output and progress that it cannot send.
 //
-// A bundle of up to 32 KiB travels in its report, and upload.go sends larger values before it.
-// Small uploads share requests, and do not wait for a large upload. A stopping agent waits briefly
-// for a leader, and returns the attempts that it cannot finish (drain.go). The leader ends the
-// stream when these returns are committed. A drain also waits until the loops have stored the
-// worker's working copies, and runs their tasks meanwhile.
+// A bundle (the files that a task has created) of up to 32 KiB travels in its report, and the agent
+// uploads larger values before the report. Small uploads share requests, and do not wait for a
+// large upload. A stopping agent waits briefly for a leader, and returns the attempts that it
+// cannot finish. The leader ends the stream when these returns are committed. A drain also waits
+// until the loops have stored the worker's working copies, and runs their tasks meanwhile. A
+// working copy is the uncommitted state of a namespace in a store interval, which is the rounds of
+// a loop between two commits.
 //
 // # Checkpoints
 //
-//   - A child process passes a checkpoint to its worker (internal/worker/checkpoint.go), which adds
-//     the files of a program (internal/worker/internal/program/checkpoint.go).
+//   - A child process passes a checkpoint to its worker. The executor for programs adds the files
+//     of the call.
 //   - The agent numbers the request, and repeats it on each new stream until it has the reply
-//     (checkpoint.go).
-//   - The leader answers loads and refusals from its state, and paces the rest
-//     (replica/internal/leases/checkpoint.go).
+//     ([Agent.SaveCheckpoint]).
+//   - The leader answers loads and refusals from its state, and paces the rest.
 //   - The scheduler accepts it only from the current attempt, and stores it with a hash of the
-//     stamps that the attempt has read (scheduler/checkpoint.go).
+//     content versions that the attempt has read.
 //
 // # Products
 //
-// The task of a stage gets the results and files of earlier jobs. The first ones come with the
-// assignment, and the agent asks the leader for further pages (products.go). It keeps the pages and
-// large results that other attempts will need too (productcache.go), and collects them as the
-// arguments of a function (arguments.go).
+// A stage is a job in a pipeline. Its tasks get the results and files of earlier jobs, which are
+// called products. A feed is the range of products that a task gets from one job. The first
+// products come with the assignment, and the agent asks the leader for further pages (products.go).
+// It keeps the pages and large results that other attempts will need too (productcache.go), and
+// collects them as the arguments of a function (arguments.go).
 //
 // # One lock
 //

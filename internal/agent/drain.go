@@ -8,8 +8,9 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// leaderTimeout limits the time that an agent with attempts waits for held attempts, a leader and
-// uploads, after the time for draining is over. It covers an election.
+// leaderTimeout limits the last wait of an agent whose time for draining is over. The agent then
+// waits for reports that are nearly ready (see Hold), for a leader, and for uploads. It covers an
+// election.
 const leaderTimeout = 2 * time.Second
 
 // HandOverTime is the longest time that Run needs after Config.DrainTimeout and Config.Grace.
@@ -40,13 +41,13 @@ func (g *Agent) drain(timeout time.Duration) {
 // that before any later return.
 func (g *Agent) Stopping() <-chan struct{} { return g.stopping }
 
-// Hold counts n more running attempts whose code has ended, and whose reports follow within about a
-// second. The end of a drain waits for them. A negative n is the opposite. The caller must hold the
-// lock, and after a negative n call Dispatch.
+// Hold records that the code of n running attempts has ended, and that their reports follow within
+// about a second. The end of a drain waits for them. A negative n undoes that. The caller must hold
+// the lock, and after a negative n call Dispatch.
 func (g *Agent) Hold(n int) { g.held += n }
 
-// canHandOver reports whether a leader can hear all that the agent has to say. Without that, the
-// attempts of the agent count as lost. The caller must hold the lock.
+// canHandOver reports whether the agent can send all its reports and returns now, or has none to
+// send. Without that, the attempts of the agent count as lost. The caller must hold the lock.
 func (g *Agent) canHandOver() bool {
 	if g.connected && g.awaySince.IsZero() {
 		return g.tracker.CountUploads() == 0

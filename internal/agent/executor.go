@@ -25,8 +25,8 @@ type Executor interface {
 // of them may wait.
 type Execution interface {
 	// Start begins the attempt, directly after Prepare. The attempt occupies a slot until the
-	// executor calls Finish, Return or Unstart, also after Cancel and Discard. It must not do so
-	// within a method of the execution.
+	// executor calls Finish, Return or Unstart, also after Cancel and Discard. The executor must
+	// not call these from within a method of the execution.
 	Start(*attempts.Attempt)
 	attempts.Execution
 }
@@ -41,8 +41,9 @@ type Service interface {
 }
 
 // Interrupter is an executor that can give up running attempts, so that other workers repeat them.
-// The attempts of other executors continue until they end or the agent discards them. At the end of
-// draining the agent also returns those, so their Discard must end them at once.
+// If an executor is no Interrupter, its attempts continue until they end or the agent discards
+// them. At the end of a drain the agent gives these attempts back to the leader, so their Discard
+// must end them at once.
 type Interrupter interface {
 	// Interrupt asks all running attempts to end within Config.Grace. The agent holds the lock.
 	Interrupt(Reason)

@@ -9,8 +9,12 @@ import (
 	"farm/internal/chunk"
 )
 
+// On the fast path, the rounds of a loop run without tasks, and messages pass between the workers
+// outside the log. When the fast path ends, a report brings the undelivered messages into the log.
+// This file moves their arguments into chunks if they are too large for that report.
+
 // Attacher is an executor that can move the arguments of messages into chunks. The agent needs one
-// for the messages that a fast-path run has not delivered, whichever executor has sent them.
+// for the messages that the fast path has not delivered, whichever executor has sent them.
 type Attacher interface {
 	// Attach is an attempts.AttachFunc. The agent does not hold the lock.
 	Attach(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)

@@ -17,7 +17,7 @@ import (
 )
 
 // An attempt is crowded if it lacks only memory that other attempts will free. Its task then tries
-// again without a limit. Three rules keep such tasks from waiting for each other for ever:
+// again, as often as necessary. Three rules keep such tasks from waiting for each other for ever:
 //
 //   - An attempt loads all variables that it asks for, or none.
 //   - After a refusal it loads alone, so of several attempts that each fit, one succeeds.
@@ -29,7 +29,8 @@ type loads struct {
 	arriving atomic.Int64 // bytes that unfinished loads have received
 }
 
-// loadError is a lack of memory that no other load has caused.
+// loadError is a lack of memory for an attempt that has loaded alone, so that no other load is the
+// cause. The field crowded is the result for IsCrowded.
 type loadError struct {
 	error
 	crowded bool
@@ -37,8 +38,8 @@ type loadError struct {
 
 func (e loadError) Unwrap() error { return e.error }
 
-// IsCrowded reports whether err is a lack of memory that ends with the attempts of other
-// namespaces. own can be nil. The caller must not hold the lock.
+// IsCrowded reports whether err is a lack of memory that will be over when the attempts of other
+// namespaces end. The caller's namespace, own, can be nil. The caller must not hold the lock.
 func (g *Agent) IsCrowded(own *attempts.CachedNamespace, err error) bool {
 	if refused, ok := errors.AsType[loadError](err); ok {
 		return refused.crowded
@@ -61,9 +62,9 @@ func (g *Agent) SetLacksMemory(a *attempts.Attempt, lacks bool) {
 }
 
 // FetchItems fetches the rest of large variables for a running attempt. It repeats failed transfers
-// until ctx ends or stop returns true. It returns an error only then, or at once for a lost chunk
-// or a lack of memory. A read repeats no transfer, and gets ErrReadAgain. The caller must not hold
-// the lock.
+// until ctx ends or stop returns true. A lost chunk or a lack of memory is an error at once. For a
+// read of a deployed object it repeats no transfer, and returns ErrReadAgain. The caller must not
+// hold the lock.
 func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[string]*attempts.LargeItem, stop func() bool) error {
 	entry, err := g.beforeFetch(a, items, stop)
 	defer entry.afterFetch()
@@ -137,8 +138,9 @@ func (l load) alone(ctx context.Context, refusal error) error {
 	return err
 }
 
-// awaitRoom follows the refusal of an attempt in a store interval, which cannot start again without
-// a loss. It empties the cache, and reports whether another try can succeed.
+// awaitRoom handles a lack of memory for an attempt in a store interval. Failing that attempt would
+// lose the loop's uncommitted rounds. So awaitRoom empties the cache, and reports whether another
+// try can succeed.
 func (l load) awaitRoom(ctx context.Context, refusal error, delay *time.Duration) bool {
 	g := l.agent
 	g.mu.Lock()

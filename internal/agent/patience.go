@@ -7,6 +7,9 @@ import (
 	"farm/internal/api"
 )
 
+// A worker can ask the farm to keep waiting for its attempts while the worker is unreachable
+// (--patience). The farm then does not start these attempts elsewhere at once.
+
 // hear records that a message of the leader has arrived, and how long the farm will wait for
 // attempts. The caller must hold the lock.
 func (g *Agent) hear(m *api.ToWorker, now time.Time) {
@@ -21,9 +24,9 @@ func (g *Agent) hear(m *api.ToWorker, now time.Time) {
 	}
 }
 
-// warnUnanswered tells the leader if its echoes are missing. The agent closes the connection after
-// half a lease, and the leader must not conclude that the worker is dead. The caller must hold the
-// lock.
+// warnUnanswered tells the leader that its answers to heartbeats do not arrive. The agent closes
+// the connection after half a lease, and the leader must not conclude that the worker is dead. The
+// caller must hold the lock.
 func (g *Agent) warnUnanswered(now time.Time) {
 	if g.cfg.Echo && g.connected && min(now.Sub(g.heardAt), now.Sub(g.warnedAt)) > g.lease/3 {
 		g.warnedAt = now
@@ -32,8 +35,8 @@ func (g *Agent) warnUnanswered(now time.Time) {
 }
 
 // Awaited reports whether the farm still waits for a running attempt, although the agent has lost
-// the leader. It waits as long as the attempt had run until then, up to Config.Patience. The caller
-// must hold the lock.
+// the leader. The farm waits as long as the attempt had run before that loss, up to
+// Config.Patience. The caller must hold the lock.
 func (g *Agent) Awaited(a *attempts.Attempt) bool {
 	return !g.awaySince.IsZero() && time.Since(g.awaySince) < min(g.awaySince.Sub(a.Started), g.patience)
 }

@@ -24,8 +24,8 @@ func (g *Agent) startPooled(p *attempts.Pool) {
 	}
 }
 
-// returnPooled returns the calls that have waited too long. The leader would only send a call back
-// for which it sees a free slot, so such a call waits as long as for resources.
+// returnPooled returns the calls that have waited too long. If the pool has a free slot, the leader
+// would just send a returned call back. Such a call therefore waits at least for ResourceWait.
 func (g *Agent) returnPooled(now time.Time) {
 	for _, p := range g.tracker.Pools() {
 		wait := g.cfg.ReturnAfter
@@ -37,8 +37,8 @@ func (g *Agent) returnPooled(now time.Time) {
 }
 
 // PoolMemory returns the bytes of the offer that the attempts in ordinary slots leave to pools.
-// These attempts count with their requirements or their measured use, whichever is more. pooled is
-// the part of that use which belongs to pools.
+// These attempts count with their requirements or their measured use, whichever is more. The
+// argument pooled is the part of the worker's measured use that belongs to pools.
 func (g *Agent) PoolMemory(offered, pooled int64) int64 {
 	return offered - max(g.bookings.sum.Asked().Memory, g.use.GetMemory()-pooled)
 }

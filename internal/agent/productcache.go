@@ -23,8 +23,8 @@ const (
 	productLifetime = 30 * time.Second
 )
 
-// productCache keeps the pages and the large results that many attempts need. It is safe for
-// concurrent use.
+// productCache keeps the products of earlier jobs that many attempts need: the pages in which the
+// leader sends them, and the results that are stored in chunks. It is safe for concurrent use.
 type productCache struct {
 	inUse *semaphore.Weighted // see productUseBytes
 	asked *semaphore.Weighted // see mapjob.MaxPageRequests

@@ -34,9 +34,9 @@ type Product struct {
 	Files    *api.Manifest // nil if there are none
 }
 
-// WantsFiles reports whether an attempt takes the files of a feed. They would clash with themselves
-// if several feeds had the same job, so only the last of these has them. If one has all products,
-// that is the last.
+// WantsFiles reports whether an attempt takes the files of the feed with the given index. Several
+// feeds can come from the same job, and would then bring the same files twice. So only the last of
+// these feeds brings files. A feed with all products of the job always comes last.
 func WantsFiles(a *attempts.Attempt, feed int) bool {
 	feeds := a.Assign.Feeds
 	return !slices.ContainsFunc(feeds[feed+1:], func(later *api.Feed) bool { return later.Job == feeds[feed].Job })
@@ -70,7 +70,7 @@ func (g *Agent) EachProduct(ctx context.Context, a *attempts.Attempt, index int,
 	}
 }
 
-// productOf returns the product of a range that has an index in results.
+// productOf returns one product of the range r. Its result is at the given index in results.
 func productOf(a *attempts.Attempt, job string, position uint64, r *api.ProductRange, results *api.Outcome, index int, want Wanted) Product {
 	p := Product{Position: position, Refusal: r.Error, IsOutput: r.IsOutput}
 	if p.Refusal != nil {
@@ -147,17 +147,18 @@ func (g *Agent) downloadResults(ctx context.Context, m *api.Manifest) (*api.Outc
 	return o, cmp.Or(shortage, err)
 }
 
-// pageKey identifies a page in the cache. It has the stage too, because the leader has checked only
-// its rights.
+// pageKey identifies a page in the cache. The key includes the stage that has asked, because the
+// leader has checked the rights of that stage only.
 type pageKey struct {
 	stage, job string
 	created    int64
 	first      uint64
 }
 
-// awaitPage returns the products of a feed from a position on, and at least one. An attempt that
-// the leader has given up keeps asking. The leader will revoke it or take it back, and then a
-// failure would count.
+// awaitPage returns the products of a feed from a position on, and at least one. If the leader does
+// not know that the worker holds the attempt, awaitPage keeps asking instead of failing. The leader
+// will either revoke the attempt or accept it again, and in the second case a failure would count
+// against the task.
 func (g *Agent) awaitPage(ctx context.Context, a *attempts.Attempt, index int, first uint64) ([]*api.ProductRange, error) {
 	for delay := TransferDelayMin; ; {
 		page, err := g.productPage(ctx, a, index, first)

@@ -10,11 +10,12 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// Reads of deployed objects take no ordinary slot, so a busy worker still answers them. For the
-// same reason, the processors and the memory of their deployment limit them, but are not booked. A
-// unit such as a GPU cannot be shared, so a read that needs one waits, and lets attempts go first.
+// A read calls a method of a deployed object without changing the object, and has no task. Reads
+// take no ordinary slot, so a busy worker still answers them. For the same reason, the processors
+// and the memory of their deployment limit them, but are not booked. A unit such as a GPU cannot be
+// shared, so a read that needs one waits, and lets attempts go first.
 
-// copiesPart divides Config.CacheBytes to give the further memory for the copies that reads use.
+// Reads run on copies of namespaces, which get a further 1/copiesPart of Config.CacheBytes.
 const copiesPart = 4
 
 // ErrReadAgain reports that the leader must send a read again, with the present version of its

@@ -46,9 +46,9 @@ func (g session) Disconnected() {
 	g.signalDrain()
 }
 
-// Handle implements leaderstream.Endpoint. It carries out all instructions of a message before
-// any further attempt starts. It returns false if the worker lacks data that the leader
-// expects it to have, or if its end has moved. Then a new stream is necessary.
+// Handle implements leaderstream.Endpoint. It carries out all instructions of a message before any
+// further attempt starts. It returns false if the worker lacks data that the leader expects it to
+// have, or if MoveEnd has changed the worker's lifetime. Then a new stream is necessary.
 func (g session) Handle(m *api.ToWorker) (ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -36,8 +36,9 @@ func (g *Agent) full() bool { return g.freeSlots() <= 0 }
 func (g *Agent) freeSlots() int { return g.cfg.Slots - g.withheld - (g.running - g.pooled) }
 
 // startAttempts fills the free slots. The attempts of an executor that is not ready keep their
-// places, and do not delay those of other executors. An attempt whose resources are not free claims
-// them and a slot, so that later attempts pass it only if they cannot delay it.
+// places, and do not delay those of other executors. An attempt whose resources are not free
+// reserves these resources and a slot, so that later attempts overtake it only if they cannot delay
+// it.
 func (g *Agent) startAttempts() {
 	passed, unready := make([]*attempts.Attempt, 0, 4), make([]kinds.Name, 0, 4) // small enough for the stack
 	claims := make([]*attempts.Attempt, 0, 4)
@@ -71,7 +72,7 @@ func (g *Agent) startAttempts() {
 }
 
 // executorFor returns the executor of an attempt whose turn it is. If the worker cannot run the
-// attempt, it returns or ends it, and the result is nil.
+// attempt, executorFor gives the attempt back or fails it, and returns nil.
 func (g *Agent) executorFor(a *attempts.Attempt) Executor {
 	kind := kinds.Of(a.Assign.Kind, a.Work.GetHandler()).Name
 	switch e := g.executors[kind]; {
@@ -159,7 +160,8 @@ func (g *Agent) Unstart(a *attempts.Attempt) {
 	g.tracker.Unstart(a, time.Now())
 }
 
-// Encoded is like Unstart, see attempts.Tracker.Encoded.
+// Encoded is like Unstart, for an attempt whose process has run no code, and has only encoded the
+// changes of a working copy. See attempts.Tracker.Encoded.
 func (g *Agent) Encoded(a *attempts.Attempt, process attempts.Process, changes attempts.ItemDelta) {
 	g.vacate(a)
 	g.tracker.Encoded(a, process, changes, time.Now())

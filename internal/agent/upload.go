@@ -12,9 +12,9 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// uploaders has the lane of each goroutine that uploads. The cluster limits the unused chunks of a
-// worker, so two large uploads could fill this limit and then wait for each other. One fits beside
-// the small ones.
+// uploaders has one element for each goroutine that uploads: the lane (queue) that it serves. The
+// cluster limits the unused chunks of a worker, so two large uploads could fill this limit and then
+// wait for each other. One large upload fits beside the small ones.
 var uploaders = []attempts.Lane{attempts.Small, attempts.Small, attempts.Large}
 
 // errUnwanted ends an upload whose reports the leader does not expect any more.
@@ -111,8 +111,8 @@ func (g *Agent) carry(a *attempts.Attempt, files *io.SectionReader) (*api.Manife
 	return transfer.EncodeManifest(&m), nil
 }
 
-// putPatiently uploads chunks for a group of attempts, as long as one of them has the state. It
-// fails only if ctx ends, or with errUnwanted.
+// putPatiently uploads chunks for a group of attempts, and repeats failed transfers as long as one
+// of the attempts is in the given state. It fails only if ctx ends, or with errUnwanted.
 func (g *Agent) putPatiently(ctx context.Context, group []*attempts.Attempt, state attempts.Phase, chunks []chunk.Chunk) error {
 	for delay := TransferDelayMin; ; {
 		g.mu.Lock()

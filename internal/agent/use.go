@@ -9,8 +9,8 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// The leader learns of a change of use that exceeds a tenth of the last figure, and also these
-// amounts.
+// The worker reports its use of processors and memory when the use has changed by more than a tenth
+// of the last reported value, and also by more than these amounts.
 const (
 	noticeableMillicpus = 50
 	noticeableMemory    = 16 << 20
@@ -60,6 +60,8 @@ func (g *Agent) SetShortages(list []*api.SlotShortage) {
 	}
 }
 
+// noticeable reports whether a value differs enough from the last reported one. A drop to zero
+// always does.
 func noticeable(told, is, least int64) bool {
 	return max(is-told, told-is) > max(told/10, least) || is == 0 && told != 0
 }
@@ -71,8 +73,8 @@ func (g *Agent) MustCollect(a *attempts.Attempt) bool { return g.tracker.MustCol
 // lock.
 func (g *Agent) HasRoomForStatefulProcess() bool { return g.tracker.HasRoomForStatefulProcess() }
 
-// followLoan adapts the memory limit of the process to the loan for working copies. The caller must
-// hold the lock.
+// followLoan adjusts the memory limit of the worker's own process by the memory that it borrows
+// from the offer for working copies, see attempts.Tracker.Loan. The caller must hold the lock.
 func (g *Agent) followLoan() {
 	if loan := g.tracker.Loan(); loan != g.loan {
 		memory.Borrow(loan - g.loan)

@@ -57,31 +57,31 @@ type Attempt struct {
 	// leader does not know it. Nobody can watch its output. Its messages keep their arguments,
 	// however large, because most never enter a report.
 	OnFastPath bool
-	// Further has the direct messages that follow Work on the fast path. The executor may deliver
+	// Further has the messages that wait behind Work on the fast path. The executor may deliver
 	// some of them together with Work, in one exchange with its process. It takes them in order,
 	// and sets FurtherBegun to the number that it has begun. It stops at a failure, so only the
-	// last of these direct messages can have failed. Each direct message gets the whole timeout,
-	// and its own limits.
+	// last message that it has begun can have failed. Each message gets the whole timeout, and its
+	// own limits.
 	Further      []superstep.DirectMessage
 	FurtherBegun int
 	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own
 
-	execution     Execution // nil before the start
-	pool          *Pool     // nil before the start, and unless it is Pooled
-	lane          *lane     // nil before the start, and if it is Pooled
-	isNonLoopTask bool      // see lanes.go
-	nonLoopLine   string    // its key in lanes.nonLoopLines
-	report        Report
-	undo          *ItemDelta // restores the namespace to Base; nil if nothing changed
-	position      uint64     // position among all arrivals and reports
-	inStep        bool       // its task belongs to a step; this outlasts Assign
-	urgent        bool       // the report does not wait for others
-	sent          bool       // the report was sent on this stream
-	uploaded      bool       // the cluster has the chunks
-	uploadQueued  bool       // the chunks are being uploaded, or wait for it
-	stopped       bool       // the leader has asked to stop it
-	saves         bool       // it has sent a checkpoint
-	standsIn      bool       // it waits, but counts as started because calls of its fast-path run execute
+	execution        Execution // nil before the start
+	pool             *Pool     // nil before the start, and unless it is Pooled
+	lane             *lane     // nil before the start, and if it is Pooled
+	isNonLoopTask    bool      // it belongs to no loop, and runs beside the slots that loops reserve
+	nonLoopNamespace string    // its key in lanes.nonLoopByNamespace
+	report           Report
+	undo             *ItemDelta // restores the namespace to Base; nil if nothing changed
+	position         uint64     // position among all arrivals and reports
+	inStep           bool       // its task belongs to a step; this outlasts Assign
+	urgent           bool       // the report does not wait for others
+	sent             bool       // the report was sent on this stream
+	uploaded         bool       // the cluster has the chunks
+	uploadQueued     bool       // the chunks are being uploaded, or wait for it
+	stopped          bool       // the leader has asked to stop it
+	saves            bool       // it has sent a checkpoint
+	standsIn         bool       // it waits, but counts as started because calls of its fast-path run execute
 
 	saved *api.CheckpointRequest // the last checkpoint of a call on the fast path
 
@@ -90,8 +90,8 @@ type Attempt struct {
 	storeIntervalPlace
 	mayRepeat  bool  // its loop has store intervals, although the attempt can be an ordinary one
 	storeBytes int64 // its part of workingCopyMemory.storeBytes
-	// Lender is the namespace of the calls if they wait for this read, which can then use their
-	// decoded fields.
+	// Lender is set for a read during which the calls of its object wait. It is the namespace of
+	// these calls, whose decoded fields the read can then use.
 	Lender *CachedNamespace
 
 	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot
@@ -122,8 +122,9 @@ type Report struct {
 
 	FileEntries []bundle.Entry // of Files; only in a step
 
-	// In a store interval, an executor with processes names the one in which a successful attempt
-	// has run. Kept means that this process has not encoded the changes, see Attempt.MayKeep.
+	// In a store interval, an executor with processes names the process in which a successful
+	// attempt has run. Kept means that this process has not encoded the changes, see
+	// Attempt.MayKeep.
 	Process Process
 	Kept    bool
 	Held    int64 // with Kept: the memory that the process has measured for the namespace, in bytes

@@ -17,8 +17,8 @@ type CheckpointCall struct {
 }
 
 // AskCheckpoint saves data and files, which can be nil, as the checkpoint of an input, or loads
-// that checkpoint if data is empty. It calls answer once, at once or in a later step, unless the
-// caller withdraws the call before.
+// that checkpoint if data is empty. It calls answer exactly once, immediately or in a later step,
+// unless the caller withdraws the call before.
 func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *api.Manifest, answer func(*api.CheckpointReply)) *CheckpointCall {
 	c := &CheckpointCall{attempt: a, answer: answer}
 	switch {
@@ -33,15 +33,15 @@ func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *ap
 		return c
 	}
 	a.saves = a.saves || len(data) > 0
-	t.lastCall++ // not a number of the attempt, because the worker can return an attempt and get it again
-	c.Request = &api.CheckpointRequest{Number: t.lastCall, Task: a.Task, Attempt: a.Number, Input: input, Epoch: a.Assign.Epoch, Base: a.Base,
+	t.lastCheckpointCall++ // not a number of the attempt, because the worker can return an attempt and get it again
+	c.Request = &api.CheckpointRequest{Number: t.lastCheckpointCall, Task: a.Task, Attempt: a.Number, Input: input, Epoch: a.Assign.Epoch, Base: a.Base,
 		Basis: basisOf(a.Assign), Data: data, Files: files, KnowsFiles: true}
-	t.calls = append(t.calls, c)
+	t.checkpointCalls = append(t.checkpointCalls, c)
 	t.out.Checkpoint(c.Request)
 	return c
 }
 
-// keepCheckpoint is AskCheckpoint for a call of a fast-path run. No later attempt continues a call,
+// keepCheckpoint is AskCheckpoint for a call on the fast path. No later attempt continues a call,
 // so its checkpoint need not leave the worker.
 func (a *Attempt) keepCheckpoint(input uint32, data []byte, files *api.Manifest) *api.CheckpointReply {
 	switch {
@@ -59,21 +59,21 @@ func attemptOver() *api.CheckpointReply {
 
 // Withdraw forgets a call. The leader can still carry it out.
 func (t *Tracker) Withdraw(c *CheckpointCall) {
-	t.calls = slices.DeleteFunc(t.calls, func(x *CheckpointCall) bool { return x == c })
+	t.checkpointCalls = slices.DeleteFunc(t.checkpointCalls, func(x *CheckpointCall) bool { return x == c })
 }
 
 // answerCall passes a reply to its call.
-func (t *Tracker) answerCall(r *api.CheckpointReply) {
-	if i := slices.IndexFunc(t.calls, func(c *CheckpointCall) bool { return c.Request.Number == r.GetNumber() }); i >= 0 {
-		c := t.calls[i]
-		t.calls = slices.Delete(t.calls, i, i+1)
+func (t *Tracker) answerCheckpoint(r *api.CheckpointReply) {
+	if i := slices.IndexFunc(t.checkpointCalls, func(c *CheckpointCall) bool { return c.Request.Number == r.GetNumber() }); i >= 0 {
+		c := t.checkpointCalls[i]
+		t.checkpointCalls = slices.Delete(t.checkpointCalls, i, i+1)
 		c.answer(r)
 	}
 }
 
 // endCalls answers the calls of an attempt that no longer runs.
-func (t *Tracker) endCalls(a *Attempt) {
-	for _, c := range slices.Clone(t.calls) {
+func (t *Tracker) endCheckpointCalls(a *Attempt) {
+	for _, c := range slices.Clone(t.checkpointCalls) {
 		if c.attempt == a {
 			t.Withdraw(c)
 			c.answer(attemptOver())

@@ -10,14 +10,14 @@ import (
 )
 
 // On the fast path, the rounds of a store interval run without tasks (see package superstep). The
-// tracker then creates the attempts itself, and these are called calls. They take slots, processes
+// tracker then creates the attempts itself, and they are named calls. They take slots, processes
 // and working copies like all other attempts, but the leader never hears of them. Their reports
 // stay here.
 //
 // A working copy counts its tasks, so that the leader can detect outdated variables. It does not
-// count calls, because the leader does not know them. Instead, the task that reports a fast-path
-// run must directly follow the task that has opened it. Any task between them loses the working
-// copy, and so does a missing or repeated superstep.
+// count calls, because the leader does not know them. Instead, the task that reports a run must
+// directly follow the task that has opened the run. Any task between them loses the working copy,
+// and so does a missing or repeated superstep.
 //
 //	fastpath.go            joining, leaving and losing a fast-path run
 //	fastpath_superstep.go  the leader's batches, and the answers
@@ -36,7 +36,8 @@ type fastPaths struct {
 	pieces   superstep.Joiner // of the present stream
 }
 
-// fastPath is the share of this worker on the fast path. It exists for as long as it has a member.
+// fastPath is this worker's share of one run on the fast path. It exists for as long as it has a
+// member.
 type fastPath struct {
 	number  uint64
 	members []*member // from the first superstep on, in the order of their positions
@@ -46,12 +47,12 @@ type fastPath struct {
 	positions  map[string]int
 
 	at     superstep.Place // of the last superstep on this worker
-	room   uint64          // as in its batch
+	room   uint64          // greatest size of the answer, as the batch of that superstep states it
 	stream uint64          // on which that batch has arrived
 
 	busy      int            // members that have a call
 	delivered uint64         // direct messages of the superstep
-	exit      superstep.Exit // the greatest one so far
+	exit      superstep.Exit // the strongest reason so far to leave the fast path
 	ended     bool           // the leader has sent superstep.End
 	unheard   bool           // the leader lacks the call outputs of the last superstep
 
@@ -76,7 +77,7 @@ type member struct {
 	fastPath *fastPath
 	ns       *CachedNamespace
 	position int
-	patterns
+	templates
 
 	call     *Attempt // nil between two supersteps
 	reporter *Attempt // the reporting task, if it has arrived during a call
@@ -101,7 +102,8 @@ type member struct {
 // could run elsewhere for the whole store interval.
 const openingWait = 5 * time.Second
 
-// openingTime returns openingWait if such a task is next in the namespace, and otherwise 0.
+// openingTime returns openingWait if a task that opens a run is next in the namespace, and
+// otherwise 0.
 func (ns *CachedNamespace) openingTime() time.Duration {
 	if len(ns.queue) > 0 && ns.queue[0].opens != 0 {
 		return openingWait
@@ -122,8 +124,8 @@ func (t *Tracker) openFastPath(a *Attempt) {
 		ns.loseWorkingCopy("the namespace has joined a sprint after its first wave")
 		return
 	}
-	ns.fastPathLeader = &member{fastPath: s, ns: ns, position: int(in.Step.Position), patterns: patternsOf(in, work)}
-	s.members = append(s.members, ns.fastPathLeader)
+	ns.fastPathMember = &member{fastPath: s, ns: ns, position: int(in.Step.Position), templates: templatesOf(in, work)}
+	s.members = append(s.members, ns.fastPathMember)
 }
 
 // reportWithoutCode returns the success of an attempt that leaves its working copy as it is.
@@ -139,16 +141,17 @@ func (a *Attempt) keepStatefulProcess(r *Report) {
 	r.Held, r.Resident = a.Namespace.memory.held, a.Namespace.memory.resident
 }
 
-// gather finds the members that the first batch names, and reports whether all are here.
+// gather finds the members that the first batch names, and reports whether all are here. A batch is
+// the leader's order to run one superstep.
 func (t *Tracker) gather(s *fastPath, b *superstep.Batch) bool {
 	place := s.members[0].part.Step
 	named, byPosition := make([]*member, 0, len(s.members)), make([]*member, len(place.Group))
 	for _, name := range b.Members {
 		ns := t.namespaces[name]
-		if ns == nil || ns.fastPathLeader == nil || ns.fastPathLeader.fastPath != s {
+		if ns == nil || ns.fastPathMember == nil || ns.fastPathMember.fastPath != s {
 			return false
 		}
-		m := ns.fastPathLeader
+		m := ns.fastPathMember
 		isInGroup := uint(m.position) < uint(len(place.Group)) && place.Group[m.position] == name
 		hasSamePlace := len(m.part.Step.Group) == len(place.Group) && m.part.Step.Round == b.Round
 		if !isInGroup || !hasSamePlace || byPosition[m.position] != nil {
@@ -219,7 +222,7 @@ func (t *Tracker) dropMember(m *member, cause string) {
 // leaveFastPath makes a member an ordinary working copy again.
 func (t *Tracker) leaveFastPath(m *member) {
 	s := m.fastPath
-	m.ns.fastPathLeader = nil
+	m.ns.fastPathMember = nil
 	m.report.release()
 	releaseAll(m.files)
 	i := slices.Index(s.members, m)

@@ -13,27 +13,34 @@ import (
 	"farm/internal/work/superstep"
 )
 
+// This file creates and finishes the calls of the fast path. A member is a namespace that takes
+// part in a loop. In the first superstep of a round, its call runs the part: the loop's own cell or
+// method. In later supersteps, its calls deliver the direct messages in its inbox, which other
+// members or the member itself have sent. Protobuf names say "sprint" for a run of the fast path.
+
 // maxNamedMethod is the greatest length of a method's name in an error, in characters.
 const maxNamedMethod = 200
 
-// patterns describes the calls of a member. It has only one call at a time, so all of them share
-// these messages.
-type patterns struct {
+// templates has the assignment and the work for the two kinds of calls of a member: its part, and a
+// direct message. A member has only one call at a time, so all its calls reuse these structs.
+type templates struct {
 	part, message         *api.Assign
 	partWork, messageWork *api.Work
 
-	// In fast-path run 2c, the member at position 3 has the part "loop/r7-3-2c" in round 7, and its
-	// first direct message is "loop/m2c-3-1". No other task has these IDs, so the IDs of their
-	// subtasks are free too.
+	// These strings are the pieces of the calls' IDs. In run 2c, the member at position 3 has the
+	// part "loop/r7-3-2c" in round 7, and its first direct message is "loop/m2c-3-1". No other task
+	// has these IDs, so the IDs of their subtasks are free too.
 	loop                            string // with the slash
 	afterRound, beforeDirectMessage string
-	numbered                        uint64             // direct messages that earlier calls have delivered in the fast-path run
+	numbered                        uint64             // direct messages that earlier calls of this run have delivered
 	furtherTask                     func(i int) string // for Attempt.FurtherTask
 }
 
-// patternsOf takes over the assignment of a task that has opened a fast-path run.
-func patternsOf(in *api.Assign, work *api.Work) patterns {
+// templatesOf makes the templates from the task that has opened a run. It changes and keeps that
+// task's assignment and work.
+func templatesOf(in *api.Assign, work *api.Work) templates {
 	place := in.Step
+	// These fields describe only the opening task, not the calls.
 	in.Work, in.Load, in.Order, in.HasCheckpoint, in.OtherCode = nil, nil, 0, false, ""
 	in.Step = nil // a copy of the group for each member would take quadratic time
 	message := proto.CloneOf(in)
@@ -44,7 +51,7 @@ func patternsOf(in *api.Assign, work *api.Work) patterns {
 	}
 	loop, _, _ := strings.Cut(in.Task, "/")
 	fastPath, position := strconv.FormatUint(place.OpensSprint, 36), strconv.Itoa(int(place.Position))
-	p := patterns{part: in, message: message, partWork: work, loop: loop + "/"}
+	p := templates{part: in, message: message, partWork: work, loop: loop + "/"}
 	p.afterRound, p.beforeDirectMessage = "-"+position+"-"+fastPath, p.loop+"m"+fastPath+"-"+position+"-"
 	p.messageWork = &api.Work{IsMessage: true, Args: work.Args, FileAttributes: work.FileAttributes, DefaultEngine: work.DefaultEngine}
 	p.messageWork.KeepFiles, p.messageWork.KeepFailedFiles = work.KeepFiles, work.KeepFailedFiles
@@ -53,22 +60,25 @@ func patternsOf(in *api.Assign, work *api.Work) patterns {
 	return p
 }
 
-func (p *patterns) partID(round uint64) string {
+func (p *templates) partID(round uint64) string {
 	var digits [20]byte
 	return p.loop + "r" + string(strconv.AppendUint(digits[:0], round, 10)) + p.afterRound
 }
 
-// directMessageID returns the ID of a direct message of the present call, whose first direct
-// message has the index 0.
-func (p *patterns) directMessageID(index int) string {
+// directMessageID returns the ID of a message that the present call delivers. The first message of
+// the call has the index 0.
+func (p *templates) directMessageID(index int) string {
 	var digits [20]byte
 	return p.beforeDirectMessage + string(strconv.AppendUint(digits[:0], p.numbered+uint64(index)+1, 36))
 }
 
-// queueCall lets the part of a member, or its next direct messages, wait for a slot.
+// queueCall creates the next call of a member, for its part or for its next direct messages, and
+// lets the call wait for a slot.
 func (t *Tracker) queueCall(m *member) {
 	at, ns := m.fastPath.at, m.ns
 	a := &Attempt{Namespace: ns, OnFastPath: true, Arrived: t.now, queuedAt: t.now, position: t.nextPosition(), inStep: true, mayRepeat: true}
+	// As for the tasks of the loop, FallsBack decides whether the working copy survives a removal
+	// of its namespace.
 	a.mayRemove = m.part.Step.FallsBack
 	a.Number, a.storeInterval, a.workingCopy = 1, ns.workingCopy.storeInterval, ns.workingCopy.tasks
 	if at.Superstep == 0 {
@@ -90,7 +100,8 @@ func (t *Tracker) queueCall(m *member) {
 	t.enqueue(ns)
 }
 
-// takeCall separates a member from its call, whose removal is then no loss.
+// takeCall separates a member from its call. Removing the call afterwards does not lose the
+// member's working copy, as it otherwise would in removeCall.
 func (l *fastPaths) takeCall(m *member) {
 	m.call = nil
 	l.calls--
@@ -99,17 +110,18 @@ func (l *fastPaths) takeCall(m *member) {
 // IsDirectMessage reports whether the attempt delivers direct messages of a fast-path run.
 func (a *Attempt) IsDirectMessage() bool { return a.FurtherTask != nil }
 
-// callerOf returns the member whose present call an attempt is, or nil.
-func callerOf(a *Attempt) *member {
-	if !a.OnFastPath || a.Namespace.fastPathLeader == nil || a.Namespace.fastPathLeader.call != a {
+// memberOfCall returns the member whose present call is the given attempt, or nil.
+func memberOfCall(a *Attempt) *member {
+	if !a.OnFastPath || a.Namespace.fastPathMember == nil || a.Namespace.fastPathMember.call != a {
 		return nil
 	}
-	return a.Namespace.fastPathLeader
+	return a.Namespace.fastPathMember
 }
 
-// removeCall follows the removal of a call that has no result.
+// removeCall handles the removal of an attempt. If the attempt is an unfinished call, its member
+// loses the working copy.
 func (t *Tracker) removeCall(a *Attempt) {
-	if m := callerOf(a); m != nil {
+	if m := memberOfCall(a); m != nil {
 		t.fastPaths.takeCall(m)
 		t.loseMember(m, "the worker has given up a call of the sprint")
 	}
@@ -131,7 +143,7 @@ func (l *fastPaths) all() iter.Seq[*Attempt] {
 // finishCall is Finish for a running call. The working copy has its changes.
 func (t *Tracker) finishCall(a *Attempt, r Report) {
 	ns := a.Namespace
-	m := ns.fastPathLeader
+	m := ns.fastPathMember
 	s := m.fastPath
 	t.fastPaths.takeCall(m)
 	a.State, ns.running = Removed, nil
@@ -140,6 +152,7 @@ func (t *Tracker) finishCall(a *Attempt, r Report) {
 		r.Release()
 		r.Release = nil
 	}
+	// A call that sends more messages than a superstep permits becomes a failure.
 	if r.Ending == api.Ending_SUCCESS && len(r.Submits) > 0 {
 		s.refuseFlood(&r)
 	}
@@ -153,8 +166,10 @@ func (t *Tracker) finishCall(a *Attempt, r Report) {
 	m.messageWork.Inputs, m.messageWork.Encoded = nil, nil
 	s.busy--
 	t.answerIfDone(s)
+	// The task that reports the run has been cancelled while it waited for the calls. It runs no
+	// code, so it goes to the front of the queue instead of back to the leader.
 	if m.isCancelled() {
-		t.Requeue(m.reporter) // it needs no more time than a return would
+		t.Requeue(m.reporter)
 	}
 	t.enqueue(ns)
 }
@@ -181,6 +196,8 @@ func (m *member) record(a *Attempt, r Report) {
 	}
 	m.voted = m.voted || r.VotesToStop
 	m.collect(r.Submits)
+	// Only the scheduler can apply these effects, so the run must end. A misfit is a sent message
+	// that does not fit its receiver.
 	if r.Removes || r.Access != nil || len(r.Timers)+len(r.Replies)+len(r.Misfits) > 0 {
 		s.exitWith(superstep.OtherSubtask)
 	}
@@ -198,9 +215,11 @@ func (m *member) record(a *Attempt, r Report) {
 	}
 }
 
-// followRemovals follows the success of a direct message. A removal cancels the messages that its
-// namespace has sent to itself, also those that wait in the inbox. The report of a fast-path run
-// cannot tell the later ones apart.
+// followRemovals handles a successful direct message that removes its namespace, or that runs after
+// such a removal. A removal cancels the messages that the namespace has sent to itself, so these
+// leave the inbox. The report of a run cannot show which of such messages were sent after the
+// removal. If there are any, it is marked Undraftable, which means that the loop cannot run in
+// store intervals.
 func (m *member) followRemovals(c *api.Complete) {
 	isOwn := func(x *api.Submit) bool { return x.Namespace == m.ns.Name }
 	switch {
@@ -213,8 +232,8 @@ func (m *member) followRemovals(c *api.Complete) {
 	}
 }
 
-// addEffects adds what a direct message has done besides its subtasks. Only the scheduler can judge
-// that.
+// addEffects adds the effects of a direct message other than its subtasks. The worker only passes
+// them on, and the scheduler checks and applies them.
 func (r *Report) addEffects(c *api.Complete) {
 	if c.Access != nil {
 		r.Access = c.Access
@@ -224,8 +243,8 @@ func (r *Report) addEffects(c *api.Complete) {
 	r.Misfits = append(r.Misfits, c.Misfits...)
 }
 
-// nameDirectMessage adds the direct message to the error of its call, if there is one. The user
-// sees that error in a part of the loop.
+// nameDirectMessage adds the method and the sender of a failed message to the error of its call.
+// The user sees that error as the error of a part, and could otherwise not tell its source.
 func (m *member) nameDirectMessage(c *api.Complete, l *superstep.DirectMessage) {
 	e := c.Outcome.GetError()
 	if e == nil {

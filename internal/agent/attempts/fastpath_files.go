@@ -9,8 +9,8 @@ import (
 )
 
 // A report has one bundle, but the part of a member and each of its direct messages can create
-// files. Files end the fast-path run with their round, and the reporting task then gets one bundle
-// with the last file of each name.
+// files. If a call creates files, the loop leaves the fast path after that round. The task that
+// reports the run then gets one bundle with the last file of each name.
 
 // keepFiles takes the files from the report of a direct message, if it has any.
 func (m *member) keepFiles(r *Report) {

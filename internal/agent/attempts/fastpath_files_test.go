@@ -28,7 +28,7 @@ func TestReportOfAFastPathHasTheFilesOfAllCalls(t *testing.T) {
 	if a := w.takeAnswer(); a.Exit != superstep.AfterRound {
 		t.Errorf("the exit is %d", a.Exit)
 	}
-	m := w.namespaces["c0"].fastPathLeader
+	m := w.namespaces["c0"].fastPathMember
 	m.joinFiles()
 	if content, err := io.ReadAll(m.report.Files); err != nil || !strings.HasSuffix(string(content), "(part)(second)(third)") {
 		t.Errorf("the bundle is %q (%v)", content, err)

@@ -8,9 +8,9 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// The leader counts the direct messages of a superstep only after its end. If each direct message
-// sends hundreds of further ones, the worker's memory would be full before that. So the worker
-// fails a call whose messages the log would refuse too.
+// The leader counts the direct messages of a superstep only after its end. If each message sends
+// hundreds of further ones, the worker's memory would be full before that. So the worker fails a
+// call whose messages the log would refuse too.
 
 // maxLimitCause is the greatest length of the error of such a call, in bytes.
 const maxLimitCause = 1000
@@ -29,8 +29,8 @@ func (c *sentCounts) reset() { *c = sentCounts{} }
 // exceed a limit.
 //
 // That failure drops the round, so the later calls of the superstep fail too if they send anything.
-// The earlier messages go, because a report with so many would lose the store interval, and hide
-// the error.
+// The messages of earlier calls are dropped, because a report with so many messages would lose the
+// store interval, and hide the error.
 func (s *fastPath) refuseFlood(r *Report) {
 	c := &s.sent
 	if c.refusal == "" {
@@ -72,7 +72,7 @@ func (c *sentCounts) add(subtasks []*api.Submit, members []*member) string {
 func (c *sentCounts) count(subtasks []*api.Submit) (full string) {
 	for _, x := range subtasks {
 		isTimer := x.Delay != 0 || x.At != 0
-		if x.Namespace == "" || isTimer { // it stands in no line
+		if x.Namespace == "" || isTimer { // it waits in no namespace queue
 			continue
 		}
 		c.byReceiver[x.Namespace]++

@@ -10,7 +10,7 @@ import (
 )
 
 // maxLocalBytes limits the arguments of the direct messages that one superstep sends to members on
-// the same worker. The leader never sees these direct messages, so its limits do not count them.
+// the same worker. The leader never sees these messages, so its limits do not count them.
 const maxLocalBytes = 256 << 20
 
 // collect keeps the subtasks of a call until the next superstep.
@@ -40,7 +40,7 @@ func (s *fastPath) countLocal(l superstep.DirectMessage) {
 	}
 }
 
-// unsharedBytes returns the size of the arguments that do not use the memory of the previous direct
+// unsharedBytes returns the size of the arguments that do not use the memory of the previous
 // message's arguments. So a broadcast counts once.
 func unsharedBytes(arguments, previous [][]byte) (size int) {
 	for i, b := range arguments {
@@ -52,16 +52,17 @@ func unsharedBytes(arguments, previous [][]byte) (size int) {
 	return size
 }
 
-// isDirectMessage reports whether a superstep.DirectMessage and the patterns of its receiver say
-// all that a subtask says. A false "no" only costs time, but a false "yes" would ignore an option.
-// So a test sets each field of the messages in turn.
-func (p *patterns) isDirectMessage(x *api.Submit) bool {
+// isDirectMessage reports whether a subtask can travel on the fast path. It can if a
+// superstep.DirectMessage and the templates of its receiver express every field of the subtask. A
+// wrong "no" only costs time, but a wrong "yes" would ignore an option. So a test sets each
+// protobuf field in turn.
+func (p *templates) isDirectMessage(x *api.Submit) bool {
 	return x.Work != nil && !hasOptions(x) && isPlainMessage(x.Work) && p.runsLikePart(x)
 }
 
 // runsLikePart reports whether a message needs the code and the worker of the parts, and no ID of
 // its own.
-func (p *patterns) runsLikePart(x *api.Submit) bool {
+func (p *templates) runsLikePart(x *api.Submit) bool {
 	for _, need := range x.Needs {
 		if !kinds.IsLevel(need) && !slices.Contains(p.part.Grants, need) {
 			return false
@@ -73,6 +74,7 @@ func (p *patterns) runsLikePart(x *api.Submit) bool {
 	return hasSameCode && hasSameFiles && strings.HasPrefix(x.Id, p.loop)
 }
 
+// hasOptions reports whether a subtask sets any option that a direct message cannot express.
 func hasOptions(x *api.Submit) bool {
 	times := x.Timeout | x.Delay | x.Linger | x.Backoff | x.BackoffMax | x.Deadline | x.Within | x.At | x.Keep | x.Duration
 	numbers := x.RoomWait | x.RoomWaited | x.Memory | int64(x.Retries|x.Cpus) | int64(x.Priority|x.FailAfterLosses)

@@ -6,9 +6,10 @@ import (
 	"farm/internal/api"
 )
 
-// The history of a loop wants the output of each call exactly once. So each call with text has a
-// call output. Usually the answer of the superstep brings it. If the leader has ended the fast-path
-// run without that answer, the reporting task does.
+// The history of a loop, which shows users what its rounds have printed, needs the output of each
+// call exactly once. So the worker keeps a record, the call output, for each call that has printed
+// something. Usually these records travel in the worker's answer to the superstep. If the leader
+// has ended the run without that answer, they travel with the task that reports the run.
 
 const (
 	// maxCallOutputBytes limits the call outputs of one member in one superstep. A loop history
@@ -17,8 +18,8 @@ const (
 	// maxReportedCallOutputBytes limits the call outputs in a report, which must fit into an entry
 	// of the log.
 	maxReportedCallOutputBytes = 512 << 10
-	// maxNotedValue is one byte more than a loop history keeps of a value, so the history sees that
-	// it must cut.
+	// maxNotedValue is one byte more than a loop history keeps of a value, so the history can tell
+	// that the value is cut off.
 	maxNotedValue = 101
 )
 

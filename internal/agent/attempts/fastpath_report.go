@@ -16,17 +16,17 @@ import (
 // part, and adds two things from all calls of that round: their vote, and the subtasks that no
 // superstep has delivered. If a call has failed, the task sends the report of that call instead.
 //
-// The leader can end a fast-path run during a long call. The reporting task then waits for the rest
-// of the superstep, and stands in for the call: it counts as started, and its cancellation stops
-// the call.
+// The leader can end a run during a long call. The reporting task then waits for the rest of the
+// superstep, and stands in for the call: it counts as started, and its cancellation stops the call.
 
-// ReportsFastPath reports whether the attempt only waits for the arguments of its messages, see
-// StartReport.
+// ReportsFastPath reports whether the attempt reports a run of the fast path. Next returns such an
+// attempt only if its messages are too large for a report, see StartReport.
 func (a *Attempt) ReportsFastPath() bool { return a.reports != 0 }
 
-// awaitCalls follows the arrival of a reporting task.
+// awaitCalls lets a reporting task that has just arrived wait for the call of its member, if there
+// is a call.
 func (t *Tracker) awaitCalls(a *Attempt) {
-	m := a.Namespace.fastPathLeader
+	m := a.Namespace.fastPathMember
 	if m == nil || m.call == nil {
 		return
 	}
@@ -45,13 +45,13 @@ func (t *Tracker) showCall(m *member) {
 	}
 }
 
-// stopCalls follows the cancellation of a waiting task. It reports whether the task stands for
-// calls.
+// stopCalls handles the cancellation of a waiting task. If the task stands in for a call, stopCalls
+// stops that call and returns true.
 func (t *Tracker) stopCalls(a *Attempt) bool {
 	if a.reports == 0 {
 		return false
 	}
-	m := a.Namespace.fastPathLeader
+	m := a.Namespace.fastPathMember
 	if m == nil || m.reporter != a || m.call == nil {
 		return false
 	}
@@ -77,7 +77,7 @@ func (t *Tracker) followCancellation(m *member) {
 
 // admitReport is admit for a task that reports a fast-path run.
 func (t *Tracker) admitReport(a *Attempt) bool {
-	m := a.Namespace.fastPathLeader
+	m := a.Namespace.fastPathMember
 	cause := t.whyLost(a)
 	switch {
 	case m != nil && m.isReportedBy(a) && m.failed: // the failure has lost the working copy, but a loss would hide the error
@@ -93,7 +93,7 @@ func (t *Tracker) admitReport(a *Attempt) bool {
 	default:
 		t.endUnrun(a, t.takeReport(a))
 	}
-	if m != nil && m.ns.fastPathLeader == m {
+	if m != nil && m.ns.fastPathMember == m {
 		t.loseMember(m, "the sprint could not be reported")
 	}
 	return false
@@ -122,10 +122,9 @@ func sizeOfSubtasks(list []*api.Submit) (size int) {
 	return size
 }
 
-// takeReport returns the report of a reporting task, and takes its namespace out of the fast-path
-// run.
+// takeReport returns the report of a reporting task, and takes its namespace out of the run.
 func (t *Tracker) takeReport(a *Attempt) Report {
-	m := a.Namespace.fastPathLeader
+	m := a.Namespace.fastPathMember
 	m.joinFiles()
 	r := m.report
 	m.report = Report{}
@@ -148,8 +147,8 @@ func (t *Tracker) takeReport(a *Attempt) Report {
 type AttachFunc func(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
 
 // StartReport is Start for an attempt from Next that ReportsFastPath. Its messages are too large
-// for a report. The caller must pass the result of complete to Finish. That function can take long,
-// and needs no tracker.
+// for a report. The caller must pass the result of complete to Finish. The function complete can
+// take long, and needs no tracker.
 func (t *Tracker) StartReport(a *Attempt, attach AttachFunc, now time.Time) (complete func() Report) {
 	t.Start(a, unstoppable{}, now)
 	r := t.takeReport(a)

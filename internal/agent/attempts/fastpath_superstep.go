@@ -8,7 +8,11 @@ import (
 	"farm/internal/work/superstep"
 )
 
-// receivePiece handles a piece of a batch. It returns false if the stream has brought nonsense.
+// For each superstep, the leader sends a batch: the order to run it, with the direct messages from
+// other workers. The worker makes the calls, and sends one answer with its messages for other
+// workers. Messages between two members on this worker are called local, and never leave it.
+
+// receivePiece handles a piece of a batch. It returns false if the batch is invalid.
 func (t *Tracker) receivePiece(p *api.WavePiece) bool {
 	whole, err := t.fastPaths.pieces.Add(p.GetData(), p.GetRest(), superstep.MaxBytes)
 	if whole == nil {
@@ -92,7 +96,7 @@ func (t *Tracker) beginSuperstep(s *fastPath, b *superstep.Batch) {
 	s.forgetSuperstep()
 	for _, m := range s.members {
 		if b.Superstep == 0 {
-			m.report, m.voted = Report{}, false // a report with files would have ended the fast-path run
+			m.report, m.voted = Report{}, false // it holds no files, which would have ended the run
 		}
 		if b.Superstep == 0 || len(m.inbox) > 0 {
 			s.busy++
@@ -103,8 +107,7 @@ func (t *Tracker) beginSuperstep(s *fastPath, b *superstep.Batch) {
 }
 
 // deliver fills the inboxes in the order of the senders' positions, and then in the order of
-// sending. It sorts whole lists of one sender, because there are far fewer of them than direct
-// messages.
+// sending. It sorts whole lists of one sender, because there are far fewer lists than messages.
 func (s *fastPath) deliver(remote []superstep.DirectMessage) {
 	senders := s.senders[:0]
 	for len(remote) > 0 {
@@ -195,8 +198,8 @@ func (t *Tracker) answer(s *fastPath, a *superstep.Answer) {
 	}
 }
 
-// endFastPath follows superstep.End. The members keep exactly those direct messages that no
-// superstep has begun to deliver.
+// endFastPath carries out the order superstep.End. The members keep exactly those direct messages
+// that no superstep has begun to deliver.
 func (t *Tracker) endFastPath(s *fastPath, b *superstep.Batch) {
 	isInRound := s.hasBegun() && b.Round == s.at.Round
 	hasAnswered := s.busy == 0 && !b.Unheard

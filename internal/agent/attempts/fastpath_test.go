@@ -605,7 +605,7 @@ func TestManyUndeliveredMessages(t *testing.T) {
 		w.wantNoCall()
 		c := w.take(task)
 		isExplained := len(c.Submits) == count || c.Oversized
-		if c.Ending != want || !isExplained || c.Shortage != "" || w.namespaces["c0"].fastPathLeader != nil {
+		if c.Ending != want || !isExplained || c.Shortage != "" || w.namespaces["c0"].fastPathMember != nil {
 			t.Errorf("%d messages: %v with %d subtasks", count, c.Ending, len(c.Submits))
 		}
 	}
@@ -739,7 +739,7 @@ func TestPatternsOfCalls(t *testing.T) {
 	in := &api.Assign{Task: "heat/o15-3", Timeout: 9, Left: 4, After: []*api.Dependency{{}}, Load: &api.Load{}, Grants: []string{"grant:x"},
 		Attached: &api.Attachments{Shared: files, Input: files}, Step: &api.StepPlace{Position: 3, OpensSprint: 41}}
 	args := map[string]string{"n": "1"}
-	p := patternsOf(in, &api.Work{Source: "part", Args: args, KeepFiles: true})
+	p := templatesOf(in, &api.Work{Source: "part", Args: args, KeepFiles: true})
 	want := &api.Assign{Task: in.Task, Timeout: 9, Grants: in.Grants, Attached: &api.Attachments{Shared: files}, Step: &api.StepPlace{Position: 3}}
 	if !proto.Equal(p.message, want) || !proto.Equal(p.messageWork, &api.Work{IsMessage: true, Args: args, KeepFiles: true}) {
 		t.Errorf("a letter has %v and %v", p.message, p.messageWork)
@@ -770,7 +770,7 @@ func setField(m protoreflect.Message, f protoreflect.FieldDescriptor) {
 // If this test fails for a new field, add that field to isDirectMessage. Otherwise a fast-path run
 // would ignore it.
 func TestEachFurtherFieldMakesAMessageIndirect(t *testing.T) {
-	p := patternsOf(&api.Assign{Task: "loop/o", Kind: "program", Step: &api.StepPlace{}}, &api.Work{})
+	p := templatesOf(&api.Assign{Task: "loop/o", Kind: "program", Step: &api.StepPlace{}}, &api.Work{})
 	inDirectMessage := []protoreflect.Name{"namespace", "work", "inputs", "encoded", "is_message"}
 	for _, part := range []func(*api.Submit) proto.Message{func(x *api.Submit) proto.Message { return x }, func(x *api.Submit) proto.Message { return x.Work }} {
 		fields := part(messageTo("")).ProtoReflect().Descriptor().Fields()
@@ -798,7 +798,7 @@ func TestDirectMessagesRunLikeTheirParts(t *testing.T) {
 		{"program", "program", "Grid.Get", []string{"grant:a", "level:6"}, true},
 		{"program", "program", "Grid.Get", []string{"grant:b"}, false},
 	} {
-		p := patternsOf(&api.Assign{Task: "loop/o", Kind: c.partKind, Grants: []string{"grant:a"}, Step: &api.StepPlace{}}, &api.Work{})
+		p := templatesOf(&api.Assign{Task: "loop/o", Kind: c.partKind, Grants: []string{"grant:a"}, Step: &api.StepPlace{}}, &api.Work{})
 		x := messageTo("c0")
 		x.Kind, x.Work.Call, x.Needs = c.kind, c.call, c.needs
 		if p.isDirectMessage(x) != c.want {

@@ -5,10 +5,13 @@ import (
 	"farm/internal/work/round"
 )
 
-// groupSlots has the groups of steps. A new stream fills each slot before it refers to it.
+// groupSlots caches the groups of steps, which are lists of namespaces. The leader sends a group
+// once with the number of a slot, and from then on only that number. A new stream fills each slot
+// before it refers to it.
 type groupSlots [round.GroupSlots][]string
 
-// complete keeps the group of a place, or adds the group that the leader has left out.
+// complete saves the group of an assignment in its slot, or fills in the group that the leader has
+// left out.
 func (g *groupSlots) complete(p *api.StepPlace) {
 	switch {
 	case p == nil || p.GroupSlot >= round.GroupSlots:
@@ -19,7 +22,7 @@ func (g *groupSlots) complete(p *api.StepPlace) {
 	}
 }
 
-// Place returns the place of the attempt in its step.
+// Place returns the round of the attempt, and its position in the group of its step.
 func (a *Attempt) Place() round.Place {
 	p := a.Assign.Step
 	if len(p.GetGroup()) == 0 {

@@ -9,16 +9,16 @@ import (
 // interval, and the calls of the fast path, which the leader does not even know. In one queue, the
 // longest attempts would end up in all slots. So the attempts for the ordinary slots wait in lanes,
 // and the next slot goes to the lane with the fewest running attempts, and among equals to the
-// non-loop tasks or to the earliest candidate:
+// non-loop tasks, or else to the lane that has waited longest. The lanes are:
 //
 //	nonLoopTasks   tasks outside loops, beside the slots that loops keep; at most Assign.guest_slots run
 //	storeInterval  one lane for the tasks and calls of each store interval
 //	ordinary       all other attempts
 //
 // A non-loop task holds its slot against store intervals until the leader has answered its report,
-// because the next non-loop task arrives with that answer. Suppose that a fast-path run has calls
-// of a second, and a map has inputs of 50 milliseconds. A call would otherwise take the slot after
-// each input.
+// because the next non-loop task arrives with that answer. Suppose that the calls of a fast path
+// take a second each, and a map has inputs of 50 milliseconds. A call would otherwise take the slot
+// after each input.
 
 // laneWait is the extra time for which an attempt waits for a slot that a store interval has
 // borrowed. If the worker returned the attempt, the interval could take the slot again before the
@@ -39,10 +39,10 @@ type lanes struct {
 
 	arrivals uint64 // of candidates
 
-	inStoreIntervals int            // running attempts of these lanes
-	outsideSteps     int            // running attempts of the ordinary lane that have come before the loops
-	nonLoopSlots     int            // according to the last non-loop task
-	nonLoopLines     map[string]int // non-loop tasks in any phase, by their namespaces; "" has the private ones
+	inStoreIntervals   int            // running attempts in the lanes of store intervals
+	outsideSteps       int            // running attempts of the ordinary lane that have come before the loops
+	nonLoopSlots       int            // according to the last non-loop task
+	nonLoopByNamespace map[string]int // non-loop tasks in any phase, by their namespaces; "" has the private ones
 }
 
 // laneOf returns the lane of an attempt that is not Pooled, and creates it if necessary.
@@ -63,17 +63,18 @@ func (l *lanes) laneOf(a *Attempt) *lane {
 	return s
 }
 
-// arrive follows the assignment of an attempt.
+// arrive counts a newly assigned attempt if it is a non-loop task. The leader marks such a task
+// with GuestSlots, the number of non-loop tasks that may run at once.
 func (l *lanes) arrive(a *Attempt) {
 	a.isNonLoopTask = a.Assign.GuestSlots > 0 && !a.Pooled && !a.InStoreInterval()
 	if !a.isNonLoopTask {
 		return
 	}
-	if l.nonLoopLines == nil {
-		l.nonLoopLines = map[string]int{}
+	if l.nonLoopByNamespace == nil {
+		l.nonLoopByNamespace = map[string]int{}
 	}
-	l.nonLoopSlots, a.nonLoopLine = int(a.Assign.GuestSlots), a.Assign.Namespace
-	l.nonLoopLines[a.nonLoopLine]++
+	l.nonLoopSlots, a.nonLoopNamespace = int(a.Assign.GuestSlots), a.Assign.Namespace
+	l.nonLoopByNamespace[a.nonLoopNamespace]++
 }
 
 // leave is the opposite of arrive.
@@ -81,9 +82,9 @@ func (l *lanes) leave(a *Attempt) {
 	if !a.isNonLoopTask {
 		return
 	}
-	l.nonLoopLines[a.nonLoopLine]--
-	if l.nonLoopLines[a.nonLoopLine] == 0 {
-		delete(l.nonLoopLines, a.nonLoopLine)
+	l.nonLoopByNamespace[a.nonLoopNamespace]--
+	if l.nonLoopByNamespace[a.nonLoopNamespace] == 0 {
+		delete(l.nonLoopByNamespace, a.nonLoopNamespace)
 	}
 }
 
@@ -106,13 +107,16 @@ func (l *lanes) start(a *Attempt) {
 
 // slotsOfStoreIntervals returns the number of attempts that all store intervals together may run.
 func (l *lanes) slotsOfStoreIntervals(slots int) int {
-	present := len(l.nonLoopLines) + max(l.nonLoopLines[""]-1, 0)
+	// The tasks of one namespace run one at a time, so they need one slot. Each task with a private
+	// namespace needs its own.
+	present := len(l.nonLoopByNamespace) + max(l.nonLoopByNamespace[""]-1, 0)
 	held := max(l.nonLoopTasks.running, min(present, l.nonLoopSlots-l.outsideSteps))
 	return max(slots-held-l.ordinary.running, 1)
 }
 
 // roomFor returns the number of attempts like the given one that may start outside store intervals,
-// once these have given back the slots that they have borrowed.
+// once the intervals have given back the slots that they have borrowed. StretchSlots is the number
+// of slots that the leader reserves for store intervals.
 func (l *lanes) roomFor(a *Attempt, slots int) int {
 	room := slots - int(a.Assign.StretchSlots) - l.ordinary.running - l.nonLoopTasks.running
 	if a.isNonLoopTask {
@@ -140,7 +144,7 @@ func (l *lanes) choose(slots int, blocked []*lane) (best *lane) {
 	}
 	consider(&l.nonLoopTasks)
 	consider(&l.ordinary)
-	if len(l.nonLoopLines) == 0 || l.inStoreIntervals < l.slotsOfStoreIntervals(slots) {
+	if len(l.nonLoopByNamespace) == 0 || l.inStoreIntervals < l.slotsOfStoreIntervals(slots) {
 		for _, s := range l.storeIntervals {
 			consider(s)
 		}

@@ -13,9 +13,9 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// LargeItem is the item of a large variable as a list of chunks. Its content never changes, so its
-// versions share the chunks that a patch does not touch. An item from the farm has only its
-// beginning until an attempt needs more.
+// LargeItem is the encoded form of a large variable, as a list of chunks. Its content never
+// changes, so its versions share the chunks that a patch does not touch. An item from the farm has
+// only its beginning until an attempt needs more.
 type LargeItem struct {
 	manifest  chunk.Manifest
 	beginning []byte
@@ -32,7 +32,8 @@ type LargeItem struct {
 // lies in the first chunk.
 const beginningBytes = chunk.MinFirstBytes
 
-// Cutting returns the cutting that the farm accepts from an attempt that has not ended.
+// Cutting returns the way of cutting values into chunks that the farm accepts from an attempt that
+// has not ended.
 func (a *Attempt) Cutting() chunk.Cutting {
 	if a.Assign.GetMayCutLong() {
 		return chunk.Long
@@ -121,8 +122,8 @@ func (d *ItemDelta) PutLarge(key string, x *LargeItem) {
 	d.Put[key], d.Large[key] = x.beginning, x
 }
 
-// SplitLarge turns the large variables of the delta into lists of chunks. It hashes them, so an
-// executor calls it without a lock, before Tracker.Encoded.
+// SplitLarge turns the large variables of the delta into lists of chunks. Hashing them takes time,
+// so an executor calls it without a lock, before Tracker.Encoded.
 func (d *ItemDelta) SplitLarge() {
 	for key, item := range d.Put {
 		if IsLarge(key, len(item)) {
@@ -133,7 +134,8 @@ func (d *ItemDelta) SplitLarge() {
 }
 
 // SetChanges puts the changes of a namespace into a report, with the chunks of their large items.
-// It modifies the maps of the delta. smallBytes is as in CachedNamespace.
+// It modifies the maps of the delta. The argument smallBytes is the namespace's
+// CachedNamespace.SmallBytes.
 func (r *Report) SetChanges(d ItemDelta, smallBytes int64) {
 	d.SplitLarge()
 	others := len(r.Chunks)
@@ -168,7 +170,7 @@ func (r *Report) addChunksOf(x *LargeItem) {
 }
 
 // ChunkItems replaces the values that are too large for a report with manifests, and returns their
-// chunks. smallBytes is as in CachedNamespace.
+// chunks. The argument smallBytes is the namespace's CachedNamespace.SmallBytes.
 func ChunkItems(items []*api.Item, smallBytes int64) (chunks []chunk.Chunk) {
 	sizes := make([]int, len(items))
 	for i, it := range items {

@@ -72,7 +72,8 @@ func (x *LargeItem) between(from, to int) (parts [][]byte) {
 	return parts
 }
 
-// narrow divides an edit into smaller ones, between which the blocks of x stay.
+// narrow divides an edit into smaller edits. It leaves out the blocks of x that appear unchanged in
+// the edit's bytes.
 func (x *LargeItem) narrow(e changes.Edit) (edits changes.Patch) {
 	finder := blockFinder{in: e.Bytes, growth: len(e.Bytes) - (e.To - e.From)}
 	doneOld, doneNew := e.From, 0 // the end of the last equal block: in x, and in the bytes of the edit
@@ -101,7 +102,8 @@ const (
 	// searchedBytes is the greatest distance from its expected place at which a search finds a
 	// block.
 	searchedBytes = 256 << 10
-	// maxVainSearches limits the time that an edit with new bytes costs.
+	// maxVainSearches limits the unsuccessful searches in one edit, so that an edit with really new
+	// bytes costs little time.
 	maxVainSearches = 8
 )
 
@@ -115,9 +117,10 @@ type blockFinder struct {
 	vainSearches       int
 }
 
-// find returns the new offset of a block, which is at least earliest. It expects that the block has
-// moved like the one before it, or like the end. It searches only for the 2nd, 8th, 32nd and so on
-// of the blocks that are missing in a row. The first one usually contains the change.
+// find returns the new offset of a block, which is at least earliest. It first tries the shift of
+// the previous block, and then the shift of the end of the bytes. It searches only for the 2nd,
+// 8th, 32nd and so on of the blocks that are missing in a row. The first one usually contains the
+// change.
 func (f *blockFinder) find(block []byte, oldOffset, earliest int) (at int, found bool) {
 	for _, shift := range [...]int{f.shift, f.growth} {
 		at = oldOffset + shift

@@ -15,10 +15,10 @@ import (
 // For example, the first change of one element in a list of 100 MB stores 1.3 MB in six pieces, and
 // the next change of that element stores one piece of 220 KB.
 const (
-	// pieceBytes is the size of the longest piece. Half of it is still enough for a file.
+	// pieceBytes is the size of the longest piece. Half of it is still the least size of a chunk.
 	pieceBytes = 2 * chunk.MinBytes
-	// wasteShare divides the size of an item to give the most memory that its replaced chunks can
-	// keep.
+	// Replaced chunks that still share a buffer with live ones may keep 1/wasteShare of the item's
+	// size in memory. Beyond that, a patch copies the live chunks.
 	wasteShare = 4
 )
 
@@ -83,14 +83,15 @@ func (x *LargeItem) apply(edits changes.Patch, cutting chunk.Cutting) *LargeItem
 	return next
 }
 
-// cutter makes the chunks of a patched item from old chunks and the runs of bytes between them.
+// cutter makes the chunks of a patched item. It reuses the untouched old chunks, and cuts each run
+// of bytes between them into new chunks.
 type cutter struct {
 	cutting chunk.Cutting
 	chunks  []chunk.Chunk // the new ones get their hashes in finish
 	old     []bool        // for each chunk
 	reused  int           // bytes of the old chunks
 
-	run          [][]byte // follows the chunks
+	run          [][]byte // bytes after the last chunk that are not cut yet
 	size, edited int      // bytes of the run: all, and those from edits
 }
 
@@ -169,8 +170,8 @@ func (x *LargeItem) Replace(item []byte, cutting chunk.Cutting) *LargeItem {
 		return SplitItem(item, cutting)
 	}
 	edits := x.narrow(changes.Edit{To: x.Size(), Bytes: item})
-	// SplitItem also finds the chunks that have moved far, so it is better for a long store
-	// interval without equal blocks.
+	// SplitItem also finds the chunks that have moved far, so it is better if a long range has no
+	// equal blocks.
 	isLong := func(e changes.Edit) bool { return min(len(e.Bytes), e.To-e.From) > chunk.MaxLongBytes }
 	resembles := edits.NewBytes() < len(item)/2 && !slices.ContainsFunc(edits, isLong)
 	if resembles && headroom.Check(x.PatchBytes(edits)+int64(edits.NewBytes())) == nil {

@@ -13,7 +13,8 @@ import (
 )
 
 // A process loads a large variable only when code needs it, which can be many tasks after the event
-// that has made the load necessary. So the namespace remembers that event for each variable.
+// that has made the load necessary. So the namespace remembers that event for each variable, and a
+// warning about a slow load can name its cause.
 
 // variableLoad is what a worker knows about the loads of a large variable.
 type variableLoad struct {

@@ -24,7 +24,7 @@ type CachedNamespace struct {
 	ItemBytes        int64
 	SmallBytes       int64   // bytes of the items that are too small for chunks
 	DeclarationsHash uint64  // the same for namespaces whose declarations are probably equal
-	Content          uint64  // identifies the current content among all contents of all namespaces
+	Content          uint64  // changes with the items, and is unique among all namespaces
 	LastUpdate       *Update // leads from the previous content to this one; nil if unknown
 	LastUse          uint64  // for an executor that numbers its attempts; 0 before the first one
 	// OnRemove is for an executor that keeps something for the namespace. The tracker calls it
@@ -41,7 +41,7 @@ type CachedNamespace struct {
 	loadedBytes    int64 // likewise for Tracker.LoadedBytes
 	recent         *list.Element
 	workingCopy    *workingCopy // nil unless a store interval has changed the namespace, see workingcopy.go
-	fastPathLeader *member      // nil unless the working copy is on the fast path, see fastpath.go
+	fastPathMember *member      // nil unless the working copy is on the fast path, see fastpath.go
 
 	// See workingcopy_memory.go.
 	member             *list.Element // in workingCopyMemory.members, or nil
@@ -55,7 +55,7 @@ type CachedNamespace struct {
 	blockedBy *Attempt   // attempt that has failed or removes the namespace; the others wait for the leader's answer
 	waitsIn   *slotQueue // nil unless it waits for a slot
 	queuedAt  time.Time  // time when it entered the slot queue
-	lent      bool       // reads have the turn, see readturns.go
+	lent      bool       // reads use the process of the calls, so no call can start
 }
 
 // ItemDelta contains the changed and the deleted items of a namespace. Delete is sorted.
@@ -236,6 +236,8 @@ func (ns *CachedNamespace) countItem(k string, v []byte, sign int) {
 	if size < chunk.LargeBytes {
 		ns.SmallBytes += int64(sign * (len(k) + len(v)))
 	}
+	// The keys of headers begin with "h/", and those of variables with "v/". Of a variable, only
+	// the name counts.
 	if strings.HasPrefix(k, "h/") {
 		return
 	}
@@ -247,8 +249,8 @@ func (ns *CachedNamespace) countItem(k string, v []byte, sign int) {
 	ns.DeclarationsHash += uint64(sign) * h.Sum64()
 }
 
-// returnUndone returns an attempt that was undone with an earlier one, and whose report the leader
-// lacks. The leader still waits for it if the earlier report was committed.
+// returnUndone gives back an attempt that was undone together with an earlier one, and whose report
+// was never sent. The leader still waits for the attempt if the earlier report was committed.
 func (t *Tracker) returnUndone(a *Attempt) {
 	t.Return(a)
 	t.out.Forgot(a.Namespace.Name)
@@ -311,8 +313,8 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	if t.namespaces[ns.Name] != ns {
 		return
 	}
-	if ns.fastPathLeader != nil {
-		t.loseMember(ns.fastPathLeader, "namespace "+ns.Name+" has left the worker")
+	if ns.fastPathMember != nil {
+		t.loseMember(ns.fastPathMember, "namespace "+ns.Name+" has left the worker")
 	}
 	delete(t.namespaces, ns.Name)
 	t.recent.Remove(ns.recent)
@@ -378,9 +380,9 @@ func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
 	return bytes
 }
 
-// Evict fits the namespaces into a cache of so many bytes. It first sheds chunks, and then removes
-// the least recently used namespaces without attempts. Open working copies stay, see
-// workingcopy_memory.go.
+// Evict fits the namespaces into a cache of so many bytes. It first frees the chunks that the farm
+// has too, and then removes the least recently used namespaces without attempts. Open working
+// copies stay, see workingcopy_memory.go.
 func (t *Tracker) Evict(cacheBytes int64) {
 	t.workingCopies.cacheBytes = cacheBytes
 	t.relieve()
@@ -400,6 +402,7 @@ func (t *Tracker) MakeRoom(cacheBytes int64) {
 	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; {
 		ns := e.Value.(*CachedNamespace)
 		e = e.Prev()
+		// Removing a namespace whose chunks are mostly freed would gain little.
 		if isShed := ns.countedBytes < ns.ItemBytes/2; !isShed {
 			t.evictIfUnused(ns)
 		}

@@ -89,6 +89,8 @@ func (t *Tracker) pushNew(q *slotQueue, c candidate) {
 	q.push(c, false)
 }
 
+// next removes and returns the next attempt of a queue that can start, or nil. It drops outdated
+// candidates.
 func (t *Tracker) next(q *slotQueue) *Attempt {
 	for {
 		c, ok := q.pop()
@@ -136,7 +138,7 @@ func (t *Tracker) Start(a *Attempt, e Execution, now time.Time) {
 		ns.running = a
 		a.Base = ns.Version
 	}
-	if m := callerOf(a); m != nil {
+	if m := memberOfCall(a); m != nil {
 		t.showCall(m)
 		return
 	}
@@ -153,13 +155,14 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 		ns.queuedAt = now
 	}
 	t.Requeue(a)
-	t.followCancellation(callerOf(a))
+	t.followCancellation(memberOfCall(a))
 }
 
 // ReturnWaiting returns the attempts that have waited for an ordinary slot since before a time. The
 // zero time means all. All attempts of a namespace are returned together, because they cannot run
 // elsewhere while earlier ones are here. A large namespace also waits for the time that its move
-// would take. A working copy cannot move, so it waits for any time, also during a drain.
+// would take. A working copy cannot move, so its attempts wait without a limit, also during a
+// drain.
 func (t *Tracker) ReturnWaiting(before time.Time) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
 	t.returnLateInLanes(before)
@@ -178,8 +181,8 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 	}
 }
 
-// returnLate is the part of ReturnWaiting for the candidates of one queue. The given number of them
-// also wait for laneWait.
+// returnLate is the part of ReturnWaiting for the candidates of one queue. The first few
+// candidates, as many as owed, get laneWait as extra time.
 func (t *Tracker) returnLate(q *slotQueue, before time.Time, owed int) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
 	nextWait := func() time.Duration {

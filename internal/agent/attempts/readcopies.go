@@ -25,12 +25,13 @@ type readCopy struct {
 	used    time.Time
 	changed time.Time // arrival of its version
 
-	// leeways has the methods whose last read was ended for other reads, see readsabandoned.go.
+	// leeways has the methods whose last read was abandoned by its caller, and then stopped in
+	// favour of other reads. The value is the time that the next such read may run on.
 	leeways map[string]time.Duration
 }
 
-// updateCopy applies the load of a read. It returns nil if the worker lacks the version on which
-// the read builds.
+// updateCopy applies the items that the leader has sent with a read to the copy of its namespace.
+// It returns nil if the worker lacks the version on which the read builds.
 func (t *Tracker) updateCopy(in *api.Assign) *readCopy {
 	r := &t.reads
 	c := r.copies[in.Namespace]
@@ -70,7 +71,8 @@ func (t *Tracker) updateCopy(in *api.Assign) *readCopy {
 	return c
 }
 
-// borrow takes the missing variables that the worker already has. Their chunks never change.
+// borrow takes missing variables from another version that the worker has, if their chunks are
+// equal. Their chunks never change.
 func (c *readCopy) borrow(large map[string]*LargeItem) {
 	for key, m := range c.missing { // the order does not matter
 		if x := large[key]; x != nil && slices.Equal(x.manifest.Chunks, m.Chunks) {

@@ -13,15 +13,15 @@ import (
 type reads struct {
 	byNumber map[uint64]*Attempt
 	running  []*Attempt  // in the order of their starts, including the abandoned ones
-	lines    []*readLine // the next one to get a slot comes first
-	turns    []*readCopy // copies that have the turn
+	lines    []*readLine // one for each deployment; the next one to get a slot comes first
+	turns    []*readCopy // copies whose reads hold back the calls of their object, see readTurn
 	held     int         // reports since the last one that could not wait
 
 	abandoned []*Attempt  // the running reads for which nobody waits, in the order in which their callers left
 	spare     int         // those of them in spare slots
 	refused   []*readCopy // whose reads lacked resources in the last call of StartReads
 
-	losesPatience bool // a wait for a turn can end without a further event
+	hasTimedWait bool // a wait for a turn can end without a further event
 
 	copies  map[string]*readCopy
 	recent  list.List // of *readCopy, the most recently used one first
@@ -63,8 +63,8 @@ func (t *Tracker) returnRead(a *Attempt, cause string) {
 	t.out.Report(&api.Complete{Read: a.Assign.Read, Ending: api.Ending_DISTURBED, Cause: cause})
 }
 
-// startRead starts the first read of a copy if it can, and returns it or nil. lender is as in
-// Attempt.
+// startRead starts the first read of a copy if it can, and returns it or nil. The argument lender
+// becomes Attempt.Lender.
 func (t *Tracker) startRead(c *readCopy, lender *CachedNamespace, start func(*Attempt) Execution) *Attempt {
 	if len(c.waiting) == 0 || len(c.missing) > 0 {
 		return nil

@@ -14,8 +14,8 @@ import (
 // is over. It may be filling a cache, without which the next caller would leave too. So it runs on
 // until other work needs something that it holds, and at most for the timeout of its assignment.
 //
-// Nobody can tell such a read from one that never returns. Two rules let the first kind finish in
-// spite of callers that keep coming back, and keep the second kind from starving them:
+// Nobody can tell such a read from one that never returns. Two rules let a slow read finish
+// although its callers keep coming back, and keep an endless read from starving other reads:
 //
 //   - One abandoned read of each object can move to a spare slot, where it delays no other read.
 //     The other abandoned reads end when a read lacks a slot.
@@ -29,7 +29,8 @@ import (
 // second caller ends the first read. The third one waits for the second read, which has six
 // seconds, and then gets its answer.
 
-// leastLeeway keeps the first leeways from being useless.
+// leastLeeway is the shortest leeway. Twice the time of a read that was ended early would be
+// useless.
 const leastLeeway = time.Second
 
 // abandonment is the part of an Attempt that only an abandoned read has.
@@ -108,7 +109,8 @@ func (r *reads) setSpare(a *Attempt, isSpare bool) {
 	a.readOf.spare += n
 }
 
-// hasTurnOfLarge reports whether the calls and reads of an object wait for the end of a read.
+// hasTurnOfLarge reports whether the read is the running one of a large object. All other calls and
+// reads of that object then wait for its end.
 func (a *Attempt) hasTurnOfLarge() bool { return a.readOf.current == a && a.readOf.isLarge() }
 
 func (t *Tracker) delaysCall(a *Attempt) bool {

@@ -15,7 +15,8 @@ import (
 const (
 	// minReadSlots lets even a worker with one slot answer quick reads beside a slow one.
 	minReadSlots = 4
-	// overflowFactor multiplies the slots for reads to give the limit for all deployments together.
+	// All deployments together can run overflowFactor times as many reads as there are slots for
+	// reads.
 	overflowFactor = 4
 )
 
@@ -24,7 +25,7 @@ const (
 // processors, and their objects would keep moving between the processes.
 const SlowRead = 10 * time.Millisecond
 
-// readLine has the reads of one deployment.
+// readLine is the queue of the reads of one deployment.
 type readLine struct {
 	deployment string
 	copies     []*readCopy // that wait for a slot; each returns to the end after one read
@@ -92,7 +93,7 @@ func (t *Tracker) StartReads(now time.Time, start func(*Attempt) Execution) (aga
 
 func (t *Tracker) startWaitingReads(start func(*Attempt) Execution) (again bool) {
 	r := &t.reads
-	r.losesPatience, r.refused = false, nil
+	r.hasTimedWait, r.refused = false, nil
 	r.turns = slices.DeleteFunc(r.turns, func(c *readCopy) bool { return !t.useTurn(c, start) })
 	r.lines = slices.DeleteFunc(r.lines, (*readLine).isUnused)
 	for passed := 0; passed < len(r.lines); passed++ {
@@ -107,7 +108,7 @@ func (t *Tracker) startWaitingReads(start func(*Attempt) Execution) (again bool)
 			passed = -1
 		}
 	}
-	return r.losesPatience
+	return r.hasTimedWait
 }
 
 // startInLine starts a read of the first copy in a line that can run one, and reports whether there

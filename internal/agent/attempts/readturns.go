@@ -8,10 +8,11 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// Reads on fields of their own would decode each new version of an object, and double its memory.
-// So unless the object is tiny, its reads use the decoded fields of the calls, one at a time. While
-// they have the turn, no call starts. They begin when the leader has answered all reports, because
-// the process then has the committed fields.
+// If the reads of an object had their own decoded copy of its fields, they would decode each new
+// version, and double the object's memory. So unless the object is tiny, its reads use the decoded
+// fields of the calls, one at a time. While the reads have the turn, no call starts. The reads
+// begin when the leader has answered all reports, because the process then has the committed
+// fields.
 //
 // Neither side can starve the other. A turn covers only the reads that wait at its beginning, and
 // starts none after turnTime. The next turn waits until the first waiting call has started. For
@@ -29,8 +30,8 @@ const (
 	turnTime = 100 * time.Millisecond
 	// decodingPerByte is the time for the slow kinds of values, such as maps of pointers.
 	decodingPerByte = 100 * time.Nanosecond
-	// apartFactor multiplies the patience to give the time for which reads run apart. It limits the
-	// share of the time that a slow method makes the others lose.
+	// Reads run apart for apartFactor times the patience. That limits the share of their time that
+	// the others lose by waiting for a slow method.
 	apartFactor = 30
 )
 
@@ -69,14 +70,14 @@ func (t *Tracker) takesTurns(c *readCopy) bool {
 	return !isCrowded || t.now.Sub(c.changed) < apartFactor*c.patience()
 }
 
-// keepsWaiting reports whether a wait between the reads and calls of a copy, which has begun at the
-// given time, goes on. Otherwise the reads run apart.
+// keepsWaiting reports whether the reads and calls of a copy should go on waiting for each other,
+// in a wait that has begun at the given time. If not, it lets the reads run apart.
 func (t *Tracker) keepsWaiting(c *readCopy, since time.Time) bool {
 	if c.isLarge() {
 		return true
 	}
 	if t.now.Sub(since) < c.patience() {
-		t.reads.losesPatience = true
+		t.reads.hasTimedWait = true
 		return true
 	}
 	c.stalled, c.apartUntil = time.Time{}, t.now.Add(apartFactor*c.patience())

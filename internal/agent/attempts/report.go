@@ -35,7 +35,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 		// If a handler ends the process, the leader blames the first attempts without a report.
 		a.urgent = r.Ending != api.Ending_SUCCESS || r.Removes || a.Work.GetHandler() != ""
 		a.Assign, a.Work, a.JobSpec = nil, nil, nil
-		t.endCalls(a)
+		t.endCheckpointCalls(a)
 	}
 	if ns != nil {
 		ns.running = nil
@@ -121,9 +121,9 @@ func (t *Tracker) sendUnsettled(ns *CachedNamespace) {
 // So reports wait for each other while more attempts are ahead. These keep the worker busy until
 // the leader answers.
 //
-// A step ends only with its last task, so its early reports merely ask for more work. If the last
-// ones have brought none, the others wait for the end of the queue. 100 cells then need two
-// messages instead of seven.
+// A step ends only with its last task, so sending its early reports only serves to get more work.
+// If no work has arrived since the last sent report, the further reports wait until the queue is
+// empty. 100 cells then need two messages instead of seven.
 func (t *Tracker) send(a *Attempt) bool {
 	r := &a.report
 	backlog := minBacklog + t.held

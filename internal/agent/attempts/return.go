@@ -1,7 +1,7 @@
 package attempts
 
-// Decline returns an attempt from Next. The later attempts of its namespace build on it, so they
-// follow.
+// Decline gives an attempt from Next back to the leader. The later attempts of its namespace build
+// on it, so they go back too.
 func (t *Tracker) Decline(a *Attempt) {
 	if ns := a.Namespace; ns != nil {
 		t.returnQueue(ns)
@@ -10,7 +10,7 @@ func (t *Tracker) Decline(a *Attempt) {
 	t.Return(a)
 }
 
-// ReturnUnfinished returns the attempts whose reports still wait for an upload. It also discards
+// ReturnUnfinished gives back the attempts whose reports still wait for an upload. It also discards
 // and returns the running attempts for which endsAtOnce is true.
 func (t *Tracker) ReturnUnfinished(endsAtOnce func(*Attempt) bool) {
 	for _, a := range t.attemptsAndCalls() {

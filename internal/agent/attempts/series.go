@@ -6,10 +6,11 @@ import (
 	"farm/internal/api"
 )
 
-// The transactions of a series use the same namespaces. The leader sends these only with the first
-// one, and each later one names its predecessor. It waits until that has ended here, and starts
-// with the namespaces as the report of the predecessor leaves them. Nothing needs to be undone: the
-// leader voids the later transactions if it does not accept a report as it is.
+// A series is a chain of transactions in the same namespaces, which the leader assigns in advance.
+// The leader sends the namespaces only with the first transaction, and each later one names its
+// predecessor. Such a follower waits until its predecessor has ended here, and starts with the
+// namespaces as the report of the predecessor leaves them. Nothing needs to be undone: the leader
+// voids the later transactions if it does not accept a report as it is.
 
 // maxSeriesBytes limits the small items that a transaction passes on. Beyond it the next
 // transaction goes back to the leader, which has its own limit for them.
@@ -26,8 +27,8 @@ func (a *Attempt) receiveShared(shared *api.Shared) {
 	}
 }
 
-// follow lets a transaction wait for its predecessor. It returns the transaction if that is
-// impossible.
+// follow lets a transaction wait for its predecessor. If that is impossible, it gives the
+// transaction back to the leader.
 func (t *Tracker) follow(a, before *Attempt) {
 	if before == nil || before.pinned || a.pinned {
 		t.Return(a)
@@ -39,7 +40,7 @@ func (t *Tracker) follow(a, before *Attempt) {
 	}
 }
 
-// takeFollower returns the transaction that waits for a, or nil, and ends its wait.
+// takeFollower returns the transaction that waits for this attempt, or nil, and ends its wait.
 func (a *Attempt) takeFollower() *Attempt {
 	next := a.follower
 	a.follower = nil

@@ -40,27 +40,27 @@ type Tracker struct {
 	Limits             WorkingCopyLimits
 	Booked             BookedUse // as last measured
 
-	out         Outbox
-	slots       int
-	now         time.Time // time of the current step
-	attempts    map[Key]*Attempt
-	nameBytes   int
-	position    uint64 // position of the last arrival or report
-	lanes       lanes  // for the ordinary slots
-	pools       []*Pool
-	held        int  // reports since the last one that could not wait
-	hasNewWork  bool // an attempt has arrived since then
-	jobSpecs    jobSpecCache
-	groups      groupSlots
-	uploads     [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
-	namespaces  map[string]*CachedNamespace
-	recent      list.List // of *Namespace, the most recently used one first
-	fetches     []*CachedNamespace
-	lastContent uint64
-	calls       []*CheckpointCall // in the order of their numbers
-	lastCall    uint64            // number of the newest one
-	reads       reads
-	fastPaths   fastPaths
+	out                Outbox
+	slots              int
+	now                time.Time // time of the current step
+	attempts           map[Key]*Attempt
+	nameBytes          int
+	position           uint64 // position of the last arrival or report
+	lanes              lanes  // for the ordinary slots
+	pools              []*Pool
+	held               int  // reports since the last one that could not wait
+	hasNewWork         bool // an attempt has arrived since then
+	jobSpecs           jobSpecCache
+	groups             groupSlots
+	uploads            [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
+	namespaces         map[string]*CachedNamespace
+	recent             list.List // of *CachedNamespace, the most recently used one first
+	fetches            []*CachedNamespace
+	lastContent        uint64
+	checkpointCalls    []*CheckpointCall // in the order of their numbers
+	lastCheckpointCall uint64            // number of the newest one
+	reads              reads
+	fastPaths          fastPaths
 
 	workingCopies workingCopyMemory
 	rounds        map[string]*roundSize // of loops with store intervals, by their first namespaces
@@ -103,7 +103,7 @@ func (t *Tracker) Resume() {
 			t.out.Started(a.Ref())
 		}
 	}
-	for _, c := range t.calls {
+	for _, c := range t.checkpointCalls {
 		t.out.Checkpoint(c.Request)
 	}
 }
@@ -167,7 +167,7 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 	case *api.Instruction_Missing:
 		t.repeatReport(t.attempts[keyOf(do.Missing)])
 	case *api.Instruction_Checkpoint:
-		t.answerCall(do.Checkpoint)
+		t.answerCheckpoint(do.Checkpoint)
 	case *api.Instruction_DroppedDraft:
 		t.dropWorkingCopy(do.DroppedDraft)
 	case *api.Instruction_Forget:
@@ -327,7 +327,8 @@ func (t *Tracker) stop(a *Attempt) {
 	}
 }
 
-// Return gives an attempt back to the leader. The return of a call loses its fast-path run.
+// Return gives an attempt back to the leader. The leader does not know a call of the fast path, so
+// returning such a call loses its run instead.
 func (t *Tracker) Return(a *Attempt) {
 	t.remove(a)
 	if a.OnFastPath {
@@ -354,7 +355,7 @@ func (t *Tracker) remove(a *Attempt) {
 	if a.storeBytes > 0 {
 		t.endStore(a)
 	}
-	t.endCalls(a)
+	t.endCheckpointCalls(a)
 	a.report.release()
 	a.report.Changes = ItemDelta{}
 	if t.attempts[a.Key] == a {

@@ -11,7 +11,8 @@ import (
 // together.
 const SmallUploadBytes = 16 << 20
 
-// Lane is a line of uploads. Small uploads have their own, so that they never wait for a large one.
+// Lane is a queue of uploads. Small uploads have their own, so that they never wait for a large
+// one.
 type Lane int
 
 // Lanes of uploads.
@@ -116,8 +117,8 @@ func (t *Tracker) CountUploads() (n int) {
 	return n
 }
 
-// UploadFailed returns an attempt whose task is being cancelled. Its upload could otherwise keep
-// the task running for as long as the farm has no room.
+// UploadFailed gives the attempt back to the leader if its task is being cancelled. Its upload
+// could otherwise keep the task running for as long as the farm has no room.
 func (t *Tracker) UploadFailed(a *Attempt) {
 	if a.stopped && a.State == Reported && !a.sent {
 		t.void(a)

@@ -51,10 +51,12 @@ func (r WorkingCopyRef) IsDropped() bool { return r.workingCopy != nil && r.work
 // storeIntervalPlace is the place of an attempt in a store interval, as in api.StepPlace. It is
 // zero outside.
 type storeIntervalPlace struct {
+	// workingCopy is the number of tasks that have succeeded in the working copy before the
+	// attempt.
 	storeInterval, workingCopy uint64
 	stores                     bool
 	mayRemove                  bool   // the working copy goes on after a removal of its namespace
-	opens, reports             uint64 // numbers of fast-path runs
+	opens, reports             uint64 // number of the run on the fast path that the attempt opens or reports, or 0
 }
 
 func storeIntervalPlaceOf(in *api.Assign) storeIntervalPlace {
@@ -89,8 +91,9 @@ func (a *Attempt) MustCheckCode() bool {
 // can accept that.
 func (a *Attempt) KeepsCheckpoints() bool { return a.Assign.GetStep().GetHasDefaultInterval() }
 
-// isUndraftable returns api.Complete.Undraftable for an attempt that ends. In a store interval, a
-// checkpoint matters only if the attempt fails.
+// isUndraftable reports whether an attempt that ends has shown that its loop must store each round,
+// and so cannot use store intervals. In a store interval, a checkpoint matters only if the attempt
+// fails.
 func (a *Attempt) isUndraftable(ending api.Ending) bool {
 	hasSaved := a.saves || a.saved != nil
 	if !a.InStoreInterval() {
@@ -131,7 +134,7 @@ func (ns *CachedNamespace) hasOpenWorkingCopy() bool {
 // hasUnreportedRounds is like hasOpenWorkingCopy, and includes a failure on the fast path that no
 // task has reported yet.
 func (ns *CachedNamespace) hasUnreportedRounds() bool {
-	return ns.hasOpenWorkingCopy() || ns.fastPathLeader != nil
+	return ns.hasOpenWorkingCopy() || ns.fastPathMember != nil
 }
 
 // loseWorkingCopy records why the working copy of a namespace cannot continue, if there is a
@@ -146,8 +149,8 @@ func (ns *CachedNamespace) loseWorkingCopy(cause string) {
 // whether the namespace is still in memory.
 //
 // The leader gives all members new epochs when it drops a store interval. So a later task in the
-// same epoch proves that a store is committed. In any other epoch, the version of the copy may
-// stand for other content, and not even a delta can build on it.
+// same epoch proves that a store is committed. In any other epoch, the version of the cached
+// namespace may stand for other content, and not even a delta can build on it.
 func (t *Tracker) leaveWorkingCopy(ns *CachedNamespace, a *Attempt) bool {
 	sameEpoch := ns.Epoch == a.Assign.Epoch
 	switch {
@@ -182,8 +185,8 @@ func (t *Tracker) admit(a *Attempt) bool {
 	if a.reports != 0 {
 		return t.admitReport(a)
 	}
-	if ns.fastPathLeader != nil && !a.OnFastPath {
-		t.meetFastPath(ns.fastPathLeader)
+	if ns.fastPathMember != nil && !a.OnFastPath {
+		t.meetFastPath(ns.fastPathMember)
 	}
 	switch cause := t.whyLost(a); {
 	case cause != "":

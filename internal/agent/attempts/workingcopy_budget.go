@@ -10,7 +10,7 @@ func (ns *CachedNamespace) LoadedBytes() int64 { return ns.loadedBytes }
 // namespace.
 func (ns *CachedNamespace) ChangedBytes() int64 { return ns.changedBytes }
 
-// absentBytes returns the bytes that the large items lack.
+// absentBytes returns the size of the large variables that the worker has not downloaded.
 func (ns *CachedNamespace) absentBytes() (bytes int64) {
 	for _, x := range ns.Large {
 		if x.Chunks() == nil {
@@ -20,13 +20,14 @@ func (ns *CachedNamespace) absentBytes() (bytes int64) {
 	return bytes
 }
 
-// Recount follows the download of large variables.
+// Recount updates the counted memory of a namespace after a download of large variables.
 func (t *Tracker) Recount(ns *CachedNamespace) { t.updateMemory(ns) }
 
 // IsApart reports whether the worker's own process has memory apart from the offer, see AllowLoan.
 func (l *WorkingCopyLimits) IsApart() bool { return l.isApart }
 
-// TakenFromOffer returns the part of the offer that the namespaces in the worker's own process use.
+// TakenFromOffer returns the part of the worker's --memory that the namespaces in the worker's own
+// process use.
 func (t *Tracker) TakenFromOffer() int64 {
 	if t.Limits.isApart {
 		return t.Loan()
@@ -42,7 +43,8 @@ func (t *Tracker) PinnedShare() int64 {
 	return t.workingCopies.pinned
 }
 
-// Shed tries to free so many bytes that the processes of loops have too.
+// Shed tries to free the given number of bytes by dropping chunks of the namespaces in loops. It
+// drops only chunks that the farm has too.
 func (t *Tracker) Shed(bytes int64) {
 	limit := t.LoadedBytes - bytes
 	for e := t.workingCopies.members.Back(); e != nil && t.LoadedBytes > limit; e = e.Prev() {
@@ -57,8 +59,9 @@ func (t *Tracker) ShedRunning(a *Attempt) {
 	}
 }
 
-// Shrink tries to free so many bytes, beginning with the namespace that was unused for the longest
-// time. A namespace with large variables only loses their chunks, so its process stays valid.
+// Shrink tries to free the given number of bytes, beginning with the namespace that was unused for
+// the longest time. A namespace with large variables only loses their chunks, so its process stays
+// valid.
 func (t *Tracker) Shrink(bytes int64) {
 	limit := t.LoadedBytes - bytes
 	for e := t.recent.Back(); e != nil && t.LoadedBytes > limit; {

@@ -1,10 +1,10 @@
 package attempts
 
-// A stateful process encodes nothing until the store, so only its memory shows that its variables
-// grow. But a process cannot tell growth from garbage without a collection, and that takes time. So
-// the tracker assumes the worst: all memory that a process has not measured could be new variables.
-// If these would not fit, each process collects its garbage after its next task, and measures
-// itself exactly.
+// A stateful process holds the changes of a working copy, and encodes nothing until the store, so
+// only its memory shows that its variables grow. But a process cannot tell growth from garbage
+// without a collection, and that takes time. So the tracker assumes the worst: all memory that a
+// process has not measured could be new variables. If these would not fit, each process collects
+// its garbage after its next task, and measures itself exactly.
 //
 // For example, a worker with 1,000 MiB permits 450 MiB of variables, and a loop has 400 MiB. Its
 // stateful processes collect once they have 50 MiB more than they have measured. Garbage then goes
@@ -30,7 +30,7 @@ func (t *Tracker) MustCollect(a *Attempt) bool {
 	return a.StatefulProcess() == nil || (t.Limits.Offered > 0 && mayExceed)
 }
 
-// record follows the report of a task whose process has kept its changes.
+// record takes the measurements from the report of a task whose process has kept its changes.
 func (m *statefulProcessMemory) record(r *Report, isNewStatefulProcess bool) {
 	m.held, m.resident, m.fresh = r.Held, r.Resident, max(r.Fresh, m.fresh)
 	if isNewStatefulProcess {
@@ -57,7 +57,8 @@ func (ns *CachedNamespace) splitHeld() (old, added int64) {
 }
 
 // changingBytes estimates the variables that the store of an open working copy will encode. New
-// ones count half as much again, because the worker holds them both in a patch and in chunks.
+// variables count one and a half times, because the worker holds them both in a patch and in
+// chunks.
 func (ns *CachedNamespace) changingBytes() int64 {
 	if !ns.hasOpenWorkingCopy() {
 		return 0

@@ -7,8 +7,8 @@ import (
 )
 
 // A working copy never expires, because it may wait for days for the slowest member of its group.
-// The leader tells the home worker when it drops a store interval, but that instruction is lost if
-// the stream breaks. So the worker asks about each working copy that has had no task for a while.
+// The leader tells the worker when it drops a store interval, but that instruction is lost if the
+// stream breaks. So the worker asks about each working copy that has had no task for a while.
 //
 // Nobody tells a worker about the end of a loop either. So a namespace that gets no task after its
 // store becomes an ordinary part of the cache again, and its process gives way like any other.
@@ -72,8 +72,8 @@ func (t *Tracker) releaseIdleMembers(now time.Time) {
 
 func (ns *CachedNamespace) hasIdleWorkingCopy() bool { return ns.hasUnreportedRounds() && !ns.inUse() }
 
-// dropWorkingCopy follows the leader's answer. The store interval may have been stored since the
-// question.
+// dropWorkingCopy forgets a working copy that the leader has dropped, if it is still idle. The
+// store interval may have been stored since the question.
 func (t *Tracker) dropWorkingCopy(name *api.DraftName) {
 	ns := t.namespaces[name.GetNamespace()]
 	if ns != nil && ns.hasIdleWorkingCopy() && ns.workingCopy.storeInterval == name.GetStretch() {

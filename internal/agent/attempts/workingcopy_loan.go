@@ -1,9 +1,10 @@
 package attempts
 
-// A worker cannot give a process to each of 1,000 small namespaces, so their working copies are
-// pinned in its own process. --own-memory can be too small for them, while the memory that the
-// worker offers to tasks is unused. So the process borrows from that offer. All variables count
-// against the offer anyway, wherever they are.
+// A worker cannot give a process to each of 1,000 small namespaces, so it keeps their working
+// copies in its own process. These bytes are pinned: nothing can evict them before the store.
+// --own-memory can be too small for them, while the memory that the worker offers to tasks is
+// unused. So the process borrows from that offer. All variables count against the offer anyway,
+// wherever they are.
 //
 // For example, a node with --own-memory 1GiB has 341 MiB for pinned bytes. For 800 MiB of them, it
 // borrows about 480 MiB, and half as much again for garbage. It returns that after the store.
@@ -12,9 +13,9 @@ package attempts
 const loanStep = 16 << 20
 
 // AllowLoan lets the worker's own process borrow from the memory that the worker offers to tasks.
-// Call it only if the process has a memory limit of its own, apart from that offer. most is the
-// greatest number of pinned bytes that the system permits. setting names the source of that limit
-// for messages.
+// Call it only if the process has a memory limit of its own, apart from that offer. The argument
+// most is the greatest number of pinned bytes that the system permits, and setting names the source
+// of that limit for messages.
 func (l *WorkingCopyLimits) AllowLoan(most int64, setting string) {
 	l.isApart = true
 	if offered := l.Offered * workingCopyPercent / 100; offered <= most {

@@ -26,7 +26,8 @@ import (
 // resort, see relieve.
 
 const (
-	// workingCopyPercent leaves a tenth of the offer for garbage and for the processes themselves.
+	// workingCopyPercent is the share of the offer that variables may take. Their two copies then
+	// leave a tenth of the offer for garbage and for the processes themselves.
 	workingCopyPercent = 45
 	// LargeWorkingCopyBytes is the size from which a namespace takes more memory than its process
 	// does. Executors have further places for the processes of such working copies.
@@ -135,7 +136,8 @@ func (ns *CachedNamespace) IsLargeWorkingCopy() bool {
 	return ns != nil && ns.ItemBytes >= LargeWorkingCopyBytes
 }
 
-// recordInStoreIntervals follows the attempt whose turn it is in a namespace.
+// recordInStoreIntervals adds the attempt's namespace to workingCopyMemory.members, or removes it,
+// depending on whether the attempt is in a store interval.
 func (t *Tracker) recordInStoreIntervals(a *Attempt) {
 	switch ns := a.Namespace; {
 	case ns.inStoreIntervals() && a.InStoreInterval():

@@ -38,8 +38,8 @@ func (s *roundSize) add(round uint64, ns *CachedNamespace) int64 {
 	return max(s.bytes, s.earlierBytes)
 }
 
-// nameShortage completes the report of a task whose loop has store intervals. The namespace has its
-// changes.
+// nameShortage adds a lack of memory, if there is one, to the report of a task whose loop has store
+// intervals. The caller has already applied the task's changes to the namespace.
 func (t *Tracker) nameShortage(a *Attempt, place *api.StepPlace) {
 	switch c, ns := a.report.Complete, a.Namespace; {
 	case c.Ending == api.Ending_DRAFT_LOST && a.InStoreInterval() && a.storeInterval == t.workingCopies.lostStoreInterval:

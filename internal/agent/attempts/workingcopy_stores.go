@@ -21,13 +21,14 @@ func (t *Tracker) mayEncode(a *Attempt) bool {
 // mayRunOrdinary reports whether an attempt outside a store interval can start. It limits only
 // loops with store intervals, in namespaces of which the cache cannot hold two.
 //
-// The process has the old variables of all these tasks. To receive the changes of one task, it
-// needs twice their size as free memory. Its whole memory is twice WorkingCopyLimits.Own.
+// The worker's own process has the old variables of all these tasks. To receive the changes of one
+// task, it needs twice their size as free memory. Its whole memory is twice WorkingCopyLimits.Own.
 func (t *Tracker) mayRunOrdinary(a *Attempt) bool {
 	d, own, bytes := &t.workingCopies, t.Limits.Own, a.Namespace.ItemBytes
 	if !a.mayRepeat || own == 0 || bytes <= max(d.cacheBytes/2, LargeWorkingCopyBytes) {
 		return true
 	}
+	// 1/otherUsesPart of the memory stays free for other uses.
 	const otherUsesPart = 16
 	needed := d.storeBytes + bytes + 2*max(d.storeBytes, bytes)
 	// An attempt that still waits in the same namespace is behind this one, so it cannot end first.

@@ -46,7 +46,7 @@ func (b *backoff) next(now time.Time) time.Duration {
 	}
 	b.served = time.Time{}
 	b.failures++
-	if b.failures == 1 { // a single broken stream must return within its grace
+	if b.failures == 1 { // after a single broken stream, the leader waits only briefly for the worker
 		return jitter(dialDelayMin)
 	}
 	factor := Slowness(b.beat)

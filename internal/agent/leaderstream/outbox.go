@@ -88,7 +88,7 @@ func (o *Outbox) reset() {
 	}
 }
 
-// Add lets put add something to the next message, if a stream is open.
+// Add calls the given function to add something to the next message, if a stream is open.
 func (o *Outbox) Add(put func(m *api.FromWorker)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -98,7 +98,8 @@ func (o *Outbox) Add(put func(m *api.FromWorker)) {
 	}
 }
 
-// Use adds the use of the worker to the next message, without causing one.
+// Use adds the worker's use of processors and memory to the next message. It does not cause a
+// message.
 func (o *Outbox) Use(u *api.Use) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

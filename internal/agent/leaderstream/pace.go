@@ -1,7 +1,7 @@
 package leaderstream
 
-// This file decides how much the signs of life slow down in a farm with many workers. The leader
-// then receives about as many heartbeats from a thousand idle workers as from a few hundred.
+// This file decides how much heartbeats slow down in a farm with many workers. The leader then
+// receives about as many heartbeats from a thousand idle workers as from a few hundred.
 
 const (
 	// FewWorkers is the greatest number of workers that have the usual heartbeats and leases.

@@ -57,9 +57,9 @@ type hint struct {
 // NewDialer returns a dialer that knows no relay yet.
 func NewDialer(cfg Config) *Dialer { return &Dialer{cfg: cfg, reached: map[string]time.Time{}} }
 
-// Named records that the node at via does not lead, and has named the leader's address. This
-// permits one attempt to relay. Both addresses are equal if a port with the leader's address is
-// forwarded to another node.
+// Named records that the node at the address via does not lead, and has named the leader's address.
+// This permits one attempt to relay. Both addresses are equal if a port with the leader's address
+// is forwarded to another node.
 func (d *Dialer) Named(via, leader string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -149,7 +149,8 @@ func (d *Dialer) dialDirectly(ctx context.Context, addr string) (net.Conn, error
 	return conn, err
 }
 
-// takeDetour returns the node that can relay to an address which misleads, or "".
+// takeDetour returns the node that can relay to the leader, if something other than the leader
+// answers at the given address. Otherwise it returns "".
 func (d *Dialer) takeDetour(addr string) (via string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

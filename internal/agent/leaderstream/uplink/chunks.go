@@ -20,7 +20,7 @@ func (l *Link) Put(ctx context.Context, worker string, chunks []chunk.Chunk) err
 	return transfer.Upload(l.outgoing(ctx, r.cluster), api.NewPartsClient(r), worker, chunks)
 }
 
-// Get calls have for each of the chunks that the farm has and gives to this worker.
+// Get calls the callback for each of the chunks that the farm has and gives to this worker.
 func (l *Link) Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	r := l.leader.Load()
 	if r == nil {

@@ -54,17 +54,18 @@ type search struct {
 	*Link
 	ctx     context.Context
 	cluster string // empty until the worker has found its first leader
-	named   string // ID of the farm whose node has first named other addresses
+	named   string // ID of the farm in the first answer, to which the named addresses belong
 	answers chan answer
 	asked   map[string]bool
 	waiting []string  // addresses that have not been asked, in order
 	tooOld  time.Time // when a node first reported too low a level
 
+	// successor notices if only another farm answers at the addresses in Config.Join.
 	successor credential.Successor
 }
 
-// findLeader returns a connection to the leader. It fails only if ctx ends, or with an error for
-// Refusal.
+// findLeader returns a connection to the leader. It fails only if ctx ends, or if the farm refuses
+// the worker, see Refusal.
 func (l *Link) findLeader(ctx context.Context) (*route, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -157,7 +158,7 @@ func (l *Link) recordGuide(addr, leader string) {
 	l.guide = addr
 }
 
-// follow asks the leader that the node at from has named, and records the other members.
+// follow asks the leader that a node has named, and records the other members.
 func (s *search) follow(from string, at *api.Location) {
 	s.named = cmp.Or(s.named, at.Cluster)
 	if at.Leader != "" && !at.Leads {
