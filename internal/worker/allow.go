@@ -48,9 +48,9 @@ type Allowance struct {
 	NoSandbox bool
 	// SandboxOptionalFor is the name or the ID of a token. If this system has no sandbox, the
 	// worker runs the programs and commands of that token as with NoSandbox, and refuses all
-	// others. It also does without the sandbox for a command of that token that could otherwise
-	// create no files in the folder of its client, unless there are Hidden paths or read-only
-	// Grants.
+	// others. A command of that token also runs without the sandbox if the sandbox would keep it
+	// from creating files in the folder of its client. That exception does not apply if there are
+	// Hidden paths or read-only Grants.
 	SandboxOptionalFor string
 	// NoSandboxFor is the name or the ID of a token. The worker runs the programs and commands of
 	// that token as with NoSandbox, and refuses all others.
@@ -72,7 +72,7 @@ type allowance struct {
 	root   string // see sandbox.WorkRoot
 
 	plain   *runner.Plain // nil if the work runs in the sandbox
-	missing error         // the reason for plain, unless the operator has asked for it
+	missing error         // why the system has no sandbox; nil unless that is the reason for plain
 }
 
 // Check returns an error if the allowance is invalid, or if this system lacks a mechanism for one

@@ -2,8 +2,9 @@ package worker
 
 import "farm/internal/agent"
 
-// A child is a process in the agent's memory budget. An unused child counts with nothing, because
-// it belongs to the reserve.
+// This file makes each child an agent.Process, so that the agent's memory budget can measure and
+// evict it. A child that has never run an attempt counts as zero, because attempts.ReserveBytes
+// covers it.
 
 // Private implements agent.Process.
 func (c *child) Private() int64 { return c.process.meter.Private() }
@@ -34,8 +35,8 @@ func (c *child) Evict() {
 // Abort implements agent.Process.
 func (c *child) Abort() { _ = c.process.cmd.Process.Kill() } // it fails only if the child has ended
 
-// followRefusal replaces the result of an attempt that the budget has refused, and may have
-// killed.
+// followRefusal returns a lack of memory in place of the result if the budget has refused the
+// attempt. The budget may have killed the child, and that death is not the task's fault.
 func (c *child) followRefusal(cr *childRequest, res result) result {
 	err := c.process.entry.Refusal()
 	if err == nil || res.shortage != nil {

@@ -17,7 +17,8 @@ type checkpointCalls struct {
 	replies chan []byte // contains at most one
 }
 
-// checkpoint saves data, or loads the checkpoint if data is empty. ctx must be that of the request.
+// checkpoint saves data, or loads the checkpoint if data is empty. ctx must be the context of the
+// running request.
 func (c *connection) checkpoint(ctx context.Context, input int, data []byte) ([]byte, error) {
 	c.calls.mu.Lock()
 	defer c.calls.mu.Unlock()

@@ -68,7 +68,7 @@ type host struct {
 	stdout, stderr    io.Writer
 	progress          func(done, total int) // safe for concurrent use
 	nextInput         func()                // announces each call of a function after the first
-	nextDirectMessage func()                // see directmessage.go
+	nextDirectMessage func()                // announces each further message of a request on the fast path
 	stuck             func(*response)       // sends the response if run cannot return; called by another goroutine
 	gauge             *gcpace.Gauge         // can be nil
 	limits            childLimits
@@ -168,6 +168,8 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		}
 		resp.allocated = gauge.End()
 		resp.held = gauge.Held()
+		// Loading or encoding a working copy leaves garbage. The child frees it after the response,
+		// so that the worker does not wait.
 		hasLoadedWorkingCopy := resp.keeps && len(req.delta.Put) > 0
 		tidies := hasLoadedWorkingCopy || req.kind == encodeWorkingCopy
 		if err := c.respond(resp); err != nil {

@@ -25,7 +25,7 @@ import (
 type Parts interface {
 	// Put uploads the chunks that the cluster does not have. It can be repeated.
 	Put(ctx context.Context, worker string, chunks []chunk.Chunk) error
-	// Get calls have for each of the chunks that the cluster has, in any order. It checks
+	// Get calls the callback for each of the chunks that the cluster has, in any order. It checks
 	// each chunk against its hash.
 	Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error
 }
@@ -91,8 +91,8 @@ func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, re
 	return res, true
 }
 
-// fetchProducts is fetchInputs for the products of earlier jobs, which replace the inputs of a
-// stage.
+// fetchProducts is fetchInputs for a task in a pipeline, whose inputs are the results of earlier
+// jobs.
 func (e *cellExecutor) fetchProducts(p *process, cr *childRequest) (res result, ready bool) {
 	a, req := cr.attempt, cr.request
 	list, err := e.Agent.ReadArguments(cr.wanted, a.Attempt, agent.Wanted{Results: true})

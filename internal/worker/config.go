@@ -31,23 +31,23 @@ const (
 	DefaultStartTimeout   = 30 * time.Second
 )
 
-// memoryPerCachedByte raises the default of Limits.CacheBytes on a worker with much memory. A warm
-// namespace has its items in the worker, and its items and values in a child, and garbage can
-// double all three.
+// On a worker with much memory, the default of Limits.CacheBytes is that memory divided by
+// memoryPerCachedByte. A warm namespace has its items in the worker, and its items and values in a
+// child, and garbage can double all three.
 const memoryPerCachedByte = 6
 
-// These numbers divide the memory limit of the Go runtime to give the greatest defaults of
-// Limits.CacheBytes and Limits.UnsettledBytes, and the memory for working copies in the worker's
-// own process.
+// Each of these numbers is a divisor of the Go runtime's memory limit. The results are the greatest
+// defaults of Limits.CacheBytes and Limits.UnsettledBytes, and the memory for working copies in the
+// worker's own process.
 const (
 	cachePart         = 4
 	unsettledPart     = 4
 	workingCopiesPart = 2
 )
 
-// workingCopiesPartOfMachine limits the loan of a worker with --own-memory. The working copies in
-// its own process can take a third of the machine's memory. workingCopiesPart gives the same limit
-// to a worker without that flag.
+// workingCopiesPartOfMachine limits the memory that a worker with --own-memory borrows from its
+// offer for working copies. The working copies in its own process can take a third of the machine's
+// memory. workingCopiesPart gives the same limit to a worker without that flag.
 const workingCopiesPartOfMachine = 3
 
 // Limits limits the resources of attempts. A field that is zero has its default value.
@@ -154,8 +154,8 @@ func (c Setup) offer() offer.Offer {
 	return offer.Offer{CPUs: c.CPUs, Memory: c.Memory, Units: c.Resources}
 }
 
-// workingCopyLimits returns the memory for working copies. A worker that offers none plans with
-// that of its machine.
+// workingCopyLimits returns the memory for working copies. A worker that offers no memory plans
+// with the memory of its machine.
 func (c Setup) workingCopyLimits() attempts.WorkingCopyLimits {
 	l := attempts.WorkingCopyLimits{Offered: c.Memory, IsStated: c.LimitsMemory && c.Memory > 0, Own: memory.PartOfLimit(workingCopiesPart)}
 	if l.Offered == 0 {
@@ -216,7 +216,7 @@ func (c Setup) withDefaults() (Setup, error) {
 	return c, nil
 }
 
-// Stats contains the figures of a worker at one moment.
+// Stats contains the metrics of a worker at one moment.
 type Stats struct {
 	Connected        bool
 	Running          int   // running attempts

@@ -13,10 +13,11 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// On the fast path, one request can have further direct messages for the namespace. The child runs
-// them one by one, each like a request of its own, and merges their responses. It sends
-// frameNextDirectMessage before each. So each direct message gets the whole timeout, and the worker
-// knows which one has ended the child.
+// On the fast path, the messages between the namespaces of a loop run without tasks, and are called
+// direct messages. To save round trips, one request to a child can carry several of them. The child
+// runs them one by one, each like a request of its own, and merges their responses. It sends
+// frameNextDirectMessage before each further message. So each message gets the whole timeout, and
+// the worker knows which message has ended the child.
 
 // directMessage is a further message of a request.
 type directMessage struct {
@@ -74,8 +75,8 @@ func (c *connection) nextDirectMessage() {
 	_ = c.send(frameNextDirectMessage, func(b []byte) []byte { return b }) // if this fails, sending the response fails too
 }
 
-// answerAll runs in the child. It answers a request with the first ones of its further direct
-// messages.
+// answerAll runs in the child. It answers a request, and then runs as many of the request's further
+// messages as can share the response.
 func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 	if len(req.further) == 0 {
 		return e.answer(ctx, req)
@@ -86,8 +87,8 @@ func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 	resp := e.answer(ctx, req)
 	for _, l := range req.further {
 		allocated += e.allocations.Take()
-		// The worker keeps checkpoints by attempt, so the next direct message would load one that
-		// is not its own.
+		// The worker keeps checkpoints by attempt, so the next message would load one that is not
+		// its own.
 		if !e.mayBeginDirectMessage(began, allocated) || !resp.canBeContinued(req) || e.usedCheckpoint.Load() {
 			break
 		}
@@ -104,9 +105,8 @@ func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 	return resp
 }
 
-// canBeContinued reports whether a further direct message can run after this response. The child
-// sends one response for all direct messages, so this response must have nothing that a merge would
-// lose.
+// canBeContinued reports whether a further message can run after this response. The child sends one
+// response for all messages, so this response must have nothing that a merge would lose.
 func (resp *response) canBeContinued(req *request) bool {
 	isPlain := resp.failure == nil && !resp.retireChild && resp.condition == nsimport.Condition{}
 	if !isPlain || len(resp.delta.Delete)+len(resp.patches) > 0 {

@@ -18,6 +18,8 @@ import (
 // Prepare implements agent.Executor. It returns an idle child, or an execution that reports why
 // none can start.
 func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
+	// Code that can wait, import namespaces or save checkpoints needs a commit after each round, so
+	// it cannot run in a store interval.
 	if a.MustCheckCode() {
 		a.NeedsStores = namespace.NeedsStores(a.Namespace.Items, a.Work.GetSource(), a.KeepsCheckpoints())
 	}
@@ -39,9 +41,9 @@ func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	return nil
 }
 
-// smallNamespace is the size in bytes up to which a namespace loads so fast that a child of
-// another small namespace is better than an unused child. The declarations of both must be
-// equal.
+// smallNamespace is the size in bytes up to which a namespace loads very fast. For such a
+// namespace, it is better to reuse the child of another small namespace with the same declarations
+// than to take an unused child.
 const smallNamespace = 64 << 10
 
 // loadsFast reports whether a namespace is small, or nil.
@@ -86,9 +88,9 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	return best
 }
 
-// precedes decides between two children of one rank. Usually the one that was unused for longer
-// gives up what it holds. If neither would lose anything, the other one is faster, because the
-// processor's caches still have its memory.
+// precedes decides between two children of one rank. Usually the least recently used child wins,
+// and gives up its namespace. If neither child would lose anything, the most recently used one
+// wins. It is faster, because the processor's caches still have its memory.
 func (c *child) precedes(other *child, rank childRank) bool {
 	if rank == sameDeclarations || rank == freeSwitch {
 		return c.lastUse > other.lastUse
@@ -96,10 +98,10 @@ func (c *child) precedes(other *child, rank childRank) bool {
 	return c.lastUse < other.lastUse
 }
 
-// isRare reports whether more attempts have run since the last one of a namespace than the worker
-// has children. If a step visits 100 namespaces with 16 children, each child loses its namespace
-// before the next step. Using all 16 in turn would save no load, and each cell would start with
-// cold caches.
+// isRare reports whether a namespace runs too rarely to keep a child: since its last attempt, the
+// worker has run more attempts than it has children. If a step visits 100 namespaces with 16
+// children, each child loses its namespace before the next step. Using all 16 in turn would save no
+// load, and each cell would start with cold caches.
 func (e *cellExecutor) isRare(ns *attempts.CachedNamespace) bool {
 	return ns.LastUse != 0 && e.lastUse-ns.LastUse > uint64(len(e.children))
 }
@@ -185,8 +187,8 @@ func (c *child) Start(a *attempts.Attempt) {
 	c.requests <- cr
 }
 
-// hasChunks reports whether the worker has one of the items. Otherwise a patch would cost the
-// download of its base.
+// hasChunks reports whether the worker has the content of at least one of the large items.
+// Otherwise a patch would cost the download of its base.
 func hasChunks(items map[string]*attempts.LargeItem) bool {
 	for _, x := range items {
 		if x.Chunks() != nil {

@@ -4,9 +4,10 @@
 // # Worker and leader
 //
 // A worker is an agent with an executor for cells. Package agent has the session with the leader,
-// the slots, the reports and the namespaces in memory. Package runner has what the executor shares
-// with those for programs and commands. The executor has one duty: a report must
-// name the version of the namespace on which the attempt really ran.
+// the slots, the reports and the namespaces in memory. An attempt is one run of a task, and an item
+// is one encoded variable or declaration of a namespace. Package runner has what the executor
+// shares with those for programs and commands. The executor has one duty: a report must name the
+// version of the namespace on which the attempt really ran.
 //
 // allow.go adds the executors of programs and commands if the operator allows them, and plain.go
 // decides whether they run without the sandbox. Such a worker returns the tasks that need the
@@ -30,8 +31,13 @@
 // the same declarations. It ends a child after an attempt that was stopped, timed out, or left
 // goroutines or much memory behind.
 //
-// In a store interval of a loop, a child can keep its changes without encoding them. It then serves
+// A loop commits its changes only every so many rounds, and the rounds between two commits are a
+// store interval. The uncommitted state of a namespace in that time is its working copy. A child
+// can keep these changes without encoding them, and is then called a stateful process. It serves
 // only the next task of that working copy (workingcopy.go).
+//
+// On the fast path, the rounds of an interval run without tasks, and the messages between its
+// namespaces are called direct messages.
 //
 // The memory limit and the number of processors belong to the attempt, not to its child
 // (memory.go). Each report has the processor time and the peak memory of its attempt (usage.go).

@@ -38,7 +38,7 @@ type liveEngine struct {
 		whole   []changes.Whole
 	}
 
-	omitted []namespace.ItemName // variables of which the namespace has only the beginning, see omitted.go
+	omitted []namespace.ItemName // large variables whose values the worker has not sent yet
 
 	// loadedFold is the source of the fold program that the namespace certainly contains.
 	// It is empty if unknown.
@@ -242,6 +242,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	if len(resp.results.Failed) > 0 {
 		return partialFailure(req, resp, len(res.Submissions) > 0)
 	}
+	// The value of a fold or a message is the result of its last call.
 	if (req.fold || req.message) && len(resp.results.JSON) > 0 {
 		last := len(resp.results.JSON) - 1
 		resp.value = resp.results.JSON[last]
@@ -278,9 +279,9 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	return resp
 }
 
-// partialFailure returns the response of a call that failed for some of its inputs. It
-// contains the results of the others. In a job it has none if the others have submitted tasks,
-// because a failed task submits nothing.
+// partialFailure returns the response of a call that failed for some of its inputs. It contains the
+// results of the others. In a job it omits them if those inputs have submitted tasks. A failed task
+// submits nothing, so these inputs must not count as done.
 func partialFailure(req *request, resp *response, submitted bool) *response {
 	first := resp.results.Failed[0]
 	f := resp.results.Failure(inputMessage(req, first.Index, first.Message))

@@ -11,6 +11,10 @@ import (
 	"farm/internal/namespace"
 )
 
+// A fold combines the results of a job in a namespace, in several tasks. Each of these tasks brings
+// the whole source of the fold program. Running that source again would reset the variables with
+// the partial result, so this file finds the part that the namespace still lacks.
+
 // foldProgram lists the declarations of a fold program.
 type foldProgram struct {
 	imports map[string]string // paths by local name

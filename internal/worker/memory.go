@@ -22,11 +22,11 @@ import (
 // This file gives each attempt the memory and the processors that its task has asked for.
 //
 // A child process holds the variables of a namespace besides the data of the running cell. If both
-// counted against the task, even a tiny cell would fail in a large namespace. So the child gets a
-// namespace overhead for its namespace, see subprocess.NamespaceOverhead. If a task asks for 100
-// MiB and the variables take 1 GiB, the child can use about 1.6 GiB: the overhead includes another
-// half for garbage. A child with an overhead serves only that namespace, and ends when the
-// namespace is gone.
+// counted against the task, even a tiny cell would fail in a large namespace. So the child gets
+// extra memory for its namespace, called the namespace overhead. If a task asks for 100 MiB and the
+// variables take 1 GiB, the child can use about 1.6 GiB: the overhead includes another half for
+// garbage. A child with an overhead serves only that namespace, and ends when the namespace is
+// gone.
 //
 // An attempt has two limits:
 //
@@ -36,11 +36,11 @@ import (
 //     mapped memory, which stops most such allocations at once. For a task that asks for memory
 //     this limit is the higher one, because a heap has gaps, and garbage that was never written.
 //
-// Go never unmaps its heap. The memory that earlier attempts have mapped, their remains, may have
-// no gap that is large enough for the next attempt. So the kernel's limit rises by the remains. But
-// an attempt can also reuse them: after a cell that has mapped 1 GiB, the kernel would not stop a
-// task that has asked for 100 MiB from taking ten times as much. So a task that asks for memory
-// does not reuse a child that has mapped much more than its namespace can need.
+// Go never unmaps its heap. The memory that earlier attempts have mapped is called their remains.
+// It may have no gap that is large enough for the next attempt. So the kernel's limit rises by the
+// remains. But an attempt can also reuse them: after a cell that has mapped 1 GiB, the kernel would
+// not stop a task that has asked for 100 MiB from taking ten times as much. So a task that asks for
+// memory does not reuse a child that has mapped much more than its namespace can need.
 
 // allotment has the processors and the memory that a task has asked for. A zero means the default.
 type allotment struct {
@@ -62,8 +62,8 @@ func memoryCeiling(offered int64) int64 {
 	return 2 * (subprocess.Mappable(offered) + DefaultMemoryBytes)
 }
 
-// processors returns the number of threads that run Go code in a child. usual applies if the task
-// does not say.
+// processors returns the number of threads that run Go code in a child. The argument usual applies
+// if the task asks for no processors.
 func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime.NumCPU()), usual) }
 
 // useProcessors sets the number of threads that run Go code in this child.
@@ -86,8 +86,8 @@ func (e *cellExecutor) maxOverhead(stored int64) int64 {
 	return subprocess.MaxOverhead(stored, e.cfg.Memory)
 }
 
-// maxRemains returns the most mapped memory that loading and storing such a namespace can leave
-// behind.
+// maxRemains returns the most mapped memory that loading and storing a namespace with so many
+// stored bytes can leave behind.
 func (e *cellExecutor) maxRemains(stored int64) int64 {
 	return subprocess.MaxOverhead(2*stored, memoryCeiling(e.cfg.Memory)/2)
 }
@@ -260,8 +260,8 @@ func (e *cellExecutor) retireIdleIfFull() {
 	}
 }
 
-// retireSurplus ends a child whose further place has ended with its working copy. The caller must
-// hold the lock.
+// retireSurplus ends an idle child if the pool is too large. The pool has extra places for large
+// working copies, and shrinks when such a working copy ends. The caller must hold the lock.
 func (e *cellExecutor) retireSurplus() {
 	if len(e.children) > e.maxChildren() {
 		e.retireIdle()
@@ -293,8 +293,8 @@ func (e *cellExecutor) limitIdleMemory() {
 	}
 }
 
-// largestIdle returns the size of all idle children, and the largest one that serves no store
-// intervals, or nil.
+// largestIdle returns the largest idle child that serves no store intervals, or nil, and the size
+// of all idle children.
 func (e *cellExecutor) largestIdle() (largest *child, sum int64) {
 	var most int64
 	for _, c := range e.children {

@@ -15,11 +15,13 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// forMethods lends steps of cells to the methods of programs. It implements program.Namespaces.
+// forMethods implements program.Namespaces. The methods of compiled programs need two steps that
+// the executor for cells already has: declaring the fields of a receiver as variables of a
+// namespace, and moving large arguments into chunks.
 type forMethods struct{ cells *cellExecutor }
 
-// Bind implements program.Namespaces. Like a check of source, it leaves the namespace of its child
-// alone.
+// Bind implements program.Namespaces. It compiles the declarations in a child for cells, without
+// touching the namespace that this child holds.
 func (m forMethods) Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error) {
 	answer, err := m.cells.check(ctx, &request{kind: bindFields, value: description, items: items})
 	var r bindRefusal

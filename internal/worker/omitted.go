@@ -12,10 +12,10 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// Of a large variable, a child first gets only the beginning, which has the types. Before it runs
-// any code, it asks for the values that the code can reach, and the worker repeats the request with
-// them. The worker itself fetches a value from the farm only then. The child remembers which values
-// it still lacks.
+// Large variables are loaded lazily. A child first gets only the beginning of each, which has the
+// types, and its value is omitted. Before the child runs any code, it asks for the values that the
+// code can reach, and the worker repeats the request with them. The worker itself fetches a value
+// from the farm only then. The child remembers which values it still lacks.
 
 // listOmitted names the large variables among the items that a request loads.
 func (req *request) listOmitted(large map[string]*attempts.LargeItem) {

@@ -58,8 +58,8 @@ func (resp *response) usePatches(patches map[string]changes.Patch) {
 	}
 }
 
-// fetchBases fetches the items that a response patches, if the worker has shed them during a store
-// interval.
+// fetchBases fetches the items that a response patches, if the worker has dropped their chunks to
+// save memory.
 func (e *cellExecutor) fetchBases(p *process, cr *childRequest, resp *response) error {
 	var bases map[string]*attempts.LargeItem
 	for key := range resp.patches {

@@ -12,6 +12,9 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
+// This file decides whether programs and commands run in the sandbox. Work that runs without the
+// sandbox is called plain.
+
 // chooseSandbox decides whether the allowed kinds run in the sandbox, and checks that they can run
 // that way.
 func (c *allowance) chooseSandbox(a Allowance) error {
@@ -38,9 +41,9 @@ func (c *allowance) chooseSandbox(a Allowance) error {
 	return c.grants.CheckPlain()
 }
 
-// hereOwner returns the token whose commands may leave the sandbox if they could not create files
-// in the folder of their client, or nil. There is none if the operator has asked for protection
-// that only the sandbox gives.
+// hereOwner returns the token whose commands with --here may leave the sandbox, if the sandbox
+// would keep them from creating files in the folder of their client. It returns nil if there is no
+// such token, or if the operator has asked for protection that only the sandbox gives.
 func (c *allowance) hereOwner(a Allowance) *runner.Plain {
 	if a.SandboxOptionalFor == "" || c.plain != nil || a.conceals() || c.grants.CheckPlain() != nil {
 		return nil
@@ -71,7 +74,8 @@ func (c *allowance) checkOpen() error {
 	return nil
 }
 
-// capabilities returns those of the grants, and the one that shows a worker without the sandbox.
+// capabilities returns the capabilities of the grants and of the allowed kinds' feature levels. A
+// worker without the sandbox has a further capability that shows this.
 func (c *allowance) capabilities() []string {
 	list := c.grants.Capabilities()
 	if len(c.kinds) > 0 { // the leader adds these only for worker machines, but the worker of a node needs them too

@@ -33,7 +33,7 @@ type child struct {
 	namespace         *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID         uint64
 	held              int64 // bytes, as measured after its last attempt
-	namespaceOverhead int64 // for these bytes, see subprocess.NamespaceOverhead
+	namespaceOverhead int64 // extra memory that it gets for the held bytes
 	keeping
 
 	stopReading func() // ends childRequest.wanted of its last attempt with feeds; can be nil

@@ -60,8 +60,9 @@ type process struct {
 // memoryKills is a variable, so that tests can count a kill.
 var memoryKills = confine.MemoryKills
 
-// startProcess starts a child. The calling thread must live as long as the child. The child
-// would inherit the descriptors up to last, so they are closed in it.
+// startProcess starts a child. The calling thread must live as long as the child. The argument last
+// is the highest descriptor that the child would inherit. The child gets only its pipes, and the
+// others are closed.
 func startProcess(command []string, l Limits, last int) (*process, error) {
 	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes)}
 	p.processors = runtime.GOMAXPROCS(0)

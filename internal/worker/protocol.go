@@ -30,7 +30,7 @@ const (
 	frameRequest         = 1
 	frameCancel          = 2
 	frameCheckpointReply = 3
-	frameItem            = 4 // see largeitems.go
+	frameItem            = 4 // announces a large item, whose bytes follow
 	frameHeapGoal        = 5 // answers framePhase
 )
 
@@ -39,10 +39,10 @@ const (
 	frameReady             = 1
 	frameResponse          = 2
 	frameProgress          = 3
-	frameNextInput         = 7  // the function is called with another input, see inputs.go
-	frameCheckpoint        = 8  // see checkpoint.go
-	framePhase             = 9  // see memory.go
-	frameNextDirectMessage = 10 // see directmessage.go
+	frameNextInput         = 7  // the function is called with another input
+	frameCheckpoint        = 8  // saves or loads a checkpoint
+	framePhase             = 9  // the child begins to load, run or store, and needs a memory limit
+	frameNextDirectMessage = 10 // the child begins a further message of the request
 )
 
 // delta is an encodable delta.
@@ -101,9 +101,9 @@ type request struct {
 	delta delta
 	large map[string]*attempts.LargeItem // further items of delta, which precede the frame
 
-	mayPatch    bool // the worker has the large items of the namespace, see patches.go
+	mayPatch    bool // the worker has the large items, so a response can have patches
 	omitsJSON   bool // as in changes.Storing
-	mayKeep     bool // the changes can stay in the engine, see workingcopy.go
+	mayKeep     bool // the changes can stay in the engine without being encoded
 	mustCollect bool // if they do, the child collects its garbage, see attempts.Tracker.MustCollect
 
 	receivers []string // as in api.Assign
@@ -150,7 +150,7 @@ type request struct {
 
 	yieldAfter time.Duration // see mapjob.YieldAfter
 
-	further   []directMessage // see directmessage.go
+	further   []directMessage // further messages that the child may run in this exchange
 	announced int             // how many of them the child has announced; not sent
 
 	set   string // name of the variable to set to value, instead of running source

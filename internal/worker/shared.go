@@ -22,9 +22,10 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// A transaction gets the items of all its namespaces from the leader or its predecessor, and the
-// worker keeps none of them. Of a large variable, the child first gets only the beginning, which
-// has the types. It asks for the values that its code can reach before it runs anything.
+// A transaction is a cell that uses several namespaces at once (api.Shared). It gets the items of
+// all its namespaces from the leader or from the previous transaction, and the worker keeps none of
+// them. Of a large variable, the child first gets only the beginning, which has the types. It asks
+// for the values that its code can reach before it runs anything.
 
 // headBytes is the size of the beginning of a large value, after the header of its item.
 const headBytes = 16 << 10
@@ -185,7 +186,7 @@ func (e *cellExecutor) addAccess(r *api.Complete, shared *api.Shared, resp *resp
 	return attempts.ChunkItems(changed, smallBytes)
 }
 
-// addCondition adds to a report for what the attempt waits, and how it has used channels.
+// addCondition adds to a report the condition for which the attempt waits, and its use of channels.
 func addCondition(r *api.Complete, resp *response) {
 	if r.Ending != api.Ending_SUCCESS && r.Ending != api.Ending_BLOCKED || resp.condition == (nsimport.Condition{}) {
 		return

@@ -83,7 +83,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	return w.agent.Run(ctx)
 }
 
-// Stats returns the current figures. It is safe for concurrent use.
+// Stats returns the current metrics. It is safe for concurrent use.
 func (w *Worker) Stats() Stats {
 	w.agent.Lock()
 	defer w.agent.Unlock()

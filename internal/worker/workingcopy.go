@@ -11,14 +11,16 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// In a store interval of a loop, a child can leave the changes of a cell in its engine. It is then
-// the process of its namespace's working copy, and no search of the pool finds it. Only an attempt
-// for which the tracker names this very child gets it, and that attempt gets no other child. A
-// stateful process becomes an ordinary child again by encoding its changes. Otherwise it ends with
-// its working copy.
+// A loop commits only at the end of a store interval. Until then, the changes of a namespace are
+// its working copy, and a child can leave them in its engine without encoding them. The child is
+// then the stateful process of that working copy, and no search of the pool finds it. Only an
+// attempt for which the tracker names this very child gets it, and that attempt gets no other
+// child. A stateful process becomes an ordinary child again by encoding its changes. Otherwise it
+// ends with its working copy.
 //
-// A stateful process encodes in place of an attempt, which then starts once more: if the attempt
-// stores, if its code declares something, or if the child cannot give it the right memory.
+// In three cases a stateful process encodes its changes instead of running an attempt: if the
+// attempt stores the working copy, if its code declares something, or if the child cannot give it
+// the right memory. The attempt then starts once more.
 
 // keeping is the part of a child that concerns a working copy. The agent's lock guards it.
 type keeping struct {
@@ -56,7 +58,8 @@ func (c *child) newWorkingCopyRequest() *request {
 }
 
 // mayKeep reports whether a child can keep the changes of an attempt. A small namespace encodes
-// fast, and is not worth a child of its own. The stateful processes leave a child for each slot.
+// fast, and is not worth a child of its own. The stateful processes must leave one ordinary child
+// for each slot.
 func (e *cellExecutor) mayKeep(c *child, a *runner.Attempt) bool {
 	if !a.MayKeep() || loadsFast(a.Namespace) {
 		return false

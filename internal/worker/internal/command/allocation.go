@@ -16,19 +16,21 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// This file has the commands of the job to which the worker's allocation of Slurm belongs.
+// A worker can run in an allocation of Slurm that belongs to one job of farm. This file gives the
+// commands of that job the environment that a script has under sbatch. Usually several commands
+// share the allocation, so each gets variables that describe only its share.
 
 // slurmTemp is Slurm's default for TMPDIR, which shows no choice of the site.
 const slurmTemp = "/tmp"
 
-// ownAllocation has the parts of their environment that are the same for all inputs.
+// ownAllocation has the parts of these commands' environment that are the same for all inputs.
 type ownAllocation struct {
 	*batch.Allocation
 	here []string // takes the place of commonHere and of the variables that the job has stored
 
 	folders  *siteFolders
 	prolog   string       // path of batch.PrologProgram; empty if the worker needs none, or could not write it
-	attempts atomic.Int64 // that have begun
+	attempts atomic.Int64 // number of attempts that have begun
 }
 
 // findOwnAllocation returns nil for a worker that serves all jobs.
@@ -91,8 +93,8 @@ func (x *execution) ownsAllocation() bool {
 // hasWholeAllocation reports whether the attempt has a job of Slurm to itself.
 func (x *execution) hasWholeAllocation() bool { return x.ownsAllocation() && x.cfg.Whole }
 
-// isBatchJob reports whether the command must find all as under sbatch, so that farm does not limit
-// its threads.
+// isBatchJob reports whether the command must find the same environment as under sbatch, so that
+// farm does not limit its threads.
 func (x *execution) isBatchJob() bool { return x.here != nil && x.hasWholeAllocation() }
 
 // cpus returns the number of CPUs of the attempt.
@@ -133,7 +135,8 @@ func (x *execution) copySiteFolders() (err error) {
 	return err
 }
 
-// gpuAlarm returns the file that tells of a step with the GPU of another input.
+// gpuAlarm returns the path of the file that the prolog creates if srun gives a step the GPU of
+// another input.
 func gpuAlarm(folder *workdir.Folder) string { return filepath.Join(folder.Temp(), "foreign-gpu") }
 
 // addSlurm adds the variables of the allocation to env.

@@ -10,7 +10,8 @@ import (
 
 // A job of sbatch has cores of its own, so many scripts bind their threads to the first cores that
 // they see. The commands in an allocation see all its cores, so that one can use those that the
-// others leave idle. This file notices when they choose the same.
+// others leave idle. This file notices when several commands bind themselves to the same cores, and
+// warns the user.
 
 // bindingPause is the time between two looks at the bindings.
 const bindingPause = time.Second
@@ -34,8 +35,8 @@ func (e *Executor) watchBindings(ctx context.Context) {
 	}
 }
 
-// findCrowded marks the commands that have the same binding, if that has fewer CPUs than they need.
-// It reports whether there are any.
+// findCrowded marks the commands that are bound to the same CPUs, if these CPUs are fewer than the
+// commands need together. It reports whether there are any.
 func (e *Executor) findCrowded() (found bool) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()

@@ -22,8 +22,8 @@ const (
 	unbuffered  = "PYTHONUNBUFFERED=1" // so that "farm logs -f" shows each line
 )
 
-// commonVariables returns the variables that all commands of a worker get. Those that they inherit
-// replace farm's defaults.
+// commonVariables returns the variables that all commands of a worker get. The variables that
+// commands inherit from the worker replace farm's defaults.
 func commonVariables(cfg Config) []string {
 	defaults := []string{
 		defaultPath, "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker, unbuffered,
@@ -101,8 +101,8 @@ func (x *execution) addForLibraries(env []string) []string {
 	return env
 }
 
-// setVariable adds v, which has the form NAME=VALUE, to env. It replaces a variable of that name
-// among the first n.
+// setVariable adds v, which has the form NAME=VALUE, to env. If one of the first n elements has the
+// same name, v replaces that element instead.
 func setVariable(env []string, n int, v string) []string {
 	prefix := v[:strings.IndexByte(v, '=')+1]
 	i := slices.IndexFunc(env[:n], func(old string) bool { return strings.HasPrefix(old, prefix) })

@@ -47,9 +47,9 @@ type execution struct {
 	grants  sandbox.Grants // those that the task has asked for
 	here    *api.Here      // nil unless the command runs in the folder of its client
 	home    string         // the private HOME, without here
-	folders inputFolders   // of the site, in the allocation of its job
-	mark    *os.File       // of here, until the command has started
-	line    *os.File       // see here.ClaimLine
+	folders inputFolders   // its copies of the folders that Slurm's site has made for the job
+	mark    *os.File       // marker file in the client's folder, which holds the input's lock until the start
+	line    *os.File       // lock that keeps other jobs from running the same command line there
 	stdin   *workdir.Stdin // nil unless the task belongs to a stage
 	// The packages in the worker's home folder, from userPythons and userLibraries.
 	pythons, libraries []string
@@ -74,7 +74,8 @@ type execution struct {
 	crowded bool            // it has bound itself to the same CPUs as another command
 }
 
-// fail returns the error for which the attempt fails, instead of going back to the farm.
+// fail returns the error that makes the attempt fail. With another error, the task would go back to
+// the farm.
 func fail(f *outcome.Failure) error { return runner.TaskError{Failure: f} }
 
 // watchedTree is a runner.Process.
@@ -325,6 +326,7 @@ func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.
 	if timeout > 0 {
 		late = time.After(timeout)
 	}
+	// After a signal to all processes, the command has some time to end by itself.
 	var spared <-chan time.Time
 	for signalled := witness.Done(); ; {
 		select {
@@ -504,7 +506,8 @@ func (x *execution) value() ([]byte, error) {
 	return argv.EncodeOutput(out), nil
 }
 
-// report returns the report for a result. left can be nil.
+// report returns the report for a result. The argument left is the state of the files that the
+// command names, and can be nil.
 func (x *execution) report(value []byte, left *api.LeftFiles) attempts.Report {
 	a := &x.attempt
 	r := a.NewReport()

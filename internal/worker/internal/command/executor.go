@@ -3,6 +3,11 @@
 // variables or the environment of a batch script. The standard output of the command becomes the
 // result.
 //
+// A worker can run in an allocation of Slurm. If the allocation was made for one job of farm, the
+// commands of that job get the environment of a batch script, as under sbatch. "The site" means the
+// administrators' setup of that cluster, and an input is one item of the job, for which the command
+// runs once.
+//
 // Package sandbox supervises the processes. This package never interprets a command line.
 package command
 
@@ -33,7 +38,7 @@ type Config struct {
 	Commands *sandbox.Commands
 	Plain    *runner.Plain // nil if Commands has the sandbox
 	// OwnCommands has no sandbox. It runs a command that Owner admits, if the sandbox would keep
-	// that from creating files in the folder of its client. Both can be nil.
+	// the command from creating files in the folder of its client. Both can be nil.
 	OwnCommands *sandbox.Commands
 	Owner       *runner.Plain
 }

@@ -58,11 +58,12 @@ func findGPUDrivers() gpuDrivers {
 	return gpuDrivers{amd: exists("/dev/kfd"), nvidia: exists("/dev/nvidiactl") || exists("/proc/driver/nvidia")}
 }
 
-// showGPUs returns the variables that hide all other devices. An empty list hides all. own has the
-// variables of the task.
+// showGPUs returns the variables that hide all other devices. An empty list hides all. The argument
+// own has the variables that the task sets itself.
 //
 // For ROCm, CUDA_VISIBLE_DEVICES is another name of HIP_VISIBLE_DEVICES, and libraries stop if the
-// two differ. It applies them to the devices of ROCR_VISIBLE_DEVICES, which it has numbered from 0.
+// two differ. ROCm applies both to the devices of ROCR_VISIBLE_DEVICES, which it has numbered from
+// 0.
 func (d gpuDrivers) showGPUs(devices, own []string) []string {
 	list := strings.Join(devices, ",")
 	visible := list

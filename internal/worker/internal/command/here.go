@@ -17,7 +17,10 @@ import (
 	"farm/internal/worker/internal/runner"
 )
 
-// This file has the steps of a command that runs in the folder of its client.
+// With --here, a command runs in the folder of its client, which the worker must see on a shared
+// file system. The client has put a marker file (the mark) there. Opening that file shows that the
+// worker sees the same folder, and locks on it keep two attempts from running the same input at
+// once.
 
 const (
 	// lockWait is the time for which an attempt waits for the end of an earlier one. The task then
@@ -58,7 +61,7 @@ func (x *execution) elsewhere(err error) error {
 }
 
 // claim waits until no other attempt for the same input runs, nor another job's attempt with the
-// same line, and locks that input.
+// same command line, and locks that input.
 func (x *execution) claim() error {
 	a := &x.attempt
 	for end := time.Now().Add(lockWait); ; {
@@ -98,7 +101,7 @@ func closeLocked(f **os.File) {
 }
 
 // startHere starts a command in the folder of its client. If the sandbox would keep it from
-// creating files there, the owner of the worker does without the sandbox.
+// creating files there, a command of the worker's owner runs without the sandbox.
 func (x *execution) startHere(cmd sandbox.Command) (*sandbox.Tree, error) {
 	defer closeLocked(&x.mark) // a worker that freezes must not keep the input from other workers
 	if err := x.claim(); err != nil {
@@ -119,8 +122,8 @@ func (x *execution) startHere(cmd sandbox.Command) (*sandbox.Tree, error) {
 }
 
 // hereVariables returns the variables that stand in for commonVariables in the folder of a client.
-// Those of the client replace the search paths and the locale of the worker altogether, so that two
-// environments never mix.
+// The client's variables replace the search paths and the locale of the worker altogether, so that
+// two environments never mix.
 func hereVariables(cfg Config) []string {
 	env := []string{defaultPath, "FARM_WORKER=" + cfg.Worker, unbuffered}
 	for _, name := range append(inheritedGPUVariables(cfg), cfg.Passed...) {

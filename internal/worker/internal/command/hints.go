@@ -90,8 +90,8 @@ func isEmptyFolder(path string) bool {
 	return errors.Is(err, io.EOF)
 }
 
-// isOnlyIn reports whether a path names a missing file below one folder, which exists below another
-// folder.
+// isOnlyIn reports whether a command has looked for a file in the wrong folder: the path is below
+// the second folder, where the file is missing, but the first folder has a file of that name.
 func isOnlyIn(actual, named, path string) bool {
 	name, ok := strings.CutPrefix(path, named+"/")
 	if !ok || !filepath.IsLocal(name) {

@@ -12,9 +12,9 @@ import (
 	"farm/internal/worker/internal/outcome"
 )
 
-// Before and after a command, the worker looks at files that can be on a file server. If that
-// server hangs, the timeout of the task must still end the attempt. A look does not use up the time
-// of the command.
+// Before and after a command, the worker examines some files, such as the files that the command
+// line names. This is called a look. The files can be on a file server. If that server hangs, the
+// timeout of the task must still end the attempt. A look does not use up the time of the command.
 
 // minLookTime is the time that a look can take even if the timeout of its task is shorter.
 const minLookTime = 5 * time.Second
@@ -31,7 +31,8 @@ func (x *execution) lookContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(x.ctx, limit, fail(late))
 }
 
-// lookAtHome finds the packages and the nodes of the worker's user.
+// lookAtHome finds the Python and R packages of the worker's user, and the data folders of that
+// user's nodes, which the sandbox must hide.
 func (x *execution) lookAtHome() error {
 	task, home := x.attempt.Assign, os.Getenv("HOME")
 	return x.awaitLook(func() error {
@@ -42,8 +43,8 @@ func (x *execution) lookAtHome() error {
 	})
 }
 
-// awaitLook makes a look that the command needs. After an error, the function may still be running,
-// so the attempt must not use what it sets.
+// awaitLook runs a look without which the command cannot start, and waits for it until the timeout.
+// After an error, the function may still be running, so the attempt must not use what it sets.
 func (x *execution) awaitLook(look func() error) error {
 	ctx, cancel := x.lookContext()
 	defer cancel()

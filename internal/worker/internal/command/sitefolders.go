@@ -18,20 +18,22 @@ import (
 	"farm/internal/sandbox"
 )
 
-// A batch script has the folders that the site makes for its job to itself. This file gives each
-// input a copy of these folders, and notices when inputs may have shared a folder nevertheless.
+// Many Slurm clusters (sites) create scratch folders for each job, and name them in variables such
+// as SLURM_TMPDIR. A script under sbatch has these folders to itself. In farm, several inputs share
+// one allocation, so this file gives each input its own copy of the folders. It also notices when
+// inputs may have shared a folder nevertheless.
 
 const (
 	// maxSiteEntries is the number of entries up to which an input gets a copy of a folder that the
 	// site has filled.
 	maxSiteEntries = 256
-	// maxSiteFileBytes is the size up to which a copy has a file of its own, instead of a link.
+	// maxSiteFileBytes is the size up to which a file is copied. A larger file gets a symbolic
+	// link.
 	maxSiteFileBytes = 64 << 10
 	// copiesName is the subfolder for the copies, so that they do not change the folder of the
 	// site.
 	copiesName = "farm-inputs"
-	// fullDisk is the divisor for the free part of a disk below which farm warns of the files that
-	// it keeps.
+	// farm warns of the files that it keeps if less than 1/fullDisk of their disk is free.
 	fullDisk = 10
 )
 
@@ -40,7 +42,7 @@ const ownFolderAdvice = "use $TMPDIR, or a subfolder with the name $FARM_TASK"
 // siteFolders are the folders of an allocation.
 type siteFolders struct {
 	roots     []siteFolder      // none contains another one
-	variables map[string]string // the names of the paths in roots
+	variables map[string]string // paths in or below roots, by the names of their variables
 	originals []watchedPath     // the roots and their entries, which no input should change
 	unknown   []watchedPath     // the folders that have no copies
 	doubt     string            // a warning that holds for all inputs, or empty

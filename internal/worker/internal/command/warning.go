@@ -109,7 +109,7 @@ func otherSteps(ctx context.Context, job string) (steps []string, err error) {
 	return steps, nil
 }
 
-// timeAfter returns the time that a command keeps after a signal to all processes. scancel can send
+// timeAfter returns how long a command may go on after a signal to all processes. scancel can send
 // the warning in that way.
 func (x *execution) timeAfter(s syscall.Signal) time.Duration {
 	if int(s) == x.warning.Signal {

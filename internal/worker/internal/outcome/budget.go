@@ -14,7 +14,7 @@ const LargeResponse = 1 << 20
 // response waits, and other children do not.
 type Budget struct {
 	limit int64
-	free  chan int64 // contains the number of free bytes
+	free  chan int64 // contains the number of free bytes; receiving that number locks the budget
 }
 
 // NewBudget returns a budget of limit bytes.

@@ -8,6 +8,9 @@ import (
 	"farm/internal/program/protocol"
 )
 
+// The area is memory that the worker shares with one process. Copying a large request into it is
+// faster than sending the request through the pipe.
+
 // minAreaBytes is the size from which a request is faster through the area than through the pipe.
 const minAreaBytes = 32 << 10
 
@@ -30,7 +33,7 @@ func (c *exchange) moveToArea(parts [][]byte) [][]byte {
 	return [][]byte{announcement}
 }
 
-// releaseArea follows the end of the process.
+// releaseArea unmaps the area after the end of the process.
 func (p *process) releaseArea() {
 	if p.area != nil {
 		_ = unix.Munmap(p.area) // it fails only for other memory

@@ -8,8 +8,9 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// newArea returns the file of an area for a new process, and a mapping of it. So the worker needs
-// no descriptor after the start. Both are nil if the system refuses them.
+// newArea creates the shared memory through which a new process gets large requests. It returns the
+// file for the process, and the worker's mapping. With the mapping, the worker needs no descriptor
+// after the start. Both are nil if the system refuses them.
 //
 // The area takes memory only where it is written. Its size is sealed, so that the process can
 // neither hide more memory in it, nor cut off the mapping. The worker never reads it.

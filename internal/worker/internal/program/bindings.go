@@ -17,15 +17,17 @@ import (
 // maxBindingBytes limits the JSON of all bindings that an executor remembers.
 const maxBindingBytes = 4 << 20
 
-// bindings remembers results of Namespaces.Bind, because the namespaces of one program mostly ask
-// the same question. Nobody may change a binding.
+// bindings caches results of Namespaces.Bind, which finds the declarations that a namespace needs
+// for the fields of a receiver. The cache pays because the namespaces of one program mostly ask the
+// same question. Nobody may change a binding.
 type bindings struct {
 	mu    sync.Mutex
 	known map[question]schema.Binding
 	bytes int
 }
 
-// question is the hash of a description and of a namespace without its values.
+// question is the key of the cache: the hash of a receiver's description, and of a namespace
+// without its values.
 type question [sha256.Size]byte
 
 // questionOf includes the token, so that a process for cells that one user has corrupted cannot
@@ -83,9 +85,9 @@ func (x *execution) findBinding(description []byte) (schema.Binding, error) {
 	return binding, nil
 }
 
-// dependsOnValues reports whether other values could have given another answer. Before
-// namespace.Bind changes a type, it looks for that type in the variables that are no fields. It
-// also reads the variables of the fields that are gone.
+// dependsOnValues reports whether the answer may depend on the values of the variables, so that it
+// must not be cached. Before namespace.Bind changes a type, it looks for that type in the variables
+// that are no fields. It also reads the variables of the fields that are gone.
 func dependsOnValues(binding schema.Binding, items heldItems) bool {
 	for key := range items {
 		name, isVariable := strings.CutPrefix(key, keyOf(""))

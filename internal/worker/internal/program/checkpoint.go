@@ -10,7 +10,7 @@ import (
 )
 
 // checkpointFiles is what an exchange knows about the files of its checkpoints. The goroutine of
-// the relay owns it until the relay has stopped.
+// its subprocess.Relay owns it until the relay has stopped.
 type checkpointFiles struct {
 	mu      sync.Mutex      // held while the folder is read, restored or cleaned
 	current map[uint32]bool // inputs whose folder is at least as new as their checkpoint

@@ -17,8 +17,8 @@ import (
 // The caller of each function in this file must hold the agent's lock.
 
 const (
-	// threadsPerPlace is the part of the limit of threads for each of these places. A waiting
-	// process needs about a quarter of it.
+	// threadsPerPlace is the number of threads that each kept process counts against the system's
+	// limit. A waiting process needs about a quarter of them.
 	threadsPerPlace = 32
 	// maxDisplaced limits contexts.displaced.
 	maxDisplaced = 10_000
@@ -28,7 +28,7 @@ const (
 
 // contexts is the state for the processes of namespaces without a deployment.
 type contexts struct {
-	places    int             // in the pool, beyond those that need no spare memory
+	places    int             // further places in the pool, which processes get only if memory is spare
 	displaced map[string]bool // namespaces in use that have lost their process to others
 	warnedAt  time.Time
 }
@@ -52,7 +52,7 @@ func (e *Executor) limitIdle() {
 }
 
 // isCrowded reports whether the processes of the ordinary slots exceed the pool, or hold memory
-// that tasks need. trimIdle limits the others.
+// that tasks need. trimIdle limits the processes in the slots of deployments.
 func (e *Executor) isCrowded() bool {
 	assured := IdlePerSlot*e.cfg.Slots + e.receivers
 	if len(e.idle) <= assured {
@@ -77,8 +77,8 @@ func (e *Executor) isCrowded() bool {
 //
 // That is usually the one that has waited longest. But a step calls its namespaces in turn, so the
 // next call needs exactly that process: with 101 namespaces and 100 places, every call would start
-// a process. If the oldest process is still in use, a random small namespace therefore loses its
-// own. The processes of working copies leave last.
+// a process. If the oldest process is still in use, the process of a random small namespace
+// therefore leaves instead. The processes of working copies leave last.
 func (e *Executor) chooseVictim() *process {
 	i := slices.IndexFunc(e.idle, func(p *process) bool { return !p.inOwnSlot && !p.servesStoreIntervals() })
 	if i < 0 {
@@ -97,8 +97,8 @@ func (e *Executor) chooseVictim() *process {
 	return victim
 }
 
-// hasSmallContext reports whether a waiting process has a namespace that would share it after a
-// deployment.
+// hasSmallContext reports whether a waiting process serves a namespace without a deployment that is
+// small enough to share a process if it had a deployment.
 func (p *process) hasSmallContext() bool {
 	isOrdinary := p.receiver != nil && p.identity.deployment == "" && !p.keeps
 	return isOrdinary && p.receiver.namespace.ItemBytes <= maxSharedBytes

@@ -6,9 +6,10 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// On the fast path, one exchange can deliver several direct messages, see protocol.DirectMessage.
-// The process announces each of them. So each gets the whole timeout and its own limits for
-// subtasks, and the worker knows which one has ended the process.
+// On the fast path, the messages between the namespaces of a loop run without tasks, and are called
+// direct messages. One exchange with a process can deliver several of them. The process announces
+// each message. So each gets the whole timeout and its own limits for subtasks, and the worker
+// knows which message has ended the process.
 
 // listDirectMessages returns the direct messages that can follow the call. The caller must hold the
 // lock.

@@ -25,18 +25,23 @@
 //     patches.
 //  4. The worker reports the changes and the declarations like those of a cell.
 //
-// A plain message needs no reply from the worker, as long as the process can predict that reply
-// (post.go). On the fast path, one exchange can deliver several messages (directmessage.go).
+// A message without options needs no reply from the worker, as long as the process can predict that
+// reply. Such a message is called a post (post.go). On the fast path, one exchange can deliver
+// several messages (directmessage.go).
+//
+// An item is the stored form of one variable. A unit is the encoded data of a field, or of several
+// fields that share memory.
 //
 // A warm call skips steps 1 and 2. The invariant is that receiver.held has the items whose units
 // the process has. The worker compares items and not versions, so it does not matter who has
 // changed the namespace, or whether the farm has refused a report. After a method has returned an
 // error, the process decodes its units again. Any other failure ends the process.
 //
-// In a store interval of a loop, a call also skips steps 3 and 4. Its process then breaks the
-// invariant, so only the next task of that working copy can get it (workingcopy.go). Programs of
-// earlier releases encode after each call. A process of either kind ends when its working copy is
-// dropped.
+// A loop commits only at the end of a store interval, and until then the changes of a namespace are
+// its working copy. In such an interval, a call also skips steps 3 and 4. Its process then breaks
+// the invariant, so only the next task of that working copy can get it (workingcopy.go). Programs
+// of earlier releases encode after each call. A process of either kind ends when its working copy
+// is dropped.
 //
 // # Deployments
 //
@@ -46,10 +51,10 @@
 // receiver. The worker drops an object when it moves, when the agent drops its namespace, and when
 // it is the least recently used one of too many. The process learns that with its next request.
 //
-// A process becomes the own one of a namespace that grows large in it, and so does the process of
-// an earlier runtime. Package host keeps one object from changing another. If a process that has
-// served other namespaces crashes, lacks memory or keeps a goroutine, the attempt begins again in a
-// new one.
+// A namespace that grows large in a shared process keeps that process for itself. So does each
+// namespace of a program from an earlier release. Package host keeps one object from changing
+// another. If a process that has served other namespaces crashes, lacks memory or keeps a
+// goroutine, the attempt begins again in a new one.
 //
 // A deployment with slots of its own gets further processes while its calls wait, as far as the
 // memory holds them (slots.go).

@@ -32,9 +32,9 @@ const (
 	contextGrace = 2 * time.Second
 )
 
-// errStale reports that a process from the pool had died, has broken the protocol, or has failed
-// under the remains of its calls. An earlier task can be the cause, so the attempt begins again in
-// a new process.
+// errStale reports that a process from the pool had died, has broken the protocol, or has failed in
+// a way that leftovers of its earlier calls can explain. An earlier task can be the cause, so the
+// attempt begins again in a new process.
 var errStale = errors.New("the process from the pool is unusable")
 
 // exchange is one request to a process, with all frames up to its response.
@@ -55,8 +55,8 @@ type refusal struct {
 func (r *refusal) Error() string { return "the worker has ended the exchange" }
 
 // exchange gives the remaining inputs to a process, and takes its results. It returns the reason
-// why the task as a whole has failed, or an error of the worker's own steps. spent reports whether
-// the process must end.
+// why the task as a whole has failed, or an error of the worker's own steps. The result spent
+// reports whether the process must end.
 func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err error) {
 	c := &exchange{execution: x, process: p, checkpoints: subprocess.Relay{Agent: x.Agent, Attempt: x.attempt.Attempt}}
 	c.checkpoints.Store = c
@@ -201,6 +201,8 @@ func (c *exchange) awaitReady() error {
 		return &refusal{err: runner.Unfit(&outcome.Failure{Kind: outcome.Invalid,
 			Message: fmt.Sprintf("a later release of farm has built the program (protocol %d; this worker has %d): upgrade the workers", version, protocol.Version)})}
 	}
+	// The frame lists the features of the program's runtime. Programs of earlier releases send
+	// fewer of them.
 	renewsTemp := len(r.Rest()) > 0 && r.Bool()
 	c.knowsObjects = len(r.Rest()) > 0 && r.Bool()
 	c.canYield = len(r.Rest()) > 0 && r.Bool()

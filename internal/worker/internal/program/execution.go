@@ -34,7 +34,7 @@ type execution struct {
 	timeout  time.Duration
 	memory   int64
 	request  protocol.Request // with the inputs that have no result yet
-	yieldAt  time.Time        // see yield.go
+	yieldAt  time.Time        // after it, a slow batch leaves its further inputs to other tasks
 
 	method       *methodCall // nil unless the task has a namespace
 	stage        *stageCalls // nil unless the inputs are products of earlier jobs
@@ -265,7 +265,7 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 			f = x.countFiles()
 		}
 		switch {
-		case errors.Is(err, errStale): // only the first process comes from the pool, and see checkKeeping
+		case errors.Is(err, errStale): // start again in a new process, which cannot be stale
 			x.results, x.resultBytes, x.subtasks = outcome.Results{}, 0, subtasks{}
 			x.attempt.Lost = workdir.Created{}
 			// The process may have answered before the worker saw that it had exceeded its memory.
@@ -308,7 +308,7 @@ func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 }
 
 // countFiles counts the files that a successful exchange has left in the private folder and in
-// HOME. It returns the failure of runner.Attempt.CountLost.
+// HOME. It returns a failure if a batch would lose files that it must keep.
 func (x *execution) countFiles() (f *outcome.Failure) {
 	p := x.process
 	if !p.tidy {

@@ -25,7 +25,7 @@ import (
 )
 
 // This file moves the variables of a receiver between the items of its namespace and its process.
-// It reads only their heads.
+// The worker reads only the head of each item, which has its metadata, and never decodes a value.
 
 // beginningBytes is the size of the part of a variable's item that has its head and its types.
 const beginningBytes = 64 << 10
@@ -44,7 +44,7 @@ type fields struct {
 	cutting      chunk.Cutting
 	lacking      []string // fields whose items the process does not have yet
 	changed      heldItems
-	patched      largeItems // belongs to changed
+	patched      largeItems // the large ones among the changed items
 	changedBytes int64
 }
 
@@ -121,8 +121,8 @@ func (f *fields) isConsistent(r *receiver) bool {
 	return len(f.lacking) == 0
 }
 
-// sendFields answers protocol.FrameLoad, after the bytes in unsent. With all, it goes on until the
-// process has all fields. Small fields share one write.
+// sendFields answers protocol.FrameLoad with one field, or with all lacking fields if all is set.
+// It first sends the bytes in unsent. Small fields share one write.
 func (c *exchange) sendFields(unsent []byte, all bool) error {
 	for more := true; more; {
 		announcement, parts, err := c.nextField()

@@ -15,6 +15,11 @@ import (
 	"farm/internal/worker/internal/outcome"
 )
 
+// A method can send a message that wants a reply, and can name its timers. The scheduler binds each
+// reply and each named timer to the object. This file collects these facts for the report, together
+// with the misfits: messages that do not fit their receivers. The envelope of a subtask states
+// which of these cases applies.
+
 // maxMisfit is the greatest size of the reason why a message does not fit, in bytes.
 const maxMisfit = 1 << 10
 

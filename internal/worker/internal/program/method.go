@@ -52,7 +52,7 @@ type methodCall struct {
 	declarations uint64                   // hash of the namespace's declarations at the start
 	storedBytes  int64                    // size of the namespace at the start
 	arguments    *api.Manifest            // nil unless they are attached
-	further      []protocol.DirectMessage // see directmessage.go
+	further      []protocol.DirectMessage // messages that may follow in the same exchange
 	binds        int                      // of the present exchange
 	succeeded    bool                     // the process assumes that its changes count
 	removes      bool                     // the method has succeeded, and removes its namespace
@@ -231,9 +231,10 @@ func (c *exchange) bind(description []byte) error {
 	return c.sendFields(reply, true)
 }
 
-// checkGone refuses a call whose struct has lost a stored field. Code that has waited can be older
-// than that field, so it runs and leaves the variable alone. That is wrong only if one of its own
-// fields has no variable: after Sum has become Total, the call would compute with a Total of zero.
+// checkGone refuses a call whose struct has lost a stored field. But a task that has waited can
+// have code that is older than the field. Such a task runs, and leaves the variable alone. That is
+// wrong only if one of its own fields has no variable: after Sum has become Total, the call would
+// compute with a Total of zero.
 func (x *execution) checkGone(r *receiver) *outcome.Failure {
 	if !r.isPartial {
 		return nil

@@ -22,13 +22,14 @@ const (
 	// objectBytes is what an object counts beside its items, for its records in the worker and in
 	// the process.
 	objectBytes = 4 << 10
-	// cachePart divides Limits.CacheBytes to give the greatest size of all objects.
+	// All objects together can have 1/cachePart of Limits.CacheBytes.
 	cachePart = 2
-	// heldPart divides the memory of a call. A process that measures more for its objects loses
-	// some, because their stored size does not show their caches.
+	// A process whose objects take more than 1/heldPart of the memory of a call must drop some of
+	// them. The process measures that memory, because the stored size does not show the objects'
+	// caches.
 	heldPart = 4
-	// costlyLoad is the processor time of the first call from which an object avoids moving between
-	// busy processes.
+	// An object whose first call takes at least costlyLoad of processor time is costly to load. If
+	// its process is busy, it gets a new process instead of moving to another shared one.
 	costlyLoad = 5 * time.Millisecond
 )
 
@@ -200,8 +201,9 @@ func (c *exchange) recordHeld(held int64) {
 	c.heldBytes = held
 }
 
-// share decides whom a process serves after the call of a method. A namespace that has become large
-// keeps the process for itself, because it has the decoded fields. The caller must hold the lock.
+// share decides, after the call of a method, whether the process is shared or serves only this
+// namespace. A namespace that has become large keeps the process for itself, because it has the
+// decoded fields. The caller must hold the lock.
 func (x *execution) share(p *process) {
 	r, ns := p.receiver, x.attempt.Namespace
 	mayShare := x.identity.deployment != "" && p.knowsObjects

@@ -12,7 +12,8 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// A method gets its memory on top of the namespace overhead for its namespace, as a cell does; see
+// The process of a method gets extra memory for the variables of its namespace, on top of the
+// memory of the task. This namespace overhead is computed as for a cell; see
 // subprocess.NamespaceOverhead. A process starts with the least overhead. A program of an earlier
 // release measures nothing, and keeps that overhead.
 
@@ -63,8 +64,9 @@ func (c *exchange) setOverhead(overhead int64) error {
 	return c.child.SetLimits(c.sandboxLimits(c.process, max(overhead, c.leastOverhead())))
 }
 
-// keepUsedOverhead adds the part of the namespace overhead for storing that the process has needed
-// to its widest overhead. The whole of it would hide short peaks of all later calls.
+// keepUsedOverhead follows a store, for which the process has had a generous overhead. It raises
+// widestOverhead only to the amount that the process has really used. The whole amount would hide
+// short peaks of all later calls.
 func (c *exchange) keepUsedOverhead() {
 	used := c.meter.Size().Mapped - c.meter.Fresh.Mapped
 	if used > c.memory+c.widestOverhead {

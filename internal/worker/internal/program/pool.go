@@ -18,14 +18,14 @@ const (
 	IdleTime = time.Minute
 	// IdlePerSlot is the number of waiting processes for each slot of the worker.
 	IdlePerSlot = openfiles.IdlePrograms
-	// idleCPU is the processor time after which a waiting process ends. A goroutine keeps computing
-	// in it.
+	// idleCPU is the processor time after which a waiting process ends. Such a process has a
+	// goroutine that keeps computing.
 	idleCPU = 200 * time.Millisecond
-	// receiverGracePeriod multiplies IdleTime and idleCPU for a process with a namespace. It takes
+	// A process with a namespace gets receiverGracePeriod times IdleTime and idleCPU. It takes
 	// longer to replace, and its garbage collector has more work.
 	receiverGracePeriod = 30
-	// statefulProcessIdlePart divides the waiting time of a working copy's process to give the
-	// further processor time that it may use.
+	// The process of a working copy may also use the processor for 1/statefulProcessIdlePart of its
+	// waiting time.
 	statefulProcessIdlePart = 4
 	// perReceiver is the number of waiting processes for the same fields. They differ in their
 	// code, files or options.

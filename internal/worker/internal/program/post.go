@@ -10,6 +10,10 @@ import (
 	"farm/internal/work/taskopts"
 )
 
+// A post is a message without options that a process sends without waiting for the worker's reply.
+// The reply would only bring the message's ID. So the request tells the process how these IDs
+// begin, and how many posts it may send.
+
 // postBytes exceeds the size of a post in a report, without its arguments and grants.
 const postBytes = protocol.MaxPostNames + 8*protocol.MaxPostArguments + 128
 

@@ -35,15 +35,15 @@ type process struct {
 	executable        *workdir.Cached
 	folder            *workdir.Folder
 	receiver          *receiver // nil unless it calls methods, and while a shared process waits
-	namespaceOverhead int64     // see overhead.go
+	namespaceOverhead int64     // extra memory for its namespace, in bytes
 	widestOverhead    int64     // the largest namespace overhead that it could have used so far
 	measures          bool      // it has announced a phase
 	sharing
 
-	witness *sandbox.Witness // older than child
+	witness *sandbox.Witness // detects signals to all processes; older than child
 	child   *sandbox.Process
 	link    *subprocess.Link
-	area    []byte // nil unless it calls methods, see area.go
+	area    []byte // shared memory for large requests; nil unless it calls methods
 	places  round.Pipe
 	output  *subprocess.Output
 	meter   *subprocess.Meter
@@ -54,13 +54,13 @@ type process struct {
 	canKeep             bool              // its runtime knows Method.Keep
 	knowsDirectMessages bool              // its runtime knows Method.Further
 	knowsArea           bool              // its runtime knows protocol.FrameRequestInArea
-	keeps               bool              // its fields have changes that it has not encoded, see workingcopy.go
+	keeps               bool              // its fields have changes that it has not encoded
 	death               *subprocess.Death // nil while it lives
 	killed              bool              // a signal that the worker has not sent has ended it
 	killsBefore         uint64            // result of confine.MemoryKills at its start
 	cpu                 time.Duration     // its processor time up to which attempts have reported it
 	tidy                bool              // it claims that its folder needs no preparation for a task without input files
-	lingering           bool              // as in its last response
+	lingering           bool              // goroutines of its calls still run, according to its last response
 	ignoresStops        bool              // as in the response of its present exchange
 	hidesTemp           bool              // it claims that TMPDIR lacks files of earlier calls
 	grown               bool              // its calls have left it with much memory

@@ -10,10 +10,10 @@ import (
 	"farm/internal/work/mapjob"
 )
 
-// The worker converts the products of earlier jobs for the function, so the process gets ordinary
-// inputs. A batch can take several requests: one ends before an input that must not run, and an
-// input with files has a request and a prepared folder of its own. Each input keeps its index, and
-// with it its checkpoint.
+// In a pipeline, a task gets the results and files of earlier jobs, which are called products. The
+// worker converts them for the function, so the process gets ordinary inputs. A batch can take
+// several requests: a request ends before an input that must not run, and an input with files has a
+// request and a prepared folder of its own. Each input keeps its index, and with it its checkpoint.
 
 // stageCalls has the inputs of an attempt in a stage.
 type stageCalls struct {

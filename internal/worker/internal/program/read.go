@@ -14,10 +14,10 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// A read is the call of a method on the agent's copy of the committed namespace. If it takes turns
-// with the calls, it uses their object in a shared process. Otherwise the copy has an object of its
-// own. A large copy has the identity of its namespace, and so gets the process of the calls.
-// Nothing that the process sends changes receiver.held.
+// A read is the call of a method that changes nothing. It runs on the agent's copy of the committed
+// namespace. If it takes turns with the calls, it uses their object in a shared process. Otherwise
+// the copy has an object of its own. The read of a large object gets the process of that object's
+// calls. Nothing that the process sends changes receiver.held.
 //
 // Reads and calls never share a cache. A small object with a cache has a copy for its reads, so
 // that they need not wait. In a large object, the process exchanges the caches (switchCaches in
@@ -67,8 +67,8 @@ func (x *execution) discardRead() {
 	})
 }
 
-// refuseWrite is handle for the frames that a read must not send. It reports whether the frame is
-// one of them. The method can go on, because the end of its process would make calls load again.
+// refuseWrite handles the frames that a read must not send. It reports whether the frame is one of
+// them. The method can go on, because the end of its process would make calls load again.
 func (c *exchange) refuseWrite(t byte, body []byte) (refused bool, err error) {
 	var deed string
 	switch t {
@@ -103,8 +103,8 @@ func (x *execution) writingRead(deed string) *outcome.Failure {
 		Advice:  advice}
 }
 
-// reportRead is report for a read. The result travels in the report, because an upload would write
-// to the log.
+// reportRead returns the report of a read. The result travels in the report, because an upload
+// would write to the log.
 func (x *execution) reportRead(f *outcome.Failure) attempts.Report {
 	var result api.Outcome
 	if f == nil && x.method.forbidden != "" {
@@ -124,7 +124,8 @@ func (x *execution) reportRead(f *outcome.Failure) attempts.Report {
 	return report
 }
 
-// settleRead is settle after a read. The caller must hold the lock.
+// settleRead records the namespace of a process after a read, as receiver.settle does after a call.
+// The caller must hold the lock.
 func (x *execution) settleRead(r *receiver) {
 	m, copied := x.method, x.attempt.Namespace
 	if lender := x.attempt.Lender; lender != nil && !r.lendable { // no call has run with this code yet

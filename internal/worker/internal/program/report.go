@@ -61,8 +61,8 @@ func (x *execution) fillResults(o *api.Outcome) *outcome.Failure {
 		return x.Stored.FillResults(o, results)
 	}
 	// A failed task submits nothing, so an input that has submitted a task must not count as done.
-	// Nor does it know whose files it has discarded. Without results the farm divides it, and each
-	// part counts its own.
+	// A failed task also does not know to which inputs its discarded files belong. In both cases
+	// the report gets no results. The farm then divides the batch, and its parts run again.
 	uncounted := x.attempt.Lost.Count > 0 && x.attempt.Work.Divisible && len(x.attempt.Work.Inputs) > 1
 	if !inJob || !x.subtasks.fromOthersThan(results.Failed) && !uncounted {
 		x.Stored.FillPartial(o, results)

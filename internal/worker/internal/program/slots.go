@@ -22,14 +22,14 @@ import (
 const (
 	// leastCallBytes is the least memory with which a call counts.
 	leastCallBytes = 8 << 20
-	// memoryPart divides the free memory of the worker. The rest is for calls that grow beyond
-	// their predecessors, and for the ordinary slots.
+	// These calls can take 1/memoryPart of the worker's free memory. The rest is for calls that
+	// grow beyond their predecessors, and for the ordinary slots.
 	memoryPart = 2
 	// peakTime is the least time for which the peak of a call counts for later calls.
 	peakTime = time.Minute
-	// trustedCalls is the number of calls of a method that count as waiting at once, after a probe
-	// has found one asleep. A probe for each call would limit their rate. They only take processes
-	// that exist.
+	// After a probe has found a call asleep, the next trustedCalls calls of its method count as
+	// waiting from their start. A probe for each call would limit their rate. These calls only take
+	// processes that already exist.
 	trustedCalls = 32
 )
 

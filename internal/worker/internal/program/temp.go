@@ -32,13 +32,13 @@ func (c *exchange) handleTemp(body []byte) error {
 	return nil
 }
 
-// lastingSign is the name of a source file. It is in the programs that release 0.4 has built, and
-// in none of release 0.3.
+// lastingSign is the name of a source file, as it appears in an executable. It is in the programs
+// that release 0.4 has built, and in none of release 0.3.
 const lastingSign = "/program/host/goroutines.go"
 
 // expectsEmptiedTemp reports whether a program that does not renew TMPDIR itself relies on the
-// worker to empty it. Both kinds of such programs send the same frames, so only the executable
-// tells them apart.
+// worker to empty it. Programs of release 0.3 do, and those of release 0.4 do not. Both send the
+// same frames, so only the executable tells them apart.
 func expectsEmptiedTemp(executable string) (bool, error) {
 	file, err := os.Open(executable)
 	if err != nil {

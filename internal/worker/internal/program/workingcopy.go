@@ -12,10 +12,11 @@ import (
 	"farm/internal/worker/internal/subprocess"
 )
 
-// In a store interval of a loop, a process can skip the search for changes after a call. It is then
-// the process of its namespace's working copy: its fields differ from receiver.held, although it
-// would pass findLacking. So process.keeps hides it from every search of the pool. Only an attempt
-// for which the tracker names this very process can take it, and that attempt can take no other
+// A loop commits only at the end of a store interval. Until then, the changes of a namespace are
+// its working copy, and a process can skip the search for changes after a call. It is then the
+// stateful process of that working copy: its fields differ from receiver.held, although it would
+// pass findLacking. So process.keeps hides it from every search of the pool. Only an attempt for
+// which the tracker names this very process can take it, and that attempt can take no other
 // process.
 //
 // If the attempt stores, or needs another process, the stateful process encodes its fields instead
@@ -91,8 +92,8 @@ func (p *process) isAbandoned() bool {
 }
 
 // joinWorkingCopy ties a process to the working copy of its ended attempt. It reports whether the
-// process can stay, which it cannot if the working copy lacks its call. applied is as in
-// keepProcess. The caller must hold the lock.
+// process can stay. It cannot if its call has not entered the working copy. The argument applied
+// reports whether the namespace has taken the report. The caller must hold the lock.
 func (x *execution) joinWorkingCopy(p *process, applied bool) bool {
 	if !x.attempt.InStoreInterval() {
 		return true
@@ -114,9 +115,9 @@ func (c *exchange) planWorkingCopy() error {
 	return nil
 }
 
-// checkKeeping follows the binding before a call. New declarations need a report with their
-// variables. The request has already told the process to keep its changes, so the call begins again
-// in another one.
+// checkKeeping runs after the fields have been bound for a call. New declarations need a report
+// with their variables. The request has already told the process to keep its changes, so the call
+// begins again in another one.
 func (c *exchange) checkKeeping() error {
 	request, binding := c.request.Method, c.receiver.binding
 	precedesCall := !request.Current && c.method.binds == 1

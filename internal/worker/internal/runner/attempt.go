@@ -27,7 +27,7 @@ type Attempt struct {
 	Notice         string           // a sentence that the user should read once for each job
 	Reserved       int64            // bytes of the budget that the result uses
 	Ran            bool             // its code has begun
-	Witness        *sandbox.Witness // that of its last process; can be nil
+	Witness        *sandbox.Witness // detects signals to all processes since the start of its last process; can be nil
 
 	// Refused has the errors of the inputs that lack a product of an earlier job, by their index.
 	// The executor lets these inputs fail without a call, and Seal gives them these errors.
@@ -71,13 +71,13 @@ func (r *Attempt) countCPU(total time.Duration) {
 	r.countedCPU = max(total, r.countedCPU)
 }
 
-// Timeout returns the timeout of the task, or usual if it has none.
+// Timeout returns the timeout of the task, or the given default if it has none.
 func (r *Attempt) Timeout(usual time.Duration) time.Duration {
 	return cmp.Or(time.Duration(max(r.Assign.Timeout, 0)), usual)
 }
 
-// NumberForCode returns the number of the attempt as its code sees it. Attempts with other inputs
-// do not count.
+// NumberForCode returns the number of the attempt as its code sees it. If the task comes from a
+// divided batch, the attempts of that batch do not count.
 func (r *Attempt) NumberForCode() uint32 { return r.Number - min(r.Work.DividedAfter, r.Number-1) }
 
 // SharedFiles returns the bundle that the task or its job shares, or nil.

@@ -18,5 +18,7 @@
 // The lock belongs to the agent. An attempt whose code has not begun can leave through
 // Attempt.Unstart instead of End.
 //
-// The package starts no process but its witness, and reads no result.
+// A cleaner is a program of the machine that removes old temporary files. The witness is an idle
+// process that only a signal to all processes reaches. The package starts no other process, and
+// reads no result.
 package runner

@@ -15,9 +15,10 @@ import (
 	"farm/internal/worker/internal/workdir"
 )
 
-// A fault of the worker uses no retry. A lasting one ends the attempt as UNFIT, which each worker
-// can do once for each retry. A passing one ends it as DISTURBED, which has no limit. So a fault
-// counts as passing only if the task cannot have caused it:
+// This file classifies the errors for which the worker is to blame, not the task. Such a fault uses
+// no retry. A lasting fault ends the attempt as UNFIT, which each worker can do once for each
+// retry. A passing (temporary) fault ends it as DISTURBED, which has no limit. So a fault counts as
+// passing only if the task cannot have caused it:
 //
 //	fault                                                   before the code runs  afterwards
 //	a signal to all processes                               passing               passing
@@ -62,8 +63,9 @@ func Lasting(err error) error { return courseError{err, lasting} }
 // Passing marks a fault of the worker that will end by itself.
 func Passing(err error) error { return courseError{err, passing} }
 
-// Unfit returns the error for a task that this worker cannot start. Unlike after Lasting, the task
-// fails with f if the leader does not know the faults of workers.
+// Unfit returns the error for a task that this worker cannot start. It is a lasting fault that has
+// its own failure, with which the task fails if the leader is too old to know the faults of
+// workers.
 func Unfit(f *outcome.Failure) error { return Lasting(TaskError{f}) }
 
 // elsewhereError is the result of Elsewhere.

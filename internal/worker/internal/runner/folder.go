@@ -35,7 +35,7 @@ func (r *Attempt) TakeFolder(ctx context.Context, dir *workdir.Dir, c workdir.Co
 	return folder, err
 }
 
-// MakeHome is like the method of a folder from TakeFolder.
+// MakeHome creates HOME and TMPDIR in a folder from TakeFolder, and returns the path of HOME.
 func (r *Attempt) MakeHome(ctx context.Context, dir *workdir.Dir, f *workdir.Folder) (path string, err error) {
 	err = dir.WithSpace(ctx, f, func() (err error) {
 		path, err = f.MakeHome()
@@ -67,9 +67,9 @@ func (r *Attempt) prepare(ctx context.Context, f *workdir.Folder, c workdir.Cont
 	return nil
 }
 
-// CheckFolder returns workdir.ErrVanished if a cleaner has been at the folder, because no end of
-// the code is then its own. Otherwise it returns err, which can be nil. It also keeps the error of
-// a cancellation or a signal.
+// CheckFolder returns workdir.ErrVanished if something on the machine has removed files of the
+// folder, because the outcome of the code then means nothing. Otherwise it returns err, which can
+// be nil. It also keeps the error of a cancellation or a signal.
 func (r *Attempt) CheckFolder(f *workdir.Folder, err error) error {
 	if errors.Is(err, ErrSignalled) {
 		return err
@@ -80,7 +80,8 @@ func (r *Attempt) CheckFolder(f *workdir.Folder, err error) error {
 	return cmp.Or(f.Verify(), err)
 }
 
-// Leftovers returns the choice of the task, or else that of its job.
+// Leftovers returns the choice of what becomes of the files and processes that the code leaves
+// behind. The task's choice comes before its job's.
 func (r *Attempt) Leftovers() api.Leftovers {
 	return cmp.Or(r.Work.Leftovers, r.JobSpec.GetLeftovers())
 }
@@ -93,8 +94,8 @@ func (r *Attempt) keepsByDefault() bool {
 
 func (r *Attempt) isBatch() bool { return len(r.Work.Inputs) > 1 && !r.Work.IsMessage }
 
-// DiscardsFiles reports whether the report cannot have the created files. That of a batch never
-// can, because files belong to one input.
+// DiscardsFiles reports whether the report cannot have the created files. The report of a batch has
+// them only on request, because files belong to one input.
 func (r *Attempt) DiscardsFiles() bool {
 	return !r.Work.KeepFiles && (!r.keepsByDefault() || r.isBatch())
 }

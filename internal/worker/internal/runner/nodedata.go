@@ -19,8 +19,8 @@ func (b *Base) CheckGranted(task *api.Assign, asked sandbox.Grants, plain *Plain
 	return nil
 }
 
-// NodePaths returns the paths with the data of this user's nodes. Those of the task's farm are its
-// own.
+// NodePaths returns the paths with the data of this user's nodes. The field Own has the paths of
+// the nodes in the task's farm.
 func (b *Base) NodePaths(task *api.Assign) credential.NodePaths {
 	return b.nodes.Paths(task.Cluster)
 }

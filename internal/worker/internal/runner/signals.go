@@ -16,16 +16,16 @@ import (
 // sandbox.Witness does, because only a signal to all processes reaches it. If the witness has its
 // signal before the code ends, the case is certain.
 //
-// The witness can also come later in the sender's list. Nothing shows a signal that has not been
-// sent yet, so the worker waits for it, for a time that depends on how likely it is: see
-// Ending.wait.
+// A sender signals the processes one by one, so it can also reach the witness after the code.
+// Nothing shows a signal that has not been sent yet, so the worker waits for it, for a time that
+// depends on how likely it is: see Ending.wait.
 
 const (
 	// SignalWait is the time within which signals to the processes of a worker count as one event.
 	// The worker waits that long after a suspicious end, and again after a warning.
 	SignalWait = time.Second
-	// SuccessWaitDivisor is the ratio of the time for which code has run to the wait after its
-	// success.
+	// After a success, the worker waits for 1/SuccessWaitDivisor of the time for which the code has
+	// run.
 	SuccessWaitDivisor = 50
 	// leastWait is the wait below which there is none, so that short attempts need no timer.
 	leastWait = time.Millisecond
@@ -125,7 +125,7 @@ func (r *Attempt) CheckSignals(ctx context.Context, w Witness, how Ending, ran t
 }
 
 // awaitWitness returns ErrSignalled as soon as the witness has a signal, and nil after the limit or
-// when enough is closed.
+// when the channel enough is closed.
 func awaitWitness(ctx context.Context, w Witness, limit time.Duration, enough <-chan struct{}) error {
 	select {
 	case <-w.Done():

@@ -9,6 +9,10 @@ import (
 	"farm/internal/work/warning"
 )
 
+// A task is slow if it must load or store a large variable as a whole, instead of only its changes.
+// Processes record each such event as a changes.Whole. This file adds these records to the report,
+// so that farm can warn the user and name the cause.
+
 // maxStepText limits each text of a slow step in bytes, because the worker does not trust the
 // process.
 const maxStepText = 256

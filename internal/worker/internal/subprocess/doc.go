@@ -2,5 +2,6 @@
 // commands: their output, their memory and processor time, the causes of their death, and the link
 // that carries their frames.
 //
-// It starts no process, and does not trust the bytes of one.
+// A frame is one message on the pipes between the worker and a child, and an attempt is one run of
+// a task. The package starts no process, and does not trust the bytes of one.
 package subprocess

@@ -10,8 +10,8 @@ type hold struct {
 	ended    chan struct{} // is created with the timer
 }
 
-// Hold leaves the next output in its pipe for a time, or until End. So the child can see that it
-// has written something.
+// Hold leaves the next output in its pipe for a time, or until End. The child can then tell from
+// its unread pipe that it has printed something.
 func (r *Output) Hold(d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -27,7 +27,8 @@ type Pipes struct {
 	Requests, Responses, Stdout, Stderr *os.File // the ends of the child
 }
 
-// NewPipes creates the pipes of a child. keep is the limit of NewOutput.
+// NewPipes creates the pipes of a child. The argument keep is the number of bytes of each output
+// stream that an attempt keeps.
 func NewPipes(keep int) (_ *Pipes, err error) {
 	var theirs, ours [4]*os.File
 	defer func() {
@@ -42,6 +43,7 @@ func NewPipes(keep int) (_ *Pipes, err error) {
 			return nil, err
 		}
 		theirs[i], ours[i] = w, r
+		// The child reads the pipe for requests, and writes the other three.
 		if i == 0 {
 			theirs[i], ours[i] = r, w
 		}

@@ -8,7 +8,7 @@ import (
 	"farm/internal/sandbox/procfs"
 )
 
-// This file divides what a child uses among its attempts. Package procfs reads the figures.
+// This file divides what a child uses among its attempts. Package procfs reads the numbers.
 //
 // The kernel records the peak of a child's resident memory. That peak includes garbage of earlier
 // attempts, which the Go runtime keeps for reuse. An attempt therefore counts only with the memory
@@ -80,8 +80,8 @@ func (m *Meter) Size() Size {
 // CPU returns the processor time of the child's whole life, or 0 if it has been reaped.
 func (m *Meter) CPU() time.Duration { return m.reader.CPU() }
 
-// resetPeak lowers the kernel's peak, which was high, to the present memory if the system permits
-// that.
+// resetPeak lowers the kernel's peak to the present memory if the system permits that. The argument
+// high is the peak until now.
 func (m *Meter) resetPeak(high int64) {
 	isReset := m.reader.ResetPeak()
 	private, files := m.reader.Shares()
@@ -131,9 +131,9 @@ func (m *Meter) Remains() int64 { return max(m.mapped-m.Fresh.Mapped, 0) }
 // RecordRemains adds what the present attempt has mapped so far to Remains.
 func (m *Meter) RecordRemains() { m.mapped = m.Size().Mapped }
 
-// SizeLimit returns the size of the child beyond which the worker lets an attempt fail. asked is
-// the memory for which its task has asked; usual applies if that is 0. kernel is the kernel's
-// limit. An unused child does not count.
+// SizeLimit returns the size of the child beyond which the worker lets an attempt fail. Its
+// arguments are the memory for which the task has asked, the default if that is 0, the namespace
+// overhead, and the kernel's limit. The memory of an unused child comes on top.
 func (m *Meter) SizeLimit(asked, usual, overhead, kernel int64) Size {
 	if asked > 0 {
 		return Size{m.Fresh.Resident + asked + Slack(asked) + overhead, kernel}
@@ -174,7 +174,7 @@ func (m *Meter) CheckPeak(limit Size) {
 func (m *Meter) Exceeded() bool { return m.exceeded.Load() }
 
 // Suits reports whether an attempt that asks for this much memory would get it in the child, and no
-// more. The namespace of the child explains so many mapped bytes.
+// more. The argument explained is the mapped memory that the child's namespace accounts for.
 func (m *Meter) Suits(memory, explained int64) bool {
 	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(Slack(memory)/2, maxRemains)+explained
 }
@@ -185,8 +185,8 @@ func (m *Meter) Bloated(kernel, growth int64) bool { return m.mapped > kernel ||
 
 // Measure returns the usage of the attempt that has just ended in the child, and records whether it
 // has exceeded its limit. d is nil if the child lives. cpuBefore is its CPU before the attempt, and
-// held the bytes that it had loaded for it. The limit is zero if the attempt has ended before it
-// reached the child.
+// held is the memory of the namespace that the child already had. The limit is zero if the attempt
+// has ended before it reached the child.
 func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Size) *api.Usage {
 	allocated, sampled, base := m.allocated, m.sampled.Load(), m.Fresh.Resident+held
 	if m.Fresh.Resident == 0 {

@@ -237,8 +237,8 @@ func (r *Output) countTraced(c *Capture, line []byte) {
 	}
 }
 
-// continuesCrash reports whether a crash message that follows before in its line belongs to the
-// previous one. That is true of a panic during a panic, of the signal that caused a crash, and of
+// continuesCrash reports whether a crash message belongs to the previous one, given the text before
+// it in its line. That is true of a panic during a panic, of the signal that caused a crash, and of
 // further threads that find no memory.
 func (c *Capture) continuesCrash(before []byte) bool {
 	return c.crashMessage != nil && (string(before) == "\t" || string(before) == "[signal " || c.delayed() && lacksMemory(slices.Concat(c.crashMessage, before, []byte{'\n'})))
@@ -271,8 +271,8 @@ func (c *Capture) add(data []byte, limit int) {
 	}
 }
 
-// End returns the last bytes of the output that follow its first bytes, or nil if there are none or
-// they are unknown.
+// End returns the last bytes of the output, without the given number of bytes at its beginning. It
+// returns nil if there are none or they are unknown.
 func (c *Capture) End(first int) []byte {
 	n := int(min(c.Total-int64(first), endBytes))
 	if n <= 0 || c.last == nil && c.Total > int64(len(c.Kept)) {

@@ -6,13 +6,15 @@ import (
 	"farm/internal/work/resources"
 )
 
-// A task gets its memory on top of the namespace overhead of its process, which is the memory of
-// the namespace. The process measures that memory with a gcpace.Gauge. Nothing can be measured
-// while farm loads or stores variables, so these phases get the greatest overhead.
+// A process holds the variables of its namespace, which must not count against the memory of its
+// task. So it gets extra memory, the namespace overhead. The process measures what its namespace
+// takes with a gcpace.Gauge. Nothing can be measured while farm loads or stores variables, so these
+// phases get the greatest overhead.
 
 const (
-	// maxExpansion is the most memory that one stored byte can explain. It is no estimate: it
-	// limits what a process gains by a leak or a lie. A list of tiny maps comes closest.
+	// maxExpansion is the most bytes of memory that a process may claim for each stored byte of its
+	// namespace. It is no estimate: it limits what a process gains by a leak or a false
+	// measurement. A list of tiny maps comes closest.
 	maxExpansion = 128
 	// minOverhead is the least measurement that counts, in bytes. The caches of an engine can take
 	// as much.
@@ -42,9 +44,10 @@ func NamespaceOverhead(held, maxOverhead int64) int64 {
 	return min(gcpace.WithGarbage(held), maxOverhead)
 }
 
-// Oversized reports whether a namespace with this greatest namespace overhead has shrunk so much
-// that a process with the given overhead holds mostly garbage. The overhead after a task counts the
-// old and the new variables, so it can be twice as large without that.
+// Oversized reports whether a namespace has shrunk so much that its process holds mostly garbage.
+// The arguments are the overhead of the process, and the present MaxOverhead of the namespace. The
+// overhead after a task counts the old and the new variables, so it can be twice as large without
+// that.
 func Oversized(overhead, maxOverhead int64) bool { return maxOverhead < overhead/4 }
 
 // Outgrows reports whether a process holds more than the stored size of its namespace can explain.

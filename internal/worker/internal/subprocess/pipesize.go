@@ -39,7 +39,7 @@ func (s *pipeSize) fit(pipe *os.File, frameBytes int) {
 	}
 }
 
-// release follows the end of the pipe.
+// release stops counting the pipe among the large ones.
 func (s *pipeSize) release() {
 	if s.isLarge.Swap(false) {
 		largePipes.Add(-1)

@@ -6,6 +6,9 @@ import (
 	"farm/internal/chunk/bundle"
 )
 
+// Attributes are the permissions of the created files, and the order of their modification times,
+// which a bundle stores as ranks.
+
 // addAttributes gives the found files their attributes. A new file with the permissions that follow
 // from the umask of the worker gets no mode, so that it follows the umask of the client instead.
 func (c *collector) addAttributes() {
@@ -38,7 +41,8 @@ func (f *Folder) newMode(k bundle.Kind) fs.FileMode {
 	return mode
 }
 
-// unusualModes returns such modes of the input's files. A call may have copied one, as gzip does.
+// unusualModes returns the permissions of the input's files that differ from the usual ones. A call
+// may have copied them to a new file, as gzip does, and that file must then keep them.
 func (f *Folder) unusualModes() map[fs.FileMode]bool {
 	modes := map[fs.FileMode]bool{}
 	for _, p := range f.input {

@@ -38,6 +38,8 @@ func (f *Folder) Mark() error {
 	return f.dateMark()
 }
 
+// dateMark makes the mark older than all placed files, so that a cleaner of old files removes it
+// first.
 func (f *Folder) dateMark() error {
 	at := earlier().Add(-2 * datedSpan)
 	return os.Chtimes(f.mark, at, at)

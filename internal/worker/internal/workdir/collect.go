@@ -32,8 +32,9 @@ type Collection struct {
 	Large bool // the files can have more than bundle.MaxSmallBytes
 	Ended bool // the call has no process any more, so its files need no copy
 	Named bool // the report gets Outcome.FileNames and FileEntries
-	// Parked means that further calls come before the upload. The bundle then takes no space of the
-	// spools, for which they would wait.
+	// Parked means that further calls come before the upload. The bundle then gets a file of its
+	// own, outside the limited space for bundles that wait for uploads (see spool). Otherwise those
+	// calls could wait for that space.
 	Parked bool
 	// SkipsSpecial leaves out links, sockets and pipes, instead of refusing them. The report gets a
 	// notice about a link.

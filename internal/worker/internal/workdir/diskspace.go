@@ -13,8 +13,8 @@ import (
 const (
 	// probeBytes is the size of a file that must fit on a disk that is not full.
 	probeBytes = 64 << 10
-	// probeBelow is the free space below which CheckSpace tries that. Root can write more than the
-	// figure says.
+	// probeBelow is the free space below which CheckSpace tries to write such a file. Root can
+	// write more than the reported free space.
 	probeBelow = 1 << 20
 	// allWriters is the weight of Dir.writers that excludes all other steps.
 	allWriters = math.MaxInt32

@@ -28,7 +28,7 @@ const bloatedBytes = 64 << 10
 type Folder struct {
 	dir        *Dir
 	path       string
-	mark       string // path of its mark; empty before Mark
+	mark       string // empty file whose loss reveals a cleaner; empty before Mark
 	work, temp stamp  // of the two directories when they were new
 	swept      bool   // no process has had the folder since the last sweep
 	bloated    bool   // see bloatedBytes

@@ -14,9 +14,9 @@ import (
 	"farm/internal/work/warning/advice"
 )
 
-// The run of a stage inherits the files that earlier jobs have created. It gets its own copies, as
-// it does of attached files. So it can change them in place, and only those that it changes or
-// renames are its own product.
+// In a pipeline, each run of a later job (a stage) inherits the files that earlier jobs have
+// created. It gets its own copies, as it does of attached files. So it can change them in place,
+// and only those that it changes or renames are its own product.
 
 // maxCachedBundles is the number of common bundles up to which the worker downloads them only once
 // for all its slots. A download for each of many small bundles would take longer than one download
@@ -43,7 +43,8 @@ func (f *Folder) placeInherited(ctx context.Context, root *os.Root, list []mapjo
 	})
 }
 
-// placeCommon places the missing common files, or all if none is missing because the folder is new.
+// placeCommon places the files that all inputs of a stage get. In a used folder it places only the
+// missing ones. An empty list of missing files means that the folder is new, and gets all.
 func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []mapjob.Files, missing []*placed) error {
 	throughCache := len(list) <= maxCachedBundles
 	if len(missing) == 0 {
@@ -111,8 +112,8 @@ func (d *Dir) eachBundle(ctx context.Context, list []mapjob.Files, throughCache 
 	return nil
 }
 
-// rivalOf returns what the worker has placed where an entry needs to be, or nil. Folders can be
-// shared.
+// rivalOf returns the placed file or folder that is in the way of an entry, or nil. Two folders of
+// the same name do not clash.
 func (f *Folder) rivalOf(e bundle.Entry) *placed {
 	for parent := range bundle.Parents(e.Name) {
 		if p := f.placedAt(parent); p != nil && p.Kind != bundle.Folder {
@@ -125,9 +126,9 @@ func (f *Folder) rivalOf(e bundle.Entry) *placed {
 	return nil
 }
 
-// settleClash returns the error for an entry whose place a rival has. There is none if the stage
-// has attached a file that an earlier job has produced with the same content, such as a script
-// whose mode that job has set.
+// settleClash returns the error for an entry whose place is already taken. It returns nil if the
+// stage has attached a file that an earlier job has produced with the same content, such as a
+// script whose mode that job has set.
 func settleClash(rival *placed, e bundle.Entry, origin *mapjob.Files, content io.Reader) error {
 	if origin != nil && rival.origin != nil {
 		err := fmt.Errorf("both %s and %s have created %.200q", describe(rival.origin), describe(origin), rival.Name)

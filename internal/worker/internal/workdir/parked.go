@@ -8,8 +8,9 @@ import (
 	"farm/internal/agent/attempts"
 )
 
-// parkedBundle is the path of a bundle that waits for the end of its round. A round can have
-// thousands, so none keeps a file open.
+// parkedBundle is the path of a bundle with the files of one call on the fast path of a loop. It
+// waits on the disk until the end of the loop's round. A round can have thousands, so none keeps a
+// file open.
 type parkedBundle string
 
 // ReadAt implements io.ReaderAt.

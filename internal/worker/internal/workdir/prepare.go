@@ -33,8 +33,8 @@ type Contents struct {
 	Inherited, Common []mapjob.Files
 }
 
-// datedSpan is the time within which the files of a bundle seem to have been written. The shared
-// files have the span before that of the input.
+// datedSpan is the period over which the worker spreads the modification times of a bundle's files,
+// to keep their order. The period of the shared files precedes the period of the input files.
 const datedSpan = time.Minute
 
 // placed is a file or a folder that the worker has put into a Folder.
@@ -204,8 +204,8 @@ func (d *Dir) readCached(ctx context.Context, m *api.Manifest, read func(*os.Fil
 	return err
 }
 
-// unpack places all files of a bundle, and adds them to all, which is f.shared or f.input. newest
-// is the time of the last one.
+// unpack places all files of a bundle, and records them in the given map, which is f.shared or
+// f.input. The argument newest is the modification time for the newest file.
 func (f *Folder) unpack(root *os.Root, r *bundle.Reader, all map[string]*placed, newest time.Time, origin *mapjob.Files) error {
 	dates := bundle.NewDates(r.Entries, newest, datedSpan)
 	return r.Each(func(e bundle.Entry, content io.Reader) error {

@@ -55,6 +55,7 @@ func restoreEntry(root *os.Root, e bundle.Entry, content io.Reader) error {
 func makeWay(root *os.Root, e bundle.Entry) error {
 	name := e.Name
 	if e.Kind == bundle.Folder {
+		// This makes the entry itself one of the parents.
 		name += "/x"
 	}
 	for parent := range bundle.Parents(name) {

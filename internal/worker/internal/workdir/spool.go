@@ -58,8 +58,8 @@ func (s *spool) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// link adds the file at a path under a second name. It reports false unless that is the only other
-// name of a file with the stamp listed. Some file systems have no links.
+// link adds the file at a path under a second name. It returns false if the file has changed since
+// it was listed, or if it already has further names. Some file systems have no links.
 func (s *spool) link(path, name string, listed stamp) bool {
 	var before unix.Stat_t
 	if statAt(unix.AT_FDCWD, path, &before) != nil || stampOf(&before) != listed || before.Nlink != 1 {

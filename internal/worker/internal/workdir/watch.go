@@ -25,16 +25,16 @@ const (
 	blameBytes = 16 << 20
 	// entryBytes is the least size with which a file counts, because it needs an inode.
 	entryBytes = 4096
-	// bookkeepingShare is the part of Config.FolderBytes that a file system may add for its own
-	// blocks.
+	// A call may exceed Config.FolderBytes by 1/bookkeepingShare, because a file system adds blocks
+	// of its own.
 	bookkeepingShare = 1024
 )
 
 // Times of Watch.
 const (
 	watchInterval = 100 * time.Millisecond
-	// pauseFactor times the duration of a measurement passes before the next one, unless the free
-	// space suggests a problem.
+	// The pause after a measurement is pauseFactor times its duration, unless the free space
+	// suggests a problem.
 	pauseFactor = 200
 )
 
@@ -57,9 +57,9 @@ func (d *Dir) exceeds(bytes int64) bool {
 // Watch measures the folder regularly until stop is called. If the call uses more than
 // Config.FolderBytes or fills the disk, Watch calls exceeded once with a *TaskError, in another
 // goroutine. For a full disk, a *DiskFullError wraps it. Watch also passes on an error of Verify.
-// hidden can be nil. It returns the size of the deleted files that the call keeps open. stop waits
-// for a call of these functions that is in progress. Until then the caller must not use the Folder,
-// except for Collect, Restore and CountHome.
+// The function hidden can be nil. It returns the size of the deleted files that the call keeps
+// open. stop waits for a call of these functions that is in progress. Until then the caller must
+// not use the Folder, except for Collect, Restore and CountHome.
 func (f *Folder) Watch(hidden func() int64, exceeded func(error)) (stop func()) {
 	return f.WatchUnless(nil, hidden, exceeded)
 }

@@ -6,6 +6,10 @@
 // ones. So a call never sees the changes of an earlier one, and a large shared folder is copied
 // once for each slot.
 //
+// A call is one run of a program's function or of a command. A bundle is a set of files packed into
+// one value. A stamp is the state of a file's inode, by which the package notices changes. A sweep
+// removes all but the unchanged shared files from a folder.
+//
 // The package never starts a process, never follows a link in a folder, and never trusts a folder
 // to stay unchanged while it reads.
 package workdir

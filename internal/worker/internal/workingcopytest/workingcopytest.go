@@ -1,5 +1,7 @@
-// Package workingcopytest leads a real worker through generated store intervals of a loop. It is
-// only for tests.
+// Package workingcopytest leads a real worker through generated store intervals of a loop. It plays
+// the leader, and is only for tests. A store interval is the rounds between two commits, and a
+// working copy is the uncommitted state of a namespace. Protobuf fields call them Stretch and
+// Draft.
 //
 // Each task appends a word that no other attempt has to a log in its namespace, and returns the log
 // that it has found. So a process that runs on a dropped working copy, or on a part of one, is
