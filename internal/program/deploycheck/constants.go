@@ -9,8 +9,9 @@ import (
 )
 
 // farm stores the value of a constant, not its name. So a new line in a list with iota changes the
-// meaning of stored values, although all types agree. The check refuses that for labels. An amount
-// such as a fee is meant to change. Package gobuild tells them apart.
+// meaning of stored values, although all types agree. The check refuses that for labels: constants
+// that name the cases of an enumeration, such as Shipped. An amount such as a fee is meant to
+// change. Package gobuild tells the two kinds apart.
 
 const (
 	// maxConstants limits the constants of a description, which must fit into a deployment.
@@ -55,6 +56,8 @@ type constantChanges struct {
 	removed []schema.Constant // neither the name nor the value is left
 }
 
+// changedConstants compares two versions of the constants of one type. For each old constant, it
+// looks at the new constant with the same name, and at the new constant with the same value.
 func changedConstants(old, now []schema.Constant) (changes constantChanges) {
 	before, byName := constantsByName(old), constantsByName(now)
 	byValue := map[string]schema.Constant{}

@@ -7,6 +7,11 @@
 // exceptions are the fields that a version discards or moves. Compare records them in the new
 // description (schema.Type.Former), so it never needs more than the present one.
 //
+// A receiver is a struct whose methods the deployment serves, and an object is the stored state of
+// a receiver in one namespace. A description has one table of types, and a schema.Ref is an index
+// into it. In this package, "old" and "present" mean the deployed version, and "now" and "next" the
+// new one.
+//
 // The check also refuses a version that reads all values, but would compute wrong results with them
 // (constants.go, hazards.go). A user who knows better accepts one refusal by its name (accept.go).
 package deploycheck
@@ -21,8 +26,8 @@ import (
 
 // Verdict is the result of Compare.
 type Verdict struct {
-	// Refusals are the changes that strand stored state or cause wrong results, each with its
-	// subject and its remedy.
+	// Refusals are the changes that make stored state unreadable or cause wrong results, each with
+	// its subject and its remedy.
 	Refusals []string
 	// Warnings are facts about changes that cause no wrong result.
 	Warnings []string
@@ -32,7 +37,7 @@ type Verdict struct {
 	// can still have.
 	Description *schema.Description
 
-	undoes bool // see CompareAs
+	undoes bool // the new version is a rollback to older code
 }
 
 // Compare checks whether a version can follow the present one, which is nil for a first deployment.
@@ -162,8 +167,8 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 		v.Refusals, v.Warnings = append(v.Refusals, c.refusals...), append(v.Warnings, c.warnings...)
 		return
 	}
-	// The receiver around it has checked its stored values. Only the user knows whether it has
-	// namespaces too.
+	// The struct is nested in a receiver, whose check has covered these stored values. Only the
+	// user knows whether the struct is also the receiver of some namespaces.
 	if len(c.refusals) > 0 {
 		const text = "%s: if namespaces have this struct as their receiver, they lose data in %s: " +
 			"if it is only a part of other structs, name the receiver, as in --ns 'PATTERN=TYPE'"
@@ -171,7 +176,8 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 	}
 }
 
-// isOfRelease07 reports whether release 0.7 has described a struct.
+// isOfRelease07 reports whether release 0.7 has described a struct. That release has recorded no
+// signatures.
 func isOfRelease07(s schema.Struct) bool {
 	return !slices.ContainsFunc(s.Methods, func(m schema.Method) bool { return m.Signature != "" })
 }

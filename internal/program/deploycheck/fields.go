@@ -8,7 +8,12 @@ import (
 	"farm/internal/value/schema"
 )
 
-// This file pairs the fields of two structs by the rules of placesIn in package gotypes.
+// This file finds the place of each stored field in the new version of its struct, by the rules
+// that the decoder in package gotypes uses. A field keeps its value if it keeps its name, also if
+// it moves into or out of an embedded struct. A field that is gone needs a tombstone: a line such
+// as Old struct{} with the tag `farm:"-"`, which discards its data. An object converts only at its
+// next call, so the description also remembers former fields: fields that earlier versions have
+// discarded or moved, and that unused objects can still have.
 
 // route leads from a struct through its embedded structs to a field.
 type route []schema.Field
@@ -92,9 +97,9 @@ func (m *matching) match(old schema.Type) {
 	}
 }
 
-// rememberNamesakes remembers the fields whose names a new field repeats. If such a field moves
-// later, the decoder finds two free places for the value of an object that is older than the
-// namesake.
+// rememberNamesakes remembers each old field whose name a new field in another embedded struct
+// repeats. If the old field moves later, the decoder finds two free places for its value in an
+// object that is older than the new field.
 func (m *matching) rememberNamesakes(free []route) {
 	for _, r := range m.taken {
 		hasSameName := func(other route) bool { return other.field().Name == r.field().Name }
@@ -129,13 +134,13 @@ func (m *matching) mayBeRenamed(old, now schema.Field) bool {
 	return old.EmbedsPointer && now.EmbedsPointer && !slices.ContainsFunc(from.Fields, isGone)
 }
 
-// keep places the fields that have not moved. in is the new version of the struct at a route, or
-// the zero type.
+// keep places the fields that have not moved. The argument in is the new version of the struct to
+// which the route leads, or the zero type if that struct is gone.
 func (m *matching) keep(old, in schema.Type, at route) {
 	for _, f := range old.Fields {
 		r, target := at.to(f), fieldNamed(in, f.Name)
 		switch {
-		case f.Removed && m.known[f.Name]: // the former field speaks for it
+		case f.Removed && m.known[f.Name]: // the check of the former field covers it
 			m.related = true
 		case slices.Contains(in.Discards, f.Name), target == nil && slices.Contains(m.Types[m.now].Discards, f.Name):
 			m.discard(r, target)
@@ -241,8 +246,9 @@ func (m *matching) remember(r route) {
 	m.Types[m.now].Former = append(m.Types[m.now].Former, inner)
 }
 
-// formerName returns the name of the field in an element of schema.Type.Former. Only its wrappers
-// have no text.
+// formerName returns the name of the field in an element of schema.Type.Former. remember has
+// wrapped that field in one struct for each step of its route, and only these wrappers have no
+// Text.
 func (c *comparison) formerName(former schema.Ref) string {
 	t := c.Types[former]
 	if len(t.Fields) == 0 {

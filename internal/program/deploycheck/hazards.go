@@ -36,8 +36,8 @@ func newHazards(present, next *schema.Description) (refusals []string) {
 	return refusals
 }
 
-// hazardsOf returns the hazards of a version. With assume, it adds those that only the source could
-// rule out.
+// hazardsOf returns the hazards of a version. If assume is set, the source of that version was not
+// inspected, so the result includes each hazard that only the source could rule out.
 func hazardsOf(d *schema.Description, assume bool) []hazard {
 	return slices.Concat(sharedFields(d), removers(d, assume), markedFields(d, assume), libraryHazards(d))
 }

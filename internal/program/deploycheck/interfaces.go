@@ -8,6 +8,11 @@ import (
 	"farm/internal/value/schema"
 )
 
+// The description lists the types that each stored interface can hold. A program links all types of
+// the user's modules, so many of these types are spare: no code puts them into an interface, and no
+// object is likely to hold them. A change of a used type is refused, but a change of a spare type
+// only causes a warning.
+
 // compareHeld compares the types that an interface can hold. A stored value finds its type by name.
 func (c *comparison) compareHeld(s step) {
 	successors := c.heldByID(s.now)
@@ -72,7 +77,8 @@ func (c *comparison) isSpare(s step, old schema.Type) bool {
 	return !c.usesLikeOf(s, old)
 }
 
-// usesLikeOf reports whether the new version may use an old type, or a new one with its fields.
+// usesLikeOf reports whether the new version may use an old type, under its old name or under a new
+// name with the same fields.
 func (c *comparison) usesLikeOf(s step, old schema.Type) bool {
 	before := c.heldByID(s.old)
 	for id, held := range c.heldByID(s.now) {
@@ -96,7 +102,7 @@ func (c *comparison) heldByID(container schema.Ref) map[string]schema.Ref {
 }
 
 // compareSpare compares the spare types, and gives one warning instead of their refusals. It runs
-// last, so that a part which a used type also has is refused.
+// last, so that a component which also belongs to a used type still causes a refusal.
 func (c *comparison) compareSpare(receiver string) {
 	refusals, withConstants := c.refusals, c.withConstants
 	for ; len(c.spare) > 0; c.spare = c.spare[1:] {

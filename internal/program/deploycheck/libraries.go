@@ -10,10 +10,10 @@ import (
 
 // farm copies the private fields of any library. Their meaning can depend on the process, as with a
 // pointer to a package-level variable, and on the library's version. No check can see that, so the
-// user must wrap such a type, or accept the doubt.
+// user must wrap such a type, or accept the refusal.
 
-// proved has the modules whose types keep their behaviour in TestTypesOfLibraries of package
-// chaos/methods.
+// proved lists the modules whose types are known to survive being stored. TestTypesOfLibraries
+// checks that.
 var proved = []string{
 	"github.com/DataDog/sketches-go",
 	"github.com/Masterminds/semver/v3",
@@ -88,8 +88,9 @@ func usesModule(uses []libraryUse, module string) bool {
 	return slices.ContainsFunc(uses, func(u libraryUse) bool { return u.module == module })
 }
 
-// libraryAt returns the library that decides the types of a step. If a library's type has kept its
-// name and its type arguments, only an upgrade can have changed it.
+// libraryAt returns the library to which the types of a step belong, or zero if the user controls
+// them. If a library's type has kept its name and its type arguments, only an upgrade can have
+// changed it.
 func (c *comparison) libraryAt(s step) libraryUse {
 	old, now := c.Types[s.old], c.Types[s.now]
 	hasSameName := now.ID != "" && old.Text == now.Text

@@ -56,8 +56,9 @@ func findField(list []protoField, matches func(protoField) bool) *protoField {
 	return nil
 }
 
-// compareMessages reports false unless the new program converts a pair by numbers. Arguments can be
-// JSON, which has names.
+// compareMessages compares two protobuf messages. It returns false if the rules for ordinary types
+// apply instead. They also apply to arguments, because these can be JSON, which has names instead
+// of numbers.
 func (c *comparison) compareMessages(s step) bool {
 	old, now := c.Types[s.old], c.Types[s.now]
 	if c.forArguments || !isMessage(old) || !now.Message {
@@ -126,7 +127,8 @@ func (c *comparison) protoShape(field schema.Ref) (shape fieldShape) {
 	return shape
 }
 
-// checkTarget handles a field whose name and number may lead to different fields.
+// checkTarget refuses or warns if the name and the number of a stored field lead to different new
+// fields.
 func (c *comparison) checkTarget(path string, f protoField, fields, targets []protoField) {
 	target := c.targetOf(f, targets)
 	keepsTarget := func(other protoField) bool { return other.Name == target.Name && c.targetOf(other, targets) == target }

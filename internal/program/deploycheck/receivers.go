@@ -8,7 +8,9 @@ import (
 	"farm/internal/value/schema"
 )
 
-// This file decides which structs a pattern serves.
+// A deployment is for a pattern of namespaces, such as acct-*. It serves all structs of its
+// program, or only the one that the user names, as in acct-*=Account. This file checks the second
+// case.
 
 // narrowTo returns the description for a pattern that serves one struct. It shares the types of d.
 func narrowTo(d *schema.Description, name string) (*schema.Description, error) {
@@ -23,8 +25,8 @@ func narrowTo(d *schema.Description, name string) (*schema.Description, error) {
 }
 
 // CompareAs is Compare for a next version that serves only the struct with a name, unless that is
-// empty. If the present version serves further structs beside that one, they leave the check.
-// undoes marks a rollback to code that is older than the present code.
+// empty. If the present version serves further structs beside that one, they leave the check. The
+// argument undoes marks a rollback to code that is older than the present code.
 func CompareAs(name string, present, next *schema.Description, undoes bool) Verdict {
 	if name == "" || present == nil {
 		return compare(present, next, undoes)

@@ -7,8 +7,8 @@ import (
 	"farm/internal/value/schema"
 )
 
-// compareResults finds the methods of both structs whose new result or missing mark concerns the
-// callers of the old one. now can be nil.
+// compareResults finds the changes of methods that affect callers which were built for the old
+// version: another result, or the loss of the mark that permits reads. now can be nil.
 func (v *Verdict) compareResults(d *schema.Description, old schema.Struct, now *schema.Struct) {
 	if now == nil || old.Obstacle != "" || now.Obstacle != "" {
 		return
@@ -34,8 +34,8 @@ func (v *Verdict) compareResults(d *schema.Description, old schema.Struct, now *
 	}
 }
 
-// harmToCallers tells what happens to callers that expect the old results, or returns "". If it is
-// silent, they get no error.
+// harmToCallers tells what happens to callers that expect the old results, or returns "". The harm
+// is silent if the callers get no error.
 func harmToCallers(d *schema.Description, old, now []schema.Ref) (harm string, isSilent bool) {
 	if len(old) != len(now) {
 		return "get another number of values", false

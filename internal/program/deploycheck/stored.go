@@ -56,8 +56,9 @@ func isSound(d *schema.Description) bool {
 	return !slices.ContainsFunc(d.Types, func(t schema.Type) bool { return remainingAfter(d, t, maxPromoted) < 0 })
 }
 
-// remainingAfter subtracts the fields of a type and of its embedded structs from a number. It stops
-// below zero.
+// remainingAfter counts the fields of a type and of its embedded structs against a limit, and
+// returns the rest of that limit. It stops below zero, so it also ends for a struct that embeds
+// itself.
 func remainingAfter(d *schema.Description, t schema.Type, remaining int) int {
 	for _, f := range t.Fields {
 		remaining--
@@ -152,8 +153,8 @@ func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 }
 
 // join returns a copy of the next description that also has the present types, and the present
-// structs. The next one has former fields and removed constants after a rollback, but the present
-// one knows better.
+// structs. After a rollback, the next description has former fields and removed constants. join
+// drops them, because the present description has the current ones.
 func join(next, present *schema.Description) (*schema.Description, []schema.Struct) {
 	d := &schema.Description{Format: schema.Format, Package: next.Package, Flags: next.Flags, Inspected: next.Inspected, Types: []schema.Type{{}}}
 	d.Structs = copyTypes(d, next, false)

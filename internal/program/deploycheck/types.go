@@ -7,7 +7,7 @@ import (
 	"farm/internal/value/schema"
 )
 
-// The procedures of the manual.
+// These remedies in refusals are the procedures that the manual describes.
 const (
 	remedyReplace = "keep the old field, add a field with the new type, and move the value at the start of each method"
 	remedyRename  = "To rename it, keep it beside the new field, and move its value at the start of each method"
@@ -129,7 +129,8 @@ func (c *comparison) compareSelfStored(path string, old, now schema.Type) {
 	}
 }
 
-// isVersion reports whether a type can hold the values of an old one, if their components agree.
+// isVersion reports whether a new type can hold the values of an old one, provided that their
+// components agree. It does not look at the components.
 func isVersion(old, now schema.Type) bool {
 	from, wasNumber := numbers[old.Kind]
 	to, isNumber := numbers[now.Kind]
@@ -158,7 +159,7 @@ func (c *comparison) refuseType(path string, old, now schema.Type) {
 
 // number is the range of a kind.
 type number struct {
-	bits            int // of the greatest integer up to which it has all of them
+	bits            int // it can hold every integer of up to so many bits
 	signed, isFloat bool
 }
 

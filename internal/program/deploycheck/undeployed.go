@@ -12,9 +12,9 @@ import (
 	"farm/internal/value/schema"
 )
 
-// LostFields returns a refusal for each field that calls without a deployment have stored in a
-// namespace, and that a first version lacks. No earlier description has these fields, but the
-// namespace declares the struct of its last call.
+// LostFields checks the first deployment against a namespace in which methods have already run
+// without a deployment. It returns a refusal for each stored field that the new version lacks. No
+// earlier description has these fields, but the namespace declares the struct of its last call.
 func LostFields(next *schema.Description, ns *api.Namespace) (refusals []string) {
 	const text = "%s.%s: existing namespaces have this field, but the version lacks it: to discard its data, add the line %s. %s"
 	for _, s := range next.Structs {

@@ -7,8 +7,8 @@ type Watcher func(task string) (stop func())
 
 type watcherKey struct{}
 
-// WithWatcher returns a context with which tasks.Client.Deploy calls a watcher. So the command can
-// explain why that task waits.
+// WithWatcher returns a context with which tasks.Client.Deploy calls a watcher. So the farm command
+// can explain why that task waits.
 func WithWatcher(ctx context.Context, w Watcher) context.Context {
 	return context.WithValue(ctx, watcherKey{}, w)
 }

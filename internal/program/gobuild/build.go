@@ -24,7 +24,7 @@ type Executable struct {
 // every folder. The errors of the go command are a *CompileError, and so are the errors of
 // CheckMessages.
 func (p *Package) Build(ctx context.Context, archs []string) ([]Executable, error) {
-	if p.hasText("To(") { // only such messages can have errors
+	if p.hasText("To(") { // only messages that begin with farm.To can have errors
 		if _, err := p.CheckMessages(ctx); err != nil {
 			return nil, err
 		}

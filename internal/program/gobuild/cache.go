@@ -68,8 +68,8 @@ func (c cache) tempDir() (string, error) {
 	return dir, nil
 }
 
-// update returns the executable that build writes to out. Before that, out gets the entry's
-// executable, which the go command leaves in place if nothing has changed.
+// update runs a build, whose output has the path out, and returns that executable. It first links
+// the cached executable to that path, which the go command leaves in place if nothing has changed.
 func (c cache) update(entry, out string, build func() error) (*os.File, int64, error) {
 	_ = os.Link(entry, out) // without an earlier executable, the go command links a new one
 	if err := build(); err != nil {

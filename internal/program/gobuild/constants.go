@@ -15,6 +15,11 @@ import (
 	"farm/internal/value/schema"
 )
 
+// farm stores the value of a constant, not its name. So a deployment must notice if a new line in a
+// list with iota changes the meaning of stored values. This file adds the constants of each stored
+// type to the description. It marks as labels the constants that name the cases of an enumeration,
+// unlike amounts such as a fee.
+
 // maxConstantText is the greatest length of a value that a description has in full, in bytes.
 const maxConstantText = 60
 
@@ -40,7 +45,7 @@ func (p *Package) AddConstants(ctx context.Context, arch string, d *schema.Descr
 	for i, t := range d.Types {
 		_, name, _ := strings.Cut(t.Text, ".")
 		if at := slices.IndexFunc(lists, func(l *constantList) bool { return l.typeName == t.Package+"."+name }); at >= 0 {
-			d.Types[i].Constants, lists[at].fields = lists[at].describe(), nil // the type speaks for all fields
+			d.Types[i].Constants, lists[at].fields = lists[at].describe(), nil // all fields of the type get the constants through it
 		}
 	}
 	for _, l := range lists {

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// With const Admin = iota and a field Role int, no type tells that the field stores the list. But
-// the code does: it assigns a constant to the field or compares them, often through variables,
-// parameters and results. This file follows these connections, in both directions.
+// With const Admin = iota and a field Role int, no type shows that the field stores constants of
+// that list. But the code shows it: it assigns a constant to the field or compares them, often
+// through variables, parameters and results. This file follows these connections, in both
+// directions.
 
-// maxNesting is the greatest number of slices, maps and pointers around a label.
+// maxNesting is the greatest number of slices, maps and pointers around a stored constant.
 const maxNesting = 4
 
 // flows connects the places that can have the same number.
@@ -35,8 +36,8 @@ func (x *inspection) findFlows() *flows {
 	return f
 }
 
-// fieldsOf returns the fields that the labels of a list can reach, except for those with the type
-// of the list.
+// fieldsOf returns the fields that a list's constants with iota can reach, except for those with
+// the type of the list.
 func (f *flows) fieldsOf(l *constantList) (fields []structField) {
 	var reached []place
 	seen := map[place]bool{}

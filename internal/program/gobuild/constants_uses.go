@@ -76,8 +76,7 @@ func (f *constantFinder) recordUse(m *member, e ast.Expr, stack []ast.Node) {
 	m.uses |= use
 }
 
-// passesOn reports whether a node only wraps the constant in it, as in (shop.Read | Write) or
-// int(Paid).
+// passesOn reports whether a node only wraps a constant, as in (shop.Read | Write) or int(Paid).
 func (f *constantFinder) passesOn(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.ParenExpr, *ast.SelectorExpr:
@@ -135,7 +134,8 @@ func useAsOperand(e ast.Expr, operation *ast.BinaryExpr, outer ast.Node) constan
 	}
 }
 
-// isEnumeration reports whether the constants of a type are labels, although they may lack iota.
+// isEnumeration reports whether the constants of a type name the cases of an enumeration, although
+// they may lack iota.
 func (l *constantList) isEnumeration() bool {
 	const fewestRanks = 3 // two constants can be a minimum and a maximum
 	var uses constantUse

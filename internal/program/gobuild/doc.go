@@ -7,6 +7,10 @@
 // generated code through an overlay (generate.go). The go command alone decides whether an earlier
 // executable is still valid (cache.go).
 //
+// The package also reads the user's source for facts that a running program cannot know. It adds
+// them to the description of a deployment (package schema), which package deploycheck compares
+// between versions.
+//
 // Package gobuild never writes into the user's module, runs none of the user's code, and links no
 // engine.
 package gobuild

@@ -18,6 +18,10 @@ import (
 	"farm/internal/base/userpackage"
 )
 
+// A fold combines the results of a job. It always runs as a cell, also if the job's function is in
+// a compiled program. This file cuts the fold's function and the declarations that it needs out of
+// the user's package, and joins them into the text of one cell.
+
 // Fold is a cell with a function of the user's package, and with the declarations that it needs.
 type Fold struct {
 	// Text is the cell. It stays the same when other declarations of the package change.
@@ -81,7 +85,8 @@ func (p *Package) needsOf(ctx context.Context, name string) (*needs, error) {
 	return g.needsOf(g.byName[cmp.Or(name, "main")]), nil
 }
 
-// obstacle describes what keeps a declaration out of a cell, as the end of "a cell, which …".
+// obstacle describes what keeps a declaration out of a cell, or returns "". The text completes the
+// sentence "the fold runs as a cell, which …".
 func (p *Package) obstacle(g *graph, d *decl) (token.Pos, string) {
 	for _, i := range g.usesOf(d).imports {
 		if !g.packages[i.path].Standard && !strings.HasPrefix(i.path, "gonum.org/v1/gonum/") && userpackage.ImportInCell(i.path) != "farm/coord" {
@@ -122,7 +127,8 @@ func (d *decl) isNextAfter(pos token.Pos) bool {
 	return pos < spec.Pos() && (i == 0 || decls[i-1].End() <= pos)
 }
 
-// reason explains why a declaration is in the set. It returns "" for a root.
+// reason explains why the fold needs a declaration, as a chain of uses. It returns "" for the
+// fold's function itself.
 func (n *needs) reason(d *decl) string {
 	var chain []string
 	for ; d != nil; d = n.by[d] {
@@ -141,9 +147,9 @@ var cellPosition = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:cell[ :]|(?:in )?([\pL_][\pL\pN_.]*)[ :])?(\d+):(\d+)\b`)
 })
 
-// Locate replaces the position in the cell at the start of each line of a message with that in the
-// user's file. It also returns why the fold needs the code at the first position, in brackets, or
-// "".
+// Locate translates the positions in an error message. If a line begins with a position in the
+// cell, that becomes the position in the user's file. It also returns why the fold needs the code
+// at the first position, in brackets, or "".
 func (f *Fold) Locate(message string) (located, reason string) {
 	lines := strings.Split(message, "\n")
 	for i, text := range slices.Backward(lines) {

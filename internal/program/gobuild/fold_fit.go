@@ -7,8 +7,9 @@ import (
 	"farm/internal/base/text/jsonfit"
 )
 
-// CheckFoldFits is jsonfit.CheckFold for two functions of the package. Other checks report a
-// function whose type is unknown.
+// CheckFoldFits checks that the parameters of a fold can take the results of the called function,
+// see jsonfit.CheckFold. Both are functions of the package. If the type of either is unknown, it
+// leaves the error to other checks.
 func (p *Package) CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error) {
 	results, _ := p.Signature(ctx, call)
 	parameters, _ := p.declaredSignature(ctx, fold)

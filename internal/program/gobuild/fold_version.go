@@ -8,7 +8,9 @@ import (
 	"slices"
 )
 
-// A cell has the newest rules of Go. A package with an older go line in its go.mod has other ones.
+// A fold from a Go package runs as a cell, and a cell has the newest rules of Go. If the package's
+// go.mod has an older go line, the same code can mean something else. This file finds such code, so
+// that farm refuses the fold.
 const (
 	impliedVersion = "go1.16" // of a go.mod without a go line
 	nilPanicSince  = "go1.21" // panic(nil) becomes an error that recover returns; //go:build can select no older version
@@ -25,7 +27,7 @@ func (p *Package) moduleVersion() string {
 }
 
 // olderMeaning describes code in a declaration that the package's version of Go gives another
-// meaning than a cell does, as the end of "a cell, which …".
+// meaning than a cell does. The text completes the sentence "the fold runs as a cell, which …".
 func (p *Package) olderMeaning(g *graph, d *decl) (pos token.Pos, what string) {
 	module := p.moduleVersion()
 	language := module

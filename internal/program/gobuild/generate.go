@@ -73,8 +73,9 @@ func (s *Source) patternFor(name string) string {
 	return ""
 }
 
-// stemAfter returns the beginning of a file name that sorts after last. The go command accepts
-// letters, and all characters beyond ASCII.
+// stemAfter returns the beginning of a file name that sorts after the given name, so that Go runs
+// the init function of that file last. The go command accepts letters, and all characters beyond
+// ASCII.
 func stemAfter(last string) string {
 	if last < "zz" {
 		return "zz"

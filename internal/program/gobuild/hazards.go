@@ -88,8 +88,8 @@ func (p *Package) findOnceFaults(ctx context.Context) (map[string]string, error)
 	return faults, nil
 }
 
-// hasPart reports whether a type or one of its stored components matches. It passes underlying
-// types.
+// hasPart reports whether a type or one of its stored components matches. The function gets
+// underlying types.
 func (x *inspection) hasPart(t types.Type, matches func(types.Type) bool, seen map[types.Type]bool) bool {
 	t = t.Underlying()
 	if seen[t] || matches(t) {
@@ -204,8 +204,8 @@ func (x *inspection) storedOnceOf(call *ast.CallExpr) (field structField, isStor
 	return field, isStored && !field.isCache && x.cacheIn(method.X) == ""
 }
 
-// cacheIn returns the name of a field with the tag `farm:"-"` that a node uses, or "". Emptying a
-// cache is no use.
+// cacheIn returns the name of a field with the tag `farm:"-"` that a node uses, or "". Such a field
+// is a cache. Setting it to nil does not count as using it.
 func (x *inspection) cacheIn(node ast.Node) (name string) {
 	ast.Inspect(node, func(n ast.Node) bool {
 		switch n := n.(type) {

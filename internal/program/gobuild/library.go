@@ -17,9 +17,10 @@ import (
 	"farm/internal/program/runtimesrc"
 )
 
-// The root of farm's module has package farm for the plain go command. This file calls it the
-// library. A program must have exactly one runtime, which the building farm supplies. So the go
-// command never sees the files of the library.
+// If the user's module depends on farm's module, the plain go command finds package farm at the
+// root of that module. This file calls that copy the library. But a program must have exactly one
+// runtime (package farm and all that it imports), and the farm command that builds the program
+// supplies it. So the go command never sees the files of the library.
 
 // module is the path of farm's module. It differs from runtimePath after "make module-path".
 const module = "farm"

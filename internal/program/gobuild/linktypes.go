@@ -16,7 +16,7 @@ import (
 // interfaces still hold the values of earlier versions. So each package of the user gets a file
 // that puts its types into an interface.
 
-// addLinkedTypes adds that file to each of some packages.
+// addLinkedTypes adds such a file to each of the given packages.
 func (p *Package) addLinkedTypes(ctx context.Context, sources []*Source, files map[string][]byte) error {
 	twins := twinTypes(sources)
 	for _, s := range sources {
@@ -43,7 +43,8 @@ func (p *Package) addLinkedTypes(ctx context.Context, sources []*Source, files m
 
 // twinTypes finds the types that share both their name and the name of their package. The result
 // maps each type name to its package names. Linking an unused twin would make the stored name of
-// the other one ambiguous, so twins follow the rule for instances.
+// the other one ambiguous, so a twin is linked only where the code expects it in an interface, like
+// an instance of a generic type.
 func twinTypes(sources []*Source) map[string][]string {
 	seen, twins := map[string]bool{}, map[string][]string{}
 	for _, s := range sources {

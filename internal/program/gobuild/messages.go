@@ -25,8 +25,8 @@ type Messages struct {
 }
 
 // CheckMessages compares the messages in the package with their methods. The error is a
-// *CompileError if a message does not fit its method expression. The check leaves out what the
-// source does not show, because the runtime checks each message again.
+// *CompileError if a message does not fit its method expression. The check skips each message whose
+// types the source does not show, because the runtime checks each message again.
 func (p *Package) CheckMessages(ctx context.Context) (Messages, error) {
 	paths := importPaths(p.Files...)
 	importsFarm := slices.Contains(paths, p.runtimePath) || slices.Contains(paths, libraryPath)

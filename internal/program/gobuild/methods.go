@@ -47,8 +47,8 @@ func (s *Source) Methods() []string {
 // isGenericMethod reports whether a method has type parameters of its own.
 func (d *decl) isGenericMethod() bool { return d.function().Type.TypeParams != nil }
 
-// appendMethods appends the statements that register the methods. farm is the local name of the
-// runtime.
+// appendMethods appends the statements that register the methods. The argument farm is the local
+// name of the runtime.
 func (s *Source) appendMethods(code []byte, farm string, linked linkedTypes) []byte {
 	methods, types := s.findMethods()
 	if len(methods) == 0 {

@@ -10,6 +10,10 @@ import (
 	"sync"
 )
 
+// This file finds the declarations of the user's package that one function needs, so that a fold
+// can run as a cell without the rest of the package. It does not know the types of imports, so it
+// errs towards including too much.
+
 // graph knows what each declaration of the user's package mentions. It resolves names without the
 // contents of other packages, and finds methods by their names.
 type graph struct {
@@ -166,8 +170,8 @@ var (
 	})
 )
 
-// needs is a set of declarations that has all that they mention, and the methods that may be
-// called.
+// needs is a closed set of declarations: it includes each declaration that a member mentions, and
+// each method that may be called.
 type needs struct {
 	*graph
 	by       map[*decl]*decl // the declaration that needs it; nil for a root

@@ -47,11 +47,11 @@ type Package struct {
 	runtime     runtimesrc.Archive
 	root        string            // GOROOT
 	runtimePath string            // import path of the runtime
-	replaced    map[string]string // the user's own overlay, and the files of the library; see replaceLibrary
+	replaced    map[string]string // the user's own overlay, and the hidden files of farm's module
 	moduleCache string            // replaces GOMODCACHE unless it is empty
 	added       map[string][]byte // files that every go command gets through the overlay
 	fset        *token.FileSet
-	isOutdated  bool // the library is of a later release than this builder
+	isOutdated  bool // the user's module requires a later release of farm than this builder
 
 	methodsOnce sync.Once
 	methods     []string // see findMethods

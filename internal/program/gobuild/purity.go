@@ -15,12 +15,13 @@ import (
 	"farm/internal/work/purity"
 )
 
-// statefulPackages have types with state that a variable can have although its package does not
-// import them, as after sha256.New.
+// statefulPackages have types with changing state. A variable can have such a type although its
+// package does not import it: sha256.New returns a hash.Hash, for example.
 var statefulPackages = []string{"hash", "io", "iter", "math/rand", "math/rand/v2"}
 
-// CheckVariables returns the refusal of a map whose function changes package variables, or nil. It
-// reads the packages of the user's module, and only the declarations of their imports.
+// CheckVariables returns a refusal if the function of a map job changes package-level variables,
+// and otherwise nil. It reads the packages of the user's module, and only the declarations of their
+// imports.
 func (p *Package) CheckVariables(ctx context.Context, call string) (*api.Finding, error) {
 	own, err := p.withOwnImports(ctx, nil, p.Source, map[string]bool{p.Path: true})
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// This file finds what a deployment tells people about its receivers, and what a running program
-// cannot know.
+// This file reads two facts for a deployment from the source, because a running program cannot know
+// them: the signatures of its methods with the names of their parameters, and the receivers that
+// can remove their namespace.
 
 // Signatures returns the parameters and results of the methods as the source has them, by names
 // such as Account.Pay.

@@ -10,9 +10,11 @@ import (
 	"farm/internal/value/schema"
 )
 
-// A program contains all types of the user's modules (see linktypes.go), and cannot tell which of
-// them its code needs. The linker can: it keeps each type that the code may put into an interface.
-// So this file links the program once more without farm's lists, and looks which types remain.
+// farm links all types of the user's modules into a program, because stored interfaces may hold any
+// of them. A type that the code never puts into an interface is spare, and a deployment may change
+// it. The program cannot tell which types are spare. The linker can: it keeps each type that the
+// code may put into an interface. So this file links the program once more without farm's lists,
+// and looks which types remain.
 
 // linkedTypes says which types of the user's modules an executable contains.
 type linkedTypes int

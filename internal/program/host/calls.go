@@ -105,6 +105,9 @@ func (s *server) answer(req *protocol.Request) {
 	finished = true
 }
 
+// callEach calls the function for each input of a request. If a call has changed the private
+// folder, the worker restores the folder before the next call. callEach stops early if the process
+// must end, or if the request's time is over.
 func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Response) {
 	inputs := req.Inputs
 	if len(inputs) == 0 && len(c.args) == 0 {

@@ -33,10 +33,10 @@ func announceContext(has bool) {
 	}
 }
 
-// callContext returns the context of a call, and the function that ends it. It also ends when the
-// worker hangs up.
+// callContext returns the context of a call, and the function that ends it. The context also ends
+// when the worker closes the pipe for requests.
 //
-// A timer looks for that. A waiting goroutine would outlast the call, and hide the deadlocks of
+// A timer checks that pipe. A waiting goroutine would outlast the call, and hide the deadlocks of
 // other functions.
 func callContext() (context.Context, func()) {
 	if hasHungUp() { // the further inputs of an ended attempt must not begin

@@ -17,7 +17,7 @@ import (
 	"farm/internal/value/schema"
 )
 
-// maxZeroBytes limits the unit of a schema.Zero.
+// maxZeroBytes limits the encoded zero value of a field in a description.
 const maxZeroBytes = 64 << 10
 
 // Describe returns the description of the program's structs with methods.
@@ -114,8 +114,8 @@ func keepsState(rt reflect.Type) bool {
 	return pointer.NumMethod() > rt.NumMethod() && !pointer.Implements(errorType) && !isMessage
 }
 
-// markNested finds the structs that are parts of a receiver. Of two structs that contain each
-// other, both can be receivers.
+// markNested marks the structs that are components of another receiver, and so are probably no
+// receivers themselves. Of two structs that contain each other, both can be receivers.
 func markNested(described []schema.Struct, structs []reflect.Type) {
 	parts := make([]map[reflect.Type]bool, len(structs))
 	for i, rt := range structs {
@@ -133,8 +133,8 @@ func markNested(described []schema.Struct, structs []reflect.Type) {
 	}
 }
 
-// addParts adds a type and its components to a set. A cache can have copies of other objects, so
-// only its unexported types count.
+// addParts adds a type and its components to a set. A cache (a field with the tag `farm:"-"`) can
+// have copies of other objects, so only its unexported types count.
 func addParts(parts map[reflect.Type]bool, rt reflect.Type, inCache bool) {
 	if parts[rt] || (inCache && token.IsExported(rt.Name())) {
 		return

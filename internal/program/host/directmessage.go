@@ -14,7 +14,8 @@ import (
 
 // This file checks and encodes messages, for a worker and for a unit test alike.
 
-// DirectMessage is a message as a method has written it.
+// DirectMessage is any message as a method has written it, with its options. Unlike a
+// protocol.DirectMessage, it has nothing to do with the fast path.
 type DirectMessage struct {
 	Namespace string
 	Call
@@ -35,12 +36,12 @@ type encodedCall struct {
 	function  reflect.Value // invalid if the call has only a name, which this program does not know
 	isTyped   bool          // the call has a method expression
 	values    []any
-	arguments [][]byte // of the values; before encodeRest, it is nil for each value with value.NumbersMemory
-	misfit    string   // see protocol.Envelope
+	arguments [][]byte // encoded values; a large slice of numbers stays nil until encodeRest
+	misfit    string   // why the method could not take the arguments, or empty
 }
 
-// encode checks a direct message, and encodes its call and its reply. If the direct message asks
-// for no reply, that result is zero.
+// encode checks a message, and encodes its call and its reply. If the message asks for no reply,
+// that result is zero.
 func (l DirectMessage) encode() (call, reply encodedCall, err error) {
 	call, err = l.Call.encode(false)
 	if err != nil || l.Reply == nil {
@@ -110,7 +111,8 @@ func tryArguments(method reflect.Value, req *protocol.Request, isReply bool) err
 	return nil
 }
 
-// MisfitOfInputs returns protocol.Envelope.Misfit for a subtask whose arguments are JSON.
+// MisfitOfInputs returns the reason why a method of this program could not take the JSON arguments
+// of a subtask, or "".
 func MisfitOfInputs(call string, inputs []string) string {
 	method, isOwn := methods[call]
 	if !isOwn {
@@ -131,8 +133,8 @@ func toBytes(texts []string) (list [][]byte) {
 }
 
 // NameOf returns a name such as "Seat.Reserve" for that text, or for the expression
-// (*Allocation).Reserve. It reads the function's symbol, because a search among the methods of its
-// type would keep the linker from dropping unused methods.
+// (*Seat).Reserve. It reads the function's symbol, because a search among the methods of its type
+// would keep the linker from dropping unused methods.
 func NameOf(method any) (string, error) {
 	v := reflect.ValueOf(method)
 	if v.Kind() == reflect.String {

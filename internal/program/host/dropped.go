@@ -9,8 +9,9 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// encodeForCaller returns the JSON of a deployed method's result. Unexported fields beside exported
-// ones can be private on purpose, so the output only names them.
+// encodeForCaller returns the JSON of a deployed method's result. JSON drops unexported fields.
+// Beside exported fields they can be private on purpose, so that is no error, and a warning names
+// them.
 func (c *caller) encodeForCaller(v reflect.Value) protocol.Result {
 	r := protocol.Result{JSON: c.directResults.JSON(v)}
 	if r.JSON == nil {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// The kernel hands out the lowest free descriptor.
+// The kernel hands out the lowest free descriptor, so a look at a few descriptors shows whether
+// calls leave files open.
 const (
 	// watchedFiles is the number of descriptors that openFiles looks at.
 	watchedFiles = 128

@@ -8,7 +8,9 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// This file delivers the further direct messages of a request, see protocol.DirectMessage.
+// On the fast path of a loop, one request can carry further messages for the same receiver, called
+// direct messages. This file calls their methods one after the other, and sends one response for
+// all.
 
 // delivery is a call of a method that has returned.
 type delivery struct {
@@ -48,8 +50,8 @@ func mayKeepEncoding(parameter reflect.Value) bool {
 	return !isPredeclared || t.Kind() > reflect.Complex128
 }
 
-// deliverAll makes the call of a request, and then delivers its first further direct messages. It
-// returns the last call.
+// deliverAll makes the call of a request, and then delivers as many of its further messages as it
+// may. It returns the last call.
 func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, first *caller) delivery {
 	began, task := time.Now(), &Task{Request: req}
 	current.Store(task)
@@ -75,7 +77,7 @@ func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, firs
 }
 
 // hasLeftNothing reports whether a call has succeeded, and has left no goroutines, open files or
-// changed folders behind. Only then can the next direct message follow before the worker has seen a
+// changed folders behind. Only then can the next message follow before the worker has seen a
 // response.
 func (s *server) hasLeftNothing(d delivery) bool {
 	if d.result.Error != "" || !d.isQuiet || s.goroutines.leak() {
@@ -85,7 +87,7 @@ func (s *server) hasLeftNothing(d delivery) bool {
 }
 
 // requestOf returns the request for a further direct message. It is a copy of the first request,
-// with the task, the method and the arguments of the direct message.
+// with the task, the method and the arguments of that message.
 func requestOf(first *protocol.Request, l *protocol.DirectMessage) *protocol.Request {
 	req, method := *first, *first.Method
 	req.Task, req.Call, req.Method = l.Task, l.Call, &method
@@ -94,10 +96,11 @@ func requestOf(first *protocol.Request, l *protocol.DirectMessage) *protocol.Req
 }
 
 // beginDirectMessage makes a direct message the current task, and tells the worker. It sends that
-// frame at once, because the direct message may crash the process.
+// frame at once, because the message may crash the process.
 //
-// It returns nil if the previous task has submitted a task other than a post, or has removed its
-// namespace. The worker must then judge that task before another direct message begins.
+// It returns nil if the previous task has submitted a task other than a post (a message that needs
+// no reply from the worker), or has removed its namespace. The worker must then judge that task
+// before another message begins.
 func beginDirectMessage(before *Task, req *protocol.Request) *Task {
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()

@@ -50,7 +50,8 @@ func newGoroutines() goroutines {
 	return g
 }
 
-// settle returns the number of goroutines. It gives them goroutineGrace to become as few as wanted.
+// settle returns the number of goroutines. It waits up to goroutineGrace for that number to fall to
+// the wanted one.
 func settle(wanted int) int {
 	for wait := goroutineGrace / 64; ; wait *= 2 {
 		if n := runtime.NumGoroutine(); n <= wanted {
@@ -67,8 +68,8 @@ func settle(wanted int) int {
 // remain reports whether the process has more goroutines than before its first call.
 func (g *goroutines) remain() bool { return settle(len(g.initial)) > len(g.initial) }
 
-// update looks at the goroutines after a call. Unless exact is true, it misses one that takes the
-// place of another.
+// update looks at the goroutines after a call. Unless exact is true, it goes by their number, and
+// so misses a new goroutine if another one has ended meanwhile.
 func (g *goroutines) update(exact bool) {
 	before := g.count
 	if g.lingering {

@@ -1,6 +1,12 @@
 // Package host is farm's part of a compiled program. It reads the requests of the worker, calls the
 // user's functions, and encodes their results. Package farm is its face for users.
 //
+// The process runs one of three things: functions, for each input of a task; the function main; or
+// the methods of a struct, the receiver, whose fields are the variables of a namespace. An object
+// is the receiver of one namespace. A unit is the encoded data of one field, or of several fields
+// that share memory. A read is a call of a method that must change nothing. Calls run in a private
+// folder, which the worker prepares.
+//
 // This package and all that it imports are compiled into programs (see package runtimesrc), so they
 // can only use the standard library. In a process that no worker has started, it does nothing.
 package host
@@ -29,7 +35,8 @@ import (
 )
 
 // exitProtocol is the exit code of a process that has lost its worker, or that cannot serve a
-// request. Unless that is its first one, every worker repeats it in a new process.
+// request. The worker then repeats the request in a new process, unless it was the first request of
+// this one.
 const exitProtocol = 121
 
 var (
@@ -96,7 +103,7 @@ type connection struct {
 	// Only the goroutine that reads requests uses these fields.
 	request []byte // body of the present request; nil if that is in the area
 	spare   []byte // body of an earlier one, to which nothing refers
-	area    []byte // nil before its first request, see protocol.AreaFD
+	area    []byte // memory in which the worker passes large requests; nil before the first
 
 	sendMu       sync.Mutex // guards the following fields, and the order of frames
 	out          *quietpipe.Writer
@@ -221,7 +228,7 @@ func (c *connection) add(t byte, body func([]byte) []byte) {
 
 func (c *connection) flush() { c.written(c.out.Write(c.buf)) }
 
-// written follows a write of all waiting frames.
+// written takes the results of writing all waiting frames, and empties the buffer.
 func (c *connection) written(_ int, err error) {
 	if err != nil {
 		lost(err)

@@ -37,8 +37,8 @@ func (c *caller) checkKeys(t reflect.Type, j []byte) error {
 	return nil
 }
 
-// missedKey returns a key in decoded JSON that has only the words of a field which no key fills,
-// and that field.
+// missedKey finds a field that no key of the decoded JSON fills, although a key has the same
+// letters and digits, as with unit_price and UnitPrice. It returns that key and that field.
 func missedKey(t reflect.Type, tree any) (key, field string) {
 	object, _ := tree.(map[string]any)
 	elements, _ := tree.([]any)

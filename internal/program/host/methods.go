@@ -24,7 +24,7 @@ const (
 var (
 	methods  = map[string]any{}           // by names such as Shard.Assign; the first parameter points to the receiver
 	ownTypes []reflect.Type               // that the interfaces in a receiver can hold
-	globals  = map[string]reflect.Value{} // the first pointers in the package-level variables, by their names
+	globals  = map[string]reflect.Value{} // the pointers that package-level variables had after init, by their names
 	watched  = map[string]reflect.Value{} // the package-level variables of all packages of the user, by their names
 	// answerMethod is nil in a program without methods, so that the linker leaves out their
 	// runtime.
@@ -111,7 +111,8 @@ func (s *state) storeAfter(r protocol.Result) protocol.Result {
 	return r
 }
 
-// encodeKept answers protocol.Method.Encode. After an error the worker ends the process.
+// encodeKept answers protocol.Method.Encode: it sends the changes that earlier calls have kept
+// unencoded, and calls no method. After an error the worker ends the process.
 func (s *state) encodeKept(req *protocol.Request) protocol.Result {
 	current.Store(&Task{Request: req}) // a MarshalBinary method can use package farm
 	s.beginMeasuring()

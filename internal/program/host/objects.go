@@ -20,7 +20,7 @@ import (
 // runs again, and no object gets the memory of another.
 type objects struct {
 	gauge    *gcpace.Gauge                      // can be nil
-	samples  map[reflect.Type]*gotypes.Receiver // no method runs on them
+	samples  map[reflect.Type]*gotypes.Receiver // one for each type, from which new objects are made; no method runs on them
 	variants map[variant]*gotypes.Receiver      // the same for namespaces that keep generic types
 	states   map[uint64]*state                  // by protocol.Method.Object
 	last     *state                             // of the present or the last call
@@ -63,8 +63,8 @@ func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, erro
 	return s, nil
 }
 
-// sampleWith returns the sample of a receiver that stores some instances of generic types as a cell
-// does.
+// sampleWith returns the sample of a receiver for a namespace that keeps the given instances of
+// generic types. The receiver stores these types as a cell does.
 func (o *objects) sampleWith(receiver reflect.Type, instances []string) (*gotypes.Receiver, error) {
 	key := variant{receiver, strings.Join(instances, " ")}
 	if o.variants[key] == nil {

@@ -13,6 +13,10 @@ import (
 	"farm/internal/value/gotypes"
 )
 
+// A post is a message without options that the process sends without waiting for the worker's
+// reply. The reply would only bring the ID, which the process can predict. If an argument equals
+// the argument in the same position of the last post, as in a broadcast, it is not sent again.
+
 const (
 	// numbersHeader exceeds the bytes that the encoding of a slice adds to its value.NumbersMemory.
 	numbersHeader = 256
@@ -32,8 +36,8 @@ type lastArgument struct {
 	isKnown bool // the present call has posted it, so the worker has it too
 }
 
-// tryPost sends a message without options as a post, unless it needs a reply. A small post shares
-// the system call of a later frame.
+// tryPost sends a message without options as a post. It returns false if the message needs the
+// worker's reply after all. A small post shares the system call of a later frame.
 func (t *Task) tryPost(namespace string, call encodedCall) (id string, ok bool) {
 	isShort := len(namespace)+len(call.name) <= protocol.MaxPostNames && len(call.arguments) <= protocol.MaxPostArguments
 	if !isShort || !isName(namespace) || !isName(call.name) {
@@ -86,8 +90,8 @@ func (e *encodedCall) greatestSize() (size int) {
 	return size
 }
 
-// replace takes the next argument, and reports whether the worker already has it. encoded is as in
-// encodedCall.
+// replace takes the next argument, and reports whether the worker already has it. The argument
+// encoded is nil for a large slice of numbers that has no encoding yet.
 func (a *lastArgument) replace(v any, encoded []byte) (repeats bool) {
 	switch {
 	case encoded != nil:

@@ -19,7 +19,8 @@ type unitHash struct {
 	data  [sha256.Size]byte
 }
 
-// noConversions is state.converted after a call has stored all fields. Nothing writes to it.
+// noConversions is the value of state.converted after a call has stored all fields. Nothing writes
+// to it.
 var noConversions = map[string]unitHash{}
 
 func hashOf(u codec.Unit) unitHash {

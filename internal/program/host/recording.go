@@ -16,7 +16,8 @@ import (
 	"farm/internal/work/round"
 )
 
-// This file takes the place of the worker in the unit tests of users. Package farmtest is its face.
+// This file takes the place of the worker in the unit tests of users. Users reach it through
+// package farmtest.
 
 // Recording has what a method has done in a test, apart from changing its fields.
 type Recording struct {

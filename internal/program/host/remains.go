@@ -41,7 +41,8 @@ func (s *server) enterFolder(req *protocol.Request) {
 	}
 }
 
-// abandoner returns the value of Task.abandon for the next call. Its caller must hold callMu.
+// abandoner returns the function that abandons the next call, or nil if no goroutine of an earlier
+// call still runs. Its caller must hold callMu.
 func (s *server) abandoner(resp *protocol.Response) func() {
 	if !s.goroutines.lingering {
 		return nil

@@ -5,8 +5,8 @@ import (
 	"farm/internal/work/round"
 )
 
-// Place returns the place of the running method in its step, for the named function of package
-// farm. It panics outside a step.
+// Place returns the round of the running method, and its position in the group of its step. Outside
+// a step it panics, with the name of the calling function of package farm.
 func Place(function string) (p round.Place) {
 	if r := TestRecording(); r != nil {
 		p = r.Place
@@ -17,7 +17,7 @@ func Place(function string) (p round.Place) {
 	return p
 }
 
-// VoteToStop adds a vote to the report of the running method.
+// VoteToStop adds a vote for ending the loop to the report of the running method.
 func VoteToStop() error {
 	Place("VoteToStop")
 	if r := TestRecording(); r != nil {

@@ -19,8 +19,8 @@ var (
 	userHome = os.Getenv("HOME")
 )
 
-// returnHome undoes a change of the working directory. If a call has made the folder unusable, the
-// worker replaces the process.
+// returnHome makes the private folder the working directory again. If a call has made the folder
+// unusable, the worker replaces the process.
 func returnHome() { _ = os.Chdir(home) }
 
 // entry is a file or a folder, as it was when the snapshot was taken.
@@ -68,7 +68,7 @@ func (s *snapshot) changed() bool {
 }
 
 // writtenSince reports whether a stamp is that of a regular file that the program has written after
-// a time. The files of the worker have an earlier time than that of their creation.
+// a time. The worker backdates the files that it places, so they do not count.
 func (s stamp) writtenSince(t time.Time) bool {
 	return s.mode&syscall.S_IFMT == syscall.S_IFREG && s.modified > t.Add(-clockStep).UnixNano()
 }

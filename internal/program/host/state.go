@@ -29,7 +29,7 @@ type state struct {
 	*gotypes.Receiver
 	gauge   *gcpace.Gauge         // of the process; can be nil
 	units   map[string]codec.Unit // by their first names
-	adopted []string              // schema.Binding.New
+	adopted []string              // fields that the namespace's declaration of the struct has lacked
 	bound   int                   // number of types in the last schema
 	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
 	exposed bool                  // methods of other namespaces have run since then, and could have changed the fields
@@ -56,15 +56,16 @@ func newReceiver(receiver reflect.Type, valueBytes int) (*gotypes.Receiver, erro
 	return r, nil
 }
 
-// reportWhole tells the worker about a slow step.
+// reportWhole tells the worker that a large field was loaded or stored as a whole, which is slow.
 func reportWhole(w changes.Whole) {
 	if worker != nil {
 		worker.send(protocol.FrameWhole, w.Append)
 	}
 }
 
-// registerGlobals tells the codec about the package-level variables. Unless the process is quiet, a
-// goroutine could change them, so only their first pointers count.
+// registerGlobals tells the codec about the package-level variables. Unless the process is quiet,
+// another goroutine could be changing them, so the codec then learns only the pointers that they
+// had after init.
 func registerGlobals(r *gotypes.Receiver, quiet bool) {
 	for name, pointer := range globals {
 		if !strings.Contains(name, ".") {
@@ -152,8 +153,8 @@ func (s *state) useInstances(instances []string, stale map[string]bool) error {
 	return nil
 }
 
-// doubtfulRoots returns the fields of which the tracker cannot tell that they equal their units. It
-// follows only large fields.
+// doubtfulRoots returns the fields that may differ from their stored units. The tracker of changes
+// follows only large fields, so each small field is among them.
 func (s *state) doubtfulRoots() []codec.Root {
 	unchanged := s.Tracker.Unchanged(s.Codec, s.Roots)
 	return slices.DeleteFunc(slices.Clone(s.Roots), func(root codec.Root) bool { return slices.Contains(unchanged, root.Name) })

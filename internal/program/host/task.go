@@ -24,7 +24,7 @@ type Task struct {
 
 	// The connection's callMu guards these fields.
 	input     int  // index of the present input in the task
-	submitted bool // the call for this input has submitted a task, other than a post
+	submitted bool // the call for this input has submitted a task that has needed the worker's reply
 	posted    posted
 	removes   bool // the method has asked to remove its namespace
 	// abandon is set if the present call runs beside goroutines of earlier ones. It does not
@@ -38,7 +38,7 @@ var errNoTask = errors.New("no task is running")
 
 // Current returns the running task. Without a worker, that is the call in a unit test, or an empty
 // task. It panics between calls, because an answer would be wrong for the later tasks of the
-// process. function names the caller.
+// process. The argument is the name of the calling function of package farm.
 func Current(function string) *Task {
 	if t := current.Load(); t != nil {
 		return t

@@ -19,7 +19,7 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// This file converts inputs and results by the rules of cells, which package live has.
+// This file converts inputs and results by the same rules as cells do in package live.
 
 // badValue begins the error for an input that does not fit, as namespace.ErrBadValue does.
 const badValue = "namespace: value does not fit"
@@ -35,11 +35,11 @@ type caller struct {
 	all      []reflect.Value // variables for the arguments
 	args     []reflect.Value // those that an input sets: all but a receiver and a first context
 	context  reflect.Value   // the variable for that context, if there is one
-	methods  []bool          // for each of them: methods of its type read JSON
+	methods  []bool          // for each of args: whether its type has methods that read JSON
 	values   int             // results without a final error
 	options  valuejson.ReadOptions
 	forFold  bool
-	exact    []byte // for the next call, as in protocol.Request
+	exact    []byte // exact encodings of parts of the next input, which replace their JSON
 
 	checksKeys    bool // see checkKeys
 	returnedError bool // the last call has returned an error

@@ -8,9 +8,10 @@ import (
 	"farm/internal/base/wire/frame"
 )
 
-// A process begins no further direct message once an exchange has reached one of these limits. So
-// other tasks get the slot, and only the last direct message can be the cause if the process has
-// used too much memory.
+// On the fast path of a loop, one request can carry several messages for its receiver, called
+// direct messages. A process begins no further message once an exchange has reached one of these
+// limits. So other tasks get the slot, and only the last message can be the cause if the process
+// has used too much memory.
 const (
 	DirectMessagesTime      = 20 * time.Millisecond
 	directMessagesAllocated = 4 << 20 // bytes
@@ -19,10 +20,9 @@ const (
 // MayBeginDirectMessage reports whether an exchange that has allocated so many bytes can have a
 // further direct message.
 //
-// An exchange also ends after a direct message that prints, so that all its output belongs to its
-// last direct message. The process sees output in its own pipes, because the worker leaves it
-// unread for DirectMessagesTime. So if the pipes are empty and that time has not passed, nothing
-// was printed.
+// An exchange also ends after a message that prints, so that all its output belongs to its last
+// message. The process sees output in its own pipes, because the worker leaves it unread for
+// DirectMessagesTime. So if the pipes are empty and that time has not passed, nothing was printed.
 func MayBeginDirectMessage(began time.Time, allocated int64) bool {
 	const stdout, stderr = 1, 2
 	hasNoOutput := quietpipe.IsEmpty(stdout) && quietpipe.IsEmpty(stderr) // before the look at the clock
@@ -30,9 +30,9 @@ func MayBeginDirectMessage(began time.Time, allocated int64) bool {
 }
 
 // DirectMessage is a further message to the receiver of a request. The process delivers these
-// direct messages in order, and may stop before any of them. It always stops after a call that has
-// failed or has left something behind. It sends FrameNextDirectMessage before each direct message.
-// The response has the result of the last call, and the changes of all calls.
+// messages in order, and may stop before any of them. It always stops after a call that has failed
+// or has left something behind. It sends FrameNextDirectMessage before each message. The response
+// has the result of the last call, and the changes of all calls.
 type DirectMessage struct {
 	Task, Call string
 	Arguments  [][]byte

@@ -12,7 +12,7 @@ type Envelope struct {
 	Misfit string `json:",omitempty"`
 }
 
-// RequestEnd is as in package api. Request.After has the result.
+// RequestEnd tells the call of a reply how its request has ended. Request.After has the result.
 type RequestEnd struct {
 	Request    string // empty unless the call is a reply
 	Error      string

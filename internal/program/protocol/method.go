@@ -29,7 +29,7 @@ type Method struct {
 
 	// Object tells apart the receivers in a process that serves many namespaces. An unknown number
 	// stands for a new receiver. Unless it is 0, the worker sends the replies to FrameLoad unasked,
-	// after that to the first FrameBind.
+	// after its reply to the first FrameBind.
 	Object    uint64
 	Forget    []uint64 // objects that the worker will not name again
 	MayRemove bool     // workers always set it, like MayRenumber and MayBind; stored executables ask for all three
@@ -40,9 +40,9 @@ type Method struct {
 	// data names them.
 	Read bool
 
-	// Keep asks the process to send no changes after a successful call, unless it is then spent.
-	// The next request that lacks Keep sends them. Encode does only that, and calls no method.
-	// Encode needs Current.
+	// Keep asks the process to send no changes after a successful call, unless the process must
+	// then end. The next request that lacks Keep sends them. Encode does only that, and calls no
+	// method. Encode needs Current.
 	Keep, Encode bool
 	// Collect, with Keep, asks the process to collect its garbage after the call, and to measure
 	// itself.
@@ -51,7 +51,8 @@ type Method struct {
 	Posts   Posts
 	Further []DirectMessage // they need Exact
 
-	// These fields are as in api.Assign too. The last two need the first.
+	// MayBind reports that the worker knows requests, replies and named timers. IsRequest and
+	// RepliesTo need it, and are as in api.Assign.
 	MayBind   bool
 	IsRequest bool
 	RepliesTo RequestEnd

@@ -5,6 +5,10 @@
 // it waits for a Reply. A process for the function main gets one Request, and answers it with its
 // exit code.
 //
+// A task calls a function, or a method of a struct (the receiver) whose fields are the variables of
+// a namespace. A unit is the encoded data of fields that share memory. Each optional part of a
+// request begins with a byte, its mark, so that earlier programs can ignore it.
+//
 // A program contains this package as it was at its build, and may run on a much later worker. So a
 // worker must keep speaking every Version that a release had.
 package protocol
@@ -370,7 +374,8 @@ func (r *Response) Append(b []byte) []byte {
 	return b
 }
 
-// ReadResponse is the opposite of Append. It refuses more than most results.
+// ReadResponse is the opposite of Append. The argument most is the greatest number of results that
+// it accepts.
 func ReadResponse(body []byte, most int) (*Response, error) {
 	in := wire.NewReader(body)
 	r := &Response{Number: in.Uint(), Refusal: in.String(), Type: in.String(), Spent: in.Bool(), Tidy: in.Bool(), Allocated: in.Int()}

@@ -24,7 +24,8 @@ import (
 // public has the folders of the packages that users import. They keep their places in the archive.
 var public = []string{".", "farmtest"}
 
-// below has the other packages in the archive. No module is likely to have the same import paths.
+// below is the folder of the archive that has all other packages. No module is likely to have the
+// same import paths.
 const below = "internal/compiled"
 
 // replaced has the files whose originals need another module, by their paths in the archive.
