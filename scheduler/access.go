@@ -52,20 +52,6 @@ func (s *State) outdatedTokens() []*record.Token {
 	return slices.DeleteFunc(list, func(t *record.Token) bool { return needed[t.ID] })
 }
 
-// Step checks the rights of a token when it applies the token's command. So no command takes
-// effect after the log entry that revokes its token. Commands without a token come from the nodes
-// themselves, or from the clients of an open farm, and have all rights.
-
-func (s *State) stepAs(c *record.As) record.Result {
-	if r := s.Permits(c.Token, c.Command); r.Code != record.OK {
-		return r
-	}
-	s.access.Actor = c.Token
-	r := s.Step(c.Command)
-	s.access.Actor = ""
-	return r
-}
-
 // Permits checks that a token may request a command. An empty token may request all commands.
 func (s *State) Permits(token string, c record.Command) record.Result {
 	if token == "" {

@@ -13,6 +13,28 @@ import (
 	"farm/scheduler/since"
 )
 
+// Step checks the rights of a token when it applies the token's command. So no command takes
+// effect after the log entry that revokes its token. Commands without a token come from the nodes
+// themselves, or from the clients of an open farm, and have all rights.
+
+func (s *State) stepAs(c *record.As) record.Result {
+	if r := s.Permits(c.Token, c.Command); r.Code != record.OK {
+		return r
+	}
+	s.access.Actor = c.Token
+	r := s.Step(c.Command)
+	s.access.Actor = ""
+	return r
+}
+
+// memoryForCommand refuses a command that adds to a backlog while the memory is full.
+func (s *State) memoryForCommand(row commandSpec, c record.Command) record.Result {
+	if !s.memoryIsFull() || !row.waitsForMemory(s, c) {
+		return record.Result{Code: record.OK}
+	}
+	return s.lackOfMemory(s.access.Actor)
+}
+
 // Advance sets the clock to now (unix nanoseconds) and applies a portion of everything that is due.
 // The clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"farm/internal/chunk"
-	"farm/internal/work/kinds"
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/namespaces"
@@ -40,48 +39,6 @@ func (s *State) AttachmentsOf(t *record.Task) *record.Attachments {
 	return t.Options.Attached.Inherit(j.Attached, t.Options.WorkKind())
 }
 
-// withProgram returns a submission with all that follows from its program. A program that parent
-// submits inherits the attachments of parent that its job lacks too. A program for only one
-// architecture needs that one. A call of a deployed method has no program. parent can be nil.
-func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
-	if s.deployments.DeploymentFor(c) != nil {
-		return s.deployments.WithoutCode(c)
-	}
-	if c.Options == nil || c.Options.Work == "" || !c.Options.WorkKind().Has(kinds.Executables) {
-		return c
-	}
-	x, o := *c, *c.Options
-	x.Options = &o
-	if parent != nil && parent.Options.WorkKind() == o.WorkKind() {
-		from := parent.Options.Attached
-		if c.Job != parent.Job || parent.Deployment() != nil {
-			from = s.AttachmentsOf(parent)
-		}
-		o.Attached = o.Attached.Inherit(from, o.WorkKind())
-	}
-	if a := x.AttachmentsIn(s.jobs.Open[c.Job]); a != nil && len(a.Program) == 1 {
-		need := kinds.ArchCapability(a.Program[0].Arch)
-		if i, found := slices.BinarySearch(o.Needs, need); !found {
-			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
-		}
-	}
-	return &x
-}
-
-// attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of
-// the same report, and can be nil.
-func attachmentsAllowed(b *blobs.Store, c *record.Submit, earlier *batch, level uint64) record.Result {
-	o := c.Options
-	if o.AttachedOrNil() == nil {
-		return record.Result{Code: record.OK}
-	}
-	added := &blobs.NewFiles{}
-	if earlier != nil {
-		added = &earlier.files
-	}
-	return b.AdmitAttachments(o.Attached, o.WorkKind(), added, level)
-}
-
 // jobWorkAllowed checks the kind and the attachments of a new job.
 func (s *State) jobWorkAllowed(c *record.OpenJob) record.Result {
 	o := c.Options()
@@ -92,14 +49,6 @@ func (s *State) jobWorkAllowed(c *record.OpenJob) record.Result {
 		return record.Refuse(record.Invalid, "a job cannot have input files: they belong to its tasks")
 	}
 	return s.blobs.AdmitAttachments(c.Attached, o.WorkKind(), &blobs.NewFiles{}, s.Level)
-}
-
-// keepsFailedFiles reports whether a report has files, and a failure that ends its running task.
-func keepsFailedFiles(t *record.Task, c *record.Complete, level uint64) bool {
-	if c.Files == nil || level < since.AccountedFiles {
-		return false
-	}
-	return t.EndsWith(c.Status)
 }
 
 // userRecordsPerCall is the number of records that one call of ChunkUsers reads.
@@ -187,13 +136,6 @@ func keptValues(t *record.Task, checkpoints *blobs.CheckpointList) []*chunk.Mani
 		blobs.EachManifest(t.Body, func(m *chunk.Manifest) { values = append(values, m) })
 	}
 	return values
-}
-
-func maxDeltaAt(level uint64) uint64 {
-	if level < since.LargeVariables {
-		return record.EarlyValueBytes
-	}
-	return record.MaxDeltaBytes
 }
 
 // Renewable reports whether an Upload without bytes would extend the lease of a chunk.

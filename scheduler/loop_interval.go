@@ -172,22 +172,6 @@ func (s *State) applyToStoreInterval(t *record.Task, c *record.Complete, n *reco
 	return record.Result{Code: record.OK, Order: t.Order}, true
 }
 
-// keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the
-// working copy.
-func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
-	s.steps.JudgeForFastPath(t, c, s.Level)
-	x := s.steps.StoreIntervalOf(t)
-	if x == nil {
-		s.change(n, t, &c.Delta)
-		return
-	}
-	h := &x.StoreInterval
-	h.WorkingCopies[x.Positions[t.Namespace]]++
-	if c.Files != nil { // frames and models should not wait for the interval
-		h.Want(record.ByFiles)
-	}
-}
-
 // placeOnWorkingCopy assigns the first task of a namespace with a working copy to the home worker.
 // If that worker cannot take it, the store interval is lost, and the result is false.
 func (s *State) placeOnWorkingCopy(n *record.Namespace, t *record.Task) bool {

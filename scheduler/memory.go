@@ -79,14 +79,6 @@ func (s *State) memoryForOrdered(t *record.Task, c *record.Complete, children []
 	return r
 }
 
-// memoryForCommand refuses a command that adds to a backlog while the memory is full.
-func (s *State) memoryForCommand(row commandSpec, c record.Command) record.Result {
-	if !s.memoryIsFull() || !row.waitsForMemory(s, c) {
-		return record.Result{Code: record.OK}
-	}
-	return s.lackOfMemory(s.access.Actor)
-}
-
 // lackOfMemory returns the refusal for a token.
 func (s *State) lackOfMemory(token string) record.Result {
 	remedy := "wait until tasks have ended, cancel tasks, remove namespaces, or give the nodes more memory"

@@ -5,6 +5,57 @@ import (
 	"farm/scheduler/since"
 )
 
+// keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the
+// working copy.
+func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
+	s.steps.JudgeForFastPath(t, c, s.Level)
+	x := s.steps.StoreIntervalOf(t)
+	if x == nil {
+		s.change(n, t, &c.Delta)
+		return
+	}
+	h := &x.StoreInterval
+	h.WorkingCopies[x.Positions[t.Namespace]]++
+	if c.Files != nil { // frames and models should not wait for the interval
+		h.Want(record.ByFiles)
+	}
+}
+
+// storeFinished keeps a task that has just become final. The messages of a loop would displace all
+// other tasks, so they stay only while another task needs their result.
+func (s *State) storeFinished(t *record.Task) {
+	isSpent := t.IsSpentMessage() && s.dependencies.Count[t.ID] == 0 && t.Options.Binding == nil
+	if t.State == record.Succeeded {
+		record.LaterEventList{Rec: s.rec}.NoteSuccess(t, s.Level)
+	}
+	if t.IsVoid() || isSpent {
+		s.blobs.Chunks.Unpin(t.LargeResult)
+		s.retention.ReleaseFinished(t, s.moment())
+		return
+	}
+	if t.State != record.Succeeded && s.Level >= since.RecordedLaterEvents {
+		record.LaterEventList{Rec: s.rec}.Watch(t, s.namespaces.GetOrEmpty(t.Namespace))
+	}
+	rec := s.encoder.record(t)
+	s.rec.Put("t/"+t.ID, rec)
+	s.retention.RetainTask(t, t.RetainedBytes(len(rec)), s.moment())
+}
+
+// keepsFailedFiles reports whether a report has files, and a failure that ends its running task.
+func keepsFailedFiles(t *record.Task, c *record.Complete, level uint64) bool {
+	if c.Files == nil || level < since.AccountedFiles {
+		return false
+	}
+	return t.EndsWith(c.Status)
+}
+
+func maxDeltaAt(level uint64) uint64 {
+	if level < since.LargeVariables {
+		return record.EarlyValueBytes
+	}
+	return record.MaxDeltaBytes
+}
+
 func (s *State) complete(c *record.Complete) record.Result {
 	for _, child := range c.Submits {
 		s.makeWayFor(child)

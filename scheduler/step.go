@@ -165,23 +165,3 @@ func (s *State) leaveStep(t *record.Task) {
 		x.MarkIfOvertaken(position, t, s.tasks)
 	}
 }
-
-// storeFinished keeps a task that has just become final. The messages of a loop would displace all
-// other tasks, so they stay only while another task needs their result.
-func (s *State) storeFinished(t *record.Task) {
-	isSpent := t.IsSpentMessage() && s.dependencies.Count[t.ID] == 0 && t.Options.Binding == nil
-	if t.State == record.Succeeded {
-		record.LaterEventList{Rec: s.rec}.NoteSuccess(t, s.Level)
-	}
-	if t.IsVoid() || isSpent {
-		s.blobs.Chunks.Unpin(t.LargeResult)
-		s.retention.ReleaseFinished(t, s.moment())
-		return
-	}
-	if t.State != record.Succeeded && s.Level >= since.RecordedLaterEvents {
-		record.LaterEventList{Rec: s.rec}.Watch(t, s.namespaces.GetOrEmpty(t.Namespace))
-	}
-	rec := s.encoder.record(t)
-	s.rec.Put("t/"+t.ID, rec)
-	s.retention.RetainTask(t, t.RetainedBytes(len(rec)), s.moment())
-}

@@ -233,22 +233,6 @@ func (s *State) hasDueMessage(name string, place uint64) bool {
 	})
 }
 
-// arrive queues a task that enters its namespace queues for the first time, or makes it a deferred
-// task. A fold task follows only a store and other fold tasks, because divideFold puts them into
-// their order.
-func (s *State) arrive(t *record.Task) {
-	place := s.steps.PlaceOf(t)
-	follows := s.deferredTasks.HasFoldFor(t)
-	if t.FoldOf == "" {
-		follows = s.mustFollow(t, place)
-	}
-	if !follows {
-		s.enqueue(t)
-		return
-	}
-	s.deferTask(t, place)
-}
-
 // deferTask makes a deferred task of a queued task that waits nowhere else.
 func (s *State) deferTask(t *record.Task, place uint64) {
 	t.Awaiting = true

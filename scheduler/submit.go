@@ -4,11 +4,71 @@ import (
 	"fmt"
 	"slices"
 
+	"farm/internal/work/kinds"
 	"farm/internal/work/source"
+	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
+
+// withProgram returns a submission with all that follows from its program. A program that parent
+// submits inherits the attachments of parent that its job lacks too. A program for only one
+// architecture needs that one. A call of a deployed method has no program. parent can be nil.
+func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
+	if s.deployments.DeploymentFor(c) != nil {
+		return s.deployments.WithoutCode(c)
+	}
+	if c.Options == nil || c.Options.Work == "" || !c.Options.WorkKind().Has(kinds.Executables) {
+		return c
+	}
+	x, o := *c, *c.Options
+	x.Options = &o
+	if parent != nil && parent.Options.WorkKind() == o.WorkKind() {
+		from := parent.Options.Attached
+		if c.Job != parent.Job || parent.Deployment() != nil {
+			from = s.AttachmentsOf(parent)
+		}
+		o.Attached = o.Attached.Inherit(from, o.WorkKind())
+	}
+	if a := x.AttachmentsIn(s.jobs.Open[c.Job]); a != nil && len(a.Program) == 1 {
+		need := kinds.ArchCapability(a.Program[0].Arch)
+		if i, found := slices.BinarySearch(o.Needs, need); !found {
+			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
+		}
+	}
+	return &x
+}
+
+// attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of
+// the same report, and can be nil.
+func attachmentsAllowed(b *blobs.Store, c *record.Submit, earlier *batch, level uint64) record.Result {
+	o := c.Options
+	if o.AttachedOrNil() == nil {
+		return record.Result{Code: record.OK}
+	}
+	added := &blobs.NewFiles{}
+	if earlier != nil {
+		added = &earlier.files
+	}
+	return b.AdmitAttachments(o.Attached, o.WorkKind(), added, level)
+}
+
+// arrive queues a task that enters its namespace queues for the first time, or makes it a deferred
+// task. A fold task follows only a store and other fold tasks, because divideFold puts them into
+// their order.
+func (s *State) arrive(t *record.Task) {
+	place := s.steps.PlaceOf(t)
+	follows := s.deferredTasks.HasFoldFor(t)
+	if t.FoldOf == "" {
+		follows = s.mustFollow(t, place)
+	}
+	if !follows {
+		s.enqueue(t)
+		return
+	}
+	s.deferTask(t, place)
+}
 
 // submit creates a task for the token by.
 func (s *State) submit(c *record.Submit, by string) record.Result {

@@ -75,13 +75,6 @@ func (t *Token) CoversFold(namespace string) Result {
 	return t.coversNames(ScopeOf(t.ID, Run, namespace, nil))
 }
 
-func FirstRefusal(a, b Result) Result {
-	if a.Code != OK {
-		return a
-	}
-	return b
-}
-
 // Role is a set of rights.
 type Role string
 

@@ -9,6 +9,13 @@ import (
 	"farm/scheduler/since"
 )
 
+func FirstRefusal(a, b Result) Result {
+	if a.Code != OK {
+		return a
+	}
+	return b
+}
+
 // Code is the kind of answer to a command.
 type Code uint8
 

@@ -6,6 +6,40 @@ import (
 	"farm/scheduler/since"
 )
 
+// appendCount appends a number of inputs before the command to which it belongs.
+func appendCount(b []byte, n uint64) []byte {
+	if n == 0 {
+		return b
+	}
+	return wire.AppendUint(append(b, CmdCounted), n)
+}
+
+// decodeCounted decodes a number of inputs and the command to which it belongs.
+func decodeCounted(r *wire.Reader) (Command, error) {
+	n, t := r.Uint(), r.Byte()
+	if n == 0 || t == CmdCounted || t == cmdParts || t == cmdConditioned || t == cmdFollowing {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := DecodeCommandOfType(r, t)
+	if err != nil {
+		return nil, err
+	}
+	switch c := c.(type) {
+	case *Submit:
+		c.Inputs = n
+	case *Complete:
+		c.InputsDone = n
+	case *SealJob:
+		c.Inputs = n
+	default:
+		return nil, wire.ErrCorrupt
+	}
+	return c, nil
+}
+
+// Faulted reports whether a status blames the worker.
+func (s Status) Faulted() bool { return s == Unfit || s == Disturbed }
+
 // Command is one requested change of the state. Each implementation is a pointer type. A log
 // entry contains one or more commands.
 type Command interface {

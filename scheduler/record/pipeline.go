@@ -54,11 +54,6 @@ func readStage(r *wire.Reader) *JobStage {
 	return x
 }
 
-func readHash(r *wire.Reader) (h chunk.Hash) {
-	copy(h[:], r.Bytes())
-	return h
-}
-
 func appendEarlierJobs(b []byte, list []EarlierJob) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
 	for _, e := range list {

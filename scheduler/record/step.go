@@ -150,13 +150,6 @@ func StepFailureKey(serial, sent uint64) string {
 // part.
 func (t *Task) SentUnordered() bool { return t.Options != nil && t.Options.SentUnordered }
 
-func AddToCount[K comparable](counts map[K]int, key K, by int) {
-	counts[key] += by
-	if counts[key] == 0 {
-		delete(counts, key)
-	}
-}
-
 // IsSpentMessage reports whether a finished task is a message of a loop that no user will ask for.
 // A chosen ID must stay taken.
 func (t *Task) IsSpentMessage() bool {

@@ -13,6 +13,15 @@ import (
 	"farm/scheduler/since"
 )
 
+// Home returns the namespace with which the task is placed on a worker. It is empty for private
+// tasks, for transactions, and while the task is blocked.
+func (t *Task) Home() string {
+	if t.IsTransaction() || t.Blocked() {
+		return ""
+	}
+	return t.Namespace
+}
+
 // TaskState is the state of a task. This comment explains the state machine of tasks. The methods
 // in its file, scheduler/task.go, are the transitions, and the other files decide when to use them.
 //

@@ -20,9 +20,6 @@ const (
 	RefaultPause = Second
 )
 
-// Faulted reports whether a status blames the worker.
-func (s Status) Faulted() bool { return s == Unfit || s == Disturbed }
-
 // MaxFailedAttempts is the number of workers that a task remembers.
 const MaxFailedAttempts = 8
 
@@ -186,20 +183,6 @@ func (t *Task) Work() WorkID {
 		h = hashText(h, string(AppendAmounts(nil, r.Amounts)))
 	}
 	return WorkID(h)
-}
-
-// The constants of the hash FNV-1a.
-const (
-	hashBasis = 14695981039346656037
-	hashPrime = 1099511628211
-)
-
-// hashText continues a hash with a text and its end.
-func hashText(h uint64, text string) uint64 {
-	for i := range len(text) {
-		h = (h ^ uint64(text[i])) * hashPrime
-	}
-	return h * hashPrime
 }
 
 // DescribeWork names the work of a task for people.

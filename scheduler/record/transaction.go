@@ -91,15 +91,6 @@ func (o *TaskOptions) ImportNames() (names []string) {
 // IsTransaction reports whether the task imports namespaces.
 func (t *Task) IsTransaction() bool { return len(t.Options.Imports()) > 0 }
 
-// Home returns the namespace with which the task is placed on a worker. It is empty for private
-// tasks, for transactions, and while the task is blocked.
-func (t *Task) Home() string {
-	if t.IsTransaction() || t.Blocked() {
-		return ""
-	}
-	return t.Namespace
-}
-
 // Namespaces returns the imports of a task and then its own namespace, if it has one.
 func (t *Task) Namespaces() []string {
 	if t.Namespace == "" {
