@@ -313,7 +313,7 @@ func (s *State) lasting(check lastingCheck) func(yield func(loops.LastingWork) b
 func (s *State) eachLasting(kind record.LastingKind, yield func(loops.LastingWork) bool) bool {
 	switch kind {
 	case record.LastingLoop:
-		return yieldEach(s.steps.Loops, (*loops.Step).AsLasting, yield)
+		return yieldEach(s.steps.OpenLoops(), (*loops.Step).AsLasting, yield)
 	case record.LastingStep:
 		return yieldEach(s.steps.Plain(), (*loops.Step).AsLasting, yield)
 	case record.LastingDeployment:

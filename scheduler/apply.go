@@ -79,7 +79,7 @@ func (s *State) applyDue(previous int64) {
 	s.blobs.Files.ExpireSpares(s.Clock, s.full != "")
 	s.blobs.Chunks.Expire(s.Clock)
 	s.foldMore()
-	s.wakeSteps()
+	s.steps.WakeDue(s.Clock, s.memory.WorkBudget())
 	s.steps.LoopHistories.Sweep(s.Clock)
 	s.ledgers.Sweep()
 }

@@ -145,10 +145,10 @@ func (s *State) followUp() bool {
 		s.updateDependents(active.PendingEvent{Name: t.ID, UpTo: s.Order, State: endState(t)})
 	case len(s.pending.Followed.List) > 0 && s.mayReleaseDeferredTask():
 		s.releaseDeferredTask(s.pending.Followed.Pop().Name)
-	case len(s.deferredTasks.Changed) > 0:
-		s.releaseDeferredTask(active.TakeFirst(&s.deferredTasks.Changed))
-	case len(s.steps.Pending) > 0:
-		s.advanceStep(active.TakeFirst(&s.steps.Pending))
+	case s.deferredTasks.HasChanged():
+		s.releaseDeferredTask(s.deferredTasks.TakeChanged())
+	case s.steps.HasPending():
+		s.advanceStep(s.steps.TakePending())
 	case len(s.workerless) > 0:
 		if n := active.TakeFirst(&s.workerless); n.Running == 0 && len(n.Tasks) > 0 && n.Tasks[0].Kind != record.Run && n.Tasks[0].Kind != record.Commit {
 			s.carryOut(n, n.Tasks[0])
@@ -391,7 +391,7 @@ func (s *State) change(n *record.Namespace, t *record.Task, c *record.Delta) {
 	}
 	s.followLoops(n, t, c) // first, because followChange marks the namespace as changed by the step
 	s.ledgers.FollowChange(n, t, c)
-	s.followChange(n, t, c)
+	s.steps.UpdateUndoLog(&s.namespaces, n, t, c, &s.Counters)
 	s.gate.FollowChange(n, t, c, s.moment())
 	s.namespaces.Apply(n, t.ID, c, s.Clock)
 	s.blocked.MarkChanged(n.Name)
@@ -418,7 +418,7 @@ func (s *State) clearNamespace(n *record.Namespace, by *record.Task) {
 // removeIfUnused removes a namespace that no task has changed and for which none waits.
 func (s *State) removeIfUnused(n *record.Namespace) {
 	isInUse := len(n.Tasks) > 0 || n.Delayed > 0 || n.Exists()
-	if isInUse || n.Gone || s.steps.Members[n.Name] != nil {
+	if isInUse || n.Gone || s.steps.IntervalIn(n.Name) != nil {
 		return
 	}
 	s.namespaces.Remove(n)

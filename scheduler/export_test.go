@@ -73,7 +73,7 @@ func CheckInvariants(s *State) error {
 func checkAllocations(s *State) error {
 	for _, w := range s.workers.List {
 		var allocated []placement.Loop
-		for _, x := range s.steps.Loops {
+		for _, x := range s.steps.OpenLoops() {
 			if x.SlotReservation.AllocationOn(w.ID).Slots > 0 {
 				allocated = append(allocated, x.AsTenant())
 			}
@@ -87,7 +87,7 @@ func checkAllocations(s *State) error {
 
 // KeptSlots returns the number of slots that a loop keeps from lower priorities.
 func KeptSlots(s *State, loop string) (slots int) {
-	if x := s.steps.Open[loop]; x != nil {
+	if x := s.steps.Get(loop); x != nil {
 		for _, k := range x.SlotReservation.Allocations {
 			slots += k.Slots
 		}
@@ -98,7 +98,7 @@ func KeptSlots(s *State, loop string) (slots int) {
 // HoldsAnchors reports whether a loop has a store interval for which it keeps slots however long it
 // waits.
 func HoldsAnchors(s *State, loop string) bool {
-	x := s.steps.Open[loop]
+	x := s.steps.Get(loop)
 	return x != nil && x.HoldsAnchors(s.Level)
 }
 
@@ -123,7 +123,7 @@ func KeepInLog(s *State, command record.Command) {
 	if !opens {
 		return
 	}
-	if x := s.steps.Open[c.ID]; x != nil && x.StoreInterval.IsUsed() {
+	if x := s.steps.Get(c.ID); x != nil && x.StoreInterval.IsUsed() {
 		x.StoreInterval.Rest.Skip(record.MaxRounds)
 	}
 }

@@ -362,7 +362,7 @@ func (s *State) pauseForCommand(row commandSpec, c record.Command) record.Result
 
 // hasTasksAhead reports whether a new task could have to wait for others in a namespace.
 func (s *State) hasTasksAhead(name string) bool {
-	return s.Head(name) != nil || len(s.deferredTasks.ByLine[name])+len(s.deferredTasks.Gates[name]) > 0
+	return s.Head(name) != nil || s.deferredTasks.HasWaiting(name)
 }
 
 func pausedFarm() record.Result {

@@ -2,15 +2,11 @@ package scheduler
 
 import (
 	"cmp"
-	"slices"
-	"strings"
 
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/loops"
-	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // FilesCanGiveWay reports whether FreeFiles would remove files at a log time.
@@ -27,48 +23,13 @@ func (s *State) FilesCanGiveWay(now int64) bool {
 // A loop history records the ID of its loop only from feature level 11 on. An older loop is found
 // only through its files.
 func (s *State) LoopsBySpace(token *record.Token, onlyClosed bool, limit int) (ids []string) {
-	list := s.steps.LoopHistories.All()
-	slices.SortFunc(list, func(a, b *loops.LoopHistory) int {
-		return cmp.Or(cmp.Compare(b.FileBytes, a.FileBytes), cmp.Compare(b.OutputBytes, a.OutputBytes), cmp.Compare(b.Serial, a.Serial))
-	})
-	for _, j := range list {
-		if len(ids) == limit {
-			break
-		}
-		if isOpen := j.Until == 0; isOpen && onlyClosed {
-			continue
-		}
-		if x := s.steps.Find(j.LoopID()); x != nil && x.Serial == j.Serial && loops.SeesStep(token, x) {
-			ids = append(ids, x.ID)
-		}
-	}
-	return ids
+	return s.steps.LoopsBySpace(token, onlyClosed, limit)
 }
 
 // LoopHistory returns the history of a loop, or nil if the token sees no such loop. A nil token
 // sees all.
 func (s *State) LoopHistory(id string, token *record.Token, q record.LoopHistoryQuery) *record.LoopHistory {
-	x := s.steps.Find(id)
-	if x == nil || !x.IsLoop() || !loops.SeesStep(token, x) {
-		return nil
-	}
-	j := s.steps.LoopHistories.Find(x.Serial)
-	if j == nil { // it has expired, or the level is too low
-		return &record.LoopHistory{LostRound: x.Done, LacksFiles: x.Done > 0, BeginsLate: x.Done > 0}
-	}
-	v := &record.LoopHistory{Warnings: j.Warnings(), FileBytes: j.FileBytes, LostRound: j.LostRound}
-	v.BeginsLate = j.FirstRound > 1
-	if q.Output {
-		j.ReadOutput(v, q)
-	}
-	v.Space = j.Space(q, s.Level)
-	j.ReadValues(v, loops.NewValueFilter(token, x, j, &s.namespaces, s.tasks), q.Series)
-	if q.Files {
-		j.ReadBundles(v, q.FromBundle)
-	}
-	v.Warnings = slices.DeleteFunc(v.Warnings, token.HidesEntry)
-	v.Output = slices.DeleteFunc(v.Output, token.HidesEntry)
-	return v
+	return s.steps.ReadHistory(id, token, q, &s.namespaces, s.tasks, s.Level)
 }
 
 // A loop begins a round when all parts and messages of the round before have succeeded. Nothing
@@ -104,15 +65,10 @@ func (s *State) advanceLoop(x *loops.Step) {
 		return
 	}
 	s.bufferStalled(x)
-	hasEndedSuperstep := !x.LacksParts() && x.InSuperstep[x.Superstep] == 0
-	if hasEndedSuperstep && x.StoreInterval.Buffered.Count > 0 {
-		x.StoreInterval.Wanted = record.ByEffect
-		x.StoreInterval.Explain(record.ByEffect)
-		s.steps.BeginStore(x, s.moment())
+	if s.steps.StoreForEffects(x, s.moment()) {
 		return
 	}
-	isComplete := x.Live == 0 && !x.LacksParts() && !x.NeedsRepair()
-	if x.Round > x.Done && isComplete {
+	if x.HasCompletedRound() {
 		s.endRound(x)
 	}
 	if x.Round == x.Done {
@@ -134,30 +90,19 @@ func (s *State) advanceLoop(x *loops.Step) {
 	if x.LacksParts() || x.NeedsRepair() {
 		return
 	}
-	if x.InSuperstep[x.Superstep] == 0 && x.Live > 0 {
-		if x.StoreInterval.Phase == record.Computing && x.StoreInterval.Wanted == record.ByMessage {
-			x.StoreInterval.Explain(record.ByMessage)
-			s.steps.BeginStore(x, s.moment())
-			return
-		}
-		x.Superstep = x.NextSuperstep(s.Level)
+	if s.steps.AdvanceSuperstep(x, s.moment()) {
+		s.releaseSuperstep(x)
 	}
-	s.releaseSuperstep(x)
 }
 
 // endRound follows the success of all tasks of a round.
 func (s *State) endRound(x *loops.Step) {
-	s.steps.Counts.CountRound(&x.StoreInterval)
-	if x.StoreInterval.Phase == record.Computing {
+	s.steps.CountRound(x)
+	if x.StoreInterval.Phase == loops.Computing {
 		s.endUncommittedRound(x)
 		return
 	}
-	s.homeWorkers.MeasureRound(x, s.moment())
-	x.StoreInterval.Shortage.CountRound()
-	p := &x.StoreInterval.Pace
-	p.StopClock(s.Clock, &p.Round, &p.Store) // an ordinary round stores each member too
-	s.steps.StoreRounds(x, x.Round, s.moment())
-	x.Agreed = x.AllHaveVoted() && x.Failed == 0 // the rounds before a failure had no such vote
+	s.homeWorkers.EndOrdinaryRound(x, s.moment())
 }
 
 // createParts creates a portion of the missing parts of a round.
@@ -167,7 +112,7 @@ func (s *State) createParts(x *loops.Step) {
 		part, r := s.partOf(x, position)
 		// Full memory holds up only the first part of a round. A round that has begun must end,
 		// because only its end frees the memory of its messages.
-		beginsRound := r.Code == record.OK && position == 0 && !x.StoreInterval.IsIn(record.ReportingFastPath)
+		beginsRound := r.Code == record.OK && position == 0 && !x.StoreInterval.IsIn(loops.ReportingFastPath)
 		if beginsRound && s.memoryIsFull() && s.addsToBacklog(part) {
 			r = s.lackOfMemory(x.By)
 		}
@@ -218,94 +163,9 @@ func (s *State) partOf(x *loops.Step, position int) (*record.Submit, record.Resu
 // on "Stop" does not cancel a short round.
 const cutGrace = record.Second
 
-// A loop keeps its round, and its namespaces keep the results of the rounds. Other work can
-// separate the two. Suppose that a script declares day := 0, and runs a loop of 40 rounds with
-// day++. The user stops it after round 5, and starts the script again. The loop would then end on
-// day 35.
-//
-// So the mark of a loop follows the variables that the loop has changed:
-//
-//	other work has                                     the loop's command
-//	overwritten some of these variables                warns, and continues
-//	given all of them their content before round 1     is refused, if a setup has run again (namespaces/loop_markers.go)
-//	put back the values that the loop had left         continues
-//
-// From the level SteeredLoops on, the mark of a running or failed loop follows only a repeated
-// setup.
-//
-// A loop that still runs builds on a reset value at once. So the reset counts until other work
-// changes the variable again, or until a command has continued the loop in spite of the warning.
-
 // followLoops updates the marks of a namespace before a task changes it.
 func (s *State) followLoops(n *record.Namespace, t *record.Task, c *record.Delta) {
-	if s.Level < since.RestartedScripts || !s.steps.HasMarks() || c.Empty() {
-		return
-	}
-	marks, hasChanged := s.steps.MarksIn(n.Name), false
-	if x := s.steps.Of(t); x != nil && x.IsLoop() && x.Has(n.Name) {
-		if loops.MarkOf(marks, x) == nil {
-			marks, hasChanged = loops.WithMark(marks, x, x.Positions[n.Name]), true
-		}
-		m := loops.MarkOf(marks, x)
-		isFirstChange := len(m.Variables) == 0 && !m.IsPartial && !m.KnowsSetups
-		if s.Level >= since.RecordedSetups && isFirstChange {
-			m.Setups = s.namespaces.FindSetups(n.Name, marks, s.tasks)
-			m.KnowsSetups, hasChanged = true, true
-		}
-		hasChanged = markOwnChange(&s.namespaces, m, x, n, c) || hasChanged
-	}
-	for _, m := range marks {
-		if k := t.Link(); k != nil && k.Serial == m.Serial {
-			continue
-		}
-		x := s.steps.Steered[n.Name]
-		isSteering := x != nil && x.Serial == m.Serial && m.IsSteeredBy(t, c, x.IsSteerable())
-		isOwnTimer := s.Level >= since.SteeredLoops && strings.HasPrefix(t.Parent, m.ID+"/")
-		if isSteering || isOwnTimer {
-			continue
-		}
-		hasChanged = s.namespaces.MarkOtherWork(m, n, t, c, s.Order) || hasChanged
-		if s.Level >= since.RecordedSetups {
-			hasChanged = s.namespaces.MarkOtherVariables(m, n, t, c) || hasChanged
-		}
-	}
-	if hasChanged {
-		s.steps.PutMarks(n.Name, marks)
-	}
-}
-
-// markOwnChange adds a change of the loop itself to its mark, and reports whether the mark has
-// changed.
-func markOwnChange(d *namespaces.Store, m *record.LoopMark, x *loops.Step, n *record.Namespace, c *record.Delta) (hasChanged bool) {
-	hasChanged = m.Opened != x.Opened()
-	if hasChanged { // the continued loop can read the new variables, so their next change counts
-		m.Others = slices.DeleteFunc(m.Others, record.OtherVariable.IsNew)
-	}
-	m.Opened = x.Opened()
-	add := func(key string) {
-		at, isKnown := m.FindVariable(key)
-		switch {
-		case !strings.HasPrefix(key, record.VariablePrefix):
-		case !isKnown && len(m.Variables) == record.MaxMarkedVariables:
-			hasChanged = hasChanged || !m.IsPartial
-			m.IsPartial = true
-		case !isKnown:
-			m.Variables = slices.Insert(m.Variables, at, record.MarkedVariable{Key: key, First: d.SumOfItem(n.Name, key)})
-			hasChanged = true
-		case m.Variables[at].Overwriter != "":
-			v := &m.Variables[at]
-			v.Absorbed = v.Overwriter
-			v.ForgetOverwriter()
-			hasChanged = true
-		}
-	}
-	for _, key := range c.Delete {
-		add(key)
-	}
-	for i := range c.Put {
-		add(c.Put[i].Key)
-	}
-	return hasChanged
+	s.steps.UpdateMarks(&s.namespaces, n, t, c, s.tasks, &s.Counters)
 }
 
 // Membership describes a namespace in the group of a running loop that orders the other work there.
@@ -319,27 +179,25 @@ type Membership struct {
 
 // Membership returns the role of a namespace in a running loop.
 func (s *State) Membership(name string) Membership {
-	x := s.steps.Steered[name]
+	x := s.steps.SteeringLoop(name)
 	m := Membership{isExposed: s.gate.Exposes(name)}
 	if x.IsSteerable() {
 		m.Loop, m.WholeRounds = x.ID, x.ShowsWholeRounds()
-		m.HidesTasks = m.WholeRounds && (!x.IsPausing() || x.Steering.Pause.IsOneChange)
+		m.HidesTasks = x.HidesTasks()
 	}
 	return m
 }
 
 // considerFastPath lets the tasks of a round that has just begun open a fast-path run, if they can.
 func (s *State) considerFastPath(x *loops.Step) {
-	h := &x.StoreInterval
-	mayPay := x.Round > h.Rest.Until && x.Round < x.LastOfStoreInterval()
-	if s.Level < since.FastPathRounds || h.Phase != record.Computing || !mayPay {
+	if !x.FastPathMayPay(s.Level) {
 		return
 	}
 	if !s.callsPassFreely(x) || !s.homeWorkers.CanUseFastPath(x, &s.access.Tokens) || x.MayLoseDirectMessageFiles(s.workers.List, s.Level) {
 		return
 	}
 	s.Order++
-	h.FastPath = record.FastPath{Phase: record.OpeningFastPath, Number: s.Order, First: x.Round}
+	x.OpenFastPath(s.Order)
 }
 
 // callsPassFreely reports whether the farm would accept and start each call of a loop as a task.

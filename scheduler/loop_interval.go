@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/base/wire"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -51,59 +50,37 @@ import (
 // between any two losses, and the ordinary rules find a task that kills its worker, or a value that
 // cannot be stored.
 func (s *State) beginStoreInterval(x *loops.Step) {
-	h := &x.StoreInterval
-	lastRound := h.Wanted
-	if s.Level >= since.DefaultStoreIntervals {
-		h.Wanted = record.NoCause
+	lastRound, isPossible := x.ConsiderInterval(s.Level)
+	if isPossible && x.ChooseInterval(s.obstacleToStoreInterval(x), lastRound, s.workers.List, s.moment()) {
+		s.Order++
+		s.steps.OpenInterval(x, s.Order, s.Clock)
 	}
-	if h.Every == 0 || !h.Proven {
-		return
-	}
-	cause := s.obstacleToStoreInterval(x)
-	if cause == record.NoCause && x.MayGetEndingWorker(s.workers.List, s.moment()) {
-		cause = record.ByEndingWorker
-	}
-	if cause == record.NoCause && s.Level >= since.DefaultStoreIntervals {
-		cause = x.Fallback(lastRound, s.workers.List)
-	}
-	if cause != record.NoCause && lastRound == record.ByLongRound { // the store would not be early, so it needs no explanation
-		cause = record.ByLongRound
-	}
-	if cause != record.NoCause {
-		h.Explain(cause)
-		return
-	}
-	s.Order++
-	h.Number, h.Began, h.Wanted = s.Order, s.Clock, record.NoCause
-	h.WorkingCopies = make([]uint64, len(x.Group))
-	h.Enter(record.Computing)
-	s.steps.AddMembers(x)
 }
 
 // obstacleToStoreInterval returns the reason why the next round of a loop must not run on working
 // copies.
-func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
-	if cause := s.homeWorkers.ThreatTo(x, &s.access, s.moment()); cause != record.NoCause {
+func (s *State) obstacleToStoreInterval(x *loops.Step) loops.StoreCause {
+	if cause := s.homeWorkers.ThreatTo(x, &s.access, s.moment()); cause != loops.NoCause {
 		return cause
 	}
 	if s.memoryIsFull() {
-		return record.ByFullMemory
+		return loops.ByFullMemory
 	}
-	if x.StoreInterval.Shortage.Lasts() {
-		return record.ByShortage
+	if x.LacksMemory() {
+		return loops.ByShortage
 	}
 	for _, name := range x.Group {
 		homeWorker := s.homeWorkers.Of(name)
 		switch {
-		case s.steps.HasOtherWork(x, name, &s.namespaces, &s.deferredTasks):
-			return record.ByOtherWork
+		case s.deferredTasks.HasOtherWork(x, name):
+			return loops.ByOtherWork
 		case s.DeploymentOf(name) != nil:
-			return record.ByDeployment
+			return loops.ByDeployment
 		case homeWorker == nil:
 		case x.EndsTooSoon(homeWorker, s.moment()):
-			return record.ByEndingWorker
+			return loops.ByEndingWorker
 		case s.Level >= since.PlannedEnds && homeWorker.Drain:
-			return record.ByDrainingWorker
+			return loops.ByDrainingWorker
 		}
 	}
 	return x.SlotReservation.Wish(s.Clock)
@@ -112,27 +89,17 @@ func (s *State) obstacleToStoreInterval(x *loops.Step) record.StoreCause {
 // endUncommittedRound follows a complete round of a store interval with the next one, or with the
 // store.
 func (s *State) endUncommittedRound(x *loops.Step) {
-	h := &x.StoreInterval
-	if h.IsIn(record.OpeningFastPath) {
+	if x.StoreInterval.IsIn(loops.OpeningFastPath) {
 		if s.homeWorkers.BeginFastPath(x, &s.access.Tokens, s.Clock) {
 			s.emit(record.Effect{Kind: record.FastPathBegan})
 		}
 		return
 	}
-	x.Superstep = max(x.Superstep, h.FastPath.Superstep) // the next layout asks whether the round has sent messages
-	h.FastPath = record.FastPath{}
-	s.homeWorkers.MeasureRound(x, s.moment())
-	s.homeWorkers.JudgeRound(x, h.Pace.Elapsed(s.Clock), s.Level)
-	h.Pace.StopClock(s.Clock, &h.Pace.Round)
-	cause := h.Wanted
-	if cause == record.NoCause {
+	cause := s.homeWorkers.EndUncommittedRound(x, s.moment())
+	if cause == loops.NoCause {
 		cause = s.obstacleToStoreInterval(x)
 	}
-	h.Explain(cause)
-	isLast := x.StopsAfterRound() || x.Round >= x.LastOfStoreInterval() || x.AllHaveVoted()
-	isDue := s.Clock >= h.DueAt()
-	if isLast || isDue || cause != record.NoCause {
-		s.steps.BeginStore(x, s.moment())
+	if s.steps.StoreIfDue(x, cause, s.moment()) {
 		return
 	}
 	x.BeginRound(s.moment())
@@ -142,13 +109,13 @@ func (s *State) endUncommittedRound(x *loops.Step) {
 // advanceStoreInterval continues a store. It reports whether the rounds of the loop can go on in
 // the log.
 func (s *State) advanceStoreInterval(x *loops.Step) bool {
-	if x.StoreInterval.Phase == record.Storing {
+	if x.StoreInterval.Phase == loops.Storing {
 		s.advanceStore(x)
 	}
-	if x.StoreInterval.Phase == record.Committing {
+	if x.StoreInterval.Phase == loops.Committing {
 		s.advanceCommit(x)
 	}
-	return x.StoreInterval.Phase == record.Closed || (x.StoreInterval.Phase == record.Computing && !x.StoreInterval.IsIn(record.OnFastPath))
+	return x.StoreInterval.Phase == loops.Closed || (x.StoreInterval.Phase == loops.Computing && !x.StoreInterval.IsIn(loops.OnFastPath))
 }
 
 // applyToStoreInterval deals with a report that ends a store interval, has effects to buffer, or is
@@ -190,38 +157,14 @@ func (s *State) placeOnWorkingCopy(n *record.Namespace, t *record.Task) bool {
 }
 
 // WorkingCopyOf returns the working copy of a running task. It is zero for most tasks.
-func (s *State) WorkingCopyOf(t *record.Task) (d record.WorkingCopy) {
-	d.NonLoopSlots, d.StoreIntervalSlots = s.homeWorkers.Allowance(t)
-	x := s.steps.Of(t)
-	if x == nil || !x.Has(t.Namespace) {
-		return d
-	}
-	d.Lent = x.LentTo(t, s.tasks, s.Level)
-	h := &x.StoreInterval
-	w := s.workers.Get(t.Worker)
-	mayActOutside := h.Cadence.IsDefault && w != nil && t.CanActOutside(w)
-	if (h.Every != 0 && !mayActOutside) || h.IsOpen() {
-		d.Cell, d.FallsBack, d.IsDefault = x.Task, s.Level >= since.DefaultStoreIntervals, h.Cadence.IsDefault
-	}
-	if h.IsOpen() {
-		ahead := slices.Index(s.namespaces.GetOrEmpty(t.Namespace).Tasks, t) // these were assigned before it
-		d.StoreInterval, d.Stores = h.Number, x.IsStoreTask(t)
-		d.Count = h.WorkingCopies[x.Positions[t.Namespace]] + uint64(max(ahead, 0))
-	}
-	if x.OpensFastPath(t) {
-		d.OpensFastPath = h.FastPath.Number
-	}
-	if x.ReportsFastPath(t) {
-		d.ReportsFastPath, d.LastSuperstep = h.FastPath.Number, h.FastPath.Superstep
-		d.Unheard = slices.Contains(h.FastPath.Unheard, t.Worker)
-	}
-	return d
+func (s *State) WorkingCopyOf(t *record.Task) record.WorkingCopy {
+	return s.homeWorkers.WorkingCopyOf(t, s.Level)
 }
 
 // WorkingCopyHomeWorker returns the worker whose working copy of a namespace belongs to a store
 // interval. It returns "" if that interval is not open.
 func (s *State) WorkingCopyHomeWorker(namespace string, interval uint64) string {
-	x := s.steps.Members[namespace]
+	x := s.steps.IntervalIn(namespace)
 	if x == nil || x.StoreInterval.Number != interval {
 		return ""
 	}
@@ -262,11 +205,7 @@ func (s *State) acceptStore(x *loops.Step, t *record.Task, c *record.Complete) {
 	accepted := s.namespaces.Acceptance(t)
 	if !c.Delta.Empty() {
 		accepted.Version++ // the worker has it already, and dropStoreInterval takes it back
-		for _, it := range c.Delta.Put {
-			s.blobs.Chunks.Pin(it.Manifest)
-		}
-		b := wire.AppendString([]byte{record.RecordVersion}, t.Namespace)
-		s.rec.Put(x.StagedKey(x.Positions[t.Namespace]), wire.AppendBytes(b, c.Delta.Encode()))
+		s.steps.Stage(x, t.Namespace, &c.Delta, s.blobs.Chunks)
 	}
 	s.emit(accepted)
 	s.retention.Observer.Reported(t, c)
@@ -283,19 +222,7 @@ func (s *State) advanceCommit(x *loops.Step) {
 		return
 	}
 	s.releaseMembers(x)
-	h.Enter(record.Closed)
-	if h.Pace.Since != 0 {
-		h.AdaptStoreEvery(s.Clock - h.Pace.Since)
-	}
-	x.MeasureStore(s.moment())
-	h.Pace.StopClock(s.Clock, &h.Pace.Store)
-	if hasPaid := x.Round > x.Done+1; hasPaid && s.Level >= since.DefaultStoreIntervals {
-		h.Wanted = record.NoCause // so the next round begins a store interval
-	}
-	h.CatchUp.FailedAttempts -= min(h.CatchUp.FailedAttempts, 1)
-	h.Halvings -= min(h.Halvings, 1)
-	h.InRow = 0
-	s.steps.StoreRounds(x, x.Round-1, s.moment()) // advanceLoop adds the present round if it is complete
+	s.steps.CloseInterval(x, s.moment())
 }
 
 // applyStaged applies further deltas of a decided store, until they have changed so many bytes.
@@ -311,33 +238,6 @@ func (s *State) applyStaged(x *loops.Step, limit uint64) {
 		s.retention.ForgetPart(x, x.Done, position, s.moment())
 		h.Cursor++
 	}
-}
-
-// storeEveryAllowed checks OpenStep.StoreEvery for a loop with the given part.
-func storeEveryAllowed(c *record.OpenStep, part *record.Submit, level uint64) record.Result {
-	if c.StoreEvery == 0 {
-		return record.Result{Code: record.OK}
-	}
-	switch {
-	case level < since.StoredIntervals:
-		return record.Refuse(record.Invalid, "--store-every (StoreEvery) needs feature level %d", since.StoredIntervals)
-	case c.Rounds == 0:
-		return record.Refuse(record.Invalid, "--store-every (StoreEvery) needs --rounds (Rounds)")
-	case c.StoreEvery < 0 || c.StoreEvery > record.MaxStoreEvery:
-		return record.Refuse(record.Invalid, "--store-every (StoreEvery) must be positive, and at most %d hours", record.MaxStoreEvery/record.Second/3600)
-	}
-	o := part.AsStepTask().Options
-	switch {
-	case record.ActsOutside(o.Needs):
-		return record.Refuse(record.Invalid, "with --store-every (StoreEvery) rounds can repeat, so they get no grant for the network or for writing: "+
-			"leave out one of the two, or keep the files that the rounds create")
-	case level >= since.DefaultStoreIntervals: // such loops have ordinary rounds, see mayRepeat
-	case len(o.Imports()) > 0:
-		return record.Refuse(record.Invalid, "a loop with --store-every (StoreEvery) cannot import namespaces: send messages, or leave out the flag")
-	case o.FailAfterLosses > 0:
-		return record.Refuse(record.Invalid, "with --store-every (StoreEvery) rounds repeat after each loss, so the losses can have no limit")
-	}
-	return record.Result{Code: record.OK}
 }
 
 // decideStore commits a store interval whose members have all reported their working copies, and
@@ -359,7 +259,7 @@ func (s *State) decideStore(x *loops.Step) {
 			return
 		}
 	}
-	x.StoreInterval.Enter(record.Committing)
+	x.StoreInterval.Enter(loops.Committing)
 	for i, e := range list {
 		s.createSubtasks(e.Sender, e.Report, children[i])
 		if e.Report.Removes {
@@ -371,9 +271,8 @@ func (s *State) decideStore(x *loops.Step) {
 
 // releaseMembers lets other tasks into the group of a store interval that ends.
 func (s *State) releaseMembers(x *loops.Step) {
-	x.StoreInterval.WorkingCopies = nil
+	s.steps.ReleaseMembers(x)
 	for _, name := range x.Group {
-		delete(s.steps.Members, name)
 		s.deferredTasks.MarkChanged(name)
 		if n := s.namespaces.Get(name); n != nil {
 			s.removeIfUnused(n)
@@ -384,10 +283,10 @@ func (s *State) releaseMembers(x *loops.Step) {
 // makeRoomInMember ends the store interval of a namespace before another task than the loop's joins
 // its namespace queue.
 func (s *State) makeRoomInMember(n *record.Namespace, t *record.Task) {
-	x := s.steps.Members[n.Name]
+	x := s.steps.IntervalIn(n.Name)
 	switch {
 	case x == nil || x == s.steps.Of(t):
-	case x.StoreInterval.Phase == record.Committing:
+	case x.StoreInterval.Phase == loops.Committing:
 		s.applyStaged(x, math.MaxUint64)
 		s.steps.Changed(x, s.Clock)
 	case s.Level >= since.RequestedStores && !slices.Contains(t.OrderedLines(), n.Name): // it only reads the last store
@@ -400,7 +299,7 @@ func (s *State) makeRoomInMember(n *record.Namespace, t *record.Task) {
 func (s *State) conflict(t *record.Task, a *record.Access) string {
 	for i := range a.Writes {
 		name := a.Writes[i].Namespace
-		if s.steps.Members[name] != nil && s.namespaces.Head(name) != t {
+		if s.steps.IntervalIn(name) != nil && s.namespaces.Head(name) != t {
 			return name
 		}
 	}
@@ -428,44 +327,20 @@ func (s *State) assignBound() (hasLost bool) {
 // leaves out the rounds that a paused queue holds up, because whoever has paused it may resume it
 // only after the drain.
 func (s *State) UnstoredWorkingCopies(w *record.Worker) (count int) {
-	if s.Level < since.PlannedEnds {
-		return 0
-	}
-	for _, x := range s.steps.Loops {
-		if !s.homeWorkers.IsHeldByPause(x, s.Level) {
-			count += s.homeWorkers.WorkingCopiesOn(x, w)
-		}
-	}
-	return count
+	return s.homeWorkers.UnstoredOn(w, s.Level)
 }
 
 // StoresBefore returns the stores that must precede a command. nil stands for the stop of a node.
-func (s *State) StoresBefore(c record.Command) (n record.NeededStores) {
-	concerns := s.homeWorkers.ConcernOf(c, &s.access.Tokens)
-	if s.Level < since.RequestedStores || concerns == nil {
-		return n
-	}
-	for _, x := range s.steps.Loops {
-		if !x.MayHaveWorkingCopies() || !concerns(x) {
-			continue
-		}
-		n.Loops = append(n.Loops, x.ID)
-		if !n.HasRounds && s.homeWorkers.CanStillStore(x) {
-			n.Awaited, n.Storing = x.ID, x.StoreInterval.Phase == record.Storing
-			n.HasRounds = x.HasUnstoredRounds() || x.StoreInterval.IsIn(record.OnFastPath) // the log lags behind a fast-path run
-		}
-	}
-	return n
+func (s *State) StoresBefore(c record.Command) record.NeededStores {
+	return s.homeWorkers.StoresBefore(c, &s.access.Tokens, s.Level)
 }
 
 // revokeStoreInterval takes the working copies of a lost store interval from their workers. Each
 // member gets a new epoch with its next task. A home worker that has reported its working copy has
 // a version that will get other content.
 func (s *State) revokeStoreInterval(x *loops.Step) {
-	x.StoreInterval.Enter(record.Discarding)
-	if p := &x.StoreInterval.FastPath; p.Phase != record.NoFastPath {
-		s.emit(record.Effect{Kind: record.FastPathDropped, Version: p.Number})
-		*p = record.FastPath{}
+	if number, hadFastPath := x.BeginDiscard(); hadFastPath {
+		s.emit(record.Effect{Kind: record.FastPathDropped, Version: number})
 	}
 	for _, name := range x.Group {
 		n := s.namespaces.Get(name)
@@ -502,13 +377,7 @@ func (s *State) dropStoreInterval(x *loops.Step) {
 	}
 	s.steps.TakeEffects(x, s.blobs.Chunks)
 	s.Order++
-	h.RenamedAfter, h.KeptSuffix, h.Suffix = x.Done, x.SuffixOf(x.Done), s.Order
-	h.Proven = x.IsCatchingUp() && h.InRow == 0 // an ordinary round could fail halfway
-	h.Pace.Since = 0
-	h.Enter(record.Closed)
-	s.steps.LoopHistoryDropped(x, x.Done, s.Level)
-	x.Round, x.Created = x.Done, uint64(len(x.Group))
-	x.Refusal, x.Refused, x.Stalled = "", false, nil
+	s.steps.EndDiscard(x, s.Order, s.Level)
 }
 
 // The loss of a working copy costs all rounds of its store interval, however young the running
@@ -523,14 +392,5 @@ func (s *State) dropStoreInterval(x *loops.Step) {
 // which their store intervals have begun. It returns nil at the feature levels at which the farm
 // does not wait for them.
 func (s *State) StoreIntervalsOn(w *record.Worker) map[string]int64 {
-	if s.Level < since.AwaitedStoreIntervals {
-		return nil
-	}
-	began := map[string]int64{}
-	for _, x := range s.steps.Loops {
-		if s.homeWorkers.WorkingCopiesOn(x, w) > 0 {
-			began[x.ID] = x.StoreInterval.Began
-		}
-	}
-	return began
+	return s.homeWorkers.IntervalsOn(w, s.Level)
 }

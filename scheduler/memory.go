@@ -31,7 +31,7 @@ func (s *State) Memory() record.LimitUsage {
 
 func (s *State) memoryUsed() uint64 {
 	keys := s.placement.Keys() * record.KeyMemory
-	return s.memory.Tasks + s.steps.Memory + s.memoryOfJobs() + s.namespaces.Footprint() + uint64(keys) + s.retention.Kept.WantedMemory + s.ledgers.Memory
+	return s.memory.Tasks + s.steps.Footprint() + s.memoryOfJobs() + s.namespaces.Footprint() + uint64(keys) + s.retention.Kept.WantedMemory + s.ledgers.Memory
 }
 
 func (s *State) memoryOfJobs() uint64 {
@@ -116,7 +116,7 @@ func (s *State) changeNeedsMemory(c *record.Submit) bool {
 		if n == nil {
 			return true
 		}
-		return len(n.Tasks)+len(s.deferredTasks.ByLine[name]) > 0 && s.reserveIsUsed()
+		return len(n.Tasks)+len(s.deferredTasks.In(name)) > 0 && s.reserveIsUsed()
 	}
 	if c.Namespace != "" && stays(c.Namespace) {
 		return true

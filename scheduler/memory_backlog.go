@@ -137,7 +137,7 @@ func (s *State) passesBacklog(t *record.Task) bool {
 func (s *State) canStartNow(t *record.Task) bool {
 	isCrowded := func(name string) bool {
 		n := s.namespaces.Get(name)
-		return n != nil && len(n.Tasks)-n.Running+len(s.deferredTasks.ByLine[name]) >= shortLine
+		return n != nil && len(n.Tasks)-n.Running+len(s.deferredTasks.In(name)) >= shortLine
 	}
 	if t.NotBefore != 0 || len(t.Timing().After) > 0 || slices.ContainsFunc(t.PlaceNames(), isCrowded) {
 		return false

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"fmt"
-	"slices"
 
 	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
@@ -207,15 +206,7 @@ func LoadNamespaces(rec record.Records, names []string) (*State, error) {
 // Moment returns the present Moment. Its time grows with the groups of the running loops.
 func (s *State) Moment() *record.ScanMoment {
 	m := &record.ScanMoment{Clock: s.Clock, Exposed: map[string]bool{}}
-	for name := range s.steps.Steered { // sorted below
-		if s.gate.Exposes(name) {
-			m.Exposed[name] = true
-		}
-		if !s.namespaces.GetOrEmpty(name).Exists() { // it stays for readers until its round ends
-			m.Removed = append(m.Removed, name)
-		}
-	}
-	slices.Sort(m.Removed)
+	s.gate.DescribeGroups(m)
 	return m
 }
 
@@ -243,8 +234,7 @@ func (s *State) AfterRounds(names []string, membership func(string) Membership) 
 	if s == nil {
 		return nil
 	}
-	knowsLoops := s.steps.Open != nil
-	if knowsLoops && len(s.steps.Steered) == 0 {
+	if s.steps.SteersNothing() {
 		return s
 	}
 	view := s.namespaces.Shown(names, exposure(s.rec, membership))

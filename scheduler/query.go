@@ -24,7 +24,7 @@ func (s *State) Task(id string) *record.Task { return s.tasks.Find(id) }
 // finished tasks with that prefix, it only looks at the one with the first ID.
 func (s *State) TaskWithPrefix(namespace, prefix string) (found *record.Task) {
 	hasPrefix := func(t *record.Task) bool { return strings.HasPrefix(t.ID, prefix) }
-	for _, list := range [][]*record.Task{s.namespaces.GetOrEmpty(namespace).Tasks, s.deferredTasks.ByLine[namespace]} {
+	for _, list := range [][]*record.Task{s.namespaces.GetOrEmpty(namespace).Tasks, s.deferredTasks.In(namespace)} {
 		if i := slices.IndexFunc(list, hasPrefix); i >= 0 {
 			return list[i]
 		}

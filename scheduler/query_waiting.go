@@ -31,7 +31,7 @@ func (s *State) WaitsFor(t *record.Task) string {
 	case t.IsBuffered():
 		return s.steps.DescribeBuffered(t)
 	case t.IsDeferredTask():
-		return s.deferredTasks.DescribeDeferredTask(t, &s.steps)
+		return s.deferredTasks.DescribeDeferredTask(t)
 	case t.Awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.Binding().Request
 	case t.Awaiting && s.Pipelines.StageOf(t) != nil:
@@ -186,7 +186,7 @@ func (w WaitReasons) OfTask(t *record.Task, token *record.Token, now int64) stri
 // without tasks waits for nothing, and neither does one that has just made progress. token and now
 // are as in OfTask.
 func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
-	x := w.state.steps.Open[id]
+	x := w.state.steps.Get(id)
 	if x == nil || !x.IsLoop() || x.Admitted == 0 || max(now, w.state.Clock)-x.Active < notableWait {
 		return ""
 	}

@@ -8,16 +8,8 @@ import (
 // keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the
 // working copy.
 func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
-	s.steps.JudgeForFastPath(t, c, s.Level)
-	x := s.steps.StoreIntervalOf(t)
-	if x == nil {
+	if !s.steps.CountInWorkingCopy(t, c, s.Level) {
 		s.change(n, t, &c.Delta)
-		return
-	}
-	h := &x.StoreInterval
-	h.WorkingCopies[x.Positions[t.Namespace]]++
-	if c.Files != nil { // frames and models should not wait for the interval
-		h.Want(record.ByFiles)
 	}
 }
 

@@ -161,9 +161,7 @@ func Load(rec record.Records) (*State, error) {
 	each(namespaces.DroppedKey, s.namespaces.LoadDropped)
 	each(record.UndoLogPrefix, s.namespaces.LoadUndoLog)
 	each(receipts.AdoptionKey, s.steps.Adoption.Load)
-	each(loops.OpenStepPrefix, s.steps.Load)
-	each(loops.StepTotalsKey, s.steps.LoadTotals)
-	each(loops.LoopHistoryExpiryPrefix, s.steps.LoopHistories.LoadExpiry)
+	s.steps.Load(each)
 	each("j/", s.loadJob)
 	each(active.LinkPrefix, s.Pipelines.Load)
 	each(removalPrefix, s.removals.Load)
@@ -231,48 +229,45 @@ func emptyState(rec record.Records) *State {
 	p := placement.New(queueRecords{rec})
 	store := blobs.NewBlobStore(rec)
 	s := &State{
-		rec:           rec,
-		pending:       active.NewPendingChanges(rec),
-		uniqueKeys:    active.UniqueKeys{Rec: rec},
-		blobs:         store,
-		namespaces:    namespaces.NewNamespaceStore(rec, store.Chunks),
-		access:        access.NewAccessControl(rec),
-		checkpoints:   blobs.CheckpointList{Rec: rec, ByTask: map[string][]*blobs.Checkpoint{}},
-		schedules:     active.ScheduleList{Rec: rec, ByName: map[string]*record.Schedule{}},
-		deployments:   active.DeploymentList{Rec: rec},
-		steps:         loops.Store{Rec: rec, Open: map[string]*loops.Step{}, Members: map[string]*loops.Step{}, PartsIn: map[string]int{}},
-		deferredTasks: loops.NewDeferredTasks(),
-		otherTimers:   active.OtherTimers{},
-		messages:      active.MessageList{},
-		dependencies:  active.NewDependencies(),
-		blocked:       active.NewBlockedTasks(),
-		unfinished:    active.UnfinishedTasks{Rec: rec},
-		workers:       workers.List{Rec: rec, Placement: p, Orders: map[string]record.StandingOrder{}},
-		health:        workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.FailureRecord{}, Streaks: map[*record.Worker][]*workers.Streak{}},
-		queues:        active.QueueList{Placement: p},
-		placement:     p,
-		pulled:        map[*record.Namespace]*record.Task{},
-		tasks:         active.TaskTable{Rec: rec, ByID: map[string]*record.Task{}},
-		live:          active.LiveList{Folds: map[string]int{}, Descendants: map[string]int{}, ByAuthor: map[string]int{}},
-		jobs:          active.JobTable{Rec: rec, Open: map[string]*record.Job{}},
-		unfolded:      map[string]bool{},
-		folding:       map[string]bool{},
+		rec:          rec,
+		pending:      active.NewPendingChanges(rec),
+		uniqueKeys:   active.UniqueKeys{Rec: rec},
+		blobs:        store,
+		namespaces:   namespaces.NewNamespaceStore(rec, store.Chunks),
+		access:       access.NewAccessControl(rec),
+		checkpoints:  blobs.CheckpointList{Rec: rec, ByTask: map[string][]*blobs.Checkpoint{}},
+		schedules:    active.ScheduleList{Rec: rec, ByName: map[string]*record.Schedule{}},
+		deployments:  active.DeploymentList{Rec: rec},
+		otherTimers:  active.OtherTimers{},
+		messages:     active.MessageList{},
+		dependencies: active.NewDependencies(),
+		blocked:      active.NewBlockedTasks(),
+		unfinished:   active.UnfinishedTasks{Rec: rec},
+		workers:      workers.List{Rec: rec, Placement: p, Orders: map[string]record.StandingOrder{}},
+		health:       workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.FailureRecord{}, Streaks: map[*record.Worker][]*workers.Streak{}},
+		queues:       active.QueueList{Placement: p},
+		placement:    p,
+		pulled:       map[*record.Namespace]*record.Task{},
+		tasks:        active.TaskTable{Rec: rec, ByID: map[string]*record.Task{}},
+		live:         active.LiveList{Folds: map[string]int{}, Descendants: map[string]int{}, ByAuthor: map[string]int{}},
+		jobs:         active.JobTable{Rec: rec, Open: map[string]*record.Job{}},
+		unfolded:     map[string]bool{},
+		folding:      map[string]bool{},
 	}
 	s.health.Machines = workers.Machines{Workers: &s.workers, Level: &s.Level, Marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.Files = &s.blobs.Files
-	s.steps.LoopHistories = loops.LoopHistoryStore{Rec: rec, Files: &s.blobs.Files}
+	s.steps = loops.NewStore(rec, &s.blobs.Files)
+	s.deferredTasks = loops.NewDeferredTasks(&s.steps, s.tasks, &s.namespaces)
 	s.memory.Backlogs.ByKey = map[record.OwnerKey]*record.BacklogOwner{}
 	s.Pipelines = active.Pipelines{Rec: rec, Tasks: s.tasks, Jobs: &s.jobs, Holds: map[string]int{}}
 	live := active.LiveWork{Tasks: s.tasks, Jobs: &s.jobs, Pipelines: &s.Pipelines, Unfolded: s.unfolded, Folds: s.live.Folds,
 		Descendants: s.live.Descendants, Dependents: s.dependencies.Count}
 	s.retention = retention.NewRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.Steps, s.retention.Deployments = &s.steps, &s.deployments
-	s.steps.Steered = map[string]*loops.Step{}
-	s.gate = loops.GroupGate{Steps: &s.steps, Namespaces: &s.namespaces, DeferredTasks: &s.deferredTasks, Blocked: &s.blocked, Live: &s.live}
-	s.homeWorkers = loops.WorkingCopyHomes{Steps: &s.steps, Workers: &s.workers, Namespaces: &s.namespaces, Tasks: s.tasks, Full: &s.full}
-	s.slotReservations = loops.SlotReservations{WorkingCopyHomes: &s.homeWorkers, Placement: p, Tokens: &s.access.Tokens, Health: &s.health,
-		Deployments: &s.deployments, Counters: &s.Counters}
-	s.cutter = loops.RoundCutter{WorkingCopyHomes: &s.homeWorkers, Live: &s.live, Checkpoints: &s.checkpoints, Counters: &s.Counters}
+	s.gate = loops.NewGroupGate(&s.steps, &s.namespaces, &s.deferredTasks, &s.blocked, &s.live)
+	s.homeWorkers = loops.NewWorkingCopyHomes(&s.steps, &s.workers, &s.namespaces, s.tasks, &s.full)
+	s.slotReservations = loops.NewSlotReservations(&s.homeWorkers, p, &s.access.Tokens, &s.health, &s.deployments, &s.Counters)
+	s.cutter = loops.NewRoundCutter(&s.homeWorkers, &s.live, &s.checkpoints, &s.Counters)
 	s.ledgers = receipts.Book{Store: ledger.NewStore(rec), Rec: rec, Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
 		Live: &s.live, Deployments: &s.deployments, Account: &s.memory, Gate: &s.gate, Counters: &s.Counters}
 	s.Level = record.FirstLevel
@@ -346,8 +341,7 @@ func (s *State) loadTask(t *record.Task) error {
 	case t.IsDeferredTask():
 		t.Awaiting = true
 		s.namespaces.CountAwaiting(t, 1)
-		s.deferredTasks.Add(t)
-		s.steps.CountLatePart(t, 1)
+		s.deferredTasks.Insert(t)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
 	case t.NotBefore > s.due() && (n == nil || !t.InBackoff(s.due())):
@@ -474,7 +468,7 @@ func (s *State) Settle() {
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + len(s.steps.Dirty) + len(s.namespaces.Dirty) + len(s.jobs.Dirty) + len(s.workers.Dirty) +
+	return len(s.dirtyTasks) + s.steps.Unsettled() + len(s.namespaces.Dirty) + len(s.jobs.Dirty) + len(s.workers.Dirty) +
 		len(s.retention.RetentionClasses.Dirty) + s.placement.Unsettled() + s.ledgers.Unsettled()
 }
 
@@ -511,7 +505,7 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 		s.retention.BeginOutcomes()
 	}
 	if before < since.SkippedSupersteps && s.Level >= since.SkippedSupersteps {
-		for _, x := range s.steps.Loops { // one may stand still before an empty superstep
+		for _, x := range s.steps.OpenLoops() { // one may stand still before an empty superstep
 			s.steps.Changed(x, x.Active)
 		}
 	}

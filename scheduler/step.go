@@ -6,28 +6,13 @@ import (
 	"farm/scheduler/since"
 )
 
-// wakeSteps begins an entry with a portion of the steps whose time has come.
-func (s *State) wakeSteps() {
-	l := &s.steps
-	var bytes uint64
-	for len(l.ByWake) > 0 && l.ByWake[0].Step.Wake <= s.Clock && bytes < s.memory.WorkBudget() {
-		x := l.ByWake[0].Step
-		bytes += x.Counted
-		l.SetWake(x, 0)
-		x.CheckAllGates()
-		l.Changed(x, x.Active)
-	}
-	l.Expire(s.Clock)
-}
-
 // advanceStep does the work that events have made possible for an open step.
 func (s *State) advanceStep(x *loops.Step) {
-	x.Pending = false
-	if s.steps.Open[x.ID] != x {
+	if !s.steps.IsOpen(x) {
 		return
 	}
 	defer s.homeWorkers.CountFastPathMembers(x)
-	if x.StoreInterval.Phase == record.Lost {
+	if x.StoreInterval.Phase == loops.Lost {
 		s.revokeStoreInterval(x)
 	}
 	if s.pause.on && !x.Ending {
@@ -35,16 +20,16 @@ func (s *State) advanceStep(x *loops.Step) {
 		return
 	}
 	if isDue := x.Wake != 0 && x.Wake <= s.Clock; isDue && s.mayDo(record.Stepping) {
-		x.CheckAllGates() // an event has come before wakeSteps, and takes its place
+		x.CheckAllGates() // an event has come before WakeDue, and takes its place
 	}
 	if x.IsIdle() && x.Active+record.ClientGracePeriod <= s.Clock {
 		x.Seal()
 	}
-	if x.StoreInterval.Phase == record.Discarding {
+	if x.StoreInterval.Phase == loops.Discarding {
 		s.dropStoreInterval(x)
 	}
 	switch {
-	case x.StoreInterval.Phase == record.Discarding:
+	case x.StoreInterval.Phase == loops.Discarding:
 	case x.Ending:
 		s.slotReservations.ReleaseIfHalted(x, s.moment()) // afterwards a removed loop would look like a running one
 		s.endTasksOf(x)
@@ -63,12 +48,12 @@ func (s *State) advanceStep(x *loops.Step) {
 	s.gate.Review(x, s.mayDo(record.Stepping), s.moment())
 	s.slotReservations.ReleaseIfHalted(x, s.moment())
 	switch {
-	case s.steps.Open[x.ID] != x: // it was removed
+	case !s.steps.IsOpen(x): // it was removed
 	case x.IsOver(s.Clock):
 		s.ledgers.SaveRounds(x)
 		x.ReleaseCode(&s.blobs, s.Clock)
 		s.steps.Close(x, s.Clock)
-	case !s.mayDo(record.Stepping), x.StoreInterval.Phase == record.Committing:
+	case !s.mayDo(record.Stepping), x.StoreInterval.Phase == loops.Committing:
 		s.steps.SetWake(x, max(s.Clock, 1))
 	default:
 		s.steps.SetWake(x, x.NextTimeout(s.Clock))
@@ -79,12 +64,7 @@ func (s *State) advanceStep(x *loops.Step) {
 func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task) {
 	switch {
 	case parent == nil && c.Step != "" && !c.Scheduled:
-		x := s.steps.Find(c.Step)
-		s.steps.Reopen(x, s.Clock)
-		x.Sealed = false
-		s.steps.RecordLoan(x, c, s.Level)
-		t.EnsureOptions().Step = x.NewLink(0, uint64(x.Positions[t.Namespace]), s.Order+1)
-		s.steps.MarkForPart(x, x.Positions[t.Namespace], s.Level)
+		s.steps.LinkPart(t, c, s.Order+1, s.moment())
 	case parent.Link() != nil && t.Origin() != "":
 		x := s.steps.Of(parent)
 		t.Options.Step = x.LinkFrom(parent, s.Order+1)
@@ -94,7 +74,7 @@ func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task
 			x.FollowMessage(t, s.Level)
 			s.homeWorkers.StoreBeforePausedMessage(x, t, s.Level)
 			x.CountFastPathSupersteps(t, parent)
-			s.deferredTasks.KeepOrderOfSending(t, &s.steps)
+			s.deferredTasks.KeepOrderOfSending(t)
 		}
 	case parent != nil && parent.Link() == nil && s.Level >= since.RecordedSteps:
 		mayBePart := parent.Parent == "" && parent.Namespace != ""
@@ -140,13 +120,7 @@ func (s *State) leaveStep(t *record.Task) {
 	if x == nil {
 		return
 	}
-	s.steps.Count(t, -1)
-	k.Phase = record.Arriving
-	s.steps.StepEvent(t, s.Clock)
-	s.steps.LeaveStoreInterval(x, t, s.moment())
-	if k.InLoop && !t.IsPart() && t.State == record.Succeeded {
-		s.steps.Counts.Messages++
-	}
+	s.steps.LeaveStep(x, t, s.moment())
 	position, inGroup := x.Positions[t.Namespace]
 	switch {
 	case k.Void:

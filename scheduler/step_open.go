@@ -23,7 +23,7 @@ func (s *State) openStep(c *record.OpenStep) record.Result {
 	if r := c.Check(s.Level); r.Code != record.OK {
 		return r
 	}
-	if r := storeEveryAllowed(c, c.Task, s.Level); r.Code != record.OK {
+	if r := loops.StoreEveryAllowed(c, c.Task, s.Level); r.Code != record.OK {
 		return r
 	}
 	replay := s.ledgers.ReplayOf(c)
@@ -53,12 +53,7 @@ func (s *State) openStep(c *record.OpenStep) record.Result {
 
 // beginStep creates a step. It replaces old, unless that is nil.
 func (s *State) beginStep(c *record.OpenStep, old *loops.Step) record.Result {
-	x := &loops.Step{ID: c.ID, Group: c.Group, Members: make([]loops.MemberFlags, len(c.Group))}
-	x.By, x.Began, x.Rounds = s.access.Actor, s.Clock, c.Rounds
-	x.StoreInterval.Cadence.HasDefault = x.IsLoop() && s.Level >= since.DefaultStoreIntervals
-	if x.IsLoop() {
-		x.StoreInterval.SetStoreEvery(c.StoreEvery, c.Task, s.Level)
-	}
+	x := loops.NewStep(c, s.access.Actor, s.moment())
 	if r := record.FirstRefusal(s.claimIDs(c, x), s.steps.SpaceForStep(x)); r.Code != record.OK {
 		return r
 	}
@@ -150,7 +145,7 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 	if r := record.FirstRefusal(s.steps.SpaceForStep(x), s.stepTaskAllowed(c)); r.Code != record.OK {
 		return r
 	}
-	if r := storeEveryAllowed(c, x.Task, s.Level); r.Code != record.OK && !isStill { // the loop keeps its options
+	if r := loops.StoreEveryAllowed(c, x.Task, s.Level); r.Code != record.OK && !isStill { // the loop keeps its options
 		return r
 	}
 	s.steps.Reopen(x, s.Clock)
@@ -388,7 +383,7 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 func (s *State) skipMessage(t *record.Task) record.Result {
 	switch {
 	case t != nil && s.steps.StandsForMessage(t):
-		s.steps.Of(t).StoreInterval.CatchUp.IsSkipped = true
+		s.steps.Of(t).SkipFailure()
 		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
 		return record.Result{Code: record.OK}
 	case t == nil || !t.StallsLoop() || t.IsPart():
@@ -484,11 +479,11 @@ func (*State) workOfOpenStep(c *record.OpenStep) startedWork {
 func (s *State) isNewStep(c *record.OpenStep) bool { return s.steps.Find(c.ID) == nil }
 
 func (s *State) openStepWaits(c *record.OpenStep) bool {
-	return s.isNewStep(c) && s.exceedsShare(s.steps.Memory)
+	return s.isNewStep(c) && s.exceedsShare(s.steps.Footprint())
 }
 
 func (s *State) stepStillResumes(c *record.OpenStep) bool {
-	x := s.steps.Open[c.ID]
+	x := s.steps.Get(c.ID)
 	return x != nil && x.ResumeFrom != 0
 }
 
@@ -517,7 +512,7 @@ func (*State) changeStepInPause(c *record.ChangeStep) pauseRule {
 }
 
 func (s *State) stepStillEnds(c *record.ChangeStep) bool {
-	x := s.steps.Open[c.ID]
+	x := s.steps.Get(c.ID)
 	return x != nil && x.Ending
 }
 

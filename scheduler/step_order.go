@@ -7,7 +7,6 @@ import (
 
 	"farm/internal/work/source"
 	"farm/scheduler/internal/active"
-	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -42,15 +41,7 @@ func (s *State) buffersMessage(t *record.Task) bool {
 	if x == nil {
 		return false
 	}
-	mustWait := !t.IsPart()
-	if mustWait && !x.IsLoop() {
-		position, inGroup := x.Positions[t.Namespace]
-		mustWait = inGroup && (x.Held[position] != nil || !s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level))
-		if inGroup && !mustWait && s.steps.MissesPart(x, t, s.tasks) {
-			mustWait, x.Gates = true, append(x.Gates, position)
-		}
-	}
-	if mustWait {
+	if s.deferredTasks.MustBuffer(x, t, s.Level) {
 		s.bufferMessage(x, t)
 		s.steps.Changed(x, s.Clock)
 		return true
@@ -64,22 +55,7 @@ func (s *State) buffersMessage(t *record.Task) bool {
 func (s *State) bufferMessage(x *loops.Step, t *record.Task) {
 	t.Link().Phase, t.Awaiting = record.Buffered, true
 	s.namespaces.CountAwaiting(t, 1)
-	gate := x.GateOf(t)
-	f := &s.deferredTasks
-	if x.Held[gate] == nil {
-		x.Held[gate] = &heap.Heap[loops.HeldMessage]{}
-		if !x.IsLoop() {
-			f.Gates[t.Namespace] = append(f.Gates[t.Namespace], x)
-		}
-	}
-	heap.Push(x.Held[gate], loops.HeldMessage{Task: t})
-	s.steps.CountBuffered(t, 1)
-	switch {
-	case !x.IsLoop():
-		f.OfSteps.Add(t)
-	case t.Sending().InSuperstep:
-		f.OfLoops.Add(t)
-	}
+	s.deferredTasks.EnterGate(x, t)
 }
 
 // roomInSuperstep checks that the receiver of a message has room for it, if the sender belongs to a
@@ -90,7 +66,7 @@ func (s *State) bufferMessage(x *loops.Step, t *record.Task) {
 // a repair nor the work of others.
 func roomInSuperstep(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
 	isInLoop := sender.Link() != nil && sender.Link().InLoop
-	waiting := len(line) + l.BufferedFor[c.Namespace] + b.queued[c.Namespace]
+	waiting := len(line) + l.BufferedFor(c.Namespace) + b.queued[c.Namespace]
 	if level < since.CountedSupersteps || !isInLoop || waiting < record.MaxNamespaceQueue {
 		return record.Result{Code: record.OK}
 	}
@@ -108,12 +84,12 @@ func (s *State) releaseMessage(t *record.Task) {
 	if t.Link().InLoop {
 		place = s.Order + 1
 	}
-	if !s.mustFollow(t, place) {
+	if !s.deferredTasks.MustFollow(t, place, s.Level) {
 		s.endBuffering(t)
 		return
 	}
 	s.Order = max(s.Order, place)
-	s.deferredTasks.LeaveGate(t, &s.steps)
+	s.deferredTasks.LeaveGate(t)
 	s.follow(t, place)
 	s.deferredTasks.MarkChanged(t.Namespace) // the due message ahead of its place may have been itself
 }
@@ -135,7 +111,7 @@ func (s *State) endBuffering(t *record.Task) {
 // releaseBehindParts releases a portion of the messages of a plain step.
 func (s *State) releaseBehindParts(x *loops.Step) {
 	for _, position := range x.Gates {
-		for x.Held[position] != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
+		for x.FirstHeld(position) != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
 			t := x.FirstHeld(position)
 			if !s.steps.MissesPart(x, t, s.tasks) {
 				s.releaseMessage(t)
@@ -150,7 +126,7 @@ func (s *State) releaseBehindParts(x *loops.Step) {
 // releaseSuperstep releases a portion of the messages in the current superstep of a loop.
 func (s *State) releaseSuperstep(x *loops.Step) {
 	for x.Admitted < maxReleased && s.mayDo(record.Stepping) {
-		t := x.FirstHeld(loops.LoopGate)
+		t := x.NextOfLoop()
 		if t == nil || t.Link().Superstep > x.Superstep {
 			return
 		}
@@ -165,7 +141,7 @@ func (s *State) releaseSuperstep(x *loops.Step) {
 // has failed.
 func (s *State) bufferAgain(x *loops.Step, name string) {
 	isOther := func(t *record.Task) bool { return s.steps.Of(t) != x || t.IsPart() || t.Namespace != name }
-	for _, t := range slices.DeleteFunc(slices.Clone(s.deferredTasks.ByLine[name]), isOther) {
+	for _, t := range slices.DeleteFunc(slices.Clone(s.deferredTasks.In(name)), isOther) {
 		s.entry.Spend(record.Stepping, t)
 		s.deferredTasks.Remove(t)
 		s.namespaces.CountAwaiting(t, -1)
@@ -202,37 +178,6 @@ func (s *State) bufferAgain(x *loops.Step, name string) {
 	s.removeIfUnused(n)
 }
 
-// mustFollow reports whether a task with the given place would pass a message, a deferred task, a
-// round or a store.
-func (s *State) mustFollow(t *record.Task, place uint64) bool {
-	f := &s.deferredTasks
-	switch {
-	case s.steps.StoreIntervalBefore(t) != nil, s.steps.RoundBefore(t) != nil:
-		return true
-	case s.Level < since.OrderedMessages, f.IsIdle(), s.steps.StoreIntervalOf(t) != nil:
-		return false
-	}
-	if f.WaitsAside(t) || f.OfSteps.HasEarlier(t) {
-		return true
-	}
-	return slices.ContainsFunc(t.OrderedLines(), func(name string) bool {
-		return f.HasEarlierIn(name, t, place, &s.steps) || s.hasDueMessage(name, place)
-	})
-}
-
-// hasDueMessage reports whether a plain step buffers a due message to a namespace before a place.
-func (s *State) hasDueMessage(name string, place uint64) bool {
-	return slices.ContainsFunc(s.deferredTasks.Gates[name], func(x *loops.Step) bool {
-		position := x.Positions[name]
-		if x.FirstHeld(position).Link().Sent >= place {
-			return false
-		}
-		part := x.LivePart(position, s.tasks, s.Level)
-		isTransactionInNamespaceQueues := s.steps.Of(part) == x && len(part.Places) > 0
-		return isTransactionInNamespaceQueues || x.PartReleases(position, s.tasks, &s.namespaces, s.Level)
-	})
-}
-
 // deferTask makes a deferred task of a queued task that waits nowhere else.
 func (s *State) deferTask(t *record.Task, place uint64) {
 	t.Awaiting = true
@@ -246,8 +191,7 @@ func (s *State) follow(t *record.Task, place uint64) {
 		t.Options.Sending = &record.Sending{}
 	}
 	t.Options.Sending.Place = place
-	s.deferredTasks.Add(t)
-	s.steps.CountLatePart(t, 1)
+	s.deferredTasks.Insert(t)
 	s.steps.StepEvent(t, s.Clock)
 	s.touch(t)
 }
@@ -255,8 +199,8 @@ func (s *State) follow(t *record.Task, place uint64) {
 // releaseDeferredTask lets the first deferred task for a namespace queue enter its namespace
 // queues, if it has its turn. Beyond the work budget, it leaves that to a later entry.
 func (s *State) releaseDeferredTask(name string) {
-	list := s.deferredTasks.ByLine[name]
-	if len(list) == 0 || s.mustFollow(list[0], list[0].Sending().Place) {
+	list := s.deferredTasks.In(name)
+	if len(list) == 0 || s.deferredTasks.MustFollow(list[0], list[0].Sending().Place, s.Level) {
 		return
 	}
 	if !s.mayReleaseDeferredTask() {

@@ -24,11 +24,10 @@ func (s *State) StepInfo(id string, token *record.Token) *record.StepInfo {
 }
 
 func (s *State) describeStep(x *loops.Step) *record.StepInfo {
-	return &record.StepInfo{ID: x.ID, Group: x.Group, Task: x.Task, Began: x.Began, Active: x.Active,
-		Cells: x.Parts, Messages: x.Live - x.Parts, Undone: x.IsUndoneForGood(), Removed: x.Removed, Kept: x.Kept,
-		State: s.loopState(x), Rounds: x.Rounds, Done: x.Done, Stopping: x.Stopping, Agreed: x.Agreed,
-		Failures: x.Failed, Refusal: x.Refusal, Blocked: cmp.Or(s.steps.DescribeSuperstepBlock(x, s.blocked.ByNamespace), s.describeStandstill(x)),
-		Steerable: x.IsSteerable(), Cutting: x.Cut.IsOrdered(), RoundTime: x.StoreInterval.Pace.Round, StoreIntervalInfo: x.DescribeStoreIntervals()}
+	v := x.Describe()
+	v.State = s.loopState(x)
+	v.Blocked = cmp.Or(s.steps.DescribeSuperstepBlock(x, s.blocked.ByNamespace), s.describeStandstill(x))
+	return v
 }
 
 // loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so
@@ -43,7 +42,7 @@ func (s *State) loopState(x *loops.Step) record.TaskState {
 		return record.Succeeded
 	case x.IsStopped():
 		return record.Cancelled
-	case x.StoreInterval.Phase != record.Closed:
+	case x.StoreInterval.Phase != loops.Closed:
 		return record.Running
 	case !x.NeedsRepair() || x.ResumeFrom != 0, x.LacksParts() && x.Refusal == "":
 		return record.Running
@@ -87,7 +86,7 @@ func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails 
 
 // Loops returns the running, failed and recently stopped loops that a token sees, the oldest first.
 func (s *State) Loops(token *record.Token) (list []*record.StepInfo) {
-	for _, x := range s.steps.Loops {
+	for _, x := range s.steps.OpenLoops() {
 		if !x.Undone && loops.SeesStep(token, x) {
 			list = append(list, s.describeStep(x))
 		}
@@ -98,13 +97,13 @@ func (s *State) Loops(token *record.Token) (list []*record.StepInfo) {
 // StepsIn reports whether a namespace has a live part of a plain step, and returns the loops
 // with this namespace that are in the middle of a round.
 func (s *State) StepsIn(namespace string) (hasPart bool, loops []string) {
-	for _, x := range s.steps.Loops {
+	for _, x := range s.steps.OpenLoops() {
 		isUnfinished := x.Round > x.Done || x.IsPausing() || x.Failed > 0 // a failure in a store interval has dropped its round
 		if _, inGroup := x.Positions[namespace]; inGroup && isUnfinished && !x.Undone {
 			loops = append(loops, x.ID)
 		}
 	}
-	return s.steps.PartsIn[namespace] > 0, loops
+	return s.steps.HasPartIn(namespace), loops
 }
 
 // RoundOf returns the round of a live task from 1, the group of its step, and the position of its
@@ -123,10 +122,7 @@ func (s *State) RoundOf(t *record.Task) (round uint64, position int, group []str
 
 // TakeLoopCounts returns the counts since its last call, or since Load. They are not part of the
 // replicated state.
-func (s *State) TakeLoopCounts() (counts record.LoopCounts) {
-	counts, s.steps.Counts = s.steps.Counts, record.LoopCounts{}
-	return counts
-}
+func (s *State) TakeLoopCounts() record.LoopCounts { return s.steps.TakeCounts() }
 
 // MessageQueries answers the questions of a step's client about its messages. It reads the state,
 // and needs the same lock.
@@ -211,8 +207,7 @@ func (s *State) describeStandstill(x *loops.Step) string {
 	isGivenUp := x.Ending || x.Undone
 	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp
 	hasOtherReason := x.NeedsRepair() || x.Refusal != "" || s.pause.on
-	willAdvance := x.Admitted > 0 || x.Wake != 0 || x.Pending || x.StoreInterval.IsIn(record.OnFastPath)
-	if !isInRound || hasOtherReason || willAdvance {
+	if !isInRound || hasOtherReason || x.MayAdvance() {
 		return ""
 	}
 	waiting := s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x })
@@ -229,7 +224,7 @@ func (s *State) describeStandstill(x *loops.Step) string {
 // LoopWaitsFor describes a task of a loop that does not start until somebody acts, or returns "".
 // The token can be nil.
 func (s *State) LoopWaitsFor(id string, token *record.Token) string {
-	x := s.steps.Open[id]
+	x := s.steps.Get(id)
 	if x == nil || !x.IsLoop() {
 		return ""
 	}
@@ -278,16 +273,13 @@ func (s *State) nextTasksOf(x *loops.Step) (list []*record.Task) {
 func (s *State) FastPaths(now int64) (list []record.FastPathInfo) {
 	at := s.moment()
 	at.Now = max(at.Now, now)
-	for _, x := range s.steps.Loops {
-		h := &x.StoreInterval
-		if !h.IsIn(record.OnFastPath) && !h.IsIn(record.ReportingFastPath) {
+	for _, x := range s.steps.OpenLoops() {
+		v, exists := x.DescribeFastPath()
+		if !exists {
 			continue
 		}
-		v := record.FastPathInfo{Loop: x.ID, Number: h.FastPath.Number, Group: x.Group, Round: x.Round, Told: h.FastPath.Told, Ended: h.IsIn(record.ReportingFastPath)}
-		v.Attached = x.Task.Options.Attached
 		if !v.Ended {
-			v.Last, v.Until, v.Stops = x.LastOfStoreInterval(), h.DueAt(), x.StopsAfterRound() || x.Cut.IsOrdered()
-			v.EndsWithRound = v.Stops || s.obstacleToStoreInterval(x) != record.NoCause
+			v.EndsWithRound = v.Stops || s.obstacleToStoreInterval(x) != loops.NoCause
 			v.EndsWithSuperstep = !s.callsPassFreely(x)
 			s.homeWorkers.JudgeFastPath(x, &v, at)
 		}

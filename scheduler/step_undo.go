@@ -1,8 +1,10 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 
+	"farm/internal/base/wire"
 	"farm/internal/work/source"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/namespaces"
@@ -69,7 +71,7 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 		return r
 	}
 	running := s.runningWhere(func(t *record.Task) bool { return s.steps.Of(t) == x })
-	if len(running) > 0 || x.StoreInterval.Phase == record.Committing || x.StoreInterval.IsIn(record.OnFastPath) {
+	if len(running) > 0 || x.StoreInterval.Phase == loops.Committing || x.StoreInterval.IsIn(loops.OnFastPath) {
 		if x.IsLoop() {
 			return record.Refuse(record.Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, x.ID)
 		}
@@ -92,7 +94,7 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 // the restore.
 func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.Result {
 	n, flags := s.namespaces.Get(x.Group[position]), x.Members[position]
-	if loop := s.steps.Steered[x.Group[position]]; loop != x && loop.IsSteerable() {
+	if loop := s.steps.SteeringLoop(x.Group[position]); loop != x && loop.IsSteerable() {
 		return record.RefuseReplacement(loop.ID, x.Group[position])
 	}
 	if flags&loops.MemberRemoved != 0 {
@@ -105,7 +107,7 @@ func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.R
 		return record.Refuse(record.Conflict, `only a receipt is left of the step, which an undo cannot use: use "farm ns restore", or remove the namespace`)
 	}
 	isOtherWork := func(t *record.Task) bool { return s.steps.Of(t) != x }
-	hasDeferredTasks := hasAside || slices.ContainsFunc(s.deferredTasks.ByLine[n.Name], isOtherWork)
+	hasDeferredTasks := hasAside || slices.ContainsFunc(s.deferredTasks.In(n.Name), isOtherWork)
 	if hasDeferredTasks || slices.ContainsFunc(n.Tasks, isOtherWork) {
 		return record.Refuse(record.Conflict, "it has unfinished tasks: wait for them, or cancel them")
 	}
@@ -117,7 +119,7 @@ func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.R
 	if flags&loops.MemberChanged == 0 || !n.Exists() {
 		return record.Result{Code: record.OK}
 	}
-	return canUndo(&s.namespaces, n, x, s.Level)
+	return loops.CanUndo(&s.namespaces, n, x, s.Level)
 }
 
 // removalsPerScan is large, because each scan sorts the keys that have changed since the last write
@@ -207,28 +209,6 @@ func (s *State) cancelTasksOf(x *loops.Step) {
 	}
 }
 
-// followChange updates the undo log before a task changes a namespace.
-func (s *State) followChange(n *record.Namespace, t *record.Task, c *record.Delta) {
-	d, x := &s.namespaces, s.steps.Of(t)
-	if (x == nil && !n.HasUndoLog) || t.UndoneStep(s.Level) != "" {
-		return
-	}
-	l := d.UndoLogOf(n)
-	isLook := t.Kind == record.Run && len(l.Steps) > 0 && d.OnlyImports(n, c)
-	switch {
-	case !isLook && x == nil && s.steps.CountsAsRepair(l, t, s.Level):
-		l.AddRepair(n, t, s.Order)
-		d.SaveItems(l, n, c)
-	case t.Kind != record.Run:
-		d.RemoveUndoLog(n)
-	case isLook, x != nil && s.extendUndoLog(l, n, x, t):
-		d.SaveItems(l, n, c)
-	case len(l.Steps) > 0:
-		d.CutUndoLog(l, 0, len(l.Steps))
-		d.PutUndoLog(n, l)
-	}
-}
-
 // followOwnRemoval updates the step of a method that is about to remove its namespace. The undo log
 // goes with the namespace, and WasReset must not take that for the work of somebody else.
 func (s *State) followOwnRemoval(t *record.Task) {
@@ -248,52 +228,12 @@ func (s *State) followOwnRemoval(t *record.Task) {
 	x.Members[position] |= loops.MemberRemoved
 }
 
-// extendUndoLog records that a step changes a namespace. It reports whether the step is the newest
-// on the undo log, which it cannot become again after other work.
-func (s *State) extendUndoLog(l *record.UndoLog, n *record.Namespace, x *loops.Step, t *record.Task) bool {
-	position, inGroup := x.Positions[n.Name]
-	if !inGroup {
-		return false
-	}
-	if x.Members[position]&loops.MemberChanged != 0 {
-		if !n.HasUndoLog || l.Since > x.LastChange {
-			x.Members[position] |= loops.MemberReset
-		}
-		joinRepairs(&s.namespaces, l, n, x)
-		return l.Newest().Serial == x.Serial
-	}
-	x.Members[position] |= loops.MemberChanged
-	x.LastChange = s.Order
-	if !n.HasUndoLog {
-		l.Since = s.Order
-	}
-	isRepair := !x.IsLoop() && s.steps.CountsAsRepair(l, t, s.Level)
-	l.Steps = append(l.Steps, record.UndoLogStep{Serial: x.Serial, Base: n.Version, Complete: true, IsRepair: isRepair})
-	return true
-}
-
-// canUndo checks that an existing namespace can return to its content before a step.
-func canUndo(d *namespaces.Store, n *record.Namespace, x *loops.Step, level uint64) record.Result {
-	l := d.UndoLogOf(n)
-	at := loops.EntryToUndo(l, x)
-	if at < 0 {
-		return loops.RefuseLossOfWork(d, n, x, level)
-	}
-	switch step := l.Steps[at]; {
-	case step.Base == 0:
-		return record.Refuse(record.Conflict, "it has no version from before the step, which has created it")
-	case !step.Complete:
-		return record.Refuse(record.Conflict, "the step has overwritten more data than the history keeps")
-	}
-	return record.Result{Code: record.OK}
-}
-
 // planChange is Store.Plan, also for a task that undoes a step.
 func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, record.Result) {
 	d, id := &s.namespaces, t.UndoneStep(s.Level)
 	switch {
 	case t.Kind == record.Fork:
-		return loops.PlanFork(d, n, t, &s.gate)
+		return planFork(d, n, t, &s.gate)
 	case id == "":
 		return d.Plan(n, t, s.Level)
 	}
@@ -304,7 +244,7 @@ func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, r
 	case !n.Exists():
 		return record.Delta{}, record.Refuse(record.NotFound, "there is no namespace %s", n.Name)
 	}
-	if r := canUndo(d, n, x, s.Level); r.Code != record.OK {
+	if r := loops.CanUndo(d, n, x, s.Level); r.Code != record.OK {
 		return record.Delta{}, r
 	}
 	l := d.UndoLogOf(n)
@@ -314,8 +254,8 @@ func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, r
 // releaseMessagesOf takes a portion of the live messages out of an undone step. Those of a loop
 // first enter their namespace queues, in the order of their supersteps.
 func (s *State) releaseMessagesOf(x *loops.Step) {
-	for x.Held[loops.LoopGate] != nil && s.mayDo(record.Stepping) {
-		s.releaseMessage(x.FirstHeld(loops.LoopGate))
+	for x.NextOfLoop() != nil && s.mayDo(record.Stepping) {
+		s.releaseMessage(x.NextOfLoop())
 	}
 	for _, t := range s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x }) {
 		if !s.mayDo(record.Stepping) {
@@ -332,25 +272,27 @@ func (s *State) releaseMessagesOf(x *loops.Step) {
 	}
 }
 
-// joinRepairs merges the repairs of a loop into its entry, if only repairs follow that entry.
-func joinRepairs(d *namespaces.Store, l *record.UndoLog, n *record.Namespace, x *loops.Step) {
-	at := l.BeforeRepairs()
-	if at < 0 || at == len(l.Steps)-1 || l.Steps[at].Serial != x.Serial {
-		return
+// planFork returns the change that copies another namespace, as its readers see it, to a namespace
+// that does not exist yet.
+func planFork(d *namespaces.Store, n *record.Namespace, t *record.Task, gate *loops.GroupGate) (record.Delta, record.Result) {
+	r := wire.NewReader(t.Body)
+	name := r.String()
+	source := cmp.Or(d.Shown([]string{name}, gate.Exposes), d)
+	from := source.ByName[name]
+	switch {
+	case r.Done() != nil || !record.ValidName(name):
+		return record.Delta{}, record.Refuse(record.Invalid, "this is no namespace to fork")
+	case n.Exists():
+		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s exists", n.Name)
+	case from == nil || !from.Exists():
+		return record.Delta{}, record.Refuse(record.NotFound, "there is no namespace %s", name)
+	case from.Bytes-from.ChunkedBytes > record.MaxForkBytes:
+		return record.Delta{}, record.Refuse(record.Limit, "namespace %s holds %d bytes besides its large values, the limit of a fork is %d", name, from.Bytes-from.ChunkedBytes, record.MaxForkBytes)
 	}
-	own := d.SavedItems(l, at)
-	var added record.Delta
-	for key, it := range d.ContentBefore(l, at+1) { // sorted below
-		if !record.HasItem(own, key) {
-			added.Put = append(added.Put, it)
-		}
+	c := record.Delta{Put: make([]record.Item, 0, from.Items)}
+	source.EachItem(name, 0, func(it record.Item, _ uint64) { c.Put = append(c.Put, it) })
+	if c.Empty() {
+		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s is empty", name)
 	}
-	added.Sort()
-	repairs := record.UndoLog{Namespace: l.Namespace, Steps: slices.Clone(l.Steps[at+1:])}
-	l.Steps = l.Steps[:at+1]
-	if l.Newest().Complete {
-		d.AddSaved(l, n, own, added.Put)
-	}
-	d.CutUndoLog(&repairs, 0, len(repairs.Steps)) // only now, because their chunks need a reference
-	d.PutUndoLog(n, l)
+	return c, record.Result{Code: record.OK}
 }

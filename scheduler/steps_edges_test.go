@@ -13,7 +13,7 @@ func TestStopWhileARoundWaitsForItsFirstPart(t *testing.T) {
 	s.do(loopOf(2, false))
 	s.do(s.logReport(s.state.Head("c0").ID))
 	s.do(s.logReport(s.state.Head("c1").ID))
-	taken := s.state.steps.Open["l"].PartID(2, 0) // as by a task with a chosen ID
+	taken := s.state.steps.Get("l").PartID(2, 0) // as by a task with a chosen ID
 	s.state.createTask(&record.Submit{ID: taken, Kind: record.Run}, nil, "")
 	s.do(s.logReport(s.state.Head("c2").ID))
 	if x := s.state.StepInfo("l", nil); x.Refusal == "" || x.Done != 1 {

@@ -132,10 +132,10 @@ func TestFastPathReturnsToTheLogInAnySuperstep(t *testing.T) {
 
 func TestNextFastPathContinuesTheWorkingCopies(t *testing.T) {
 	s := newFastPath(t)
-	first, interval := s.fastPath().Number, s.state.steps.Open["l"].StoreInterval.Number
+	first, interval := s.fastPath().Number, s.state.steps.Get("l").StoreInterval.Number
 	s.endFastPath(9, record.FastPathEnd{})
 	s.wantFastPathFrom(10)
-	if s.fastPath().Number == first || s.state.steps.Open["l"].StoreInterval.Number != interval {
+	if s.fastPath().Number == first || s.state.steps.Get("l").StoreInterval.Number != interval {
 		t.Errorf("the sprint is %+v", s.fastPath())
 	}
 	s.wantRounds(record.Running, 1)
@@ -202,7 +202,7 @@ func TestLoopsThatAvoidTheFastPath(t *testing.T) {
 
 func TestRoundsThatWouldGainNothingStayInTheLog(t *testing.T) {
 	for name, change := range map[string]func(*record.Complete){
-		"long calls": func(c *record.Complete) { c.Duration = record.LongCall },
+		"long calls": func(c *record.Complete) { c.Duration = loops.LongCall },
 		"files":      func(c *record.Complete) { c.Files = manifestOf("frame") },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -272,7 +272,7 @@ func TestIdleOlderWorkerDelaysAFastPathByOneRound(t *testing.T) {
 
 func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	s := newFastPath(t)
-	x := s.state.steps.Open["l"]
+	x := s.state.steps.Get("l")
 	x.Task.Options.Queue = "sim"
 	for _, row := range []struct {
 		namespaces, queues string
@@ -292,7 +292,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleWorker, Namespaces: []string{"c0"}, Queues: []string{"*"}}}
 	tokens := &access.TokenList{ByID: map[string]*record.Token{"t": token}}
 	s.state.Worker("w").By = "t"
-	if s.state.homeWorkers.CanUseFastPath(x, tokens) || s.state.homeWorkers.BeginFastPath(x, tokens, s.now) || x.StoreInterval.Phase != record.Lost {
+	if s.state.homeWorkers.CanUseFastPath(x, tokens) || s.state.homeWorkers.BeginFastPath(x, tokens, s.now) || x.StoreInterval.Phase != loops.Lost {
 		t.Error("the sprint begins")
 	}
 	s.state.Worker("w").By = ""
@@ -302,7 +302,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 // giveLoopAToken moves the parts of the loop to the queue "sim", and gives it a token for some
 // queues.
 func (s *storeIntervalScene) giveLoopAToken(queues string) {
-	x := s.state.steps.Open["l"]
+	x := s.state.steps.Get("l")
 	x.By, x.Task.Options.Queue = "t", "sim"
 	s.state.access.Tokens.Put(&record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: []string{queues}}})
 }
@@ -325,7 +325,7 @@ func TestReasonsToEndAFastPath(t *testing.T) {
 		}, withSuperstep},
 		"other queue":          {func(s *storeIntervalScene) { s.do(&record.SetQueue{Name: "other", Paused: new(true)}) }, goesOn},
 		"full disk":            {func(s *storeIntervalScene) { s.do(&record.SetFull{Reason: "n1"}) }, withSuperstep},
-		"revoked token":        {func(s *storeIntervalScene) { s.state.steps.Open["l"].By = "revoked" }, withSuperstep},
+		"revoked token":        {func(s *storeIntervalScene) { s.state.steps.Get("l").By = "revoked" }, withSuperstep},
 		"new worker":           {func(s *storeIntervalScene) { s.do(s.worker("spare")) }, goesOn},
 		"token for all queues": {func(s *storeIntervalScene) { s.giveLoopAToken("*") }, goesOn},
 		"token for its parts":  {func(s *storeIntervalScene) { s.giveLoopAToken("sim") }, withSuperstep},
@@ -368,7 +368,7 @@ func TestRoundThatAFastPathHasBegunCountsForThePace(t *testing.T) {
 	s.endFastPath(9, record.FastPathEnd{Elapsed: 5 * record.Second})
 	s.wait(3 * record.Second)
 	s.runToEnd()
-	if got := s.state.steps.Open["l"].StoreInterval.Pace.Round; got != 8*record.Second {
+	if got := s.state.steps.Get("l").StoreInterval.Pace.Round; got != 8*record.Second {
 		t.Errorf("a round takes %d", got)
 	}
 }
@@ -499,7 +499,7 @@ func TestCallOutputsOfAFastPathReachTheLoopHistoryOnce(t *testing.T) {
 	// The messages have the default queue, like their tasks would.
 	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: []string{"sim"}}}
 	s.wantOutput(token, "2c0:a")
-	if got := s.state.steps.LoopHistories.Find(s.state.steps.Open["l"].Serial).Value.Scope; !strings.Contains(got, "sim") {
+	if got := s.state.steps.LoopHistories.Find(s.state.steps.Get("l").Serial).Value.Scope; !strings.Contains(got, "sim") {
 		t.Errorf("the value has the scope %q", got)
 	}
 }
@@ -536,7 +536,7 @@ func TestRoundsOfAFastPathEndTheStreakOfStores(t *testing.T) {
 		s.call(fmt.Sprint("read", i), "c0")
 		s.endFastPath(s.fastPath().Round+6, record.FastPathEnd{Superstep: 1})
 		s.do(&record.Cancel{ID: fmt.Sprint("read", i)})
-		s.state.steps.Open["l"].StoreInterval.Wanted = record.ByFiles
+		s.state.steps.Get("l").StoreInterval.Wanted = loops.ByFiles
 		s.runToEnd()
 	}
 	if x := s.loop(); x.Done != 22 || x.StoresBecause != "" {
@@ -596,7 +596,7 @@ func TestLogRepeatsTheRoundsOfAnOversizedReport(t *testing.T) {
 
 // A process that dies after an hour must not cost many hours of rounds in the log.
 func TestOtherLossesKeepNoRoundsInTheLog(t *testing.T) {
-	for shortage, next := range map[string]uint64{"": 3, "too large": 2 + record.RoundsAfterShortage} {
+	for shortage, next := range map[string]uint64{"": 3, "too large": 2 + loops.RoundsAfterShortage} {
 		s := newFastPath(t)
 		s.endFastPath(25, record.FastPathEnd{Superstep: 1})
 		c := s.reportIn("c0")

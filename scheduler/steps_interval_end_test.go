@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/work/resources"
+	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -298,11 +299,11 @@ func TestWorkerKeepsWorkingCopiesUntilItsEndIsNear(t *testing.T) {
 		margin int64
 	}
 	forEachCase(t, map[string]row{
-		"this release":       {asMachine, record.EndMargin},
-		"an earlier release": {asMachineOfLevel10, record.EarlyEndMargin},
+		"this release":       {asMachine, loops.EndMargin},
+		"an earlier release": {asMachineOfLevel10, loops.EarlyEndMargin},
 	}, func(_ *testing.T, s *storeIntervalScene, x row) {
 		if s.state.Level < since.PlannedEnds {
-			x.margin = record.EarlyEndMargin
+			x.margin = loops.EarlyEndMargin
 		}
 		s.replaceWorker(x.worker)
 		s.endIn("w", x.margin)
@@ -331,17 +332,17 @@ func TestLoopStoresWhileARoundAndAStoreStillFit(t *testing.T) {
 				}
 				s.do(loop)
 				s.runToRound(2)
-				s.state.steps.Open["l"].StoreInterval.Wanted = record.ByFiles
+				s.state.steps.Get("l").StoreInterval.Wanted = loops.ByFiles
 				s.runToStore()
 				s.wait(x.store)
-				s.state.steps.Open["l"].StoreInterval.Wanted = record.NoCause // or the next round would be an ordinary one
+				s.state.steps.Get("l").StoreInterval.Wanted = loops.NoCause // or the next round would be an ordinary one
 				s.runToRound(3)
 				s.runRoundIn(x.round)
 
-				s.endIn("w", x.round+x.needed+record.EndMargin)
+				s.endIn("w", x.round+x.needed+loops.EndMargin)
 				s.runRoundIn(x.round)
 				s.wantRounds(record.Running, 2)
-				s.endIn("w", x.round+x.needed+record.EndMargin-1)
+				s.endIn("w", x.round+x.needed+loops.EndMargin-1)
 				s.runRoundIn(x.round)
 				s.runToRound(6)
 				s.wantRounds(record.Running, 5)
@@ -387,7 +388,7 @@ func TestRoundThatDoesNotFitRunsElsewhere(t *testing.T) {
 }
 
 func TestEstimateForgetsAnOutlierSlowly(t *testing.T) {
-	if up, down := record.RecentPeak(8, 80), record.RecentPeak(80, 8); up != 80 || down != 70 {
+	if up, down := loops.RecentPeak(8, 80), loops.RecentPeak(80, 8); up != 80 || down != 70 {
 		t.Errorf("the estimate rises to %d and falls to %d, want 80 and 70", up, down)
 	}
 }

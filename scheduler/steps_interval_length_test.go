@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/work/kinds"
+	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -103,7 +104,7 @@ func TestOnlyNewLoopsHaveTheDefault(t *testing.T) {
 	s.beginInRound(3)
 	s.wantStoreEvery(storeEvery)
 	s.do(loopOf(9, false))
-	s.wantStoreEvery(record.DefaultStoreEvery)
+	s.wantStoreEvery(loops.DefaultStoreEvery)
 	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.runToEnd()
 	if c, r := s.state.RetryOfLoop("l", ""); r.Code != record.OK || c.StoreEvery != 0 {
@@ -167,7 +168,7 @@ func TestFlagIsNamedOnceIfAMissingSandboxCostsMostOfTheSpeed(t *testing.T) {
 			s.do(part)
 			s.runRoundIn(record.Second / 4)
 		}
-		warnings := s.state.steps.LoopHistories.Find(s.state.steps.Open["l"].Serial).Warnings()
+		warnings := s.state.steps.LoopHistories.Find(s.state.steps.Get("l").Serial).Warnings()
 		if len(warnings) != want || (want > 0 && !strings.Contains(warnings[0].Text, "--store-every")) {
 			t.Errorf("parts of %d ns have the warnings %+v, want %d", computing, warnings, want)
 		}

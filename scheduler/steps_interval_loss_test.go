@@ -284,7 +284,7 @@ func TestLossesChangeNoResult(t *testing.T) {
 				t.Fatalf("seed %d: the loop does not end: %+v", seed, s.loop())
 			}
 			s.disturb(rnd)
-			if x := s.state.steps.Open["l"]; x != nil && x.StoreInterval.CanBeLost() {
+			if x := s.state.steps.Get("l"); x != nil && x.StoreInterval.CanBeLost() {
 				s.wantRounds(record.Running, x.Done)
 			}
 		}

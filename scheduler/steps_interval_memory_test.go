@@ -3,6 +3,7 @@ package scheduler
 import (
 	"testing"
 
+	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -35,7 +36,7 @@ func TestShortageStoresTheIntervalAndLosesNothing(t *testing.T) {
 			t.Errorf("before the end of the round, the loop stores because %q", got)
 		}
 		s.runToRound(5)
-		reason, done := tooLarge, uint64(3+record.RoundsAfterShortage)
+		reason, done := tooLarge, uint64(3+loops.RoundsAfterShortage)
 		if s.state.Level < since.HeededShortages {
 			reason, done = "", 1
 		}
@@ -55,7 +56,7 @@ func TestRoundsStayOrdinaryWhileTheShortageLasts(t *testing.T) {
 		s.wantRounds(record.Running, round-1)
 		s.reportShortage(record.Success)
 	}
-	s.wantNextStoreInterval(14+record.RoundsAfterShortage, 0)
+	s.wantNextStoreInterval(14+loops.RoundsAfterShortage, 0)
 }
 
 func TestLossesForMemoryBecomeRarer(t *testing.T) {
@@ -63,8 +64,8 @@ func TestLossesForMemoryBecomeRarer(t *testing.T) {
 	s.do(intervalLoop(40, false))
 	s.runToRound(3)
 	s.reportShortage(record.WorkingCopyLost)
-	s.wantNextStoreInterval(1+record.RoundsAfterShortage, 1)
+	s.wantNextStoreInterval(1+loops.RoundsAfterShortage, 1)
 	s.reportShortage(record.WorkingCopyLost)
-	s.wantNextStoreInterval(1+3*record.RoundsAfterShortage, 2)
+	s.wantNextStoreInterval(1+3*loops.RoundsAfterShortage, 2)
 	s.wantSuccess()
 }

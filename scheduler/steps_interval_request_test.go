@@ -22,7 +22,7 @@ func onRequestedStores(t *testing.T, test func(*testing.T, *storeIntervalScene))
 // waitAsShortRounds lets a time pass that stands for many short rounds, and not for a long one.
 func (s *storeIntervalScene) waitAsShortRounds(d int64) {
 	s.wait(d)
-	if x := s.state.steps.Open["l"]; x.StoreInterval.Pace.Since != 0 && s.state.Level >= since.RequestedStores {
+	if x := s.state.steps.Get("l"); x.StoreInterval.Pace.Since != 0 && s.state.Level >= since.RequestedStores {
 		x.StoreInterval.Pace.Since += d
 		s.state.steps.Touch(x)
 	}

@@ -108,7 +108,7 @@ func TestLoopWithFilesAvoidsFastPathsOnEarlierWorkers(t *testing.T) {
 		c := intervalLoop(9, false)
 		c.Task.Body = encodedWork(t, &api.Work{KeepFiles: keepsFiles})
 		s.do(c)
-		x, w := s.state.steps.Open["l"], *s.state.workers.Get("w")
+		x, w := s.state.steps.Get("l"), *s.state.workers.Get("w")
 		if x.MayLoseDirectMessageFiles([]*record.Worker{&w}, s.state.Level) {
 			t.Error("a worker of this release would lose files")
 		}
@@ -164,10 +164,11 @@ func TestBufferedMessagesCountForTheirReceiver(t *testing.T) {
 		parts := s.heads()
 		s.do(s.logReport(parts[0].ID, "outside"))
 		s.reload()
-		if got := s.state.steps.BufferedFor["outside"]; got != 1 {
+		if got := s.state.steps.BufferedFor("outside"); got != 1 {
 			t.Fatalf("%d messages are withheld", got)
 		}
-		s.state.steps.BufferedFor["outside"] += record.MaxNamespaceQueue - 2
+		message := &record.Task{Namespace: "outside", Options: &record.TaskOptions{Step: &record.StepLink{InLoop: true}}}
+		s.state.steps.CountBuffered(message, record.MaxNamespaceQueue-2)
 		s.do(s.logReport(parts[1].ID, "outside"))
 		s.wantState(parts[1].ID, record.Succeeded)
 		s.state.Step(s.logReport(parts[2].ID, "outside"))

@@ -20,7 +20,7 @@ func forEachStoreInterval(t *testing.T, test func(*testing.T, simulation)) {
 
 func (f *sharedFarm) wantStored(rounds uint64) {
 	f.t.Helper()
-	if done := f.state.steps.Open["l"].Done; done < rounds {
+	if done := f.state.steps.Get("l").Done; done < rounds {
 		f.t.Errorf("the loop has stored %d rounds, want at least %d", done, rounds)
 	}
 	f.wantNoLoss()
@@ -59,7 +59,7 @@ func TestUrgentJobWaitsForTheStore(t *testing.T) {
 					f.hasRing, x.options = true, c.loop
 					f.openLoop("l", x, 0)
 					f.run(2 * record.Second)
-					finished := f.roundOf(f.state.steps.Open["l"]) - 1
+					finished := f.roundOf(f.state.steps.Get("l")) - 1
 					f.reloads = reloads
 					f.openMap(8, hour, 5, c.inputs)
 					f.run(3 * record.Second / 2)

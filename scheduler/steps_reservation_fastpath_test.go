@@ -120,7 +120,7 @@ func (f *sharedFarm) sendSuperstep(v record.FastPathInfo) {
 		takes = millisecond
 	}
 	p.superstepBegan = f.now
-	asked := f.state.steps.Open[v.Loop].Task.Options.Requires.ForPlacement().Amounts
+	asked := f.state.steps.Get(v.Loop).Task.Options.Requires.ForPlacement().Amounts
 	for _, name := range v.Group {
 		p.calls = append(p.calls, &playedCall{loop: v.Loop, on: f.state.homeWorkers.Of(name), asked: asked, takes: takes, arrived: f.now})
 	}
@@ -154,9 +154,9 @@ func (f *sharedFarm) endFastPaths() {
 func (f *sharedFarm) runFastPathIn(duration int64) (intervals, fastPaths int) {
 	f.t.Helper()
 	for end := f.now + duration; f.now < end; {
-		before := f.state.steps.Open["l"].StoreInterval
+		before := f.state.steps.Get("l").StoreInterval
 		f.run(20 * millisecond)
-		h := &f.state.steps.Open["l"].StoreInterval
+		h := &f.state.steps.Get("l").StoreInterval
 		if h.Number != before.Number {
 			intervals++
 		}

@@ -189,7 +189,7 @@ func TestLargeMembersMoveOnlyForAGain(t *testing.T) {
 			f := newSharedFarm(t, since.FirmAnchors, 3, 3)
 			f.hasRing = x.hasRing
 			f.openLoop("l", simulation{members: 6, every: hour, bytes: 900 << 10}, 0)
-			f.state.steps.Open["l"].Rounds = x.rounds
+			f.state.steps.Get("l").Rounds = x.rounds
 			f.run(80 * millisecond)
 			f.wantLayout(x.want)
 		})

@@ -311,12 +311,12 @@ func (f *sharedFarm) report(running, waiting []*record.Task) {
 func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) {
 	f.t.Helper()
 	rounds, slots = map[string]float64{}, map[string]float64{}
-	for _, x := range f.state.steps.Loops {
+	for _, x := range f.state.steps.OpenLoops() {
 		rounds[x.ID] = -float64(f.roundOf(x))
 	}
 	clear(f.busy)
 	f.run(duration)
-	for _, x := range f.state.steps.Loops {
+	for _, x := range f.state.steps.OpenLoops() {
 		rounds[x.ID] += float64(f.roundOf(x))
 	}
 	for work, busy := range f.busy {
@@ -328,7 +328,7 @@ func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) 
 // layout returns the last character of the home worker of each member of the loop "l".
 func (f *sharedFarm) layout() string {
 	var b strings.Builder
-	for _, name := range f.state.steps.Open["l"].Group {
+	for _, name := range f.state.steps.Get("l").Group {
 		homeWorker := f.state.Namespace(name).Worker
 		b.WriteString(homeWorker[len(homeWorker)-1:])
 	}
@@ -360,7 +360,7 @@ func (f *sharedFarm) wantRunning(work string, want int) {
 
 func (f *sharedFarm) wantNoLoss() {
 	f.t.Helper()
-	for _, x := range f.state.steps.Loops {
+	for _, x := range f.state.steps.OpenLoops() {
 		if x.StoreInterval.Count > 0 {
 			f.t.Errorf("loop %s has lost a stretch: %s", x.ID, x.StoreInterval.LastLoss)
 		}

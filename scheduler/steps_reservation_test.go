@@ -231,7 +231,7 @@ func TestWorkingCopiesDoNotQueueOnTheAllocationOfAnotherLoop(t *testing.T) {
 	f.openLoop("l", simulation{members: 4, every: hour}, 0)
 	f.run(record.Second)
 	f.keepForOtherLoop()
-	for x, round := f.state.steps.Open["l"], f.state.steps.Open["l"].Round; x.Round == round; {
+	for x, round := f.state.steps.Get("l"), f.state.steps.Get("l").Round; x.Round == round; {
 		f.do(f.success(f.heads()[0]))
 	}
 	if got := len(f.state.Assigned("w0")); got != 1 {
@@ -345,7 +345,7 @@ func TestHaltedLoopKeepsNothing(t *testing.T) {
 	for name, halt := range map[string]func(*sharedFarm){
 		"stopped": func(f *sharedFarm) { f.do(&record.ChangeStep{ID: "l", Change: record.StopStep}) },
 		"succeeded": func(f *sharedFarm) {
-			x := f.state.steps.Open["l"]
+			x := f.state.steps.Get("l")
 			x.Rounds = f.roundOf(x)
 		},
 		"failed": func(f *sharedFarm) {

@@ -49,9 +49,9 @@ func TestRetryOfALoopNeedsItsTokenAndProgram(t *testing.T) {
 	s := newLoopHistoryScene(t, since.LoopHistories, 3, 1)
 	s.do(&record.ChangeStep{ID: "l", Change: record.StopStep})
 	s.runHeads()
-	s.state.steps.Open["l"].By = "ann"
+	s.state.steps.Get("l").By = "ann"
 	s.wantNoRetry("", "another token")
-	s.state.steps.Open["l"].By = ""
+	s.state.steps.Get("l").By = ""
 	s.wait(record.Retention)
 	s.wantNoRetry("", "released its program")
 }

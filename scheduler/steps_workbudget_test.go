@@ -71,7 +71,7 @@ func TestStepsWakeInPortions(t *testing.T) {
 	s.part("a", 0)
 	s.do(s.logReport("a-0", slices.Repeat([]string{"c1"}, 100)...))
 	s.wait(record.ClientGracePeriod)
-	if open := len(s.state.steps.Open); open < 2*perEntry {
+	if open := len(s.state.steps.Plain()); open < 2*perEntry {
 		t.Fatalf("one entry leaves only %d steps open", open)
 	}
 	s.part("a", 1) // releases a portion of the messages
@@ -83,7 +83,7 @@ func TestStepsWakeInPortions(t *testing.T) {
 		s.runHeads()
 	}
 	s.wantLog("c1", "> a"+strings.Repeat(" ac0", 100))
-	if open := len(s.state.steps.Open); open > 0 {
+	if open := len(s.state.steps.Plain()); open > 0 {
 		t.Errorf("%d steps stay open", open)
 	}
 }

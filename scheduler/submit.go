@@ -61,7 +61,7 @@ func (s *State) arrive(t *record.Task) {
 	place := s.steps.PlaceOf(t)
 	follows := s.deferredTasks.HasFoldFor(t)
 	if t.FoldOf == "" {
-		follows = s.mustFollow(t, place)
+		follows = s.deferredTasks.MustFollow(t, place, s.Level)
 	}
 	if !follows {
 		s.enqueue(t)

@@ -341,7 +341,7 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*rec
 	isMessage := func(t *record.Task) bool {
 		return t.Parent != "" && t.Namespace == namespace && !t.StartsLate() && t.Deployment() == nil
 	}
-	for _, list := range [][]*record.Task{n.Tasks, s.deferredTasks.ByLine[namespace]} {
+	for _, list := range [][]*record.Task{n.Tasks, s.deferredTasks.In(namespace)} {
 		due = due || slices.ContainsFunc(list[:min(len(list), examinedLine)], isMessage)
 	}
 	return due, s.tasks.FailedMessages(record.FailuresIn(namespace), limit, func(t *record.Task) bool { return t.Finished <= n.Created })

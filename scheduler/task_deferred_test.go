@@ -177,7 +177,7 @@ func TestRoutesKeepTheirOrder(t *testing.T) {
 				}
 			}
 		}
-		if !s.state.deferredTasks.IsIdle() || len(s.state.deferredTasks.OfSteps) > 0 {
+		if !s.state.deferredTasks.IsEmpty() {
 			t.Fatalf("seed %d: the idle farm has %+v", seed, s.state.deferredTasks)
 		}
 	}

@@ -251,14 +251,7 @@ func (s *State) stopWaiting(t *record.Task) {
 	t.Awaiting = false
 	s.namespaces.CountAwaiting(t, -1)
 	s.dependencies.Stop(t)
-	if t.IsBuffered() {
-		s.deferredTasks.LeaveGate(t, &s.steps)
-	}
-	if t.IsDeferredTask() {
-		s.deferredTasks.Remove(t)
-		s.steps.CountLatePart(t, -1)
-	}
-	s.deferredTasks.LeaveRoute(t)
+	s.deferredTasks.Leave(t)
 }
 
 // updateDependents tells the tasks that have waited for another one of its end, in the order of

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"fmt"
 
+	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 )
 
@@ -23,7 +24,7 @@ func (p *player) loopCommand(id string) record.Command {
 		c := &record.OpenStep{ID: id, Group: f.list("group"), Rounds: uint64(f.number("rounds", 1)), Resume: f.has("resume"),
 			StoreEvery: f.number("every", 0) * record.Second, Task: &record.Submit{Kind: record.Run}}
 		if f.has("ordinary") {
-			c.StoreEvery = record.ShortestRound
+			c.StoreEvery = loops.ShortestRound
 		}
 		return c
 	case "step":
@@ -40,7 +41,7 @@ func (p *player) loopCommand(id string) record.Command {
 func (p *player) showRounds() []string {
 	x := p.s.StepDetails(p.f.words[1], nil)
 	out := []string{fmt.Sprintf("%s after %d of %d rounds, with %d cells, %d messages and %d failures", x.State, x.Done, x.Rounds, x.Cells, x.Messages, x.Failures)}
-	if x.StoreEvery > record.ShortestRound {
+	if x.StoreEvery > loops.ShortestRound {
 		out = append(out, fmt.Sprintf("newest round %d, storing %t, %d losses", x.RunningRound, x.Storing, x.Losses))
 	}
 	if x.LossesInRow > 0 {
@@ -53,7 +54,7 @@ func (p *player) showRounds() []string {
 }
 
 func (p *player) showAllocations() (out []string) {
-	for _, k := range p.s.steps.Open[p.f.words[1]].SlotReservation.Allocations {
+	for _, k := range p.s.steps.Get(p.f.words[1]).SlotReservation.Allocations {
 		out = append(out, fmt.Sprintf("%s: %d slots against a lower priority, %d against its own", k.Worker, k.Slots, k.Share))
 	}
 	if out == nil {

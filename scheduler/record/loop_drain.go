@@ -1,10 +1,8 @@
 package record
 
 import (
-	"cmp"
 	"slices"
 
-	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
 	"farm/scheduler/since"
 )
@@ -15,61 +13,6 @@ const DefaultDrainTimeout = 10 * Second
 
 // DrainingVersion is the mark before the rest of the record of a worker with a DrainTimeout.
 const DrainingVersion = 120
-
-const (
-	// EndMargin is the time before the known end of a worker from which it gets no working copy,
-	// however short the rounds are.
-	EndMargin = 3 * Second
-	// EarlyEndMargin replaces EndMargin for a worker that drops its working copies when it begins
-	// to drain.
-	EarlyEndMargin = 30 * Second
-	// PaceFactor is the factor by which the next round and the store may be slower than the last
-	// ones.
-	PaceFactor = 2
-	// paceMemory is the number of measurements after which about a third of an outlier remains.
-	paceMemory = 8
-	// RoundSpread divides the time of a round to give the time by which the next one is often
-	// longer.
-	RoundSpread = 8
-	// CheapStore divides the time of a round to give the longest store that may follow each round
-	// as a precaution.
-	CheapStore = 4
-)
-
-// LoopPace has the durations of a loop's recent rounds and stores. It is zero below the level
-// PlannedEnds.
-type LoopPace struct {
-	Since        int64 // log time at which the present round or store has begun; 0 if it is not measured
-	Round, Store int64 // see RecentPeak
-}
-
-func (p *LoopPace) Append(b []byte) []byte {
-	return wire.AppendInt(wire.AppendInt(wire.AppendInt(b, p.Since), p.Round), p.Store)
-}
-
-// RecentPeak adds a measurement to an estimate that rises at once, and falls slowly.
-func RecentPeak(estimate, took int64) int64 { return max(took, estimate-estimate/paceMemory) }
-
-// StartClock begins to measure a round or a store.
-func (h *StoreIntervals) StartClock(at Moment) {
-	if at.Level >= since.PlannedEnds && h.Every != 0 {
-		h.Pace.Since = at.Now
-	}
-}
-
-// Elapsed returns the time since StartClock, or 0.
-func (p *LoopPace) Elapsed(now int64) int64 { return now - cmp.Or(p.Since, now) }
-
-// StopClock adds the time since StartClock to some estimates of the pace.
-func (p *LoopPace) StopClock(now int64, estimates ...*int64) {
-	if p.Since == 0 {
-		return
-	}
-	for _, estimate := range estimates {
-		*estimate = RecentPeak(*estimate, now-p.Since)
-	}
-	p.Since = 0
-}
 
 // WaitsForStores reports whether a worker that stops keeps running the tasks of its working copies.
 func (w *Worker) WaitsForStores(level uint64) bool {

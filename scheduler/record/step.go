@@ -385,17 +385,6 @@ type LoopCounts struct {
 	FastPathRounds, FastPathMessages uint64
 }
 
-// CountRound follows the success of all tasks of a round.
-func (n *LoopCounts) CountRound(h *StoreIntervals) {
-	switch {
-	case h.IsIn(OpeningFastPath):
-	case h.IsIn(ReportingFastPath):
-		n.FastPathRounds++
-	default:
-		n.Rounds++
-	}
-}
-
 // Hides reports whether a task is beyond the patterns of a token, which can be nil.
 func (t *Token) Hides(task *Task) bool {
 	return t != nil && !t.Unrestricted() && t.CoversTask(task).Code != OK

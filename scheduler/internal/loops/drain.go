@@ -28,8 +28,8 @@ import (
 // SIGTERM comes without notice, and leaves only the worker's drain timeout. So from the level
 // RequestedStores on, a loop stores after each round that would not fit into that time.
 
-func readLoopPace(r *wire.Reader) record.LoopPace {
-	return record.LoopPace{Since: r.Int(), Round: r.Int(), Store: r.Int()}
+func readLoopPace(r *wire.Reader) LoopPace {
+	return LoopPace{Since: r.Int(), Round: r.Int(), Store: r.Int()}
 }
 
 // EndsTooSoon reports whether a worker may end before a loop has run another round and stored it.
@@ -37,9 +37,9 @@ func (x *Step) EndsTooSoon(w *record.Worker, at record.Moment) bool {
 	if w.Offer.Ends == 0 {
 		return false
 	}
-	needed := record.EarlyEndMargin
+	needed := EarlyEndMargin
 	if w.WaitsForStores(at.Level) {
-		needed = record.EndMargin
+		needed = EndMargin
 	}
 	if at.Level >= since.PlannedEnds {
 		stated := x.Task.Options.Requires.ForPlacement().Duration // the store's tasks have it too
@@ -50,7 +50,7 @@ func (x *Step) EndsTooSoon(w *record.Worker, at record.Moment) bool {
 
 // timeToStore returns a cautious estimate of the time for another round and a store.
 func (x *Step) timeToStore() int64 {
-	return record.PaceFactor * (x.StoreInterval.Pace.Round + x.StoreInterval.Pace.Store)
+	return PaceFactor * (x.StoreInterval.Pace.Round + x.StoreInterval.Pace.Store)
 }
 
 // outlastsDrain reports whether a round of the given duration needs a store, because the stop of a
@@ -58,8 +58,8 @@ func (x *Step) timeToStore() int64 {
 // store follows.
 func (x *Step) outlastsDrain(w *record.Worker, round int64) bool {
 	timeout := cmp.Or(w.DrainTimeout, record.DefaultDrainTimeout)
-	isTight := round+round/record.RoundSpread+x.exit.lastStore > min(timeout, record.DefaultDrainTimeout)
-	isCheap := x.exit.lastStore <= round/record.CheapStore
+	isTight := round+round/RoundSpread+x.exit.lastStore > min(timeout, record.DefaultDrainTimeout)
+	isCheap := x.exit.lastStore <= round/CheapStore
 	return round > timeout || (isTight && isCheap)
 }
 
@@ -69,7 +69,7 @@ func (d *WorkingCopyHomes) JudgeRound(x *Step, took int64, level uint64) {
 	h := &x.StoreInterval
 	isTooSlow := func(w *record.Worker) bool { return x.outlastsDrain(w, took) }
 	if level >= since.RequestedStores && d.hasHomeWorker(x, isTooSlow) {
-		h.Want(record.BySlowRound)
+		h.Want(BySlowRound)
 		h.Rest.Skip(x.Round + 1)
 	}
 }
@@ -194,7 +194,7 @@ func (d *WorkingCopyHomes) WorkingCopiesOn(x *Step, w *record.Worker) (count int
 		if tasks == 0 || d.Of(x.Group[position]) != w {
 			continue
 		}
-		isReported := h.Phase == record.Storing && uint64(position) < h.Cursor && d.Tasks.ByID[x.StoreID(position)] == nil
+		isReported := h.Phase == Storing && uint64(position) < h.Cursor && d.Tasks.ByID[x.StoreID(position)] == nil
 		if !isReported {
 			count++
 		}
@@ -349,9 +349,9 @@ func (d *WorkingCopyHomes) CanStillStore(x *Step) bool {
 }
 
 // ThreatTo returns the reason why a loop's next round or its store could be held up, or NoCause.
-func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.Moment) record.StoreCause {
+func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.Moment) StoreCause {
 	if at.Level < since.RequestedStores {
-		return record.NoCause
+		return NoCause
 	}
 	isRevoked := false
 	if x.By != "" {
@@ -360,23 +360,23 @@ func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.M
 	}
 	tokenEndsSoon := func(w *record.Worker) bool { // the farm then dismisses the worker
 		token := access.Tokens.ByID[w.By]
-		return token != nil && token.Expired(at.Now+record.EndMargin+x.timeToStore())
+		return token != nil && token.Expired(at.Now+EndMargin+x.timeToStore())
 	}
 	switch {
 	case at.Now < x.exit.ordinaryUntil, isRevoked, *d.Full != "", d.isPaused(x):
-		return record.ByRequest
+		return ByRequest
 	case access.Tokens.NextExpiry != 0 && d.hasHomeWorker(x, tokenEndsSoon):
-		return record.ByEndingWorker
+		return ByEndingWorker
 	case x.StoreInterval.Cadence.IsDefault && d.restricts(x.Task.Options): // other tasks could use up the limit for hours
-		return record.ByLimit
+		return ByLimit
 	}
-	return record.NoCause
+	return NoCause
 }
 
 // RunsNoCode reports whether the parts of a loop now only report what its members have done. They
 // need neither its token nor the consent of its queue.
 func (x *Step) RunsNoCode(level uint64) bool {
-	return level >= since.RequestedStores && (x.StoreInterval.Phase == record.Storing || x.StoreInterval.IsIn(record.ReportingFastPath))
+	return level >= since.RequestedStores && (x.StoreInterval.Phase == Storing || x.StoreInterval.IsIn(ReportingFastPath))
 }
 
 // PassesQueue reports whether a task with a working copy starts despite the pause or the limits of
@@ -400,8 +400,8 @@ func (d *WorkingCopyHomes) PassesFullDisks(level uint64) bool {
 // StoreBeforePausedMessage asks for a store before the superstep of a new message whose queue is
 // paused.
 func (d *WorkingCopyHomes) StoreBeforePausedMessage(x *Step, t *record.Task, level uint64) {
-	if level >= since.RequestedStores && x.StoreInterval.Phase == record.Computing && d.isQueuePaused(t.Options.QueueName()) {
-		x.StoreInterval.Wanted = record.ByMessage
+	if level >= since.RequestedStores && x.StoreInterval.Phase == Computing && d.isQueuePaused(t.Options.QueueName()) {
+		x.StoreInterval.Wanted = ByMessage
 	}
 }
 
@@ -415,7 +415,7 @@ func (l *Store) TakesDespiteMemory(t *record.Task, used, limit, level uint64) bo
 	if level < since.RequestedStores || !l.HasWorkingCopy(t) || used >= overdraft*limit {
 		return false
 	}
-	l.StoreIntervalOf(t).StoreInterval.Wanted = record.ByMessage
+	l.StoreIntervalOf(t).StoreInterval.Wanted = ByMessage
 	return true
 }
 
@@ -452,7 +452,7 @@ func (d *WorkingCopyHomes) FollowObstacles(command record.Command, at record.Mom
 	case *record.SetQueue, *record.SetFull:
 		d.Workers.MayBind = true
 	case *record.AdvanceFastPath:
-		if x := d.Steps.Open[c.Loop]; x.StoreInterval.IsIn(record.OnFastPath) {
+		if x := d.Steps.Open[c.Loop]; x.StoreInterval.IsIn(OnFastPath) {
 			d.JudgeRound(x, c.Slowest, at.Level)
 		}
 	}

@@ -38,26 +38,26 @@ const (
 	MaxUndeliveredBytes = 4 << 20
 )
 
-func readFastPath(r *wire.Reader) record.FastPath {
-	return record.FastPath{Phase: record.FastPathPhase(r.Uint()), Number: r.Uint(), First: r.Uint(), Told: r.Uint(),
+func readFastPath(r *wire.Reader) FastPath {
+	return FastPath{Phase: FastPathPhase(r.Uint()), Number: r.Uint(), First: r.Uint(), Told: r.Uint(),
 		Superstep: r.Uint(), Unheard: record.ReadStrings(r)}
 }
 
 // OpensFastPath reports whether a live task of a loop, which can be nil, opens a fast-path run.
 func (x *Step) OpensFastPath(t *record.Task) bool {
-	return x != nil && x.StoreInterval.IsIn(record.OpeningFastPath) && t.IsPart()
+	return x != nil && x.StoreInterval.IsIn(OpeningFastPath) && t.IsPart()
 }
 
 // ReportsFastPath is like OpensFastPath for the parts of a fast-path run's last round.
 func (x *Step) ReportsFastPath(t *record.Task) bool {
-	return x != nil && x.StoreInterval.IsIn(record.ReportingFastPath) && t.IsPart()
+	return x != nil && x.StoreInterval.IsIn(ReportingFastPath) && t.IsPart()
 }
 
 // NewPartID returns the ID of the next part for a position. A fast-path run can end in its first
 // round, and a late report of an opening task must not pass for that round's part.
 func (x *Step) NewPartID(position int) string {
 	id := x.PartID(x.Round, position)
-	if x.StoreInterval.IsIn(record.OpeningFastPath) {
+	if x.StoreInterval.IsIn(OpeningFastPath) {
 		return x.ID + "/o" + strings.TrimPrefix(id, x.ID+"/r")
 	}
 	return id
@@ -113,8 +113,8 @@ func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked re
 // fast-path run would not pay: after a round with files or a long call, and after fast-path runs
 // that have ended soon.
 
-func readFastPathBackoff(r *wire.Reader) record.FastPathBackoff {
-	return record.FastPathBackoff{Until: r.Uint(), Misses: r.Uint()}
+func readFastPathBackoff(r *wire.Reader) FastPathBackoff {
+	return FastPathBackoff{Until: r.Uint(), Misses: r.Uint()}
 }
 
 // JudgeForFastPath follows the success of a loop's task. If that task has created files or has
@@ -125,7 +125,7 @@ func (l *Store) JudgeForFastPath(t *record.Task, c *record.Complete, level uint6
 		return
 	}
 	isCall := !x.OpensFastPath(t) && !x.ReportsFastPath(t)
-	isUnsuited := c.Files != nil || c.Duration >= record.LongCall
+	isUnsuited := c.Files != nil || c.Duration >= LongCall
 	if isCall && isUnsuited {
 		x.StoreInterval.Rest.Skip(x.Round + 1)
 	}
@@ -212,7 +212,7 @@ func (d *WorkingCopyHomes) BeginFastPath(x *Step, tokens *access.TokenList, now 
 		d.Steps.AbandonStoreInterval(x, now)
 		return false
 	}
-	x.StoreInterval.FastPath.Phase = record.OnFastPath
+	x.StoreInterval.FastPath.Phase = OnFastPath
 	x.StoreInterval.Pace.Since = 0 // the leader measures the rounds
 	return true
 }
@@ -230,7 +230,7 @@ func fits(c *record.AdvanceFastPath, x *Step) bool {
 
 func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) record.Result {
 	x := l.Open[c.Loop]
-	if x == nil || !x.StoreInterval.IsIn(record.OnFastPath) || x.StoreInterval.FastPath.Number != c.FastPath {
+	if x == nil || !x.StoreInterval.IsIn(OnFastPath) || x.StoreInterval.FastPath.Number != c.FastPath {
 		return record.Refuse(record.Stale, "loop %.200s is not in that sprint", c.Loop)
 	}
 	h := &x.StoreInterval
@@ -258,8 +258,8 @@ func (l *Store) recordProgress(x *Step, c *record.AdvanceFastPath, at record.Mom
 	h := &x.StoreInterval
 	h.FastPath.Told++
 	if c.Round > x.Round {
-		h.Explain(record.NoCause) // a round has ended without a store
-		h.Pace.Round = record.RecentPeak(h.Pace.Round, c.Slowest)
+		h.Explain(NoCause) // a round has ended without a store
+		h.Pace.Round = RecentPeak(h.Pace.Round, c.Slowest)
 	}
 	l.Counts.FastPathRounds += c.Round - x.Round
 	l.Counts.FastPathMessages += c.DirectMessages
@@ -276,7 +276,7 @@ const FullSuperstepNotice = "the messages of a round are too many or too large t
 // endFastPath lets createParts create the parts that report the present round.
 func (l *Store) endFastPath(x *Step, end *record.FastPathEnd, at record.Moment) {
 	h := &x.StoreInterval
-	h.FastPath.Phase, h.FastPath.Superstep, h.FastPath.Unheard = record.ReportingFastPath, end.Superstep, end.Unheard
+	h.FastPath.Phase, h.FastPath.Superstep, h.FastPath.Unheard = ReportingFastPath, end.Superstep, end.Unheard
 	h.Rest.FollowFastPath(h.FastPath.First, x.Round)
 	h.Pace.Since = max(at.Now-end.Elapsed, 1)
 	x.resetRound()

@@ -11,7 +11,6 @@ import (
 	"farm/internal/work/kinds"
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/blobs"
-	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -30,13 +29,13 @@ func (l *Store) StoreIntervalOf(t *record.Task) *Step {
 // working copy.
 func (x *Step) FollowMessage(t *record.Task, level uint64) {
 	h, fallsBack := &x.StoreInterval, level >= since.DefaultStoreIntervals
-	matters := h.Phase == record.Computing || (fallsBack && h.Every != 0)
+	matters := h.Phase == Computing || (fallsBack && h.Every != 0)
 	if !matters {
 		return
 	}
 	bringsCode := fallsBack && hasSource(t.Body) // no worker has checked whether it can wait
 	if bringsCode || !x.suitsWorkingCopy(t) {
-		h.Wanted = record.ByMessage
+		h.Wanted = ByMessage
 	}
 }
 
@@ -62,7 +61,7 @@ func (l *Store) MisplacesWorkingCopy(t *record.Task, w *record.Worker) bool {
 	if x == nil {
 		return false
 	}
-	return (x.OpensFastPath(t) && !w.KnowsFastPaths()) || x.objectionTo(w) != record.NoCause
+	return (x.OpensFastPath(t) && !w.KnowsFastPaths()) || x.objectionTo(w) != NoCause
 }
 
 func DescribeLostHomeWorker(member string) string {
@@ -79,29 +78,29 @@ func (l *Store) HasWorkingCopy(t *record.Task) bool {
 // ExplainedStreak is the number of successive stored rounds from which the user learns their cause.
 const ExplainedStreak = 3
 
-var storeCauses = map[record.StoreCause]string{
-	record.ByOtherWork:    "other tasks use its namespaces",
-	record.ByMessage:      "its messages leave the group, or need other code or resources than its cells",
-	record.ByFiles:        "its rounds create files",
-	record.ByDeployment:   "one of its namespaces has a deployment",
-	record.ByEndingWorker: "a worker is near the end of its lifetime",
-	record.ByFullMemory:   "the memory of a node is full",
+var storeCauses = map[StoreCause]string{
+	ByOtherWork:    "other tasks use its namespaces",
+	ByMessage:      "its messages leave the group, or need other code or resources than its cells",
+	ByFiles:        "its rounds create files",
+	ByDeployment:   "one of its namespaces has a deployment",
+	ByEndingWorker: "a worker is near the end of its lifetime",
+	ByFullMemory:   "the memory of a node is full",
 
-	record.ByDrainingWorker: "its workers are drained or stop",
-	record.BySpareWorker:    "further workers can take its namespaces",
-	record.ByLimit:          "its queue has limits",
-	record.BySlowRound:      "a round takes about as long as a worker's --drain-timeout, or longer",
-	record.ByTurn:           "other work has its turn on its workers",
+	ByDrainingWorker: "its workers are drained or stop",
+	BySpareWorker:    "further workers can take its namespaces",
+	ByLimit:          "its queue has limits",
+	BySlowRound:      "a round takes about as long as a worker's --drain-timeout, or longer",
+	ByTurn:           "other work has its turn on its workers",
 
-	record.ByEffect:        "its code sets timers, sends requests or chooses IDs, or can wait, save checkpoints or import namespaces",
-	record.ByRepeatedRound: "a task has failed, or has done what only a stored round can do",
-	record.ByEarlyWorker:   "a worker runs an earlier release",
-	record.ByOpenWorker:    "a worker has no sandbox, so its methods could act outside the farm",
+	ByEffect:        "its code sets timers, sends requests or chooses IDs, or can wait, save checkpoints or import namespaces",
+	ByRepeatedRound: "a task has failed, or has done what only a stored round can do",
+	ByEarlyWorker:   "a worker runs an earlier release",
+	ByOpenWorker:    "a worker has no sandbox, so its methods could act outside the farm",
 }
 
 func (x *Step) DescribeStoreIntervals() record.StoreIntervalInfo {
 	h := &x.StoreInterval
-	v := record.StoreIntervalInfo{StoreEvery: h.Every, StoredAt: h.StoredAt, RunningRound: x.Round, Storing: h.Phase == record.Storing || h.Phase == record.Committing,
+	v := record.StoreIntervalInfo{StoreEvery: h.Every, StoredAt: h.StoredAt, RunningRound: x.Round, Storing: h.Phase == Storing || h.Phase == Committing,
 		Losses: h.Count, LossesInRow: h.InRow, LastLoss: h.LastLoss}
 	if x.Failed > 0 {
 		v.FailedRound, v.CatchesUp = h.FailedRound, x.defersFailure()
@@ -112,7 +111,7 @@ func (x *Step) DescribeStoreIntervals() record.StoreIntervalInfo {
 	}
 	// The first reports of a round have the sizes of only some members, so the text waits for its
 	// end.
-	if h.Every != 0 && h.Shortage.Lasts() && h.Cause == record.ByShortage {
+	if h.Every != 0 && h.Shortage.Lasts() && h.Cause == ByShortage {
 		v.StoresBecause = h.Shortage.Text
 	}
 	return v
@@ -127,8 +126,8 @@ func (x *Step) DescribeStoreIntervals() record.StoreIntervalInfo {
 //   - the last round was longer than the interval, because a loss would then cost that round of all
 //     members.
 
-func readCadence(r *wire.Reader) record.Cadence {
-	return record.Cadence{HasDefault: r.Bool(), IsDefault: r.Bool(), HasNoticed: r.Bool(), Wasted: r.Int(), Changed: r.Uint(), Busy: r.Int(), Longest: r.Int()}
+func readCadence(r *wire.Reader) Cadence {
+	return Cadence{HasDefault: r.Bool(), IsDefault: r.Bool(), HasNoticed: r.Bool(), Wasted: r.Int(), Changed: r.Uint(), Busy: r.Int(), Longest: r.Int()}
 }
 
 // MeasureTask follows the report of any task. It learns from an ordinary round what a store
@@ -143,9 +142,9 @@ func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.Ch
 	case c.Status == record.Failure:
 		h.CatchUp.RestUntil(x.Round + RoundsAfterFailure)
 	case c.Undraftable, earlyEffect(t, c, at) != "":
-		h.Want(record.ByEffect)
+		h.Want(ByEffect)
 	case c.Files != nil:
-		h.Want(record.ByFiles)
+		h.Want(ByFiles)
 	}
 	took := min(max(c.Duration, 0), record.MaxStoreEvery)
 	h.Cadence.Changed += chunks.NewBytes(&c.Delta)
@@ -159,10 +158,10 @@ func (d *WorkingCopyHomes) MeasureRound(x *Step, at record.Moment) {
 	if at.Level >= since.DefaultStoreIntervals && h.Every != 0 && h.Pace.Since != 0 {
 		took := at.Now - h.Pace.Since
 		if hasStored := h.Number != 0; !hasStored {
-			h.AdaptStoreEvery(min(took, c.TimeToStore(record.UsualStoreRate)))
+			h.AdaptStoreEvery(min(took, c.TimeToStore(UsualStoreRate)))
 		}
-		if max(took-c.TimeToStore(record.WorstStoreRate), record.ShortestRound) >= h.Every {
-			h.Wanted = record.ByLongRound
+		if max(took-c.TimeToStore(WorstStoreRate), ShortestRound) >= h.Every {
+			h.Wanted = ByLongRound
 		}
 		d.noticeWaste(x, took, at)
 	}
@@ -173,7 +172,7 @@ func (d *WorkingCopyHomes) MeasureRound(x *Step, at record.Moment) {
 // its speed.
 func (d *WorkingCopyHomes) noticeWaste(x *Step, took int64, at record.Moment) {
 	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
-	hasSetting := h.Cause == record.ByOpenWorker || (h.Cause == record.ByShortage && h.Shortage.Lasts())
+	hasSetting := h.Cause == ByOpenWorker || (h.Cause == ByShortage && h.Shortage.Lasts())
 	if !c.IsDefault || c.HasNoticed || !hasSetting || h.IsOpen() {
 		c.Wasted = 0
 		return
@@ -185,21 +184,21 @@ func (d *WorkingCopyHomes) noticeWaste(x *Step, took int64, at record.Moment) {
 		}
 	}
 	parallel := int64(max(min(slots, len(x.Group)), 1))
-	computing := max(c.Longest, c.Busy/parallel) - c.TimeToStore(record.UsualStoreRate)
+	computing := max(c.Longest, c.Busy/parallel) - c.TimeToStore(UsualStoreRate)
 	if 2*computing >= took {
 		c.Wasted = 0
 		return
 	}
-	c.Wasted += min(took-max(computing, 0), record.MaxWasteOfRound)
-	if c.Wasted < record.NoticedWaste {
+	c.Wasted += min(took-max(computing, 0), MaxWasteOfRound)
+	if c.Wasted < NoticedWaste {
 		return
 	}
 	c.HasNoticed = true
 	text := "the loop spends most of its time storing each round, because "
-	if h.Cause == record.ByShortage {
+	if h.Cause == ByShortage {
 		text += h.Shortage.Text
 	} else {
-		text += storeCauses[record.ByOpenWorker] + "; if its rounds may repeat after a crash, add --store-every 5s (StoreEvery)"
+		text += storeCauses[ByOpenWorker] + "; if its rounds may repeat after a crash, add --store-every 5s (StoreEvery)"
 	}
 	d.Steps.loopHistoryNotice(x, text, at.Level)
 }
@@ -207,34 +206,34 @@ func (d *WorkingCopyHomes) noticeWaste(x *Step, took int64, at record.Moment) {
 // Fallback returns the reason why the next round of a loop is an ordinary one although nothing else
 // prevents a store interval, or NoCause. lastRound is the reason for which the last round has
 // needed a store.
-func (x *Step) Fallback(lastRound record.StoreCause, workers []*record.Worker) record.StoreCause {
+func (x *Step) Fallback(lastRound StoreCause, workers []*record.Worker) StoreCause {
 	switch {
 	case x.IsCatchingUp():
-	case lastRound != record.NoCause:
+	case lastRound != NoCause:
 		return lastRound
 	case x.Round < x.StoreInterval.CatchUp.OrdinaryUntil:
-		return record.ByRepeatedRound
+		return ByRepeatedRound
 	}
 	for _, w := range workers {
-		if cause := x.objectionTo(w); cause != record.NoCause && x.couldUse(w) {
+		if cause := x.objectionTo(w); cause != NoCause && x.couldUse(w) {
 			return cause
 		}
 	}
-	return record.NoCause
+	return NoCause
 }
 
 // objectionTo returns the reason why a loop with the default interval keeps no working copy on a
 // worker, or NoCause.
-func (x *Step) objectionTo(w *record.Worker) record.StoreCause {
+func (x *Step) objectionTo(w *record.Worker) StoreCause {
 	_, lacksSandbox := kinds.NoSandboxIn(w.Has)
 	switch {
 	case !x.StoreInterval.Cadence.IsDefault:
 	case !w.KnowsFallbacks():
-		return record.ByEarlyWorker
+		return ByEarlyWorker
 	case lacksSandbox && x.Task.Options.WorkKind().Name != kinds.Cell: // cells are isolated on each worker
-		return record.ByOpenWorker
+		return ByOpenWorker
 	}
-	return record.NoCause
+	return NoCause
 }
 
 // StagedPrefix, the number of a store interval and a position make the key of a reported delta.
@@ -252,12 +251,12 @@ func (x *Step) StagedKey(position int) string {
 // IsStoreTask reports whether a live task of a loop only reports a working copy. The round's parts
 // have ended by then.
 func (x *Step) IsStoreTask(t *record.Task) bool {
-	return x.StoreInterval.Phase == record.Storing && t.IsPart()
+	return x.StoreInterval.Phase == Storing && t.IsPart()
 }
 
 func (l *Store) BeginStore(x *Step, at record.Moment) {
-	x.StoreInterval.Enter(record.Storing)
-	x.StoreInterval.FastPath = record.FastPath{}
+	x.StoreInterval.Enter(Storing)
+	x.StoreInterval.FastPath = FastPath{}
 	x.StoreInterval.StartClock(at)
 	l.Changed(x, at.Now)
 }
@@ -377,8 +376,8 @@ const EffectsPrefix = "Sr/"
 // all.
 const maxBufferedBytes = StorePortions * active.MaxWorkBudget
 
-func readBufferedEffects(r *wire.Reader) record.BufferedEffects {
-	return record.BufferedEffects{Count: r.Uint(), Bytes: r.Uint()}
+func readBufferedEffects(r *wire.Reader) BufferedEffects {
+	return BufferedEffects{Count: r.Uint(), Bytes: r.Uint()}
 }
 
 // Effects is the content of such a record.
@@ -464,7 +463,7 @@ func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) 
 		}
 		list = append(list, e)
 	}
-	x.StoreInterval.Buffered = record.BufferedEffects{}
+	x.StoreInterval.Buffered = BufferedEffects{}
 	return list
 }
 
@@ -525,12 +524,11 @@ func (l *Store) AddMembers(x *Step) {
 }
 
 // HasOtherWork reports whether other tasks want a member of a loop that has no live task itself.
-func (l *Store) HasOtherWork(x *Step, name string, lines *namespaces.Store, f *DeferredTasks) bool {
-	if other := l.Members[name]; other != nil && other != x {
+func (f *DeferredTasks) HasOtherWork(x *Step, name string) bool {
+	if other := f.steps.Members[name]; other != nil && other != x {
 		return true
 	}
-	hasWaiting := len(f.ByLine[name])+len(f.Gates[name]) > 0
-	return lines.Head(name) != nil || (hasWaiting && !x.postponesSteering())
+	return f.namespaces.Head(name) != nil || (f.HasWaiting(name) && !x.postponesSteering())
 }
 
 // StoreIntervalBefore returns another loop whose open store interval keeps a task out of its
@@ -562,7 +560,7 @@ func (f *DeferredTasks) HasFoldFor(t *record.Task) bool {
 func (l *Store) ReadsCommitting(t *record.Task) bool {
 	isCommitting := func(name string) bool {
 		x := l.Members[name]
-		return x != nil && x.StoreInterval.Phase == record.Committing
+		return x != nil && x.StoreInterval.Phase == Committing
 	}
 	return len(l.Members) > 0 && t.IsTransaction() && slices.ContainsFunc(t.Namespaces(), isCommitting)
 }

@@ -149,7 +149,7 @@ func (d *Division) isWorking() bool {
 	if len(d.silent) > 0 {
 		return true
 	}
-	if d.loop.StoreInterval.IsIn(record.OnFastPath) {
+	if d.loop.StoreInterval.IsIn(OnFastPath) {
 		isFilled := func(s *site) bool { return s.workingCopies > 0 && s.Vacant == 0 }
 		return !d.cutOff && !slices.ContainsFunc(d.sites, isFilled)
 	}

@@ -162,21 +162,21 @@ func (x *Step) OrderCut(at int64) {
 // Stop lets a loop begin no new round. It still catches up, because those rounds had finished.
 func (x *Step) Stop() {
 	x.Stopping = true
-	if x.Created == 0 && x.Round > x.Done && x.StoreInterval.Phase == record.Closed { // the round still waits for its first part
+	if x.Created == 0 && x.Round > x.Done && x.StoreInterval.Phase == Closed { // the round still waits for its first part
 		x.Round, x.Refusal, x.Refused = x.Done, "", false
 	}
 }
 
 // isInRound reports whether a loop has begun a round that it has neither completed nor dropped.
 func (x *Step) isInRound() bool {
-	isDropping := x.StoreInterval.Phase == record.Lost || x.StoreInterval.Phase == record.Discarding
+	isDropping := x.StoreInterval.Phase == Lost || x.StoreInterval.Phase == Discarding
 	return x.Round > x.Done && !isDropping && !x.Ending && !x.Undone
 }
 
 // HasUnstoredRounds reports whether only the working copies of a loop have some of its complete
 // rounds.
 func (x *Step) HasUnstoredRounds() bool {
-	return x.StoreInterval.Phase == record.Storing || (x.StoreInterval.Phase == record.Computing && x.Round > x.Done+1)
+	return x.StoreInterval.Phase == Storing || (x.StoreInterval.Phase == Computing && x.Round > x.Done+1)
 }
 
 // CutAllowed refuses to cut a round if the loop could not store the rounds before it.
@@ -202,7 +202,7 @@ func (r *RoundCutter) FollowStop(x *Step, at record.Moment) {
 	if !r.lacksWorker(x, at) || r.dropIfHarmless(x, at) {
 		return
 	}
-	if x.StoreInterval.Phase == record.Closed && !x.Shared {
+	if x.StoreInterval.Phase == Closed && !x.Shared {
 		x.OrderCut(at.Now)
 	}
 }
@@ -245,12 +245,12 @@ func (r *RoundCutter) dropIfHarmless(x *Step, at record.Moment) bool {
 	switch {
 	case r.WorkingCopiesOn(x, nil) > 0:
 		r.Steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost", at.Now)
-	case h.Phase == record.Computing && !x.HasUnstoredRounds():
+	case h.Phase == Computing && !x.HasUnstoredRounds():
 		r.Steps.AbandonStoreInterval(x, at.Now)
-	case h.Phase == record.Closed && r.isUntouched(x):
+	case h.Phase == Closed && r.isUntouched(x):
 		r.Counters.Order++
 		h.Number = r.Counters.Order // the round goes like a store interval without working copies, so its parts get new IDs
-		h.Enter(record.Discarding)
+		h.Enter(Discarding)
 		r.Steps.Changed(x, at.Now)
 	default:
 		return false
@@ -276,10 +276,10 @@ func (r *RoundCutter) AdvanceCut(x *Step, at record.Moment) (mustCancel bool) {
 	case !x.Cut.IsOrdered():
 		return false
 	case r.isCutOver(x):
-	case x.Cut.at > at.Now, h.Phase == record.Storing, h.Phase == record.Committing, h.IsIn(record.OnFastPath):
+	case x.Cut.at > at.Now, h.Phase == Storing, h.Phase == Committing, h.IsIn(OnFastPath):
 		return false
 	case r.dropIfHarmless(x, at):
-	case h.Phase == record.Computing:
+	case h.Phase == Computing:
 		h.CatchUp.Last, h.CatchUp.FailedAttempts = x.Round-1, 0
 		r.Steps.AbandonStoreInterval(x, at.Now)
 	default:

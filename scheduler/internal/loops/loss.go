@@ -39,7 +39,7 @@ func (l *Store) LoseStoreInterval(x *Step, cause string, now int64) {
 	}
 	h.Count++
 	h.InRow++
-	h.Halvings = min(h.Halvings+1, record.MaxHalvings)
+	h.Halvings = min(h.Halvings+1, maxHalvings)
 	h.LastLoss = fmt.Sprintf("%.*s", maxLossCause, cause)
 	l.AbandonStoreInterval(x, now)
 }
@@ -48,7 +48,7 @@ func (l *Store) LoseStoreInterval(x *Step, cause string, now int64) {
 // its store is decided.
 func (l *Store) AbandonStoreInterval(x *Step, now int64) {
 	if x.StoreInterval.CanBeLost() {
-		x.StoreInterval.Enter(record.Lost)
+		x.StoreInterval.Enter(Lost)
 		l.Changed(x, now)
 	}
 }
@@ -57,7 +57,7 @@ func (l *Store) AbandonStoreInterval(x *Step, now int64) {
 // committed items.
 func (l *Store) IsDropped(t *record.Task) bool {
 	x := l.Of(t)
-	return x != nil && (x.StoreInterval.Phase == record.Lost || x.StoreInterval.Phase == record.Discarding)
+	return x != nil && (x.StoreInterval.Phase == Lost || x.StoreInterval.Phase == Discarding)
 }
 
 // DropSpoilt gives up a store interval that cannot take the report of one of its tasks, and reports
@@ -159,8 +159,8 @@ const (
 	triesOfRound = 1 << 3
 )
 
-func readCatchUp(r *wire.Reader) record.Recovery {
-	return record.Recovery{Last: r.Uint(), FailedAttempts: r.Uint(), OrdinaryUntil: r.Uint(), Round: r.Uint(), Position: r.Uint(),
+func readCatchUp(r *wire.Reader) Recovery {
+	return Recovery{Last: r.Uint(), FailedAttempts: r.Uint(), OrdinaryUntil: r.Uint(), Round: r.Uint(), Position: r.Uint(),
 		InPart: r.Bool(), UsesRetry: r.Bool(), IsSkipped: r.Bool()}
 }
 
@@ -278,7 +278,7 @@ func (l *Store) IsSpoilt(t *record.Task) bool {
 		return false
 	}
 	h := &l.Of(t).StoreInterval
-	return h.FailedRound != 0 && (h.Phase != record.Closed || t.Link().Sent < h.Suffix)
+	return h.FailedRound != 0 && (h.Phase != Closed || t.Link().Sent < h.Suffix)
 }
 
 // StandsForMessage reports whether a finished task is spoilt by the failure of a message.

@@ -82,14 +82,14 @@ func (h *slotReservation) exists() bool {
 }
 
 // Wish returns the reason why a loop must store its working copies or begin none, or NoCause.
-func (h *slotReservation) Wish(now int64) record.StoreCause {
+func (h *slotReservation) Wish(now int64) StoreCause {
 	switch {
 	case h.mustLeave:
-		return record.ByTurn
+		return ByTurn
 	case h.spreadAt != 0 && h.spreadAt <= now:
-		return record.BySpareWorker
+		return BySpareWorker
 	}
-	return record.NoCause
+	return NoCause
 }
 
 // AllocationOn returns the allocation on a worker. It is zero if the loop has none there.
@@ -234,7 +234,7 @@ func (f *SlotReservations) FollowCommand(c record.Command, at record.Moment) {
 // isUnderWay reports whether a loop has allocations, or could get some. The parts of its first
 // round wait like single tasks, so all of them must have started.
 func (f *SlotReservations) isUnderWay(x *Step) bool {
-	if len(x.SlotReservation.Allocations) > 0 || x.StoreInterval.IsIn(record.OnFastPath) {
+	if len(x.SlotReservation.Allocations) > 0 || x.StoreInterval.IsIn(OnFastPath) {
 		return true
 	}
 	used := f.Placement.UsedBy(x.AsTenant())
@@ -293,7 +293,7 @@ func (f *SlotReservations) review(x *Step, at record.Moment) {
 		x.SlotReservation.idleSince = idleSince
 	default:
 		f.keepOnlyAnchors(x, at)
-		x.SlotReservation.mustLeave = x.SlotReservation.mustLeave || x.StoreInterval.IsIn(record.OnFastPath)
+		x.SlotReservation.mustLeave = x.SlotReservation.mustLeave || x.StoreInterval.IsIn(OnFastPath)
 		if x.HoldsAnchors(at.Level) { // its allocations are no reason for further patience
 			x.SlotReservation.idleSince = idleSince
 		}
@@ -411,7 +411,7 @@ func (f *SlotReservations) followLevel() {
 // awaitsResumption reports whether a paused queue has stopped a loop within a round. No slot would
 // bring its store nearer, and anchors would block the work for which somebody has paused the queue.
 func (f *SlotReservations) awaitsResumption(x *Step) bool {
-	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.StoreInterval.IsIn(record.OnFastPath)
+	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.StoreInterval.IsIn(OnFastPath)
 }
 
 // keepOnlyAnchors gives up all other allocations of a loop. No share then decides when the loop
@@ -477,8 +477,8 @@ func (f *SlotReservations) KeepsLimitFrom(t *record.Task) (keeps bool) {
 			continue
 		}
 		keeps = true
-		if x.StoreInterval.Wanted == record.NoCause {
-			x.StoreInterval.Wanted = record.ByTurn
+		if x.StoreInterval.Wanted == NoCause {
+			x.StoreInterval.Wanted = ByTurn
 			f.Steps.Touch(x)
 		}
 	}

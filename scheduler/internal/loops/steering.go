@@ -314,7 +314,7 @@ func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 	willCreate := willBegin || x.ResumeFrom != 0 || (x.LacksParts() && x.Refusal == "")
 	mayWait := x.Admitted == 0 || len(g.Blocked.ByNamespace)+len(g.DeferredTasks.ByLine) > 0
 	isOwn := func(t *record.Task) bool { return g.Steps.Of(t) == x }
-	if x.StoreInterval.Phase != record.Closed || willCreate || !mayWait || g.findLine(x, isOwn) {
+	if x.StoreInterval.Phase != Closed || willCreate || !mayWait || g.findLine(x, isOwn) {
 		return false, false
 	}
 	isOutside := func(name string) bool { return !x.Has(name) }

@@ -15,7 +15,6 @@ import (
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/ledger"
-	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -197,31 +196,6 @@ func (x *Step) Owns(r *ledger.Receipt) bool {
 	return r.Order == x.Serial || (r.Rounds.Done == x.Done && x.Round == x.Done && !r.Rounds.IsTorn)
 }
 
-// PlanFork returns the change that copies another namespace, as its readers see it, to a namespace
-// that does not exist yet.
-func PlanFork(d *namespaces.Store, n *record.Namespace, t *record.Task, gate *GroupGate) (record.Delta, record.Result) {
-	r := wire.NewReader(t.Body)
-	name := r.String()
-	source := cmp.Or(d.Shown([]string{name}, gate.Exposes), d)
-	from := source.ByName[name]
-	switch {
-	case r.Done() != nil || !record.ValidName(name):
-		return record.Delta{}, record.Refuse(record.Invalid, "this is no namespace to fork")
-	case n.Exists():
-		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s exists", n.Name)
-	case from == nil || !from.Exists():
-		return record.Delta{}, record.Refuse(record.NotFound, "there is no namespace %s", name)
-	case from.Bytes-from.ChunkedBytes > record.MaxForkBytes:
-		return record.Delta{}, record.Refuse(record.Limit, "namespace %s holds %d bytes besides its large values, the limit of a fork is %d", name, from.Bytes-from.ChunkedBytes, record.MaxForkBytes)
-	}
-	c := record.Delta{Put: make([]record.Item, 0, from.Items)}
-	source.EachItem(name, 0, func(it record.Item, _ uint64) { c.Put = append(c.Put, it) })
-	if c.Empty() {
-		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s is empty", name)
-	}
-	return c, record.Result{Code: record.OK}
-}
-
 // A step runs one task in each namespace of a group. That task is the step's part in the namespace:
 // a cell, or the call of a method. Released names such as StepInfo.Cells say "cell" for both. The
 // namespaces of the group are its members. The step's messages are all descendants of its parts,
@@ -279,7 +253,7 @@ type Step struct {
 
 	StepProgress
 	Members         []MemberFlags // by position
-	StoreInterval   record.StoreIntervals
+	StoreInterval   StoreIntervals
 	SlotReservation slotReservation
 	exit            exitPlan
 	Cut             cut
@@ -726,7 +700,7 @@ func (d *WorkingCopyHomes) JudgeFastPath(x *Step, v *record.FastPathInfo, at rec
 		v.Lost = DescribeLostHomeWorker(name)
 		return
 	}
-	if x.StoreInterval.Wanted == record.BySlowRound || slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
+	if x.StoreInterval.Wanted == BySlowRound || slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
 		v.EndsWithRound = true
 	}
 }
@@ -734,7 +708,7 @@ func (d *WorkingCopyHomes) JudgeFastPath(x *Step, v *record.FastPathInfo, at rec
 // CountFastPathMembers follows each change of a step. A fast-path run has no tasks, so Worker.Busy
 // needs the number of its members on each worker. No rule reads these numbers.
 func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
-	if x.fastPathShows == x.StoreInterval.IsIn(record.OnFastPath) {
+	if x.fastPathShows == x.StoreInterval.IsIn(OnFastPath) {
 		return
 	}
 	x.fastPathShows = !x.fastPathShows

@@ -31,10 +31,10 @@ func (m HeldMessage) Position() *heap.Position { return &m.Task.Link().HeldIndex
 // route. Its place would be ahead of them only if their senders have passed its own, which has
 // waited in farm.Wait, or if they are the replies to requests that have expired while its sender
 // was ahead of them in the namespace queue. Below the level OrderedMessages, the routes are empty.
-func (f *DeferredTasks) KeepOrderOfSending(t *record.Task, steps *Store) {
+func (f *DeferredTasks) KeepOrderOfSending(t *record.Task) {
 	k := t.Link()
 	for _, earlier := range slices.Backward(f.OfLoops[t.Route()]) {
-		if steps.Of(earlier) != steps.Of(t) {
+		if f.steps.Of(earlier) != f.steps.Of(t) {
 			continue
 		}
 		last := earlier.Link()
@@ -66,18 +66,18 @@ func (l *Store) CountBuffered(t *record.Task, by int) {
 	if !t.Link().InLoop || t.Namespace == "" {
 		return
 	}
-	if l.BufferedFor == nil {
-		l.BufferedFor = map[string]int{}
+	if l.bufferedFor == nil {
+		l.bufferedFor = map[string]int{}
 	}
-	record.AddToCount(l.BufferedFor, t.Namespace, by)
+	record.AddToCount(l.bufferedFor, t.Namespace, by)
 }
 
 // LeaveGate takes a buffered message from its gate.
-func (f *DeferredTasks) LeaveGate(t *record.Task, steps *Store) {
-	x := steps.Of(t)
+func (f *DeferredTasks) LeaveGate(t *record.Task) {
+	x := f.steps.Of(t)
 	gate := x.GateOf(t)
 	heap.Remove(x.Held[gate], HeldMessage{t})
-	steps.CountBuffered(t, -1)
+	f.steps.CountBuffered(t, -1)
 	if len(*x.Held[gate]) == 0 {
 		delete(x.Held, gate)
 		f.closeGate(t.Namespace, x)
@@ -230,6 +230,10 @@ func (l *Store) DescribeBuffered(t *record.Task) string {
 // DeferredTasks has the deferred tasks and the messages that they can wait for. All of it follows
 // from the records of the tasks.
 type DeferredTasks struct {
+	steps      *Store
+	tasks      active.TaskTable
+	namespaces *namespaces.Store
+
 	ByLine map[string][]*record.Task // by their place; without those that wait aside
 	Gates  map[string][]*Step        // the plain steps that buffer messages to a namespace
 
@@ -239,8 +243,10 @@ type DeferredTasks struct {
 	Changed []string // namespace queues whose first deferred task may have its turn; empty between commands
 }
 
-func NewDeferredTasks() DeferredTasks {
-	return DeferredTasks{ByLine: map[string][]*record.Task{}, Gates: map[string][]*Step{}, OfSteps: routeList{}, OfLoops: routeList{}}
+// NewDeferredTasks returns an empty list. The state fills it while it loads the live tasks.
+func NewDeferredTasks(steps *Store, tasks active.TaskTable, namespaces *namespaces.Store) DeferredTasks {
+	return DeferredTasks{steps: steps, tasks: tasks, namespaces: namespaces,
+		ByLine: map[string][]*record.Task{}, Gates: map[string][]*Step{}, OfSteps: routeList{}, OfLoops: routeList{}}
 }
 
 // routeList has tasks by their route, and then by their Order.
@@ -350,12 +356,12 @@ func (f *DeferredTasks) LeaveRoute(t *record.Task) {
 
 // HasEarlierIn reports whether a task with the given place must follow a deferred task for a
 // namespace queue.
-func (f *DeferredTasks) HasEarlierIn(name string, t *record.Task, place uint64, steps *Store) bool {
+func (f *DeferredTasks) HasEarlierIn(name string, t *record.Task, place uint64) bool {
 	for _, earlier := range f.ByLine[name] {
 		if earlier.Sending().Place >= place {
 			break
 		}
-		if !steps.mayPass(t, earlier) {
+		if !f.steps.mayPass(t, earlier) {
 			return true
 		}
 	}
@@ -380,11 +386,11 @@ func (l *Store) CountLatePart(t *record.Task, by int) {
 }
 
 // DescribeDeferredTask returns the text of WaitsFor for a deferred task.
-func (f *DeferredTasks) DescribeDeferredTask(t *record.Task, steps *Store) string {
-	if x := steps.StoreIntervalBefore(t); x != nil {
+func (f *DeferredTasks) DescribeDeferredTask(t *record.Task) string {
+	if x := f.steps.StoreIntervalBefore(t); x != nil {
 		return "loop " + x.ID + ", which stores its variables after the present round"
 	}
-	if x := steps.RoundBefore(t); x != nil {
+	if x := f.steps.RoundBefore(t); x != nil {
 		return "the end of the present round of loop " + x.ID
 	}
 	for _, l := range []routeList{f.OfSteps, f.OfLoops} {

@@ -58,7 +58,7 @@ type Store struct {
 	Pending []*Step // for advanceStep
 	Dirty   []*Step
 
-	BufferedFor map[string]int // buffered messages of loops by their receiver
+	bufferedFor map[string]int // buffered messages of loops by their receiver
 
 	Adoption      record.Adoption // tells whether steps leave receipts
 	LoopHistories LoopHistoryStore
@@ -345,7 +345,15 @@ func (l *Store) Settle() {
 	l.Dirty = active.Emptied(l.Dirty)
 }
 
-func (l *Store) Load(b []byte) error {
+// Load reads the open steps, the totals of the closed ones and the expiries of the histories. each
+// must call load with every record whose key has the prefix.
+func (l *Store) Load(each func(prefix string, load func([]byte) error)) {
+	each(OpenStepPrefix, l.loadOpen)
+	each(StepTotalsKey, l.LoadTotals)
+	each(LoopHistoryExpiryPrefix, l.LoopHistories.LoadExpiry)
+}
+
+func (l *Store) loadOpen(b []byte) error {
 	x, err := l.Decode(b)
 	if err == nil {
 		l.Add(x)
@@ -406,7 +414,7 @@ func (x *Step) appendTagged(b []byte) []byte {
 	if x.StoreInterval.IsUsed() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagStoreInterval), x.StoreInterval.Append(nil))
 	}
-	if p := &x.StoreInterval.Pace; *p != (record.LoopPace{}) {
+	if p := &x.StoreInterval.Pace; *p != (LoopPace{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagPace), p.Append(nil))
 	}
 	if x.StoreInterval.Shortage.Lasts() {
@@ -419,22 +427,22 @@ func (x *Step) appendTagged(b []byte) []byte {
 	if x.HadStoreEvery {
 		b = wire.AppendBytes(wire.AppendUint(b, tagHadStoreEvery), nil)
 	}
-	if p := &x.StoreInterval.FastPath; p.Phase != record.NoFastPath {
+	if p := &x.StoreInterval.FastPath; p.Phase != NoFastPath {
 		b = wire.AppendBytes(wire.AppendUint(b, tagFastPath), p.Append(nil))
 	}
-	if r := &x.StoreInterval.Rest; *r != (record.FastPathBackoff{}) {
+	if r := &x.StoreInterval.Rest; *r != (FastPathBackoff{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagFastPathBackoff), r.Append(nil))
 	}
 	if x.SlotReservation.exists() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagSlotReservation), x.SlotReservation.append(nil))
 	}
-	if c := &x.StoreInterval.Cadence; *c != (record.Cadence{}) {
+	if c := &x.StoreInterval.Cadence; *c != (Cadence{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCadence), c.Append(nil))
 	}
 	if e := &x.StoreInterval.Buffered; e.Count > 0 {
 		b = wire.AppendBytes(wire.AppendUint(b, tagBuffered), e.Append(nil))
 	}
-	if c := &x.StoreInterval.CatchUp; *c != (record.Recovery{}) {
+	if c := &x.StoreInterval.CatchUp; *c != (Recovery{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCatchUp), c.Append(nil))
 	}
 	if x.exit != (exitPlan{}) {

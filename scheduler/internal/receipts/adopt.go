@@ -168,7 +168,7 @@ func (b *Book) adoptSubtask(t *record.Task) {
 // adoptLoop gives a loop its receipts. It has kept none of its messages, so any could have left its
 // group.
 func (b *Book) adoptLoop(x *loops.Step) {
-	key, isOpen := b.StepKey(x), b.Steps.Open[x.ID] == x
+	key, isOpen := b.StepKey(x), b.Steps.IsOpen(x)
 	for position, name := range x.Group {
 		n := b.Namespaces.GetOrEmpty(name)
 		if x.Members[position]&loops.MemberReceipt != 0 || (x.Round == 0 && x.Members[position]&loops.MemberChanged == 0) {

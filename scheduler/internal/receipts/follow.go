@@ -128,7 +128,7 @@ func (b *Book) overlaps(newest, r *ledger.Receipt) bool {
 		return false
 	}
 	key, _ := ledger.SplitAuthor(newest.Key)
-	stillRuns := newest.Kind == ledger.Outside && b.Steps.Open[strings.TrimSuffix(key, GroupMark)] != nil
+	stillRuns := newest.Kind == ledger.Outside && b.Steps.Get(strings.TrimSuffix(key, GroupMark)) != nil
 	return newest.Order > r.Order || stillRuns
 }
 
@@ -364,7 +364,7 @@ func (b *Book) Export(namespace string) []byte {
 
 // UpdateRounds gives the copy of a receipt the figures of its open loop.
 func (b *Book) UpdateRounds(r *ledger.Receipt) {
-	if x := b.Steps.Open[strings.TrimSuffix(r.Key, GroupMark)]; r.Kind == ledger.Loop && x != nil && x.Serial == r.Order {
+	if x := b.Steps.Get(strings.TrimSuffix(r.Key, GroupMark)); r.Kind == ledger.Loop && x != nil && x.Serial == r.Order {
 		r.Rounds = x.RoundsAt(int(r.Rounds.Place))
 		r.Rounds.IsTorn = r.Rounds.IsTorn && !x.ShowsWholeRounds()
 	}

@@ -147,7 +147,7 @@ func (p *Replay) Anew() *record.Anew {
 			continue
 		}
 		isListed[name], a.Remove = true, append(a.Remove, name)
-		if loop := p.Steps.Steered[name]; loop.IsSteerable() && !slices.Contains(a.Stop, loop.ID) {
+		if loop := p.Steps.SteeringLoop(name); loop.IsSteerable() && !slices.Contains(a.Stop, loop.ID) {
 			a.Stop = append(a.Stop, loop.ID)
 		}
 	}

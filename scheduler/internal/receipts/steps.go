@@ -302,7 +302,7 @@ func (p *Replay) recordYields() bool {
 		return x.IsLoop() || x.Live == 0
 	}
 	j := p.Steps.LoopHistories.OfStep(x)
-	return p.Steps.Open[x.ID] == nil && (j == nil || j.FileBytes == 0)
+	return p.Steps.Get(x.ID) == nil && (j == nil || j.FileBytes == 0)
 }
 
 // forgetRecord removes the record and the tasks of the command's earlier run.
@@ -427,7 +427,8 @@ func (p *Replay) restoreRecord(by string, at record.Moment) record.Result {
 	if x.IsLoop() {
 		x.Done, x.Round, x.Created = r.Rounds.Done, r.Rounds.Done, uint64(len(x.Group))
 		x.Rounds, x.Agreed = max(c.Rounds, x.Done), r.Rounds.Agreed
-		x.Stopping, x.StoreInterval.Cadence.HasDefault = !x.HasSucceeded(), true
+		x.Stopping = !x.HasSucceeded()
+		x.StoreInterval.AllowDefault()
 		x.Task = c.Task.AsStepTask()
 	}
 	for position, r := range p.Receipts {

@@ -62,15 +62,10 @@ func (r FileReclaimer) Candidates() (list []YieldingBundle) {
 }
 
 func (r FileReclaimer) oldestOf(j *loops.LoopHistory) (b YieldingBundle, yields bool) {
-	if j.Bundles == 0 || j.GaveWay >= j.Received {
+	b = YieldingBundle{LoopHistoryBundle: j.OldestReceived(), loopHistory: j}
+	if b.LoopHistoryBundle == nil {
 		return b, false
 	}
-	n := j.OldestBundle()
-	if n >= j.Received {
-		return b, false
-	}
-	b = YieldingBundle{LoopHistoryBundle: j.Bundle(n), loopHistory: j}
-	b.Number = n
 	if j.Files.References(blobs.ValueID(&b.Files)) == 1 {
 		return b, true
 	}
@@ -125,10 +120,7 @@ func (r FileReclaimer) FreeFiles(c *record.FreeFiles) record.Result {
 }
 
 func (r FileReclaimer) remove(b YieldingBundle) {
-	j := b.loopHistory
-	j.RemoveStored(b.LoopHistoryBundle, b.Number)
-	j.GaveWay, j.GaveWayRound = b.Number+1, b.Round
-	j.Save()
+	b.loopHistory.GiveWay(b.LoopHistoryBundle)
 	if b.part != nil {
 		r.retention.ForgetFinished(b.part, r.At)
 	}

@@ -691,7 +691,7 @@ func (r *Store) ForgetPart(x *loops.Step, round uint64, position int, at record.
 // RepairSpoilt lets the loop of a spoilt task repeat its round.
 func RepairSpoilt(l *loops.Store, t *record.Task, retention *Store, at record.Moment) {
 	if at.Level >= since.DefaultStoreIntervals {
-		l.Of(t).StoreInterval.FailedRound = 0
+		l.Of(t).ForgetFailedRound()
 	}
 	l.UncountFailure(t, at.Now)
 	retention.ForgetFinished(t, at)
