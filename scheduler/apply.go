@@ -80,7 +80,7 @@ func (s *State) applyDue(previous int64) {
 	s.blobs.Chunks.Expire(s.Clock)
 	s.foldMore()
 	s.steps.WakeDue(s.Clock, s.memory.WorkBudget())
-	s.steps.LoopHistories.Sweep(s.Clock)
+	s.steps.Histories.Sweep(s.Clock)
 	s.ledgers.Sweep()
 }
 
@@ -143,7 +143,7 @@ func (s *State) NextDeadline() (at int64) {
 	}
 	s.steps.EachDeadline(next)
 	s.slotReservations.EachDeadline(next)
-	if due := s.steps.LoopHistories.NextExpiry(s.Clock); due != 0 {
+	if due := s.steps.Histories.NextExpiry(s.Clock); due != 0 {
 		next(due)
 	}
 	if len(s.folding) > 0 || len(s.removals) > 0 || s.pending.Remains() || s.ledgers.NeedsSweep() {

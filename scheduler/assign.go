@@ -43,7 +43,7 @@ func (s *State) joinPlacement(t *record.Task) {
 	d.Needs, d.Avoid = s.access.Tokens.NeedsOf(t), s.health.Avoided(t)
 	d.Pool = t.DeployedPool()
 	if side := t.OwnSide(s.Level); side != 0 || s.Level >= since.CommonTurns {
-		d.Turns = loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.Of(t), s.Level)
+		d.Turns = loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.StepOf(t), s.Level)
 	}
 	t.Placing.Owner = t
 	s.placement.Join(&t.Placing, d)
@@ -90,7 +90,7 @@ func (s *State) assignCandidates() (barred bool) {
 			barred = !s.placeOnWorkingCopy(n, t) || barred
 			s.slotReservations.FollowAssignment(t)
 		case s.steps.MisplacesWorkingCopy(t, w.Owner.(*record.Worker)):
-			s.steps.AbandonStoreInterval(s.steps.Of(t), s.Clock)
+			s.steps.AbandonStoreInterval(s.steps.StepOf(t), s.Clock)
 			s.skip(t)
 			barred = true
 		case s.putsOffAvoiding(t):
@@ -237,7 +237,7 @@ func (s *State) sortRequeued(n *record.Namespace) {
 // joinNamespaceQueue adds a queued task to a namespace queue. A task that it overtakes is no longer
 // a candidate.
 func (s *State) joinNamespaceQueue(n *record.Namespace, t *record.Task) {
-	s.makeRoomInMember(n, t)
+	s.endIntervalFor(n, t)
 	if len(n.Tasks) > 0 && record.CompareInNamespaceQueue(t, n.Tasks[0]) < 0 {
 		s.delayed.Remove(n.Tasks[0]) // see delayNamespace
 		s.placement.Dequeue(&n.Tasks[0].Placing)
@@ -281,7 +281,7 @@ func (s *State) takePlaces(t *record.Task) {
 // joinNamespaceQueues adds a queued transaction to each of its namespace queues in which it does
 // not stand yet.
 func (s *State) joinNamespaceQueues(t *record.Task) {
-	if s.Level >= since.RequestedStores && s.steps.KeepsOut(t, s.Level) { // it has been stranded, or has stood aside
+	if s.Level >= since.RequestedStores && s.steps.AwaitsStore(t, s.Level) { // it has been stranded, or has stood aside
 		s.leavePlaces(t)
 		s.deferTask(t, t.Order)
 		return
@@ -389,7 +389,7 @@ func (s *State) change(n *record.Namespace, t *record.Task, c *record.Delta) {
 	if c.Empty() {
 		return
 	}
-	s.followLoops(n, t, c) // first, because followChange marks the namespace as changed by the step
+	s.updateMarkers(n, t, c) // first, because followChange marks the namespace as changed by the step
 	s.ledgers.FollowChange(n, t, c)
 	s.steps.UpdateUndoLog(&s.namespaces, n, t, c, &s.Counters)
 	s.gate.FollowChange(n, t, c, s.moment())
@@ -401,7 +401,7 @@ func (s *State) change(n *record.Namespace, t *record.Task, c *record.Delta) {
 // removed when its last task ends.
 func (s *State) clearNamespace(n *record.Namespace, by *record.Task) {
 	if n.Exists() {
-		s.followLoops(n, by, s.steps.RemovalOfMarked(n.Name))
+		s.updateMarkers(n, by, s.steps.RemovalOfMarked(n.Name))
 		s.gate.FollowRemoval(n, by, s.moment())
 		record.LaterEventList{Rec: s.rec}.NoteRemoval(n.Name, s.moment())
 		s.blocked.MarkChanged(n.Name)

@@ -55,7 +55,7 @@ func (s *State) jobWorkAllowed(c *record.OpenJob) record.Result {
 const userRecordsPerCall = 256
 
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
-var userPrefixes = []string{loops.LoopHistoryFilesPrefix, record.ShownPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
+var userPrefixes = []string{loops.HistoryFilesPrefix, record.ShownPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
 // ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as
 // in "job render". A name can occur more than once. Each call reads only some records: from is
@@ -94,7 +94,7 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, values []*chunk.Manifest) {
 	namespace, _, _ := strings.Cut(name, "/")
 	switch prefix {
-	case loops.LoopHistoryFilesPrefix:
+	case loops.HistoryFilesPrefix:
 		bundle := loops.ReadBundleRecord(b)
 		return "loop " + bundle.Loop, []*chunk.Manifest{&bundle.Files}
 	case "i/":

@@ -221,7 +221,7 @@ func (s *State) historyBytes(t *record.Task, w *record.Write) uint64 {
 	if w.Drop || whole > record.MaxUndoBytes {
 		return 0
 	}
-	if x := s.steps.Of(t); x != nil {
+	if x := s.steps.StepOf(t); x != nil {
 		if _, inGroup := x.Positions[w.Namespace]; inGroup { // the step saves a second copy
 			return 2 * whole
 		}

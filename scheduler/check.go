@@ -82,11 +82,11 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		return err
 	})
 	each(loops.ClosedStepPrefix, decodes(s.steps.Decode))
-	each(loops.LoopHistoryFilesPrefix, func(_ string, b []byte) error {
+	each(loops.HistoryFilesPrefix, func(_ string, b []byte) error {
 		held.add(&loops.ReadBundleRecord(b).Files)
 		return nil
 	})
-	each(record.MarksPrefix, decodes(loops.DecodeMarks))
+	each(record.MarkersPrefix, decodes(loops.DecodeMarkers))
 	each(record.LaterEventPrefix, decodes(record.DecodeLaterEvent))
 	s.retention.Check(each)
 	ledger.Check(each)

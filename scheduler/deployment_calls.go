@@ -175,7 +175,7 @@ func (s *State) setSide(t *record.Task, side placement.Side) {
 	}
 	w := s.workers.Get(t.Worker)
 	isBooked := w != nil && w.IsAssigned(t) // a task that is ending is still Running
-	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.Of(t), s.Level), isBooked)
+	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.StepOf(t), s.Level), isBooked)
 }
 
 // updatePulled must follow each change of a namespace queue.

@@ -124,6 +124,6 @@ func KeepInLog(s *State, command record.Command) {
 		return
 	}
 	if x := s.steps.Get(c.ID); x != nil && x.StoreInterval.IsUsed() {
-		x.StoreInterval.Rest.Skip(record.MaxRounds)
+		x.StoreInterval.Backoff.Skip(record.MaxRounds)
 	}
 }

@@ -164,8 +164,8 @@ func (s *State) partOf(x *loops.Step, position int) (*record.Submit, record.Resu
 const cutGrace = record.Second
 
 // followLoops updates the marks of a namespace before a task changes it.
-func (s *State) followLoops(n *record.Namespace, t *record.Task, c *record.Delta) {
-	s.steps.UpdateMarks(&s.namespaces, n, t, c, s.tasks, &s.Counters)
+func (s *State) updateMarkers(n *record.Namespace, t *record.Task, c *record.Delta) {
+	s.steps.UpdateMarkers(&s.namespaces, n, t, c, s.tasks, &s.Counters)
 }
 
 // Membership describes a namespace in the group of a running loop that orders the other work there.

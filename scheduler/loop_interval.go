@@ -70,7 +70,7 @@ func (s *State) obstacleToStoreInterval(x *loops.Step) loops.StoreCause {
 		return loops.ByShortage
 	}
 	for _, name := range x.Group {
-		homeWorker := s.homeWorkers.Of(name)
+		homeWorker := s.homeWorkers.HomeOf(name)
 		switch {
 		case s.deferredTasks.HasOtherWork(x, name):
 			return loops.ByOtherWork
@@ -282,14 +282,14 @@ func (s *State) releaseMembers(x *loops.Step) {
 
 // makeRoomInMember ends the store interval of a namespace before another task than the loop's joins
 // its namespace queue.
-func (s *State) makeRoomInMember(n *record.Namespace, t *record.Task) {
+func (s *State) endIntervalFor(n *record.Namespace, t *record.Task) {
 	x := s.steps.IntervalIn(n.Name)
 	switch {
-	case x == nil || x == s.steps.Of(t):
+	case x == nil || x == s.steps.StepOf(t):
 	case x.StoreInterval.Phase == loops.Committing:
 		s.applyStaged(x, math.MaxUint64)
 		s.steps.Changed(x, s.Clock)
-	case s.Level >= since.RequestedStores && !slices.Contains(t.OrderedLines(), n.Name): // it only reads the last store
+	case s.Level >= since.RequestedStores && !slices.Contains(t.OrderedNamespaces(), n.Name): // it only reads the last store
 	default:
 		s.steps.LoseStoreInterval(x, "task "+t.ID+" needed namespace "+n.Name+" at once", s.Clock)
 	}
@@ -358,7 +358,7 @@ func (s *State) revokeStoreInterval(x *loops.Step) {
 // last portion, the loop is at the end of its stored round.
 func (s *State) dropStoreInterval(x *loops.Step) {
 	h := &x.StoreInterval
-	for _, t := range slices.Backward(s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x })) {
+	for _, t := range slices.Backward(s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x })) {
 		if !s.mayDo(record.Stepping) {
 			return
 		}

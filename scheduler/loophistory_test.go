@@ -132,7 +132,7 @@ func TestLoopHistoryKeepsABoundedTail(t *testing.T) {
 
 func TestSeriesIsThinned(t *testing.T) {
 	s := newLoopHistoryScene(t, since.LoopHistories, 1, 1)
-	j := s.state.steps.LoopHistories.Of(s.state.steps.Get("l"), s.state.Level)
+	j := s.state.steps.Histories.Ensure(s.state.steps.Get("l"), s.state.Level)
 	for round := uint64(1); round <= 1_000_000; round++ {
 		j.AddValue(round, fmt.Append(nil, round), "")
 		if round != loops.MaxPoints && round != loops.MaxPoints+1 {
@@ -196,7 +196,7 @@ func TestFilesCountWithTheirRound(t *testing.T) {
 
 func TestOldestFilesMakeSpace(t *testing.T) {
 	s := newLoopHistoryScene(t, since.LoopHistories, 1, 1)
-	j := s.state.steps.LoopHistories.Of(s.state.steps.Get("l"), s.state.Level)
+	j := s.state.steps.Histories.Ensure(s.state.steps.Get("l"), s.state.Level)
 	for round, size := range []uint64{1 << 30, 2 << 30, 1 << 30, 1, 5 << 30} {
 		text := fmt.Sprint("round ", round+1)
 		s.do(uploadOf(text))
@@ -218,8 +218,8 @@ func TestLoopHistoryForgetsDroppedRounds(t *testing.T) {
 	s.do(s.reportWith(&api.Outcome{Value: []byte("1"), FileNames: []byte("a"), Notice: "first"}, "stored"))
 	s.do(s.reportWith(&api.Outcome{}, ""))
 	s.do(s.reportWith(&api.Outcome{Value: []byte("2"), FileNames: []byte("a"), Notice: "second", Stdout: []byte("two")}, "draft"))
-	s.state.steps.LoopHistoryDropped(s.state.steps.Get("l"), 1, s.state.Level)
-	s.state.steps.LoopHistoryStored(s.state.steps.Get("l"), 2, s.state.Level)
+	s.state.steps.RollBackHistory(s.state.steps.Get("l"), 1, s.state.Level)
+	s.state.steps.CommitHistory(s.state.steps.Get("l"), 2, s.state.Level)
 	s.wantBundles("stored")
 	j := s.loopHistory()
 	s.wantEntries(j.Output, "2 c0 stdout two", "1  dropped")

@@ -200,7 +200,7 @@ func (s *State) LimitUsages() []record.LimitUsage {
 		queueTasks.Add(x.Name, uint64(x.Tasks))
 		queueKeys.Add(x.Name, uint64(x.Keys))
 	}
-	list := append(s.namespaceUsages(nil), s.retention.Usages(s.moment(), s.steps.LoopHistories.OutputBytes())...)
+	list := append(s.namespaceUsages(nil), s.retention.Usages(s.moment(), s.steps.Histories.OutputBytes())...)
 	if memory := s.Memory(); memory.Max > 0 {
 		list = append(list, memory)
 	}

@@ -187,7 +187,7 @@ func (w WaitReasons) OfTask(t *record.Task, token *record.Token, now int64) stri
 // are as in OfTask.
 func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
 	x := w.state.steps.Get(id)
-	if x == nil || !x.IsLoop() || x.Admitted == 0 || max(now, w.state.Clock)-x.Active < notableWait {
+	if x == nil || !x.IsLoop() || x.Released == 0 || max(now, w.state.Clock)-x.Active < notableWait {
 		return ""
 	}
 	r := w.blockersFor(token)
@@ -202,7 +202,7 @@ func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
 // describeHolders describes a worker that has a task of a loop, but is silent or runs only other
 // work.
 func (r *blockers) describeHolders(x *loops.Step, tasks []*record.Task) string {
-	isOwn := func(t *record.Task) bool { return r.state.steps.Of(t) == x }
+	isOwn := func(t *record.Task) bool { return r.state.steps.StepOf(t) == x }
 	for _, t := range tasks {
 		if t.State == record.Running && r.isSilent(t) {
 			return "worker " + t.Worker + ", which is silent"
@@ -217,7 +217,7 @@ func (r *blockers) describeHolders(x *loops.Step, tasks []*record.Task) string {
 // describeLines describes a namespace of the group in which a task of the loop stands behind other
 // work.
 func (r *blockers) describeLines(x *loops.Step) string {
-	isOwn := func(t *record.Task) bool { return r.state.steps.Of(t) == x }
+	isOwn := func(t *record.Task) bool { return r.state.steps.StepOf(t) == x }
 	for _, name := range x.Group {
 		first := r.state.Head(name)
 		if first == nil || isOwn(first) || !slices.ContainsFunc(r.state.namespaces.Get(name).Tasks, isOwn) {
@@ -379,7 +379,7 @@ func (r *blockers) describeKept(t *record.Task) string {
 // nameOf names the job, loop or task to which a live task belongs, or only its kind if the reader
 // may not see it.
 func (r *blockers) nameOf(t *record.Task) string {
-	j, x := r.state.jobs.Open[t.Job], r.state.steps.Of(t)
+	j, x := r.state.jobs.Open[t.Job], r.state.steps.StepOf(t)
 	kind, id, isVisible := "task", t.ID, !r.token.Hides(t)
 	switch {
 	case j != nil:

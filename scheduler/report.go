@@ -150,7 +150,7 @@ func (s *State) endAttempt(t *record.Task, c *record.Complete, children []*recor
 	s.retention.Observer.Reported(t, c)
 	s.blocked.DropCondition(t)
 	s.jobs.TallyReport(t, c, s.Level)
-	s.steps.LoopHistoryReport(t, c, s.moment())
+	s.steps.AddToHistory(t, c, s.moment())
 	t.InputsDone = c.InputsDone
 	if keepsFailedFiles(t, c, s.Level) {
 		s.blobs.HoldOutputFiles(t, c.Files, false)

@@ -296,8 +296,8 @@ func (s *State) loadTotals() (err error) {
 }
 
 func (s *State) loadTask(t *record.Task) error {
-	if s.steps.Of(t) != nil {
-		s.steps.Count(t, 1)
+	if s.steps.StepOf(t) != nil {
+		s.steps.CountLive(t, 1)
 	} else if t.Link() != nil {
 		return fmt.Errorf("belongs to unknown step %q", t.Link().ID)
 	}
@@ -337,7 +337,7 @@ func (s *State) loadTask(t *record.Task) error {
 			s.delayed.Add(t)
 		}
 	case t.IsBuffered():
-		s.bufferMessage(s.steps.Of(t), t)
+		s.bufferMessage(s.steps.StepOf(t), t)
 	case t.IsDeferredTask():
 		t.Awaiting = true
 		s.namespaces.CountAwaiting(t, 1)

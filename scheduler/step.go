@@ -66,7 +66,7 @@ func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task
 	case parent == nil && c.Step != "" && !c.Scheduled:
 		s.steps.LinkPart(t, c, s.Order+1, s.moment())
 	case parent.Link() != nil && t.Origin() != "":
-		x := s.steps.Of(parent)
+		x := s.steps.StepOf(parent)
 		t.Options.Step = x.LinkFrom(parent, s.Order+1)
 		t.RecordSending(parent.Namespace, !x.CanRestore(parent), s.Level)
 		if x.IsLoop() {
@@ -87,14 +87,14 @@ func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task
 
 // linkReply makes a waiting reply a message of its request's open step. reply can be nil.
 func (s *State) linkReply(reply, request *record.Task) {
-	x := s.steps.Of(request)
+	x := s.steps.StepOf(request)
 	if x == nil || reply == nil || reply.Link() != nil {
 		return
 	}
 	s.Order++
 	reply.Options.Step = x.LinkFrom(request, s.Order)
 	reply.RecordSending(request.Namespace, x.SenderStays(request, s.tasks), s.Level) // the asking object wants it
-	s.steps.Count(reply, 1)
+	s.steps.CountLive(reply, 1)
 	if x.IsLoop() {
 		s.changeDemand(reply, func() { x.LendOptions(reply, s.Level) })
 	}
@@ -116,7 +116,7 @@ func (s *State) changeDemand(t *record.Task, change func()) {
 
 // leaveStep counts a task that has just become final.
 func (s *State) leaveStep(t *record.Task) {
-	x, k := s.steps.Of(t), t.Link()
+	x, k := s.steps.StepOf(t), t.Link()
 	if x == nil {
 		return
 	}

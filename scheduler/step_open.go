@@ -54,7 +54,7 @@ func (s *State) openStep(c *record.OpenStep) record.Result {
 // beginStep creates a step. It replaces old, unless that is nil.
 func (s *State) beginStep(c *record.OpenStep, old *loops.Step) record.Result {
 	x := loops.NewStep(c, s.access.Actor, s.moment())
-	if r := record.FirstRefusal(s.claimIDs(c, x), s.steps.SpaceForStep(x)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.claimIDs(c, x), s.steps.CheckCapacity(x)); r.Code != record.OK {
 		return r
 	}
 	if r := s.stepTaskAllowed(c); r.Code != record.OK {
@@ -142,7 +142,7 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 	case s.Task(x.ID) != nil: // it has come while the loop was closed
 		return record.Refuse(record.Conflict, "a task has taken the ID of loop %s: to continue the loop, remove that task", x.ID)
 	}
-	if r := record.FirstRefusal(s.steps.SpaceForStep(x), s.stepTaskAllowed(c)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.steps.CheckCapacity(x), s.stepTaskAllowed(c)); r.Code != record.OK {
 		return r
 	}
 	if r := loops.StoreEveryAllowed(c, x.Task, s.Level); r.Code != record.OK && !isStill { // the loop keeps its options
@@ -259,7 +259,7 @@ func (s *State) coversOpenTasks(token *record.Token, x *loops.Step) bool {
 }
 
 func (s *State) coversLiveTasks(token *record.Token, x *loops.Step) bool {
-	return x.Live == 0 || token.CoversTasks(s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x }))
+	return x.Live == 0 || token.CoversTasks(s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x }))
 }
 
 // repeatStep lets a plain step expect its missing parts again. Its group can grow at the end,
@@ -273,7 +273,7 @@ func (s *State) repeatStep(c *record.OpenStep, x *loops.Step) record.Result {
 	if r := moved.GroupAllowed(names, s.tasks); r.Code != record.OK {
 		return r
 	}
-	if r := record.FirstRefusal(s.steps.SpaceForStep(x), s.stepTaskAllowed(c)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.steps.CheckCapacity(x), s.stepTaskAllowed(c)); r.Code != record.OK {
 		return r
 	}
 	s.steps.Reopen(x, s.Clock)
@@ -383,7 +383,7 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 func (s *State) skipMessage(t *record.Task) record.Result {
 	switch {
 	case t != nil && s.steps.StandsForMessage(t):
-		s.steps.Of(t).SkipFailure()
+		s.steps.StepOf(t).SkipFailure()
 		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
 		return record.Result{Code: record.OK}
 	case t == nil || !t.StallsLoop() || t.IsPart():

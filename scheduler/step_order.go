@@ -37,7 +37,7 @@ const maxReleased = 4096
 // buffersMessage decides about a task that could enter its namespace queues, and reports whether it
 // must wait.
 func (s *State) buffersMessage(t *record.Task) bool {
-	x := s.steps.Of(t)
+	x := s.steps.StepOf(t)
 	if x == nil {
 		return false
 	}
@@ -46,8 +46,8 @@ func (s *State) buffersMessage(t *record.Task) bool {
 		s.steps.Changed(x, s.Clock)
 		return true
 	}
-	t.Link().Phase = record.Admitted
-	x.Admitted++
+	t.Link().Phase = record.Released
+	x.Released++
 	return false
 }
 
@@ -64,7 +64,7 @@ func (s *State) bufferMessage(x *loops.Step, t *record.Task) {
 // Messages that multiply in each superstep would otherwise fill the queue of all users. Other
 // senders count only the namespace queue. So the buffered messages of a failed loop refuse neither
 // a repair nor the work of others.
-func roomInSuperstep(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
+func superstepAllows(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
 	isInLoop := sender.Link() != nil && sender.Link().InLoop
 	waiting := len(line) + l.BufferedFor(c.Namespace) + b.queued[c.Namespace]
 	if level < since.CountedSupersteps || !isInLoop || waiting < record.MaxNamespaceQueue {
@@ -111,8 +111,8 @@ func (s *State) endBuffering(t *record.Task) {
 // releaseBehindParts releases a portion of the messages of a plain step.
 func (s *State) releaseBehindParts(x *loops.Step) {
 	for _, position := range x.Gates {
-		for x.FirstHeld(position) != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
-			t := x.FirstHeld(position)
+		for x.FirstBuffered(position) != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
+			t := x.FirstBuffered(position)
 			if !s.steps.MissesPart(x, t, s.tasks) {
 				s.releaseMessage(t)
 				continue
@@ -125,7 +125,7 @@ func (s *State) releaseBehindParts(x *loops.Step) {
 
 // releaseSuperstep releases a portion of the messages in the current superstep of a loop.
 func (s *State) releaseSuperstep(x *loops.Step) {
-	for x.Admitted < maxReleased && s.mayDo(record.Stepping) {
+	for x.Released < maxReleased && s.mayDo(record.Stepping) {
 		t := x.NextOfLoop()
 		if t == nil || t.Link().Superstep > x.Superstep {
 			return
@@ -140,12 +140,12 @@ func (s *State) releaseSuperstep(x *loops.Step) {
 // bufferAgain takes the messages of a loop out of the queue of a namespace, because an earlier one
 // has failed.
 func (s *State) bufferAgain(x *loops.Step, name string) {
-	isOther := func(t *record.Task) bool { return s.steps.Of(t) != x || t.IsPart() || t.Namespace != name }
+	isOther := func(t *record.Task) bool { return s.steps.StepOf(t) != x || t.IsPart() || t.Namespace != name }
 	for _, t := range slices.DeleteFunc(slices.Clone(s.deferredTasks.In(name)), isOther) {
 		s.entry.Spend(record.Stepping, t)
 		s.deferredTasks.Remove(t)
 		s.namespaces.CountAwaiting(t, -1)
-		x.Admitted--
+		x.Released--
 		s.bufferMessage(x, t)
 		s.touch(t)
 	}
@@ -170,7 +170,7 @@ func (s *State) bufferAgain(x *loops.Step, name string) {
 		t.DropResumable()
 		s.memory.Waits.Remove(t)
 		t.NotBefore = 0
-		x.Admitted--
+		x.Released--
 		s.bufferMessage(x, t)
 		s.touch(t)
 	}

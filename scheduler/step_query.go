@@ -49,9 +49,9 @@ func (s *State) loopState(x *loops.Step) record.TaskState {
 	}
 	canRun := func(e active.LiveEntry) bool {
 		t := e.Task
-		return s.steps.Of(t) == x && (!t.Awaiting || t.IsDeferredTask()) && !t.Blocked()
+		return s.steps.StepOf(t) == x && (!t.Awaiting || t.IsDeferredTask()) && !t.Blocked()
 	}
-	if x.Admitted > 0 && slices.ContainsFunc(s.live.Entries, canRun) {
+	if x.Released > 0 && slices.ContainsFunc(s.live.Entries, canRun) {
 		return record.Running
 	}
 	return record.Failed
@@ -109,7 +109,7 @@ func (s *State) StepsIn(namespace string) (hasPart bool, loops []string) {
 // RoundOf returns the round of a live task from 1, the group of its step, and the position of its
 // namespace there or -1. The round is 0 if the task has no step.
 func (s *State) RoundOf(t *record.Task) (round uint64, position int, group []string) {
-	x := s.steps.Of(t)
+	x := s.steps.StepOf(t)
 	if x == nil {
 		return 0, -1, nil
 	}
@@ -210,7 +210,7 @@ func (s *State) describeStandstill(x *loops.Step) string {
 	if !isInRound || hasOtherReason || x.MayAdvance() {
 		return ""
 	}
-	waiting := s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x })
+	waiting := s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x })
 	if len(waiting) == 0 {
 		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, x.Round, x.ID)
 	}
@@ -249,7 +249,7 @@ const examinedOfRound = 1000
 // elsewhere, such as the subtask for a handler that no worker has.
 func (s *State) nextTasksOf(x *loops.Step) (list []*record.Task) {
 	for _, name := range x.Group {
-		if t := s.Head(name); s.steps.Of(t) == x || (t != nil && x.IsPausing()) {
+		if t := s.Head(name); s.steps.StepOf(t) == x || (t != nil && x.IsPausing()) {
 			list = append(list, t)
 		}
 	}
@@ -259,7 +259,7 @@ func (s *State) nextTasksOf(x *loops.Step) (list []*record.Task) {
 	}
 	s.LiveFrom(first.Order, examinedOfRound, func(t *record.Task) bool {
 		_, inGroup := x.Positions[t.Namespace]
-		if !inGroup && s.steps.Of(t) == x && !t.IsBuffered() {
+		if !inGroup && s.steps.StepOf(t) == x && !t.IsBuffered() {
 			list = append(list, t)
 		}
 		return true

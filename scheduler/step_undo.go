@@ -70,7 +70,7 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 	if r := x.OtherEndAllowed(c, s.Level); r.Code != record.OK {
 		return r
 	}
-	running := s.runningWhere(func(t *record.Task) bool { return s.steps.Of(t) == x })
+	running := s.runningWhere(func(t *record.Task) bool { return s.steps.StepOf(t) == x })
 	if len(running) > 0 || x.StoreInterval.Phase == loops.Committing || x.StoreInterval.IsIn(loops.OnFastPath) {
 		if x.IsLoop() {
 			return record.Refuse(record.Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, x.ID)
@@ -106,7 +106,7 @@ func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.R
 	if x.Trace.IsRestored && flags&loops.MemberReceipt != 0 && n.Exists() {
 		return record.Refuse(record.Conflict, `only a receipt is left of the step, which an undo cannot use: use "farm ns restore", or remove the namespace`)
 	}
-	isOtherWork := func(t *record.Task) bool { return s.steps.Of(t) != x }
+	isOtherWork := func(t *record.Task) bool { return s.steps.StepOf(t) != x }
 	hasDeferredTasks := hasAside || slices.ContainsFunc(s.deferredTasks.In(n.Name), isOtherWork)
 	if hasDeferredTasks || slices.ContainsFunc(n.Tasks, isOtherWork) {
 		return record.Refuse(record.Conflict, "it has unfinished tasks: wait for them, or cancel them")
@@ -153,7 +153,7 @@ func (s *State) endTasksOf(x *loops.Step) {
 		}
 		x.Ending, x.Failed, x.ResumeFrom = false, 0, 0
 		if x.IsLoop() {
-			s.steps.RemoveMarks(x)
+			s.steps.RemoveMarkers(x)
 		}
 		if !x.Undone {
 			s.ledgers.SaveRounds(x)
@@ -191,7 +191,7 @@ func (s *State) cancelTasksOf(x *loops.Step) {
 	if x.Ending {
 		isDoomed = func(t *record.Task) bool { return !x.OutlastsUndo(t, s.tasks, s.Level) }
 	}
-	doomed := s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x && isDoomed(t) })
+	doomed := s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x && isDoomed(t) })
 	if len(doomed) == 0 && x.Ending {
 		s.releaseMessagesOf(x)
 	}
@@ -213,7 +213,7 @@ func (s *State) cancelTasksOf(x *loops.Step) {
 // goes with the namespace, and WasReset must not take that for the work of somebody else.
 func (s *State) followOwnRemoval(t *record.Task) {
 	s.ledgers.FollowOwnRemoval(t)
-	x := s.steps.Of(t)
+	x := s.steps.StepOf(t)
 	if x == nil {
 		return
 	}
@@ -257,12 +257,12 @@ func (s *State) releaseMessagesOf(x *loops.Step) {
 	for x.NextOfLoop() != nil && s.mayDo(record.Stepping) {
 		s.releaseMessage(x.NextOfLoop())
 	}
-	for _, t := range s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x }) {
+	for _, t := range s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x }) {
 		if !s.mayDo(record.Stepping) {
 			return
 		}
 		s.entry.Spend(record.Stepping, t)
-		s.steps.Count(t, -1)
+		s.steps.CountLive(t, -1)
 		t.Options.Step = nil
 		if s.Level >= since.CommonTurns { // it no longer takes the turns of a loop
 			s.updateSide(t)

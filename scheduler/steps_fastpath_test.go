@@ -499,7 +499,7 @@ func TestCallOutputsOfAFastPathReachTheLoopHistoryOnce(t *testing.T) {
 	// The messages have the default queue, like their tasks would.
 	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleRun, Namespaces: []string{"c*"}, Queues: []string{"sim"}}}
 	s.wantOutput(token, "2c0:a")
-	if got := s.state.steps.LoopHistories.Find(s.state.steps.Get("l").Serial).Value.Scope; !strings.Contains(got, "sim") {
+	if got := s.state.steps.Histories.Find(s.state.steps.Get("l").Serial).Value.Scope; !strings.Contains(got, "sim") {
 		t.Errorf("the value has the scope %q", got)
 	}
 }

@@ -168,7 +168,7 @@ func TestFlagIsNamedOnceIfAMissingSandboxCostsMostOfTheSpeed(t *testing.T) {
 			s.do(part)
 			s.runRoundIn(record.Second / 4)
 		}
-		warnings := s.state.steps.LoopHistories.Find(s.state.steps.Get("l").Serial).Warnings()
+		warnings := s.state.steps.Histories.Find(s.state.steps.Get("l").Serial).Warnings()
 		if len(warnings) != want || (want > 0 && !strings.Contains(warnings[0].Text, "--store-every")) {
 			t.Errorf("parts of %d ns have the warnings %+v, want %d", computing, warnings, want)
 		}

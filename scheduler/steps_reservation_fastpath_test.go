@@ -122,7 +122,7 @@ func (f *sharedFarm) sendSuperstep(v record.FastPathInfo) {
 	p.superstepBegan = f.now
 	asked := f.state.steps.Get(v.Loop).Task.Options.Requires.ForPlacement().Amounts
 	for _, name := range v.Group {
-		p.calls = append(p.calls, &playedCall{loop: v.Loop, on: f.state.homeWorkers.Of(name), asked: asked, takes: takes, arrived: f.now})
+		p.calls = append(p.calls, &playedCall{loop: v.Loop, on: f.state.homeWorkers.HomeOf(name), asked: asked, takes: takes, arrived: f.now})
 	}
 }
 

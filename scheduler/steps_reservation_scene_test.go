@@ -124,7 +124,7 @@ func (f *sharedFarm) durationOf(t *record.Task) int64 {
 
 // runsPart reports whether a task runs the code of a loop.
 func (f *sharedFarm) runsPart(t *record.Task) bool {
-	x := f.state.steps.Of(t)
+	x := f.state.steps.StepOf(t)
 	return t.IsPart() && !f.state.WorkingCopyOf(t).Stores && !x.OpensFastPath(t) && !x.ReportsFastPath(t)
 }
 
@@ -217,7 +217,7 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 	}
 	for _, e := range queue {
 		t := e.task
-		if t == nil || f.state.WorkingCopyOf(t).Count > 0 || f.state.steps.Of(t).OpensFastPath(t) {
+		if t == nil || f.state.WorkingCopyOf(t).Count > 0 || f.state.steps.StepOf(t).OpensFastPath(t) {
 			continue
 		}
 		if isOwed := f.state.steps.StoreIntervalOf(t) == nil && f.allowances[refOf(t)].storeIntervalSlots > 0 && room(t) > 0; isOwed {
@@ -237,7 +237,7 @@ func (f *sharedFarm) success(t *record.Task) *record.Complete {
 	if n := f.state.namespaces.Get(t.Home()); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
-	if x := f.state.steps.Of(t); f.hasRing && f.runsPart(t) {
+	if x := f.state.steps.StepOf(t); f.hasRing && f.runsPart(t) {
 		next := x.Group[(x.Positions[t.Namespace]+1)%len(x.Group)]
 		c.Submits = []*record.Submit{{ID: t.ID + "/0", Namespace: next, Kind: record.Run, Body: []byte("halo")}}
 	}

@@ -45,7 +45,7 @@ func (s *scene) wantOverwrites(want string) {
 	s.reload()
 	var got []string
 	for _, name := range trio {
-		for _, v := range loops.MarkOf(s.state.steps.MarksIn(name), s.state.steps.Find("l")).Variables {
+		for _, v := range loops.MarkerOf(s.state.steps.MarkersIn(name), s.state.steps.Find("l")).Variables {
 			if v.Culprit() != "" {
 				got = append(got, fmt.Sprintf("%s in %s by task %s", v.Key[len(record.VariablePrefix):], name, v.Culprit()))
 			}
@@ -201,7 +201,7 @@ func TestSetupStaysExactlyAsLongAsItsLoop(t *testing.T) {
 		wantKept("init-c2", "setup-0")
 		s.wait(1)
 		wantKept()
-		if s.state.StepInfo("l", nil) != nil || s.state.steps.MarksIn("c0") != nil {
+		if s.state.StepInfo("l", nil) != nil || s.state.steps.MarkersIn("c0") != nil {
 			t.Error("the loop or its mark has outlasted the setup")
 		}
 	}

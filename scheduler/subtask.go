@@ -138,7 +138,7 @@ func (b *batch) childAllowed(t *record.Task, c *record.Submit) record.Result {
 	case s.steps.HasOpenLoop(c.ID):
 		return takenByLoop(c.ID)
 	}
-	r := record.FirstRefusal(roomInSuperstep(&s.steps, t, c, b, s.namespaces.GetOrEmpty(c.Namespace).Tasks, s.Level), s.submitAllowed(c, t, b))
+	r := record.FirstRefusal(superstepAllows(&s.steps, t, c, b, s.namespaces.GetOrEmpty(c.Namespace).Tasks, s.Level), s.submitAllowed(c, t, b))
 	u := c.Options.UniqueOrNil()
 	switch {
 	case u == nil || r.Code != record.OK:

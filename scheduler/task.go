@@ -93,7 +93,7 @@ func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *re
 	if c.Naming != (record.Naming{}) && parent == nil {
 		t.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Naming: c.Naming})
 	}
-	if s.steps.Of(t).ContinuesFailure(t) {
+	if s.steps.StepOf(t).ContinuesFailure(t) {
 		t.Attempt = max(t.Attempt, 1)
 	}
 	if parent != nil {
@@ -181,7 +181,7 @@ func (s *State) delay(t *record.Task) {
 func (s *State) enqueue(t *record.Task) {
 	t.Ready = s.Clock
 	switch {
-	case s.steps.KeepsOut(t, s.Level):
+	case s.steps.AwaitsStore(t, s.Level):
 		s.deferTask(t, t.Order)
 	case t.IsTransaction():
 		s.takePlaces(t)

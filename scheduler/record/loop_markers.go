@@ -21,14 +21,14 @@ import (
 // A mark lasts until the loop is forgotten, removed or undone. It outlasts its namespace, because
 // many scripts begin with a removal.
 const (
-	MarksPrefix = "Sm/" // + namespace: its marks, the oldest first
+	MarkersPrefix = "Sm/" // + namespace: its marks, the oldest first
 
 	MaxMarks           = 8   // of a namespace
 	MaxMarkedVariables = 256 // of a mark
 )
 
 // LoopMark is the mark of one loop in one namespace.
-type LoopMark struct {
+type LoopMarker struct {
 	ID        string
 	Serial    uint64
 	Opened    uint64 // Step.Opened when the loop last changed the namespace
@@ -42,7 +42,7 @@ type LoopMark struct {
 }
 
 // FindVariable returns the position of a key in the variables of a mark, and whether it is there.
-func (m *LoopMark) FindVariable(key string) (at int, isKnown bool) {
+func (m *LoopMarker) FindVariable(key string) (at int, isKnown bool) {
 	return slices.BinarySearchFunc(m.Variables, key, func(v MarkedVariable, key string) int { return strings.Compare(v.Key, key) })
 }
 
@@ -63,7 +63,7 @@ type MarkedVariable struct {
 }
 
 // AppendSetups appends the fields of the level RecordedSetups.
-func (m *LoopMark) AppendSetups(b []byte) []byte {
+func (m *LoopMarker) AppendSetups(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendBool(b, m.KnowsSetups), uint64(len(m.Setups)))
 	for _, sum := range m.Setups {
 		b = wire.AppendUint(b, uint64(sum))
@@ -78,7 +78,7 @@ func (m *LoopMark) AppendSetups(b []byte) []byte {
 	return b
 }
 
-func (m *LoopMark) ReadSetups(r *wire.Reader) {
+func (m *LoopMarker) ReadSetups(r *wire.Reader) {
 	m.KnowsSetups = r.Bool()
 	for range r.Count() {
 		m.Setups = append(m.Setups, ContentSum(r.Uint()))
@@ -106,7 +106,7 @@ func (c *Delta) OutcomeOf(key string) (it *Item, changes bool) {
 // The loop history has such a change, and the mark does not. The setup of a script that starts
 // again is no steering. After a failure that setup has often been edited, so each change of the
 // loop's own variables counts then.
-func (m *LoopMark) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
+func (m *LoopMarker) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
 	repeatsSetup := func(v MarkedVariable) bool {
 		it, changes := c.OutcomeOf(v.Key)
 		return changes && (!isRunning || !m.KnowsSetups || m.RepeatsSetup(t, &v, SumOf(it)))
@@ -145,7 +145,7 @@ func SetupSum(t *Task, key string) ContentSum {
 //
 // A task without an ID is different, because it can be the reset between two loops. It counts as a
 // setup, unless the first loop has already continued after an earlier reset of that variable.
-func (m *LoopMark) WasEmptiedBy(version Version) bool {
+func (m *LoopMarker) WasEmptiedBy(version Version) bool {
 	emptied := 0
 	for _, v := range m.Variables {
 		isEmptied := v.Overwriter == version.Task && v.ResetAt != 0 && v.RepeatedBy == ""
@@ -161,7 +161,7 @@ func (m *LoopMark) WasEmptiedBy(version Version) bool {
 // sum identifies the new content of the variable. The removal of a namespace always counts as such
 // a repetition. Many scripts begin with a removal, and it leaves no history in which to look for
 // it.
-func (m *LoopMark) RepeatsSetup(t *Task, v *MarkedVariable, sum ContentSum) bool {
+func (m *LoopMarker) RepeatsSetup(t *Task, v *MarkedVariable, sum ContentSum) bool {
 	switch k := t.Link(); {
 	case !m.KnowsSetups, k != nil && k.InLoop:
 		return false

@@ -77,7 +77,7 @@ type StepLink struct {
 
 	createdFiles bool // see MarkCreatedFiles
 
-	HeldIndex heap.Position
+	GateIndex heap.Position
 	Dismissed bool // see dismissMessage; the link ends in the same entry, so this is not stored
 	Void      bool // the task has stored a working copy, or its store interval was dropped; it ends without a record
 }
@@ -88,7 +88,7 @@ type linkPhase byte
 const (
 	Arriving linkPhase = iota // it is new, or waits for its dependencies
 	Buffered                  // it is in Step.Held
-	Admitted                  // its step does not keep it from running
+	Released                  // its step does not keep it from running
 )
 
 func (k *StepLink) append(b []byte) []byte {
@@ -328,7 +328,7 @@ type Route struct{ From, To string }
 func (t *Task) IsDeferredTask() bool { return t.Sending().Place != 0 }
 
 // OrderedLines returns the namespaces in which a task has its turn by the order of submission.
-func (t *Task) OrderedLines() (names []string) {
+func (t *Task) OrderedNamespaces() (names []string) {
 	if t.Namespace != "" {
 		names = append(names, t.Namespace)
 	}

@@ -28,8 +28,8 @@ import (
 // SIGTERM comes without notice, and leaves only the worker's drain timeout. So from the level
 // RequestedStores on, a loop stores after each round that would not fit into that time.
 
-func readLoopPace(r *wire.Reader) LoopPace {
-	return LoopPace{Since: r.Int(), Round: r.Int(), Store: r.Int()}
+func readPace(r *wire.Reader) pace {
+	return pace{Since: r.Int(), Round: r.Int(), store: r.Int()}
 }
 
 // EndsTooSoon reports whether a worker may end before a loop has run another round and stored it.
@@ -50,7 +50,7 @@ func (x *Step) EndsTooSoon(w *record.Worker, at record.Moment) bool {
 
 // timeToStore returns a cautious estimate of the time for another round and a store.
 func (x *Step) timeToStore() int64 {
-	return PaceFactor * (x.StoreInterval.Pace.Round + x.StoreInterval.Pace.Store)
+	return paceFactor * (x.StoreInterval.Pace.Round + x.StoreInterval.Pace.store)
 }
 
 // outlastsDrain reports whether a round of the given duration needs a store, because the stop of a
@@ -58,25 +58,25 @@ func (x *Step) timeToStore() int64 {
 // store follows.
 func (x *Step) outlastsDrain(w *record.Worker, round int64) bool {
 	timeout := cmp.Or(w.DrainTimeout, record.DefaultDrainTimeout)
-	isTight := round+round/RoundSpread+x.exit.lastStore > min(timeout, record.DefaultDrainTimeout)
-	isCheap := x.exit.lastStore <= round/CheapStore
+	isTight := round+round/roundSpread+x.exit.lastStore > min(timeout, record.DefaultDrainTimeout)
+	isCheap := x.exit.lastStore <= round/cheapStore
 	return round > timeout || (isTight && isCheap)
 }
 
 // JudgeRound asks for a store if an uncommitted round has taken too long for a drain. The next
 // round stays in the log, because the state learns too late of the rounds of a fast-path run.
-func (d *WorkingCopyHomes) JudgeRound(x *Step, took int64, level uint64) {
+func (d *WorkingCopyHomes) judgeRound(x *Step, took int64, level uint64) {
 	h := &x.StoreInterval
 	isTooSlow := func(w *record.Worker) bool { return x.outlastsDrain(w, took) }
 	if level >= since.RequestedStores && d.hasHomeWorker(x, isTooSlow) {
-		h.Want(BySlowRound)
-		h.Rest.Skip(x.Round + 1)
+		h.want(bySlowRound)
+		h.Backoff.Skip(x.Round + 1)
 	}
 }
 
 // MayGetEndingWorker reports whether the first round of a store interval could take a member to a
 // worker that ends too soon.
-func (x *Step) MayGetEndingWorker(workers []*record.Worker, at record.Moment) bool {
+func (x *Step) mayGetEndingWorker(workers []*record.Worker, at record.Moment) bool {
 	isRisky := func(w *record.Worker) bool {
 		return !w.Drain && x.EndsTooSoon(w, at) && w.Place.Meets(x.Task.Options.Needs)
 	}
@@ -86,7 +86,7 @@ func (x *Step) MayGetEndingWorker(workers []*record.Worker, at record.Moment) bo
 // RoundUntil returns the log time until which a worker should live that starts a task of a loop,
 // or 0.
 func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
-	if x := l.Of(t); x != nil && x.StoreInterval.Pace.Round > 0 {
+	if x := l.StepOf(t); x != nil && x.StoreInterval.Pace.Round > 0 {
 		return now + x.StoreInterval.Pace.Round
 	}
 	return 0
@@ -99,17 +99,17 @@ func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
 // first. They still wait for the limits of their queues. The same list has the tasks that pass
 // their queue or full disks.
 type WorkingCopyHomes struct {
-	Steps      *Store
-	Workers    *workers.List
-	Namespaces *namespaces.Store
-	Tasks      active.TaskTable
-	Full       *string        // see State.Full
+	steps      *Store
+	workers    *workers.List
+	namespaces *namespaces.Store
+	tasks      active.TaskTable
+	full       *string        // see State.Full
 	bound      []*record.Task // can have tasks that are no longer bound candidates
 }
 
 // Of returns the home worker of a namespace, or nil.
-func (d *WorkingCopyHomes) Of(name string) *record.Worker {
-	if homeWorker := d.Workers.HomeWorker(d.Namespaces.Get(name)); homeWorker != nil {
+func (d *WorkingCopyHomes) HomeOf(name string) *record.Worker {
+	if homeWorker := d.workers.HomeWorker(d.namespaces.Get(name)); homeWorker != nil {
 		return homeWorker.Owner.(*record.Worker)
 	}
 	return nil
@@ -118,12 +118,12 @@ func (d *WorkingCopyHomes) Of(name string) *record.Worker {
 // isBound reports whether a task must continue a working copy although the placement would not
 // offer it to the home worker.
 func (d *WorkingCopyHomes) isBound(t *record.Task, level uint64) bool {
-	if level < since.PlannedEnds || !d.Steps.HasWorkingCopy(t) {
+	if level < since.PlannedEnds || !d.steps.HasWorkingCopy(t) {
 		return false
 	}
-	w := d.Of(t.Namespace)
+	w := d.HomeOf(t.Namespace)
 	if w != nil && w.Silent() {
-		return WaitForStoreInterval(w, d.Steps.Of(t)) != nil
+		return WaitForStoreInterval(w, d.steps.StepOf(t)) != nil
 	}
 	return w != nil && (w.Drain || d.PassesFullDisks(level) || d.PassesQueue(t, level))
 }
@@ -131,7 +131,7 @@ func (d *WorkingCopyHomes) isBound(t *record.Task, level uint64) bool {
 // TakesNextTask reports whether the home worker of a working copy gets the task that continues it.
 // A home worker that is quarantined for this work gets it too, but only until the next store.
 func (d *WorkingCopyHomes) TakesNextTask(t *record.Task, at record.Moment) bool {
-	w := d.Of(t.Namespace)
+	w := d.HomeOf(t.Namespace)
 	switch {
 	case w == nil:
 		return false
@@ -144,7 +144,7 @@ func (d *WorkingCopyHomes) TakesNextTask(t *record.Task, at record.Moment) bool 
 	if !t.Placing.Fits(&w.Place) || !w.Offer.Covers(asked.Amounts) || w.EndsBefore(at.Now+asked.Duration) {
 		return false
 	}
-	d.Steps.requestStore(d.Steps.Of(t), at.Now)
+	d.steps.requestStore(d.steps.StepOf(t), at.Now)
 	return true
 }
 
@@ -158,14 +158,14 @@ func (d *WorkingCopyHomes) FollowCandidate(t *record.Task, level uint64) {
 // TakeBound empties the list, and returns the bound candidates in the order that they have after
 // Load.
 func (d *WorkingCopyHomes) TakeBound(level uint64) []*record.Task {
-	if len(d.bound) == 0 && !d.Workers.MayBind { // every command asks
+	if len(d.bound) == 0 && !d.workers.MayBind { // every command asks
 		return nil
 	}
 	list := d.bound
-	if d.Workers.MayBind {
+	if d.workers.MayBind {
 		list = d.firstTasks()
 	}
-	d.bound, d.Workers.MayBind = nil, false
+	d.bound, d.workers.MayBind = nil, false
 	list = slices.DeleteFunc(list, func(t *record.Task) bool { return !t.Placing.IsCandidate() || !d.isBound(t, level) })
 	slices.SortFunc(list, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
 	return slices.Compact(list)
@@ -173,9 +173,9 @@ func (d *WorkingCopyHomes) TakeBound(level uint64) []*record.Task {
 
 // firstTasks returns the first task in the queue of each member of an open store interval.
 func (d *WorkingCopyHomes) firstTasks() (list []*record.Task) {
-	for _, x := range d.Steps.Loops {
-		for position := range x.StoreInterval.WorkingCopies {
-			if t := d.Namespaces.Head(x.Group[position]); t != nil {
+	for _, x := range d.steps.loops {
+		for position := range x.StoreInterval.workingCopies {
+			if t := d.namespaces.Head(x.Group[position]); t != nil {
 				list = append(list, t)
 			}
 		}
@@ -185,16 +185,16 @@ func (d *WorkingCopyHomes) firstTasks() (list []*record.Task) {
 
 // WorkingCopiesOn returns the number of working copies that a loop would lose with a worker. With
 // nil, it counts those whose worker is gone.
-func (d *WorkingCopyHomes) WorkingCopiesOn(x *Step, w *record.Worker) (count int) {
+func (d *WorkingCopyHomes) workingCopiesOn(x *Step, w *record.Worker) (count int) {
 	h := &x.StoreInterval
 	if !h.CanBeLost() {
 		return 0
 	}
-	for position, tasks := range h.WorkingCopies {
-		if tasks == 0 || d.Of(x.Group[position]) != w {
+	for position, tasks := range h.workingCopies {
+		if tasks == 0 || d.HomeOf(x.Group[position]) != w {
 			continue
 		}
-		isReported := h.Phase == Storing && uint64(position) < h.Cursor && d.Tasks.ByID[x.StoreID(position)] == nil
+		isReported := h.Phase == Storing && uint64(position) < h.Cursor && d.tasks.ByID[x.StoreID(position)] == nil
 		if !isReported {
 			count++
 		}
@@ -206,17 +206,17 @@ func (d *WorkingCopyHomes) WorkingCopiesOn(x *Step, w *record.Worker) (count int
 func (d *WorkingCopyHomes) isPaused(x *Step) bool { return d.isQueuePaused(x.Task.Options.QueueName()) }
 
 func (d *WorkingCopyHomes) isQueuePaused(name string) bool {
-	q := d.Workers.Placement.Queue(name)
+	q := d.workers.Placement.Queue(name)
 	return q != nil && q.IsPaused()
 }
 
 // IsHeldByPause reports whether a loop cannot store before somebody resumes its queue.
-func (d *WorkingCopyHomes) IsHeldByPause(x *Step, level uint64) bool {
+func (d *WorkingCopyHomes) isHeldByPause(x *Step, level uint64) bool {
 	if !d.isPaused(x) || x.RunsNoCode(level) {
 		return false
 	}
 	isQueued := func(name string) bool {
-		t := d.Namespaces.Head(name)
+		t := d.namespaces.Head(name)
 		return t != nil && t.State == record.Queued
 	}
 	return level < since.RequestedStores || slices.ContainsFunc(x.Group, isQueued)
@@ -225,13 +225,13 @@ func (d *WorkingCopyHomes) IsHeldByPause(x *Step, level uint64) bool {
 // FollowReturn gives up the store intervals whose tasks a draining worker returns, because its time
 // is over. It would only return them again. A worker that lacks a namespace reports its own cause.
 func (d *WorkingCopyHomes) FollowReturn(c *record.Return, at record.Moment) {
-	w := d.Workers.Draining(c.Worker, c.Incarnation)
+	w := d.workers.Draining(c.Worker, c.Incarnation)
 	if at.Level < since.PlannedEnds || w == nil || c.LacksNamespace {
 		return
 	}
 	for _, a := range c.Attempts {
-		if t := d.Tasks.AttemptOn(w, a); t != nil && d.Steps.HasWorkingCopy(t) {
-			d.loseToEarlyEnd(d.Steps.Of(t), w, at)
+		if t := d.tasks.AttemptOn(w, a); t != nil && d.steps.HasWorkingCopy(t) {
+			d.loseToEarlyEnd(d.steps.StepOf(t), w, at)
 		}
 	}
 }
@@ -239,12 +239,12 @@ func (d *WorkingCopyHomes) FollowReturn(c *record.Return, at record.Moment) {
 // FollowLoss gives up the store intervals with a working copy on a worker that has announced its
 // end, and is gone.
 func (d *WorkingCopyHomes) FollowLoss(c *record.WorkerLost, at record.Moment) {
-	w := d.Workers.Draining(c.Worker, c.Incarnation)
+	w := d.workers.Draining(c.Worker, c.Incarnation)
 	if at.Level < since.PlannedEnds || w == nil || w.Order.Drained {
 		return
 	}
-	for _, x := range d.Steps.Loops {
-		if d.WorkingCopiesOn(x, w) > 0 {
+	for _, x := range d.steps.loops {
+		if d.workingCopiesOn(x, w) > 0 {
 			d.loseToEarlyEnd(x, w, at)
 		}
 	}
@@ -254,14 +254,14 @@ func (d *WorkingCopyHomes) FollowLoss(c *record.WorkerLost, at record.Moment) {
 func (d *WorkingCopyHomes) loseToEarlyEnd(x *Step, w *record.Worker, at record.Moment) {
 	remedy := "give it a longer --drain-timeout"
 	switch {
-	case d.IsHeldByPause(x, at.Level):
+	case d.isHeldByPause(x, at.Level):
 		remedy = "the queue was paused, so stop the loop before such a pause"
 	case w.Node != "":
 		remedy = `a node waits only briefly, so first use "farm node drain"`
 	case !w.WaitsForStores(at.Level):
 		remedy = `its release does not wait, so first use "farm worker drain"`
 	}
-	d.Steps.LoseStoreInterval(x, fmt.Sprintf("worker %s has stopped before round %d was stored: %s", w.ID, x.Round, remedy), at.Now)
+	d.steps.LoseStoreInterval(x, fmt.Sprintf("worker %s has stopped before round %d was stored: %s", w.ID, x.Round, remedy), at.Now)
 }
 
 // Some commands would stop or refuse the next task of a loop, or take its worker away: a
@@ -284,7 +284,7 @@ func (l *Store) StoreLoops(c *record.StoreLoops, at record.Moment) record.Result
 		return record.Refuse(record.Invalid, "a store can be requested only from feature level %d on", since.RequestedStores)
 	}
 	for _, id := range c.Loops {
-		if x := l.Open[id]; x != nil && x.MayHaveWorkingCopies() {
+		if x := l.open[id]; x != nil && x.mayHaveWorkingCopies() {
 			l.requestStore(x, at.Now)
 		}
 	}
@@ -298,13 +298,13 @@ func (l *Store) requestStore(x *Step, now int64) {
 
 // MayHaveWorkingCopies reports whether a loop has working copies, or can begin some without a
 // further command.
-func (x *Step) MayHaveWorkingCopies() bool {
-	return x.StoreInterval.CanBeLost() || (x.StoreInterval.Every != 0 && x.NeedsItsToken() && !x.HasFailed())
+func (x *Step) mayHaveWorkingCopies() bool {
+	return x.StoreInterval.CanBeLost() || (x.StoreInterval.every != 0 && x.NeedsItsToken() && !x.HasFailed())
 }
 
 // ConcernOf returns a function that reports whether a command could cost a loop its store interval.
 // It returns nil for most commands.
-func (d *WorkingCopyHomes) ConcernOf(command record.Command, tokens *access.TokenList) func(*Step) bool {
+func (d *WorkingCopyHomes) concernOf(command record.Command, tokens *access.TokenList) func(*Step) bool {
 	usesWorkerOf := func(x *Step, token string) bool {
 		return d.hasHomeWorker(x, func(w *record.Worker) bool { return w.By == token })
 	}
@@ -337,15 +337,15 @@ func (x *Step) usesQueue(name string) bool {
 // hasHomeWorker reports whether a worker with a member of a loop matches.
 func (d *WorkingCopyHomes) hasHomeWorker(x *Step, matches func(*record.Worker) bool) bool {
 	return slices.ContainsFunc(x.Group, func(name string) bool {
-		w := d.Of(name)
+		w := d.HomeOf(name)
 		return w != nil && matches(w)
 	})
 }
 
 // CanStillStore reports whether a loop has working copies, and has lost none of their workers.
-func (d *WorkingCopyHomes) CanStillStore(x *Step) bool {
-	hasWorkingCopies := slices.ContainsFunc(x.StoreInterval.WorkingCopies, func(tasks uint64) bool { return tasks > 0 })
-	return x.StoreInterval.CanBeLost() && hasWorkingCopies && d.WorkingCopiesOn(x, nil) == 0
+func (d *WorkingCopyHomes) canStillStore(x *Step) bool {
+	hasWorkingCopies := slices.ContainsFunc(x.StoreInterval.workingCopies, func(tasks uint64) bool { return tasks > 0 })
+	return x.StoreInterval.CanBeLost() && hasWorkingCopies && d.workingCopiesOn(x, nil) == 0
 }
 
 // ThreatTo returns the reason why a loop's next round or its store could be held up, or NoCause.
@@ -363,12 +363,12 @@ func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.M
 		return token != nil && token.Expired(at.Now+EndMargin+x.timeToStore())
 	}
 	switch {
-	case at.Now < x.exit.ordinaryUntil, isRevoked, *d.Full != "", d.isPaused(x):
-		return ByRequest
+	case at.Now < x.exit.ordinaryUntil, isRevoked, *d.full != "", d.isPaused(x):
+		return byRequest
 	case access.Tokens.NextExpiry != 0 && d.hasHomeWorker(x, tokenEndsSoon):
 		return ByEndingWorker
-	case x.StoreInterval.Cadence.IsDefault && d.restricts(x.Task.Options): // other tasks could use up the limit for hours
-		return ByLimit
+	case x.StoreInterval.cadence.isDefault && d.restricts(x.Task.Options): // other tasks could use up the limit for hours
+		return byLimit
 	}
 	return NoCause
 }
@@ -382,26 +382,26 @@ func (x *Step) RunsNoCode(level uint64) bool {
 // PassesQueue reports whether a task with a working copy starts despite the pause or the limits of
 // its queue.
 func (d *WorkingCopyHomes) PassesQueue(t *record.Task, level uint64) bool {
-	return t.IsPart() && d.Steps.Of(t).RunsNoCode(level) && d.restricts(t.Options)
+	return t.IsPart() && d.steps.StepOf(t).RunsNoCode(level) && d.restricts(t.Options)
 }
 
 // restricts reports whether a pause or a limit applies to the tasks with some options.
 func (d *WorkingCopyHomes) restricts(o *record.TaskOptions) bool {
-	return d.Workers.Placement.Queue(o.QueueName()).Restricts(o.Key)
+	return d.workers.Placement.Queue(o.QueueName()).Restricts(o.Key)
 }
 
 // PassesFullDisks reports whether the tasks with working copies start although the disks are full.
 // Full disks cannot wait for a store, so the rest of the round and the store count as running
 // attempts.
 func (d *WorkingCopyHomes) PassesFullDisks(level uint64) bool {
-	return level >= since.RequestedStores && *d.Full != ""
+	return level >= since.RequestedStores && *d.full != ""
 }
 
 // StoreBeforePausedMessage asks for a store before the superstep of a new message whose queue is
 // paused.
 func (d *WorkingCopyHomes) StoreBeforePausedMessage(x *Step, t *record.Task, level uint64) {
 	if level >= since.RequestedStores && x.StoreInterval.Phase == Computing && d.isQueuePaused(t.Options.QueueName()) {
-		x.StoreInterval.Wanted = ByMessage
+		x.StoreInterval.Wanted = byMessage
 	}
 }
 
@@ -415,7 +415,7 @@ func (l *Store) TakesDespiteMemory(t *record.Task, used, limit, level uint64) bo
 	if level < since.RequestedStores || !l.HasWorkingCopy(t) || used >= overdraft*limit {
 		return false
 	}
-	l.StoreIntervalOf(t).StoreInterval.Wanted = ByMessage
+	l.StoreIntervalOf(t).StoreInterval.Wanted = byMessage
 	return true
 }
 
@@ -435,9 +435,9 @@ func readExitPlan(r *wire.Reader) exitPlan {
 }
 
 // MeasureStore follows the end of a store, before its clock stops.
-func (x *Step) MeasureStore(at record.Moment) {
+func (x *Step) measureStore(at record.Moment) {
 	if at.Level >= since.RequestedStores {
-		x.exit.lastStore = x.StoreInterval.Pace.Elapsed(at.Now)
+		x.exit.lastStore = x.StoreInterval.Pace.elapsed(at.Now)
 	}
 }
 
@@ -450,10 +450,10 @@ func (x *Step) MeasureStore(at record.Moment) {
 func (d *WorkingCopyHomes) FollowObstacles(command record.Command, at record.Moment) {
 	switch c := command.(type) {
 	case *record.SetQueue, *record.SetFull:
-		d.Workers.MayBind = true
+		d.workers.MayBind = true
 	case *record.AdvanceFastPath:
-		if x := d.Steps.Open[c.Loop]; x.StoreInterval.IsIn(OnFastPath) {
-			d.JudgeRound(x, c.Slowest, at.Level)
+		if x := d.steps.open[c.Loop]; x.StoreInterval.IsIn(OnFastPath) {
+			d.judgeRound(x, c.Slowest, at.Level)
 		}
 	}
 	d.dropStranded(command, at)
@@ -464,14 +464,14 @@ func (d *WorkingCopyHomes) dropStranded(c record.Command, at record.Moment) {
 	if at.Level < since.PlannedEnds || !d.mayStrand(c) {
 		return
 	}
-	for _, x := range d.Steps.Loops {
-		waits := func(w *record.Worker) bool { return w.Drain && d.WorkingCopiesOn(x, w) > 0 }
+	for _, x := range d.steps.loops {
+		waits := func(w *record.Worker) bool { return w.Drain && d.workingCopiesOn(x, w) > 0 }
 		switch {
-		case !x.StoreInterval.CanBeLost() || !slices.ContainsFunc(d.Workers.List, waits):
+		case !x.StoreInterval.CanBeLost() || !slices.ContainsFunc(d.workers.List, waits):
 		case d.lacksWorkerForFirstRound(x): // no complete round is dropped, so this is no loss
-			d.Steps.AbandonStoreInterval(x, at.Now)
-		case d.WorkingCopiesOn(x, nil) > 0:
-			d.Steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost while another one drained", at.Now)
+			d.steps.AbandonStoreInterval(x, at.Now)
+		case d.workingCopiesOn(x, nil) > 0:
+			d.steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost while another one drained", at.Now)
 		}
 	}
 }
@@ -483,9 +483,9 @@ func (d *WorkingCopyHomes) mayStrand(command record.Command) bool {
 	case *record.DrainWorker, *record.OrderWorker, *record.WorkerLost, *record.WorkerSilent, *record.WorkerUp, *record.RaiseLevel:
 		return true
 	case *record.Return:
-		return d.Workers.Draining(c.Worker, c.Incarnation) != nil
+		return d.workers.Draining(c.Worker, c.Incarnation) != nil
 	case *record.Complete:
-		return c.StoreInterval != 0 && c.WorkingCopy == 0 && d.Workers.Draining(c.Worker, c.Incarnation) != nil
+		return c.StoreInterval != 0 && c.WorkingCopy == 0 && d.workers.Draining(c.Worker, c.Incarnation) != nil
 	}
 	return false
 }
@@ -497,14 +497,14 @@ func (d *WorkingCopyHomes) lacksWorkerForFirstRound(x *Step) bool {
 	takesMembers := func(w *record.Worker) bool {
 		return !w.Drain && w.Slots > 0 && w.Place.Meets(own.Needs) && w.Offer.Covers(own.Requires.ForPlacement().Amounts)
 	}
-	if slices.ContainsFunc(d.Workers.List, takesMembers) {
+	if slices.ContainsFunc(d.workers.List, takesMembers) {
 		return false
 	}
-	for position, tasks := range x.StoreInterval.WorkingCopies {
+	for position, tasks := range x.StoreInterval.workingCopies {
 		if tasks > 0 {
 			continue
 		}
-		if t := d.Namespaces.Head(x.Group[position]); t == nil || t.State != record.Running {
+		if t := d.namespaces.Head(x.Group[position]); t == nil || t.State != record.Running {
 			return true
 		}
 	}

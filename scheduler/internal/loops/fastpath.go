@@ -38,9 +38,9 @@ const (
 	MaxUndeliveredBytes = 4 << 20
 )
 
-func readFastPath(r *wire.Reader) FastPath {
-	return FastPath{Phase: FastPathPhase(r.Uint()), Number: r.Uint(), First: r.Uint(), Told: r.Uint(),
-		Superstep: r.Uint(), Unheard: record.ReadStrings(r)}
+func readFastPath(r *wire.Reader) fastPathRun {
+	return fastPathRun{phase: fastPathPhase(r.Uint()), Number: r.Uint(), first: r.Uint(), told: r.Uint(),
+		superstep: r.Uint(), unheard: record.ReadStrings(r)}
 }
 
 // OpensFastPath reports whether a live task of a loop, which can be nil, opens a fast-path run.
@@ -66,7 +66,7 @@ func (x *Step) NewPartID(position int) string {
 // SubmitLimits returns the greatest number of submissions in the report of a task, and their
 // greatest size.
 func (l *Store) SubmitLimits(t *record.Task, level uint64) (count, bytes int) {
-	if l.Of(t).ReportsFastPath(t) {
+	if l.StepOf(t).ReportsFastPath(t) {
 		return MaxUndelivered, MaxUndeliveredBytes
 	}
 	return record.SubmitLimit(level), record.MaxSubmitBytes
@@ -76,7 +76,7 @@ func (l *Store) SubmitLimits(t *record.Task, level uint64) (count, bytes int) {
 // message. So an endless exchange of messages ends at the same superstep as without the fast path.
 func (x *Step) CountFastPathSupersteps(message, parent *record.Task) {
 	if x.ReportsFastPath(parent) {
-		message.Depth += uint32(x.StoreInterval.FastPath.Superstep)
+		message.Depth += uint32(x.StoreInterval.FastPath.superstep)
 	}
 }
 
@@ -97,8 +97,8 @@ func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked re
 	}
 	h := &x.StoreInterval
 	cause := "the messages and the output of namespace " + t.Namespace + " in one wave did not fit into the log at once"
-	h.Rest.Skip(x.Round)
-	h.BeginShortage(cause)
+	h.Backoff.Skip(x.Round)
+	h.beginShortage(cause)
 	if c.Oversized {
 		return cause + ": " + c.Cause
 	}
@@ -113,21 +113,21 @@ func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked re
 // fast-path run would not pay: after a round with files or a long call, and after fast-path runs
 // that have ended soon.
 
-func readFastPathBackoff(r *wire.Reader) FastPathBackoff {
-	return FastPathBackoff{Until: r.Uint(), Misses: r.Uint()}
+func readFastPathBackoff(r *wire.Reader) fastPathBackoff {
+	return fastPathBackoff{until: r.Uint(), misses: r.Uint()}
 }
 
 // JudgeForFastPath follows the success of a loop's task. If that task has created files or has
 // taken long, a fast-path run would not pay, so the next round runs as tasks too.
-func (l *Store) JudgeForFastPath(t *record.Task, c *record.Complete, level uint64) {
-	x := l.Of(t)
-	if level < since.FastPathRounds || x == nil || x.StoreInterval.Every == 0 {
+func (l *Store) judgeForFastPath(t *record.Task, c *record.Complete, level uint64) {
+	x := l.StepOf(t)
+	if level < since.FastPathRounds || x == nil || x.StoreInterval.every == 0 {
 		return
 	}
 	isCall := !x.OpensFastPath(t) && !x.ReportsFastPath(t)
 	isUnsuited := c.Files != nil || c.Duration >= LongCall
 	if isCall && isUnsuited {
-		x.StoreInterval.Rest.Skip(x.Round + 1)
+		x.StoreInterval.Backoff.Skip(x.Round + 1)
 	}
 }
 
@@ -173,11 +173,11 @@ func HindersFastPath(l *access.TokenList, w *record.Worker, x *Step) bool {
 // can take part in a fast-path run. The first tasks of an interval can run anywhere.
 func (d *WorkingCopyHomes) CanUseFastPath(x *Step, tokens *access.TokenList) bool {
 	hinders := func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }
-	if !slices.Contains(x.StoreInterval.WorkingCopies, 0) {
+	if !slices.Contains(x.StoreInterval.workingCopies, 0) {
 		homeWorkers, areAll := d.homeWorkersOf(x)
 		return areAll && !slices.ContainsFunc(homeWorkers, hinders)
 	}
-	return !slices.ContainsFunc(d.Workers.List, func(w *record.Worker) bool { return x.couldUse(w) && hinders(w) })
+	return !slices.ContainsFunc(d.workers.List, func(w *record.Worker) bool { return x.couldUse(w) && hinders(w) })
 }
 
 // couldUse reports whether a worker offers what the parts of a loop need.
@@ -192,7 +192,7 @@ func (x *Step) couldUse(w *record.Worker) bool {
 func (d *WorkingCopyHomes) homeWorkersOf(x *Step) (homeWorkers []*record.Worker, areAll bool) {
 	seen := map[*record.Worker]bool{}
 	for _, name := range x.Group {
-		w := d.Of(name)
+		w := d.HomeOf(name)
 		if w == nil {
 			return nil, false
 		}
@@ -209,10 +209,10 @@ func (d *WorkingCopyHomes) homeWorkersOf(x *Step) (homeWorkers []*record.Worker,
 func (d *WorkingCopyHomes) BeginFastPath(x *Step, tokens *access.TokenList, now int64) bool {
 	homeWorkers, _ := d.homeWorkersOf(x) // the leader notices a lost one
 	if slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }) {
-		d.Steps.AbandonStoreInterval(x, now)
+		d.steps.AbandonStoreInterval(x, now)
 		return false
 	}
-	x.StoreInterval.FastPath.Phase = OnFastPath
+	x.StoreInterval.FastPath.phase = OnFastPath
 	x.StoreInterval.Pace.Since = 0 // the leader measures the rounds
 	return true
 }
@@ -220,7 +220,7 @@ func (d *WorkingCopyHomes) BeginFastPath(x *Step, tokens *access.TokenList, now 
 // fits reports whether the numbers of a command are possible in the fast-path run of a loop.
 func fits(c *record.AdvanceFastPath, x *Step) bool {
 	isMisplaced := func(n record.FastPathOutput) bool {
-		return n.Round < x.StoreInterval.FastPath.First || n.Round > c.Round || n.Position >= uint64(len(x.Group))
+		return n.Round < x.StoreInterval.FastPath.first || n.Round > c.Round || n.Position >= uint64(len(x.Group))
 	}
 	if c.End != nil && (c.End.Superstep >= record.MaxMessageDepth || c.End.Elapsed < 0) {
 		return false
@@ -229,15 +229,15 @@ func fits(c *record.AdvanceFastPath, x *Step) bool {
 }
 
 func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) record.Result {
-	x := l.Open[c.Loop]
+	x := l.open[c.Loop]
 	if x == nil || !x.StoreInterval.IsIn(OnFastPath) || x.StoreInterval.FastPath.Number != c.FastPath {
 		return record.Refuse(record.Stale, "loop %.200s is not in that sprint", c.Loop)
 	}
 	h := &x.StoreInterval
-	lost, isNext := c.Lost, c.Serial == h.FastPath.Told+1
+	lost, isNext := c.Lost, c.Serial == h.FastPath.told+1
 	switch {
 	case !isNext && lost != "": // a new leader need not know the last command of its predecessor
-	case c.Serial <= h.FastPath.Told:
+	case c.Serial <= h.FastPath.told:
 		return record.Result{Code: record.Duplicate}
 	case !isNext || !fits(c, x):
 		lost = "the leader has miscounted the rounds since the last store"
@@ -256,15 +256,15 @@ func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) rec
 
 func (l *Store) recordProgress(x *Step, c *record.AdvanceFastPath, at record.Moment) {
 	h := &x.StoreInterval
-	h.FastPath.Told++
+	h.FastPath.told++
 	if c.Round > x.Round {
-		h.Explain(NoCause) // a round has ended without a store
+		h.explain(NoCause) // a round has ended without a store
 		h.Pace.Round = RecentPeak(h.Pace.Round, c.Slowest)
 	}
-	l.Counts.FastPathRounds += c.Round - x.Round
-	l.Counts.FastPathMessages += c.DirectMessages
+	l.counts.FastPathRounds += c.Round - x.Round
+	l.counts.FastPathMessages += c.DirectMessages
 	x.Round = c.Round
-	l.loopHistoryCallOutputs(x, c.Notes, at.Level)
+	l.addCallOutputs(x, c.Notes, at.Level)
 	l.Changed(x, at.Now)
 }
 
@@ -276,18 +276,18 @@ const FullSuperstepNotice = "the messages of a round are too many or too large t
 // endFastPath lets createParts create the parts that report the present round.
 func (l *Store) endFastPath(x *Step, end *record.FastPathEnd, at record.Moment) {
 	h := &x.StoreInterval
-	h.FastPath.Phase, h.FastPath.Superstep, h.FastPath.Unheard = ReportingFastPath, end.Superstep, end.Unheard
-	h.Rest.FollowFastPath(h.FastPath.First, x.Round)
+	h.FastPath.phase, h.FastPath.superstep, h.FastPath.unheard = ReportingFastPath, end.Superstep, end.Unheard
+	h.Backoff.followFastPath(h.FastPath.first, x.Round)
 	h.Pace.Since = max(at.Now-end.Elapsed, 1)
 	x.resetRound()
 	if end.IsFull {
-		l.loopHistoryNotice(x, FullSuperstepNotice, at.Level)
+		l.addNotice(x, FullSuperstepNotice, at.Level)
 	}
 }
 
 // loopHistoryNotice gives the user of a loop a warning of farm.
-func (l *Store) loopHistoryNotice(x *Step, text string, level uint64) {
-	j := l.LoopHistories.Of(x, level)
+func (l *Store) addNotice(x *Step, text string, level uint64) {
+	j := l.Histories.Ensure(x, level)
 	j.addWarnings([]record.LoopHistoryEntry{{Round: x.Round, Kind: record.EntryNotice, Text: text, Scope: x.scopeOfCall(0, true)}})
 	j.Save()
 }
@@ -298,11 +298,11 @@ func (x *Step) scopeOfCall(position uint64, isPart bool) record.Scope {
 }
 
 // loopHistoryCallOutputs is like LoopHistoryReport for the calls of a fast-path run.
-func (l *Store) loopHistoryCallOutputs(x *Step, outputs []record.FastPathOutput, level uint64) {
+func (l *Store) addCallOutputs(x *Step, outputs []record.FastPathOutput, level uint64) {
 	if len(outputs) == 0 {
 		return
 	}
-	j := l.LoopHistories.Of(x, level)
+	j := l.Histories.Ensure(x, level)
 	valueScope := string(x.scopeOfCall(0, true).AppendKey(nil))
 	for _, n := range outputs {
 		o := record.ReadOutcome(n.Outcome)
@@ -322,11 +322,11 @@ func (l *Store) loopHistoryCallOutputs(x *Step, outputs []record.FastPathOutput,
 // has told them already.
 func (x *Step) unheardCallOutputs(t *record.Task, c *record.Complete) (outputs []record.FastPathOutput) {
 	p := &x.StoreInterval.FastPath
-	if !slices.Contains(p.Unheard, t.Worker) {
+	if !slices.Contains(p.unheard, t.Worker) {
 		return nil
 	}
 	for _, outcome := range c.Notes {
-		outputs = append(outputs, record.FastPathOutput{Round: x.Round, Position: t.Link().Sender, IsPart: p.Superstep == 0, Outcome: outcome})
+		outputs = append(outputs, record.FastPathOutput{Round: x.Round, Position: t.Link().Sender, IsPart: p.superstep == 0, Outcome: outcome})
 	}
 	return outputs
 }

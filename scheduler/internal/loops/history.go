@@ -30,92 +30,92 @@ import (
 // The records of loop histories. A key continues with the loopHistoryID, unless the comment names
 // another end.
 const (
-	loopHistoryHeadPrefix    = "Jh/" // + serial of the loop
-	loopHistoryOutputPrefix  = "Jo/" // + number of the entry
-	loopHistoryWarningPrefix = "Jw/"
-	loopHistoryValuePrefix   = "Jv/" // + round
-	LoopHistoryFilesPrefix   = "Jf/" // + number of the bundle
-	loopHistoryNamesPrefix   = "Jn/" // + hash of names, namespace: the number of the newest such bundle
-	LoopHistoryExpiryPrefix  = "Jx/"
+	historyHeadPrefix    = "Jh/" // + serial of the loop
+	historyOutputPrefix  = "Jo/" // + number of the entry
+	historyWarningPrefix = "Jw/"
+	historyValuePrefix   = "Jv/" // + round
+	HistoryFilesPrefix   = "Jf/" // + number of the bundle
+	historyNamesPrefix   = "Jn/" // + hash of names, namespace: the number of the newest such bundle
+	historyExpiryPrefix  = "Jx/"
 )
 
 // loopHistoryID identifies a loop history. A loop that continues after its history has expired
 // begins another one, while the records of the first may still wait for their removal.
-type loopHistoryID struct {
+type historyID struct {
 	Serial     uint64 // of the loop
-	FirstRound uint64
+	firstRound uint64
 }
 
-func (id loopHistoryID) key(prefix string) string {
-	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(prefix), id.Serial), id.FirstRound))
+func (id historyID) key(prefix string) string {
+	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(prefix), id.Serial), id.firstRound))
 }
 
-func (id loopHistoryID) numberedKey(prefix string, n uint64) string {
+func (id historyID) numberedKey(prefix string, n uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(id.key(prefix)), n))
 }
 
 // numberInKey is the opposite of numberedKey.
 func numberInKey(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }
 
-func loopHistoryHeadKey(serial uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte(loopHistoryHeadPrefix), serial))
+func historyHeadKey(serial uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte(historyHeadPrefix), serial))
 }
 
 // LoopHistoryStore holds the loop histories of all loops.
-type LoopHistoryStore struct {
-	Rec      record.Records
-	Files    *blobs.FileStore
-	expiring []loopHistoryExpiry // in the order of compareExpiries
+type Histories struct {
+	rec      record.Records
+	files    *blobs.FileStore
+	expiring []historyExpiry // in the order of compareExpiries
 }
 
 // LoopHistory is a copy of a loop history's head. Whoever changes it must call save.
-type LoopHistory struct {
+type History struct {
 	rec   record.Records
 	Files *blobs.FileStore
-	loopHistoryID
-	Until int64 // log time at which it expires; 0 while the loop is open
+	historyID
+	until int64 // log time at which it expires; 0 while the loop is open
 
 	// The entries from firstEntry up to nextEntry exist.
-	firstEntry, nextEntry, OutputBytes uint64
+	firstEntry, nextEntry, outputBytes uint64
 
 	Value, storedValue roundValue // the newest of all rounds, and of the stored rounds
 	stride             uint64     // rounds from one point of the series to the next
 
 	// The bundles from firstPending up to nextBundle belong to rounds that are not stored yet.
 	firstPending, nextBundle uint64
-	Bundles, FileBytes       uint64 // totals of the stored rounds
+	bundles, FileBytes       uint64 // totals of the stored rounds
 	lostBundles              uint64 // 1 + the number of the newest bundle that the limit has removed
-	LostRound                uint64 // files of the rounds up to this one can be missing
+	lostRound                uint64 // files of the rounds up to this one can be missing
 
 	// These fields are zero below the level YieldingFiles.
 	Loop         string // its ID
-	Received     uint64 // a client has received the bundles below this number
-	GaveWay      uint64 // 1 + the number of the newest bundle that has given way
-	GaveWayRound uint64 // the round of that bundle
+	received     uint64 // a client has received the bundles below this number
+	gaveWay      uint64 // 1 + the number of the newest bundle that has given way
+	gaveWayRound uint64 // the round of that bundle
 }
 
 // numbers returns the numeric fields in the order of the record.
-func (j *LoopHistory) numbers() []*uint64 {
-	return []*uint64{&j.FirstRound, &j.firstEntry, &j.nextEntry, &j.OutputBytes, &j.Value.round, &j.storedValue.round, &j.stride,
-		&j.firstPending, &j.nextBundle, &j.Bundles, &j.FileBytes, &j.lostBundles, &j.LostRound}
+func (j *History) numbers() []*uint64 {
+	return []*uint64{&j.firstRound, &j.firstEntry, &j.nextEntry, &j.outputBytes, &j.Value.round, &j.storedValue.round, &j.stride,
+		&j.firstPending, &j.nextBundle, &j.bundles, &j.FileBytes, &j.lostBundles, &j.lostRound}
 }
 
-func (j *LoopHistory) Save() {
-	b := wire.AppendInt(append(make([]byte, 0, 64), record.RecordVersion), j.Until)
+func (j *History) Save() {
+	b := wire.AppendInt(append(make([]byte, 0, 64), record.RecordVersion), j.until)
 	for _, n := range j.numbers() {
 		b = wire.AppendUint(b, *n)
 	}
 	b = wire.AppendString(wire.AppendString(b, j.Value.text), j.storedValue.text)
 	if j.Loop != "" { // only from level 11 on
 		b = wire.AppendString(wire.AppendString(wire.AppendString(b, j.Value.Scope), j.storedValue.Scope), j.Loop)
-		b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, j.Received), j.GaveWay), j.GaveWayRound)
+		b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, j.received), j.gaveWay), j.gaveWayRound)
 	}
-	j.rec.Put(loopHistoryHeadKey(j.Serial), b)
+	j.rec.Put(historyHeadKey(j.Serial), b)
 }
 
 // Find returns the history of a loop, or nil.
-func (l *LoopHistoryStore) Find(serial uint64) *LoopHistory {
-	b := l.Rec.Get(loopHistoryHeadKey(serial))
+func (l *Histories) Find(serial uint64) *History {
+	b := l.rec.Get(historyHeadKey(serial))
 	if b == nil {
 		return nil
 	}
@@ -124,25 +124,25 @@ func (l *LoopHistoryStore) Find(serial uint64) *LoopHistory {
 
 // All returns the loop histories of all loops. MaxOpenLoops and maxClosedLoopHistories limit their
 // number.
-func (l *LoopHistoryStore) All() (list []*LoopHistory) {
-	l.Rec.Scan(loopHistoryHeadPrefix, "", func(key string, b []byte) bool {
+func (l *Histories) All() (list []*History) {
+	l.rec.Scan(historyHeadPrefix, "", func(key string, b []byte) bool {
 		list = append(list, l.decode(numberInKey(key), b))
 		return true
 	})
 	return list
 }
 
-func (l *LoopHistoryStore) decode(serial uint64, b []byte) *LoopHistory {
-	j := &LoopHistory{rec: l.Rec, Files: l.Files, loopHistoryID: loopHistoryID{Serial: serial}}
-	readLoopHistoryRecord(b, func(r *wire.Reader) {
-		j.Until = r.Int()
+func (l *Histories) decode(serial uint64, b []byte) *History {
+	j := &History{rec: l.rec, Files: l.files, historyID: historyID{Serial: serial}}
+	readHistoryRecord(b, func(r *wire.Reader) {
+		j.until = r.Int()
 		for _, n := range j.numbers() {
 			*n = r.Uint()
 		}
 		j.Value.text, j.storedValue.text = r.String(), r.String()
 		if len(r.Rest()) > 0 {
 			j.Value.Scope, j.storedValue.Scope, j.Loop = r.String(), r.String(), r.String()
-			j.Received, j.GaveWay, j.GaveWayRound = r.Uint(), r.Uint(), r.Uint()
+			j.received, j.gaveWay, j.gaveWayRound = r.Uint(), r.Uint(), r.Uint()
 		}
 	})
 	return j
@@ -150,7 +150,7 @@ func (l *LoopHistoryStore) decode(serial uint64, b []byte) *LoopHistory {
 
 // readLoopHistoryRecord lets a function read the fields of a record. It panics if the record is
 // damaged.
-func readLoopHistoryRecord(b []byte, read func(*wire.Reader)) {
+func readHistoryRecord(b []byte, read func(*wire.Reader)) {
 	r := wire.NewReader(b)
 	if r.Byte() != record.RecordVersion {
 		panic("scheduler: a record of a loop's journal has an unknown format")
@@ -163,11 +163,11 @@ func readLoopHistoryRecord(b []byte, read func(*wire.Reader)) {
 
 // Of returns the loop history of an open loop, which begins with the current round if there is
 // none.
-func (l *LoopHistoryStore) Of(x *Step, level uint64) *LoopHistory {
+func (l *Histories) Ensure(x *Step, level uint64) *History {
 	j := l.Find(x.Serial)
 	if j == nil {
 		first := max(x.Round, 1)
-		j = &LoopHistory{rec: l.Rec, Files: l.Files, loopHistoryID: loopHistoryID{x.Serial, first}, stride: strideFor(first), LostRound: first - 1}
+		j = &History{rec: l.rec, Files: l.files, historyID: historyID{x.Serial, first}, stride: strideFor(first), lostRound: first - 1}
 	}
 	if level >= since.YieldingFiles {
 		j.Loop = x.ID
@@ -177,15 +177,15 @@ func (l *LoopHistoryStore) Of(x *Step, level uint64) *LoopHistory {
 
 // LoopHistoryReport records the accepted report of a task, if the task belongs to a loop. An
 // attempt that the worker has given back leaves nothing.
-func (l *Store) LoopHistoryReport(t *record.Task, c *record.Complete, at record.Moment) {
-	x := l.Of(t)
+func (l *Store) AddToHistory(t *record.Task, c *record.Complete, at record.Moment) {
+	x := l.StepOf(t)
 	hasEnded := c.Status == record.Success || c.Status == record.Failure || c.Status == record.Permanent || c.Status == record.Stopped
 	if x == nil || !x.IsLoop() || !hasEnded || at.Level < since.LoopHistories {
 		return
 	}
 	o := record.ReadOutcome(c.Outcome)
 	if x.ReportsFastPath(t) { // the texts of the round come in notes
-		l.loopHistoryCallOutputs(x, x.unheardCallOutputs(t, c), at.Level)
+		l.addCallOutputs(x, x.unheardCallOutputs(t, c), at.Level)
 		o = record.OutcomeParts{Value: o.Value, FileNames: o.FileNames}
 	}
 	isSuccessfulPart := c.Status == record.Success && t.IsPart()
@@ -195,7 +195,7 @@ func (l *Store) LoopHistoryReport(t *record.Task, c *record.Complete, at record.
 	if !hasValue && !hasFiles && !o.HasText() {
 		return
 	}
-	j := l.LoopHistories.Of(x, at.Level)
+	j := l.Histories.Ensure(x, at.Level)
 	if o.HasText() {
 		from := record.LoopHistoryEntry{Round: x.Round, Scope: t.Scope()}
 		j.addOutput(from, &o)
@@ -216,11 +216,11 @@ func (l *Store) LoopHistoryReport(t *record.Task, c *record.Complete, at record.
 
 // LoopHistoryStored records that the rounds of a loop up to the given one are stored. Their files
 // count from now on.
-func (l *Store) LoopHistoryStored(x *Step, round, level uint64) {
+func (l *Store) CommitHistory(x *Step, round, level uint64) {
 	if level < since.LoopHistories {
 		return
 	}
-	j := l.LoopHistories.Of(x, level)
+	j := l.Histories.Ensure(x, level)
 	if j.Value.round <= round {
 		j.storedValue = j.Value
 	}
@@ -230,11 +230,11 @@ func (l *Store) LoopHistoryStored(x *Step, round, level uint64) {
 
 // LoopHistoryDropped records that the rounds after the stored one were dropped, and will repeat. It
 // forgets their values, files and warnings. Their output stays, and is followed by a note.
-func (l *Store) LoopHistoryDropped(x *Step, stored, level uint64) {
+func (l *Store) RollBackHistory(x *Step, stored, level uint64) {
 	if level < since.LoopHistories {
 		return
 	}
-	j := l.LoopHistories.Of(x, level)
+	j := l.Histories.Ensure(x, level)
 	j.dropValues(stored)
 	j.dropPendingBundles()
 	j.dropWarnings(stored)
@@ -251,46 +251,46 @@ const (
 )
 
 // loopHistoryParts begin the keys of the records that are swept.
-var loopHistoryParts = []string{LoopHistoryFilesPrefix, loopHistoryNamesPrefix, loopHistoryOutputPrefix, loopHistoryValuePrefix, loopHistoryWarningPrefix}
+var sweptPrefixes = []string{HistoryFilesPrefix, historyNamesPrefix, historyOutputPrefix, historyValuePrefix, historyWarningPrefix}
 
 // loopHistoryExpiry is the loop history of a closed or removed loop.
-type loopHistoryExpiry struct {
+type historyExpiry struct {
 	until int64 // log time
-	loopHistoryID
+	historyID
 }
 
-func compareExpiries(a, b loopHistoryExpiry) int {
-	return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.Serial, b.Serial), cmp.Compare(a.FirstRound, b.FirstRound))
+func compareExpiries(a, b historyExpiry) int {
+	return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.Serial, b.Serial), cmp.Compare(a.firstRound, b.firstRound))
 }
 
-func (l *LoopHistoryStore) insertExpiry(e loopHistoryExpiry) {
+func (l *Histories) insertExpiry(e historyExpiry) {
 	at, _ := slices.BinarySearchFunc(l.expiring, e, compareExpiries)
 	l.expiring = slices.Insert(l.expiring, at, e)
 }
 
-func (l *LoopHistoryStore) addExpiry(e loopHistoryExpiry) {
+func (l *Histories) addExpiry(e historyExpiry) {
 	l.insertExpiry(e)
 	b := wire.AppendInt([]byte{record.RecordVersion}, e.until)
-	l.Rec.Put(e.key(LoopHistoryExpiryPrefix), wire.AppendUint(wire.AppendUint(b, e.Serial), e.FirstRound))
+	l.rec.Put(e.key(historyExpiryPrefix), wire.AppendUint(wire.AppendUint(b, e.Serial), e.firstRound))
 }
 
-func (l *LoopHistoryStore) removeExpiry(e loopHistoryExpiry) {
+func (l *Histories) removeExpiry(e historyExpiry) {
 	at, _ := slices.BinarySearchFunc(l.expiring, e, compareExpiries)
 	l.expiring = slices.Delete(l.expiring, at, at+1)
-	l.Rec.Delete(e.key(LoopHistoryExpiryPrefix))
+	l.rec.Delete(e.key(historyExpiryPrefix))
 }
 
-func (l *LoopHistoryStore) LoadExpiry(b []byte) error {
+func (l *Histories) loadExpiry(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of a journal", Got: v, Want: record.RecordVersion}
 	}
-	l.insertExpiry(loopHistoryExpiry{r.Int(), loopHistoryID{r.Uint(), r.Uint()}})
+	l.insertExpiry(historyExpiry{r.Int(), historyID{r.Uint(), r.Uint()}})
 	return r.Done()
 }
 
 // OfStep returns the loop history of any step, or nil.
-func (l *LoopHistoryStore) OfStep(x *Step) *LoopHistory {
+func (l *Histories) OfStep(x *Step) *History {
 	if !x.IsLoop() {
 		return nil
 	}
@@ -298,33 +298,33 @@ func (l *LoopHistoryStore) OfStep(x *Step) *LoopHistory {
 }
 
 // close lets the loop history of a step expire, if the step has one.
-func (l *LoopHistoryStore) close(x *Step, now int64) {
+func (l *Histories) close(x *Step, now int64) {
 	if j := l.OfStep(x); j != nil {
-		j.Until = now + cmp.Or(x.Task.Options.Keep, record.Retention)
+		j.until = now + cmp.Or(x.Task.Options.Keep, record.Retention)
 		j.Save()
-		l.addExpiry(loopHistoryExpiry{j.Until, j.loopHistoryID})
+		l.addExpiry(historyExpiry{j.until, j.historyID})
 	}
 }
 
 // reopen is the opposite of close.
-func (l *LoopHistoryStore) reopen(x *Step) {
+func (l *Histories) reopen(x *Step) {
 	if j := l.OfStep(x); j != nil {
-		l.removeExpiry(loopHistoryExpiry{j.Until, j.loopHistoryID})
-		j.Until = 0
+		l.removeExpiry(historyExpiry{j.until, j.historyID})
+		j.until = 0
 		j.Save()
 	}
 }
 
 // remove lets the loop history of an open step expire at once.
-func (l *LoopHistoryStore) remove(x *Step) {
+func (l *Histories) remove(x *Step) {
 	if j := l.OfStep(x); j != nil {
-		l.Rec.Delete(loopHistoryHeadKey(j.Serial))
-		l.addExpiry(loopHistoryExpiry{x.Active, j.loopHistoryID})
+		l.rec.Delete(historyHeadKey(j.Serial))
+		l.addExpiry(historyExpiry{x.Active, j.historyID})
 	}
 }
 
 // NextExpiry returns the log time from which sweep has work, or 0.
-func (l *LoopHistoryStore) NextExpiry(now int64) int64 {
+func (l *Histories) NextExpiry(now int64) int64 {
 	switch {
 	case len(l.expiring) == 0:
 		return 0
@@ -335,14 +335,14 @@ func (l *LoopHistoryStore) NextExpiry(now int64) int64 {
 }
 
 // Sweep removes a portion of the records of expired loop histories.
-func (l *LoopHistoryStore) Sweep(now int64) {
+func (l *Histories) Sweep(now int64) {
 	for budget := SweptRecords; budget > 0 && len(l.expiring) > 0 && l.NextExpiry(now) <= now; budget-- {
 		e := l.expiring[0]
-		if j := l.Find(e.Serial); j != nil && j.loopHistoryID == e.loopHistoryID {
-			l.Rec.Delete(loopHistoryHeadKey(e.Serial)) // first, so that nobody sees a part of the loop history
+		if j := l.Find(e.Serial); j != nil && j.historyID == e.historyID {
+			l.rec.Delete(historyHeadKey(e.Serial)) // first, so that nobody sees a part of the loop history
 		}
-		for _, prefix := range loopHistoryParts {
-			budget -= l.sweepPart(e.loopHistoryID, prefix, budget)
+		for _, prefix := range sweptPrefixes {
+			budget -= l.sweepPart(e.historyID, prefix, budget)
 		}
 		if budget > 0 {
 			l.removeExpiry(e)
@@ -351,18 +351,18 @@ func (l *LoopHistoryStore) Sweep(now int64) {
 }
 
 // sweepPart removes at most limit records, and returns their number.
-func (l *LoopHistoryStore) sweepPart(id loopHistoryID, prefix string, limit int) int {
+func (l *Histories) sweepPart(id historyID, prefix string, limit int) int {
 	var keys []string
-	l.Rec.Scan(id.key(prefix), "", func(key string, _ []byte) bool {
+	l.rec.Scan(id.key(prefix), "", func(key string, _ []byte) bool {
 		keys = append(keys, key)
 		return len(keys) < limit
 	})
 	keys = keys[:min(len(keys), limit)]
 	for _, key := range keys {
-		if prefix == LoopHistoryFilesPrefix {
-			l.Files.Release(&ReadBundleRecord(l.Rec.Get(key)).Files, 0)
+		if prefix == HistoryFilesPrefix {
+			l.files.Release(&ReadBundleRecord(l.rec.Get(key)).Files, 0)
 		}
-		l.Rec.Delete(key)
+		l.rec.Delete(key)
 	}
 	return len(keys)
 }
@@ -371,26 +371,26 @@ func (l *Store) ReceiveFiles(c *record.ReceiveFiles, level uint64) record.Result
 	if level < since.YieldingFiles {
 		return record.Refuse(record.Invalid, "the farm records received files only from feature level %d on", since.YieldingFiles)
 	}
-	var j *LoopHistory
+	var j *History
 	if x := l.Find(c.Loop); x != nil {
-		j = l.LoopHistories.OfStep(x)
+		j = l.Histories.OfStep(x)
 	}
 	switch {
 	case j == nil || j.key("") != c.LoopHistory:
 		return record.Refuse(record.NotFound, "there is no loop %.200s with these files", c.Loop)
 	case c.NextBundle > j.firstPending:
 		return record.Refuse(record.Invalid, "loop %s has stored only %d bundles of files", c.Loop, j.firstPending)
-	case c.NextBundle <= j.Received:
+	case c.NextBundle <= j.received:
 		return record.Result{Code: record.Duplicate}
 	}
-	j.Loop, j.Received = c.Loop, c.NextBundle
+	j.Loop, j.received = c.Loop, c.NextBundle
 	j.Save()
 	return record.Result{Code: record.OK}
 }
 
-func (j *LoopHistory) Space(q record.LoopHistoryQuery, level uint64) record.LoopHistorySpace {
-	v := record.LoopHistorySpace{Received: j.Received, GaveWayRound: j.GaveWayRound, OutputBytes: j.OutputBytes}
-	v.GaveWay = q.Files && q.FromBundle < j.GaveWay
+func (j *History) space(q record.LoopHistoryQuery, level uint64) record.LoopHistorySpace {
+	v := record.LoopHistorySpace{Received: j.received, GaveWayRound: j.gaveWayRound, OutputBytes: j.outputBytes}
+	v.GaveWay = q.Files && q.FromBundle < j.gaveWay
 	if level >= since.YieldingFiles {
 		v.ID = j.key("")
 	}
@@ -398,17 +398,17 @@ func (j *LoopHistory) Space(q record.LoopHistoryQuery, level uint64) record.Loop
 }
 
 // OutputBytes returns the size of the output of all loops.
-func (l *LoopHistoryStore) OutputBytes() (bytes uint64) {
+func (l *Histories) OutputBytes() (bytes uint64) {
 	for _, j := range l.All() {
-		bytes += j.OutputBytes
+		bytes += j.outputBytes
 	}
 	return bytes
 }
 
 // LoopID returns the ID of the loop, or "" if no record has it.
-func (j *LoopHistory) LoopID() string {
-	if j.Loop == "" && j.Bundles > 0 {
-		return j.Bundle(j.OldestBundle()).Loop
+func (j *History) loopID() string {
+	if j.Loop == "" && j.bundles > 0 {
+		return j.bundle(j.oldestBundle()).Loop
 	}
 	return j.Loop
 }

@@ -10,7 +10,7 @@ import (
 	"farm/scheduler/record"
 )
 
-func readLoopHistoryEntry(r *wire.Reader) record.LoopHistoryEntry {
+func readHistoryEntry(r *wire.Reader) record.LoopHistoryEntry {
 	return record.LoopHistoryEntry{Round: r.Uint(), Kind: r.String(), Text: r.String(), Scope: readScopeKey(r)}
 }
 
@@ -20,7 +20,7 @@ func readScopeKey(r *wire.Reader) record.Scope {
 }
 
 // addOutput adds the output of a task, as copies of an entry that names the task.
-func (j *LoopHistory) addOutput(from record.LoopHistoryEntry, o *record.OutcomeParts) {
+func (j *History) addOutput(from record.LoopHistoryEntry, o *record.OutcomeParts) {
 	add := func(kind string, text []byte) {
 		from.Kind, from.Text = kind, string(text)
 		j.addEntry(from)
@@ -36,48 +36,48 @@ func (j *LoopHistory) addOutput(from record.LoopHistoryEntry, o *record.OutcomeP
 	}
 }
 
-func (j *LoopHistory) addEntry(e record.LoopHistoryEntry) {
+func (j *History) addEntry(e record.LoopHistoryEntry) {
 	b := e.Append([]byte{record.RecordVersion})
-	j.rec.Put(j.numberedKey(loopHistoryOutputPrefix, j.nextEntry), b)
+	j.rec.Put(j.numberedKey(historyOutputPrefix, j.nextEntry), b)
 	j.nextEntry++
-	j.OutputBytes += uint64(len(b)) + record.EntryOverhead
-	for j.OutputBytes > record.MaxLoopHistoryOutput {
-		oldest := j.numberedKey(loopHistoryOutputPrefix, j.firstEntry)
-		j.OutputBytes -= uint64(len(j.rec.Get(oldest))) + record.EntryOverhead
+	j.outputBytes += uint64(len(b)) + record.EntryOverhead
+	for j.outputBytes > record.MaxLoopHistoryOutput {
+		oldest := j.numberedKey(historyOutputPrefix, j.firstEntry)
+		j.outputBytes -= uint64(len(j.rec.Get(oldest))) + record.EntryOverhead
 		j.rec.Delete(oldest)
 		j.firstEntry++
 	}
 }
 
 // Warnings returns the warnings in the order of their arrival.
-func (j *LoopHistory) Warnings() (list []record.LoopHistoryEntry) {
-	b := j.rec.Get(j.key(loopHistoryWarningPrefix))
+func (j *History) Warnings() (list []record.LoopHistoryEntry) {
+	b := j.rec.Get(j.key(historyWarningPrefix))
 	if b == nil {
 		return nil
 	}
-	readLoopHistoryRecord(b, func(r *wire.Reader) {
+	readHistoryRecord(b, func(r *wire.Reader) {
 		for range r.Count() {
-			list = append(list, readLoopHistoryEntry(r))
+			list = append(list, readHistoryEntry(r))
 		}
 	})
 	return list
 }
 
-func (j *LoopHistory) setWarnings(list []record.LoopHistoryEntry) {
+func (j *History) setWarnings(list []record.LoopHistoryEntry) {
 	if len(list) == 0 {
-		j.rec.Delete(j.key(loopHistoryWarningPrefix))
+		j.rec.Delete(j.key(historyWarningPrefix))
 		return
 	}
 	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(list)))
 	for i := range list {
 		b = list[i].Append(b)
 	}
-	j.rec.Put(j.key(loopHistoryWarningPrefix), b)
+	j.rec.Put(j.key(historyWarningPrefix), b)
 }
 
 // addWarnings keeps the first occurrence of each warning, because most of them repeat in every
 // round. Each kind has its own limit, so the warnings that the code prints displace none of farm's.
-func (j *LoopHistory) addWarnings(added []record.LoopHistoryEntry) {
+func (j *History) addWarnings(added []record.LoopHistoryEntry) {
 	if len(added) == 0 {
 		return
 	}
@@ -105,7 +105,7 @@ func CountKind(list []record.LoopHistoryEntry, kind string) (n int) {
 	return n
 }
 
-func (j *LoopHistory) dropWarnings(stored uint64) {
+func (j *History) dropWarnings(stored uint64) {
 	j.setWarnings(slices.DeleteFunc(j.Warnings(), func(w record.LoopHistoryEntry) bool { return w.Round > stored }))
 }
 
@@ -147,8 +147,8 @@ func readPoint(key string, record []byte) roundValue {
 }
 
 // series returns the points, and then the newest value if that is a further number.
-func (j *LoopHistory) series() (list []roundValue) {
-	j.rec.Scan(j.key(loopHistoryValuePrefix), "", func(key string, record []byte) bool {
+func (j *History) series() (list []roundValue) {
+	j.rec.Scan(j.key(historyValuePrefix), "", func(key string, record []byte) bool {
 		list = append(list, readPoint(key, record))
 		return true
 	})
@@ -174,26 +174,26 @@ func isNumber(value []byte) bool {
 	return hasStart && isDigit(value[len(value)-1]) && len(value) <= maxNumberBytes
 }
 
-func (j *LoopHistory) hasPointFor(round uint64) bool { return (round-1)%j.stride == 0 }
+func (j *History) hasPointFor(round uint64) bool { return (round-1)%j.stride == 0 }
 
 // AddValue records a value, which is not empty.
-func (j *LoopHistory) AddValue(round uint64, value []byte, scope string) {
+func (j *History) AddValue(round uint64, value []byte, scope string) {
 	for ; j.stride < strideFor(round); j.stride *= 2 {
 		for i := uint64(1); i < MaxPoints; i += 2 {
-			j.rec.Delete(j.numberedKey(loopHistoryValuePrefix, 1+i*j.stride))
+			j.rec.Delete(j.numberedKey(historyValuePrefix, 1+i*j.stride))
 		}
 	}
 	j.Value = roundValue{round: round, text: record.ClipText(value, maxValueBytes), Scope: scope}
 	if j.hasPointFor(round) && isNumber(value) {
-		j.rec.Put(j.numberedKey(loopHistoryValuePrefix, round), j.Value.pointRecord())
+		j.rec.Put(j.numberedKey(historyValuePrefix, round), j.Value.pointRecord())
 	}
 }
 
 // dropValues forgets the values after the stored round.
-func (j *LoopHistory) dropValues(stored uint64) {
+func (j *History) dropValues(stored uint64) {
 	pointsKept := (stored + j.stride - 1) / j.stride
 	for round := 1 + pointsKept*j.stride; round <= j.Value.round; round += j.stride {
-		j.rec.Delete(j.numberedKey(loopHistoryValuePrefix, round))
+		j.rec.Delete(j.numberedKey(historyValuePrefix, round))
 	}
 	j.Value = j.storedValue
 }
@@ -220,7 +220,7 @@ const (
 
 func ReadBundleRecord(entry []byte) *record.LoopHistoryBundle {
 	b := &record.LoopHistoryBundle{}
-	readLoopHistoryRecord(entry, func(r *wire.Reader) {
+	readHistoryRecord(entry, func(r *wire.Reader) {
 		b.Round, b.Namespace, b.Loop, b.Names = r.Uint(), r.String(), r.String(), r.String()
 		b.Files = chunk.ReadManifest(r)
 		if len(r.Rest()) > 0 {
@@ -230,115 +230,115 @@ func ReadBundleRecord(entry []byte) *record.LoopHistoryBundle {
 	return b
 }
 
-func (j *LoopHistory) Bundle(n uint64) *record.LoopHistoryBundle {
-	return ReadBundleRecord(j.rec.Get(j.numberedKey(LoopHistoryFilesPrefix, n)))
+func (j *History) bundle(n uint64) *record.LoopHistoryBundle {
+	return ReadBundleRecord(j.rec.Get(j.numberedKey(HistoryFilesPrefix, n)))
 }
 
-func (j *LoopHistory) namesKey(b *record.LoopHistoryBundle) string {
-	return string(wire.AppendString([]byte(j.key(loopHistoryNamesPrefix)), b.Names)) + b.Namespace
+func (j *History) namesKey(b *record.LoopHistoryBundle) string {
+	return string(wire.AppendString([]byte(j.key(historyNamesPrefix)), b.Names)) + b.Namespace
 }
 
 // AddBundle holds the files of a round that is not stored yet.
-func (j *LoopHistory) AddBundle(b *record.LoopHistoryBundle, byDefault bool) {
+func (j *History) AddBundle(b *record.LoopHistoryBundle, byDefault bool) {
 	record := wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, b.Round), b.Namespace)
 	record = wire.AppendString(wire.AppendString(record, b.Loop), b.Names)
 	record = b.Files.AppendTo(record)
 	if b.Created != 0 {
 		record = wire.AppendInt(record, b.Created)
 	}
-	j.rec.Put(j.numberedKey(LoopHistoryFilesPrefix, j.nextBundle), record)
+	j.rec.Put(j.numberedKey(HistoryFilesPrefix, j.nextBundle), record)
 	j.Files.HoldCreated(&b.Files, byDefault)
 	j.nextBundle++
 }
 
 // StoreBundles lets the pending bundles up to a round count, and then applies the limits.
-func (j *LoopHistory) StoreBundles(round uint64) {
+func (j *History) StoreBundles(round uint64) {
 	removals := extraRemovals
 	for ; j.firstPending < j.nextBundle; j.firstPending++ {
-		b := j.Bundle(j.firstPending)
+		b := j.bundle(j.firstPending)
 		if b.Round > round {
 			break
 		}
-		j.replaceNamesake(b, j.firstPending)
-		j.Bundles++
+		j.removeSuperseded(b, j.firstPending)
+		j.bundles++
 		j.FileBytes += b.Files.Size
 		removals++
 	}
 	hasAdded := removals > extraRemovals
 	for ; hasAdded && removals > 0 && j.hasTooManyFiles(); removals-- {
-		n := j.OldestBundle()
-		b := j.Bundle(n)
+		n := j.oldestBundle()
+		b := j.bundle(n)
 		if b.Round >= round {
 			return
 		}
-		j.RemoveStored(b, n)
-		j.lostBundles, j.LostRound = n+1, b.Round
+		j.removeStored(b, n)
+		j.lostBundles, j.lostRound = n+1, b.Round
 	}
 }
 
 // replaceNamesake removes the bundle whose files all have a newer version in the bundle with number
 // n.
-func (j *LoopHistory) replaceNamesake(b *record.LoopHistoryBundle, n uint64) {
+func (j *History) removeSuperseded(b *record.LoopHistoryBundle, n uint64) {
 	if b.Names == "" {
 		return
 	}
 	if record := j.rec.Get(j.namesKey(b)); record != nil {
 		var earlier uint64
-		readLoopHistoryRecord(record, func(r *wire.Reader) { earlier = r.Uint() })
-		j.RemoveStored(j.Bundle(earlier), earlier)
+		readHistoryRecord(record, func(r *wire.Reader) { earlier = r.Uint() })
+		j.removeStored(j.bundle(earlier), earlier)
 	}
 	j.rec.Put(j.namesKey(b), wire.AppendUint([]byte{record.RecordVersion}, n))
 }
 
-func (j *LoopHistory) hasTooManyFiles() bool {
+func (j *History) hasTooManyFiles() bool {
 	isFarmCrowded := j.Files.WantedBytes() > record.MaxFileBytes-fileReserve
-	exceedsOwnLimit := j.FileBytes > maxLoopHistoryFileBytes || j.Bundles > maxLoopHistoryBundles
-	return j.Bundles > 0 && (exceedsOwnLimit || isFarmCrowded)
+	exceedsOwnLimit := j.FileBytes > maxLoopHistoryFileBytes || j.bundles > maxLoopHistoryBundles
+	return j.bundles > 0 && (exceedsOwnLimit || isFarmCrowded)
 }
 
 // OldestBundle returns the number of the oldest bundle. The loop history must have one.
-func (j *LoopHistory) OldestBundle() (n uint64) {
-	j.rec.Scan(j.key(LoopHistoryFilesPrefix), j.numberedKey(LoopHistoryFilesPrefix, max(j.lostBundles, j.GaveWay)), func(key string, _ []byte) bool {
+func (j *History) oldestBundle() (n uint64) {
+	j.rec.Scan(j.key(HistoryFilesPrefix), j.numberedKey(HistoryFilesPrefix, max(j.lostBundles, j.gaveWay)), func(key string, _ []byte) bool {
 		n = numberInKey(key)
 		return false
 	})
 	return n
 }
 
-func (j *LoopHistory) RemoveStored(b *record.LoopHistoryBundle, n uint64) {
-	j.rec.Delete(j.numberedKey(LoopHistoryFilesPrefix, n))
+func (j *History) removeStored(b *record.LoopHistoryBundle, n uint64) {
+	j.rec.Delete(j.numberedKey(HistoryFilesPrefix, n))
 	j.rec.Delete(j.namesKey(b))
 	j.Files.Release(&b.Files, 0)
-	j.Bundles--
+	j.bundles--
 	j.FileBytes -= b.Files.Size
 }
 
-func (j *LoopHistory) dropPendingBundles() {
+func (j *History) dropPendingBundles() {
 	for ; j.firstPending < j.nextBundle; j.firstPending++ {
-		j.Files.Release(&j.Bundle(j.firstPending).Files, 0)
-		j.rec.Delete(j.numberedKey(LoopHistoryFilesPrefix, j.firstPending))
+		j.Files.Release(&j.bundle(j.firstPending).Files, 0)
+		j.rec.Delete(j.numberedKey(HistoryFilesPrefix, j.firstPending))
 	}
 }
 
 // maxLoopHistoryPage is the size in bytes at which a list of a LoopHistory is cut off.
 const maxLoopHistoryPage = 512 << 10
 
-func (j *LoopHistory) ReadOutput(v *record.LoopHistory, q record.LoopHistoryQuery) {
+func (j *History) readOutput(v *record.LoopHistory, q record.LoopHistoryQuery) {
 	v.FirstEntry = min(max(q.FromEntry, j.firstEntry), j.nextEntry)
 	if q.LastEntries > 0 && j.nextEntry-v.FirstEntry > q.LastEntries {
 		v.FirstEntry = j.nextEntry - q.LastEntries
 	}
 	size := 0
 	for v.NextEntry = v.FirstEntry; v.NextEntry < j.nextEntry && size < maxLoopHistoryPage; v.NextEntry++ {
-		entry := j.rec.Get(j.numberedKey(loopHistoryOutputPrefix, v.NextEntry))
-		readLoopHistoryRecord(entry, func(r *wire.Reader) { v.Output = append(v.Output, readLoopHistoryEntry(r)) })
+		entry := j.rec.Get(j.numberedKey(historyOutputPrefix, v.NextEntry))
+		readHistoryRecord(entry, func(r *wire.Reader) { v.Output = append(v.Output, readHistoryEntry(r)) })
 		size += len(entry) + record.EntryOverhead
 	}
 	v.MoreOutput = v.NextEntry < j.nextEntry
 }
 
 // ReadValues fills in the newest value that a filter passes, and if asked, the series.
-func (j *LoopHistory) ReadValues(v *record.LoopHistory, filter *ValueFilter, withSeries bool) {
+func (j *History) readValues(v *record.LoopHistory, filter *valueFilter, withSeries bool) {
 	newest := j.Value
 	hidesNewest := newest.round > 0 && filter.hides(newest)
 	var series []roundValue
@@ -360,11 +360,11 @@ func (j *LoopHistory) ReadValues(v *record.LoopHistory, filter *ValueFilter, wit
 	}
 }
 
-func (j *LoopHistory) ReadBundles(v *record.LoopHistory, from uint64) {
-	v.LacksFiles = from < j.lostBundles || (from == 0 && j.LostRound > 0)
+func (j *History) readBundles(v *record.LoopHistory, from uint64) {
+	v.LacksFiles = from < j.lostBundles || (from == 0 && j.lostRound > 0)
 	v.NextBundle = j.firstPending
 	size := 0
-	j.rec.Scan(j.key(LoopHistoryFilesPrefix), j.numberedKey(LoopHistoryFilesPrefix, from), func(key string, entry []byte) bool {
+	j.rec.Scan(j.key(HistoryFilesPrefix), j.numberedKey(HistoryFilesPrefix, from), func(key string, entry []byte) bool {
 		n := numberInKey(key)
 		switch {
 		case n >= j.firstPending:
@@ -392,15 +392,15 @@ func (j *LoopHistory) ReadBundles(v *record.LoopHistory, from uint64) {
 // then sees only the newest value, and only while the farm has its part.
 
 // ValueFilter decides which values of one loop a token sees.
-type ValueFilter struct {
+type valueFilter struct {
 	token        *record.Token // can be nil
 	newestRound  uint64
 	seesNewest   bool // the value of that round, if it has no scope
 	seesUnscoped bool // all other values without a scope
 }
 
-func NewValueFilter(token *record.Token, x *Step, j *LoopHistory, namespaces *namespaces.Store, tasks active.TaskTable) *ValueFilter {
-	f := &ValueFilter{token: token, newestRound: j.Value.round}
+func newValueFilter(token *record.Token, x *Step, j *History, namespaces *namespaces.Store, tasks active.TaskTable) *valueFilter {
+	f := &valueFilter{token: token, newestRound: j.Value.round}
 	if !token.HasPatterns() {
 		return f
 	}
@@ -419,7 +419,7 @@ func NewValueFilter(token *record.Token, x *Step, j *LoopHistory, namespaces *na
 	return f
 }
 
-func (f *ValueFilter) hides(v roundValue) bool {
+func (f *valueFilter) hides(v roundValue) bool {
 	switch {
 	case !f.token.HasPatterns():
 		return false

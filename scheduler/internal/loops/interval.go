@@ -19,7 +19,7 @@ import (
 // run tasks in a store interval, because the loop stores before any other message enters a
 // namespace queue.
 func (l *Store) StoreIntervalOf(t *record.Task) *Step {
-	if x := l.Of(t); x != nil && x.StoreInterval.IsOpen() {
+	if x := l.StepOf(t); x != nil && x.StoreInterval.IsOpen() {
 		return x
 	}
 	return nil
@@ -29,13 +29,13 @@ func (l *Store) StoreIntervalOf(t *record.Task) *Step {
 // working copy.
 func (x *Step) FollowMessage(t *record.Task, level uint64) {
 	h, fallsBack := &x.StoreInterval, level >= since.DefaultStoreIntervals
-	matters := h.Phase == Computing || (fallsBack && h.Every != 0)
+	matters := h.Phase == Computing || (fallsBack && h.every != 0)
 	if !matters {
 		return
 	}
 	bringsCode := fallsBack && hasSource(t.Body) // no worker has checked whether it can wait
 	if bringsCode || !x.suitsWorkingCopy(t) {
-		h.Wanted = ByMessage
+		h.Wanted = byMessage
 	}
 }
 
@@ -72,7 +72,7 @@ func DescribeLostHomeWorker(member string) string {
 // interval can run anywhere.
 func (l *Store) HasWorkingCopy(t *record.Task) bool {
 	x := l.StoreIntervalOf(t)
-	return x != nil && x.StoreInterval.WorkingCopies[x.Positions[t.Namespace]] > 0
+	return x != nil && x.StoreInterval.workingCopies[x.Positions[t.Namespace]] > 0
 }
 
 // ExplainedStreak is the number of successive stored rounds from which the user learns their cause.
@@ -80,39 +80,39 @@ const ExplainedStreak = 3
 
 var storeCauses = map[StoreCause]string{
 	ByOtherWork:    "other tasks use its namespaces",
-	ByMessage:      "its messages leave the group, or need other code or resources than its cells",
+	byMessage:      "its messages leave the group, or need other code or resources than its cells",
 	ByFiles:        "its rounds create files",
 	ByDeployment:   "one of its namespaces has a deployment",
 	ByEndingWorker: "a worker is near the end of its lifetime",
 	ByFullMemory:   "the memory of a node is full",
 
 	ByDrainingWorker: "its workers are drained or stop",
-	BySpareWorker:    "further workers can take its namespaces",
-	ByLimit:          "its queue has limits",
-	BySlowRound:      "a round takes about as long as a worker's --drain-timeout, or longer",
-	ByTurn:           "other work has its turn on its workers",
+	bySpareWorker:    "further workers can take its namespaces",
+	byLimit:          "its queue has limits",
+	bySlowRound:      "a round takes about as long as a worker's --drain-timeout, or longer",
+	byTurn:           "other work has its turn on its workers",
 
-	ByEffect:        "its code sets timers, sends requests or chooses IDs, or can wait, save checkpoints or import namespaces",
-	ByRepeatedRound: "a task has failed, or has done what only a stored round can do",
-	ByEarlyWorker:   "a worker runs an earlier release",
-	ByOpenWorker:    "a worker has no sandbox, so its methods could act outside the farm",
+	byEffect:        "its code sets timers, sends requests or chooses IDs, or can wait, save checkpoints or import namespaces",
+	byRepeatedRound: "a task has failed, or has done what only a stored round can do",
+	byEarlyWorker:   "a worker runs an earlier release",
+	byOpenWorker:    "a worker has no sandbox, so its methods could act outside the farm",
 }
 
-func (x *Step) DescribeStoreIntervals() record.StoreIntervalInfo {
+func (x *Step) describeStoreIntervals() record.StoreIntervalInfo {
 	h := &x.StoreInterval
-	v := record.StoreIntervalInfo{StoreEvery: h.Every, StoredAt: h.StoredAt, RunningRound: x.Round, Storing: h.Phase == Storing || h.Phase == Committing,
-		Losses: h.Count, LossesInRow: h.InRow, LastLoss: h.LastLoss}
+	v := record.StoreIntervalInfo{StoreEvery: h.every, StoredAt: h.storedAt, RunningRound: x.Round, Storing: h.Phase == Storing || h.Phase == Committing,
+		Losses: h.Count, LossesInRow: h.inRow, LastLoss: h.LastLoss}
 	if x.Failed > 0 {
-		v.FailedRound, v.CatchesUp = h.FailedRound, x.defersFailure()
+		v.FailedRound, v.CatchesUp = h.failedRound, x.defersFailure()
 	}
-	v.IsDefault = h.Cadence.IsDefault
-	if h.Every != 0 && h.Streak >= ExplainedStreak {
-		v.StoresBecause = storeCauses[h.Cause]
+	v.IsDefault = h.cadence.isDefault
+	if h.every != 0 && h.streak >= ExplainedStreak {
+		v.StoresBecause = storeCauses[h.cause]
 	}
 	// The first reports of a round have the sizes of only some members, so the text waits for its
 	// end.
-	if h.Every != 0 && h.Shortage.Lasts() && h.Cause == ByShortage {
-		v.StoresBecause = h.Shortage.Text
+	if h.every != 0 && h.shortage.lasts() && h.cause == ByShortage {
+		v.StoresBecause = h.shortage.text
 	}
 	return v
 }
@@ -126,93 +126,93 @@ func (x *Step) DescribeStoreIntervals() record.StoreIntervalInfo {
 //   - the last round was longer than the interval, because a loss would then cost that round of all
 //     members.
 
-func readCadence(r *wire.Reader) Cadence {
-	return Cadence{HasDefault: r.Bool(), IsDefault: r.Bool(), HasNoticed: r.Bool(), Wasted: r.Int(), Changed: r.Uint(), Busy: r.Int(), Longest: r.Int()}
+func readCadence(r *wire.Reader) cadence {
+	return cadence{hasDefault: r.Bool(), isDefault: r.Bool(), hasNoticed: r.Bool(), wasted: r.Int(), changed: r.Uint(), busy: r.Int(), longest: r.Int()}
 }
 
 // MeasureTask follows the report of any task. It learns from an ordinary round what a store
 // interval would meet.
 func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.ChunkStore, at record.Moment) {
-	x := l.Of(t)
-	if at.Level < since.DefaultStoreIntervals || x == nil || x.StoreInterval.Every == 0 || x.StoreInterval.IsOpen() || !x.Has(t.Namespace) {
+	x := l.StepOf(t)
+	if at.Level < since.DefaultStoreIntervals || x == nil || x.StoreInterval.every == 0 || x.StoreInterval.IsOpen() || !x.Has(t.Namespace) {
 		return
 	}
 	h := &x.StoreInterval
 	switch {
 	case c.Status == record.Failure:
-		h.CatchUp.RestUntil(x.Round + RoundsAfterFailure)
+		h.catchUp.stayOrdinary(x.Round + RoundsAfterFailure)
 	case c.Undraftable, earlyEffect(t, c, at) != "":
-		h.Want(ByEffect)
+		h.want(byEffect)
 	case c.Files != nil:
-		h.Want(ByFiles)
+		h.want(ByFiles)
 	}
 	took := min(max(c.Duration, 0), record.MaxStoreEvery)
-	h.Cadence.Changed += chunks.NewBytes(&c.Delta)
-	h.Cadence.Busy, h.Cadence.Longest = h.Cadence.Busy+took, max(h.Cadence.Longest, took)
+	h.cadence.changed += chunks.NewBytes(&c.Delta)
+	h.cadence.busy, h.cadence.longest = h.cadence.busy+took, max(h.cadence.longest, took)
 	l.Touch(x)
 }
 
 // MeasureRound follows the success of a round, before its clock stops.
-func (d *WorkingCopyHomes) MeasureRound(x *Step, at record.Moment) {
-	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
-	if at.Level >= since.DefaultStoreIntervals && h.Every != 0 && h.Pace.Since != 0 {
+func (d *WorkingCopyHomes) measureRound(x *Step, at record.Moment) {
+	h, c := &x.StoreInterval, &x.StoreInterval.cadence
+	if at.Level >= since.DefaultStoreIntervals && h.every != 0 && h.Pace.Since != 0 {
 		took := at.Now - h.Pace.Since
 		if hasStored := h.Number != 0; !hasStored {
-			h.AdaptStoreEvery(min(took, c.TimeToStore(UsualStoreRate)))
+			h.adaptStoreEvery(min(took, c.timeToStore(usualStoreRate)))
 		}
-		if max(took-c.TimeToStore(WorstStoreRate), ShortestRound) >= h.Every {
-			h.Wanted = ByLongRound
+		if max(took-c.timeToStore(worstStoreRate), ShortestRound) >= h.every {
+			h.Wanted = byLongRound
 		}
 		d.noticeWaste(x, took, at)
 	}
-	c.Changed, c.Busy, c.Longest = 0, 0, 0
+	c.changed, c.busy, c.longest = 0, 0, 0
 }
 
 // noticeWaste tells the user once if a setting keeps a loop with the default interval from most of
 // its speed.
 func (d *WorkingCopyHomes) noticeWaste(x *Step, took int64, at record.Moment) {
-	h, c := &x.StoreInterval, &x.StoreInterval.Cadence
-	hasSetting := h.Cause == ByOpenWorker || (h.Cause == ByShortage && h.Shortage.Lasts())
-	if !c.IsDefault || c.HasNoticed || !hasSetting || h.IsOpen() {
-		c.Wasted = 0
+	h, c := &x.StoreInterval, &x.StoreInterval.cadence
+	hasSetting := h.cause == byOpenWorker || (h.cause == ByShortage && h.shortage.lasts())
+	if !c.isDefault || c.hasNoticed || !hasSetting || h.IsOpen() {
+		c.wasted = 0
 		return
 	}
 	slots := 0
-	for _, w := range d.Workers.List {
+	for _, w := range d.workers.List {
 		if x.couldUse(w) {
 			slots += int(w.Slots)
 		}
 	}
 	parallel := int64(max(min(slots, len(x.Group)), 1))
-	computing := max(c.Longest, c.Busy/parallel) - c.TimeToStore(UsualStoreRate)
+	computing := max(c.longest, c.busy/parallel) - c.timeToStore(usualStoreRate)
 	if 2*computing >= took {
-		c.Wasted = 0
+		c.wasted = 0
 		return
 	}
-	c.Wasted += min(took-max(computing, 0), MaxWasteOfRound)
-	if c.Wasted < NoticedWaste {
+	c.wasted += min(took-max(computing, 0), maxWasteOfRound)
+	if c.wasted < noticedWaste {
 		return
 	}
-	c.HasNoticed = true
+	c.hasNoticed = true
 	text := "the loop spends most of its time storing each round, because "
-	if h.Cause == ByShortage {
-		text += h.Shortage.Text
+	if h.cause == ByShortage {
+		text += h.shortage.text
 	} else {
-		text += storeCauses[ByOpenWorker] + "; if its rounds may repeat after a crash, add --store-every 5s (StoreEvery)"
+		text += storeCauses[byOpenWorker] + "; if its rounds may repeat after a crash, add --store-every 5s (StoreEvery)"
 	}
-	d.Steps.loopHistoryNotice(x, text, at.Level)
+	d.steps.addNotice(x, text, at.Level)
 }
 
 // Fallback returns the reason why the next round of a loop is an ordinary one although nothing else
 // prevents a store interval, or NoCause. lastRound is the reason for which the last round has
 // needed a store.
-func (x *Step) Fallback(lastRound StoreCause, workers []*record.Worker) StoreCause {
+func (x *Step) fallback(lastRound StoreCause, workers []*record.Worker) StoreCause {
 	switch {
-	case x.IsCatchingUp():
+	case x.isCatchingUp():
 	case lastRound != NoCause:
 		return lastRound
-	case x.Round < x.StoreInterval.CatchUp.OrdinaryUntil:
-		return ByRepeatedRound
+	case x.Round < x.StoreInterval.catchUp.ordinaryUntil:
+		return byRepeatedRound
 	}
 	for _, w := range workers {
 		if cause := x.objectionTo(w); cause != NoCause && x.couldUse(w) {
@@ -227,11 +227,11 @@ func (x *Step) Fallback(lastRound StoreCause, workers []*record.Worker) StoreCau
 func (x *Step) objectionTo(w *record.Worker) StoreCause {
 	_, lacksSandbox := kinds.NoSandboxIn(w.Has)
 	switch {
-	case !x.StoreInterval.Cadence.IsDefault:
+	case !x.StoreInterval.cadence.isDefault:
 	case !w.KnowsFallbacks():
-		return ByEarlyWorker
+		return byEarlyWorker
 	case lacksSandbox && x.Task.Options.WorkKind().Name != kinds.Cell: // cells are isolated on each worker
-		return ByOpenWorker
+		return byOpenWorker
 	}
 	return NoCause
 }
@@ -243,7 +243,7 @@ const StagedPrefix = "Ss/"
 // see such a store in part. A larger one keeps transactions waiting, see ReadsCommitting.
 const StorePortions = 8
 
-func (x *Step) StagedKey(position int) string {
+func (x *Step) stagedKey(position int) string {
 	key := binary.BigEndian.AppendUint64([]byte(StagedPrefix), x.StoreInterval.Number)
 	return string(binary.BigEndian.AppendUint32(key, uint32(position)))
 }
@@ -254,10 +254,10 @@ func (x *Step) IsStoreTask(t *record.Task) bool {
 	return x.StoreInterval.Phase == Storing && t.IsPart()
 }
 
-func (l *Store) BeginStore(x *Step, at record.Moment) {
+func (l *Store) beginStore(x *Step, at record.Moment) {
 	x.StoreInterval.Enter(Storing)
-	x.StoreInterval.FastPath = FastPath{}
-	x.StoreInterval.StartClock(at)
+	x.StoreInterval.FastPath = fastPathRun{}
+	x.StoreInterval.startClock(at)
 	l.Changed(x, at.Now)
 }
 
@@ -279,8 +279,8 @@ func DecodeStaged(b []byte) (namespace string, c record.Delta) {
 
 // TakeStaged removes the delta of a member, if there is one. It first passes the delta to use.
 func (l *Store) TakeStaged(x *Step, position int, chunks *blobs.ChunkStore, use func(*record.Delta)) {
-	key := x.StagedKey(position)
-	b := l.Rec.Get(key)
+	key := x.stagedKey(position)
+	b := l.rec.Get(key)
 	if b == nil {
 		return
 	}
@@ -289,7 +289,7 @@ func (l *Store) TakeStaged(x *Step, position int, chunks *blobs.ChunkStore, use 
 	for _, it := range c.Put {
 		chunks.Unpin(it.Manifest)
 	}
-	l.Rec.Delete(key)
+	l.rec.Delete(key)
 }
 
 // Only committed state may act outside the group of a loop. A message waits for its superstep
@@ -300,12 +300,12 @@ func (l *Store) TakeStaged(x *Step, position int, chunks *blobs.ChunkStore, use 
 // StoreIntervalsAllow checks the report of any task against the rules for the members of a loop
 // with store intervals.
 func (l *Store) StoreIntervalsAllow(t *record.Task, c *record.Complete, at record.Moment) record.Result {
-	x := l.Of(t)
+	x := l.StepOf(t)
 	if x == nil || !x.Has(t.Namespace) {
 		return record.Result{Code: record.OK}
 	}
 	h := &x.StoreInterval
-	if h.Every == 0 && !h.IsOpen() {
+	if h.every == 0 && !h.IsOpen() {
 		return record.Result{Code: record.OK}
 	}
 	if h.IsOpen() && !x.IsStoreTask(t) && !c.Delta.Empty() {
@@ -376,8 +376,8 @@ const EffectsPrefix = "Sr/"
 // all.
 const maxBufferedBytes = StorePortions * active.MaxWorkBudget
 
-func readBufferedEffects(r *wire.Reader) BufferedEffects {
-	return BufferedEffects{Count: r.Uint(), Bytes: r.Uint()}
+func readBufferedEffects(r *wire.Reader) bufferedEffects {
+	return bufferedEffects{count: r.Uint(), bytes: r.Uint()}
 }
 
 // Effects is the content of such a record.
@@ -422,7 +422,7 @@ func DecodeEffects(b []byte) (e Effects, err error) {
 // BuffersEffects reports whether the effects of a successful task in a store interval must wait for
 // the store.
 func (x *Step) BuffersEffects(t *record.Task, c *record.Complete, at record.Moment) bool {
-	followsOthers := x.StoreInterval.Buffered.Count > 0 && len(c.Submits) > 0
+	followsOthers := x.StoreInterval.buffered.count > 0 && len(c.Submits) > 0
 	return at.Level >= since.DefaultStoreIntervals && (followsOthers || earlyEffect(t, c, at) != "")
 }
 
@@ -439,9 +439,9 @@ func (l *Store) BufferEffects(x *Step, t *record.Task, v record.Verdict, chunks 
 		}
 	}
 	entry := e.record()
-	l.Rec.Put(x.effectsKey(h.Buffered.Count), entry)
-	h.Buffered.Count++
-	h.Buffered.Bytes += uint64(len(entry))
+	l.rec.Put(x.effectsKey(h.buffered.count), entry)
+	h.buffered.count++
+	h.buffered.bytes += uint64(len(entry))
 
 	rest := *c
 	rest.Submits, rest.Timers, rest.Replies, rest.Removes = nil, nil, nil, false
@@ -452,18 +452,18 @@ func (l *Store) BufferEffects(x *Step, t *record.Task, v record.Verdict, chunks 
 // their reports. The chunks of their arguments last until the end of the command. It panics if a
 // record is damaged.
 func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) {
-	for i := range x.StoreInterval.Buffered.Count {
-		e, err := DecodeEffects(l.Rec.Get(x.effectsKey(i)))
+	for i := range x.StoreInterval.buffered.count {
+		e, err := DecodeEffects(l.rec.Get(x.effectsKey(i)))
 		if err != nil {
 			panic("scheduler: record of withheld effects: " + err.Error())
 		}
-		l.Rec.Delete(x.effectsKey(i))
+		l.rec.Delete(x.effectsKey(i))
 		for _, child := range e.pinned {
 			chunks.Unpin(child.Options.Attached.Input)
 		}
 		list = append(list, e)
 	}
-	x.StoreInterval.Buffered = BufferedEffects{}
+	x.StoreInterval.buffered = bufferedEffects{}
 	return list
 }
 
@@ -485,12 +485,12 @@ func (d *WorkingCopyHomes) outgrowsStoreInterval(x *Step, t *record.Task, c *rec
 	case x.ReportsFastPath(t) && x.DependsOnCall(c.Submits):
 		return true
 	case !c.Removes:
-		return x.StoreInterval.Buffered.Bytes > maxBufferedBytes && len(c.Submits) > 0
+		return x.StoreInterval.buffered.bytes > maxBufferedBytes && len(c.Submits) > 0
 	}
-	next := x.FirstHeld(LoopGate)
+	next := x.FirstBuffered(loopGate)
 	isSuperstepReleased := next == nil || next.Link().Superstep > x.Superstep
 	meetsOwnMessage := c.Undraftable || !isSuperstepReleased || slices.ContainsFunc(n.Tasks[1:], (*record.Task).IsOwnMessage)
-	return meetsOwnMessage || !d.Workers.Get(t.Worker).KnowsFallbacks()
+	return meetsOwnMessage || !d.workers.Get(t.Worker).KnowsFallbacks()
 }
 
 // DependsOnCall reports whether one of the subtasks in a report depends on a task of the loop that
@@ -517,15 +517,15 @@ func (x *Step) DependsOnCall(subtasks []*record.Submit) bool {
 // changes no result.
 
 // AddMembers lists the group of a loop whose store interval is open.
-func (l *Store) AddMembers(x *Step) {
+func (l *Store) addMembers(x *Step) {
 	for _, name := range x.Group {
-		l.Members[name] = x
+		l.members[name] = x
 	}
 }
 
 // HasOtherWork reports whether other tasks want a member of a loop that has no live task itself.
 func (f *DeferredTasks) HasOtherWork(x *Step, name string) bool {
-	if other := f.steps.Members[name]; other != nil && other != x {
+	if other := f.steps.members[name]; other != nil && other != x {
 		return true
 	}
 	return f.namespaces.Head(name) != nil || (f.HasWaiting(name) && !x.postponesSteering())
@@ -533,12 +533,12 @@ func (f *DeferredTasks) HasOtherWork(x *Step, name string) bool {
 
 // StoreIntervalBefore returns another loop whose open store interval keeps a task out of its
 // namespace queues, or nil.
-func (l *Store) StoreIntervalBefore(t *record.Task) *Step {
-	if len(l.Members) == 0 {
+func (l *Store) storeIntervalBefore(t *record.Task) *Step {
+	if len(l.members) == 0 {
 		return nil
 	}
-	for _, name := range t.OrderedLines() {
-		if x := l.Members[name]; x != nil && x != l.Of(t) {
+	for _, name := range t.OrderedNamespaces() {
+		if x := l.members[name]; x != nil && x != l.StepOf(t) {
 			return x
 		}
 	}
@@ -546,30 +546,30 @@ func (l *Store) StoreIntervalBefore(t *record.Task) *Step {
 }
 
 // KeepsOut reports whether a task must wait for the store of another loop.
-func (l *Store) KeepsOut(t *record.Task, level uint64) bool {
-	return (t.FoldOf == "" || level >= since.RequestedStores) && l.StoreIntervalBefore(t) != nil
+func (l *Store) AwaitsStore(t *record.Task, level uint64) bool {
+	return (t.FoldOf == "" || level >= since.RequestedStores) && l.storeIntervalBefore(t) != nil
 }
 
 // HasFoldFor reports whether a fold task must follow earlier ones that have waited for a store.
 func (f *DeferredTasks) HasFoldFor(t *record.Task) bool {
 	isFold := func(t *record.Task) bool { return t.FoldOf != "" }
-	return isFold(t) && slices.ContainsFunc(f.ByLine[t.Namespace], isFold)
+	return isFold(t) && slices.ContainsFunc(f.byNamespace[t.Namespace], isFold)
 }
 
 // ReadsCommitting reports whether a transaction could see a store that is applied only in part.
 func (l *Store) ReadsCommitting(t *record.Task) bool {
 	isCommitting := func(name string) bool {
-		x := l.Members[name]
+		x := l.members[name]
 		return x != nil && x.StoreInterval.Phase == Committing
 	}
-	return len(l.Members) > 0 && t.IsTransaction() && slices.ContainsFunc(t.Namespaces(), isCommitting)
+	return len(l.members) > 0 && t.IsTransaction() && slices.ContainsFunc(t.Namespaces(), isCommitting)
 }
 
 // LoseDeployedStoreIntervals gives up the store intervals with a member that has just got a
 // deployment. From the level RequestedStores on, the leader has waited for their stores.
 func (l *Store) LoseDeployedStoreIntervals(deploymentOf func(string) *record.Deployment, now int64) {
 	isDeployed := func(name string) bool { return deploymentOf(name) != nil }
-	for _, x := range l.Loops {
+	for _, x := range l.loops {
 		if x.StoreInterval.CanBeLost() && slices.ContainsFunc(x.Group, isDeployed) {
 			l.LoseStoreInterval(x, "a deployment has taken over one of its namespaces", now)
 		}

@@ -18,10 +18,10 @@ import (
 
 // site is a worker on which a loop can have an allocation.
 type site struct {
-	Allocation
+	allocation
 	placement.Room
 	on            *record.Worker
-	before        Allocation
+	before        allocation
 	members       int  // that it holds
 	workingCopies int  // members that cannot move
 	suitsAll      bool // each member can move there
@@ -30,7 +30,7 @@ type site struct {
 }
 
 // Division is the state of one review.
-type Division struct {
+type Review struct {
 	loop        *Step
 	level       uint64
 	each        resources.Amounts
@@ -41,14 +41,14 @@ type Division struct {
 	runs        bool         // a connected worker can be running a task of the loop
 	cutOff      bool         // a silent worker has a working copy of the loop
 	crowded     bool         // the loops with its priority outnumber their slots
-	silent      []Allocation // the present allocations on the silent workers with working copies
+	silent      []allocation // the present allocations on the silent workers with working copies
 }
 
 // probeOf returns a task that asks for the same workers as the first part of a loop.
 func (f *SlotReservations) probeOf(x *Step) *record.Task {
 	part := x.Task.In(x.ID, x.Group[0])
 	o := part.Options.Clone()
-	o.Needs, o.Deployment = x.WithLevel(o.Needs), f.Deployments.DeploymentFor(part)
+	o.Needs, o.Deployment = x.WithLevel(o.Needs), f.deployments.DeploymentFor(part)
 	if a := o.AttachedOrNil(); a != nil && len(a.Program) == 1 {
 		o.Needs = append(slices.Clip(o.Needs), kinds.ArchCapability(a.Program[0].Arch))
 		slices.Sort(o.Needs)
@@ -58,18 +58,18 @@ func (f *SlotReservations) probeOf(x *Step) *record.Task {
 }
 
 // survey finds the sites of a loop.
-func (f *SlotReservations) survey(x *Step, at record.Moment) *Division {
+func (f *SlotReservations) survey(x *Step, at record.Moment) *Review {
 	probe, s := f.probeOf(x), f.settingsOf(x)
-	d := &Division{loop: x, level: at.Level, each: probe.Requirement().Amounts}
+	d := &Review{loop: x, level: at.Level, each: probe.Requirement().Amounts}
 	inQueue, inKey := s.Limits.Concurrency, s.KeyLimits.Concurrency
 	d.limit = int(min(cmp.Or(inQueue, inKey), cmp.Or(inKey, inQueue)))
 	if !probe.DeployedPool().IsOrdinary() && probe.Requirements() == nil { // its parts have slots of their own
 		return d
 	}
 	members, workingCopies := f.countMembers(x)
-	needs, avoided, admits := probe.Needs(), f.Health.Avoided(probe), f.admitsGroup(x, probe)
+	needs, avoided, admits := probe.Needs(), f.health.Avoided(probe), f.admitsGroup(x, probe)
 	allocated := 0
-	for _, w := range f.Workers.List {
+	for _, w := range f.workers.List {
 		if w.Silent() { // the farm can wait for it for hours, so its tasks do not count as running
 			d.cutOff = d.cutOff || workingCopies[w] > 0
 			if before := x.SlotReservation.AllocationOn(w.ID); x.HoldsAnchors(at.Level) && workingCopies[w] > 0 && before.Slots > 0 {
@@ -92,7 +92,7 @@ func (f *SlotReservations) survey(x *Step, at record.Moment) *Division {
 		d.sites = append(d.sites, site)
 		allocated += site.members
 	}
-	isInEarlyPause := x.IsPausing() && at.Now < x.Steering.Pause.began+PauseWithSlots
+	isInEarlyPause := x.IsPausing() && at.Now < x.steering.pause.began+PauseWithSlots
 	d.runs = d.runs || isInEarlyPause
 	d.strayed = x.StoreInterval.IsOpen() && allocated < len(x.Group)
 	return d
@@ -105,7 +105,7 @@ func (f *SlotReservations) startsTaskOf(x *Step, w *record.Worker) bool {
 		if t.Tenant() != x.AsTenant() || t.InAdvance() {
 			return false
 		}
-		return t.Home() == "" || f.Namespaces.Head(t.Home()) == t
+		return t.Home() == "" || f.namespaces.Head(t.Home()) == t
 	}
 	return w.Place.IsUsedBy(x.AsTenant()) && slices.ContainsFunc(w.Tasks, isFirst)
 }
@@ -115,9 +115,9 @@ func (f *SlotReservations) startsTaskOf(x *Step, w *record.Worker) bool {
 func (f *SlotReservations) countMembers(x *Step) (members, workingCopies map[*record.Worker]int) {
 	members, workingCopies = map[*record.Worker]int{}, map[*record.Worker]int{}
 	for position, name := range x.Group {
-		w := f.Of(name)
+		w := f.HomeOf(name)
 		members[w]++
-		if x.StoreInterval.IsOpen() && (x.StoreInterval.WorkingCopies[position] > 0 || f.Namespaces.GetOrEmpty(name).Running > 0) {
+		if x.StoreInterval.IsOpen() && (x.StoreInterval.workingCopies[position] > 0 || f.namespaces.GetOrEmpty(name).Running > 0) {
 			workingCopies[w]++
 		}
 	}
@@ -129,7 +129,7 @@ func (f *SlotReservations) countMembers(x *Step) (members, workingCopies map[*re
 func (f *SlotReservations) admitsGroup(x *Step, probe *record.Task) func(*record.Worker) bool {
 	known := map[*record.Token]bool{}
 	return func(w *record.Worker) bool {
-		token := f.Tokens.ByID[w.By]
+		token := f.tokens.ByID[w.By]
 		if token == nil || !token.LimitsWorkers() {
 			return true
 		}
@@ -145,7 +145,7 @@ func (f *SlotReservations) admitsGroup(x *Step, probe *record.Task) func(*record
 // behind other work does not count. A fast-path run has no tasks. It runs unless one of its workers
 // is silent, or is filled by other work. A store interval for whose silent worker the farm still
 // waits counts as working too.
-func (d *Division) isWorking() bool {
+func (d *Review) isWorking() bool {
 	if len(d.silent) > 0 {
 		return true
 	}
@@ -171,7 +171,7 @@ func (d *Division) isWorking() bool {
 // turns in them, and begin no store interval. So all of them advance alike, and other tasks have a
 // slot too.
 
-func (d *Division) sum(of func(*site) int) (total int) {
+func (d *Review) sum(of func(*site) int) (total int) {
 	for _, s := range d.sites {
 		total += of(s)
 	}
@@ -179,31 +179,31 @@ func (d *Division) sum(of func(*site) int) (total int) {
 }
 
 // divide gives a loop its allocations.
-func (f *SlotReservations) divide(d *Division, at record.Moment) {
+func (f *SlotReservations) divide(d *Review, at record.Moment) {
 	x, wanted := d.loop, d.wanted()
 	share := 0
 	if d.limit == 0 { // the tasks under one limit start in their order
-		d.findCompetitors(f.Placement, wanted)
+		d.findCompetitors(f.placement, wanted)
 		fair, slots := d.fairShare()
 		share, d.crowded = min(wanted, fair), d.isCrowded(slots)
 	}
 	d.fill(share, wanted)
 	f.set(x, d.slotReservation(at))
 	for _, r := range d.competitors {
-		if d.makeRoomFor(r.First) {
+		if d.leaveSlotsFor(r.First) {
 			d.fill(share, wanted)
 			f.set(x, d.slotReservation(at))
 		}
 	}
 	x.SlotReservation.mustLeave = d.mustLeave() || (d.limit != 0 && f.anchorsHinderCompetitor(x))
 	if d.gainsFromLayout() {
-		x.SlotReservation.spreadAt = x.StoreInterval.Began + f.spreadDelay(x)
+		x.SlotReservation.spreadAt = x.StoreInterval.began + f.spreadDelay(x)
 	}
 }
 
 // wanted returns the number of slots that the loop can use. An open store interval wants no further
 // workers unless they would shorten its rounds.
-func (d *Division) wanted() int {
+func (d *Review) wanted() int {
 	members := len(d.loop.Group)
 	wanted := min(members, cmp.Or(d.limit, members), d.sum(func(s *site) int { return s.Open }))
 	if !d.loop.StoreInterval.IsOpen() {
@@ -219,7 +219,7 @@ func (d *Division) wanted() int {
 func turnsFor(members, slots int) int { return (members + max(slots, 1) - 1) / max(slots, 1) }
 
 // mostTurns is turnsFor on the busiest site.
-func (d *Division) mostTurns(slots func(*site) int) (most int) {
+func (d *Review) mostTurns(slots func(*site) int) (most int) {
 	for _, s := range d.sites {
 		most = max(most, turnsFor(s.members, slots(s)))
 	}
@@ -229,7 +229,7 @@ func (d *Division) mostTurns(slots func(*site) int) (most int) {
 func (s *site) suits(t *placement.Task) bool { return s.on.Place.Suits(t) }
 
 // findCompetitors lists the waiting tasks of other work that could run on a site.
-func (d *Division) findCompetitors(p *placement.Placement, most int) {
+func (d *Review) findCompetitors(p *placement.Placement, most int) {
 	for _, r := range p.Competitors(d.loop.Task.Priority, most) {
 		isOwn := r.First.Owner.(*record.Task).Tenant() == d.loop.AsTenant()
 		if !isOwn && slices.ContainsFunc(d.sites, func(s *site) bool { return s.suits(r.First) }) {
@@ -240,7 +240,7 @@ func (d *Division) findCompetitors(p *placement.Placement, most int) {
 
 // fairShare returns the number of slots that the loop may keep from work with the same priority,
 // and the number that all parties divide.
-func (d *Division) fairShare() (share, all int) {
+func (d *Review) fairShare() (share, all int) {
 	type party struct {
 		loop  placement.Loop
 		token string
@@ -276,7 +276,7 @@ func (d *Division) fairShare() (share, all int) {
 
 // isCrowded reports whether the slots are too few to give each loop one, and a further one to the
 // waiting tasks.
-func (d *Division) isCrowded(slots int) bool {
+func (d *Review) isCrowded(slots int) bool {
 	if d.level < since.FirmAnchors {
 		return false
 	}
@@ -296,7 +296,7 @@ func (d *Division) isCrowded(slots int) bool {
 }
 
 // crowdSlots returns the most slots that a crowd keeps on the site with the loop's share.
-func (d *Division) crowdSlots() int {
+func (d *Review) crowdSlots() int {
 	i := slices.IndexFunc(d.sites, func(s *site) bool { return s.Share > 0 })
 	if i < 0 {
 		return 0
@@ -310,11 +310,11 @@ func (d *Division) crowdSlots() int {
 
 // fill spreads a share and all wanted slots over the sites. Both stay where the members are, and
 // otherwise where they were. Slots in which other work runs come last.
-func (d *Division) fill(share, wanted int) {
+func (d *Review) fill(share, wanted int) {
 	order := slices.Clone(d.sites)
 	slices.SortStableFunc(order, func(a, b *site) int { return min(b.before.Share, 1) - min(a.before.Share, 1) })
 	for _, s := range order {
-		s.Allocation = Allocation{Worker: s.on.ID}
+		s.allocation = allocation{Worker: s.on.ID}
 	}
 	fillShare(order, share)
 	left := wanted - d.sum(func(s *site) int { return s.Share })
@@ -365,7 +365,7 @@ func raise(count *int, goal int, left *int) {
 
 // findUsable counts the slots on which members could be laid out now. Waiting tasks get the last
 // ones.
-func (d *Division) findUsable() {
+func (d *Review) findUsable() {
 	if d.crowded {
 		return
 	}
@@ -397,7 +397,7 @@ func (d *Division) findUsable() {
 
 // makeRoomFor lowers the ceiling of one site if the loops shut a waiting task out, and reports
 // whether it has. All loops choose the last site, so together they leave the same worker.
-func (d *Division) makeRoomFor(t *placement.Task) bool {
+func (d *Review) leaveSlotsFor(t *placement.Task) bool {
 	if !t.IsShutOut(t.Owner.(*record.Task).Tenant()) {
 		return false
 	}
@@ -411,7 +411,7 @@ func (d *Division) makeRoomFor(t *placement.Task) bool {
 }
 
 // slotReservation returns the result of fill.
-func (d *Division) slotReservation(at record.Moment) slotReservation {
+func (d *Review) slotReservation(at record.Moment) slotReservation {
 	h := slotReservation{reviewed: at.Now, Priority: d.loop.Task.Priority, each: d.each}
 	if d.crowded {
 		h.crowded, h.crowdSlots = true, d.crowdSlots()
@@ -421,12 +421,12 @@ func (d *Division) slotReservation(at record.Moment) slotReservation {
 		s.anchored = d.limit == 0 && (s.workingCopies > 0 || awaitsWorkingCopies)
 		s.Slots = max(s.Slots, min(s.workingCopies, 1))
 		if s.Slots > 0 {
-			h.Allocations = append(h.Allocations, s.Allocation)
+			h.Allocations = append(h.Allocations, s.allocation)
 		}
 	}
 	if len(d.silent) > 0 {
 		h.Allocations = append(h.Allocations, d.silent...)
-		slices.SortFunc(h.Allocations, func(a, b Allocation) int { return cmp.Compare(a.Worker, b.Worker) })
+		slices.SortFunc(h.Allocations, func(a, b allocation) int { return cmp.Compare(a.Worker, b.Worker) })
 	}
 	return h
 }
@@ -434,7 +434,7 @@ func (d *Division) slotReservation(at record.Moment) slotReservation {
 // mustLeave reports whether the loop must give way to other work. During a store interval, that is
 // so if other work has its turn on any worker with working copies. Between two store intervals,
 // other work must have its turn on all sites.
-func (d *Division) mustLeave() bool {
+func (d *Review) mustLeave() bool {
 	if d.limit != 0 || len(d.sites) == 0 {
 		return false
 	}
@@ -484,7 +484,7 @@ type layout []int
 const homeless = -1
 
 // canLayOut reports whether each member could move to each usable slot.
-func (d *Division) canLayOut() bool {
+func (d *Review) canLayOut() bool {
 	isUsable := func(s *site) bool { return s.Usable > 0 }
 	isPartial := func(s *site) bool { return s.Usable > 0 && !s.suitsAll }
 	return slices.ContainsFunc(d.sites, isUsable) && !slices.ContainsFunc(d.sites, isPartial)
@@ -493,7 +493,7 @@ func (d *Division) canLayOut() bool {
 // gainsFromLayout reports whether a new layout would shorten the rounds of an open store interval.
 // Members that wait for a slot in the first round may move to faster workers. So an uneven layout
 // counts only if it leaves a slot unused, or doubles the rounds.
-func (d *Division) gainsFromLayout() bool {
+func (d *Review) gainsFromLayout() bool {
 	if !d.loop.StoreInterval.IsOpen() || d.strayed || !d.canLayOut() {
 		return false
 	}
@@ -511,7 +511,7 @@ func (f *SlotReservations) spreadDelay(x *Step) int64 {
 // largeBytes returns the size of the large members of a loop.
 func (f *SlotReservations) largeBytes(x *Step) (bytes int64) {
 	for _, name := range x.Group {
-		if n := f.Namespaces.Get(name); n != nil && n.Bytes >= f.Namespaces.LargeBytes {
+		if n := f.namespaces.Get(name); n != nil && n.Bytes >= f.namespaces.LargeBytes {
 			bytes += int64(n.Bytes)
 		}
 	}
@@ -520,12 +520,12 @@ func (f *SlotReservations) largeBytes(x *Step) (bytes int64) {
 
 // PrepareStoreInterval reviews a loop whose next round could begin a store interval. It returns nil
 // for other loops.
-func (f *SlotReservations) PrepareStoreInterval(x *Step, at record.Moment) *Division {
-	if x.StoreInterval.Every == 0 || !x.StoreInterval.Proven {
+func (f *SlotReservations) PrepareStoreInterval(x *Step, at record.Moment) *Review {
+	if x.StoreInterval.every == 0 || !x.StoreInterval.proven {
 		return nil
 	}
 	defer f.leaveLimitToOthers(x, at)
-	if !f.mayKeep(x, at) {
+	if !f.mayReserve(x, at) {
 		if at.Level >= since.FirmAnchors { // the wish of the last store interval is void
 			f.release(x)
 		}
@@ -538,7 +538,7 @@ func (f *SlotReservations) PrepareStoreInterval(x *Step, at record.Moment) *Divi
 
 // LayOut gives the members their home workers, if a store interval has begun. d is the result of
 // PrepareStoreInterval.
-func (f *SlotReservations) LayOut(d *Division, at record.Moment) {
+func (f *SlotReservations) LayOut(d *Review, at record.Moment) {
 	if d == nil || !d.loop.StoreInterval.IsOpen() || !d.canLayOut() {
 		return
 	}
@@ -550,7 +550,7 @@ func (f *SlotReservations) LayOut(d *Division, at record.Moment) {
 		homes = blocksOf(quotas)
 	}
 	for position, i := range homes {
-		f.Namespaces.Place(f.Namespaces.Open(x.Group[position], at.Now), sites[i].on, &f.Counters.Epoch)
+		f.namespaces.Place(f.namespaces.Open(x.Group[position], at.Now), sites[i].on, &f.counters.Epoch)
 	}
 	f.divide(f.survey(x, at), at)
 }
@@ -592,7 +592,7 @@ func (f *SlotReservations) presentLayout(x *Step, sites []*site) layout {
 	}
 	homes := slices.Repeat(layout{homeless}, len(x.Group))
 	for position, name := range x.Group {
-		if i, hasAllocation := indexes[f.Of(name)]; hasAllocation {
+		if i, hasAllocation := indexes[f.HomeOf(name)]; hasAllocation {
 			homes[position] = i
 		}
 	}

@@ -22,28 +22,28 @@ func (x *Step) LacksParts() bool  { return x.Created < uint64(len(x.Group)) }
 
 // StopsAfterRound reports whether a stop lets no further round begin. A loop first catches up to a
 // failure.
-func (x *Step) StopsAfterRound() bool { return x.Stopping && !x.IsCatchingUp() }
+func (x *Step) StopsAfterRound() bool { return x.Stopping && !x.isCatchingUp() }
 
 // StoreRounds records that the namespaces show all rounds up to done.
-func (l *Store) StoreRounds(x *Step, done uint64, at record.Moment) {
+func (l *Store) storeRounds(x *Step, done uint64, at record.Moment) {
 	x.Done = done
-	l.LoopHistoryStored(x, done, at.Level)
-	if h := &x.StoreInterval; h.Every != 0 {
-		h.StoredAt, h.Proven = at.Now, true
+	l.CommitHistory(x, done, at.Level)
+	if h := &x.StoreInterval; h.every != 0 {
+		h.storedAt, h.proven = at.Now, true
 	}
 }
 
-func (x *Step) AllHaveVoted() bool { return len(x.PositionsWith(memberVoted)) == len(x.Group) }
+func (x *Step) allHaveVoted() bool { return len(x.PositionsWith(memberVoted)) == len(x.Group) }
 
 // NextSuperstep returns the superstep that follows an empty one. Several can be empty: if a request
 // expires while the loop still buffers it, the only task left is its reply, two supersteps behind
 // the parts. No further event would then come to advance the loop.
-func (x *Step) NextSuperstep(level uint64) uint64 {
+func (x *Step) nextSuperstep(level uint64) uint64 {
 	if level < since.SkippedSupersteps {
 		return x.Superstep + 1
 	}
 	var later []uint64
-	for superstep := range x.InSuperstep { // sorted below
+	for superstep := range x.inSuperstep { // sorted below
 		if superstep > x.Superstep {
 			later = append(later, superstep)
 		}
@@ -55,7 +55,7 @@ func (x *Step) NextSuperstep(level uint64) uint64 {
 }
 
 func (x *Step) BeginRound(at record.Moment) {
-	x.StoreInterval.StartClock(at)
+	x.StoreInterval.startClock(at)
 	x.Round++
 	x.resetRound()
 }
@@ -64,7 +64,7 @@ func (x *Step) BeginRound(at record.Moment) {
 func (x *Step) resetRound() {
 	x.Created, x.Superstep, x.Resumed = 0, 0, 0
 	if x.Failed == 0 {
-		x.StoreInterval.FailedRound = 0
+		x.StoreInterval.failedRound = 0
 	}
 	for i := range x.Members {
 		x.Members[i] &^= memberVoted
@@ -112,7 +112,7 @@ func (x *Step) LendRetries(t *record.Task, level uint64) {
 
 // WithLevel adds the feature level that a worker needs for the tasks of a loop.
 func (x *Step) WithLevel(needs []string) []string {
-	if x.StoreInterval.Every != 0 || x.StoreInterval.IsOpen() {
+	if x.StoreInterval.every != 0 || x.StoreInterval.IsOpen() {
 		return kinds.WithLevel(needs, since.StoredIntervals)
 	}
 	return kinds.WithLevel(needs, since.RecordedSteps)
@@ -120,7 +120,7 @@ func (x *Step) WithLevel(needs []string) []string {
 
 // CountVote records that a task which succeeds wants its loop to end.
 func (l *Store) CountVote(t *record.Task, c *record.Complete) {
-	x := l.Of(t)
+	x := l.StepOf(t)
 	if !c.VotesToStop || x == nil || !x.IsLoop() {
 		return
 	}
@@ -150,12 +150,12 @@ func (c *cut) append(b []byte) []byte { return wire.AppendInt(wire.AppendUint(b,
 
 func readCut(r *wire.Reader) cut { return cut{round: r.Uint(), at: r.Int()} }
 
-func (c *cut) IsOrdered() bool { return c.round != 0 }
+func (c *cut) isOrdered() bool { return c.round != 0 }
 
 // OrderCut lets a loop give up its present round at a log time, unless it will do that sooner.
 func (x *Step) OrderCut(at int64) {
-	if x.isInRound() && (!x.Cut.IsOrdered() || at < x.Cut.at) {
-		x.Cut = cut{round: x.Round, at: at}
+	if x.isInRound() && (!x.cut.isOrdered() || at < x.cut.at) {
+		x.cut = cut{round: x.Round, at: at}
 	}
 }
 
@@ -175,13 +175,13 @@ func (x *Step) isInRound() bool {
 
 // HasUnstoredRounds reports whether only the working copies of a loop have some of its complete
 // rounds.
-func (x *Step) HasUnstoredRounds() bool {
+func (x *Step) hasUnstoredRounds() bool {
 	return x.StoreInterval.Phase == Storing || (x.StoreInterval.Phase == Computing && x.Round > x.Done+1)
 }
 
 // CutAllowed refuses to cut a round if the loop could not store the rounds before it.
 func (d *WorkingCopyHomes) CutAllowed(x *Step) record.Result {
-	if x.HasUnstoredRounds() && d.isPaused(x) {
+	if x.hasUnstoredRounds() && d.isPaused(x) {
 		const text = `loop %s stops when it has stored its rounds, but its queue is paused: continue with "farm queue resume %s"`
 		return record.Refuse(record.Conflict, text, x.ID, x.Task.Options.QueueName())
 	}
@@ -191,9 +191,9 @@ func (d *WorkingCopyHomes) CutAllowed(x *Step) record.Result {
 // RoundCutter ends the rounds that a stopping loop cannot complete. It has no records.
 type RoundCutter struct {
 	*WorkingCopyHomes
-	Live        *active.LiveList
-	Checkpoints *blobs.CheckpointList
-	Counters    *record.Counters
+	live        *active.LiveList
+	checkpoints *blobs.CheckpointList
+	counters    *record.Counters
 }
 
 // FollowStop gives up the round of a loop that has just been stopped, if that round lacks a worker.
@@ -212,7 +212,7 @@ func (r *RoundCutter) FollowStop(x *Step, at record.Moment) {
 func (r *RoundCutter) FollowCommand(c record.Command, at record.Moment) {
 	switch c.(type) {
 	case *record.WorkerLost, *record.WorkerUp:
-		for _, x := range r.Steps.Loops {
+		for _, x := range r.steps.loops {
 			if x.Stopping && r.lacksWorker(x, at) {
 				r.dropIfHarmless(x, at)
 			}
@@ -221,7 +221,7 @@ func (r *RoundCutter) FollowCommand(c record.Command, at record.Moment) {
 }
 
 func (r *RoundCutter) tasksOf(x *Step) []*record.Task {
-	return r.Live.Where(func(t *record.Task) bool { return r.Steps.Of(t) == x })
+	return r.live.Where(func(t *record.Task) bool { return r.steps.StepOf(t) == x })
 }
 
 // lacksWorker reports whether no task of a round runs, and one of them waits for a worker that the
@@ -243,26 +243,26 @@ func (r *RoundCutter) lacksWorker(x *Step, at record.Moment) bool {
 func (r *RoundCutter) dropIfHarmless(x *Step, at record.Moment) bool {
 	h := &x.StoreInterval
 	switch {
-	case r.WorkingCopiesOn(x, nil) > 0:
-		r.Steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost", at.Now)
-	case h.Phase == Computing && !x.HasUnstoredRounds():
-		r.Steps.AbandonStoreInterval(x, at.Now)
+	case r.workingCopiesOn(x, nil) > 0:
+		r.steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost", at.Now)
+	case h.Phase == Computing && !x.hasUnstoredRounds():
+		r.steps.AbandonStoreInterval(x, at.Now)
 	case h.Phase == Closed && r.isUntouched(x):
-		r.Counters.Order++
-		h.Number = r.Counters.Order // the round goes like a store interval without working copies, so its parts get new IDs
+		r.counters.Order++
+		h.Number = r.counters.Order // the round goes like a store interval without working copies, so its parts get new IDs
 		h.Enter(Discarding)
-		r.Steps.Changed(x, at.Now)
+		r.steps.Changed(x, at.Now)
 	default:
 		return false
 	}
-	h.CatchUp.Last = min(h.CatchUp.Last, x.Done)
+	h.catchUp.last = min(h.catchUp.last, x.Done)
 	return true
 }
 
 // isUntouched reports whether all parts of an ordinary round still wait, and none has saved its
 // progress.
 func (r *RoundCutter) isUntouched(x *Step) bool {
-	hasBegun := func(t *record.Task) bool { return t.State == record.Running || r.Checkpoints.Has(t.ID) }
+	hasBegun := func(t *record.Task) bool { return t.State == record.Running || r.checkpoints.Has(t.ID) }
 	return uint64(x.Parts) == x.Created && !slices.ContainsFunc(r.tasksOf(x), hasBegun)
 }
 
@@ -273,27 +273,27 @@ func (r *RoundCutter) isUntouched(x *Step) bool {
 // whose present round the state does not know. The leader ends a fast-path run soon after a stop.
 func (r *RoundCutter) AdvanceCut(x *Step, at record.Moment) (mustCancel bool) {
 	switch h := &x.StoreInterval; {
-	case !x.Cut.IsOrdered():
+	case !x.cut.isOrdered():
 		return false
 	case r.isCutOver(x):
-	case x.Cut.at > at.Now, h.Phase == Storing, h.Phase == Committing, h.IsIn(OnFastPath):
+	case x.cut.at > at.Now, h.Phase == Storing, h.Phase == Committing, h.IsIn(OnFastPath):
 		return false
 	case r.dropIfHarmless(x, at):
 	case h.Phase == Computing:
-		h.CatchUp.Last, h.CatchUp.FailedAttempts = x.Round-1, 0
-		r.Steps.AbandonStoreInterval(x, at.Now)
+		h.catchUp.last, h.catchUp.failedAttempts = x.Round-1, 0
+		r.steps.AbandonStoreInterval(x, at.Now)
 	default:
 		return true
 	}
-	x.Cut = cut{}
-	r.Steps.Touch(x)
+	x.cut = cut{}
+	r.steps.Touch(x)
 	return false
 }
 
 // isCutOver reports whether the round of a cut has ended or failed, or whether its user has
 // continued the loop.
 func (r *RoundCutter) isCutOver(x *Step) bool {
-	isLaterRound := x.IsCatchingUp() && x.Round != x.Cut.round
+	isLaterRound := x.isCatchingUp() && x.Round != x.cut.round
 	if !x.Stopping || !x.isInRound() || isLaterRound {
 		return true
 	}

@@ -20,14 +20,14 @@ import (
 const maxLossCause = 300
 
 // SuffixOf returns the number at the end of the IDs of a round's parts.
-func (x *Step) SuffixOf(round uint64) uint64 {
+func (x *Step) suffixOf(round uint64) uint64 {
 	switch h := &x.StoreInterval; {
-	case h.Suffix == 0:
+	case h.suffix == 0:
 		return x.Serial
-	case round <= h.RenamedAfter:
-		return h.KeptSuffix
+	case round <= h.renamedAfter:
+		return h.keptSuffix
 	default:
-		return h.Suffix
+		return h.suffix
 	}
 }
 
@@ -38,8 +38,8 @@ func (l *Store) LoseStoreInterval(x *Step, cause string, now int64) {
 		return
 	}
 	h.Count++
-	h.InRow++
-	h.Halvings = min(h.Halvings+1, maxHalvings)
+	h.inRow++
+	h.halvings = min(h.halvings+1, maxHalvings)
 	h.LastLoss = fmt.Sprintf("%.*s", maxLossCause, cause)
 	l.AbandonStoreInterval(x, now)
 }
@@ -56,7 +56,7 @@ func (l *Store) AbandonStoreInterval(x *Step, now int64) {
 // IsDropped reports whether a live task belongs to a lost store interval. It must not run on the
 // committed items.
 func (l *Store) IsDropped(t *record.Task) bool {
-	x := l.Of(t)
+	x := l.StepOf(t)
 	return x != nil && (x.StoreInterval.Phase == Lost || x.StoreInterval.Phase == Discarding)
 }
 
@@ -66,11 +66,11 @@ func (d *WorkingCopyHomes) DropSpoilt(x *Step, t *record.Task, c *record.Complet
 	hasRunCode := at.Level >= since.DefaultStoreIntervals && !x.IsStoreTask(t)
 	hasRetry := c.Status == record.Failure && checked.Code == record.OK && t.Retries > 0 && !t.Cancelling
 	switch {
-	case hasRunCode && d.outgrowsStoreInterval(x, t, c, d.Namespaces.Get(t.Namespace)):
-		d.Steps.RepeatRound(x, record.MaxRounds, at.Now)
+	case hasRunCode && d.outgrowsStoreInterval(x, t, c, d.namespaces.Get(t.Namespace)):
+		d.steps.RepeatRound(x, record.MaxRounds, at.Now)
 		return true
 	case hasRunCode && hasRetry:
-		d.Steps.retryInStoreInterval(x, t, c, at.Now)
+		d.steps.retryInStoreInterval(x, t, c, at.Now)
 		return true
 	}
 	cause := x.lossInReport(t, c, checked)
@@ -80,7 +80,7 @@ func (d *WorkingCopyHomes) DropSpoilt(x *Step, t *record.Task, c *record.Complet
 	if hasRunCode && c.Status == record.WorkingCopyLost { // the round may be to blame, for example if it needs too much memory
 		x.catchUpToRound(x.Round)
 	}
-	d.Steps.LoseStoreInterval(x, cause, at.Now)
+	d.steps.LoseStoreInterval(x, cause, at.Now)
 	return true
 }
 
@@ -88,7 +88,7 @@ func (d *WorkingCopyHomes) DropSpoilt(x *Step, t *record.Task, c *record.Complet
 // "". checked is the result of the report's checks.
 func (x *Step) lossInReport(t *record.Task, c *record.Complete, checked record.Result) string {
 	h := &x.StoreInterval
-	continuesWorkingCopy := c.StoreInterval == h.Number && c.WorkingCopy == h.WorkingCopies[x.Positions[t.Namespace]]
+	continuesWorkingCopy := c.StoreInterval == h.Number && c.WorkingCopy == h.workingCopies[x.Positions[t.Namespace]]
 	if cause := x.lossAroundFastPath(t, c, checked); cause != "" {
 		return cause
 	}
@@ -109,18 +109,18 @@ func (x *Step) lossInReport(t *record.Task, c *record.Complete, checked record.R
 // outlive its store interval, so all failures of one round share the count.
 func (x *Step) usesRetry(t *record.Task) bool {
 	h := &x.StoreInterval
-	if h.RetriedRound != x.Round {
-		h.RetriedRound, h.Retries = x.Round, 0
+	if h.retriedRound != x.Round {
+		h.retriedRound, h.retries = x.Round, 0
 	}
-	if t.Cancelling || h.Retries >= uint64(t.Retries) {
+	if t.Cancelling || h.retries >= uint64(t.Retries) {
 		return false
 	}
-	h.Retries++
+	h.retries++
 	return true
 }
 
 // LeaveStoreInterval follows the end of a task in a loop, before leaveStep counts it.
-func (l *Store) LeaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
+func (l *Store) leaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 	h := &x.StoreInterval
 	switch {
 	case x.IsStoreTask(t) && t.State == record.Succeeded:
@@ -132,8 +132,8 @@ func (l *Store) LeaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 		t.Link().Void = true
 	case t.State != record.Succeeded && h.CanBeLost():
 		l.failInStoreInterval(x, t, at)
-	case t.State == record.Failed && h.CatchUp.IsSkipped && x.ContinuesFailure(t):
-		t.Link().Void, h.CatchUp.IsSkipped = true, false
+	case t.State == record.Failed && h.catchUp.isSkipped && x.ContinuesFailure(t):
+		t.Link().Void, h.catchUp.isSkipped = true, false
 	}
 }
 
@@ -159,48 +159,48 @@ const (
 	triesOfRound = 1 << 3
 )
 
-func readCatchUp(r *wire.Reader) Recovery {
-	return Recovery{Last: r.Uint(), FailedAttempts: r.Uint(), OrdinaryUntil: r.Uint(), Round: r.Uint(), Position: r.Uint(),
-		InPart: r.Bool(), UsesRetry: r.Bool(), IsSkipped: r.Bool()}
+func readCatchUp(r *wire.Reader) recovery {
+	return recovery{last: r.Uint(), failedAttempts: r.Uint(), ordinaryUntil: r.Uint(), round: r.Uint(), position: r.Uint(),
+		inPart: r.Bool(), usesRetry: r.Bool(), isSkipped: r.Bool()}
 }
 
-func (x *Step) IsCatchingUp() bool { return x.StoreInterval.CatchUp.Last > x.Done }
+func (x *Step) isCatchingUp() bool { return x.StoreInterval.catchUp.last > x.Done }
 
 // ReachedRound returns the newest round that a loop has begun, even if it has gone back to catch
 // up.
 func (x *Step) ReachedRound(level uint64) uint64 {
 	if level >= since.DefaultStoreIntervals && x.Failed > 0 {
-		return max(x.Round, x.StoreInterval.FailedRound)
+		return max(x.Round, x.StoreInterval.failedRound)
 	}
-	return max(x.Round, x.StoreInterval.CatchUp.Last)
+	return max(x.Round, x.StoreInterval.catchUp.last)
 }
 
 // defersFailure reports whether a loop catches up before its failure counts.
 func (x *Step) defersFailure() bool {
-	return x.IsCatchingUp() && x.StoreInterval.FailedRound != 0 && x.Failed == 1
+	return x.isCatchingUp() && x.StoreInterval.failedRound != 0 && x.Failed == 1
 }
 
 // LastOfStoreInterval returns the round with which the open store interval ends at the latest.
-func (x *Step) LastOfStoreInterval() uint64 {
-	if !x.IsCatchingUp() {
+func (x *Step) lastOfStoreInterval() uint64 {
+	if !x.isCatchingUp() {
 		return x.Rounds
 	}
-	c := &x.StoreInterval.CatchUp
-	return min(x.Rounds, x.Done+max((c.Last-x.Done)>>c.FailedAttempts, 1))
+	c := &x.StoreInterval.catchUp
+	return min(x.Rounds, x.Done+max((c.last-x.Done)>>c.failedAttempts, 1))
 }
 
 // catchUpToRound plans the rounds after the end of a store interval whose present round is spoilt.
 // That round and those up to ordinaryUntil will be ordinary ones.
 func (x *Step) catchUpToRound(ordinaryUntil uint64) {
-	c := &x.StoreInterval.CatchUp
-	if x.StoreInterval.FailedRound == 0 {
-		c.Last, c.FailedAttempts = x.Round-1, 0
-		c.RestUntil(ordinaryUntil)
+	c := &x.StoreInterval.catchUp
+	if x.StoreInterval.failedRound == 0 {
+		c.last, c.failedAttempts = x.Round-1, 0
+		c.stayOrdinary(ordinaryUntil)
 		return
 	}
-	c.FailedAttempts++
-	if !x.IsCatchingUp() || (c.Last-x.Done)*triesOfRound>>c.FailedAttempts == 0 {
-		c.Last = x.Done
+	c.failedAttempts++
+	if !x.isCatchingUp() || (c.last-x.Done)*triesOfRound>>c.failedAttempts == 0 {
+		c.last = x.Done
 	}
 }
 
@@ -213,16 +213,16 @@ func (l *Store) RepeatRound(x *Step, ordinaryUntil uint64, now int64) {
 
 // rememberFailure records the task that has spoilt a store interval.
 func (x *Step) rememberFailure(t *record.Task, usesRetry bool) {
-	c := &x.StoreInterval.CatchUp
-	standsForMessage := x.ReportsFastPath(t) && x.StoreInterval.FastPath.Superstep > 0
-	c.Round, c.Position, c.InPart = x.Round, uint64(x.Positions[t.Namespace]), t.IsPart() && !standsForMessage
-	c.UsesRetry, c.IsSkipped = usesRetry, false
+	c := &x.StoreInterval.catchUp
+	standsForMessage := x.ReportsFastPath(t) && x.StoreInterval.FastPath.superstep > 0
+	c.round, c.position, c.inPart = x.Round, uint64(x.Positions[t.Namespace]), t.IsPart() && !standsForMessage
+	c.usesRetry, c.isSkipped = usesRetry, false
 }
 
 // retryInStoreInterval follows the failure of a task that has a retry left. An attempt with a
 // checkpoint repeats without using that retry, because the checkpoint goes with its task.
 func (l *Store) retryInStoreInterval(x *Step, t *record.Task, c *record.Complete, now int64) {
-	if x.StoreInterval.FailedRound == 0 && !c.Undraftable {
+	if x.StoreInterval.failedRound == 0 && !c.Undraftable {
 		x.rememberFailure(t, true)
 	}
 	l.RepeatRound(x, x.Round+RoundsAfterFailure, now)
@@ -234,14 +234,14 @@ func (l *Store) failInStoreInterval(x *Step, t *record.Task, at record.Moment) {
 	h := &x.StoreInterval
 	switch {
 	case at.Level < since.DefaultStoreIntervals:
-		h.FailedRound = x.Round
-	case h.FailedRound == 0:
+		h.failedRound = x.Round
+	case h.failedRound == 0:
 		x.catchUpToRound(x.Round)
 		x.rememberFailure(t, false)
-		h.FailedRound = x.Round
+		h.failedRound = x.Round
 	case t.State == record.Cancelled:
 		t.Link().Void = true
-		h.CatchUp.Last = min(h.CatchUp.Last, x.Round-1)
+		h.catchUp.last = min(h.catchUp.last, x.Round-1)
 	default:
 		t.Link().Void = true
 		x.catchUpToRound(x.Round)
@@ -252,21 +252,21 @@ func (l *Store) failInStoreInterval(x *Step, t *record.Task, at record.Moment) {
 // ContinuesFailure reports whether a task of a loop, which can be nil, may take the place of the
 // one that has spoilt a store interval.
 func (x *Step) ContinuesFailure(t *record.Task) bool {
-	if x == nil || x.StoreInterval.CatchUp.Round == 0 || x.StoreInterval.IsOpen() {
+	if x == nil || x.StoreInterval.catchUp.round == 0 || x.StoreInterval.IsOpen() {
 		return false
 	}
-	c := &x.StoreInterval.CatchUp
-	return c.Round == x.Round && x.Group[c.Position] == t.Namespace && c.InPart == t.IsPart()
+	c := &x.StoreInterval.catchUp
+	return c.round == x.Round && x.Group[c.position] == t.Namespace && c.inPart == t.IsPart()
 }
 
 // TakeUsedRetries returns the number of retries that a failed task has used in a dropped store
 // interval.
 func (l *Store) TakeUsedRetries(t *record.Task) uint32 {
-	x := l.Of(t)
-	if !x.ContinuesFailure(t) || !x.StoreInterval.CatchUp.UsesRetry {
+	x := l.StepOf(t)
+	if !x.ContinuesFailure(t) || !x.StoreInterval.catchUp.usesRetry {
 		return 0
 	}
-	x.StoreInterval.CatchUp.UsesRetry = false
+	x.StoreInterval.catchUp.usesRetry = false
 	l.Touch(x)
 	return 1
 }
@@ -277,8 +277,8 @@ func (l *Store) IsSpoilt(t *record.Task) bool {
 	if !t.StallsLoop() {
 		return false
 	}
-	h := &l.Of(t).StoreInterval
-	return h.FailedRound != 0 && (h.Phase != Closed || t.Link().Sent < h.Suffix)
+	h := &l.StepOf(t).StoreInterval
+	return h.failedRound != 0 && (h.Phase != Closed || t.Link().Sent < h.suffix)
 }
 
 // StandsForMessage reports whether a finished task is spoilt by the failure of a message.
@@ -286,8 +286,8 @@ func (l *Store) StandsForMessage(t *record.Task) bool {
 	if !l.IsSpoilt(t) {
 		return false
 	}
-	h := &l.Of(t).StoreInterval
-	return t.State == record.Failed && h.CatchUp.Round == h.FailedRound && !h.CatchUp.InPart
+	h := &l.StepOf(t).StoreInterval
+	return t.State == record.Failed && h.catchUp.round == h.failedRound && !h.catchUp.inPart
 }
 
 // RecordShortage follows the report of any task.
@@ -295,19 +295,19 @@ func (l *Store) RecordShortage(t *record.Task, c *record.Complete, at record.Mom
 	if c.Shortage == "" || at.Level < since.HeededShortages {
 		return
 	}
-	x := l.Of(t)
-	if x == nil || x.StoreInterval.Every == 0 {
+	x := l.StepOf(t)
+	if x == nil || x.StoreInterval.every == 0 {
 		return
 	}
-	x.StoreInterval.BeginShortage(fmt.Sprintf("worker %s lacks memory: %.*s", t.Worker, maxLossCause, c.Shortage))
+	x.StoreInterval.beginShortage(fmt.Sprintf("worker %s lacks memory: %.*s", t.Worker, maxLossCause, c.Shortage))
 	l.Changed(x, at.Now)
 }
 
 // NamesStoreIntervalOn reports whether an awaited attempt stands for a store interval that needs
 // the worker.
 func (d *WorkingCopyHomes) NamesStoreIntervalOn(a record.AwaitedAttempt, w *record.Worker, level uint64) bool {
-	x := d.Steps.Open[a.Task]
-	return level >= since.AwaitedStoreIntervals && a.Number == 0 && x != nil && d.WorkingCopiesOn(x, w) > 0
+	x := d.steps.open[a.Task]
+	return level >= since.AwaitedStoreIntervals && a.Number == 0 && x != nil && d.workingCopiesOn(x, w) > 0
 }
 
 // WaitForStoreInterval returns the wait for the store interval of a loop on a silent worker, or

@@ -11,20 +11,20 @@ import (
 )
 
 // Opened returns Counters.Order at the newest command that has begun or continued a loop.
-func (x *Step) Opened() uint64 { return max(x.Serial, x.Continued) }
+func (x *Step) opened() uint64 { return max(x.Serial, x.Continued) }
 
 // HasMarks reports whether the farm remembers a loop, and has not replaced the marks by receipts.
-func (l *Store) HasMarks() bool {
-	return l.Adoption.KeepsMarks() && (len(l.Loops) > 0 || l.closed[loopClass].bytes > 0)
+func (l *Store) HasMarkers() bool {
+	return l.Adoption.KeepsMarks() && (len(l.loops) > 0 || l.closed[loopClass].bytes > 0)
 }
 
 // MarksIn returns a copy of the marks in a namespace. It panics if their record is damaged.
-func (l *Store) MarksIn(namespace string) []*record.LoopMark {
-	b := l.Rec.Get(record.MarksPrefix + namespace)
+func (l *Store) MarkersIn(namespace string) []*record.LoopMarker {
+	b := l.rec.Get(record.MarkersPrefix + namespace)
 	if b == nil {
 		return nil
 	}
-	marks, err := DecodeMarks(b)
+	marks, err := DecodeMarkers(b)
 	if err != nil {
 		panic("scheduler: marks of loops: " + err.Error())
 	}
@@ -32,7 +32,7 @@ func (l *Store) MarksIn(namespace string) []*record.LoopMark {
 }
 
 // MarkOf returns the mark of a loop in a list, or nil.
-func MarkOf(marks []*record.LoopMark, x *Step) *record.LoopMark {
+func MarkerOf(marks []*record.LoopMarker, x *Step) *record.LoopMarker {
 	for _, m := range marks {
 		if m.Serial == x.Serial {
 			return m
@@ -42,39 +42,39 @@ func MarkOf(marks []*record.LoopMark, x *Step) *record.LoopMark {
 }
 
 // WithMark adds the mark of a loop to the marks of a namespace in its group.
-func WithMark(marks []*record.LoopMark, x *Step, position int) []*record.LoopMark {
+func withMarker(marks []*record.LoopMarker, x *Step, position int) []*record.LoopMarker {
 	hasChangedIt := x.Members[position]&MemberChanged != 0 // before this level, or under a mark that MaxMarks has pushed out
-	marks = append(marks, &record.LoopMark{ID: x.ID, Serial: x.Serial, Opened: x.Opened(), IsPartial: hasChangedIt})
+	marks = append(marks, &record.LoopMarker{ID: x.ID, Serial: x.Serial, Opened: x.opened(), IsPartial: hasChangedIt})
 	return marks[max(len(marks)-record.MaxMarks, 0):]
 }
 
 // MarkForPart marks a namespace in the first round. A namespace that the loop never changes needs
 // the mark too, or its setup would expire.
-func (l *Store) MarkForPart(x *Step, position int, level uint64) {
+func (l *Store) addMarkerForPart(x *Step, position int, level uint64) {
 	if level < since.RestartedScripts || x.Round != 1 || !l.Adoption.KeepsMarks() {
 		return
 	}
 	name := x.Group[position]
-	if marks := l.MarksIn(name); MarkOf(marks, x) == nil {
-		l.PutMarks(name, WithMark(marks, x, position))
+	if marks := l.MarkersIn(name); MarkerOf(marks, x) == nil {
+		l.putMarkers(name, withMarker(marks, x, position))
 	}
 }
 
 // RemoveMarks removes the marks of a loop, and returns their number.
-func (l *Store) RemoveMarks(x *Step) (count int) {
+func (l *Store) RemoveMarkers(x *Step) (count int) {
 	for _, name := range x.Group {
-		marks := l.MarksIn(name)
-		if own := MarkOf(marks, x); own != nil {
-			l.PutMarks(name, slices.DeleteFunc(marks, func(m *record.LoopMark) bool { return m == own }))
+		marks := l.MarkersIn(name)
+		if own := MarkerOf(marks, x); own != nil {
+			l.putMarkers(name, slices.DeleteFunc(marks, func(m *record.LoopMarker) bool { return m == own }))
 			count++
 		}
 	}
 	return count
 }
 
-func (l *Store) PutMarks(namespace string, marks []*record.LoopMark) {
+func (l *Store) putMarkers(namespace string, marks []*record.LoopMarker) {
 	if len(marks) == 0 {
-		l.Rec.Delete(record.MarksPrefix + namespace)
+		l.rec.Delete(record.MarkersPrefix + namespace)
 		return
 	}
 	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(marks)))
@@ -87,21 +87,21 @@ func (l *Store) PutMarks(namespace string, marks []*record.LoopMark) {
 			b = wire.AppendUint(wire.AppendString(b, v.Absorbed), v.ResetAt)
 		}
 	}
-	if slices.ContainsFunc(marks, func(m *record.LoopMark) bool { return m.KnowsSetups || len(m.Others) > 0 }) {
+	if slices.ContainsFunc(marks, func(m *record.LoopMarker) bool { return m.KnowsSetups || len(m.Others) > 0 }) {
 		for _, m := range marks {
 			b = m.AppendSetups(b)
 		}
 	}
-	l.Rec.Put(record.MarksPrefix+namespace, b)
+	l.rec.Put(record.MarkersPrefix+namespace, b)
 }
 
-func DecodeMarks(b []byte) (marks []*record.LoopMark, err error) {
+func DecodeMarkers(b []byte) (marks []*record.LoopMarker, err error) {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return nil, &record.VersionError{What: "record of a namespace's loops", Got: v, Want: record.RecordVersion}
 	}
 	for range r.Count() {
-		m := &record.LoopMark{ID: r.String(), Serial: r.Uint(), Opened: r.Uint(), IsPartial: r.Bool()}
+		m := &record.LoopMarker{ID: r.String(), Serial: r.Uint(), Opened: r.Uint(), IsPartial: r.Bool()}
 		for range r.Count() {
 			v := record.MarkedVariable{Key: r.String(), First: record.ContentSum(r.Uint())}
 			v.Overwriter, v.Version, v.Left = r.String(), r.Uint(), record.ContentSum(r.Uint())
@@ -121,10 +121,10 @@ func DecodeMarks(b []byte) (marks []*record.LoopMark, err error) {
 // RemovalOfMarked returns the delta for followLoops before a task removes a namespace.
 func (l *Store) RemovalOfMarked(name string) *record.Delta {
 	removal := &record.Delta{}
-	if !l.HasMarks() {
+	if !l.HasMarkers() {
 		return removal
 	}
-	for _, m := range l.MarksIn(name) {
+	for _, m := range l.MarkersIn(name) {
 		for _, v := range m.Variables {
 			removal.Delete = append(removal.Delete, v.Key)
 		}
@@ -144,7 +144,7 @@ type overwrite struct {
 // variable on which the loop has built since.
 func (l *Store) findReset(x *Step, namespaces *namespaces.Store) (found *overwrite) {
 	for position, name := range x.Group {
-		m := MarkOf(l.MarksIn(name), x)
+		m := MarkerOf(l.MarkersIn(name), x)
 		if m == nil && x.Members[position]&MemberChanged == 0 {
 			continue
 		}
@@ -152,7 +152,7 @@ func (l *Store) findReset(x *Step, namespaces *namespaces.Store) (found *overwri
 			return nil
 		}
 		for _, v := range m.Variables {
-			wasReset := v.ResetAt >= x.Opened()
+			wasReset := v.ResetAt >= x.opened()
 			if !wasReset && namespaces.SumOfItem(name, v.Key) != v.First {
 				return nil
 			}
@@ -169,7 +169,7 @@ func (l *Store) findReset(x *Step, namespaces *namespaces.Store) (found *overwri
 // precedesLoop reports whether another loop has begun in the namespace of a variable since its
 // reset.
 func (l *Store) precedesLoop(reset *overwrite) bool {
-	return slices.ContainsFunc(l.MarksIn(reset.namespace), func(m *record.LoopMark) bool { return m.Serial > reset.ResetAt })
+	return slices.ContainsFunc(l.MarkersIn(reset.namespace), func(m *record.LoopMarker) bool { return m.Serial > reset.ResetAt })
 }
 
 // VariablesAllowRepeat refuses the command of a loop whose rounds other work has wiped out.

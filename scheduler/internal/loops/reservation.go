@@ -59,7 +59,7 @@ type slotReservation struct {
 
 	Priority    int32
 	each        resources.Amounts // what a part asks for
-	Allocations []Allocation      // by the ID of their worker
+	Allocations []allocation      // by the ID of their worker
 
 	mustLeave bool  // other work has its turn in a slot that the store interval needs
 	spreadAt  int64 // log time from which a new layout is worth a store, or 0
@@ -69,7 +69,7 @@ type slotReservation struct {
 }
 
 // Allocation is the part of one worker that a loop keeps.
-type Allocation struct {
+type allocation struct {
 	Worker   string
 	Slots    int // as in placement.Keep, like share and anchored
 	Share    int
@@ -85,19 +85,19 @@ func (h *slotReservation) exists() bool {
 func (h *slotReservation) Wish(now int64) StoreCause {
 	switch {
 	case h.mustLeave:
-		return ByTurn
+		return byTurn
 	case h.spreadAt != 0 && h.spreadAt <= now:
-		return BySpareWorker
+		return bySpareWorker
 	}
 	return NoCause
 }
 
 // AllocationOn returns the allocation on a worker. It is zero if the loop has none there.
-func (h *slotReservation) AllocationOn(worker string) Allocation {
-	if i, found := slices.BinarySearchFunc(h.Allocations, worker, func(s Allocation, id string) int { return cmp.Compare(s.Worker, id) }); found {
+func (h *slotReservation) AllocationOn(worker string) allocation {
+	if i, found := slices.BinarySearchFunc(h.Allocations, worker, func(s allocation, id string) int { return cmp.Compare(s.Worker, id) }); found {
 		return h.Allocations[i]
 	}
-	return Allocation{}
+	return allocation{}
 }
 
 func (h *slotReservation) append(b []byte) []byte {
@@ -118,7 +118,7 @@ func (h *slotReservation) read(r *wire.Reader) {
 	h.reviewed, h.idleSince, h.spreadAt = r.Int(), r.Int(), r.Int()
 	h.mustLeave, h.Priority, h.each = r.Bool(), int32(r.Int()), record.ReadAmounts(r)
 	for range r.Count() {
-		h.Allocations = append(h.Allocations, Allocation{Worker: r.String(), Slots: int(r.Uint()), Share: int(r.Uint()), anchored: r.Bool(), Usable: int(r.Uint())})
+		h.Allocations = append(h.Allocations, allocation{Worker: r.String(), Slots: int(r.Uint()), Share: int(r.Uint()), anchored: r.Bool(), Usable: int(r.Uint())})
 	}
 	if len(r.Rest()) > 0 {
 		h.crowded, h.crowdSlots = true, int(r.Uint())
@@ -129,11 +129,11 @@ func (h *slotReservation) read(r *wire.Reader) {
 // has no records.
 type SlotReservations struct {
 	*WorkingCopyHomes
-	Placement   *placement.Placement
-	Tokens      *access.TokenList
-	Health      *workers.Health
-	Deployments *active.DeploymentList
-	Counters    *record.Counters
+	placement   *placement.Placement
+	tokens      *access.TokenList
+	health      *workers.Health
+	deployments *active.DeploymentList
+	counters    *record.Counters
 }
 
 func (x *Step) AsTenant() placement.Loop { return placement.Loop(x.Serial) }
@@ -143,31 +143,31 @@ func (f *SlotReservations) set(x *Step, h slotReservation) {
 	f.anchorWorkingCopies(x, &h)
 	f.release(x)
 	x.SlotReservation = h
-	f.keep(x)
+	f.publish(x)
 }
 
 // keep tells the placement about the allocations of a loop.
-func (f *SlotReservations) keep(x *Step) {
+func (f *SlotReservations) publish(x *Step) {
 	h := &x.SlotReservation
 	for _, s := range h.Allocations {
 		keep := placement.Keep{Priority: h.Priority, Each: h.each, Slots: s.Slots, Share: s.Share, Anchored: s.anchored}
 		keep.Crowded, keep.CrowdSlots = h.crowded, h.crowdSlots
-		f.Placement.SetKeep(s.Worker, x.AsTenant(), keep)
+		f.placement.SetKeep(s.Worker, x.AsTenant(), keep)
 	}
 }
 
 // Loaded follows the loading of the steps.
 func (f *SlotReservations) Loaded() {
 	f.followLevel()
-	for _, x := range f.Steps.Loops {
-		f.keep(x)
+	for _, x := range f.steps.loops {
+		f.publish(x)
 		f.CountFastPathMembers(x)
 	}
 }
 
 // settingsOf returns the settings of the queue of a loop's parts.
 func (f *SlotReservations) settingsOf(x *Step) (s placement.Settings) {
-	if q := f.Placement.Queue(x.Task.Options.QueueName()); q != nil {
+	if q := f.placement.Queue(x.Task.Options.QueueName()); q != nil {
 		s = q.Settings()
 	}
 	if x.Task.Options.Key == "" {
@@ -178,7 +178,7 @@ func (f *SlotReservations) settingsOf(x *Step) (s placement.Settings) {
 
 // mayKeep reports whether a loop runs, and waits neither for a person nor for the rate of its
 // queue.
-func (f *SlotReservations) mayKeep(x *Step, at record.Moment) bool {
+func (f *SlotReservations) mayReserve(x *Step, at record.Moment) bool {
 	hasEnded := x.Ending || x.Undone || x.HasSucceeded()
 	if at.Level < since.ReservedSlots || at.Paused || hasEnded || x.IsStopped() || x.NeedsRepair() {
 		return false
@@ -195,7 +195,7 @@ func (f *SlotReservations) ReleaseIfHalted(x *Step, at record.Moment) {
 	}
 	f.liftAnchors(x, at)
 	awaitsStore := x.HoldsAnchors(at.Level) && !x.Ending // the next review leaves it only its anchors
-	if !f.mayKeep(x, at) && !awaitsStore {
+	if !f.mayReserve(x, at) && !awaitsStore {
 		f.release(x)
 	}
 }
@@ -203,19 +203,19 @@ func (f *SlotReservations) ReleaseIfHalted(x *Step, at record.Moment) {
 // release ends the slot reservation of a loop, with its anchors.
 func (f *SlotReservations) release(x *Step) {
 	for _, s := range x.SlotReservation.Allocations {
-		f.Placement.SetKeep(s.Worker, x.AsTenant(), placement.Keep{})
+		f.placement.SetKeep(s.Worker, x.AsTenant(), placement.Keep{})
 	}
 	x.SlotReservation = slotReservation{}
-	f.Steps.Touch(x)
+	f.steps.Touch(x)
 }
 
 // FollowCommand follows each accepted command.
 func (f *SlotReservations) FollowCommand(c record.Command, at record.Moment) {
 	switch c.(type) {
 	case *record.SetQueue:
-		for _, x := range f.Steps.Loops {
+		for _, x := range f.steps.loops {
 			f.ReleaseIfHalted(x, at)
-			if x.HoldsAnchors(at.Level) && !f.mayKeep(x, at) {
+			if x.HoldsAnchors(at.Level) && !f.mayReserve(x, at) {
 				f.keepOnlyAnchors(x, at)
 			}
 		}
@@ -224,7 +224,7 @@ func (f *SlotReservations) FollowCommand(c record.Command, at record.Moment) {
 			return
 		}
 		f.followLevel()
-		for _, x := range f.Steps.Loops {
+		for _, x := range f.steps.loops {
 			f.set(x, x.SlotReservation.clone())
 			f.liftAnchors(x, at)
 		}
@@ -237,12 +237,12 @@ func (f *SlotReservations) isUnderWay(x *Step) bool {
 	if len(x.SlotReservation.Allocations) > 0 || x.StoreInterval.IsIn(OnFastPath) {
 		return true
 	}
-	used := f.Placement.UsedBy(x.AsTenant())
+	used := f.placement.UsedBy(x.AsTenant())
 	return used > 0 && (x.Round > 1 || used >= x.Parts)
 }
 
 func (f *SlotReservations) nextReview(x *Step) int64 {
-	examined := len(f.Steps.Loops) * (len(x.Group) + len(f.Workers.List))
+	examined := len(f.steps.loops) * (len(x.Group) + len(f.workers.List))
 	return x.SlotReservation.reviewed + ReviewInterval + int64(examined)*reviewSpacing
 }
 
@@ -252,14 +252,14 @@ func (f *SlotReservations) ReviewDue(at record.Moment) {
 	if at.Level < since.ReservedSlots {
 		return
 	}
-	for _, x := range f.Steps.Loops {
+	for _, x := range f.steps.loops {
 		if f.nextReview(x) > at.Now || !f.isUnderWay(x) {
 			continue
 		}
 		f.ReleaseIfHalted(x, at)
 		switch {
-		case f.mayKeep(x, at):
-			f.review(x, at)
+		case f.mayReserve(x, at):
+			f.renew(x, at)
 		case !x.HoldsAnchors(at.Level) || x.Ending:
 		case f.awaitsResumption(x):
 			f.release(x)
@@ -271,11 +271,11 @@ func (f *SlotReservations) ReviewDue(at record.Moment) {
 
 // EachDeadline calls next with the log times at which a review could let another task start.
 func (f *SlotReservations) EachDeadline(next func(int64)) {
-	keepsFromOthers := func(x *Step) bool { return len(x.SlotReservation.Allocations) > 0 && len(f.Tasks.ByID) > x.Live }
-	if !slices.ContainsFunc(f.Steps.Loops, keepsFromOthers) || !f.Placement.HasCompetitors() {
+	keepsFromOthers := func(x *Step) bool { return len(x.SlotReservation.Allocations) > 0 && len(f.tasks.ByID) > x.Live }
+	if !slices.ContainsFunc(f.steps.loops, keepsFromOthers) || !f.placement.HasCompetitors() {
 		return
 	}
-	for _, x := range f.Steps.Loops {
+	for _, x := range f.steps.loops {
 		if keepsFromOthers(x) {
 			next(f.nextReview(x))
 		}
@@ -283,7 +283,7 @@ func (f *SlotReservations) EachDeadline(next func(int64)) {
 }
 
 // review renews the slot reservation of a loop, or ends it if the loop has been idle for too long.
-func (f *SlotReservations) review(x *Step, at record.Moment) {
+func (f *SlotReservations) renew(x *Step, at record.Moment) {
 	d, idleSince := f.survey(x, at), cmp.Or(x.SlotReservation.idleSince, at.Now)
 	switch {
 	case d.isWorking():
@@ -302,12 +302,12 @@ func (f *SlotReservations) review(x *Step, at record.Moment) {
 
 // Guide completes the preference for a candidate. n is its namespace, or nil.
 func (f *SlotReservations) Guide(t *record.Task, n *record.Namespace, prefer *placement.Preference) {
-	if f.Counters.Level < since.ReservedSlots || len(f.Steps.Loops) == 0 {
+	if f.counters.Level < since.ReservedSlots || len(f.steps.loops) == 0 {
 		return
 	}
-	prefer.Loop = f.Steps.lenderOf(t, n)
-	if x := f.Steps.StoreIntervalOf(t); x != nil {
-		prefer.Bound = f.Steps.HasWorkingCopy(t) || x.beginsWorkingCopyOnHomeWorker(t, prefer)
+	prefer.Loop = f.steps.lenderOf(t, n)
+	if x := f.steps.StoreIntervalOf(t); x != nil {
+		prefer.Bound = f.steps.HasWorkingCopy(t) || x.beginsWorkingCopyOnHomeWorker(t, prefer)
 		prefer.Instant = x.IsStoreTask(t) || x.OpensFastPath(t) || x.ReportsFastPath(t)
 	}
 }
@@ -315,9 +315,9 @@ func (f *SlotReservations) Guide(t *record.Task, n *record.Namespace, prefer *pl
 // LoopInTheWay returns the oldest loop that keeps slots of a worker from a waiting task, or nil.
 func (f *SlotReservations) LoopInTheWay(w *record.Worker, t *record.Task) *Step {
 	for _, loop := range w.Place.LoopsKeepingFrom(t.Priority) {
-		i, isOpen := slices.BinarySearchFunc(f.Steps.Loops, loop, func(x *Step, l placement.Loop) int { return cmp.Compare(x.AsTenant(), l) })
+		i, isOpen := slices.BinarySearchFunc(f.steps.loops, loop, func(x *Step, l placement.Loop) int { return cmp.Compare(x.AsTenant(), l) })
 		if isOpen && loop != t.Tenant() {
-			return f.Steps.Loops[i]
+			return f.steps.loops[i]
 		}
 	}
 	return nil
@@ -347,9 +347,9 @@ func (h *slotReservation) anchor(x *Step, worker string) {
 	if len(h.Allocations) == 0 {
 		h.Priority, h.each = x.Task.Priority, x.Task.Options.Requires.ForPlacement().Amounts
 	}
-	i, found := slices.BinarySearchFunc(h.Allocations, worker, func(s Allocation, id string) int { return cmp.Compare(s.Worker, id) })
+	i, found := slices.BinarySearchFunc(h.Allocations, worker, func(s allocation, id string) int { return cmp.Compare(s.Worker, id) })
 	if !found {
-		h.Allocations = slices.Insert(h.Allocations, i, Allocation{Worker: worker})
+		h.Allocations = slices.Insert(h.Allocations, i, allocation{Worker: worker})
 	}
 	h.Allocations[i].anchored, h.Allocations[i].Slots = true, max(h.Allocations[i].Slots, 1)
 }
@@ -363,11 +363,11 @@ func (h *slotReservation) clone() slotReservation {
 // anchorWorkingCopies completes a new slot reservation of a loop, whatever has decided about its
 // other allocations.
 func (f *SlotReservations) anchorWorkingCopies(x *Step, h *slotReservation) {
-	if !x.HoldsAnchors(f.Counters.Level) {
+	if !x.HoldsAnchors(f.counters.Level) {
 		return
 	}
 	_, workingCopies := f.countMembers(x)
-	for _, w := range f.Workers.List {
+	for _, w := range f.workers.List {
 		if workingCopies[w] > 0 {
 			h.anchor(x, w.ID)
 		}
@@ -377,8 +377,8 @@ func (f *SlotReservations) anchorWorkingCopies(x *Step, h *slotReservation) {
 // FollowAssignment anchors a working copy that begins on a worker which the last review has not
 // foreseen.
 func (f *SlotReservations) FollowAssignment(t *record.Task) {
-	x := f.Steps.StoreIntervalOf(t)
-	if x == nil || t.State != record.Running || !x.HoldsAnchors(f.Counters.Level) {
+	x := f.steps.StoreIntervalOf(t)
+	if x == nil || t.State != record.Running || !x.HoldsAnchors(f.counters.Level) {
 		return
 	}
 	if x.SlotReservation.AllocationOn(t.Worker).anchored {
@@ -389,7 +389,7 @@ func (f *SlotReservations) FollowAssignment(t *record.Task) {
 
 // liftAnchors ends the anchors of a loop whose store interval has ended.
 func (f *SlotReservations) liftAnchors(x *Step, at record.Moment) {
-	isAnchored := func(s Allocation) bool { return s.anchored }
+	isAnchored := func(s allocation) bool { return s.anchored }
 	if at.Level < since.FirmAnchors || x.StoreInterval.CanBeLost() || !slices.ContainsFunc(x.SlotReservation.Allocations, isAnchored) {
 		return
 	}
@@ -403,15 +403,15 @@ func (f *SlotReservations) liftAnchors(x *Step, at record.Moment) {
 // followLevel begins the rules of this file when the farm has reached their level, or has loaded
 // its state.
 func (f *SlotReservations) followLevel() {
-	if f.Counters.Level >= since.FirmAnchors {
-		f.Placement.HoldAnchors()
+	if f.counters.Level >= since.FirmAnchors {
+		f.placement.HoldAnchors()
 	}
 }
 
 // awaitsResumption reports whether a paused queue has stopped a loop within a round. No slot would
 // bring its store nearer, and anchors would block the work for which somebody has paused the queue.
 func (f *SlotReservations) awaitsResumption(x *Step) bool {
-	return f.settingsOf(x).Paused && f.Placement.UsedBy(x.AsTenant()) == 0 && !x.StoreInterval.IsIn(OnFastPath)
+	return f.settingsOf(x).Paused && f.placement.UsedBy(x.AsTenant()) == 0 && !x.StoreInterval.IsIn(OnFastPath)
 }
 
 // keepOnlyAnchors gives up all other allocations of a loop. No share then decides when the loop
@@ -424,18 +424,18 @@ func (f *SlotReservations) keepOnlyAnchors(x *Step, at record.Moment) {
 // anchorsHinderCompetitor reports whether an anchor of a loop keeps a task with at least its
 // priority waiting.
 func (f *SlotReservations) anchorsHinderCompetitor(x *Step) bool {
-	if !x.HoldsAnchors(f.Counters.Level) {
+	if !x.HoldsAnchors(f.counters.Level) {
 		return false
 	}
 	keep := placement.Keep{Priority: x.SlotReservation.Priority, Each: x.SlotReservation.each}
-	for _, r := range f.Placement.Competitors(x.Task.Priority, 1) {
+	for _, r := range f.placement.Competitors(x.Task.Priority, 1) {
 		t := r.First.Owner.(*record.Task)
-		hinders := func(s Allocation) bool {
-			w := f.Workers.Get(s.Worker)
+		hinders := func(s allocation) bool {
+			w := f.workers.Get(s.Worker)
 			if !s.anchored || w == nil || !w.Place.Suits(r.First) {
 				return false
 			}
-			return t.Suspect(f.Counters.Level) || w.Place.AwaitsAnchor(r.First, x.AsTenant(), keep)
+			return t.Suspect(f.counters.Level) || w.Place.AwaitsAnchor(r.First, x.AsTenant(), keep)
 		}
 		if t.Tenant() != x.AsTenant() && slices.ContainsFunc(x.SlotReservation.Allocations, hinders) {
 			return true
@@ -447,7 +447,7 @@ func (f *SlotReservations) anchorsHinderCompetitor(x *Step) bool {
 // vacateForCompetitors gives up whole sites for the tasks that an anchor would hinder, although the
 // site has slots to spare. These are urgent tasks that need much of a worker, and tasks that must
 // run alone.
-func (d *Division) vacateForCompetitors() {
+func (d *Review) vacateForCompetitors() {
 	keep := placement.Keep{Priority: d.loop.Task.Priority, Each: d.each}
 	for _, r := range d.competitors {
 		t, left := r.First.Owner.(*record.Task), r.Count
@@ -467,19 +467,19 @@ func (d *Division) vacateForCompetitors() {
 // KeepsLimitFrom reports whether a candidate must wait for a store, because it would take a place
 // within a limit that the rest of the store interval needs. The loop then stores after its round.
 func (f *SlotReservations) KeepsLimitFrom(t *record.Task) (keeps bool) {
-	if len(f.Steps.Members) == 0 || !t.Placing.Limited() || f.Steps.StoreIntervalOf(t) != nil {
+	if len(f.steps.members) == 0 || !t.Placing.Limited() || f.steps.StoreIntervalOf(t) != nil {
 		return false
 	}
-	for _, x := range f.Steps.Loops {
+	for _, x := range f.steps.loops {
 		o := x.Task.Options
 		sharesLimit := t.Placing.SharesLimitWith(o.QueueName(), o.Key) || t.Placing.SharesLimitWith(record.DefaultQueue, "")
-		if !sharesLimit || !x.HoldsAnchors(f.Counters.Level) || len(x.SlotReservation.Allocations) == 0 {
+		if !sharesLimit || !x.HoldsAnchors(f.counters.Level) || len(x.SlotReservation.Allocations) == 0 {
 			continue
 		}
 		keeps = true
 		if x.StoreInterval.Wanted == NoCause {
-			x.StoreInterval.Wanted = ByTurn
-			f.Steps.Touch(x)
+			x.StoreInterval.Wanted = byTurn
+			f.steps.Touch(x)
 		}
 	}
 	return keeps
@@ -489,10 +489,10 @@ func (f *SlotReservations) KeepsLimitFrom(t *record.Task) (keeps bool) {
 // limits.
 func (f *SlotReservations) leaveLimitToOthers(x *Step, at record.Moment) {
 	o := x.Task.Options
-	isAwaited := func(queue, key string) bool { return f.Placement.Queue(queue).HasCandidatesUnderLimit(key) }
+	isAwaited := func(queue, key string) bool { return f.placement.Queue(queue).HasCandidatesUnderLimit(key) }
 	if at.Level >= since.FirmAnchors && (isAwaited(o.QueueName(), o.Key) || isAwaited(record.DefaultQueue, "")) {
 		x.SlotReservation.mustLeave = true
-		f.Steps.Touch(x)
+		f.steps.Touch(x)
 	}
 }
 
@@ -501,11 +501,11 @@ func (f *SlotReservations) leaveLimitToOthers(x *Step, at record.Moment) {
 func (f *SlotReservations) SkipCrowd(t *record.Task) {
 	isInCrowd := func(candidate *placement.Task) bool {
 		t := candidate.Owner.(*record.Task)
-		x := f.Steps.Of(t)
-		return x != nil && x.SlotReservation.crowded && !x.StoreInterval.IsOpen() && !t.Suspect(f.Counters.Level)
+		x := f.steps.StepOf(t)
+		return x != nil && x.SlotReservation.crowded && !x.StoreInterval.IsOpen() && !t.Suspect(f.counters.Level)
 	}
 	if isInCrowd(&t.Placing) && t.Placing.IsSkipped() {
-		f.Placement.SkipAlike(&t.Placing, isInCrowd)
+		f.placement.SkipAlike(&t.Placing, isInCrowd)
 	}
 }
 
@@ -523,11 +523,11 @@ func (l *Store) lenderOf(t *record.Task, n *record.Namespace) placement.Loop {
 }
 
 // Allowance returns WorkingCopy.NonLoopSlots and WorkingCopy.StoreIntervalSlots.
-func (d *WorkingCopyHomes) Allowance(t *record.Task) (nonLoopSlots, storeIntervalSlots int) {
-	w := d.Workers.Get(t.Worker)
-	if w == nil || len(d.Steps.Loops) == 0 || d.Steps.StoreIntervalOf(t) != nil {
+func (d *WorkingCopyHomes) allowance(t *record.Task) (nonLoopSlots, storeIntervalSlots int) {
+	w := d.workers.Get(t.Worker)
+	if w == nil || len(d.steps.loops) == 0 || d.steps.StoreIntervalOf(t) != nil {
 		return 0, 0
 	}
-	a := w.Place.AllowanceFor(&t.Placing, t.Priority, d.Steps.lenderOf(t, d.Namespaces.Get(t.Home())))
+	a := w.Place.AllowanceFor(&t.Placing, t.Priority, d.steps.lenderOf(t, d.namespaces.Get(t.Home())))
 	return a.NonLoopSlots, a.Anchors
 }

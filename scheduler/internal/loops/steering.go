@@ -55,7 +55,7 @@ type steering struct {
 	isMixed   bool  // other work has changed a member while the present round stood
 	opensAt   int64 // log time from which a round that waits for other namespaces stands still, or 0
 
-	Pause   loopPause
+	pause   loopPause
 	changes []groupChange // that the loop history lacks so far
 
 	busyAt int // the position at which findLine begins; no result depends on it
@@ -63,7 +63,7 @@ type steering struct {
 
 func (g *steering) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(g.phase)), g.hasCopies), g.isMixed)
-	b = g.Pause.append(wire.AppendInt(b, g.opensAt))
+	b = g.pause.append(wire.AppendInt(b, g.opensAt))
 	b = wire.AppendUint(b, uint64(len(g.changes)))
 	for i := range g.changes {
 		b = g.changes[i].append(b)
@@ -72,7 +72,7 @@ func (g *steering) append(b []byte) []byte {
 }
 
 func readSteering(r *wire.Reader) steering {
-	g := steering{phase: steerPhase(r.Uint()), hasCopies: r.Bool(), isMixed: r.Bool(), opensAt: r.Int(), Pause: readLoopPause(r)}
+	g := steering{phase: steerPhase(r.Uint()), hasCopies: r.Bool(), isMixed: r.Bool(), opensAt: r.Int(), pause: readLoopPause(r)}
 	for range r.Count() {
 		g.changes = append(g.changes, readGroupChange(r))
 	}
@@ -80,37 +80,37 @@ func readSteering(r *wire.Reader) steering {
 }
 
 // IsPausing reports whether a loop waits for other work between two rounds.
-func (x *Step) IsPausing() bool { return x.Steering.phase == pausing }
+func (x *Step) IsPausing() bool { return x.steering.phase == pausing }
 
 // IsSteerable reports whether a loop runs, and orders other work in its group. x can be nil.
 func (x *Step) IsSteerable() bool {
-	return x != nil && x.Steering.phase != unsteered && !(x.Steering.phase == standingStill && x.NeedsRepair())
+	return x != nil && x.steering.phase != unsteered && !(x.steering.phase == standingStill && x.NeedsRepair())
 }
 
 // postponesSteering reports whether other work must wait for further rounds. A loop that catches up
 // repeats rounds that its user has seen, and a change there would alter the past.
-func (x *Step) postponesSteering() bool { return x.Steering.phase == inRound && x.IsCatchingUp() }
+func (x *Step) postponesSteering() bool { return x.steering.phase == inRound && x.isCatchingUp() }
 
 // ShowsWholeRounds reports whether the readers of a loop's group see the end of a round. In a round
 // that stands, they must see the work with which they try to make it continue.
 func (x *Step) ShowsWholeRounds() bool {
-	return x.IsSteerable() && !(x.Steering.phase == standingStill && x.Steering.isMixed)
+	return x.IsSteerable() && !(x.steering.phase == standingStill && x.steering.isMixed)
 }
 
 // GroupGate decides when other work can enter the groups of loops. Its only record is a part of the
 // loop's.
 type GroupGate struct {
-	Steps         *Store
-	Namespaces    *namespaces.Store
-	DeferredTasks *DeferredTasks
-	Blocked       *active.BlockedTasks
-	Live          *active.LiveList
+	steps      *Store
+	namespaces *namespaces.Store
+	deferred   *DeferredTasks
+	blocked    *active.BlockedTasks
+	live       *active.LiveList
 }
 
 // addSteered lists the group of a loop that orders other work.
 func (l *Store) addSteered(x *Step) {
 	for _, name := range x.Group {
-		l.Steered[name] = x
+		l.steered[name] = x
 	}
 }
 
@@ -118,46 +118,46 @@ func (l *Store) addSteered(x *Step) {
 // loop in the same namespaces has no such rounds.
 func (g *GroupGate) steer(x *Step, level uint64) {
 	isWhole := x.Round == x.Done || x.StoreInterval.CanBeLost()
-	if level < since.SteeredLoops || x.Steering.phase != unsteered || !isWhole {
+	if level < since.SteeredLoops || x.steering.phase != unsteered || !isWhole {
 		return
 	}
-	if !slices.ContainsFunc(x.Group, func(name string) bool { return g.Steps.Steered[name] != nil }) {
-		x.Steering.phase = inRound
-		g.Steps.addSteered(x)
+	if !slices.ContainsFunc(x.Group, func(name string) bool { return g.steps.steered[name] != nil }) {
+		x.steering.phase = inRound
+		g.steps.addSteered(x)
 	}
 }
 
 // Release ends the steering of a loop that has ended or stopped, or that is undone or removed.
 func (g *GroupGate) Release(x *Step, at record.Moment) {
-	if x.Steering.phase == unsteered {
+	if x.steering.phase == unsteered {
 		return
 	}
 	g.showPresent(x, at)
-	x.Steering = steering{}
+	x.steering = steering{}
 	for _, name := range x.Group {
-		delete(g.Steps.Steered, name)
+		delete(g.steps.steered, name)
 	}
 	g.offerTurns(x)
 }
 
 // showPresent follows the end of a round or a pause.
 func (g *GroupGate) showPresent(x *Step, at record.Moment) {
-	if x.Steering.hasCopies {
+	if x.steering.hasCopies {
 		for _, name := range x.Group {
-			g.Namespaces.ShowPresent(name)
+			g.namespaces.ShowPresent(name)
 		}
 	}
-	x.Steering.hasCopies, x.Steering.isMixed = false, false
-	g.Steps.loopHistoryChanges(x, at.Level)
+	x.steering.hasCopies, x.steering.isMixed = false, false
+	g.steps.flushChanges(x, at.Level)
 }
 
 // offerTurns lets the deferred tasks in a group ask for their turn.
 func (g *GroupGate) offerTurns(x *Step) {
-	if len(g.DeferredTasks.ByLine) == 0 {
+	if len(g.deferred.byNamespace) == 0 {
 		return
 	}
 	for _, name := range x.Group {
-		g.DeferredTasks.MarkChanged(name)
+		g.deferred.MarkChanged(name)
 	}
 }
 
@@ -165,11 +165,11 @@ func (g *GroupGate) offerTurns(x *Step) {
 // loops and the transactions that change two groups have none, because two loops need never pause
 // at the same time.
 func (l *Store) loopAround(t *record.Task) (loop *Step) {
-	if k := t.Link(); len(l.Steered) == 0 || t.FoldOf != "" || (k != nil && k.InLoop) {
+	if k := t.Link(); len(l.steered) == 0 || t.FoldOf != "" || (k != nil && k.InLoop) {
 		return nil
 	}
-	for _, name := range t.OrderedLines() {
-		switch x := l.Steered[name]; {
+	for _, name := range t.OrderedNamespaces() {
+		switch x := l.steered[name]; {
 		case loop == nil:
 			loop = x
 		case x != nil && x != loop:
@@ -180,14 +180,14 @@ func (l *Store) loopAround(t *record.Task) (loop *Step) {
 }
 
 // RoundBefore returns the loop whose round keeps a task out of its namespace queues, or nil.
-func (l *Store) RoundBefore(t *record.Task) *Step {
+func (l *Store) roundBefore(t *record.Task) *Step {
 	x := l.loopAround(t)
 	switch {
 	case x == nil, x.IsPausing() && x.admits(t):
 		return nil
-	case x.Steering.phase != standingStill:
+	case x.steering.phase != standingStill:
 		return x
-	case t.IsPart() && l.Of(t).awaitsParts() && !x.NeedsRepair(): // the first part could close the gate before the others
+	case t.IsPart() && l.StepOf(t).awaitsParts() && !x.NeedsRepair(): // the first part could close the gate before the others
 		return x
 	}
 	return nil
@@ -200,8 +200,8 @@ func (x *Step) awaitsParts() bool { return x.expected > 0 && !x.Sealed }
 // The deferred tasks at the gate of a loop wait for its round or its pause, so the tasks of that
 // round or pause pass them. Only the messages of one sender always keep their order.
 func (l *Store) mayPass(t, earlier *record.Task) bool {
-	x := l.RoundBefore(earlier)
-	if x == nil || (x != l.Of(t) && x != l.loopAround(t)) {
+	x := l.roundBefore(earlier)
+	if x == nil || (x != l.StepOf(t) && x != l.loopAround(t)) {
 		return false
 	}
 	sender := t.SendingNamespace()
@@ -211,40 +211,40 @@ func (l *Store) mayPass(t, earlier *record.Task) bool {
 // Exposes reports whether readers see the present content of a namespace in spite of its copies. A
 // transaction that holds the namespace could otherwise never commit.
 func (g *GroupGate) Exposes(name string) bool {
-	if first := g.Namespaces.Head(name); first != nil && first.Granted() {
+	if first := g.namespaces.Head(name); first != nil && first.Granted() {
 		return true
 	}
-	x := g.Steps.Steered[name]
+	x := g.steps.steered[name]
 	return x != nil && !x.ShowsWholeRounds()
 }
 
 // FollowChange precedes each change of a namespace.
 func (g *GroupGate) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta, at record.Moment) {
-	x := g.Steps.Steered[n.Name]
+	x := g.steps.steered[n.Name]
 	if x == nil {
 		return
 	}
-	if !x.IsPausing() || x.Steering.Pause.IsOneChange {
-		g.Namespaces.KeepShown(n, c)
-		x.Steering.hasCopies = true
+	if !x.IsPausing() || x.steering.pause.isOneChange {
+		g.namespaces.KeepShown(n, c)
+		x.steering.hasCopies = true
 	}
-	if g.Steps.Of(t) != x {
-		x.Steering.isMixed = x.Steering.isMixed || x.Steering.phase == standingStill
-		g.Steps.recordChange(x, n.Name, t, c, at.Level)
+	if g.steps.StepOf(t) != x {
+		x.steering.isMixed = x.steering.isMixed || x.steering.phase == standingStill
+		g.steps.recordChange(x, n.Name, t, c, at.Level)
 	}
-	g.Steps.Changed(x, x.Active)
+	g.steps.Changed(x, x.Active)
 }
 
 // FollowRemoval is followChange for a task that is about to remove a namespace.
 func (g *GroupGate) FollowRemoval(n *record.Namespace, t *record.Task, at record.Moment) {
-	if g.Steps.Steered[n.Name] != nil {
-		g.FollowChange(n, t, g.Namespaces.RemovalOf(n), at)
+	if g.steps.steered[n.Name] != nil {
+		g.FollowChange(n, t, g.namespaces.RemovalOf(n), at)
 	}
 }
 
 // FollowWake closes the gate of a loop whose blocked task runs again.
 func (l *Store) FollowWake(t *record.Task, now int64) {
-	if x := l.Of(t); x != nil && x.Steering.phase != unsteered {
+	if x := l.StepOf(t); x != nil && x.steering.phase != unsteered {
 		l.Changed(x, now)
 	}
 }
@@ -254,13 +254,13 @@ func (l *Store) FollowWake(t *record.Task, now int64) {
 func (g *GroupGate) Review(x *Step, isSettled bool, at record.Moment) {
 	switch {
 	case !x.IsLoop():
-		standsStill := func(loop *Step) bool { return loop.Steering.phase == standingStill }
-		if x.lateParts > 0 && !x.awaitsParts() && slices.ContainsFunc(g.Steps.Loops, standsStill) {
+		standsStill := func(loop *Step) bool { return loop.steering.phase == standingStill }
+		if x.lateParts > 0 && !x.awaitsParts() && slices.ContainsFunc(g.steps.loops, standsStill) {
 			g.offerTurns(x)
 		}
-	case x.Ending, x.Undone, g.Steps.Open[x.ID] != x, x.HasSucceeded(), x.IsStopped():
+	case x.Ending, x.Undone, g.steps.open[x.ID] != x, x.HasSucceeded(), x.IsStopped():
 		g.Release(x, at)
-	case x.Steering.phase == unsteered:
+	case x.steering.phase == unsteered:
 		g.steer(x, at.Level)
 	case x.IsPausing():
 	case !isSettled:
@@ -269,7 +269,7 @@ func (g *GroupGate) Review(x *Step, isSettled bool, at record.Moment) {
 		g.showPresent(x, at)
 		g.reviewRound(x, at.Now)
 	default:
-		g.Steps.loopHistoryChanges(x, at.Level)
+		g.steps.flushChanges(x, at.Level)
 		g.reviewRound(x, at.Now)
 	}
 }
@@ -277,11 +277,11 @@ func (g *GroupGate) Review(x *Step, isSettled bool, at record.Moment) {
 // closeIfRunning closes the gate of a round that has continued. Only a settled loop can tell that
 // its round stands.
 func (g *GroupGate) closeIfRunning(x *Step) {
-	if x.Steering.phase != standingStill {
+	if x.steering.phase != standingStill {
 		return
 	}
-	if g.findLine(x, func(t *record.Task) bool { return g.Steps.Of(t) == x }) {
-		x.Steering.phase, x.Steering.opensAt = inRound, 0
+	if g.anyQueueHas(x, func(t *record.Task) bool { return g.steps.StepOf(t) == x }) {
+		x.steering.phase, x.steering.opensAt = inRound, 0
 	}
 }
 
@@ -290,7 +290,7 @@ func (g *GroupGate) closeIfRunning(x *Step) {
 // A round that waits for a namespace outside its group will probably continue without a change of
 // the group. Nobody can be sure of that, so the gate opens after ClientGracePeriod.
 func (g *GroupGate) reviewRound(x *Step, now int64) {
-	h := &x.Steering
+	h := &x.steering
 	stands, awaitsOutside := g.judgeRound(x)
 	switch {
 	case !stands || !awaitsOutside || x.NeedsRepair():
@@ -312,13 +312,13 @@ func (g *GroupGate) reviewRound(x *Step, now int64) {
 func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 	willBegin := x.Round == x.Done && !x.NeedsRepair()
 	willCreate := willBegin || x.ResumeFrom != 0 || (x.LacksParts() && x.Refusal == "")
-	mayWait := x.Admitted == 0 || len(g.Blocked.ByNamespace)+len(g.DeferredTasks.ByLine) > 0
-	isOwn := func(t *record.Task) bool { return g.Steps.Of(t) == x }
-	if x.StoreInterval.Phase != Closed || willCreate || !mayWait || g.findLine(x, isOwn) {
+	mayWait := x.Released == 0 || len(g.blocked.ByNamespace)+len(g.deferred.byNamespace) > 0
+	isOwn := func(t *record.Task) bool { return g.steps.StepOf(t) == x }
+	if x.StoreInterval.Phase != Closed || willCreate || !mayWait || g.anyQueueHas(x, isOwn) {
 		return false, false
 	}
 	isOutside := func(name string) bool { return !x.Has(name) }
-	for _, e := range g.Live.Entries {
+	for _, e := range g.live.Entries {
 		switch t := e.Task; {
 		case !isOwn(t):
 		case t.Blocked():
@@ -334,11 +334,11 @@ func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 
 // findLine reports whether the queue of some member has a selected task. Each event of a loop can
 // ask, so the search begins where the last one has succeeded.
-func (g *GroupGate) findLine(x *Step, selects func(*record.Task) bool) bool {
+func (g *GroupGate) anyQueueHas(x *Step, selects func(*record.Task) bool) bool {
 	for i := range x.Group {
-		position := (x.Steering.busyAt + i) % len(x.Group)
-		if n := g.Namespaces.Get(x.Group[position]); n != nil && slices.ContainsFunc(n.Tasks, selects) {
-			x.Steering.busyAt = position
+		position := (x.steering.busyAt + i) % len(x.Group)
+		if n := g.namespaces.Get(x.Group[position]); n != nil && slices.ContainsFunc(n.Tasks, selects) {
+			x.steering.busyAt = position
 			return true
 		}
 	}
@@ -350,8 +350,8 @@ func (x *Step) nextReview(now int64) int64 {
 	switch {
 	case x.IsPausing():
 		return now + pauseReview
-	case x.Steering.opensAt > now:
-		return x.Steering.opensAt
+	case x.steering.opensAt > now:
+		return x.steering.opensAt
 	}
 	return 0
 }
@@ -361,7 +361,7 @@ func (l *Store) ReplacementAllowed(c *record.Submit) record.Result {
 	if c.Kind != record.Restore && c.Kind != record.Drop {
 		return record.Result{Code: record.OK}
 	}
-	if x := l.Steered[c.Namespace]; x.IsSteerable() {
+	if x := l.steered[c.Namespace]; x.IsSteerable() {
 		return record.RefuseReplacement(x.ID, c.Namespace)
 	}
 	return record.Result{Code: record.OK}
@@ -386,18 +386,18 @@ type loopPause struct {
 	upTo        uint64   // Counters.Order at its beginning
 	began       int64    // log time
 	active      int64    // log time of its last event
-	IsOneChange bool     // all its work is one change of the group, which readers see only when it is complete
+	isOneChange bool     // all its work is one change of the group, which readers see only when it is complete
 	steps       []string // the plain steps that it awaits, sorted
 	outdated    []byte   // by position, the sets that the leader plans again; can be nil
 }
 
 func (p *loopPause) append(b []byte) []byte {
-	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(wire.AppendUint(b, p.upTo), p.began), p.active), p.IsOneChange)
+	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(wire.AppendUint(b, p.upTo), p.began), p.active), p.isOneChange)
 	return wire.AppendBytes(record.AppendStrings(b, p.steps), p.outdated)
 }
 
 func readLoopPause(r *wire.Reader) loopPause {
-	p := loopPause{upTo: r.Uint(), began: r.Int(), active: r.Int(), IsOneChange: r.Bool(), steps: record.ReadStrings(r)}
+	p := loopPause{upTo: r.Uint(), began: r.Int(), active: r.Int(), isOneChange: r.Bool(), steps: record.ReadStrings(r)}
 	p.outdated = append(p.outdated, r.Bytes()...)
 	return p
 }
@@ -413,7 +413,7 @@ func (p *loopPause) awaitsStepOf(t *record.Task) bool {
 
 // admits reports whether a task can run in the present pause of a loop.
 func (x *Step) admits(t *record.Task) bool {
-	p := &x.Steering.Pause
+	p := &x.steering.pause
 	return t.Order <= p.upTo || t.Parent != "" || p.awaitsStepOf(t) || x.replacesOutdated(t)
 }
 
@@ -422,19 +422,19 @@ func (x *Step) admits(t *record.Task) bool {
 // has changed that namespace.
 func (x *Step) replacesOutdated(t *record.Task) bool {
 	position, inGroup := x.Positions[t.Namespace]
-	outdated := x.Steering.Pause.outdated
+	outdated := x.steering.pause.outdated
 	return outdated != nil && inGroup && t.IsSet() && outdated[position] != 0
 }
 
 // FollowEnd tells the pausing loops about the end of a task.
 func (l *Store) FollowEnd(t *record.Task, now int64) {
-	if len(l.Steered) == 0 || (t.Link() != nil && t.Link().InLoop) {
+	if len(l.steered) == 0 || (t.Link() != nil && t.Link().InLoop) {
 		return
 	}
 	if t.Link() != nil {
-		for _, x := range l.Loops {
-			if x.Steering.Pause.awaitsStepOf(t) {
-				x.Steering.Pause.active = now
+		for _, x := range l.loops {
+			if x.steering.pause.awaitsStepOf(t) {
+				x.steering.pause.active = now
 				l.Changed(x, now)
 			}
 		}
@@ -443,7 +443,7 @@ func (l *Store) FollowEnd(t *record.Task, now int64) {
 	if x == nil || !x.IsPausing() || t.Parent != "" || t.Started == 0 {
 		return
 	}
-	p := &x.Steering.Pause
+	p := &x.steering.pause
 	isNextTry := x.replacesOutdated(t) && t.Submitted >= p.began
 	switch {
 	case isNextTry && t.Outdated():
@@ -466,16 +466,16 @@ func (l *Store) FollowEnd(t *record.Task, now int64) {
 // ended.
 func (g *GroupGate) BetweenRounds(x *Step, order uint64, isInforming bool, at record.Moment) (continues bool, abandoned []*record.Task) {
 	g.steer(x, at.Level)
-	h := &x.Steering
+	h := &x.steering
 	switch {
 	case h.phase == unsteered:
 		return true, nil
-	case h.phase == pausing && h.Pause.upTo != 0:
+	case h.phase == pausing && h.pause.upTo != 0:
 		if g.hasWork(x, at.Now) {
 			return false, nil
 		}
 		g.showPresent(x, at)
-		h.phase, h.Pause = inRound, loopPause{}
+		h.phase, h.pause = inRound, loopPause{}
 		return true, nil
 	}
 	g.showPresent(x, at)
@@ -487,9 +487,9 @@ func (g *GroupGate) BetweenRounds(x *Step, order uint64, isInforming bool, at re
 	switch {
 	case len(w.abandoned) > 0: // the loop looks again when they are gone
 		for _, t := range w.abandoned {
-			g.Steps.abandon(t, x)
+			g.steps.abandon(t, x)
 		}
-		g.Steps.Changed(x, at.Now)
+		g.steps.Changed(x, at.Now)
 		return false, w.abandoned
 	case len(w.changes) == 0 || w.isIncomplete:
 		return true, nil
@@ -498,10 +498,10 @@ func (g *GroupGate) BetweenRounds(x *Step, order uint64, isInforming bool, at re
 		return false, nil
 	}
 	slices.Sort(w.steps)
-	h.phase, h.Pause = pausing, loopPause{upTo: order, began: at.Now, active: at.Now, steps: w.steps}
-	h.Pause.IsOneChange = len(w.changes) == 1 && w.isOfGroup
+	h.phase, h.pause = pausing, loopPause{upTo: order, began: at.Now, active: at.Now, steps: w.steps}
+	h.pause.isOneChange = len(w.changes) == 1 && w.isOfGroup
 	g.offerTurns(x)
-	g.Steps.Changed(x, at.Now)
+	g.steps.Changed(x, at.Now)
 	return false, nil
 }
 
@@ -541,17 +541,17 @@ func (g *GroupGate) survey(x *Step, now int64) (w waitingWork) {
 		}
 		id, isOfGroup := changeOf(t)
 		w.changes[id], w.isOfGroup = true, w.isOfGroup || isOfGroup
-		if y := g.Steps.Of(t); y != nil {
+		if y := g.steps.StepOf(t); y != nil {
 			addStep(y)
 		}
 	}
 	for _, name := range x.Group {
-		for _, t := range g.DeferredTasks.ByLine[name] {
-			if g.Steps.loopAround(t) != x {
+		for _, t := range g.deferred.byNamespace[name] {
+			if g.steps.loopAround(t) != x {
 				continue
 			}
 			add(t)
-			switch y := g.Steps.Of(t); {
+			switch y := g.steps.StepOf(t); {
 			case !t.IsPart() || !lacksParts[y]:
 			case y.Sealed || y.Active+SteerGracePeriod <= now:
 				w.abandoned = append(w.abandoned, t)
@@ -559,9 +559,9 @@ func (g *GroupGate) survey(x *Step, now int64) (w waitingWork) {
 				w.isIncomplete = true
 			}
 		}
-		if n := g.Namespaces.Get(name); n != nil {
+		if n := g.namespaces.Get(name); n != nil {
 			for _, t := range n.Tasks {
-				if t.Link() != nil && g.Steps.loopAround(t) == x {
+				if t.Link() != nil && g.steps.loopAround(t) == x {
 					add(t)
 				}
 			}
@@ -576,28 +576,28 @@ func (l *Store) abandon(t *record.Task, loop *Step) {
 	if t.Cancelling { // a transaction waits for several namespace queues
 		return
 	}
-	l.Of(t).Interrupted, t.Cancelling = true, true
+	l.StepOf(t).Interrupted, t.Cancelling = true, true
 	t.AddRemark("the step has not reached all namespaces of loop %s, so it has run in none of them", loop.ID)
 }
 
 // hasWork reports whether the pause of a loop must go on.
 func (g *GroupGate) hasWork(x *Step, now int64) bool {
-	p := &x.Steering.Pause
+	p := &x.steering.pause
 	// The messages of single tasks do not count, because they can follow each other for ever.
-	isAwaited := func(t *record.Task) bool { return g.Steps.loopAround(t) == x && (t.Parent == "" || p.awaitsStepOf(t)) }
-	if g.findLine(x, isAwaited) {
+	isAwaited := func(t *record.Task) bool { return g.steps.loopAround(t) == x && (t.Parent == "" || p.awaitsStepOf(t)) }
+	if g.anyQueueHas(x, isAwaited) {
 		return true
 	}
 	if p.active+SteerGracePeriod <= now {
 		return false
 	}
 	isLive := func(id string) bool {
-		y := g.Steps.Open[id]
+		y := g.steps.open[id]
 		return y != nil && y.Live > 0
 	}
 	hasDeferredTask := func(name string) bool {
-		list := g.DeferredTasks.ByLine[name]
-		return len(list) > 0 && list[0].Order <= p.upTo && g.Steps.loopAround(list[0]) == x
+		list := g.deferred.byNamespace[name]
+		return len(list) > 0 && list[0].Order <= p.upTo && g.steps.loopAround(list[0]) == x
 	}
 	awaitsSet := len(p.outdated) > 0 && slices.Max(p.outdated) > 0
 	return awaitsSet || slices.ContainsFunc(p.steps, isLive) || slices.ContainsFunc(x.Group, hasDeferredTask)
@@ -672,13 +672,13 @@ func (l *Store) recordChange(x *Step, member string, t *record.Task, c *record.D
 	if author == "" || len(names) == 0 {
 		return
 	}
-	h := &x.Steering
+	h := &x.steering
 	at := slices.IndexFunc(h.changes, func(earlier groupChange) bool {
 		return earlier.author == author && (!t.IsSet() || earlier.variables[0] == names[0])
 	})
 	if at < 0 {
 		if len(h.changes) == maxGroupChanges {
-			l.loopHistoryChanges(x, level)
+			l.flushChanges(x, level)
 		}
 		when := fmt.Sprint("before round ", x.Done+1)
 		if x.Round > x.Done && x.Created > 0 {
@@ -716,13 +716,13 @@ func (c *groupChange) describe(group []string) string {
 }
 
 // loopHistoryChanges moves the changes that a loop has collected to its history.
-func (l *Store) loopHistoryChanges(x *Step, level uint64) {
-	changes := x.Steering.changes
-	x.Steering.changes = nil
-	if len(changes) == 0 || l.Open[x.ID] != x {
+func (l *Store) flushChanges(x *Step, level uint64) {
+	changes := x.steering.changes
+	x.steering.changes = nil
+	if len(changes) == 0 || l.open[x.ID] != x {
 		return
 	}
-	j := l.LoopHistories.Of(x, level)
+	j := l.Histories.Ensure(x, level)
 	kept := j.Warnings()
 	for i := range changes {
 		e := record.LoopHistoryEntry{Round: x.Done, Kind: record.EntryChanged, Text: changes[i].describe(x.Group)}

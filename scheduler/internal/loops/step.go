@@ -22,8 +22,8 @@ import (
 
 // FirstEnding returns the oldest step whose tasks are being removed, or nil.
 func (l *Store) FirstEnding() (first *Step) {
-	for _, w := range l.ByWake {
-		if x := w.Step; x.Ending && (first == nil || x.Serial < first.Serial) {
+	for _, w := range l.byWake {
+		if x := w.step; x.Ending && (first == nil || x.Serial < first.Serial) {
 			first = x
 		}
 	}
@@ -251,13 +251,13 @@ type Step struct {
 	Task  *record.Submit // the part of a loop, or the code and options of a resumption; can be nil
 	Loan  loan           // of a plain step
 
-	StepProgress
+	Progress
 	Members         []MemberFlags // by position
-	StoreInterval   StoreIntervals
+	StoreInterval   storeIntervals
 	SlotReservation slotReservation
 	exit            exitPlan
-	Cut             cut
-	Steering        steering
+	cut             cut
+	steering        steering
 	Trace           record.StepTrace
 
 	// The other fields exist only in an open step, and follow from the records.
@@ -265,28 +265,28 @@ type Step struct {
 	expected      int            // members with partExpected
 	Live, Parts   int            // live tasks, and the parts among them
 	lateParts     int            // parts that are deferred tasks
-	Admitted      int            // live tasks in the phase admitted
-	InSuperstep   map[uint64]int // live tasks of a loop by their superstep
-	Held          map[int]*heap.Heap[HeldMessage]
-	Counted       uint64 // its bytes in the memory budget
+	Released      int            // live tasks in the phase admitted
+	inSuperstep   map[uint64]int // live tasks of a loop by their superstep
+	buffered      map[int]*heap.Heap[bufferedMessage]
+	counted       uint64 // its bytes in the memory budget
 	fastPathShows bool   // in Worker.FastPathMembers
 	wakeIndex     heap.Position
 	dirty         bool
 
 	// Work for advanceStep.
-	Pending bool     // it is in Store.Pending
+	pending bool     // it is in Store.Pending
 	Gates   []int    // positions whose parts may admit messages now
 	Stalled []string // namespaces in which a message of the loop has just failed
 }
 
 // StepProgress has the stored numbers of a step.
-type StepProgress struct {
+type Progress struct {
 	Serial     uint64 // distinguishes steps that have had the same ID
 	By         string // token that has opened or resumed it
 	Began      int64  // log times, like wake
 	Active     int64  // of the last event
 	Wake       int64  // open: when advanceStep must look again, or 0; closed: when it expires
-	LastChange uint64 // Counters.Order when it last set MemberChanged
+	lastChange uint64 // Counters.Order when it last set MemberChanged
 
 	Alone   bool   // the step has begun in one namespace, whose part has the ID of the step itself
 	AloneAt uint64 // the position of that part, see WithMovedPart
@@ -337,7 +337,7 @@ func (x *Step) IsUndoneForGood() bool { return x.Undone && (x.TookBack || x.Endi
 func (x *Step) PartID(round uint64, position int) string {
 	switch {
 	case x.IsLoop():
-		return x.ID + "/r" + strconv.FormatUint(round, 10) + "-" + strconv.Itoa(position) + "-" + strconv.FormatUint(x.SuffixOf(round), 36)
+		return x.ID + "/r" + strconv.FormatUint(round, 10) + "-" + strconv.Itoa(position) + "-" + strconv.FormatUint(x.suffixOf(round), 36)
 	case x.Alone && position == int(x.AloneAt):
 		return x.ID
 	}
@@ -387,8 +387,8 @@ func (x *Step) NextTimeout(now int64) int64 {
 		return x.Active + record.ClientGracePeriod
 	case x.IsStopped():
 		return x.Active + record.Retention
-	case x.Cut.at > now:
-		return x.Cut.at
+	case x.cut.at > now:
+		return x.cut.at
 	case x.Refusal != "" && !x.Refused:
 		return now + record.Second
 	}
@@ -404,11 +404,11 @@ func (x *Step) ReleaseCode(blobs *blobs.Store, now int64) {
 }
 
 // Of returns the step of a live task, or nil.
-func (l *Store) Of(t *record.Task) *Step {
+func (l *Store) StepOf(t *record.Task) *Step {
 	if t.Link() == nil {
 		return nil
 	}
-	return l.Open[t.Link().ID]
+	return l.open[t.Link().ID]
 }
 
 // FailedIDs is like FailedInStep, but returns only the IDs.
@@ -460,26 +460,26 @@ func (x *Step) LinkFrom(parent *record.Task, sent uint64) *record.StepLink {
 }
 
 // Count adds a live task to the numbers of its step (by is 1), or subtracts it (-1).
-func (l *Store) Count(t *record.Task, by int) {
-	x, k := l.Of(t), t.Link()
+func (l *Store) CountLive(t *record.Task, by int) {
+	x, k := l.StepOf(t), t.Link()
 	x.Live += by
 	if k.Superstep == 0 {
 		x.Parts += by
 	}
-	if k.Phase == record.Admitted {
-		x.Admitted += by
+	if k.Phase == record.Released {
+		x.Released += by
 	}
 	switch {
 	case k.InLoop:
-		record.AddToCount(x.InSuperstep, k.Superstep, by)
+		record.AddToCount(x.inSuperstep, k.Superstep, by)
 	case k.Superstep == 0:
-		record.AddToCount(l.PartsIn, t.Namespace, by)
+		record.AddToCount(l.partsIn, t.Namespace, by)
 	}
 }
 
 // AllowsRetry checks that the step of a finished task still wants it.
 func (l *Store) AllowsRetry(t *record.Task) record.Result {
-	if x := l.Of(t); x != nil && x.Ending {
+	if x := l.StepOf(t); x != nil && x.Ending {
 		return record.Refuse(record.Conflict, "step %s was undone or removed, so task %s must not run", x.ID, t.ID)
 	}
 	return record.Result{Code: record.OK}
@@ -505,11 +505,11 @@ func (l *Store) RejoinStep(t *record.Task, now int64) {
 
 // EnterStep counts a task that becomes live.
 func (l *Store) EnterStep(t *record.Task, now int64) {
-	x := l.Of(t)
+	x := l.StepOf(t)
 	if x == nil {
 		return
 	}
-	l.Count(t, 1)
+	l.CountLive(t, 1)
 	x.Shared = x.Shared || t.By != x.By
 	if t.IsPart() {
 		x.Expect(x.Positions[t.Namespace], false)
@@ -519,11 +519,11 @@ func (l *Store) EnterStep(t *record.Task, now int64) {
 
 // StepEvent lets the step of a task look at it again, if there is a step.
 func (l *Store) StepEvent(t *record.Task, now int64) {
-	x := l.Of(t)
+	x := l.StepOf(t)
 	if x == nil {
 		return
 	}
-	if len(x.Held) > 0 && t.IsPart() && !x.IsLoop() {
+	if len(x.buffered) > 0 && t.IsPart() && !x.IsLoop() {
 		x.Gates = append(x.Gates, x.Positions[t.Namespace])
 	}
 	l.Changed(x, now)
@@ -617,7 +617,7 @@ func (l *loan) Follow(task *record.Submit, level uint64) {
 }
 
 // RecordLoan follows the submission of a part, before the step counts it.
-func (l *Store) RecordLoan(x *Step, part *record.Submit, level uint64) {
+func (l *Store) recordLoan(x *Step, part *record.Submit, level uint64) {
 	if level < since.LentToMessages || x.IsLoop() || x.Loan.varies {
 		return
 	}
@@ -633,7 +633,7 @@ func (l *Store) RecordLoan(x *Step, part *record.Submit, level uint64) {
 }
 
 // LentTo returns WorkingCopy.Lent for a task of the step in its group.
-func (x *Step) LentTo(t *record.Task, tasks active.TaskTable, level uint64) []byte {
+func (x *Step) lentTo(t *record.Task, tasks active.TaskTable, level uint64) []byte {
 	switch {
 	case t.IsPart():
 		return nil
@@ -665,18 +665,18 @@ func (x *Step) MayLoseDirectMessageFiles(workers []*record.Worker, level uint64)
 // DescribeSuperstepBlock returns a text if all tasks of a superstep are in farm.Wait while the loop
 // buffers messages, and otherwise "". Only a task outside the loop could end that wait.
 func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn map[string][]*record.Task) string {
-	if !x.IsLoop() || len(x.Held) == 0 {
+	if !x.IsLoop() || len(x.buffered) == 0 {
 		return ""
 	}
 	var blocked []*record.Task
 	for _, name := range x.Group {
 		for _, t := range blockedIn[name] {
-			if l.Of(t) == x && t.Namespace == name && !t.IsDelayed() {
+			if l.StepOf(t) == x && t.Namespace == name && !t.IsDelayed() {
 				blocked = append(blocked, t)
 			}
 		}
 	}
-	if len(blocked) == 0 || len(blocked) < x.Admitted {
+	if len(blocked) == 0 || len(blocked) < x.Released {
 		return ""
 	}
 	return fmt.Sprintf("task %s waits in farm.Wait, and the later messages of the round wait for it; "+
@@ -688,7 +688,7 @@ func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn map[string][]*record.T
 func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.TaskTable) bool {
 	return slices.ContainsFunc(t.Options.After, func(id string) bool {
 		other := tasks.ByID[id]
-		return other != nil && l.Of(other) != l.Of(t)
+		return other != nil && l.StepOf(other) != l.StepOf(t)
 	})
 }
 
@@ -696,11 +696,11 @@ func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.TaskTable) bool {
 func (d *WorkingCopyHomes) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
 	homeWorkers, areAll := d.homeWorkersOf(x)
 	if !areAll {
-		name := x.Group[slices.IndexFunc(x.Group, func(name string) bool { return d.Of(name) == nil })]
+		name := x.Group[slices.IndexFunc(x.Group, func(name string) bool { return d.HomeOf(name) == nil })]
 		v.Lost = DescribeLostHomeWorker(name)
 		return
 	}
-	if x.StoreInterval.Wanted == BySlowRound || slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
+	if x.StoreInterval.Wanted == bySlowRound || slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
 		v.EndsWithRound = true
 	}
 }
@@ -713,13 +713,13 @@ func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
 	}
 	x.fastPathShows = !x.fastPathShows
 	if !x.fastPathShows {
-		for _, w := range d.Workers.List {
+		for _, w := range d.workers.List {
 			w.FastPathMembers = slices.DeleteFunc(w.FastPathMembers, func(id string) bool { return id == x.ID })
 		}
 		return
 	}
 	for _, name := range x.Group {
-		if w := d.Of(name); w != nil {
+		if w := d.HomeOf(name); w != nil {
 			w.FastPathMembers = append(w.FastPathMembers, x.ID)
 		}
 	}
@@ -728,12 +728,12 @@ func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
 // CountReturnedFastPathMembers follows the registration of a worker. A lost worker that returns
 // before the leader has given up its fast-path runs still holds their members.
 func (d *WorkingCopyHomes) CountReturnedFastPathMembers(w *record.Worker) {
-	for _, x := range d.Steps.Loops {
+	for _, x := range d.steps.loops {
 		if !x.fastPathShows {
 			continue
 		}
 		for _, name := range x.Group {
-			if d.Of(name) == w {
+			if d.HomeOf(name) == w {
 				w.FastPathMembers = append(w.FastPathMembers, x.ID)
 			}
 		}
@@ -744,7 +744,7 @@ func (d *WorkingCopyHomes) CountReturnedFastPathMembers(w *record.Worker) {
 // sender.
 func (f *DeferredTasks) RecordRoute(t, parent *record.Task) {
 	r := record.Route{From: parent.Namespace, To: t.Namespace}
-	hasBuffered := len(f.OfSteps[r])+len(f.OfLoops[r]) > 0
+	hasBuffered := len(f.ofSteps[r])+len(f.ofLoops[r]) > 0
 	if hasBuffered && t.Link() == nil && !t.StartsLate() && !t.Source().Bound() {
 		t.EnsureOptions().Sending = &record.Sending{From: r.From}
 	}

@@ -25,12 +25,12 @@ func (x *Step) HasLeftNothing(tasks active.TaskTable) bool {
 }
 
 // SpaceForStep checks that a step is open or can be opened.
-func (l *Store) SpaceForStep(x *Step) record.Result {
+func (l *Store) CheckCapacity(x *Step) record.Result {
 	switch {
-	case l.Open[x.ID] != nil:
-	case len(l.Open) >= record.MaxOpenSteps:
+	case l.open[x.ID] != nil:
+	case len(l.open) >= record.MaxOpenSteps:
 		return record.Crowded("%d steps are unfinished, which is the limit", record.MaxOpenSteps)
-	case x.IsLoop() && len(l.Loops) >= record.MaxOpenLoops:
+	case x.IsLoop() && len(l.loops) >= record.MaxOpenLoops:
 		return record.Crowded(`%d loops run, have failed or are stopped, which is the limit: see "farm status"`, record.MaxOpenLoops)
 	}
 	return record.Result{Code: record.OK}
@@ -43,7 +43,7 @@ func TakenByStep(t *record.Task) record.Result {
 // HasOpenLoop reports whether a running, failed or stopped loop has an ID. No task can take that
 // ID, because "farm task wait" and "farm task cancel" would find the task, and miss the loop.
 func (l *Store) HasOpenLoop(id string) bool {
-	x := l.Open[id]
+	x := l.open[id]
 	return x != nil && x.IsLoop()
 }
 
@@ -64,7 +64,7 @@ func (x *Step) WithMovedPart(names []string) *Step {
 	if !x.Alone || to < len(x.Group) {
 		return x
 	}
-	moved := &Step{ID: x.ID, StepProgress: x.StepProgress, Live: x.Live}
+	moved := &Step{ID: x.ID, Progress: x.Progress, Live: x.Live}
 	moved.Group = slices.Concat(x.Group, names[len(x.Group):])
 	moved.Group[x.AloneAt] = names[x.AloneAt]
 	moved.Members = make([]MemberFlags, len(names))
@@ -78,9 +78,9 @@ func (x *Step) MovePart(to int) {
 	from := int(x.AloneAt)
 	x.AloneAt = uint64(to)
 	x.Members[from], x.Members[to] = x.Members[to], x.Members[from]
-	if messages := x.Held[from]; messages != nil {
-		delete(x.Held, from)
-		x.Held[to] = messages
+	if messages := x.buffered[from]; messages != nil {
+		delete(x.buffered, from)
+		x.buffered[to] = messages
 	}
 }
 
@@ -150,7 +150,7 @@ func (l *Store) NeededByLoop(t *record.Task, level uint64) record.Result {
 // UncountFailure lets a loop continue without a finished task that is being removed.
 func (l *Store) UncountFailure(t *record.Task, now int64) {
 	if t.StallsLoop() {
-		l.Of(t).Failed--
+		l.StepOf(t).Failed--
 		l.StepEvent(t, now)
 	}
 }

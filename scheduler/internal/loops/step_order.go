@@ -13,19 +13,19 @@ import (
 )
 
 // LoopGate is the key in Step.Held for all messages of a loop. A plain step uses positions.
-const LoopGate = -1
+const loopGate = -1
 
-type HeldMessage struct{ Task *record.Task }
+type bufferedMessage struct{ task *record.Task }
 
-func (m HeldMessage) Before(o HeldMessage) bool {
-	a, b := m.Task.Link(), o.Task.Link()
+func (m bufferedMessage) Before(o bufferedMessage) bool {
+	a, b := m.task.Link(), o.task.Link()
 	if !a.InLoop {
 		return a.Sent < b.Sent
 	}
 	return cmp.Or(cmp.Compare(a.Superstep, b.Superstep), cmp.Compare(a.Sender, b.Sender), cmp.Compare(a.Parent, b.Parent), cmp.Compare(a.Sent, b.Sent)) < 0
 }
 
-func (m HeldMessage) Position() *heap.Position { return &m.Task.Link().HeldIndex }
+func (m bufferedMessage) Position() *heap.Position { return &m.task.Link().GateIndex }
 
 // KeepOrderOfSending puts a new message of a loop behind the earlier ones of its superstep on its
 // route. Its place would be ahead of them only if their senders have passed its own, which has
@@ -33,29 +33,29 @@ func (m HeldMessage) Position() *heap.Position { return &m.Task.Link().HeldIndex
 // was ahead of them in the namespace queue. Below the level OrderedMessages, the routes are empty.
 func (f *DeferredTasks) KeepOrderOfSending(t *record.Task) {
 	k := t.Link()
-	for _, earlier := range slices.Backward(f.OfLoops[t.Route()]) {
-		if f.steps.Of(earlier) != f.steps.Of(t) {
+	for _, earlier := range slices.Backward(f.ofLoops[t.Route()]) {
+		if f.steps.StepOf(earlier) != f.steps.StepOf(t) {
 			continue
 		}
 		last := earlier.Link()
-		if last.Superstep == k.Superstep && (HeldMessage{t}).Before(HeldMessage{earlier}) {
+		if last.Superstep == k.Superstep && (bufferedMessage{t}).Before(bufferedMessage{earlier}) {
 			k.Sender, k.Parent = last.Sender, last.Parent
 		}
 		return
 	}
 }
 
-func (x *Step) GateOf(t *record.Task) int {
+func (x *Step) gateOf(t *record.Task) int {
 	if x.IsLoop() {
-		return LoopGate
+		return loopGate
 	}
 	return x.Positions[t.Namespace]
 }
 
 // FirstHeld returns the next message at a gate, or nil.
-func (x *Step) FirstHeld(gate int) *record.Task {
-	if h := x.Held[gate]; h != nil {
-		return (*h)[0].Task
+func (x *Step) FirstBuffered(gate int) *record.Task {
+	if h := x.buffered[gate]; h != nil {
+		return (*h)[0].task
 	}
 	return nil
 }
@@ -74,27 +74,27 @@ func (l *Store) CountBuffered(t *record.Task, by int) {
 
 // LeaveGate takes a buffered message from its gate.
 func (f *DeferredTasks) LeaveGate(t *record.Task) {
-	x := f.steps.Of(t)
-	gate := x.GateOf(t)
-	heap.Remove(x.Held[gate], HeldMessage{t})
+	x := f.steps.StepOf(t)
+	gate := x.gateOf(t)
+	heap.Remove(x.buffered[gate], bufferedMessage{t})
 	f.steps.CountBuffered(t, -1)
-	if len(*x.Held[gate]) == 0 {
-		delete(x.Held, gate)
+	if len(*x.buffered[gate]) == 0 {
+		delete(x.buffered, gate)
 		f.closeGate(t.Namespace, x)
 	}
 	if !x.IsLoop() {
-		removeSorted(f.OfSteps, t.Route(), t, compareOrders)
+		removeSorted(f.ofSteps, t.Route(), t, compareOrders)
 		f.MarkChanged(t.Namespace)
 	}
-	t.Link().Phase = record.Admitted
-	x.Admitted++
+	t.Link().Phase = record.Released
+	x.Released++
 }
 
 // closeGate records that a step buffers no more messages to a namespace.
 func (f *DeferredTasks) closeGate(name string, x *Step) {
-	f.Gates[name] = slices.DeleteFunc(f.Gates[name], func(y *Step) bool { return y == x })
-	if len(f.Gates[name]) == 0 {
-		delete(f.Gates, name)
+	f.gates[name] = slices.DeleteFunc(f.gates[name], func(y *Step) bool { return y == x })
+	if len(f.gates[name]) == 0 {
+		delete(f.gates, name)
 	}
 }
 
@@ -103,7 +103,7 @@ func (f *DeferredTasks) closeGate(name string, x *Step) {
 // Code can choose the ID of a subtask, so a message can have that of a part which has expired or
 // was never submitted. Only the events of real parts open a gate. Below the level GenuineParts,
 // messages that waited for such a namesake could therefore wait for ever.
-func (x *Step) LivePart(position int, tasks active.TaskTable, level uint64) *record.Task {
+func (x *Step) livePart(position int, tasks active.TaskTable, level uint64) *record.Task {
 	t := tasks.ByID[x.PartID(0, position)]
 	if level >= since.GenuineParts && !t.IsPart() {
 		return nil
@@ -114,22 +114,22 @@ func (x *Step) LivePart(position int, tasks active.TaskTable, level uint64) *rec
 // WakeBuffering lets each plain step that buffers messages check its gates in the next entry.
 func (l *Store) WakeBuffering(now int64) {
 	var ids []string
-	for id, x := range l.Open { // sorted below
-		if !x.IsLoop() && len(x.Held) > 0 {
+	for id, x := range l.open { // sorted below
+		if !x.IsLoop() && len(x.buffered) > 0 {
 			ids = append(ids, id)
 		}
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		l.SetWake(l.Open[id], max(now, 1))
-		l.Touch(l.Open[id])
+		l.SetWake(l.open[id], max(now, 1))
+		l.Touch(l.open[id])
 	}
 }
 
 // PartReleases reports whether a message of a plain step can enter the queue of a namespace of the
 // group.
-func (x *Step) PartReleases(position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
-	part := x.LivePart(position, tasks, level)
+func (x *Step) partReleases(position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
+	part := x.livePart(position, tasks, level)
 	if part.Link() == nil || part.IsOfOtherStep(x.ID) {
 		return x.Sealed || x.Members[position]&partExpected == 0
 	}
@@ -141,13 +141,13 @@ func (x *Step) PartReleases(position int, tasks active.TaskTable, namespaces *na
 // is in the namespace queue. That part can still fail, and the messages behind it would then run
 // without it.
 func (l *Store) GateIsOpen(x *Step, position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
-	if !x.PartReleases(position, tasks, namespaces, level) {
+	if !x.partReleases(position, tasks, namespaces, level) {
 		return false
 	}
 	if !l.HoldsBackMessages(x) {
 		return true
 	}
-	part := x.LivePart(position, tasks, level)
+	part := x.livePart(position, tasks, level)
 	return part.Link() == nil || part.IsOfOtherStep(x.ID) || part.Blocked()
 }
 
@@ -177,7 +177,7 @@ func (x *Step) Seal() {
 }
 
 func (x *Step) CheckAllGates() {
-	for gate := range x.Held { // sorted below
+	for gate := range x.buffered { // sorted below
 		x.Gates = append(x.Gates, gate)
 	}
 	slices.Sort(x.Gates)
@@ -189,13 +189,13 @@ const maxUrgentParts = 64
 
 // NeedsPart reports whether only further parts can free the memory that a step's messages take.
 func (l *Store) NeedsPart(id string) bool {
-	x := l.Open[id]
-	return x != nil && len(x.Held) > 0 && x.Parts < maxUrgentParts
+	x := l.open[id]
+	return x != nil && len(x.buffered) > 0 && x.Parts < maxUrgentParts
 }
 
 // DescribeBuffered returns the text of WaitsFor for a buffered message.
 func (l *Store) DescribeBuffered(t *record.Task) string {
-	switch x := l.Of(t); {
+	switch x := l.StepOf(t); {
 	case x.NeedsRepair():
 		return "the repair of loop " + x.ID
 	case x.IsLoop():
@@ -234,19 +234,19 @@ type DeferredTasks struct {
 	tasks      active.TaskTable
 	namespaces *namespaces.Store
 
-	ByLine map[string][]*record.Task // by their place; without those that wait aside
-	Gates  map[string][]*Step        // the plain steps that buffer messages to a namespace
+	byNamespace map[string][]*record.Task // by their place; without those that wait aside
+	gates       map[string][]*Step        // the plain steps that buffer messages to a namespace
 
-	OfSteps routeList // the buffered messages of plain steps
-	OfLoops routeList // the messages with Sending.InSuperstep, and the deferred tasks that wait aside for them
+	ofSteps routeList // the buffered messages of plain steps
+	ofLoops routeList // the messages with Sending.InSuperstep, and the deferred tasks that wait aside for them
 
-	Changed []string // namespace queues whose first deferred task may have its turn; empty between commands
+	changed []string // namespace queues whose first deferred task may have its turn; empty between commands
 }
 
 // NewDeferredTasks returns an empty list. The state fills it while it loads the live tasks.
 func NewDeferredTasks(steps *Store, tasks active.TaskTable, namespaces *namespaces.Store) DeferredTasks {
 	return DeferredTasks{steps: steps, tasks: tasks, namespaces: namespaces,
-		ByLine: map[string][]*record.Task{}, Gates: map[string][]*Step{}, OfSteps: routeList{}, OfLoops: routeList{}}
+		byNamespace: map[string][]*record.Task{}, gates: map[string][]*Step{}, ofSteps: routeList{}, ofLoops: routeList{}}
 }
 
 // routeList has tasks by their route, and then by their Order.
@@ -254,14 +254,14 @@ type routeList map[record.Route][]*record.Task
 
 func compareOrders(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) }
 
-func (l routeList) Add(t *record.Task) {
+func (l routeList) add(t *record.Task) {
 	if r := t.Route(); r.From != "" {
 		insertSorted(l, r, t, compareOrders)
 	}
 }
 
 // HasEarlier reports whether an earlier task has the route of t.
-func (l routeList) HasEarlier(t *record.Task) bool {
+func (l routeList) hasEarlier(t *record.Task) bool {
 	list := l[t.Route()]
 	return len(list) > 0 && list[0].Order < t.Order
 }
@@ -293,19 +293,19 @@ func comparePlaces(a, b *record.Task) int {
 }
 
 // IsIdle reports whether no task could have to follow.
-func (f *DeferredTasks) IsIdle() bool { return len(f.ByLine)+len(f.Gates)+len(f.OfLoops) == 0 }
+func (f *DeferredTasks) isIdle() bool { return len(f.byNamespace)+len(f.gates)+len(f.ofLoops) == 0 }
 
 // WaitsAside reports whether a task is behind the message of a loop. Loops order their own
 // messages.
-func (f *DeferredTasks) WaitsAside(t *record.Task) bool {
-	return !t.Sending().OfLoop && f.OfLoops.HasEarlier(t)
+func (f *DeferredTasks) waitsAside(t *record.Task) bool {
+	return !t.Sending().OfLoop && f.ofLoops.hasEarlier(t)
 }
 
 // ReceiversAside is true for the namespaces for which a deferred task waits aside.
 func (f *DeferredTasks) ReceiversAside() map[string]bool {
 	names := map[string]bool{}
-	for r, list := range f.OfLoops { // only maxima
-		names[r.To] = names[r.To] || slices.ContainsFunc(list, f.WaitsAside)
+	for r, list := range f.ofLoops { // only maxima
+		names[r.To] = names[r.To] || slices.ContainsFunc(list, f.waitsAside)
 	}
 	return names
 }
@@ -313,29 +313,29 @@ func (f *DeferredTasks) ReceiversAside() map[string]bool {
 // MarkChanged lets the first deferred task for a namespace queue ask for its turn before the
 // command ends.
 func (f *DeferredTasks) MarkChanged(name string) {
-	if len(f.ByLine[name]) > 0 {
-		f.Changed = append(f.Changed, name)
+	if len(f.byNamespace[name]) > 0 {
+		f.changed = append(f.changed, name)
 	}
 }
 
 // Add lists a task that has its place.
-func (f *DeferredTasks) Add(t *record.Task) {
-	isAside := f.WaitsAside(t)
+func (f *DeferredTasks) add(t *record.Task) {
+	isAside := f.waitsAside(t)
 	if isAside || t.Sending().InSuperstep {
-		f.OfLoops.Add(t)
+		f.ofLoops.add(t)
 	}
 	if isAside {
 		return
 	}
-	for _, name := range t.OrderedLines() {
-		insertSorted(f.ByLine, name, t, comparePlaces)
+	for _, name := range t.OrderedNamespaces() {
+		insertSorted(f.byNamespace, name, t, comparePlaces)
 	}
 }
 
 // Remove takes the place from a deferred task.
 func (f *DeferredTasks) Remove(t *record.Task) {
-	for _, name := range t.OrderedLines() {
-		removeSorted(f.ByLine, name, t, comparePlaces)
+	for _, name := range t.OrderedNamespaces() {
+		removeSorted(f.byNamespace, name, t, comparePlaces)
 		f.MarkChanged(name)
 	}
 	t.Options.Sending.Place = 0
@@ -343,21 +343,21 @@ func (f *DeferredTasks) Remove(t *record.Task) {
 
 // LeaveRoute removes a task from OfLoops, if it is there. The deferred tasks that have waited aside
 // only for that task then join the others.
-func (f *DeferredTasks) LeaveRoute(t *record.Task) {
+func (f *DeferredTasks) leaveRoute(t *record.Task) {
 	r := t.Route()
-	removeSorted(f.OfLoops, r, t, compareOrders)
-	for len(f.OfLoops[r]) > 0 && !f.OfLoops[r][0].Sending().InSuperstep {
-		next := f.OfLoops[r][0]
-		removeSorted(f.OfLoops, r, next, compareOrders)
-		f.Add(next)
+	removeSorted(f.ofLoops, r, t, compareOrders)
+	for len(f.ofLoops[r]) > 0 && !f.ofLoops[r][0].Sending().InSuperstep {
+		next := f.ofLoops[r][0]
+		removeSorted(f.ofLoops, r, next, compareOrders)
+		f.add(next)
 		f.MarkChanged(r.To)
 	}
 }
 
 // HasEarlierIn reports whether a task with the given place must follow a deferred task for a
 // namespace queue.
-func (f *DeferredTasks) HasEarlierIn(name string, t *record.Task, place uint64) bool {
-	for _, earlier := range f.ByLine[name] {
+func (f *DeferredTasks) hasEarlierIn(name string, t *record.Task, place uint64) bool {
+	for _, earlier := range f.byNamespace[name] {
 		if earlier.Sending().Place >= place {
 			break
 		}
@@ -370,8 +370,8 @@ func (f *DeferredTasks) HasEarlierIn(name string, t *record.Task, place uint64) 
 
 // PlaceOf returns the place that a task which is not buffered would have among the deferred tasks.
 func (l *Store) PlaceOf(t *record.Task) uint64 {
-	if x := l.Of(t); x != nil && t.IsPart() && !x.IsLoop() {
-		if first := x.FirstHeld(x.GateOf(t)); first != nil {
+	if x := l.StepOf(t); x != nil && t.IsPart() && !x.IsLoop() {
+		if first := x.FirstBuffered(x.gateOf(t)); first != nil {
 			return min(first.Link().Sent, t.Order)
 		}
 	}
@@ -379,22 +379,22 @@ func (l *Store) PlaceOf(t *record.Task) uint64 {
 }
 
 // CountLatePart adds by to Step.lateParts if a deferred task is the part of a plain step.
-func (l *Store) CountLatePart(t *record.Task, by int) {
+func (l *Store) countLatePart(t *record.Task, by int) {
 	if t.IsPart() && !t.Link().InLoop {
-		l.Of(t).lateParts += by
+		l.StepOf(t).lateParts += by
 	}
 }
 
 // DescribeDeferredTask returns the text of WaitsFor for a deferred task.
 func (f *DeferredTasks) DescribeDeferredTask(t *record.Task) string {
-	if x := f.steps.StoreIntervalBefore(t); x != nil {
+	if x := f.steps.storeIntervalBefore(t); x != nil {
 		return "loop " + x.ID + ", which stores its variables after the present round"
 	}
-	if x := f.steps.RoundBefore(t); x != nil {
+	if x := f.steps.roundBefore(t); x != nil {
 		return "the end of the present round of loop " + x.ID
 	}
-	for _, l := range []routeList{f.OfSteps, f.OfLoops} {
-		if l.HasEarlier(t) {
+	for _, l := range []routeList{f.ofSteps, f.ofLoops} {
+		if l.hasEarlier(t) {
 			return "the earlier message " + l[t.Route()][0].ID + " of its sender"
 		}
 	}

@@ -16,10 +16,10 @@ import (
 // The records of steps.
 const (
 	StepGroupPrefix  = "Sg/" // + ID: the group and the task
-	OpenStepPrefix   = "So/" // + ID: the progress of an open step
+	openStepPrefix   = "So/" // + ID: the progress of an open step
 	ClosedStepPrefix = "Sd/" // + ID: the progress of a closed step
 	stepExpiryPrefix = "Se/" // + class, time, ID: the bytes of a closed step
-	StepTotalsKey    = "St/" // closedSteps of each class, while there is a closed step
+	stepTotalsKey    = "St/" // closedSteps of each class, while there is a closed step
 )
 
 // Closed plain steps and closed loops are two classes, so that many steps displace no loop. The
@@ -46,41 +46,41 @@ type closedSteps struct {
 
 // Store holds the open steps, and keeps the closed ones on disk.
 type Store struct {
-	Rec     record.Records
-	Open    map[string]*Step
-	Loops   []*Step          // the open loops by their serial
-	Members map[string]*Step // the loops with an open store interval, by the namespaces of their groups
-	Steered map[string]*Step // likewise the loops that order other work, see steering.go
-	PartsIn map[string]int   // live parts of plain steps by their namespace
-	ByWake  heap.Heap[wakingStep]
+	rec     record.Records
+	open    map[string]*Step
+	loops   []*Step          // the open loops by their serial
+	members map[string]*Step // the loops with an open store interval, by the namespaces of their groups
+	steered map[string]*Step // likewise the loops that order other work, see steering.go
+	partsIn map[string]int   // live parts of plain steps by their namespace
+	byWake  heap.Heap[wakingStep]
 	closed  [stepClasses]closedSteps
-	Memory  uint64
-	Pending []*Step // for advanceStep
-	Dirty   []*Step
+	memory  uint64
+	pending []*Step // for advanceStep
+	dirty   []*Step
 
 	bufferedFor map[string]int // buffered messages of loops by their receiver
 
-	Adoption      record.Adoption // tells whether steps leave receipts
-	LoopHistories LoopHistoryStore
-	Counts        record.LoopCounts
+	Adoption  record.Adoption // tells whether steps leave receipts
+	Histories Histories
+	counts    record.LoopCounts
 }
 
-type wakingStep struct{ Step *Step }
+type wakingStep struct{ step *Step }
 
 func (w wakingStep) Before(o wakingStep) bool {
-	return cmp.Or(cmp.Compare(w.Step.Wake, o.Step.Wake), compareSerials(w.Step, o.Step)) < 0
+	return cmp.Or(cmp.Compare(w.step.Wake, o.step.Wake), compareSerials(w.step, o.step)) < 0
 }
 
-func (w wakingStep) Position() *heap.Position { return &w.Step.wakeIndex }
+func (w wakingStep) Position() *heap.Position { return &w.step.wakeIndex }
 
 func compareSerials(a, b *Step) int { return cmp.Compare(a.Serial, b.Serial) }
 
 // Find returns an open step, a copy of a closed one, or nil. It panics if a record is damaged.
 func (l *Store) Find(id string) *Step {
-	if x := l.Open[id]; x != nil {
+	if x := l.open[id]; x != nil {
 		return x
 	}
-	b := l.Rec.Get(ClosedStepPrefix + id)
+	b := l.rec.Get(ClosedStepPrefix + id)
 	if b == nil {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (l *Store) Find(id string) *Step {
 
 // all returns the open steps, the oldest first.
 func (l *Store) all() (list []*Step) {
-	for _, x := range l.Open { // sorted below
+	for _, x := range l.open { // sorted below
 		list = append(list, x)
 	}
 	slices.SortFunc(list, compareSerials)
@@ -102,20 +102,20 @@ func (l *Store) all() (list []*Step) {
 
 // Add puts a step without live tasks into memory.
 func (l *Store) Add(x *Step) {
-	l.Open[x.ID] = x
-	x.InSuperstep, x.Held = map[uint64]int{}, map[int]*heap.Heap[HeldMessage]{}
+	l.open[x.ID] = x
+	x.inSuperstep, x.buffered = map[uint64]int{}, map[int]*heap.Heap[bufferedMessage]{}
 	x.expected = len(x.PositionsWith(partExpected))
 	l.index(x)
 	l.SetWake(x, x.Wake)
 	if x.StoreInterval.IsOpen() {
-		l.AddMembers(x)
+		l.addMembers(x)
 	}
-	if x.Steering.phase != unsteered {
+	if x.steering.phase != unsteered {
 		l.addSteered(x)
 	}
 	if x.IsLoop() {
-		at, _ := slices.BinarySearchFunc(l.Loops, x, compareSerials)
-		l.Loops = slices.Insert(l.Loops, at, x)
+		at, _ := slices.BinarySearchFunc(l.loops, x, compareSerials)
+		l.loops = slices.Insert(l.loops, at, x)
 	}
 }
 
@@ -129,22 +129,22 @@ func (l *Store) index(x *Step) {
 	if x.Task != nil {
 		size += record.Allocated(len(x.Task.Body)) + x.Task.Options.Footprint()
 	}
-	l.Memory += uint64(size) - x.Counted
-	x.Counted = uint64(size)
+	l.memory += uint64(size) - x.counted
+	x.counted = uint64(size)
 }
 
 // Define stores the group and the task of an open step.
 func (l *Store) Define(x *Step) {
 	l.index(x)
-	l.Rec.Put(StepGroupPrefix+x.ID, x.Loan.append(record.AppendStepTask(record.AppendStrings([]byte{record.RecordVersion}, x.Group), x.Task)))
+	l.rec.Put(StepGroupPrefix+x.ID, x.Loan.append(record.AppendStepTask(record.AppendStrings([]byte{record.RecordVersion}, x.Group), x.Task)))
 }
 
 // Changed marks an open step for advanceStep and for Settle.
 func (l *Store) Changed(x *Step, now int64) {
 	x.Active = now
-	if !x.Pending {
-		x.Pending = true
-		l.Pending = append(l.Pending, x)
+	if !x.pending {
+		x.pending = true
+		l.pending = append(l.pending, x)
 	}
 	l.Touch(x)
 }
@@ -153,53 +153,53 @@ func (l *Store) Changed(x *Step, now int64) {
 func (l *Store) Touch(x *Step) {
 	if !x.dirty {
 		x.dirty = true
-		l.Dirty = append(l.Dirty, x)
+		l.dirty = append(l.dirty, x)
 	}
 }
 
 func (l *Store) SetWake(x *Step, at int64) {
 	x.Wake = at
-	heap.Update(&l.ByWake, wakingStep{x}, at != 0)
+	heap.Update(&l.byWake, wakingStep{x}, at != 0)
 }
 
 // Reopen is changed for any result of find.
 func (l *Store) Reopen(x *Step, now int64) {
-	if l.Open[x.ID] == nil {
+	if l.open[x.ID] == nil {
 		l.removeClosed(x.expiryKey())
 		x.Wake = 0
 		l.Add(x)
-		l.LoopHistories.reopen(x)
+		l.Histories.reopen(x)
 	}
 	l.Changed(x, now)
 }
 
 // unload takes an open step without live tasks out of memory.
 func (l *Store) unload(x *Step) {
-	delete(l.Open, x.ID)
+	delete(l.open, x.ID)
 	if x.IsLoop() {
-		l.Loops = slices.DeleteFunc(l.Loops, func(y *Step) bool { return y == x })
+		l.loops = slices.DeleteFunc(l.loops, func(y *Step) bool { return y == x })
 	}
 	l.SetWake(x, 0)
-	l.Memory -= x.Counted
-	l.Rec.Delete(OpenStepPrefix + x.ID)
+	l.memory -= x.counted
+	l.rec.Delete(openStepPrefix + x.ID)
 }
 
 // Remove forgets an open step without live tasks.
 func (l *Store) Remove(x *Step) {
 	l.unload(x)
-	l.LoopHistories.remove(x)
-	l.Rec.Delete(StepGroupPrefix + x.ID)
+	l.Histories.remove(x)
+	l.rec.Delete(StepGroupPrefix + x.ID)
 }
 
 // Close moves a step to the disk.
 func (l *Store) Close(x *Step, now int64) {
 	l.unload(x)
-	l.LoopHistories.close(x, now)
-	x.Wake = now + x.keep()
+	l.Histories.close(x, now)
+	x.Wake = now + x.retention()
 	b := x.Record()
-	size := uint64(closedStepOverhead + len(b) + len(l.Rec.Get(StepGroupPrefix+x.ID)))
-	l.Rec.Put(ClosedStepPrefix+x.ID, b)
-	l.Rec.Put(x.expiryKey(), wire.AppendUint([]byte{record.RecordVersion}, size))
+	size := uint64(closedStepOverhead + len(b) + len(l.rec.Get(StepGroupPrefix+x.ID)))
+	l.rec.Put(ClosedStepPrefix+x.ID, b)
+	l.rec.Put(x.expiryKey(), wire.AppendUint([]byte{record.RecordVersion}, size))
 	total := &l.closed[x.class()]
 	total.bytes += size
 	total.next = min(cmp.Or(total.next, x.Wake), x.Wake)
@@ -212,7 +212,7 @@ func (l *Store) Close(x *Step, now int64) {
 const stoppedLoopKeep = 50 * 365 * 24 * 3600 * record.Second
 
 // keep returns the time for which the farm remembers a closed step.
-func (x *Step) keep() int64 {
+func (x *Step) retention() int64 {
 	hasReceipt := func(flags MemberFlags) bool { return flags&MemberReceipt != 0 }
 	lacksPart := func(flags MemberFlags) bool { return flags&PartSucceeded == 0 }
 	// Only the record tells an interrupted step from one whose receipts were removed.
@@ -247,19 +247,19 @@ func splitStepExpiry(key string) (class byte, at int64, id string) {
 func (l *Store) removeClosed(expiryKey string) string {
 	class, _, id := splitStepExpiry(expiryKey)
 	total := &l.closed[class]
-	total.bytes -= wire.NewReader(l.Rec.Get(expiryKey)[1:]).Uint()
+	total.bytes -= wire.NewReader(l.rec.Get(expiryKey)[1:]).Uint()
 	if total.bytes == 0 {
 		total.next = 0
 	}
-	l.Rec.Delete(expiryKey)
-	l.Rec.Delete(ClosedStepPrefix + id)
+	l.rec.Delete(expiryKey)
+	l.rec.Delete(ClosedStepPrefix + id)
 	l.storeTotals()
 	return id
 }
 
 // Expire forgets some closed steps whose time is over, or the oldest ones of a class that is too
 // large.
-func (l *Store) Expire(now int64) {
+func (l *Store) expire(now int64) {
 	for class := range byte(stepClasses) {
 		total := &l.closed[class]
 		isCrowded := total.bytes > maxClosedStepBytes
@@ -267,7 +267,7 @@ func (l *Store) Expire(now int64) {
 			continue
 		}
 		var keys []string
-		l.Rec.Scan(stepExpiryPrefix+string([]byte{class}), "", func(key string, _ []byte) bool {
+		l.rec.Scan(stepExpiryPrefix+string([]byte{class}), "", func(key string, _ []byte) bool {
 			_, total.next, _ = splitStepExpiry(key)
 			if len(keys) == maxExpiredSteps || (total.next > now && !isCrowded) {
 				return false
@@ -294,16 +294,16 @@ func (l *Store) forgetClosed(expiryKeys []string) {
 			return
 		}
 		if class == loopClass {
-			unmarked += l.RemoveMarks(l.Find(id))
+			unmarked += l.RemoveMarkers(l.Find(id))
 		}
-		l.Rec.Delete(StepGroupPrefix + l.removeClosed(key))
+		l.rec.Delete(StepGroupPrefix + l.removeClosed(key))
 	}
 }
 
 // EachDeadline calls next with the log times at which steps need an entry.
 func (l *Store) EachDeadline(next func(int64)) {
-	if len(l.ByWake) > 0 {
-		next(l.ByWake[0].Step.Wake)
+	if len(l.byWake) > 0 {
+		next(l.byWake[0].step.Wake)
 	}
 	for _, total := range l.closed {
 		if total.bytes > 0 {
@@ -314,17 +314,17 @@ func (l *Store) EachDeadline(next func(int64)) {
 
 func (l *Store) storeTotals() {
 	if l.closed == [stepClasses]closedSteps{} {
-		l.Rec.Delete(StepTotalsKey)
+		l.rec.Delete(stepTotalsKey)
 		return
 	}
 	b := []byte{record.RecordVersion}
 	for _, total := range l.closed {
 		b = wire.AppendInt(wire.AppendUint(b, total.bytes), total.next)
 	}
-	l.Rec.Put(StepTotalsKey, b)
+	l.rec.Put(stepTotalsKey, b)
 }
 
-func (l *Store) LoadTotals(b []byte) error {
+func (l *Store) loadTotals(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of closed steps", Got: v, Want: record.RecordVersion}
@@ -336,21 +336,21 @@ func (l *Store) LoadTotals(b []byte) error {
 }
 
 func (l *Store) Settle() {
-	for _, x := range l.Dirty {
+	for _, x := range l.dirty {
 		x.dirty = false
-		if l.Open[x.ID] == x {
-			l.Rec.Put(OpenStepPrefix+x.ID, x.Record())
+		if l.open[x.ID] == x {
+			l.rec.Put(openStepPrefix+x.ID, x.Record())
 		}
 	}
-	l.Dirty = active.Emptied(l.Dirty)
+	l.dirty = active.Emptied(l.dirty)
 }
 
 // Load reads the open steps, the totals of the closed ones and the expiries of the histories. each
 // must call load with every record whose key has the prefix.
 func (l *Store) Load(each func(prefix string, load func([]byte) error)) {
-	each(OpenStepPrefix, l.loadOpen)
-	each(StepTotalsKey, l.LoadTotals)
-	each(LoopHistoryExpiryPrefix, l.LoopHistories.LoadExpiry)
+	each(openStepPrefix, l.loadOpen)
+	each(stepTotalsKey, l.loadTotals)
+	each(historyExpiryPrefix, l.Histories.loadExpiry)
 }
 
 func (l *Store) loadOpen(b []byte) error {
@@ -362,11 +362,11 @@ func (l *Store) loadOpen(b []byte) error {
 }
 
 // numbers and flags return fields in the order of the record.
-func (p *StepProgress) numbers() []*uint64 {
-	return []*uint64{&p.Serial, &p.LastChange, &p.Resumed, &p.ResumeFrom, &p.Rounds, &p.Round, &p.Done, &p.Created, &p.Superstep, &p.Failed, &p.AloneAt}
+func (p *Progress) numbers() []*uint64 {
+	return []*uint64{&p.Serial, &p.lastChange, &p.Resumed, &p.ResumeFrom, &p.Rounds, &p.Round, &p.Done, &p.Created, &p.Superstep, &p.Failed, &p.AloneAt}
 }
 
-func (p *StepProgress) flags() []*bool {
+func (p *Progress) flags() []*bool {
 	return []*bool{&p.Alone, &p.Sealed, &p.Holds, &p.Ending, &p.Undone, &p.Stopping, &p.Agreed, &p.Refused, &p.Shared, &p.TookBack}
 }
 
@@ -412,13 +412,13 @@ const (
 // appendTagged appends a tag and a value for each further field, by ascending tags.
 func (x *Step) appendTagged(b []byte) []byte {
 	if x.StoreInterval.IsUsed() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagStoreInterval), x.StoreInterval.Append(nil))
+		b = wire.AppendBytes(wire.AppendUint(b, tagStoreInterval), x.StoreInterval.append(nil))
 	}
-	if p := &x.StoreInterval.Pace; *p != (LoopPace{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagPace), p.Append(nil))
+	if p := &x.StoreInterval.Pace; *p != (pace{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagPace), p.append(nil))
 	}
-	if x.StoreInterval.Shortage.Lasts() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagShortage), x.StoreInterval.Shortage.Append(nil))
+	if x.StoreInterval.shortage.lasts() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagShortage), x.StoreInterval.shortage.append(nil))
 	}
 	if x.Continued != 0 || x.Interrupted || x.Repaired {
 		value := wire.AppendBool(wire.AppendBool(wire.AppendUint(nil, x.Continued), x.Interrupted), x.Repaired)
@@ -427,32 +427,32 @@ func (x *Step) appendTagged(b []byte) []byte {
 	if x.HadStoreEvery {
 		b = wire.AppendBytes(wire.AppendUint(b, tagHadStoreEvery), nil)
 	}
-	if p := &x.StoreInterval.FastPath; p.Phase != NoFastPath {
-		b = wire.AppendBytes(wire.AppendUint(b, tagFastPath), p.Append(nil))
+	if p := &x.StoreInterval.FastPath; p.phase != noFastPath {
+		b = wire.AppendBytes(wire.AppendUint(b, tagFastPath), p.append(nil))
 	}
-	if r := &x.StoreInterval.Rest; *r != (FastPathBackoff{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagFastPathBackoff), r.Append(nil))
+	if r := &x.StoreInterval.Backoff; *r != (fastPathBackoff{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagFastPathBackoff), r.append(nil))
 	}
 	if x.SlotReservation.exists() {
 		b = wire.AppendBytes(wire.AppendUint(b, tagSlotReservation), x.SlotReservation.append(nil))
 	}
-	if c := &x.StoreInterval.Cadence; *c != (Cadence{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagCadence), c.Append(nil))
+	if c := &x.StoreInterval.cadence; *c != (cadence{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagCadence), c.append(nil))
 	}
-	if e := &x.StoreInterval.Buffered; e.Count > 0 {
-		b = wire.AppendBytes(wire.AppendUint(b, tagBuffered), e.Append(nil))
+	if e := &x.StoreInterval.buffered; e.count > 0 {
+		b = wire.AppendBytes(wire.AppendUint(b, tagBuffered), e.append(nil))
 	}
-	if c := &x.StoreInterval.CatchUp; *c != (Recovery{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagCatchUp), c.Append(nil))
+	if c := &x.StoreInterval.catchUp; *c != (recovery{}) {
+		b = wire.AppendBytes(wire.AppendUint(b, tagCatchUp), c.append(nil))
 	}
 	if x.exit != (exitPlan{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagExit), x.exit.append(nil))
 	}
-	if x.Steering.phase != unsteered {
-		b = wire.AppendBytes(wire.AppendUint(b, tagSteering), x.Steering.append(nil))
+	if x.steering.phase != unsteered {
+		b = wire.AppendBytes(wire.AppendUint(b, tagSteering), x.steering.append(nil))
 	}
-	if x.Cut.IsOrdered() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagCut), x.Cut.append(nil))
+	if x.cut.isOrdered() {
+		b = wire.AppendBytes(wire.AppendUint(b, tagCut), x.cut.append(nil))
 	}
 	if x.Trace != (record.StepTrace{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagTrace), x.Trace.Append(nil))
@@ -464,11 +464,11 @@ func (x *Step) appendTagged(b []byte) []byte {
 func (x *Step) readTagged(tag uint64, value *wire.Reader) error {
 	switch tag {
 	case tagStoreInterval:
-		x.StoreInterval.Read(value)
+		x.StoreInterval.read(value)
 	case tagPace:
-		x.StoreInterval.Pace = readLoopPace(value)
+		x.StoreInterval.Pace = readPace(value)
 	case tagShortage:
-		x.StoreInterval.Shortage.Read(value)
+		x.StoreInterval.shortage.read(value)
 	case tagRestart:
 		x.Continued, x.Interrupted, x.Repaired = value.Uint(), value.Bool(), value.Bool()
 	case tagHadStoreEvery:
@@ -476,23 +476,23 @@ func (x *Step) readTagged(tag uint64, value *wire.Reader) error {
 	case tagFastPath:
 		x.StoreInterval.FastPath = readFastPath(value)
 	case tagFastPathBackoff:
-		x.StoreInterval.Rest = readFastPathBackoff(value)
+		x.StoreInterval.Backoff = readFastPathBackoff(value)
 	case tagSlotReservation:
 		x.SlotReservation.read(value)
 	case tagCadence:
-		x.StoreInterval.Cadence = readCadence(value)
+		x.StoreInterval.cadence = readCadence(value)
 	case tagBuffered:
-		x.StoreInterval.Buffered = readBufferedEffects(value)
+		x.StoreInterval.buffered = readBufferedEffects(value)
 	case tagCatchUp:
-		x.StoreInterval.CatchUp = readCatchUp(value)
+		x.StoreInterval.catchUp = readCatchUp(value)
 	case tagExit:
 		x.exit = readExitPlan(value)
 	case tagCut:
-		x.Cut = readCut(value)
+		x.cut = readCut(value)
 	case tagTrace:
 		x.Trace = readStepTrace(value)
 	case tagSteering:
-		x.Steering = readSteering(value)
+		x.steering = readSteering(value)
 	default:
 		return wire.ErrCorrupt
 	}
@@ -510,7 +510,7 @@ func readStepHead(r *wire.Reader) *Step {
 // ExpiryOf returns the time at which the farm forgets a step, without reading its group. An open
 // step never expires.
 func (l *Store) ExpiryOf(id string) int64 {
-	if b := l.Rec.Get(ClosedStepPrefix + id); b != nil {
+	if b := l.rec.Get(ClosedStepPrefix + id); b != nil {
 		return readStepHead(wire.NewReader(b[1:])).Wake
 	}
 	return math.MaxInt64
@@ -539,7 +539,7 @@ func (l *Store) Decode(b []byte) (x *Step, err error) {
 		}
 	}
 
-	definition := wire.NewReader(l.Rec.Get(StepGroupPrefix + x.ID))
+	definition := wire.NewReader(l.rec.Get(StepGroupPrefix + x.ID))
 	version := definition.Byte()
 	x.Group = record.ReadStrings(definition)
 	if x.Task, err = record.ReadStepTask(definition); err != nil {

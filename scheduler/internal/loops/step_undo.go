@@ -38,12 +38,12 @@ func (x *Step) hasChangedMember() bool {
 
 // IsEnding reports whether a later portion will remove a live task.
 func (l *Store) IsEnding(t *record.Task) bool {
-	x := l.Of(t)
+	x := l.StepOf(t)
 	return (x != nil && x.Ending) || l.IsDropped(t)
 }
 
 // RefuseLossOfWork names the newest task of a namespace, unless that is one of the loop's own.
-func RefuseLossOfWork(d *namespaces.Store, n *record.Namespace, x *Step, level uint64) record.Result {
+func refuseLossOfWork(d *namespaces.Store, n *record.Namespace, x *Step, level uint64) record.Result {
 	newest := d.UndoOf(n.Name, n.Version).Task
 	if level >= since.UndoneRepairs && x.IsLoop() && strings.HasPrefix(newest, x.ID+"/") {
 		return record.Refuse(record.Conflict, "other work has changed it between the tasks of the loop, and would be lost: "+
@@ -74,7 +74,7 @@ func WasReset(d *namespaces.Store, x *Step, position int) bool {
 	if flags&MemberChanged == 0 {
 		return flags&MemberRemoved != 0 && flags&MemberReset != 0
 	}
-	return flags&MemberReset != 0 || !n.HasUndoLog || d.UndoLogOf(n).Since > x.LastChange
+	return flags&MemberReset != 0 || !n.HasUndoLog || d.UndoLogOf(n).Since > x.lastChange
 }
 
 // MarkResets stores the results of WasReset before a step continues. Its first change of another
@@ -136,7 +136,7 @@ func (x *Step) UndoKeeps(t *record.Task, tasks active.TaskTable, level uint64) b
 
 // OutlastsUndo reports whether a live task of an ending step continues.
 func (x *Step) OutlastsUndo(t *record.Task, tasks active.TaskTable, level uint64) bool {
-	return x.UndoKeeps(t, tasks, level) && !slices.ContainsFunc(t.OrderedLines(), x.Has)
+	return x.UndoKeeps(t, tasks, level) && !slices.ContainsFunc(t.OrderedNamespaces(), x.Has)
 }
 
 // KeepFailed takes a failed or cancelled message out of an undone step. It then expires, and can be
@@ -162,7 +162,7 @@ func (x *Step) KeepFailed(t *record.Task, rec record.Records) {
 
 // CountsAsRepair reports whether a task repairs the loop that has last changed its namespace, and
 // records that in the loop.
-func (l *Store) CountsAsRepair(changes *record.UndoLog, t *record.Task, level uint64) bool {
+func (l *Store) countsAsRepair(changes *record.UndoLog, t *record.Task, level uint64) bool {
 	isCell := t.Kind == record.Run && !t.CallsMethod() && !t.IsTransaction()
 	isSet := t.Kind == record.Patch || t.Kind == record.PatchChunks
 	at := changes.BeforeRepairs()
@@ -170,13 +170,13 @@ func (l *Store) CountsAsRepair(changes *record.UndoLog, t *record.Task, level ui
 	if level < since.UndoneRepairs || at < 0 || !isUsersChange {
 		return false
 	}
-	i, isOpenLoop := slices.BinarySearchFunc(l.Loops, changes.Steps[at].Serial, func(x *Step, serial uint64) int {
+	i, isOpenLoop := slices.BinarySearchFunc(l.loops, changes.Steps[at].Serial, func(x *Step, serial uint64) int {
 		return cmp.Compare(x.Serial, serial)
 	})
-	if !isOpenLoop || !l.Loops[i].NeedsRepair() {
+	if !isOpenLoop || !l.loops[i].NeedsRepair() {
 		return false
 	}
-	loop := l.Loops[i]
+	loop := l.loops[i]
 	loop.Repaired = true
 	l.Changed(loop, loop.Active)
 	return true
@@ -186,7 +186,7 @@ func (l *Store) CountsAsRepair(changes *record.UndoLog, t *record.Task, level ui
 // undo log ends with later work.
 func EntryToUndo(l *record.UndoLog, x *Step) int {
 	at, newest := l.BeforeRepairs(), l.Newest().Serial
-	hasContinued := newest < x.Opened() || !x.NeedsRepair()
+	hasContinued := newest < x.opened() || !x.NeedsRepair()
 	switch {
 	case newest == x.Serial:
 		return len(l.Steps) - 1

@@ -18,7 +18,7 @@ func (d *Store) SumOfItem(namespace, key string) record.ContentSum {
 
 // MarkOtherWork adds the change of another task to the mark of a loop, and reports whether the mark
 // has changed. order is Counters.Order.
-func (d *Store) MarkOtherWork(m *record.LoopMark, n *record.Namespace, t *record.Task, c *record.Delta, order uint64) (hasChanged bool) {
+func (d *Store) MarkOtherWork(m *record.LoopMarker, n *record.Namespace, t *record.Task, c *record.Delta, order uint64) (hasChanged bool) {
 	resets := false
 	for i := range m.Variables {
 		v := &m.Variables[i]
@@ -48,7 +48,7 @@ func (d *Store) MarkOtherWork(m *record.LoopMark, n *record.Namespace, t *record
 
 // markResetVariables marks all variables that have their first content after a delta. That includes
 // variables outside the delta, such as a sum that the loop sets to 0 at the end of each round.
-func (d *Store) markResetVariables(m *record.LoopMark, n *record.Namespace, c *record.Delta, order uint64) {
+func (d *Store) markResetVariables(m *record.LoopMarker, n *record.Namespace, c *record.Delta, order uint64) {
 	for i := range m.Variables {
 		v := &m.Variables[i]
 		it, changes := c.OutcomeOf(v.Key)
@@ -69,7 +69,7 @@ func (d *Store) markResetVariables(m *record.LoopMark, n *record.Namespace, c *r
 
 // MarkOtherVariables adds the changes of another task to LoopMark.Others, and reports whether that
 // list has changed. A variable leaves the list when it gets its content back.
-func (d *Store) MarkOtherVariables(m *record.LoopMark, n *record.Namespace, t *record.Task, c *record.Delta) (hasChanged bool) {
+func (d *Store) MarkOtherVariables(m *record.LoopMarker, n *record.Namespace, t *record.Task, c *record.Delta) (hasChanged bool) {
 	if t.Order < m.Serial { // a setup that nobody has waited for
 		return false
 	}
@@ -113,14 +113,14 @@ const maxSetups = 64
 // FindSetups returns LoopMark.Setups for a loop that is about to change a namespace for the first
 // time. The search ends at the tasks of an earlier loop, whose own setup has prepared the namespace
 // too.
-func (d *Store) FindSetups(name string, marks []*record.LoopMark, tasks active.TaskTable) (sums []record.ContentSum) {
+func (d *Store) FindSetups(name string, marks []*record.LoopMarker, tasks active.TaskTable) (sums []record.ContentSum) {
 	add := func(sum record.ContentSum) {
 		if len(sums) < maxSetups && !slices.Contains(sums, sum) {
 			sums = append(sums, sum)
 		}
 	}
 	for _, version := range d.History(name) {
-		if at := slices.IndexFunc(marks, func(m *record.LoopMark) bool { return strings.HasPrefix(version.Task, m.ID+"/") }); at >= 0 {
+		if at := slices.IndexFunc(marks, func(m *record.LoopMarker) bool { return strings.HasPrefix(version.Task, m.ID+"/") }); at >= 0 {
 			for _, sum := range marks[at].Setups {
 				add(sum)
 			}
@@ -128,7 +128,7 @@ func (d *Store) FindSetups(name string, marks []*record.LoopMark, tasks active.T
 		}
 		t := tasks.Find(version.Task)
 		switch {
-		case t == nil, slices.ContainsFunc(marks, func(m *record.LoopMark) bool { return m.WasEmptiedBy(version) }):
+		case t == nil, slices.ContainsFunc(marks, func(m *record.LoopMarker) bool { return m.WasEmptiedBy(version) }):
 		case t.Kind == record.Run:
 			add(record.SetupSum(t, ""))
 		default:

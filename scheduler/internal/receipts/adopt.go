@@ -30,7 +30,7 @@ func (b *Book) AdoptWork(at record.Moment) record.Result {
 	}
 	a.Phase = max(a.Phase, record.AdoptingTasks)
 	for budget := adoptedAtOnce; budget > 0 && a.Phase < record.Adopted; {
-		prefix := [...]string{record.AdoptingTasks: "t/", record.AdoptingLoops: loops.StepGroupPrefix, record.AdoptingChanges: ledger.NamespacePrefix, record.RemovingMarks: record.MarksPrefix}[a.Phase]
+		prefix := [...]string{record.AdoptingTasks: "t/", record.AdoptingLoops: loops.StepGroupPrefix, record.AdoptingChanges: ledger.NamespacePrefix, record.RemovingMarks: record.MarkersPrefix}[a.Phase]
 		b.Settle() // the scan must find the new ledgers
 		var keys []string
 		b.Rec.Scan(prefix, a.Next, func(key string, _ []byte) bool {
@@ -55,7 +55,7 @@ func (b *Book) AdoptWork(at record.Moment) record.Result {
 func (b *Book) adoptRecord(phase record.AdoptionPhase, id string) (cost int) {
 	switch root, _, _ := strings.Cut(id, "/"); {
 	case phase == record.RemovingMarks:
-		b.Rec.Delete(record.MarksPrefix + id)
+		b.Rec.Delete(record.MarkersPrefix + id)
 	case phase == record.AdoptingChanges:
 		b.adoptChanges(b.Namespaces.GetOrEmpty(id))
 		return record.HistoryVersions
@@ -190,7 +190,7 @@ func (b *Book) adoptLoop(x *loops.Step) {
 		}
 		l := b.ledgerFor(n)
 		l.Adopt(r, &ledger.Work{Lasts: true})
-		b.adoptMark(l, n, loops.MarkOf(b.Steps.MarksIn(name), x))
+		b.adoptMark(l, n, loops.MarkerOf(b.Steps.MarkersIn(name), x))
 	}
 	if isOpen {
 		b.Steps.Touch(x)
@@ -201,7 +201,7 @@ func (b *Book) adoptLoop(x *loops.Step) {
 }
 
 // adoptMark passes on the variables that work without an ID has changed since a loop. m can be nil.
-func (b *Book) adoptMark(l *ledger.Ledger, n *record.Namespace, m *record.LoopMark) {
+func (b *Book) adoptMark(l *ledger.Ledger, n *record.Namespace, m *record.LoopMarker) {
 	if m == nil {
 		return
 	}

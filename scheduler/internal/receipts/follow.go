@@ -59,7 +59,7 @@ func (b *Book) begin(n *record.Namespace, r *ledger.Receipt, w ledger.Work, vers
 // beginOwn is begin for a namespace in the group of a task's command. The task is a client's, a
 // part, or a message of a step.
 func (b *Book) beginOwn(n *record.Namespace, t *record.Task, key string, version uint64) *ledger.Receipt {
-	r, x := &ledger.Receipt{Key: key, Kind: ledger.Single, Order: t.Order}, b.Steps.Of(t)
+	r, x := &ledger.Receipt{Key: key, Kind: ledger.Single, Order: t.Order}, b.Steps.StepOf(t)
 	var w ledger.Work
 	switch {
 	case x != nil && x.IsLoop():
@@ -100,7 +100,7 @@ func (b *Book) outsideReceipt(n *record.Namespace, t *record.Task, key, home str
 	if b.Deployments.Of(n.Name) == nil && len(b.Reach(author)) < ledger.MaxReach {
 		r = &ledger.Receipt{Key: author, Kind: ledger.Outside, Order: t.Order, HasRun: true}
 		w := ledger.Work{Lasts: strings.HasSuffix(key, GroupMark)}
-		if x := b.Steps.Of(t); x != nil {
+		if x := b.Steps.StepOf(t); x != nil {
 			r.Order = x.Serial
 		} else if origin := b.Tasks.Find(t.Origin()); origin != nil {
 			r.Order = origin.Order
@@ -139,7 +139,7 @@ func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta
 	}
 	key, home := b.authorOf(t)
 	var r *ledger.Receipt
-	x, version := b.Steps.Of(t), n.Version+1
+	x, version := b.Steps.StepOf(t), n.Version+1
 	isOwnTask := t.Parent == "" && t.Namespace == n.Name
 	isNew := false
 	if key != "" {
@@ -185,7 +185,7 @@ func (b *Book) FollowSuccess(t *record.Task) {
 	}
 	end := *b.endingOf(t)
 	b.ending = endingTask{}
-	n, x := b.Namespaces.Get(t.Namespace), b.Steps.Of(t)
+	n, x := b.Namespaces.Get(t.Namespace), b.Steps.StepOf(t)
 	if n == nil || !n.Exists() || end.removes {
 		return
 	}
@@ -227,7 +227,7 @@ func (b *Book) followFilesOfMessage(t *record.Task) {
 	if t.OutputFiles() == nil {
 		return
 	}
-	x := b.Steps.Of(t)
+	x := b.Steps.StepOf(t)
 	if x == nil || x.IsLoop() {
 		return
 	}
@@ -257,7 +257,7 @@ func (b *Book) FollowSubtask(t, parent *record.Task) {
 	if key == "" {
 		return
 	}
-	if x := b.Steps.Of(parent); x != nil {
+	if x := b.Steps.StepOf(parent); x != nil {
 		x.Trace.HasSent = true
 	}
 	if parent.Parent == "" {
@@ -308,7 +308,7 @@ func (b *Book) FollowOwnRemoval(t *record.Task) {
 		return
 	}
 	b.endingOf(t).removes = true
-	if x := b.Steps.Of(t); x != nil && x.Has(t.Namespace) {
+	if x := b.Steps.StepOf(t); x != nil && x.Has(t.Namespace) {
 		x.Members[x.Positions[t.Namespace]] &^= loops.MemberReceipt
 	}
 	if key, home := b.authorOf(t); key != "" {

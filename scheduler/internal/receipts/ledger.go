@@ -137,7 +137,7 @@ func (b *Book) StepKey(x *loops.Step) string {
 // authorOf returns the key and the home of the command whose work a live task does. The key is
 // empty for other work.
 func (b *Book) authorOf(t *record.Task) (key, home string) {
-	if x := b.Steps.Of(t); x != nil {
+	if x := b.Steps.StepOf(t); x != nil {
 		return b.StepKey(x), x.Group[0]
 	}
 	facts := t.LedgerFacts()

@@ -37,7 +37,7 @@ type Replay struct {
 
 // ReplayOf returns nil for a command that has no receipts.
 func (b *Book) ReplayOf(c *record.OpenStep) *Replay {
-	asked := &loops.Step{ID: c.ID, Group: c.Group, StepProgress: loops.StepProgress{Rounds: c.Rounds}}
+	asked := &loops.Step{ID: c.ID, Group: c.Group, Progress: loops.Progress{Rounds: c.Rounds}}
 	p := &Replay{Book: b, C: c, X: b.Steps.Find(c.ID), Key: b.StepKey(asked), Receipts: make([]*ledger.Receipt, len(c.Group))}
 	if p.Key == "" {
 		return nil
@@ -301,7 +301,7 @@ func (p *Replay) recordYields() bool {
 	if !hasReceipts {
 		return x.IsLoop() || x.Live == 0
 	}
-	j := p.Steps.LoopHistories.OfStep(x)
+	j := p.Steps.Histories.OfStep(x)
 	return p.Steps.Get(x.ID) == nil && (j == nil || j.FileBytes == 0)
 }
 
@@ -419,7 +419,7 @@ func (p *Replay) restoreRecord(by string, at record.Moment) record.Result {
 	if x.Alone {
 		x.AloneAt = uint64(max(slices.IndexFunc(p.Receipts, func(r *ledger.Receipt) bool { return r != nil && r.Kind == ledger.Single }), 0))
 	}
-	if r := p.Steps.SpaceForStep(x); r.Code != record.OK {
+	if r := p.Steps.CheckCapacity(x); r.Code != record.OK {
 		return r
 	}
 	p.Counters.Order++

@@ -45,7 +45,7 @@ func Reclaimer(l *loops.Store, retention *Store, isFull bool, at record.Moment) 
 // YieldingBundle is the oldest bundle of a loop history, if it can give way.
 type YieldingBundle struct {
 	*record.LoopHistoryBundle
-	loopHistory *loops.LoopHistory
+	loopHistory *loops.History
 	part        *record.Task // it holds the same files, and must go too; can be nil
 }
 
@@ -53,7 +53,7 @@ func (r FileReclaimer) Candidates() (list []YieldingBundle) {
 	if r.At.Level < since.YieldingFiles || r.At.Paused {
 		return nil
 	}
-	for _, j := range r.steps.LoopHistories.All() {
+	for _, j := range r.steps.Histories.All() {
 		if b, yields := r.oldestOf(j); yields {
 			list = append(list, b)
 		}
@@ -61,7 +61,7 @@ func (r FileReclaimer) Candidates() (list []YieldingBundle) {
 	return list
 }
 
-func (r FileReclaimer) oldestOf(j *loops.LoopHistory) (b YieldingBundle, yields bool) {
+func (r FileReclaimer) oldestOf(j *loops.History) (b YieldingBundle, yields bool) {
 	b = YieldingBundle{LoopHistoryBundle: j.OldestReceived(), loopHistory: j}
 	if b.LoopHistoryBundle == nil {
 		return b, false

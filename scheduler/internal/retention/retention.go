@@ -610,14 +610,14 @@ func (r *Store) RemoveEntry(kind byte, id string, ended int64) {
 // keepsSetup returns the time until which a due entry stays on the setupRetentionClass, or 0. It is
 // then due again, because its loop can have continued or ended meanwhile.
 func (r *Store) keepsSetup(l *record.Listed, at record.Moment) (until int64) {
-	if at.Level < since.RestartedScripts || !r.Steps.HasMarks() || !l.MayBeSetup() {
+	if at.Level < since.RestartedScripts || !r.Steps.HasMarkers() || !l.MayBeSetup() {
 		return 0
 	}
 	t := r.task(l.ID)
 	if !t.IsSetup() || r.RetentionClasses.Total(setupRetentionClass).exceeds(r.Limits.Class) {
 		return 0
 	}
-	for _, m := range r.Steps.MarksIn(t.Namespace) {
+	for _, m := range r.Steps.MarkersIn(t.Namespace) {
 		if m.Opened > t.Order && !group.IsGenerated(m.ID) {
 			until = max(until, min(r.Steps.ExpiryOf(m.ID), at.Now+record.Retention))
 		}
@@ -691,7 +691,7 @@ func (r *Store) ForgetPart(x *loops.Step, round uint64, position int, at record.
 // RepairSpoilt lets the loop of a spoilt task repeat its round.
 func RepairSpoilt(l *loops.Store, t *record.Task, retention *Store, at record.Moment) {
 	if at.Level >= since.DefaultStoreIntervals {
-		l.Of(t).ForgetFailedRound()
+		l.StepOf(t).ForgetFailedRound()
 	}
 	l.UncountFailure(t, at.Now)
 	retention.ForgetFinished(t, at)
