@@ -221,7 +221,7 @@ func (s *State) mayPassKind(t *record.Task, c *record.Submit) record.Result {
 	case parent != k || !k.Has(kinds.Executables):
 		return record.Refuse(record.Denied, "a task of the kind %s cannot submit %s", parent.Name, k.Name.Plural())
 	}
-	if own, asked := s.AttachmentsOf(t), c.AttachmentsIn(s.jobs.Open[c.Job]); own == nil || asked == nil ||
+	if own, asked := s.AttachmentsOf(t), c.AttachmentsIn(s.jobs.FindOpen(c.Job)); own == nil || asked == nil ||
 		!record.SameAttachments(&record.Attachments{Program: own.Program}, &record.Attachments{Program: asked.Program}) {
 		return record.Refuse(record.Denied, "a program can submit only its own functions")
 	}

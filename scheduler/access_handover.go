@@ -173,7 +173,7 @@ func (s *State) staysConfined(parent *record.Task, c *record.Submit) record.Resu
 		return record.Result{Code: record.OK}
 	}
 	names := append(c.Options.ImportNames(), c.Namespace)
-	if j := s.jobs.Open[c.Job]; j != nil && c.Job != parent.Job {
+	if j := s.jobs.FindOpen(c.Job); j != nil && c.Job != parent.Job {
 		names = append(names, j.Fold)
 	}
 	for _, id := range c.Options.After[:min(len(c.Options.After), record.MaxAfter)] { // submitAllowed refuses more
@@ -317,7 +317,7 @@ func (s *State) eachLasting(kind record.LastingKind, yield func(loops.LastingWor
 	case record.LastingStep:
 		return yieldEach(s.steps.Plain(), (*loops.Step).AsLasting, yield)
 	case record.LastingDeployment:
-		return yieldEach(s.deployments.Present, loops.LastingDeployment, yield)
+		return yieldEach(s.deployments.Present(), loops.LastingDeployment, yield)
 	case record.LastingVersion:
 		return yieldEach(s.deployments.Earlier(), loops.AsEarlierVersion, yield)
 	case record.LastingSchedule:
@@ -325,8 +325,8 @@ func (s *State) eachLasting(kind record.LastingKind, yield func(loops.LastingWor
 	case record.LastingJob:
 		return yieldEach(s.OpenJobs(), loops.LastingJob, yield)
 	}
-	for _, e := range s.live.Entries {
-		if e.Task != nil && !yield(loops.LastingTask(e.Task)) {
+	for t := range s.live.All() {
+		if !yield(loops.LastingTask(t)) {
 			return false
 		}
 	}

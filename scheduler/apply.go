@@ -1,9 +1,7 @@
 package scheduler
 
 import (
-	"cmp"
 	"encoding/binary"
-	"slices"
 
 	"farm/internal/base/wire"
 	"farm/scheduler/internal/active"
@@ -55,7 +53,7 @@ func (s *State) Advance(now int64) {
 	s.slotReservations.ReviewDue(s.moment())
 	s.assignReady()
 	s.blobs.Chunks.RemoveOrphans()
-	s.memory.RecountChanged(s.rec, s.Level)
+	s.memory.RecountChanged(s.Level)
 	if s.pause.removing {
 		s.reviewRemovals()
 	}
@@ -146,7 +144,7 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.steps.Histories.NextExpiry(s.Clock); due != 0 {
 		next(due)
 	}
-	if len(s.folding) > 0 || len(s.removals) > 0 || s.pending.Remains() || s.ledgers.NeedsSweep() {
+	if len(s.folding) > 0 || s.removals.Len() > 0 || s.pending.Remains() || s.ledgers.NeedsSweep() {
 		next(s.Clock)
 	}
 	return at
@@ -279,7 +277,7 @@ func (s *State) Step(c record.Command) record.Result {
 	case *record.SetFull:
 		r = s.setFull(c)
 	case *record.SetMemory:
-		r = s.memory.SetMemory(c, s.rec, s.Level)
+		r = s.memory.SetLimit(c, s.Level)
 	case *record.ConfirmBackup:
 		r = s.confirmBackup(c)
 	case *record.EndPause:
@@ -302,7 +300,7 @@ func (s *State) Step(c record.Command) record.Result {
 	}
 	s.assignReady()
 	s.blobs.Chunks.RemoveOrphans()
-	s.memory.RecountChanged(s.rec, s.Level)
+	s.memory.RecountChanged(s.Level)
 	isAccepted := r.Code == record.OK || r.Code == record.Duplicate
 	if s.pause.on && isAccepted && row.duringPause(s, c) == removesInPause {
 		s.reviewRemovals()
@@ -437,9 +435,5 @@ func (s *State) KeptIDs() []string {
 
 // LiveAt returns the live task with the given Order, or nil.
 func (s *State) LiveAt(order uint64) *record.Task {
-	at, found := slices.BinarySearchFunc(s.live.Entries, order, func(e active.LiveEntry, order uint64) int { return cmp.Compare(e.Order, order) })
-	if !found {
-		return nil
-	}
-	return s.live.Entries[at].Task
+	return s.live.At(order)
 }

@@ -43,7 +43,7 @@ func (s *State) joinPlacement(t *record.Task) {
 	d.Needs, d.Avoid = s.access.Tokens.NeedsOf(t), s.health.Avoided(t)
 	d.Pool = t.DeployedPool()
 	if side := t.OwnSide(s.Level); side != 0 || s.Level >= since.CommonTurns {
-		d.Turns = loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.StepOf(t), s.Level)
+		d.Turns = loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level)
 	}
 	t.Placing.Owner = t
 	s.placement.Join(&t.Placing, d)
@@ -132,18 +132,18 @@ func (s *State) followUp() bool {
 		}
 	case len(s.stopping) > 0:
 		s.sweep(active.TakeFirst(&s.stopping))
-	case len(s.pending.Changed.List) > 0 && s.mayDo(record.Waking):
+	case !s.pending.Changed.IsEmpty() && s.mayDo(record.Waking):
 		s.wake(s.pending.Changed.Pop().Name)
-	case len(s.blocked.Changed) > 0:
-		s.wake(active.TakeFirst(&s.blocked.Changed))
-	case len(s.blocked.HandOvers) > 0:
-		s.wakeNext(active.TakeFirst(&s.blocked.HandOvers))
-	case len(s.pending.Ended.List) > 0 && s.mayDo(record.Informing):
+	case s.blocked.HasChanged():
+		s.wake(s.blocked.TakeChanged())
+	case s.blocked.HasHandOver():
+		s.wakeNext(s.blocked.TakeHandOver())
+	case !s.pending.Ended.IsEmpty() && s.mayDo(record.Informing):
 		s.updateDependents(s.pending.Ended.Pop())
-	case len(s.dependencies.Ended) > 0:
-		t := active.TakeFirst(&s.dependencies.Ended)
+	case s.dependencies.HasEnded():
+		t := s.dependencies.TakeEnded()
 		s.updateDependents(active.PendingEvent{Name: t.ID, UpTo: s.Order, State: endState(t)})
-	case len(s.pending.Followed.List) > 0 && s.mayReleaseDeferredTask():
+	case !s.pending.Followed.IsEmpty() && s.mayReleaseDeferredTask():
 		s.releaseDeferredTask(s.pending.Followed.Pop().Name)
 	case s.deferredTasks.HasChanged():
 		s.releaseDeferredTask(s.deferredTasks.TakeChanged())
@@ -441,9 +441,8 @@ func (s *State) offerWholeLifetime(w *record.Worker) {
 	}
 	left := w.Offer.Ends - s.Clock - placement.EndMargin
 	offered := uint32(min(max((left-min(left/4, record.FreshTime))/record.Second, 1), record.MaxAhead/record.Second))
-	for _, e := range s.live.Entries {
-		t := e.Task
-		if t == nil || t.State != record.Queued {
+	for t := range s.live.All() {
+		if t.State != record.Queued {
 			continue
 		}
 		if o := t.Timing(); o.CutShort.Insists && o.Needed > offered && t.Placing.Fits(&w.Place) {

@@ -347,7 +347,7 @@ func checkParts(s *State) error {
 		add(namespaces.ShownItem(key, rec).Manifest)
 		return true
 	})
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		if t.Kind == record.PatchChunks {
 			blobs.EachManifest(t.Body, add)
 		}

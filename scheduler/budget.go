@@ -70,7 +70,7 @@ func (s *State) skip(t *record.Task) {
 func (s *State) runningWhere(selects func(*record.Task) bool) (list []*record.Task) {
 	for _, w := range s.workers.List {
 		for _, t := range w.Tasks {
-			if selects(t) && s.tasks.ByID[t.ID] == t { // a second attempt is a copy
+			if selects(t) && s.tasks.Live(t.ID) == t { // a second attempt is a copy
 				list = append(list, t)
 			}
 		}
@@ -238,7 +238,7 @@ func (s *State) removalsFit(a *record.Access) record.Result {
 		}
 	}
 	if most := max(s.memory.NodeMemory(s.Level), record.BaseMemory) / record.RecordBytes; items > most {
-		return record.Refuse(record.Limit, "the transaction removes %d items, but node %s can remove only %d at once: divide the transaction", items, s.memory.Limit.Node, most)
+		return record.Refuse(record.Limit, "the transaction removes %d items, but node %s can remove only %d at once: divide the transaction", items, s.memory.Limit().Node, most)
 	}
 	return record.Result{Code: record.OK}
 }
@@ -258,7 +258,7 @@ func (s *State) makeWayFor(c *record.Submit) {
 	first := s.deadlines.First()
 	someAreOverdue := first != nil && s.isOverdue(first)
 	if u := c.Options.UniqueOrNil(); u != nil && (someAreOverdue || s.pending.Remains()) {
-		if owner := s.tasks.ByID[s.UniqueHolder(u.Key)]; owner != nil { // the submission would be lost as its duplicate
+		if owner := s.tasks.Live(s.UniqueHolder(u.Key)); owner != nil { // the submission would be lost as its duplicate
 			s.endIfDoomed(owner)
 		}
 	}

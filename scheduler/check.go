@@ -72,10 +72,10 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 	if err == nil && len(histories) > 0 {
 		return fmt.Errorf("%d records of earlier attempts are missing", len(histories))
 	}
-	each(active.ReusablePrefix, active.ReusableTasks{Rec: s.rec}.Check)
+	each(active.ReusablePrefix, active.NewReusableTasks(s.rec).Check)
 	each(blobs.CheckpointPrefix, s.checkpoints.CheckData)
 	each("h/", func(_ string, b []byte) error {
-		j, err := active.DecodeJob(b)
+		j, err := record.DecodeJob(b)
 		if err == nil {
 			held.addJob(j)
 		}

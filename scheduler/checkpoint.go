@@ -75,7 +75,7 @@ func (s *State) FilesOfCheckpoints(task string) (list []*chunk.Manifest) {
 
 // checkpointBasis checks that an attempt may use checkpoints, and returns its basis.
 func (s *State) checkpointBasis(a *record.CheckpointAccess) (basis chunk.Hash, r record.Result) {
-	t := s.tasks.ByID[a.Task]
+	t := s.tasks.Live(a.Task)
 	switch {
 	case s.Level < since.Checkpoints:
 		return basis, record.Refuse(record.Invalid, "checkpoints need feature level %d", since.Checkpoints)
@@ -133,7 +133,7 @@ func (s *State) CheckpointAllowed(c *record.SaveCheckpoint, now int64) record.Re
 		return record.Refuse(record.Limit, "the checkpoints in the farm would have %d bytes, and the limit is %d: %s", others+size, MaxTotalCheckpointBytes, remedy)
 	case c.Files != nil && s.Level < since.CheckpointFiles:
 		return record.Refuse(record.Invalid, "a checkpoint with files needs feature level %d", since.CheckpointFiles)
-	case c.Files != nil && !s.tasks.ByID[c.Task].Options.WorkKind().Has(kinds.KeptFiles):
+	case c.Files != nil && !s.tasks.Live(c.Task).Options.WorkKind().Has(kinds.KeptFiles):
 		return record.Refuse(record.Invalid, "a task of this kind cannot save files")
 	}
 	return s.blobs.Files.Admit(c.Files, record.MaxAttachedBytes, "the files of the checkpoint", &blobs.NewFiles{})
@@ -153,7 +153,7 @@ func (s *State) saveCheckpoint(c *record.SaveCheckpoint) record.Result {
 	}
 	x := &blobs.Checkpoint{Task: c.Task, Input: c.Input, LastSave: now, Saved: s.Clock, Size: uint64(len(c.Data)), Files: c.Files}
 	x.Basis, _ = s.checkpointBasis(&c.CheckpointAccess)
-	if other := s.tasks.ByID[c.Task].OtherAttempt(c.Attempt); other != nil {
+	if other := s.tasks.Live(c.Task).OtherAttempt(c.Attempt); other != nil {
 		x.Competitor, _ = old.LastSaveOf(other.Attempt)
 		x.Lead = old.LeadOver(other.Attempt) + 1
 	}

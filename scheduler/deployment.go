@@ -17,11 +17,11 @@ import (
 
 // Deployments returns the present versions of all deployments, sorted by pattern. The caller must
 // not change the list.
-func (s *State) Deployments() []*record.Deployment { return s.deployments.Present }
+func (s *State) Deployments() []*record.Deployment { return s.deployments.Present() }
 
 // Versions returns the kept versions of a deployment, the oldest first.
 func (s *State) Versions(pattern string) []*record.Deployment {
-	if _, found := s.deployments.Position(pattern); !found {
+	if s.deployments.Find(pattern) == nil {
 		return nil
 	}
 	return s.deployments.Versions(pattern + "/")
@@ -60,7 +60,7 @@ func overlap(a, b string) bool {
 }
 
 func (s *State) removeDeployment(c *record.RemoveDeployment) record.Result {
-	if _, found := s.deployments.Position(c.Pattern); !found {
+	if s.deployments.Find(c.Pattern) == nil {
 		return record.Refuse(record.NotFound, "there is no deployment %.200s", c.Pattern)
 	}
 	calls := s.live.CallsIn(c.Pattern)
@@ -156,7 +156,7 @@ func (s *State) planSwitch(c *record.Deploy) (plan []*patternSwitch) {
 	var newest uint64
 	for _, part := range c.Parts() {
 		p := &patternSwitch{next: part.Deployment, base: part.Base, changed: part.Changed, from: part.Deployment.Pattern}
-		if _, exists := s.deployments.Position(p.from); !exists && part.Widens != "" { // a repeated client call finds the wider pattern
+		if s.deployments.Find(p.from) == nil && part.Widens != "" { // a repeated client call finds the wider pattern
 			p.from = part.Widens
 		}
 		p.kept = s.Versions(p.from)
@@ -180,7 +180,7 @@ func (s *State) patternAllowed(p *patternSwitch, earlier []*patternSwitch) recor
 	if r := record.FirstRefusal(p.next.PartsAllowed(), p.next.SizesAllowed()); r.Code != record.OK {
 		return r
 	}
-	pattern, count := p.next.Pattern, len(s.deployments.Present)
+	pattern, count := p.next.Pattern, len(s.deployments.Present())
 	if !record.Matches(pattern, p.from) { // only a star matches a star
 		return record.Refuse(record.Invalid, "%s does not include all namespaces of %.200s", pattern, p.from)
 	}
@@ -195,7 +195,7 @@ func (s *State) patternAllowed(p *patternSwitch, earlier []*patternSwitch) recor
 	if len(p.kept) == 0 && count >= record.MaxDeployments {
 		return record.Refuse(record.Limit, "there are %d deployments, which is the limit", record.MaxDeployments)
 	}
-	for _, other := range s.deployments.Present {
+	for _, other := range s.deployments.Present() {
 		if other.Pattern != p.from && overlap(other.Pattern, pattern) {
 			return record.Refuse(record.Conflict, "a namespace can match both %s and the deployment %s, but it runs only one program: "+
 				"deploy to %[2]s, or choose another pattern", pattern, other.Pattern)
@@ -239,16 +239,10 @@ func (s *State) objectionsTo(plan []*patternSwitch) (texts []string) {
 func (s *State) switchPattern(p *patternSwitch) {
 	next := &p.next
 	if p.from != next.Pattern { // the earlier versions get the wider pattern too, so no rollback leaves an object without code
-		s.deployments.Remove(p.from)
-		for _, d := range p.kept {
-			narrowKey := d.Key()
-			d.Pattern = next.Pattern
-			s.rec.Put(d.Key(), d.Record())
-			s.rec.Delete(narrowKey)
-		}
+		s.deployments.Widen(p.from, next.Pattern, p.kept)
 	}
 	s.blobs.Hold(next.Attached)
-	s.rec.Put(next.Key(), next.Record())
+	s.deployments.PutVersion(next)
 	s.deployments.RemoveVersions(p.kept[:max(len(p.kept)+1-record.KeptVersions, 0)], &s.blobs, s.Clock)
 	s.switchCalls(p.calls, s.deployments.MakePresent(*next))
 	s.access.AuditDeployment(next, s.moment())
@@ -259,7 +253,7 @@ func (s *State) switchPattern(p *patternSwitch) {
 // patterns that have left since.
 func (s *State) ServiceOf(d *record.Deployment) (patterns []string) {
 	for _, pattern := range d.Together {
-		if i, found := s.deployments.Position(pattern); found && d.SwitchesWith(s.deployments.Present[i]) {
+		if d.SwitchesWith(s.deployments.Find(pattern)) {
 			patterns = append(patterns, pattern)
 		}
 	}

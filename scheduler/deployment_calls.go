@@ -37,7 +37,7 @@ func (s *State) permitsSubtask(parent *record.Task, c *record.Submit) record.Res
 	if r.Code == record.OK || d == nil {
 		return r
 	}
-	receiver := s.deployments.DeploymentFor(c)
+	receiver := s.deployments.For(c)
 	staysInService := d == receiver || d.SwitchesWith(receiver)
 	if _, lasts := s.access.TokenOfWork(d.By, s.Clock, s.Level); lasts.Code != record.OK && staysInService {
 		r = s.coversSubmit(receiver.RemainingRights(), c)
@@ -131,7 +131,7 @@ func (s *State) stopAheadAfter(w *record.Worker, returned []record.AttemptRef) {
 	}
 	for _, a := range returned {
 		var o placement.Pool
-		if t := s.tasks.ByID[a.Task]; t != nil {
+		if t := s.tasks.Live(a.Task); t != nil {
 			o = t.Placing.Pool()
 		}
 		s.workers.StopAheadIn(w, o)
@@ -141,7 +141,7 @@ func (s *State) stopAheadAfter(w *record.Worker, returned []record.AttemptRef) {
 // dropAverages removes the averages of the pools that no deployment has any longer.
 func (s *State) dropAverages() {
 	pools := map[string]bool{}
-	for _, d := range s.deployments.Present {
+	for _, d := range s.deployments.Present() {
 		pools[d.Pool.Name] = true
 	}
 	for _, w := range s.workers.List {
@@ -175,7 +175,7 @@ func (s *State) setSide(t *record.Task, side placement.Side) {
 	}
 	w := s.workers.Get(t.Worker)
 	isBooked := w != nil && w.IsAssigned(t) // a task that is ending is still Running
-	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.StepOf(t), s.Level), isBooked)
+	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level), isBooked)
 }
 
 // updatePulled must follow each change of a namespace queue.
@@ -219,7 +219,7 @@ func (s *State) updateSide(t *record.Task) {
 // changes them.
 func (s *State) beginSides() {
 	mayChange := func(t *record.Task) bool {
-		keepsShares := s.Level < since.CommonTurns || s.jobs.Open[t.Job].HasToken()
+		keepsShares := s.Level < since.CommonTurns || s.jobs.FindOpen(t.Job).HasToken()
 		return t.CallsMethod() || !keepsShares
 	}
 	tasks := s.live.Where(mayChange)
@@ -277,8 +277,8 @@ func (s *State) cancelCall(t *record.Task, n *active.PendingEvent) {
 
 // cancelMoreCalls continues the cancellations.
 func (s *State) cancelMoreCalls() {
-	for behind := uint64(0); len(s.pending.Cancelled.List) > 0 && s.mayDo(record.Cancelling); {
-		n := &s.pending.Cancelled.List[0]
+	for behind := uint64(0); !s.pending.Cancelled.IsEmpty() && s.mayDo(record.Cancelling); {
+		n := s.pending.Cancelled.First()
 		var next *record.Task
 		behind, _ = s.LiveFrom(behind, math.MaxInt, func(t *record.Task) bool {
 			if n.Cancels(t) {

@@ -77,7 +77,7 @@ func (g *deployingTraffic) adapt(c record.Command) record.Command {
 	case *record.WorkerUp:
 		c.Has = slices.Concat([]string{"arch:amd64", "grant:network", "kind:program"}, g.selection("label:a=1"), []string{"label:b=1"})
 	case *record.Complete:
-		g.adaptReport(c, g.s.tasks.ByID[c.Task])
+		g.adaptReport(c, g.s.tasks.Live(c.Task))
 	}
 	return c
 }
@@ -96,7 +96,7 @@ func (g *deployingTraffic) adaptReport(c *record.Complete, t *record.Task) {
 
 // check compares the calls with the deployments, and the list of messages with the live tasks.
 func (g *deployingTraffic) check() error {
-	s, messages := g.s, 0
+	s := g.s
 	for _, t := range s.live.Where((*record.Task).CallsMethod) {
 		d := s.DeploymentOf(t.Namespace)
 		if t.Deployment() != d {
@@ -111,20 +111,8 @@ func (g *deployingTraffic) check() error {
 		if t.State == record.Running {
 			g.began[t.Seq] = d
 		}
-		if t.Parent != "" {
-			messages++
-		}
-		if t.Parent != "" && s.messages[t.Namespace][t.Options.MessageIndex] != t {
-			return fmt.Errorf("message %s is not in its list", t.ID)
-		}
 	}
-	for _, list := range s.messages {
-		messages -= len(list)
-	}
-	if messages != 0 {
-		return fmt.Errorf("the lists have %d messages too many", -messages)
-	}
-	return nil
+	return s.messages.Check(&s.live)
 }
 
 // Deployments and removals meet all other commands. No attempt outlives its version, and a loaded

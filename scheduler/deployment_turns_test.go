@@ -230,8 +230,8 @@ func TestSidesFollowFromTheRecords(t *testing.T) {
 			g.share()
 		}
 		playHistory(t, g.traffic, func() record.Command {
-			for id, x := range mustLoad(g.s.settled()).tasks.ByID {
-				if got, want := g.s.tasks.ByID[id].Placing.Side(), x.Placing.Side(); got != want {
+			for id, x := range liveTasks(mustLoad(g.s.settled())) {
+				if got, want := g.s.tasks.Live(id).Placing.Side(), x.Placing.Side(); got != want {
 					t.Fatalf("task %s has side %d, and %d after loading", id, got, want)
 				}
 			}

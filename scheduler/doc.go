@@ -46,7 +46,6 @@
 //	jobs              the jobs by their ID
 //	Pipelines         the links between the jobs of pipelines
 //	unfinished        the tasks that a retry of their job must handle
-//	unfolded          the finished tasks whose results wait for an ordered fold
 //	removals          the removed jobs of which tasks may remain
 //	steps             the steps and loops, with their store intervals and loop histories
 //	homeWorkers       the workers with working copies, and the tasks that are bound to those that drain

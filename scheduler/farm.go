@@ -386,8 +386,8 @@ func (s *State) continueRemovals() {
 func (s *State) reviewRemovals() {
 	isDropFirst := func(t *record.Task) bool { return t.Kind == record.Drop && s.Head(t.Home()) == t }
 	stillCancels := func(j *record.Job) bool { return j.CancelsInPortions(s.Level) }
-	jobsRemain := len(s.removals) > 0 || slices.ContainsFunc(s.OpenJobs(), stillCancels)
-	namespacesRemain := len(s.pending.Cancelled.List) > 0 || slices.ContainsFunc(s.pending.Turns, isDropFirst)
+	jobsRemain := s.removals.Len() > 0 || slices.ContainsFunc(s.OpenJobs(), stillCancels)
+	namespacesRemain := !s.pending.Cancelled.IsEmpty() || slices.ContainsFunc(s.pending.Turns, isDropFirst)
 	s.setPause(farmPause{on: true, removing: jobsRemain || namespacesRemain || s.steps.FirstEnding() != nil})
 }
 
@@ -422,7 +422,7 @@ func (s *State) RestoreFarm(c *record.FarmRestore) error {
 		s.reviewAtNewLevel(floor)
 	}
 	s.setFull(&record.SetFull{})
-	s.memory.SetMemory(&record.SetMemory{}, s.rec, s.Level)
+	s.memory.SetLimit(&record.SetMemory{}, s.Level)
 	running := s.live.Where(func(t *record.Task) bool { return t.State == record.Running })
 	s.forgetNodes()
 	s.Advance(s.moment().LogTime(c.Now))

@@ -2,11 +2,14 @@ package scheduler
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 
+	"farm/internal/base/wire"
 	"farm/internal/chunk"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -291,7 +294,7 @@ func (g *traffic) submit() record.Command {
 			c.Kind, c.Body = record.Fork, record.ForkBody(fmt.Sprint("n", g.rnd.IntN(3)))
 		}
 	}
-	if j := g.s.jobs.Open[c.Job]; j != nil && j.Ordered && c.Kind == record.Run && !g.one(5) {
+	if j := g.s.jobs.FindOpen(c.Job); j != nil && j.Ordered && c.Kind == record.Run && !g.one(5) {
 		if c.Options == nil {
 			c.Options = &record.TaskOptions{}
 		}
@@ -381,7 +384,7 @@ func (g *traffic) complete() record.Command {
 		}
 		c.Submits = append(c.Submits, child)
 	}
-	if j := g.s.jobs.Open[t.Job]; j != nil && j.Counted() && g.one(2) {
+	if j := g.s.jobs.FindOpen(t.Job); j != nil && j.Counted() && g.one(2) {
 		c.InputsDone = 1
 	}
 	if g.s.Level >= since.LargeResults && g.one(4) || g.one(60) {
@@ -558,7 +561,7 @@ func (g *traffic) replace() record.Command {
 
 func (g *traffic) job() record.Command {
 	id := fmt.Sprint("j", g.jobs)
-	j := g.s.jobs.Open[id]
+	j := g.s.jobs.FindOpen(id)
 	switch {
 	case j == nil && g.s.Job(id) != nil && g.s.Level >= since.RemovedJobs && g.one(2):
 		return &record.RemoveJob{ID: id}
@@ -580,4 +583,37 @@ func (g *traffic) job() record.Command {
 		return g.replace()
 	}
 	return &record.SealJob{ID: id, Total: j.Total}
+}
+
+// liveTasks yields the tasks that are live now, with their IDs. It skips those that end meanwhile.
+func liveTasks(s *State) iter.Seq2[string, *record.Task] {
+	return func(yield func(string, *record.Task) bool) {
+		for _, t := range slices.Collect(s.live.All()) {
+			if s.tasks.Live(t.ID) == t && !yield(t.ID, t) {
+				return
+			}
+		}
+	}
+}
+
+// filler stands for all tasks of addFiller, so that a million of them need little memory.
+var filler struct {
+	sync.Mutex
+	task record.Task
+}
+
+// addFiller raises the number of live tasks by one, without a task that could run.
+func addFiller(s *State, id string) {
+	filler.Lock()
+	defer filler.Unlock()
+	filler.task.ID = id
+	s.tasks.Add(&filler.task)
+}
+
+// setHeldKeys lets the state believe that tasks hold n unique keys.
+func setHeldKeys(s *State, n int) {
+	s.rec.Put("U", wire.AppendUint([]byte{record.RecordVersion}, uint64(n)))
+	if err := s.uniqueKeys.Load(); err != nil {
+		panic(err)
+	}
 }

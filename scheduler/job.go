@@ -4,24 +4,9 @@ import (
 	"bytes"
 
 	"farm/internal/work/source"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
-
-func (s *State) addOpenJob(j *record.Job) {
-	s.jobs.Open[j.ID] = j
-	s.memory.Jobs += uint64(len(j.Body))
-}
-
-func (s *State) loadJob(b []byte) error {
-	j, err := active.DecodeJob(b)
-	if err == nil {
-		j.Stored = true
-		s.addOpenJob(j)
-	}
-	return err
-}
 
 func (s *State) openJob(c *record.OpenJob) record.Result {
 	if s.Job(c.ID) != nil {
@@ -34,8 +19,8 @@ func (s *State) openJob(c *record.OpenJob) record.Result {
 		return record.Refuse(record.Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), record.MaxBodyBytes)
 	case s.BeingRemoved(c.ID):
 		return record.Refuse(record.Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
-	case len(s.jobs.Open) >= record.MaxJobs:
-		return record.Crowded("%d jobs are open, which is the limit", len(s.jobs.Open))
+	case s.jobs.CountOpen() >= record.MaxJobs:
+		return record.Crowded("%d jobs are open, which is the limit", s.jobs.CountOpen())
 	}
 	if r := record.FirstRefusal(s.jobWorkAllowed(c), s.Pipelines.OpenAllowed(c, s.Level)); r.Code != record.OK {
 		return r
@@ -44,16 +29,16 @@ func (s *State) openJob(c *record.OpenJob) record.Result {
 	j := &record.Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.Actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	j.Guard = newFoldGuard(c, s.Level)
 	s.Pipelines.Link(j, c.Earlier)
-	s.addOpenJob(j)
+	s.jobs.Add(j)
 	s.jobs.Touch(j)
 	s.awaitBegin(j)
 	return record.Result{Code: record.OK}
 }
 
 func (s *State) sealJob(c *record.SealJob) record.Result {
-	j := s.jobs.Open[c.ID]
+	j := s.jobs.FindOpen(c.ID)
 	switch {
-	case j == nil && s.rec.Get("h/"+c.ID) != nil:
+	case j == nil && s.jobs.HasFinished(c.ID):
 		s.jobs.SealStopped(c)
 		return record.Result{Code: record.Duplicate}
 	case j == nil:
@@ -77,15 +62,15 @@ func (s *State) sealJob(c *record.SealJob) record.Result {
 }
 
 func (s *State) cancelJob(c *record.CancelJob) record.Result {
-	j := s.jobs.Open[c.ID]
+	j := s.jobs.FindOpen(c.ID)
 	if j == nil {
-		if s.rec.Get("h/"+c.ID) != nil {
+		if s.jobs.HasFinished(c.ID) {
 			return record.Result{Code: record.Duplicate, Detail: "the job is finished"}
 		}
 		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
 	}
 	s.markCancelled(j)
-	forgetFailures(s.rec, j) // the limit is no longer the reason for the end
+	s.jobs.ForgetFailures(j) // the limit is no longer the reason for the end
 	if s.Level >= since.WorkBudgets {
 		j.Stop.SweepFrom = 1
 		s.sweep(j)
@@ -145,7 +130,7 @@ func (s *State) countJob(j *record.Job, t *record.Task) {
 		if t.InputsDone > 0 {
 			owed = !s.foldResults(j, t)
 		} else if j.Ordered && !j.CutsOff(t) {
-			s.foldInTurn(j, t, false)
+			s.jobs.QueueResults(j, t, false, s.Level)
 		}
 	}
 	if t.State == record.Cancelled && s.Level >= since.WholeJobs {
@@ -169,7 +154,7 @@ func (s *State) foldResults(j *record.Job, t *record.Task) bool {
 	case j.Cancelled:
 		return false
 	case j.FoldsInTurn():
-		s.foldInTurn(j, t, true)
+		s.jobs.QueueResults(j, t, true, s.Level)
 		return true
 	}
 	j.Folds++
@@ -198,7 +183,7 @@ func (s *State) endJob(j *record.Job) {
 		return
 	}
 	s.unfinished.CountLostResults(j, s.Level)
-	endFailures(s.rec, j)
+	s.jobs.EndFailures(j)
 	s.health.ForgetJob(s.workers.List, j.ID)
 	delete(s.folding, j.ID)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
@@ -211,14 +196,8 @@ func (s *State) endJob(j *record.Job) {
 	}
 	j.EndHold()
 	j.Finished = max(s.Clock, 1)
-	delete(s.jobs.Open, j.ID)
-	s.memory.Jobs -= uint64(len(j.Body))
-	if j.Stored {
-		s.rec.Delete("j/" + j.ID)
-	}
-	rec := j.Append(nil)
-	s.rec.Put("h/"+j.ID, rec)
-	s.retention.RetainJob(j, uint64(len(rec)), s.moment())
+	size := s.jobs.Close(j)
+	s.retention.RetainJob(j, size, s.moment())
 	s.emit(record.Effect{Kind: record.JobEnded, Job: j})
 	if s.Pipelines.IsHeld(j.ID) {
 		s.dependencies.Announce(j, s.Order, &s.pending.Ended)
@@ -243,11 +222,10 @@ func (s *State) attendJob(c *record.AttendJob) record.Result {
 	}
 	changesLimit := j.Attendance == record.Held || c.Attendance == record.Held
 	j.Attendance = c.Attendance
+	s.jobs.Update(j)
 	if j.Finished != 0 {
-		s.rec.Put("h/"+j.ID, j.Append(nil))
 		return record.Result{Code: record.OK}
 	}
-	s.jobs.Touch(j)
 	if changesLimit {
 		s.applyJobLimit(j)
 	}
@@ -267,11 +245,10 @@ func (s *State) limitJob(c *record.LimitJob) record.Result {
 		return record.Result{Code: record.Duplicate}
 	}
 	j.Concurrency = c.Concurrency
+	s.jobs.Update(j)
 	if j.Finished != 0 {
-		s.rec.Put("h/"+j.ID, j.Append(nil))
 		return record.Result{Code: record.OK}
 	}
-	s.jobs.Touch(j)
 	s.applyJobLimit(j)
 	return record.Result{Code: record.OK}
 }

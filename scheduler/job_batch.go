@@ -4,10 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/wire"
-	"farm/internal/chunk"
-	"farm/scheduler/internal/active"
-	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -30,9 +26,9 @@ func (s *State) partsAllowed(t *record.Task, parts []record.Part) bool {
 	switch {
 	case len(parts) < 2 || len(parts) > record.MaxParts || s.Level < since.DividedTasks:
 		return false
-	case s.jobs.Open[t.Job] == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
+	case s.jobs.FindOpen(t.Job) == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
 		return false
-	case len(s.tasks.ByID)+len(parts) > maxLive(s.Level):
+	case s.tasks.Len()+len(parts) > maxLive(s.Level):
 		return false
 	}
 	taken := map[string]bool{}
@@ -59,7 +55,7 @@ func (s *State) divide(t *record.Task, c *record.Complete, parts []record.Part) 
 		return
 	}
 	s.checkpoints.Remove(t.ID) // they would give the inputs an attempt more than a task of their own has
-	j := s.jobs.Open[t.Job]
+	j := s.jobs.FindOpen(t.Job)
 	j.Total += uint64(len(parts) - 1)
 	s.jobs.Touch(j)
 	s.requeue(t)
@@ -105,7 +101,7 @@ func (s *State) mayYield(t *record.Task, c *record.Complete) bool {
 	if s.Level < since.YieldingBatches || !s.partsAllowed(t, parts) {
 		return false
 	}
-	isCancelled := t.Cancelling || s.jobs.Open[t.Job].Cancelled
+	isCancelled := t.Cancelling || s.jobs.FindOpen(t.Job).Cancelled
 	takesID := func(child *record.Submit) bool {
 		return slices.ContainsFunc(parts[1:], func(p record.Part) bool { return p.ID == child.ID })
 	}
@@ -134,7 +130,7 @@ func (s *State) yield(t *record.Task, y *record.Yield) {
 	}
 	s.touch(t)
 
-	j := s.jobs.Open[t.Job]
+	j := s.jobs.FindOpen(t.Job)
 	j.Total += uint64(len(others))
 	s.jobs.Touch(j)
 	priority := t.Priority
@@ -167,37 +163,10 @@ func inheritPlace(part, whole *record.Task, position, level uint64) {
 // updateSide must therefore follow each change of a live task that TurnsIn can notice. The record
 // Y/<hash> remembers the last turn of a share.
 
-const sharePrefix = "Y/"
-
 // beginTurns gives the live tasks of jobs their shares when the farm has reached the level
 // FairTokens.
 func (s *State) beginTurns() {
 	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job != "" && t.Placing.Joined() }) {
-		s.placement.SetTurns(&t.Placing, s.jobs.Open[t.Job].TurnsOf(t, s.Level), t.State == record.Running)
+		s.placement.SetTurns(&t.Placing, s.jobs.FindOpen(t.Job).TurnsOf(t, s.Level), t.State == record.Running)
 	}
 }
-
-func needsSideVersion(s placement.Share) bool { return s.Side != 0 || s.Pool != "" }
-
-func appendShare(b []byte, s placement.Share) []byte {
-	b = wire.AppendBool(wire.AppendString(wire.AppendString(wire.AppendString(b, s.Owner), s.Queue), s.Needs), s.Counted)
-	if needsSideVersion(s) {
-		b = wire.AppendString(append(b, byte(s.Side)), s.Pool)
-	}
-	return b
-}
-
-func shareKey(s placement.Share) string {
-	hash := chunk.HashOf(appendShare(nil, s))
-	return sharePrefix + string(hash[:])
-}
-
-func (r queueRecords) PutShare(s placement.ShareRecord) {
-	version := byte(record.RecordVersion)
-	if needsSideVersion(s.Share) {
-		version = active.SideVersion
-	}
-	r.rec.Put(shareKey(s.Share), wire.AppendUint(appendShare([]byte{version}, s.Share), s.Served))
-}
-
-func (r queueRecords) DeleteShare(s placement.Share) { r.rec.Delete(shareKey(s)) }

@@ -1,9 +1,7 @@
 package scheduler
 
 import (
-	"encoding/binary"
 	"math"
-	"slices"
 
 	"farm/internal/work/names"
 	"farm/scheduler/internal/active"
@@ -43,11 +41,10 @@ func (s *State) limitFailures(c *record.LimitFailures) record.Result {
 		return record.Refuse(record.Conflict, "job %s cannot have a limit of failed inputs, because it is not a map or began below feature level %d", j.ID, since.JobRules)
 	}
 	j.Stop.After = c.StopAfter
+	s.jobs.Update(j)
 	if j.Finished != 0 {
-		s.rec.Put("h/"+j.ID, j.Append(nil))
 		return record.Result{Code: record.OK}
 	}
-	s.jobs.Touch(j)
 	if !j.Cancelled {
 		s.applyFailureLimit(j)
 		s.endJob(j)
@@ -55,19 +52,10 @@ func (s *State) limitFailures(c *record.LimitFailures) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// lastFailure returns the greatest position of a failed input that counts. There must be one.
-func lastFailure(rec record.Records, job string) (position uint64) {
-	rec.Scan(record.FailurePrefix(job), "", func(key string, _ []byte) bool {
-		position = ^binary.BigEndian.Uint64([]byte(key[len(key)-8:]))
-		return false
-	})
-	return position
-}
-
 // countFailedInputs counts the failed inputs of a task whose other inputs have results. See
 // Complete.FailedInputs.
 func (s *State) countFailedInputs(t *record.Task, indexes []uint32) {
-	j, p := s.jobs.Open[t.Job], t.InputSpan()
+	j, p := s.jobs.FindOpen(t.Job), t.InputSpan()
 	if j == nil {
 		return
 	}
@@ -80,55 +68,15 @@ func (s *State) countFailedInputs(t *record.Task, indexes []uint32) {
 }
 
 func (s *State) countFailure(j *record.Job, position uint64) {
-	key := record.FailureKey(j.ID, position)
-	if s.rec.Get(key) != nil {
-		return
+	if s.jobs.CountFailure(j, position) {
+		s.applyFailureLimit(j)
 	}
-	s.rec.Put(key, []byte{record.RecordVersion})
-	j.Stop.Failed++
-	s.applyFailureLimit(j)
 }
 
 // applyFailureLimit stops a job that has enough failed inputs, or lets it stop earlier.
 func (s *State) applyFailureLimit(j *record.Job) {
-	if j.Stop.After == 0 || j.Stop.Failed < j.Stop.After {
-		return
-	}
-	for ; j.Stop.Failed > j.Stop.After; j.Stop.Failed-- {
-		s.rec.Delete(record.FailureKey(j.ID, lastFailure(s.rec, j.ID)))
-	}
-	j.Stop.Reached, j.Stop.At = true, lastFailure(s.rec, j.ID)
-	s.beginSweep(j, 1)
-}
-
-// removeFailures removes the records of a job's failed inputs.
-func removeFailures(rec record.Records, j *record.Job) {
-	if j.Stop.Failed == 0 {
-		return
-	}
-	var keys []string
-	rec.Scan(record.FailurePrefix(j.ID), "", func(key string, _ []byte) bool {
-		keys = append(keys, key)
-		return true
-	})
-	for _, key := range keys {
-		rec.Delete(key)
-	}
-}
-
-// forgetFailures lets a job count its failed inputs from 0.
-func forgetFailures(rec record.Records, j *record.Job) {
-	removeFailures(rec, j)
-	j.Stop = record.Stop{After: j.Stop.After, Retried: j.Stop.Retried}
-}
-
-// endFailures removes what a job that ends no longer needs. One that has reached its limit keeps
-// the reason.
-func endFailures(rec record.Records, j *record.Job) {
-	removeFailures(rec, j)
-	j.Stop.SweepFrom = 0
-	if !j.Stop.Reached {
-		j.Stop.Failed = 0
+	if s.jobs.StopAtLimit(j) {
+		s.beginSweep(j, 1)
 	}
 }
 
@@ -199,7 +147,7 @@ func (s *State) endStopped(j *record.Job) {
 	if j.Stage != nil && !j.Sealed { // a retry of the pipeline needs all its inputs
 		return
 	}
-	if _, b := j.NextFinished(s.rec, s.Level); b == nil {
+	if _, found := s.jobs.NextResult(j, s.Level); !found {
 		s.markCancelled(j)
 	}
 }
@@ -209,12 +157,9 @@ func (s *State) endStopped(j *record.Job) {
 // Each entry therefore removes some, until the removal has passed all its stages. Until then no new
 // job can have the ID.
 
-const removalPrefix = "R/"
-
 // BeingRemoved reports whether tasks of a removed job may remain.
 func (s *State) BeingRemoved(job string) bool {
-	_, found := s.removals.Find(job)
-	return found
+	return s.removals.Find(job) != nil
 }
 
 func (s *State) removeJob(c *record.RemoveJob) record.Result {
@@ -228,8 +173,8 @@ func (s *State) removeJob(c *record.RemoveJob) record.Result {
 		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
 	case j.Finished == 0:
 		return record.Refuse(record.Conflict, "job %s has not ended: wait for it, or cancel it first", c.ID)
-	case len(s.removals) >= record.MaxJobs:
-		return record.NoRoom("%d jobs are being removed, which is the limit", len(s.removals))
+	case s.removals.Len() >= record.MaxJobs:
+		return record.NoRoom("%d jobs are being removed, which is the limit", s.removals.Len())
 	}
 	x := &active.Removal{Job: j.ID, By: j.By, Created: j.Created, Began: s.Clock, Entry: s.retention.Finished.FirstSince(j.Created)}
 	if r := record.FirstRefusal(s.Pipelines.RemovalAllowed(j), s.removalAllowed(x)); r.Code != record.OK {
@@ -257,14 +202,7 @@ func (s *State) removalAllowed(x *active.Removal) record.Result {
 	if live := s.live.Where(isOwned); len(live) > 0 {
 		return record.Refuse(record.Conflict, "job %s has submitted task %s, which has not ended: wait for it, or cancel it first", x.Job, live[0].ID)
 	}
-	needed := ""
-	for id := range s.dependencies.Count { // only maxima
-		if id > needed && s.tasks.ByID[id] == nil {
-			if t := s.Task(id); isOwned(t) {
-				needed = id
-			}
-		}
-	}
+	needed := s.dependencies.LastNeeded(func(id string) bool { return s.tasks.Live(id) == nil && isOwned(s.Task(id)) })
 	if needed != "" {
 		return record.Refuse(record.Conflict, "an unfinished task depends on task %s of job %s: wait for it, or cancel it first", needed, x.Job)
 	}
@@ -273,8 +211,8 @@ func (s *State) removalAllowed(x *active.Removal) record.Result {
 
 // removeMore continues the first removal.
 func (s *State) removeMore() {
-	if len(s.removals) > 0 {
-		s.stepRemoval(s.removals[0])
+	if x := s.removals.First(); x != nil {
+		s.stepRemoval(x)
 	}
 }
 
@@ -292,19 +230,13 @@ func (s *State) stepRemoval(x *active.Removal) {
 			work += x.RemoveRecords(s.rec)
 		}
 	}
-	if x.Stage != active.RemovalDone {
-		s.rec.Put(removalPrefix+x.Job, x.Record())
-		return
-	}
-	s.rec.Delete(removalPrefix + x.Job)
-	i, _ := s.removals.Find(x.Job)
-	s.removals = slices.Delete(s.removals, i, i+1)
+	s.removals.Update(x)
 }
 
 // coversRemoval checks that a token applies to a job, or to the one that is being removed.
 func (s *State) coversRemoval(t *record.Token, job string) record.Result {
-	if i, found := s.removals.Find(job); found {
-		return t.CoversJob(&record.Job{ID: job, By: s.removals[i].By})
+	if x := s.removals.Find(job); x != nil {
+		return t.CoversJob(&record.Job{ID: job, By: x.By})
 	}
 	return t.CoversJob(s.Job(job))
 }

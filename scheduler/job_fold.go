@@ -1,11 +1,9 @@
 package scheduler
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
-	"farm/internal/base/wire"
 	"farm/internal/work/names"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -32,7 +30,7 @@ func (s *State) recordEndOfBegin(t *record.Task) {
 	if !ok {
 		return
 	}
-	if j := s.jobs.Open[id]; j != nil && j.Begin == record.BeginLive {
+	if j := s.jobs.FindOpen(id); j != nil && j.Begin == record.BeginLive {
 		s.followBegin(j, t)
 	}
 }
@@ -93,7 +91,7 @@ func (s *State) repeatBegin(j *record.Job) (t *record.Task, r record.Result) {
 // awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
 func (s *State) awaitsFold(t *record.Task) bool {
 	hasLiveFold := s.Level >= since.DistinctFolds && s.retention.Live.HasFoldOf(t.ID, s.Level)
-	return s.unfolded[t.ID] || hasLiveFold
+	return s.jobs.HasWaitingResults(t.ID) || hasLiveFold
 }
 
 // The total of a fold is in variables of a namespace that other jobs can use too. Each variable
@@ -138,7 +136,7 @@ func (s *State) guardFold(t *record.Task, c *record.Complete) {
 
 func (s *State) guardFoldTask(t *record.Task, delta *record.Delta) {
 	changed := s.namespaces.ChangedVariables(t.Namespace, delta)
-	if j := s.jobs.Open[t.Job]; j != nil && j.Guard != nil {
+	if j := s.jobs.FindOpen(t.Job); j != nil && j.Guard != nil {
 		g := j.Guard
 		g.Disturbance, g.Since = s.NextDisturbance(j), t.Seq
 		if len(changed) > 0 {
@@ -196,101 +194,19 @@ const MaxFoldsAhead = 64
 // maxFoldSteps is the number of waiting records that one call of foldNext removes.
 const maxFoldSteps = 256
 
-// finishedSpan is a finished task that waits for its turn to be folded.
-type finishedSpan struct {
-	task    string
-	count   uint64 // number of its inputs
-	results bool   // false: all its inputs failed, so there is nothing to fold
-}
-
-func (f *finishedSpan) record() []byte {
-	b := wire.AppendUint([]byte{record.RecordVersion}, f.count)
-	return wire.AppendString(wire.AppendBool(b, f.results), f.task)
-}
-
-func readFinishedSpan(b []byte) (f finishedSpan, err error) {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return f, &record.VersionError{What: "record of a result to be folded", Got: v, Want: record.RecordVersion}
-	}
-	f = finishedSpan{count: r.Uint(), results: r.Bool(), task: r.String()}
-	return f, r.Done()
-}
-
-// mustFinishedSpan decodes a record and panics on an error.
-func mustFinishedSpan(b []byte) finishedSpan {
-	f, err := readFinishedSpan(b)
-	if err != nil {
-		panic(fmt.Sprintf("scheduler: record of a result to be folded: %v", err))
-	}
-	return f
-}
-
-// loadFinishedSpan adds a finished task to unfolded if it has waiting results.
-func loadFinishedSpan(b []byte, unfolded map[string]bool) error {
-	f, err := readFinishedSpan(b)
-	if f.results {
-		unfolded[f.task] = true
-	}
-	return err
-}
-
-// foldInTurn stores a finished task until its turn. results is false if it has none; the turn
-// then passes to the next one.
-func (s *State) foldInTurn(j *record.Job, t *record.Task, results bool) {
-	span := j.TurnOf(t, s.Level)
-	position := span.First
-	retried := j.KeepsPositions(s.Level) && (t.Span().Count == 0 || position < j.FoldAt)
-	switch {
-	case span.Count == 0 || !j.Ordered: // it has no turn
-		position = record.LastPosition + t.Order
-	case position < j.FoldAt && (!retried || !results): // its turn has passed
-		position = record.LastPosition + t.Order
-	default:
-		if there := s.rec.Get(record.OrderKey(j.ID, position)); there != nil && mustFinishedSpan(there).results {
-			position = record.LastPosition + t.Order // another task had the same input
-		}
-	}
-	if position >= record.LastPosition && !results {
-		return
-	}
-	if results {
-		j.Folds++
-		j.Waiting++
-		s.unfolded[t.ID] = true
-	}
-	if retried && position < record.LastPosition {
-		j.Progress.RetriedEnd = max(j.Progress.RetriedEnd, position+1)
-	}
-	s.rec.Put(record.OrderKey(j.ID, position), (&finishedSpan{t.ID, span.Count, results}).record())
-	s.jobs.Touch(j)
-}
-
 // foldNext creates fold tasks for the next results of an ordered job, as far as they exist.
 func (s *State) foldNext(j *record.Job) {
 	for step := 0; j.FoldTasks() < MaxFoldsAhead; step++ {
-		key, b := j.NextFinished(s.rec, s.Level)
-		if b == nil {
+		next, found := s.jobs.NextResult(j, s.Level)
+		if !found {
 			return
 		}
 		if step == maxFoldSteps {
 			s.folding[j.ID] = true // Advance continues with the next entry
 			return
 		}
-		f := mustFinishedSpan(b)
-		s.rec.Delete(key)
-		position := record.PositionOf(key)
-		if position < record.LastPosition {
-			j.FoldAt = max(j.FoldAt, position+f.count)
-		}
-		if position+1 >= j.Progress.RetriedEnd {
-			j.Progress.RetriedEnd = 0
-		}
-		s.jobs.Touch(j)
-		if f.results {
-			delete(s.unfolded, f.task)
-			j.Waiting--
-			s.createFoldTask(j, s.Task(f.task))
+		if task, hasResults := s.jobs.TakeResult(j, next); hasResults {
+			s.createFoldTask(j, s.Task(task))
 		}
 	}
 }
@@ -331,7 +247,7 @@ func (s *State) loadFolding() {
 		if !j.FoldsInTurn() || j.Resuming || j.FoldTasks() >= MaxFoldsAhead {
 			continue
 		}
-		if _, b := j.NextFinished(s.rec, s.Level); b != nil {
+		if _, found := s.jobs.NextResult(j, s.Level); found {
 			s.folding[j.ID] = true
 		}
 	}
@@ -343,32 +259,20 @@ func (s *State) stopFolding(j *record.Job) {
 	if !j.FoldsInTurn() {
 		return
 	}
-	var keys []string
-	s.rec.Scan(record.OrderPrefix(j.ID), "", func(key string, value []byte) bool {
-		keys = append(keys, key)
-		if f := mustFinishedSpan(value); f.results {
-			delete(s.unfolded, f.task)
-			j.Waiting--
-			j.Folds--
-			s.entry.Spent[record.Cancelling] += record.TaskMemory
-			if t := s.Task(f.task); j.Counted() {
-				t.InputsDone = f.count // the task's record does not contain this number
-				if s.Level >= since.SpanlessFailures {
-					t.InputsDone = max(f.count, 1) // a task without a span has no count, but it has results
-				}
-				if s.Level >= since.WholeJobs && !s.unfinished.Has(j.ID, t) {
-					t.InputsDone = 0 // no failed input is left, see OnlyUnfolded
-				}
-				s.unfinished.Add(j, t, true)
+	dropped := func(task string, inputs uint64) {
+		s.entry.Spent[record.Cancelling] += record.TaskMemory
+		if t := s.Task(task); j.Counted() {
+			t.InputsDone = inputs // the task's record does not contain this number
+			if s.Level >= since.SpanlessFailures {
+				t.InputsDone = max(inputs, 1) // a task without a span has no count, but it has results
 			}
+			if s.Level >= since.WholeJobs && !s.unfinished.Has(j.ID, t) {
+				t.InputsDone = 0 // no failed input is left, see OnlyUnfolded
+			}
+			s.unfinished.Add(j, t, true)
 		}
-		return j.Waiting == 0 || s.mayDo(record.Cancelling)
-	})
-	for _, key := range keys {
-		s.rec.Delete(key)
 	}
-	s.jobs.Touch(j)
-	j.Progress.RetriedEnd = 0
+	s.jobs.DropResults(j, dropped, func() bool { return s.mayDo(record.Cancelling) })
 	if s.Level < since.WholeJobs {
 		j.FoldAt = record.LastPosition - 1 // a retry folds results as they come
 	}
@@ -393,7 +297,7 @@ func (s *State) FoldIsGivenUp(t *record.Task) bool {
 	if t.FoldOf == "" || s.Level < since.ResumedFolds {
 		return false
 	}
-	j := s.jobs.Open[t.Job]
+	j := s.jobs.FindOpen(t.Job)
 	isBroken := j != nil && j.Round == 0 && j.Folded == 0 && j.FoldFailed >= record.MaxVainFolds
 	isRetried := t.Failures == 0 && len(t.Earlier)+t.History.Outcomes() > 0
 	return isBroken && !isRetried
@@ -406,7 +310,7 @@ func (s *State) dividesFold(t *record.Task, status record.Status, parts []record
 		return false
 	case status != record.Failure && status != record.Permanent, t.Cancelling:
 		return false
-	case s.jobs.Open[t.Job] == nil || parts[0].ID != t.ID || len(s.tasks.ByID)+len(parts) > maxLive(s.Level):
+	case s.jobs.FindOpen(t.Job) == nil || parts[0].ID != t.ID || s.tasks.Len()+len(parts) > maxLive(s.Level):
 		return false
 	}
 	taken := map[string]bool{}
@@ -426,7 +330,7 @@ func (s *State) divideFold(t *record.Task, c *record.Complete, parts []record.Pa
 	s.blocked.DropCondition(t)
 	s.requeueWithSuccessors(t)
 	s.setBody(t, parts[0].Body)
-	j := s.jobs.Open[t.Job]
+	j := s.jobs.FindOpen(t.Job)
 	behind := s.live.Where(func(x *record.Task) bool {
 		return x.Job == j.ID && x.FoldOf != "" && x.Order >= t.Order && x.State == record.Queued && !x.IsDelayed()
 	})

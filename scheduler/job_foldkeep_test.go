@@ -56,7 +56,7 @@ func TestEachFoldTaskKeepsItsResults(t *testing.T) {
 			}
 			s.end(id, record.Success)
 			s.wait(2 * record.Retention)
-			if s.state.Task("a") != nil || len(s.state.live.Folds) > 0 {
+			if s.state.Task("a") != nil || s.state.live.Check(s.state.tasks) != nil || s.state.live.Any(func(t *record.Task) bool { return t.FoldOf != "" }) {
 				t.Errorf("%s at level %d: the results outlast their fold", name, level)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 
 	"farm/internal/testutil/seeds"
@@ -183,30 +182,5 @@ func TestWaitingResultsDoNotExpire(t *testing.T) {
 
 // checkOrdered compares the waiting results of ordered jobs with their records.
 func checkOrdered(s *State) (err error) {
-	waiting := map[string]uint64{}
-	tasks := map[string]bool{}
-	s.rec.Scan("o/", "", func(key string, value []byte) bool {
-		job := strings.SplitN(key, "/", 3)[1]
-		f := mustFinishedSpan(value)
-		if f.results {
-			waiting[job]++
-			tasks[f.task] = true
-			if !s.unfolded[f.task] || s.Task(f.task) == nil {
-				err = fmt.Errorf("task %s waits to be folded and is not kept for it", f.task)
-			}
-		}
-		if j := s.jobs.Open[job]; j == nil || j.Cancelled {
-			err = fmt.Errorf("task %s waits to be folded by job %s, which is not open", f.task, job)
-		}
-		return true
-	})
-	if len(tasks) != len(s.unfolded) {
-		return fmt.Errorf("%d tasks are kept for their fold, %d wait", len(s.unfolded), len(tasks))
-	}
-	for id, j := range s.jobs.Open {
-		if j.Waiting != waiting[id] {
-			return fmt.Errorf("job %s counts %d results that wait, there are %d", id, j.Waiting, waiting[id])
-		}
-	}
-	return err
+	return s.jobs.CheckWaitingResults(s.tasks)
 }

@@ -46,7 +46,7 @@ func (s *State) replace(c *record.Replace) record.Result {
 		return r
 	}
 	if c.Round != j.Round {
-		forgetFailures(s.rec, j)
+		s.jobs.ForgetFailures(j)
 		j.BeginRound(c.Round, s.Order, s.Level)
 	}
 	s.reopenJob(j)
@@ -85,11 +85,11 @@ func (s *State) replaceAllowed(c *record.Replace, t *record.Task) record.Result 
 	if t.Kind != record.Run && len(c.Items) > 0 {
 		return record.Refuse(record.Invalid, "task %s is a change of a namespace: it cannot be replaced", t.ID)
 	}
-	if len(s.tasks.ByID)+len(c.Items)+1 > maxLive(s.Level) { // 1 for a fold task
-		return record.Crowded("%d tasks are waiting or running, the limit is %d", len(s.tasks.ByID), maxLive(s.Level))
+	if s.tasks.Len()+len(c.Items)+1 > maxLive(s.Level) { // 1 for a fold task
+		return record.Crowded("%d tasks are waiting or running, the limit is %d", s.tasks.Len(), maxLive(s.Level))
 	}
 	if t.Options != nil {
-		if r := s.queues.HasRoomFor(t.Options, s.Level); r.Code != record.OK {
+		if r := s.queues.TaskAllowed(t.Options, s.Level); r.Code != record.OK {
 			return r
 		}
 	}
@@ -116,9 +116,7 @@ func (s *State) reopenJob(j *record.Job) {
 		return
 	}
 	s.retention.RemoveEntry(record.ListedJob, j.ID, j.Finished)
-	s.rec.Delete("h/" + j.ID)
-	j.Finished, j.Stored = 0, false
-	s.addOpenJob(j)
+	s.jobs.Reopen(j)
 }
 
 // createReplacement creates item i of a command that replaces t, unless it exists. If requires is
@@ -202,7 +200,7 @@ func (s *State) uncountReplaced(j *record.Job, t *record.Task) {
 	if replaced.Owed {
 		s.foldResults(j, t)
 	} else if j.Resuming && j.Ordered {
-		s.foldInTurn(j, t, false) // cancelling has removed the record of its turn
+		s.jobs.QueueResults(j, t, false, s.Level) // cancelling has removed the record of its turn
 	}
 	if j.FirstError != t.ID {
 		return
@@ -216,26 +214,12 @@ func (s *State) uncountReplaced(j *record.Job, t *record.Task) {
 // Jobs returns up to limit finished jobs by ID, beginning with from. The caller must not change
 // them.
 func (s *State) Jobs(from string, limit int) []*record.Job {
-	var out []*record.Job
-	s.rec.Scan("h/", "h/"+from, func(_ string, rec []byte) bool {
-		j, err := active.DecodeJob(rec)
-		if err != nil {
-			panic("scheduler: finished job: " + err.Error())
-		}
-		out = append(out, j)
-		return len(out) < limit
-	})
-	return out
+	return s.jobs.Finished(from, limit)
 }
 
 // OpenJobs returns the jobs that are not finished, by ID.
 func (s *State) OpenJobs() []*record.Job {
-	out := make([]*record.Job, 0, len(s.jobs.Open))
-	for _, j := range s.jobs.Open { // sorted below
-		out = append(out, j)
-	}
-	slices.SortFunc(out, func(a, b *record.Job) int { return strings.Compare(a.ID, b.ID) })
-	return out
+	return s.jobs.AllOpen()
 }
 
 // A job succeeds only if each of its inputs has a result. Cancelling seals a job, so the job
@@ -261,7 +245,7 @@ func (s *State) resumeJob(c *record.Replace, j *record.Job) record.Result {
 	if r.Code != record.OK {
 		return r
 	}
-	forgetFailures(s.rec, j)
+	s.jobs.ForgetFailures(j)
 	j.BeginRound(c.Round, s.Order, s.Level)
 	s.reopenJob(j)
 	if begin != nil {
@@ -277,7 +261,7 @@ func (s *State) resumeTask(c *record.Replace, j *record.Job, t *record.Task) rec
 	if r.Code != record.OK {
 		return r
 	}
-	if live := s.tasks.ByID[t.ID]; live != nil && s.Level >= since.RaisedLimits {
+	if live := s.tasks.Live(t.ID); live != nil && s.Level >= since.RaisedLimits {
 		j.ApplyLimits(c, live, s.Level)
 	}
 	s.endRetryStep(j)
@@ -346,10 +330,6 @@ func (s *State) raiseRetries(c *record.RaiseRetries) record.Result {
 		return record.Result{Code: record.Duplicate}
 	}
 	j.LeastRetries = c.Retries
-	if j.Finished != 0 {
-		s.rec.Put("h/"+j.ID, j.Append(nil))
-	} else {
-		s.jobs.Touch(j)
-	}
+	s.jobs.Update(j)
 	return record.Result{Code: record.OK}
 }

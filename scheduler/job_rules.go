@@ -34,7 +34,7 @@ func (*State) workOfOpenJob(c *record.OpenJob) startedWork { return startedWork{
 func (s *State) isNewJob(c *record.OpenJob) bool { return s.Job(c.ID) == nil }
 
 func (s *State) openJobWaits(c *record.OpenJob) bool {
-	return s.isNewJob(c) && s.exceedsShare(s.memoryOfJobs())
+	return s.isNewJob(c) && s.exceedsShare(s.jobs.Footprint())
 }
 
 // jobCommand is a command that changes one existing job, and starts nothing.
@@ -80,7 +80,7 @@ func (s *State) auditCancelJob(c *record.CancelJob) {
 }
 
 func (s *State) jobStillCancels(c *record.CancelJob) bool {
-	j := s.jobs.Open[c.ID]
+	j := s.jobs.FindOpen(c.ID)
 	return j != nil && j.CancelsInPortions(s.Level)
 }
 

@@ -68,7 +68,7 @@ func runOnMachines(t *testing.T, machines []machine, durations []int64, mode rec
 		s.Step(&record.Submit{ID: fmt.Sprint("t", i), Job: "j", Kind: record.Run})
 	}
 	s.Step(&record.SealJob{ID: "j", Total: uint64(len(durations))})
-	for now := step; s.jobs.Open["j"] != nil; now += step {
+	for now := step; s.jobs.FindOpen("j") != nil; now += step {
 		if now > 3600*record.Second {
 			t.Fatalf("the job does not end on the machines %v", machines)
 		}

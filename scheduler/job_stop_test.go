@@ -58,7 +58,7 @@ func (s *scene) report(t *record.Task, bad map[uint64]bool) {
 // inputs of the folded tasks.
 func (s *scene) runMap(rnd *rand.Rand, waiting []*record.Submit, inputs uint64, bad map[uint64]bool) (folded []uint64) {
 	s.t.Helper()
-	for len(waiting) > 0 || len(s.state.tasks.ByID) > 0 {
+	for len(waiting) > 0 || s.state.tasks.Len() > 0 {
 		running := s.state.live.Where(func(t *record.Task) bool { return t.State == record.Running && t.FoldOf == "" })
 		switch step := rnd.IntN(8); {
 		case step < 3 && len(waiting) > 0:
@@ -304,8 +304,8 @@ func TestFoldWaitsForItsBeginning(t *testing.T) {
 				}
 				s.resumeMap()
 				s.reload()
-				if len(s.state.tasks.ByID) != 1 {
-					t.Fatalf("ordered %v, status %d: the retry has %d tasks before the fold has begun", ordered, end, len(s.state.tasks.ByID))
+				if s.state.tasks.Len() != 1 {
+					t.Fatalf("ordered %v, status %d: the retry has %d tasks before the fold has begun", ordered, end, s.state.tasks.Len())
 				}
 				s.end("j.begin", record.Success)
 			}

@@ -14,9 +14,10 @@ func (g *traffic) checkJobs(s *State) error { return checkJobsAfter(s, g.oldCanc
 // checkJobsAfter checks the jobs of a state. oldCancels has those that were cancelled below
 // SpanlessFailures.
 func checkJobsAfter(s *State, oldCancels map[string]bool) error {
-	for id, j := range s.jobs.Open {
+	for _, j := range s.OpenJobs() {
+		id := j.ID
 		live, folds := uint64(0), uint64(0)
-		for _, t := range s.tasks.ByID {
+		for _, t := range liveTasks(s) {
 			if t.Job == id && t.FoldOf == "" {
 				live++
 			} else if t.Job == id {

@@ -285,7 +285,7 @@ func checkShares(s *State) error {
 		if s.pulled[s.namespaces.Get(t.Namespace)] == t {
 			side = placement.Pulled
 		}
-		if got, want := t.Placing.Turns(), loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.StepOf(t), s.Level); got != want {
+		if got, want := t.Placing.Turns(), loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level); got != want {
 			return fmt.Errorf("task %s has the turns %+v, want %+v", t.ID, got, want)
 		}
 	}

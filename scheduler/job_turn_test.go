@@ -50,7 +50,7 @@ func (l *lab) begin(level uint64, slots uint32) {
 func (l *lab) wantNoStoredTurn() {
 	l.t.Helper()
 	for key := range l.state.settled() {
-		if strings.HasPrefix(key, sharePrefix) {
+		if strings.HasPrefix(key, "Y/") {
 			l.t.Error("a turn is still stored")
 		}
 	}
@@ -202,8 +202,8 @@ func TestTurnsInRandomHistories(t *testing.T) {
 			l.finish(rnd.IntN(4))
 		}
 		l.finish(100)
-		if len(l.state.tasks.ByID) > 0 {
-			t.Fatalf("seed %d: %d tasks never start", seed, len(l.state.tasks.ByID))
+		if l.state.tasks.Len() > 0 {
+			t.Fatalf("seed %d: %d tasks never start", seed, l.state.tasks.Len())
 		}
 	}
 }

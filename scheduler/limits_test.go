@@ -39,7 +39,7 @@ func TestSubmitLimits(t *testing.T) {
 	submitted(t, s, record.Submit{ID: "a", Retries: record.MaxRetries + 1}, record.Invalid, "out of range")
 	submitted(t, s, record.Submit{ID: "a", Kind: record.Patch}, record.Invalid, "needs a namespace")
 	submitted(t, s, record.Submit{ID: "a", Body: make([]byte, record.MaxBodyBytes+1)}, record.Limit, fmt.Sprint(record.MaxBodyBytes))
-	if len(s.tasks.ByID) != 0 || s.namespaces.Count() != 0 || s.Order != 0 {
+	if s.tasks.Len() != 0 || s.namespaces.Count() != 0 || s.Order != 0 {
 		t.Error("a refused task left something")
 	}
 	submitted(t, s, record.Submit{ID: long, Namespace: long, Body: make([]byte, record.MaxBodyBytes), Retries: record.MaxRetries}, record.OK, "")
@@ -60,8 +60,8 @@ func TestFullNamespaceAndQueue(t *testing.T) {
 	}
 	submitted(t, s, record.Submit{ID: "another", Namespace: "new"}, record.Limit, fmt.Sprintf("%d namespaces", record.FirstMaxNamespaces))
 	submitted(t, s, record.Submit{ID: "another", Namespace: "m"}, record.OK, "")
-	for i := len(s.tasks.ByID); i < record.MaxLive; i++ {
-		s.tasks.ByID[fmt.Sprint("x", i)] = nil
+	for i := s.tasks.Len(); i < record.MaxLive; i++ {
+		addFiller(s, fmt.Sprint("x", i))
 	}
 	submitted(t, s, record.Submit{ID: "last"}, record.Limit, fmt.Sprintf("%d tasks", record.MaxLive))
 	submitted(t, s, record.Submit{ID: "t0"}, record.Duplicate, "")
@@ -259,14 +259,14 @@ func TestFullQueueLeavesRoom(t *testing.T) {
 	full := &record.TaskOptions{Queue: "full"}
 	submitted(t, s, record.Submit{ID: "first", Options: full}, record.OK, "")
 	s.fillPlacement("full", record.MaxLive-1, false)
-	for n := len(s.tasks.ByID); n < record.MaxLive; n++ {
-		s.tasks.ByID[fmt.Sprint("of full ", n)] = &record.Task{}
+	for n := s.tasks.Len(); n < record.MaxLive; n++ {
+		addFiller(s, fmt.Sprint("of full ", n))
 	}
 	submitted(t, s, record.Submit{ID: "next", Options: full}, record.Limit, "queue full")
 	submitted(t, s, record.Submit{ID: "other"}, record.OK, "")
 	submitted(t, s, record.Submit{ID: "set", Namespace: "n", Kind: record.Patch, Body: (&record.Delta{}).Encode()}, record.OK, "")
-	for n := len(s.tasks.ByID); n < record.MaxLiveTotal; n++ {
-		s.tasks.ByID[fmt.Sprint("of others ", n)] = &record.Task{}
+	for n := s.tasks.Len(); n < record.MaxLiveTotal; n++ {
+		addFiller(s, fmt.Sprint("of others ", n))
 	}
 	submitted(t, s, record.Submit{ID: "last"}, record.Limit, fmt.Sprintf("%d tasks", record.MaxLiveTotal))
 }

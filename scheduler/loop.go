@@ -75,7 +75,7 @@ func (s *State) advanceLoop(x *loops.Step) {
 		if x.HasSucceeded() || x.StopsAfterRound() || x.HasFailed() {
 			return
 		}
-		continues, abandoned := s.gate.BetweenRounds(x, s.Order, len(s.pending.Ended.List) > 0, s.moment())
+		continues, abandoned := s.gate.BetweenRounds(x, s.Order, !s.pending.Ended.IsEmpty(), s.moment())
 		s.cancelled = append(s.cancelled, abandoned...)
 		if !continues {
 			return

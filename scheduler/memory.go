@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -26,34 +25,30 @@ const reservePart = 4
 // Memory returns the memory budget in bytes. Its Object is the node that decides the limit, and its
 // Max is 0 without a limit.
 func (s *State) Memory() record.LimitUsage {
-	return record.LimitUsage{Name: "memory", Used: s.memoryUsed(), Max: s.memory.Limit.Bytes, Object: s.memory.Limit.Node}
+	return record.LimitUsage{Name: "memory", Used: s.memoryUsed(), Max: s.memory.Limit().Bytes, Object: s.memory.Limit().Node}
 }
 
 func (s *State) memoryUsed() uint64 {
 	keys := s.placement.Keys() * record.KeyMemory
-	return s.memory.Tasks + s.steps.Footprint() + s.memoryOfJobs() + s.namespaces.Footprint() + uint64(keys) + s.retention.Kept.WantedMemory + s.ledgers.Memory
-}
-
-func (s *State) memoryOfJobs() uint64 {
-	return s.memory.Jobs + uint64(len(s.jobs.Open)*record.JobMemory)
+	return s.memory.TaskBytes() + s.steps.Footprint() + s.jobs.Footprint() + s.namespaces.Footprint() + uint64(keys) + s.retention.Kept.WantedMemory + s.ledgers.Memory
 }
 
 // memoryIsFull reports whether the memory budget has reached its limit.
 func (s *State) memoryIsFull() bool {
-	limit := s.memory.Limit.Bytes
+	limit := s.memory.Limit().Bytes
 	return limit > 0 && s.memoryUsed() >= limit
 }
 
 // reserveIsUsed reports whether the memory budget has reached the end of the reserve above its
 // limit.
 func (s *State) reserveIsUsed() bool {
-	limit := s.memory.Limit.Bytes
+	limit := s.memory.Limit().Bytes
 	return limit > 0 && s.memoryOfWork() >= limit+limit/reservePart
 }
 
 // memoryOfWork returns the memory budget without the causes. An outage gives each task of a backlog
 // some causes, which must not take the room for its subtasks.
-func (s *State) memoryOfWork() uint64 { return s.memoryUsed() - s.memory.Causes }
+func (s *State) memoryOfWork() uint64 { return s.memoryUsed() - s.memory.CauseBytes() }
 
 // memoryForOrdered refuses the report of a task that cannot wait for memory, once the memory budget
 // is far above its limit.
@@ -69,12 +64,12 @@ func (s *State) memoryForOrdered(t *record.Task, c *record.Complete, children []
 	}
 	isTooFar := s.isFarAboveLimit()
 	if s.Level < since.OwnBacklogs {
-		isTooFar = s.memoryUsed() >= 2*s.memory.Limit.Bytes
+		isTooFar = s.memoryUsed() >= 2*s.memory.Limit().Bytes
 	}
 	if !isTooFar {
 		return record.Result{Code: record.OK}
 	}
-	r := record.Refuse(record.Limit, "node %s has no memory for the subtasks and namespaces that the task creates", s.memory.Limit.Node)
+	r := record.Refuse(record.Limit, "node %s has no memory for the subtasks and namespaces that the task creates", s.memory.Limit().Node)
 	r.Detail += s.blameBacklog(t.By)
 	return r
 }
@@ -85,7 +80,7 @@ func (s *State) lackOfMemory(token string) record.Result {
 	if s.Level >= since.SparedTimers {
 		remedy = "wait until tasks have ended, cancel tasks other than timers, remove namespaces, or give the nodes more memory"
 	}
-	limit := s.memory.Limit
+	limit := s.memory.Limit()
 	if kept := &s.retention.Kept; kept.WantedMemory > limit.Bytes/allowancePart {
 		remedy += fmt.Sprintf(`; %d finished tasks count too, because objects still want the timers and replies that "farm status" reports`, kept.Wanted.Count)
 	}
@@ -135,7 +130,7 @@ func (s *State) changeNeedsMemory(c *record.Submit) bool {
 // outgrewMemory reports whether a successful report must wait, once the reserve is used up.
 func (s *State) outgrewMemory(t *record.Task, children []*record.Submit, namespaces int) bool {
 	if s.Level < since.OwnBacklogs {
-		return len(children)+namespaces > 1 && !s.nextStageHasRoom(t)
+		return len(children)+namespaces > 1 && !s.nextDepthIsSmall(t)
 	}
 	return s.reportAddedToBacklog(t, s.retention.WithoutMovedTimers(t, children), namespaces)
 }
@@ -144,9 +139,8 @@ func (s *State) outgrewMemory(t *record.Task, children []*record.Submit, namespa
 // can while the stage after its own is small. So the last stage of a pipeline always continues, and
 // makes room for the stages before it. A runaway recursion stops after the counted stages, and
 // namespaces, which need not end, stop at twice the limit.
-func (s *State) nextStageHasRoom(t *record.Task) bool {
-	limit, next := s.memory.Limit.Bytes, t.Depth+1
-	return next < active.CountedStages && s.memory.Stages[next] <= limit/active.StagePart && s.memoryOfWork() < 2*limit
+func (s *State) nextDepthIsSmall(t *record.Task) bool {
+	return s.memory.DepthIsSmall(t.Depth+1) && s.memoryOfWork() < 2*s.memory.Limit().Bytes
 }
 
 // joinedBacklog reports whether a task that is not live yet would add to a large backlog.

@@ -1,12 +1,10 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
 
-	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -27,7 +25,7 @@ const (
 	leastShares   = 8 // of the allowance, so that the first backlog leaves memory for others
 	longLivedPart = 2 // divides the limit to give the size from which long-lived memory is large
 
-	shortLine     = 16  // waiting tasks of a namespace behind which a task can still start now
+	shortQueue    = 16  // waiting tasks of a namespace behind which a task can still start now
 	fewCandidates = 256 // the same for the tasks that wait for its workers
 )
 
@@ -35,23 +33,23 @@ const (
 // memory budget far above its limit. At twice the limit, all backlogs are large. Wanted failures do
 // not count for that, because only further work removes them: a deployment with a fix, and retries.
 func (s *State) share() uint64 {
-	limit := s.memory.Limit.Bytes
+	limit := s.memory.Limit().Bytes
 	if s.memoryOfWork()-s.retention.Kept.WantedMemory >= 2*limit {
 		return 0
 	}
-	return limit / allowancePart / uint64(max(s.memory.Backlogs.Number, leastShares))
+	return limit / allowancePart / uint64(max(s.memory.Backlogs.Len(), leastShares))
 }
 
 // isFarAboveLimit reports whether the memory budget has passed its reserve by as much again.
 func (s *State) isFarAboveLimit() bool {
-	limit := s.memory.Limit.Bytes
+	limit := s.memory.Limit().Bytes
 	return s.memoryOfWork() >= limit+2*(limit/reservePart)
 }
 
 // spareIn returns the bytes that a backlog or pool of long-lived memory can still take in a full
 // memory budget.
 func (s *State) spareIn(id record.BacklogID) uint64 {
-	share, longLived := s.share(), s.memory.Limit.Bytes/longLivedPart
+	share, longLived := s.share(), s.memory.Limit().Bytes/longLivedPart
 	if s.isFarAboveLimit() {
 		longLived = share
 	}
@@ -129,7 +127,7 @@ func (s *State) largeBacklogOf(t, parent *record.Task) (id record.BacklogID, fou
 // but many of these are normal, and the new task may be the one that wakes them.
 func (s *State) passesBacklog(t *record.Task) bool {
 	b := s.memory.Backlogs.Get(s.memory.BacklogOf(t))
-	growsAfterStart := b.Returned >= s.share() || b.Blocked >= s.memory.Limit.Bytes/reservePart
+	growsAfterStart := b.Returned >= s.share() || b.Blocked >= s.memory.Limit().Bytes/reservePart
 	return !growsAfterStart && s.canStartNow(t) && !s.isFarAboveLimit()
 }
 
@@ -137,7 +135,7 @@ func (s *State) passesBacklog(t *record.Task) bool {
 func (s *State) canStartNow(t *record.Task) bool {
 	isCrowded := func(name string) bool {
 		n := s.namespaces.Get(name)
-		return n != nil && len(n.Tasks)-n.Running+len(s.deferredTasks.In(name)) >= shortLine
+		return n != nil && len(n.Tasks)-n.Running+len(s.deferredTasks.In(name)) >= shortQueue
 	}
 	if t.NotBefore != 0 || len(t.Timing().After) > 0 || slices.ContainsFunc(t.PlaceNames(), isCrowded) {
 		return false
@@ -208,11 +206,11 @@ func (s *State) LargestBacklog() string { return s.describeLargest(s.memory.Back
 
 func (s *State) describeLargest(o *record.BacklogOwner) string {
 	sum, kept := o.ByDepth[record.AllDepths], &s.retention.Kept
-	switch max(sum.Bytes, s.namespaces.Footprint(), s.memoryOfJobs(), kept.WantedMemory) {
+	switch max(sum.Bytes, s.namespaces.Footprint(), s.jobs.Footprint(), kept.WantedMemory) {
 	case s.namespaces.Footprint():
 		return fmt.Sprintf("%d namespaces", s.namespaces.Count())
-	case s.memoryOfJobs():
-		return fmt.Sprintf("%d open jobs", len(s.jobs.Open))
+	case s.jobs.Footprint():
+		return fmt.Sprintf("%d open jobs", s.jobs.CountOpen())
 	case kept.WantedMemory:
 		return fmt.Sprintf("%d finished tasks that objects still want", kept.Wanted.Count)
 	}
@@ -270,7 +268,7 @@ func (s *State) waitOfReport(t *record.Task, c *record.Complete, children []*rec
 	} else {
 		id, mustWait = s.largeBacklogOfReport(t, s.retention.WithoutMovedTimers(t, children), namespaces)
 	}
-	if !mustWait || s.steps.TakesDespiteMemory(t, s.memoryOfWork(), s.memory.Limit.Bytes, s.Level) {
+	if !mustWait || s.steps.TakesDespiteMemory(t, s.memoryOfWork(), s.memory.Limit().Bytes, s.Level) {
 		return nil
 	}
 	bytes := namespaces * record.NamespaceMemory
@@ -291,7 +289,7 @@ func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
 	if wait.AwaitsRepairs() {
 		t.AddCause("returned: " + record.LackOfRepairs)
 	} else {
-		cause := fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.Limit.Node)
+		cause := fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.Limit().Node)
 		t.AddCause(cause + s.blameBacklog(t.By))
 	}
 	t.NotBefore = s.Clock + firstMemoryWait<<min(t.Attempt-1, memoryDoublings)
@@ -311,7 +309,7 @@ func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
 
 // freeFor returns the bytes that reports can now add to a backlog.
 func (s *State) freeFor(id record.BacklogID) uint64 {
-	limit := s.memory.Limit.Bytes
+	limit := s.memory.Limit().Bytes
 	if id.LongLived == record.LastingLongLived && s.retention.IsFull(id.Owner.Work) {
 		return 0
 	}
@@ -323,7 +321,7 @@ func (s *State) freeFor(id record.BacklogID) uint64 {
 
 // nextMemoryReview returns the time at which endMemoryWaits has work, or 0.
 func (s *State) nextMemoryReview() int64 {
-	if !slices.ContainsFunc(s.memory.Waits, func(l *active.MemoryLine) bool { return s.freeFor(l.Backlog) > 0 }) {
+	if !s.memory.Waits.Any(func(id record.BacklogID) bool { return s.freeFor(id) > 0 }) {
 		return 0
 	}
 	return (s.Clock/memoryReview + 1) * memoryReview
@@ -335,11 +333,9 @@ func (s *State) endMemoryWaits(previous int64) {
 	if previous/memoryReview == s.Clock/memoryReview {
 		return
 	}
-	lines := slices.Clone(s.memory.Waits)
-	slices.SortFunc(lines, func(a, b *active.MemoryLine) int { return cmp.Compare(a.Tasks[0].Task.Order, b.Tasks[0].Task.Order) })
-	for _, l := range lines {
-		for free := s.freeFor(l.Backlog); free > 0 && len(l.Tasks) > 0 && s.mayDo(record.Releasing); {
-			t := l.Tasks[0].Task
+	for _, l := range s.memory.Waits.ByAge() {
+		for free := s.freeFor(l.Backlog); free > 0 && l.First() != nil && s.mayDo(record.Releasing); {
+			t := l.First()
 			free = bytesBelow(free, t.MemoryWait.Bytes)
 			s.entry.Spend(record.Releasing, t)
 			s.memory.Waits.Remove(t)

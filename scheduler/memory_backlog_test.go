@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"fmt"
-	"maps"
 	"strings"
 	"testing"
 
@@ -12,37 +11,7 @@ import (
 
 // checkBacklogs compares the backlogs and the waits for memory with a count from the beginning.
 func checkBacklogs(s *State) error {
-	want, got := map[record.BacklogID]record.Backlog{}, map[record.BacklogID]record.Backlog{}
-	waits := 0
-	for _, t := range s.tasks.ByID {
-		own := s.memory.BacklogOf(t)
-		for _, id := range []record.BacklogID{own, {Owner: own.Owner, Depth: record.AllDepths}} {
-			b := want[id]
-			b.Add(1, uint64(t.Footprint()), t.BacklogPart())
-			want[id] = b
-		}
-		if t.HasMemoryWait() && t.State == record.Queued {
-			waits++
-		}
-	}
-	list := &s.memory.Backlogs
-	for key, o := range list.ByKey {
-		for depth, b := range o.ByDepth {
-			if b != (record.Backlog{}) {
-				got[record.BacklogID{Owner: key, Depth: uint32(depth)}] = b
-			}
-		}
-	}
-	if !maps.Equal(got, want) || list.Number != len(want)-len(list.ByKey) {
-		return fmt.Errorf("the %d backlogs are %v, want %v", list.Number, got, want)
-	}
-	for _, l := range s.memory.Waits {
-		waits -= len(l.Tasks)
-	}
-	if waits != 0 {
-		return fmt.Errorf("the lines for memory lack %d tasks", waits)
-	}
-	return nil
+	return s.memory.CheckBacklogs(&s.live)
 }
 
 const shopMemory = 1 << 20
@@ -132,7 +101,7 @@ func TestTimersGoOnBeyondReserve(t *testing.T) {
 	const days = record.DeepestBacklog + 3
 	f := newSmallFarm(t, shopMemory/4, 1)
 	f.fillWith(&record.Submit{Kind: record.Run, Delay: crowdTime})
-	timers := uint64(len(f.state.tasks.ByID))
+	timers := uint64(f.state.tasks.Len())
 	f.useReserve()
 	discarded := f.work(func(x *record.Task) *record.Complete {
 		if !x.StartsLate() || x.Depth == days {

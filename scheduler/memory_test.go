@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"strings"
@@ -9,26 +10,13 @@ import (
 
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 )
 
 // checkMemoryBudget compares the memory budget with a count from the beginning.
 func checkMemoryBudget(s *State) error {
-	var tasks, causes, jobs uint64
-	var stages [active.CountedStages]uint64
-	for _, t := range s.tasks.ByID {
-		tasks += uint64(t.Footprint())
-		causes += uint64(t.CauseFootprint())
-		if t.Depth < active.CountedStages {
-			stages[t.Depth] += uint64(t.Footprint())
-		}
-	}
-	for _, j := range s.jobs.Open {
-		jobs += uint64(len(j.Body))
-	}
-	if causes != s.memory.Causes || stages != s.memory.Stages {
-		return fmt.Errorf("the account has %d bytes of causes and the stages %v, want %d and %v", s.memory.Causes, s.memory.Stages, causes, stages)
+	if err := cmp.Or(s.memory.Check(&s.live), s.jobs.CheckFootprint()); err != nil {
+		return err
 	}
 	names := 0
 	for name := range s.namespaces.ByName {
@@ -36,9 +24,6 @@ func checkMemoryBudget(s *State) error {
 	}
 	if names != s.namespaces.NameBytes {
 		return fmt.Errorf("the account has %d bytes of names, want %d", s.namespaces.NameBytes, names)
-	}
-	if tasks != s.memory.Tasks || jobs != s.memory.Jobs {
-		return fmt.Errorf("the account has %d bytes of tasks and %d of jobs, want %d and %d", s.memory.Tasks, s.memory.Jobs, tasks, jobs)
 	}
 	return nil
 }
@@ -155,7 +140,7 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 	f := newSmallFarm(t, limit, 1)
 	roots, _ := f.fill()
 	postponed := 0
-	for len(f.state.tasks.ByID) > 0 {
+	for f.state.tasks.Len() > 0 {
 		if len(f.state.Assigned("w")) == 0 {
 			f.state.Advance(f.state.NextDeadline())
 			continue
@@ -172,8 +157,8 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 		if x.State == record.Queued {
 			postponed++
 		}
-		if most := roots + roots/longLivedPart + fanOut; len(f.state.tasks.ByID) > most {
-			t.Fatalf("%d tasks are live, want at most %d", len(f.state.tasks.ByID), most)
+		if most := roots + roots/longLivedPart + fanOut; f.state.tasks.Len() > most {
+			t.Fatalf("%d tasks are live, want at most %d", f.state.tasks.Len(), most)
 		}
 	}
 	if postponed == 0 {
@@ -328,9 +313,9 @@ func TestFinishedTasksAreFreed(t *testing.T) {
 func (f smallFarm) work(report func(*record.Task) *record.Complete) (discarded int) {
 	f.t.Helper()
 	const week = 7 * 24 * 3600 * record.Second
-	for len(f.state.tasks.ByID) > 0 {
+	for f.state.tasks.Len() > 0 {
 		if f.state.Clock > week {
-			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", len(f.state.tasks.ByID), f.state.Memory().Used, f.state.Memory().Max)
+			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", f.state.tasks.Len(), f.state.Memory().Used, f.state.Memory().Max)
 		}
 		if len(f.state.Assigned("w")) == 0 {
 			f.state.Advance(f.state.NextDeadline())

@@ -19,7 +19,7 @@ func (s *State) namespaceUsages(t *record.Token) []record.LimitUsage {
 	u := &s.namespaces.Usage
 	return []record.LimitUsage{
 		u.Tasks.Usage("namespace_tasks", t),
-		s.blocked.Longest.Usage("namespace_blocked_tasks", t),
+		s.blocked.Usage(t),
 		u.Items.Usage("namespace_items", t),
 		u.Bytes.Usage("namespace_bytes", t),
 		u.WholeBytes.Usage("namespace_unchunked_bytes", t),

@@ -99,7 +99,7 @@ func TestLargeNamespacesSpreadAndStay(t *testing.T) {
 			for _, i := range rnd.Perm(8) {
 				b.start(fmt.Sprint("n", i))
 			}
-			for len(b.state.tasks.ByID) > 0 {
+			for b.state.tasks.Len() > 0 {
 				running := b.state.live.Where(func(x *record.Task) bool { return x.State == record.Running })
 				x := running[rnd.IntN(len(running))]
 				b.state.Step(&record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: 1, Epoch: x.Epoch, BaseVersion: 1, Status: record.Success, Duration: took})

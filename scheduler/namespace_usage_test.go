@@ -60,7 +60,8 @@ func checkIndexes(s *State) error {
 			existing = append(existing, n)
 		}
 	}
-	for _, list := range s.blocked.ByNamespace {
+	for _, name := range s.blocked.Namespaces() {
+		list := s.blocked.In(name)
 		add("namespace_blocked_tasks", uint64(len(list)))
 	}
 	for _, l := range s.namespaceUsages(nil) {

@@ -108,7 +108,7 @@ func TestTimeChangesNothingInAPause(t *testing.T) {
 		g, _ := randomBackup(t)
 		backup := g.s.settled()
 		s := restoreAt(t, backup, g.s.Today()+rapid.Int64Range(0, 2*record.Retention).Draw(t, "gap"), true)
-		for id, x := range g.s.tasks.ByID {
+		for id, x := range liveTasks(g.s) {
 			if now := s.Task(id); x.State == record.Queued && !x.Cancelling && now.State != record.Queued {
 				t.Fatalf("the restore has changed task %s to %+v", id, now)
 			}
@@ -129,7 +129,7 @@ func TestTimeChangesNothingInAPause(t *testing.T) {
 		if s.catchUp() < 0 || afterOutage.catchUp() < 0 {
 			t.Fatal("the leader spins")
 		}
-		if got, want := slices.Sorted(maps.Keys(s.tasks.ByID)), slices.Sorted(maps.Keys(afterOutage.tasks.ByID)); !slices.Equal(got, want) {
+		if got, want := slices.Sorted(maps.Keys(maps.Collect(liveTasks(s)))), slices.Sorted(maps.Keys(maps.Collect(liveTasks(afterOutage)))); !slices.Equal(got, want) {
 			t.Fatalf("after the pause the live tasks are %q, and after an outage %q", got, want)
 		}
 	})
@@ -246,8 +246,8 @@ func TestRemovalsInAPause(t *testing.T) {
 	removeInPortions(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
 	s.do(drop)
 	s.wantState("drop", record.Succeeded)
-	if len(s.state.tasks.ByID) > 0 || len(s.state.Loops(nil)) > 0 || s.state.Job("j") != nil || s.state.Namespace("c0") != nil {
-		t.Errorf("the removals have left something, such as the tasks %v", s.state.tasks.ByID)
+	if s.state.tasks.Len() > 0 || len(s.state.Loops(nil)) > 0 || s.state.Job("j") != nil || s.state.Namespace("c0") != nil {
+		t.Errorf("the removals have left something, such as the tasks %v", maps.Collect(liveTasks(s.state)))
 	}
 }
 
@@ -277,8 +277,8 @@ func TestLoopRestsInAPause(t *testing.T) {
 	}
 	s.restorePaused()
 	s.wait(record.Retention)
-	if len(s.state.tasks.ByID) > 0 || s.state.NextDeadline() != 0 {
-		t.Fatalf("the loop has the tasks %v, and the next deadline is %d", s.state.tasks.ByID, s.state.NextDeadline())
+	if s.state.tasks.Len() > 0 || s.state.NextDeadline() != 0 {
+		t.Fatalf("the loop has the tasks %v, and the next deadline is %d", maps.Collect(liveTasks(s.state)), s.state.NextDeadline())
 	}
 	s.do(&record.EndPause{})
 	s.runHeads()

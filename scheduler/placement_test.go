@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
@@ -20,7 +19,7 @@ func checkWorkers(s *State) error {
 	for _, w := range s.workers.List {
 		load := 0
 		for _, t := range w.Tasks {
-			if t.State != record.Running || s.tasks.ByID[t.ID] != t || !w.IsAssigned(t) {
+			if t.State != record.Running || s.tasks.Live(t.ID) != t || !w.IsAssigned(t) {
 				return fmt.Errorf("worker %s has task %s, which does not run", w.ID, t.ID)
 			}
 			if n := s.namespaces.Get(t.Home()); n == nil && t.BehindIn() == nil || n != nil && n.Tasks[0] == t {
@@ -62,7 +61,7 @@ func sharesLimitWithRequirement(s *State, t *record.Task) bool {
 		otherName, otherKey := namesOf(x)
 		inQueue := otherName == name && q.Limits != placement.Limits{}
 		inKey := otherName == name && key != "" && otherKey == key && q.KeyLimits != placement.Limits{}
-		inJob := t.Job != "" && x.Job == t.Job && s.jobs.Open[t.Job].Concurrency > 0
+		inJob := t.Job != "" && x.Job == t.Job && s.jobs.FindOpen(t.Job).Concurrency > 0
 		return x != t && x.Requirements() != nil && (inQueue || inKey || inJob)
 	})
 }
@@ -74,7 +73,7 @@ func candidates(s *State) []*record.Task {
 
 // isDelayed reports whether a task is in the heap of delayed tasks.
 func (s *State) isDelayed(t *record.Task) bool {
-	return slices.Contains(s.delayed.ByTime, active.DelayedTask{Task: t})
+	return slices.Contains(s.delayed.List(), t)
 }
 
 // inOrder reports whether item i of a heap knows its position and is not before its parent.
@@ -87,7 +86,7 @@ func inOrder[T heap.Item[T]](h heap.Heap[T], i int) bool {
 // worker.
 func checkNeeds(s *State) error {
 	sets := map[string]bool{"[]": true}
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		if t.Placing.Joined() != (t.Kind == record.Run) {
 			return fmt.Errorf("task %s has joined the placement: %v", t.ID, t.Placing.Joined())
 		}
@@ -137,7 +136,7 @@ func fitting(w *record.Worker, t *record.Task) bool {
 // limits allow it.
 func checkReady(s *State) error {
 	want := 0
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		if t.Home() == "" && t.State == record.Queued && !t.Awaiting && !t.Blocked() && !t.Stranded && !t.Granted() && t.BehindIn() == nil && !s.isDelayed(t) {
 			want++
 		}
@@ -164,10 +163,5 @@ func checkReady(s *State) error {
 	if len(s.workerless) != 0 {
 		return fmt.Errorf("a patch or drop was left undone")
 	}
-	for i, t := range s.delayed.ByTime {
-		if !inOrder(s.delayed.ByTime, i) || t.Task.NotBefore <= s.due() {
-			return fmt.Errorf("the delayed heap is out of order at %d", i)
-		}
-	}
-	return nil
+	return s.delayed.Check(s.due())
 }

@@ -13,7 +13,6 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/testutil/seeds"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 )
 
@@ -87,7 +86,7 @@ func (h *history) record(s *State, c record.Command, effects []record.Effect) er
 			return fmt.Errorf("task %s ended twice", t.ID)
 		}
 		h.ended[t.ID] = true
-		if !t.State.Final() || s.tasks.ByID[t.ID] != nil || s.rec.Get("t/"+t.ID) == nil {
+		if !t.State.Final() || s.tasks.Live(t.ID) != nil || s.rec.Get("t/"+t.ID) == nil {
 			return fmt.Errorf("task %s ended as %s, but not everywhere", t.ID, t.State)
 		}
 		if err := h.follow(t, c); err != nil {
@@ -167,7 +166,7 @@ func (h *history) check(s *State) error {
 
 func checkTasks(s *State) error {
 	running := 0
-	for id, t := range s.tasks.ByID {
+	for id, t := range liveTasks(s) {
 		places := 0
 		n := s.namespaces.Get(t.Home())
 		if (n == nil) != (t.Home() == "") {
@@ -180,7 +179,7 @@ func checkTasks(s *State) error {
 			places++
 		}
 		if (n == nil || !t.InBackoff(s.due())) && !t.Blocked() {
-			places += count(s.delayed.ByTime, func(x active.DelayedTask) bool { return x.Task == t })
+			places += count(s.delayed.List(), func(x *record.Task) bool { return x == t })
 		}
 		if n == nil && t.Placing.IsCandidate() {
 			places++
@@ -216,23 +215,7 @@ func checkTasks(s *State) error {
 
 // checkLive compares the list of live tasks with the map.
 func checkLive(s *State) error {
-	n, last := 0, uint64(0)
-	for i, e := range s.live.Entries {
-		if e.Order <= last && i > 0 {
-			return fmt.Errorf("entry %d of the live tasks is out of order", i)
-		}
-		last = e.Order
-		if t := e.Task; t != nil {
-			n++
-			if s.tasks.ByID[t.ID] != t || int(t.LiveIndex) != i || t.Order != e.Order {
-				return fmt.Errorf("task %s is in the list of live tasks at %d", t.ID, i)
-			}
-		}
-	}
-	if n != len(s.tasks.ByID) || len(s.live.Entries)-n != s.live.Gaps {
-		return fmt.Errorf("%d tasks are live, %d listed", len(s.tasks.ByID), n)
-	}
-	return nil
+	return s.live.Check(s.tasks)
 }
 
 func (h *history) checkNamespaces(s *State) error {
@@ -246,7 +229,7 @@ func (h *history) checkNamespaces(s *State) error {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if int(n.Delayed) != count(s.delayed.ByTime, func(t active.DelayedTask) bool { return t.Task.Home() == name && !t.Task.InBackoff(s.due()) })+s.awaitingIn(name) {
+		if int(n.Delayed) != count(s.delayed.List(), func(t *record.Task) bool { return t.Home() == name && !t.InBackoff(s.due()) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)

@@ -56,7 +56,7 @@ type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 // Counts returns the number of tasks by state.
 func (s *State) Counts() Counts {
 	run := uint64(s.workers.Running - s.secondAttempts)
-	return Counts{Queued: uint64(len(s.tasks.ByID)) - run, Running: run, Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled}
+	return Counts{Queued: uint64(s.tasks.Len()) - run, Running: run, Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled}
 }
 
 // Now returns the log time in unix nanoseconds.
@@ -70,7 +70,7 @@ func (s *State) Live(ns, job string, limit int) []*record.Task {
 }
 
 // IsLive reports whether a task exists and is not final.
-func (s *State) IsLive(id string) bool { return s.tasks.ByID[id] != nil }
+func (s *State) IsLive(id string) bool { return s.tasks.Live(id) != nil }
 
 // Finished returns up to limit finished tasks, the newest first. It filters them like Live.
 func (s *State) Finished(ns, job string, limit int) []*record.Task {
@@ -205,10 +205,10 @@ func (s *State) LimitUsages() []record.LimitUsage {
 		list = append(list, memory)
 	}
 	return append(list, queueTasks, queueKeys,
-		record.Usage("tasks", len(s.tasks.ByID), maxLive(s.Level)),
+		record.Usage("tasks", s.tasks.Len(), maxLive(s.Level)),
 		record.Usage("queues", len(p.Queues()), record.MaxQueues),
 		record.Usage("keys", p.Keys(), active.MaxKeys(s.Level)),
-		record.Usage("unique_keys", s.uniqueKeys.Held, maxUniques(s.Level)),
+		record.Usage("unique_keys", s.uniqueKeys.Len(), maxUniques(s.Level)),
 		record.Usage("needs", p.NeedsSets(), active.MaxNeedsSets),
 		record.Usage("requirements", p.Requirements(false), active.MaxRequirements),
 		record.Usage("keyed_requirements", p.Requirements(true), active.MaxKeyedRequirements),
@@ -217,8 +217,8 @@ func (s *State) LimitUsages() []record.LimitUsage {
 		record.Usage("file_bytes", s.blobs.Files.WantedBytes(), record.MaxFileBytes),
 		record.Usage("checkpoints", s.checkpoints.Count, MaxCheckpoints),
 		record.Usage("checkpoint_bytes", s.checkpoints.Bytes, MaxTotalCheckpointBytes),
-		record.Usage("jobs", len(s.jobs.Open), record.MaxJobs),
-		record.Usage("schedules", len(s.schedules.ByName), record.MaxSchedules),
+		record.Usage("jobs", s.jobs.CountOpen(), record.MaxJobs),
+		record.Usage("schedules", s.schedules.Len(), record.MaxSchedules),
 		record.Usage("workers", len(s.workers.List), WorkerLimit(s.Level)),
 		record.Usage("tokens", len(s.access.Tokens.ByID), record.MaxTokens),
 		record.Usage("node_keys", len(s.access.Trust.Members), record.MaxMembers),
@@ -243,7 +243,7 @@ func (s *State) UnsettledTasks(skip int, fn func(prefix, id string, bytes int)) 
 			fn("q/", t.ID, int(t.Counted))
 		}
 	}
-	return len(s.dirtyTasks), int(s.memory.Tasks)
+	return len(s.dirtyTasks), int(s.memory.TaskBytes())
 }
 
 // RealRetention returns the real retention at a log time. It returns nil below the level

@@ -379,7 +379,7 @@ func (r *blockers) describeKept(t *record.Task) string {
 // nameOf names the job, loop or task to which a live task belongs, or only its kind if the reader
 // may not see it.
 func (r *blockers) nameOf(t *record.Task) string {
-	j, x := r.state.jobs.Open[t.Job], r.state.steps.StepOf(t)
+	j, x := r.state.jobs.FindOpen(t.Job), r.state.steps.StepOf(t)
 	kind, id, isVisible := "task", t.ID, !r.token.Hides(t)
 	switch {
 	case j != nil:

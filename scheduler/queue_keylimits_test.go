@@ -17,7 +17,7 @@ func TestKeysOfOneQueueLeaveRoom(t *testing.T) {
 	for i := range record.MaxKeys {
 		s.Step(&record.Submit{ID: fmt.Sprint("t", i), Kind: record.Run, Options: &record.TaskOptions{Queue: "full", Key: fmt.Sprint(i)}})
 	}
-	s.uniqueKeys.Held = record.MaxLive
+	setHeldKeys(s, record.MaxLive)
 	keyed := record.Submit{ID: "keyed", Options: &record.TaskOptions{Key: "k"}}
 	unique := record.Submit{ID: "unique", Options: &record.TaskOptions{Unique: &record.UniqueKey{Key: "k", While: record.WhileQueued}}}
 	submitted(t, s, keyed, record.Limit, "keys are in use, which")

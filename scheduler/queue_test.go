@@ -118,7 +118,7 @@ func (s *State) keyStates(name string) []placement.KeyState {
 
 // countRunningTasks counts the running tasks of a queue, or of a key.
 func (s *State) countRunningTasks(name, key string) (n int) {
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		q, k := namesOf(t)
 		if t.State == record.Running && q == name && (key == "" || k == key) {
 			n++
@@ -162,7 +162,7 @@ func (s *State) canStart(t *record.Task) bool {
 			held, _ = s.held(q.KeyLimits, k.Next, name, key)
 		}
 	}
-	if j := s.jobs.Open[t.Job]; j != nil && j.Concurrency > 0 && t.FoldOf == "" {
+	if j := s.jobs.FindOpen(t.Job); j != nil && j.Concurrency > 0 && t.FoldOf == "" {
 		running := s.live.Where(func(o *record.Task) bool {
 			return o.Job == t.Job && o.FoldOf == "" && (o.State == record.Running || o.Placing.HasClaim())
 		})
@@ -266,7 +266,7 @@ func (f *flow) check(s *State) error {
 		}
 		return is[name]
 	}
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		if t.Kind != record.Run {
 			continue
 		}
@@ -350,18 +350,18 @@ func (f *flow) check(s *State) error {
 
 // checkUnique checks that the right task holds each unique key.
 func (f *flow) checkUnique(s *State) error {
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		f.recordPassedKey(s, t)
 	}
 	for key, h := range f.owners {
 		u := h.task.Options.Unique
 		begun := u.While == record.WhileQueued && f.first[h.task.ID]
-		released := u.While == record.WhilePeriod || s.tasks.ByID[h.task.ID] == nil || begun
+		released := u.While == record.WhilePeriod || s.tasks.Live(h.task.ID) == nil || begun
 		if released && h.until <= s.Clock {
 			delete(f.owners, key)
 		}
 	}
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		u := t.Options.UniqueOrNil()
 		if u == nil || u.While == record.WhileQueued && f.first[t.ID] || u.While == record.WhilePeriod && t.Submitted+u.Period <= s.Clock {
 			continue
@@ -386,8 +386,8 @@ func (f *flow) checkUnique(s *State) error {
 		}
 	}
 	s.rec.Scan("U/", "", func(string, []byte) bool { stored++; return true })
-	if stored != s.uniqueKeys.Held {
-		return fmt.Errorf("%d unique keys are stored, %d counted", stored, s.uniqueKeys.Held)
+	if stored != s.uniqueKeys.Len() {
+		return fmt.Errorf("%d unique keys are stored, %d counted", stored, s.uniqueKeys.Len())
 	}
 	return nil
 }
@@ -504,7 +504,7 @@ func TestQueueLimits(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	submitted(t, s, record.Submit{ID: "a"}, record.OK, "")
-	s.uniqueKeys.Held = record.MaxUniques
+	setHeldKeys(s, record.MaxUniques)
 	submitted(t, s, record.Submit{ID: "b", Options: &record.TaskOptions{Unique: &record.UniqueKey{Key: "k", While: record.WhileQueued}}}, record.Limit, "unique keys")
 }
 
@@ -523,14 +523,14 @@ func TestManyKeys(t *testing.T) {
 	submitted(t, s, record.Submit{ID: "more", Options: &record.TaskOptions{Queue: "q", Key: "7"}}, record.OK, "")
 	s.Step(&record.Cancel{ID: fmt.Sprint("t", keys-1)})
 	submitted(t, s, record.Submit{ID: "another", Options: &record.TaskOptions{Queue: "q", Key: "another"}}, record.OK, "")
-	for id := range s.tasks.ByID {
+	for id := range liveTasks(s) {
 		s.Step(&record.Cancel{ID: id})
 	}
 	for _, x := range s.Assigned("w") {
 		s.Step(&record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: record.Stopped})
 	}
-	if left := s.placement.Keys() - (record.MaxKeys - keys); left != 0 || len(s.tasks.ByID) != 0 {
-		t.Errorf("%d keys of %d tasks are left", left, len(s.tasks.ByID))
+	if left := s.placement.Keys() - (record.MaxKeys - keys); left != 0 || s.tasks.Len() != 0 {
+		t.Errorf("%d keys of %d tasks are left", left, s.tasks.Len())
 	}
 }
 
@@ -543,15 +543,15 @@ func TestUniqueKeysExpire(t *testing.T) {
 	}
 	s = mustLoad(s.settled())
 	s.Advance(2 * record.Second)
-	if s.uniqueKeys.Held != 2*record.MaxExpiredKeys || s.UniqueHolder(fmt.Sprint("k", 2*record.MaxExpiredKeys)) != "" {
-		t.Errorf("%d are held, and one that lapsed by %q", s.uniqueKeys.Held, s.UniqueHolder(fmt.Sprint("k", 2*record.MaxExpiredKeys)))
+	if s.uniqueKeys.Len() != 2*record.MaxExpiredKeys || s.UniqueHolder(fmt.Sprint("k", 2*record.MaxExpiredKeys)) != "" {
+		t.Errorf("%d are held, and one that lapsed by %q", s.uniqueKeys.Len(), s.UniqueHolder(fmt.Sprint("k", 2*record.MaxExpiredKeys)))
 	}
 	submitted(t, s, record.Submit{ID: "again", Options: &record.TaskOptions{Unique: &record.UniqueKey{Key: fmt.Sprint("k", 2*record.MaxExpiredKeys), While: record.WhilePeriod, Period: 9 * record.Second}}}, record.OK, "")
 	for range 3 {
 		s.Advance(2 * record.Second)
 	}
-	if s.uniqueKeys.Held != 1 || s.UniqueHolder(fmt.Sprint("k", 2*record.MaxExpiredKeys)) != "again" {
-		t.Errorf("%d are held", s.uniqueKeys.Held)
+	if s.uniqueKeys.Len() != 1 || s.UniqueHolder(fmt.Sprint("k", 2*record.MaxExpiredKeys)) != "again" {
+		t.Errorf("%d are held", s.uniqueKeys.Len())
 	}
 	s.Advance(20 * record.Second)
 	for k, rec := range s.settled() {
@@ -586,10 +586,10 @@ func TestUniqueKeysInReports(t *testing.T) {
 			t.Errorf("%s is there: %v", id, !there)
 		}
 	}
-	if h := s.UniqueHolder("/a"); h != "a" || s.uniqueKeys.Held != 2 {
-		t.Errorf("/a is with %q, %d are held", h, s.uniqueKeys.Held)
+	if h := s.UniqueHolder("/a"); h != "a" || s.uniqueKeys.Len() != 2 {
+		t.Errorf("/a is with %q, %d are held", h, s.uniqueKeys.Len())
 	}
-	s.uniqueKeys.Held = record.MaxUniques - 1
+	setHeldKeys(s, record.MaxUniques-1)
 	report("a", page("c", "/c"), page("d", "/d"))
 	if x := s.Task("a"); x.State != record.Failed || !strings.Contains(fmt.Sprint(x.Causes), "unique keys") || s.Task("c") != nil {
 		t.Errorf("%s %q", x.State, x.Causes)

@@ -31,9 +31,9 @@ func TestCapacityAfterSuspect(t *testing.T) {
 	s.Step(&record.RaiseLevel{Level: record.NewestLevel})
 	s.Step(&record.Submit{ID: "old", Namespace: "n", Kind: record.Run})
 	s.Step(&record.Submit{ID: "suspect", Namespace: "n", Kind: record.Run})
-	s.tasks.ByID["suspect"].Losses = record.SuspectLosses
-	s.tasks.ByID["suspect"].EnsureOptions().Deadline = record.Second
-	s.deadlines.Add(s.tasks.ByID["suspect"])
+	s.tasks.Live("suspect").Losses = record.SuspectLosses
+	s.tasks.Live("suspect").EnsureOptions().Deadline = record.Second
+	s.deadlines.Add(s.tasks.Live("suspect"))
 	s.Step(&record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
 	s.Step(&record.Submit{ID: "next", Kind: record.Run})
 	s.Effects()

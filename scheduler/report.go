@@ -16,7 +16,7 @@ func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Compl
 // storeFinished keeps a task that has just become final. The messages of a loop would displace all
 // other tasks, so they stay only while another task needs their result.
 func (s *State) storeFinished(t *record.Task) {
-	isSpent := t.IsSpentMessage() && s.dependencies.Count[t.ID] == 0 && t.Options.Binding == nil
+	isSpent := t.IsSpentMessage() && !s.dependencies.HasDependents(t.ID) && t.Options.Binding == nil
 	if t.State == record.Succeeded {
 		record.LaterEventList{Rec: s.rec}.NoteSuccess(t, s.Level)
 	}
@@ -52,7 +52,7 @@ func (s *State) complete(c *record.Complete) record.Result {
 	for _, child := range c.Submits {
 		s.makeWayFor(child)
 	}
-	t := s.tasks.ByID[c.Task]
+	t := s.tasks.Live(c.Task)
 	if t.SecondAttempt() != nil {
 		return s.completeOneOfTwo(t, c)
 	}
@@ -252,7 +252,7 @@ func (s *State) returnAttempts(c *record.Return) record.Result {
 		switch t := s.tasks.AttemptOn(w, a); {
 		case t == nil:
 		case s.hasCompetitor(t):
-			s.endOneOfTwo(s.tasks.ByID[t.ID], a.Number, record.Revoked, "")
+			s.endOneOfTwo(s.tasks.Live(t.ID), a.Number, record.Revoked, "")
 		default:
 			s.revokeFollowers(t)
 			if s.endIfCancelling(t) {
@@ -269,7 +269,7 @@ func (s *State) returnAttempts(c *record.Return) record.Result {
 }
 
 func (s *State) cancel(c *record.Cancel) record.Result {
-	t := s.tasks.ByID[c.ID]
+	t := s.tasks.Live(c.ID)
 	if t == nil {
 		if s.rec.Get("t/"+c.ID) != nil {
 			return s.cancelFinished(c.ID)
@@ -395,7 +395,7 @@ func (s *State) completeAllowed(c *record.Complete, n *record.Namespace) record.
 	switch {
 	case !c.Status.Known(s.Level):
 		return record.Refuse(record.Invalid, "the worker reported an unknown status")
-	case c.Status == record.Elsewhere && s.tasks.ByID[c.Task].Options.Folder() == "":
+	case c.Status == record.Elsewhere && s.tasks.Live(c.Task).Options.Folder() == "":
 		return record.Refuse(record.Invalid, "the worker reported a missing folder, but the task needs none")
 	case c.Status == record.Snoozed && n != nil:
 		return record.Refuse(record.Invalid, "a task in a namespace cannot be put off")

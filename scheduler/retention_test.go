@@ -277,7 +277,7 @@ func TestKeptForDependents(t *testing.T) {
 	s.wantState("plain", record.Succeeded)
 	s.end("both", record.Success)
 	s.wait(retention.NeededExtension)
-	if s.state.Task("short") != nil || s.state.Task("plain") != nil || len(s.state.dependencies.Count) != 0 {
+	if s.state.Task("short") != nil || s.state.Task("plain") != nil || s.state.dependencies.LastNeeded(func(string) bool { return true }) != "" {
 		t.Error("they are kept after the task that ran after them ended")
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"farm/internal/work/source"
 	"farm/scheduler/internal/access"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -21,7 +20,7 @@ import (
 // ---- commands ----
 
 func (s *State) putSchedule(c *record.PutSchedule) record.Result {
-	old := s.schedules.ByName[c.Name]
+	old := s.schedules.Find(c.Name)
 	switch r := s.scheduleAllowed(c, old); {
 	case r.Code == record.Duplicate && old != nil && s.access.TakesOverSchedule(old, s.moment()):
 		s.giveSchedule(old, s.access.Actor)
@@ -64,8 +63,8 @@ func (s *State) scheduleAllowed(c *record.PutSchedule, old *record.Schedule) rec
 		return record.Result{Code: record.Duplicate}
 	case old != nil && !c.Replace:
 		return record.Refuse(record.Conflict, "schedule %s exists with other times or another task: replace it, or use another name", c.Name)
-	case old == nil && len(s.schedules.ByName) >= record.MaxSchedules:
-		return record.Refuse(record.Limit, "there are %d schedules, which is the limit", len(s.schedules.ByName))
+	case old == nil && s.schedules.Len() >= record.MaxSchedules:
+		return record.Refuse(record.Limit, "there are %d schedules, which is the limit", s.schedules.Len())
 	}
 	try := *t
 	try.ID = c.Name
@@ -73,7 +72,7 @@ func (s *State) scheduleAllowed(c *record.PutSchedule, old *record.Schedule) rec
 }
 
 func (s *State) changeSchedule(c *record.ChangeSchedule) record.Result {
-	x := s.schedules.ByName[c.Name]
+	x := s.schedules.Find(c.Name)
 	if x == nil {
 		return record.Refuse(record.NotFound, "there is no schedule %s", c.Name)
 	}
@@ -123,7 +122,7 @@ func (s *State) handOver(x *record.Schedule, token string) record.Result {
 // RunAt returns the calendar time at which a RunNow has submitted a task. It returns 0 for other
 // tasks, and after the removal of the schedule.
 func (s *State) RunAt(t *record.Task) int64 {
-	i := strings.LastIndex(t.ID, record.RunMark)
+	i := strings.LastIndex(t.ID, record.RunInfix)
 	if i < 0 || t.Source() != source.Schedule || s.Schedule(t.ID[:i]) == nil {
 		return 0
 	}
@@ -158,7 +157,7 @@ func (s *State) submitScheduled(x *record.Schedule, t *record.Submit) record.Res
 }
 
 func (s *State) fireSchedule(c *record.FireSchedule) record.Result {
-	x := s.schedules.ByName[c.Name]
+	x := s.schedules.Find(c.Name)
 	switch {
 	case x == nil || x.Revision != c.Revision || x.Paused || x.Next != c.From:
 		return record.Refuse(record.Stale, "schedule %s has run or changed in the meantime", c.Name)
@@ -220,23 +219,18 @@ func (s *State) fireAt(x *record.Schedule, at int64) record.Result {
 
 // NextSchedule returns the calendar time at which the next schedule is due, or 0.
 func (s *State) NextSchedule() int64 {
-	if len(s.schedules.Due) == 0 || s.pause.on {
+	if s.pause.on {
 		return 0
 	}
-	return s.schedules.Due[0].Next
+	return s.schedules.Next()
 }
 
 // Schedule returns a schedule, or nil.
-func (s *State) Schedule(name string) *record.Schedule { return s.schedules.ByName[name] }
+func (s *State) Schedule(name string) *record.Schedule { return s.schedules.Find(name) }
 
 // Schedules returns all schedules by name.
 func (s *State) Schedules() []*record.Schedule {
-	out := make([]*record.Schedule, 0, len(s.schedules.ByName))
-	for _, x := range s.schedules.ByName { // sorted below
-		out = append(out, x)
-	}
-	slices.SortFunc(out, func(a, b *record.Schedule) int { return strings.Compare(a.Name, b.Name) })
-	return out
+	return s.schedules.All()
 }
 
 // This file has the rows of the commands about schedules. rules.go explains the columns.
@@ -337,17 +331,13 @@ func (s *State) submitForTime(x *record.Schedule, t *record.Submit, at int64) re
 	if s.Level < since.UniqueSchedules || u == nil || u.While != record.WhilePeriod {
 		return s.submitScheduled(x, t)
 	}
-	old, _ := keys.Owner(u.Key)
-	isOver := old.While == record.WhilePeriod && old.Scheduled.Schedule == x.Name && old.Scheduled.Until <= at
-	if isOver {
-		keys.Remove(u.Key, &old)
-	}
+	old, isOver := keys.EndScheduled(u.Key, x.Name, at)
 	r := s.submitScheduled(x, t)
 	switch {
 	case r.Code == record.OK:
-		keys.SetScheduled(u.Key, active.ScheduledPeriod{Schedule: x.Name, Until: at + u.Period})
+		keys.SetScheduled(u.Key, x.Name, at+u.Period)
 	case isOver:
-		keys.Put(u.Key, &old)
+		keys.Restore(u.Key, old)
 	}
 	return r
 }

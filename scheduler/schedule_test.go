@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -16,7 +15,7 @@ import (
 // schedule returns a random command about schedules.
 func (g *traffic) schedule() record.Command {
 	name := fmt.Sprint("s", g.rnd.IntN(2))
-	x := g.s.schedules.ByName[name]
+	x := g.s.schedules.Find(name)
 	soon := ((g.now+g.s.Shift)/record.Second + 1 + g.rnd.Int64N(3)) * record.Second
 	switch {
 	case x == nil || g.one(12):
@@ -50,11 +49,11 @@ func (g *traffic) schedule() record.Command {
 func (h *history) checkFired(s *State, c record.Command) error {
 	switch c := c.(type) {
 	case *record.PutSchedule:
-		if x := s.schedules.ByName[c.Name]; x == nil || x.Fired == 0 {
+		if x := s.schedules.Find(c.Name); x == nil || x.Fired == 0 {
 			delete(h.ticks, c.Name) // this is a new schedule
 		}
 	case *record.FireSchedule:
-		x := s.schedules.ByName[c.Name]
+		x := s.schedules.Find(c.Name)
 		if x == nil || x.Revision != c.Revision || x.Next != c.Next || x.Paused || h.answer != record.OK {
 			return nil
 		}
@@ -72,25 +71,7 @@ func (h *history) checkFired(s *State, c record.Command) error {
 }
 
 func checkSchedules(s *State) error {
-	running, stored := 0, 0
-	for name, x := range s.schedules.ByName {
-		if !x.Paused {
-			running++
-		}
-		if !bytes.Equal(s.rec.Get("s/"+name), x.Record()) {
-			return fmt.Errorf("schedule %s is not stored as it is", name)
-		}
-	}
-	s.rec.Scan("s/", "", func(string, []byte) bool { stored++; return true })
-	for i, x := range s.schedules.Due {
-		if !inOrder(s.schedules.Due, i) || x.Paused || s.schedules.ByName[x.Name] != x.Schedule {
-			return fmt.Errorf("the heap of schedules is wrong at %d", i)
-		}
-	}
-	if running != len(s.schedules.Due) || stored != len(s.schedules.ByName) {
-		return fmt.Errorf("%d schedules run, %d are in the heap; %d are stored", running, len(s.schedules.Due), stored)
-	}
-	return nil
+	return s.schedules.Check()
 }
 
 // TestTickID checks that the IDs contain the time in UTC.
@@ -117,7 +98,7 @@ func TestSchedule(t *testing.T) {
 	other := *put
 	other.Spec = "y"
 	s.refused(&other, record.Conflict, "exists with other times")
-	rev := s.state.schedules.ByName["s"].Revision
+	rev := s.state.schedules.Find("s").Revision
 	fire := &record.FireSchedule{Name: "s", Revision: rev, From: s.now + record.Second, Times: []int64{s.now + record.Second, s.now + 2*record.Second}, Next: s.now + 5*record.Second}
 	s.refused(fire, record.Invalid, "out of order") // too early
 	s.wait(3 * record.Second)
@@ -176,7 +157,7 @@ func TestScheduleProblem(t *testing.T) {
 		s.state.Step(&record.Submit{ID: fmt.Sprint("t", i), Namespace: "n", Kind: record.Run})
 	}
 	s.wait(record.Second)
-	s.do(&record.FireSchedule{Name: "s", Revision: s.state.schedules.ByName["s"].Revision, From: s.now, Times: []int64{s.now}, Next: s.now + record.Second})
+	s.do(&record.FireSchedule{Name: "s", Revision: s.state.schedules.Find("s").Revision, From: s.now, Times: []int64{s.now}, Next: s.now + record.Second})
 	if x := s.state.Schedule("s"); x.Fired != 0 || !strings.Contains(x.Problem, "limit") || x.Next != s.now+record.Second {
 		t.Errorf("%+v", x)
 	}
@@ -211,7 +192,7 @@ func TestScheduleRefused(t *testing.T) {
 		s.refused(&put, c.code, "")
 	}
 	for i := range record.MaxSchedules {
-		s.state.schedules.ByName[fmt.Sprint("x", i)] = &record.Schedule{}
+		s.state.schedules.Put(&record.Schedule{Name: fmt.Sprint("x", i), Task: &record.Submit{Kind: record.Run}, Paused: true})
 	}
 	put := ok
 	put.Task = &record.Submit{Kind: record.Run}

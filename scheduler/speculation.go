@@ -39,11 +39,10 @@ func (s *State) speculateJob(c *record.SpeculateJob) record.Result {
 		return record.Refuse(record.Denied, "only the token that has opened job %s can allow its second attempts", c.ID)
 	}
 	j.Speculation.Mode = c.Mode
+	s.jobs.Update(j)
 	if j.Finished != 0 {
-		s.rec.Put("h/"+j.ID, j.Append(nil))
 		return record.Result{Code: record.OK}
 	}
-	s.jobs.Touch(j)
 	for _, t := range s.withSecondAttempts() {
 		if t.Job == j.ID && !j.Speculation.Covers(t, s.Level) {
 			s.revokeSecond(t, "returned: its job no longer allows second attempts")
@@ -54,13 +53,13 @@ func (s *State) speculateJob(c *record.SpeculateJob) record.Result {
 
 // MaySpeculate reports whether the farm has jobs that could get second attempts now.
 func (s *State) MaySpeculate() bool {
-	return s.Level >= since.Speculation && s.full == "" && len(s.jobs.Open) > 0
+	return s.Level >= since.Speculation && s.full == "" && s.jobs.CountOpen() > 0
 }
 
 // AwaitsConsent reports whether a running task could get a second attempt at the log time now if
 // its job asked for that.
 func (s *State) AwaitsConsent(t *record.Task, now int64) bool {
-	j := s.jobs.Open[t.Job]
+	j := s.jobs.FindOpen(t.Job)
 	if j == nil || j.Speculation.Mode != record.SpeculateCells || j.Speculation.Covers(t, s.Level) || t.WritesGrantedFolder() {
 		return false
 	}
@@ -94,7 +93,7 @@ func (s *State) speculate() record.Result {
 			s.revokeSecond(t, "returned: the second attempt gave way to other work")
 			s.assignReady()
 		} else if s.isMisplaced(t, s.Clock) {
-			t.Race().Mishaps++
+			t.Speculation().Mishaps++
 			s.revokeSecond(t, "returned: the second attempt was slow too, and a better machine had room")
 			s.assignReady()
 		}
@@ -103,7 +102,7 @@ func (s *State) speculate() record.Result {
 	for t, w := range s.secondStarts(s.Clock) {
 		s.startSecond(t, w)
 		started++
-		if started == record.MaxSecondRun {
+		if started == record.MaxSecondStarts {
 			break
 		}
 	}
@@ -133,7 +132,7 @@ func (s *State) mustGiveWay(t *record.Task, now int64) bool {
 	if a == nil {
 		return false
 	}
-	isUnasked := s.Level >= since.AskedSpeculation && !s.jobs.Open[t.Job].Speculation.Covers(t, s.Level)
+	isUnasked := s.Level >= since.AskedSpeculation && !s.jobs.FindOpen(t.Job).Speculation.Covers(t, s.Level)
 	return isUnasked || s.workers.Get(a.Worker).Place.Obstructs(&a.Placing, now)
 }
 
@@ -141,8 +140,8 @@ func (s *State) mustGiveWay(t *record.Task, now int64) bool {
 // that may hang, while a proven worker has capacity. The task must be able to get a further second
 // attempt.
 func (s *State) isMisplaced(t *record.Task, now int64) bool {
-	a, j := t.SecondAttempt(), s.jobs.Open[t.Job]
-	if s.Level < since.SickMachines || a == nil || t.Race().Mishaps+1 >= active.MaxMishaps || !j.Straggles(a, now, s.Level) {
+	a, j := t.SecondAttempt(), s.jobs.FindOpen(t.Job)
+	if s.Level < since.SickMachines || a == nil || t.Speculation().Mishaps+1 >= active.MaxMishaps || !j.Straggles(a, now, s.Level) {
 		return false
 	}
 	second := s.workers.Get(a.Worker)
@@ -157,7 +156,7 @@ func (s *State) isMisplaced(t *record.Task, now int64) bool {
 // isProvenElsewhere reports whether a worker has results in the job of a running task, and another
 // machine than that task.
 func (s *State) isProvenElsewhere(w *record.Worker, t *record.Task) bool {
-	return w.ID != t.Worker && s.jobs.Open[t.Job].Tallies.HasResults(w.ID) && !w.SharesHost(s.workers.Get(t.Worker))
+	return w.ID != t.Worker && s.jobs.FindOpen(t.Job).Tallies.HasResults(w.ID) && !w.SharesHost(s.workers.Get(t.Worker))
 }
 
 // secondStarts yields the stragglers that can get a second attempt, the oldest first, each with its
@@ -201,11 +200,11 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 	surveys = map[string]*workers.JobSurvey{}
 	for _, w := range s.workers.List {
 		for _, t := range w.Tasks {
-			if now-t.Began() < record.MinStraggler || !t.HasInputsOfJob() || !s.jobs.Open[t.Job].Straggles(t, now, s.Level) {
+			if now-t.Began() < record.MinStraggler || !t.HasInputsOfJob() || !s.jobs.FindOpen(t.Job).Straggles(t, now, s.Level) {
 				continue
 			}
 			if surveys[t.Job] == nil {
-				surveys[t.Job] = s.newSurvey(s.jobs.Open[t.Job])
+				surveys[t.Job] = s.newSurvey(s.jobs.FindOpen(t.Job))
 			}
 			surveys[t.Job].Suspect(w, hasStraggler)
 			if s.tasks.MayHaveSecond(t, now, s.Level) {
@@ -245,7 +244,7 @@ func (s *State) newSurvey(j *record.Job) *workers.JobSurvey {
 // another machine, then one that has results of the job, and then the emptiest. After a useless
 // second attempt, it waits for a proven worker of another machine, if the farm has one.
 func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*record.Worker, now int64) (best *record.Worker) {
-	j, first := s.jobs.Open[t.Job], s.workers.Get(t.Worker)
+	j, first := s.jobs.FindOpen(t.Job), s.workers.Get(t.Worker)
 	rank := func(w *record.Worker) []int {
 		beside, untried := 0, 1
 		if w.SharesHost(first) {
@@ -257,7 +256,7 @@ func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*re
 		return []int{v.FailureRecordOf(w), beside, untried, w.Place.Load() - int(w.Slots)}
 	}
 	isProven := func(w *record.Worker) bool { return s.isProvenElsewhere(w, t) && !t.HasFailedOn(w) }
-	needsProven := s.Level >= since.SickMachines && t.Race().Mishaps > 0 &&
+	needsProven := s.Level >= since.SickMachines && t.Speculation().Mishaps > 0 &&
 		s.placement.HasWorker(&t.Placing, func(p *placement.Worker) bool { return isProven(p.Owner.(*record.Worker)) })
 	for _, w := range idle {
 		if needsProven && !isProven(w) {
@@ -305,16 +304,16 @@ func (s *State) joinSecond(t, a *record.Task) {
 
 // startSecond gives a running task a second attempt.
 func (s *State) startSecond(t *record.Task, w *record.Worker) {
-	if o := t.EnsureOptions(); o.Race == nil {
-		o.Race = &record.Race{}
+	if o := t.EnsureOptions(); o.Speculation == nil {
+		o.Speculation = &record.TaskSpeculation{}
 	}
 	s.Seq++
 	a := &record.Task{Attempt: t.NextAttempt(), Worker: w.ID, Incarnation: w.Incarnation, Started: s.Clock, Seq: s.Seq}
-	t.Race().Second, t.Race().Highest = a, a.Attempt
+	t.Speculation().Second, t.Speculation().Highest = a, a.Attempt
 	s.joinSecond(t, a)
 	s.placement.Book(s.workers.Attach(a, w, false, s.Level))
 	s.touch(t)
-	j := s.jobs.Open[t.Job]
+	j := s.jobs.FindOpen(t.Job)
 	j.Speculation.Started++
 	s.jobs.Touch(j)
 	s.emit(record.Effect{Kind: record.Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: a.Attempt})
@@ -341,7 +340,7 @@ func (s *State) endOneOfTwo(t *record.Task, number uint32, kind record.EffectKin
 	if t.Attempt == number {
 		s.workers.SwapAttempts(t)
 	}
-	x, a := t.Race(), t.SecondAttempt()
+	x, a := t.Speculation(), t.SecondAttempt()
 	if cause != "" {
 		t.AddCauseOf(number, cause)
 	}
@@ -352,7 +351,7 @@ func (s *State) endOneOfTwo(t *record.Task, number uint32, kind record.EffectKin
 	s.secondAttempts--
 	x.Second, x.Ended = nil, s.Clock
 	s.touch(t)
-	j := s.jobs.Open[t.Job]
+	j := s.jobs.FindOpen(t.Job)
 	j.Speculation.AddTime(s.Clock - max(t.Started, a.Started))
 	s.jobs.Touch(j)
 	s.emit(record.Effect{Kind: kind, Task: t, Worker: a.Worker, Incarnation: a.Incarnation, Attempt: number})
@@ -367,10 +366,10 @@ func (s *State) revokeSecond(t *record.Task, cause string) {
 
 // endRace revokes the second attempt of a task that stops running, and keeps only what later
 // attempts need.
-func (s *State) endRace(t *record.Task) {
-	if x := t.Race(); x != &record.NoRace {
+func (s *State) endSpeculation(t *record.Task) {
+	if x := t.Speculation(); x != &record.NoSpeculation {
 		s.revokeSecond(t, "")
-		*x = record.Race{Highest: x.Highest}
+		*x = record.TaskSpeculation{Highest: x.Highest}
 	}
 }
 
@@ -380,7 +379,7 @@ func (s *State) completeOneOfTwo(t *record.Task, c *record.Complete) record.Resu
 	switch {
 	case !a.RunsOn(c.Worker, c.Incarnation):
 		return s.completeCurrent(t, c) // which refuses it
-	case !s.decidesRace(t, a, c):
+	case !s.decidesTask(t, a, c):
 		s.failOneOfTwo(t, a, c)
 		return record.Result{Code: record.OK, Order: t.Order}
 	case a == t:
@@ -395,12 +394,12 @@ func (s *State) completeOneOfTwo(t *record.Task, c *record.Complete) record.Resu
 }
 
 // decidesRace reports whether the report of one of two attempts counts as that of the task.
-func (s *State) decidesRace(t, a *record.Task, c *record.Complete) bool {
+func (s *State) decidesTask(t, a *record.Task, c *record.Complete) bool {
 	switch c.Status {
 	case record.Success:
 		return true
 	case record.Failure, record.Permanent:
-		return t.Race().HasFailed
+		return t.Speculation().HasFailed
 	case record.Unfit, record.Disturbed:
 		return false
 	}
@@ -411,7 +410,7 @@ func (s *State) decidesRace(t, a *record.Task, c *record.Complete) bool {
 
 // failOneOfTwo accepts a report that only ends its own attempt.
 func (s *State) failOneOfTwo(t, a *record.Task, c *record.Complete) {
-	x := t.Race()
+	x := t.Speculation()
 	x.Mishaps++
 	if c.Status != record.Disturbed {
 		x.FailedOn = append(x.FailedOn, a.Worker)
@@ -430,14 +429,14 @@ func (s *State) revokeLoser(t *record.Task, c *record.Complete) {
 		return
 	}
 	if c.Status == record.Success {
-		s.jobs.Open[t.Job].Speculation.CountWin(t, loser)
+		s.jobs.FindOpen(t.Job).Speculation.CountWin(t, loser)
 	}
 	s.revokeSecond(t, fmt.Sprintf("returned: it ran on worker %s, and attempt %d ended first", loser.Worker, t.Attempt))
 }
 
 // hasCompetitor reports whether an attempt of a worker is one of two.
 func (s *State) hasCompetitor(a *record.Task) bool {
-	return s.secondAttempts > 0 && s.tasks.ByID[a.ID].SecondAttempt() != nil
+	return s.secondAttempts > 0 && s.tasks.Live(a.ID).SecondAttempt() != nil
 }
 
 // loseCompetitors ends those attempts of a lost or silent worker that are one of two, unless it
@@ -445,8 +444,8 @@ func (s *State) hasCompetitor(a *record.Task) bool {
 func (s *State) loseCompetitors(w *record.Worker, kept map[*record.Task]bool, cause string) {
 	for _, a := range w.AssignedTasks() {
 		if s.hasCompetitor(a) && !kept[a] {
-			t := s.tasks.ByID[a.ID]
-			t.Race().Mishaps++
+			t := s.tasks.Live(a.ID)
+			t.Speculation().Mishaps++
 			s.endOneOfTwo(t, a.Attempt, record.Revoked, "returned: worker "+w.ID+" was lost while another attempt ran: "+cause)
 		}
 	}

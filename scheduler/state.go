@@ -29,7 +29,7 @@ type State struct {
 	cluster string
 	full    string // see Full
 	pause   farmPause
-	memory  active.MemoryAccount
+	memory  active.MemoryBudget
 
 	blobs      blobs.Store
 	namespaces namespaces.Store
@@ -38,14 +38,14 @@ type State struct {
 	ledgers    receipts.Book
 
 	// Live tasks, and the places in which they wait.
-	tasks        active.TaskTable
-	live         active.LiveList // the same tasks by Task.Order
+	tasks        active.Tasks
+	live         active.OrderedTasks // the same tasks by Task.Order
 	dependencies active.Dependencies
 	delayed      active.DelayedTasks
 	blocked      active.BlockedTasks
-	deadlines    active.DeadlineList
+	deadlines    active.Deadlines
 	otherTimers  active.OtherTimers
-	messages     active.MessageList
+	messages     active.Messages
 	placement    *placement.Placement
 	pulled       map[*record.Namespace]*record.Task // see deployment_calls.go
 
@@ -64,11 +64,10 @@ type State struct {
 	pending active.PendingChanges
 
 	// Jobs.
-	jobs       active.JobTable
+	jobs       active.Jobs
 	Pipelines  active.Pipelines
 	unfinished active.UnfinishedTasks
-	removals   active.RemovalList
-	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
+	removals   active.Removals
 	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
 	steps            loops.Store
@@ -79,9 +78,9 @@ type State struct {
 	gate             loops.GroupGate
 	workers          workers.List
 	health           workers.Health
-	queues           active.QueueList
-	schedules        active.ScheduleList
-	deployments      active.DeploymentList
+	queues           active.Queues
+	schedules        active.Schedules
+	deployments      active.Deployments
 	uniqueKeys       active.UniqueKeys
 	checkpoints      blobs.CheckpointList
 
@@ -107,6 +106,11 @@ func (s *State) moment() record.Moment {
 func Load(rec record.Records) (*State, error) {
 	s := emptyState(rec)
 	var err error
+	load := func(part func() error) {
+		if err == nil {
+			err = part()
+		}
+	}
 	each := func(prefix string, fn func([]byte) error) {
 		if err != nil {
 			return
@@ -124,8 +128,8 @@ func Load(rec record.Records) (*State, error) {
 		}
 	}
 	s.placement.SetTime(s.Clock)
-	if err = s.pending.Load(rec.Get(active.PendingKey)); err != nil {
-		return nil, fmt.Errorf("record %q: %w", active.PendingKey, err)
+	if err = s.pending.Load(); err != nil {
+		return nil, err
 	}
 	if err = s.loadFull(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
@@ -143,13 +147,11 @@ func Load(rec record.Records) (*State, error) {
 		return nil, fmt.Errorf("record %q: %w", retention.OutcomesKey, err)
 	}
 	each(pauseKey, s.pause.load)
-	each(active.MemoryKey, s.memory.Load)
+	load(s.memory.Load)
 	each(access.SuccessorPrefix, s.access.Tokens.HandOvers.Load)
 	each("T/", s.access.Tokens.Load)
 	s.access.Tokens.FindNextExpiry(s.Clock)
-	each("Q/", s.queues.LoadQueue)
-	each("K/", s.queues.LoadKey)
-	each(sharePrefix, s.queues.LoadShare)
+	load(s.queues.Load)
 	each("w/", s.workers.Load)
 	each(workers.StandingPrefix, s.workers.LoadOrder)
 	s.access.Tokens.Equip(s.workers.List)
@@ -162,21 +164,19 @@ func Load(rec record.Records) (*State, error) {
 	each(record.UndoLogPrefix, s.namespaces.LoadUndoLog)
 	each(receipts.AdoptionKey, s.steps.Adoption.Load)
 	s.steps.Load(each)
-	each("j/", s.loadJob)
-	each(active.LinkPrefix, s.Pipelines.Load)
-	each(removalPrefix, s.removals.Load)
+	load(s.jobs.Load)
+	load(s.Pipelines.Load)
+	load(s.removals.Load)
 	each("l/", s.blobs.Chunks.Load)
 	each(blobs.SparePrefix, s.blobs.Files.LoadSpare)
 	each(retention.ExpiredKey, s.retention.Expired.Load)
 	each("k/", s.retention.Kept.Load)
 	each(record.RetentionClassPrefix, s.retention.RetentionClasses.Load)
 	each(blobs.CheckpointPrefix, s.checkpoints.Load)
-	each("s/", s.schedules.Load)
-	each(record.DeploymentPrefix, s.deployments.Load)
-	each("o/", func(b []byte) error { return loadFinishedSpan(b, s.unfolded) })
-	for _, q := range []*active.EventQueue{&s.pending.Ended, &s.pending.Changed, &s.pending.Cancelled, &s.pending.Followed} {
-		each(q.Prefix, q.Load)
-	}
+	load(s.schedules.Load)
+	load(s.deployments.Load)
+	load(s.jobs.LoadWaitingResults)
+	load(s.pending.LoadEvents)
 	var live []*record.Task
 	each("q/", func(b []byte) error {
 		t, e := record.DecodeTask(b)
@@ -216,52 +216,47 @@ func (s *State) loadLive(live []*record.Task) error {
 		s.placement.SetExact()
 	}
 	s.loadFolding()
-	s.memory.Backlogs.ByDeployment = s.Level >= since.OwnLongLivedMemory
-	for _, t := range live {
-		s.memory.Count(t)
-		s.memory.Waits.Add(t)
-	}
+	s.memory.LoadTasks(live, s.Level)
 	return nil
 }
 
 // emptyState returns a state that has loaded none of its records.
 func emptyState(rec record.Records) *State {
-	p := placement.New(queueRecords{rec})
+	p := placement.New(active.QueueRecords(rec))
 	store := blobs.NewBlobStore(rec)
 	s := &State{
 		rec:          rec,
 		pending:      active.NewPendingChanges(rec),
-		uniqueKeys:   active.UniqueKeys{Rec: rec},
+		uniqueKeys:   active.NewUniqueKeys(rec),
 		blobs:        store,
 		namespaces:   namespaces.NewNamespaceStore(rec, store.Chunks),
 		access:       access.NewAccessControl(rec),
 		checkpoints:  blobs.CheckpointList{Rec: rec, ByTask: map[string][]*blobs.Checkpoint{}},
-		schedules:    active.ScheduleList{Rec: rec, ByName: map[string]*record.Schedule{}},
-		deployments:  active.DeploymentList{Rec: rec},
-		otherTimers:  active.OtherTimers{},
-		messages:     active.MessageList{},
+		schedules:    active.NewSchedules(rec),
+		deployments:  active.NewDeployments(rec),
+		otherTimers:  active.NewOtherTimers(),
+		messages:     active.NewMessages(),
 		dependencies: active.NewDependencies(),
 		blocked:      active.NewBlockedTasks(),
-		unfinished:   active.UnfinishedTasks{Rec: rec},
+		unfinished:   active.NewUnfinishedTasks(rec),
 		workers:      workers.List{Rec: rec, Placement: p, Orders: map[string]record.StandingOrder{}},
 		health:       workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.FailureRecord{}, Streaks: map[*record.Worker][]*workers.Streak{}},
-		queues:       active.QueueList{Placement: p},
+		queues:       active.NewQueues(rec, p),
 		placement:    p,
 		pulled:       map[*record.Namespace]*record.Task{},
-		tasks:        active.TaskTable{Rec: rec, ByID: map[string]*record.Task{}},
-		live:         active.LiveList{Folds: map[string]int{}, Descendants: map[string]int{}, ByAuthor: map[string]int{}},
-		jobs:         active.JobTable{Rec: rec, Open: map[string]*record.Job{}},
-		unfolded:     map[string]bool{},
+		tasks:        active.NewTasks(rec),
+		live:         active.NewOrderedTasks(),
+		jobs:         active.NewJobs(rec),
+		memory:       active.NewMemoryBudget(rec),
+		removals:     active.NewRemovals(rec),
 		folding:      map[string]bool{},
 	}
 	s.health.Machines = workers.Machines{Workers: &s.workers, Level: &s.Level, Marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.Files = &s.blobs.Files
 	s.steps = loops.NewStore(rec, &s.blobs.Files)
 	s.deferredTasks = loops.NewDeferredTasks(&s.steps, s.tasks, &s.namespaces)
-	s.memory.Backlogs.ByKey = map[record.OwnerKey]*record.BacklogOwner{}
-	s.Pipelines = active.Pipelines{Rec: rec, Tasks: s.tasks, Jobs: &s.jobs, Holds: map[string]int{}}
-	live := active.LiveWork{Tasks: s.tasks, Jobs: &s.jobs, Pipelines: &s.Pipelines, Unfolded: s.unfolded, Folds: s.live.Folds,
-		Descendants: s.live.Descendants, Dependents: s.dependencies.Count}
+	s.Pipelines = active.NewPipelines(rec, s.tasks, &s.jobs)
+	live := active.NewLiveWork(s.tasks, &s.live, &s.dependencies, &s.jobs, &s.Pipelines)
 	s.retention = retention.NewRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.retention.Steps, s.retention.Deployments = &s.steps, &s.deployments
 	s.gate = loops.NewGroupGate(&s.steps, &s.namespaces, &s.deferredTasks, &s.blocked, &s.live)
@@ -302,7 +297,7 @@ func (s *State) loadTask(t *record.Task) error {
 		return fmt.Errorf("belongs to unknown step %q", t.Link().ID)
 	}
 	t.Stored = true
-	s.tasks.ByID[t.ID] = t
+	s.tasks.Add(t)
 	s.live.Add(t)
 	s.dependencies.Add(t, 1)
 	s.otherTimers.Add(t)
@@ -452,32 +447,23 @@ func (s *State) Settle() {
 	s.workers.Settle()
 	s.steps.Settle()
 	s.ledgers.Settle()
-	for _, j := range s.jobs.Dirty {
-		j.Dirty = false
-		if j.Finished == 0 {
-			s.rec.Put("j/"+j.ID, j.Append(nil))
-			j.Stored = true
-		}
-	}
+	s.jobs.Settle()
 	s.placement.Settle()
 	s.retention.Settle()
 	s.pending.Settle()
-	s.dirtyTasks, s.jobs.Dirty = active.Emptied(s.dirtyTasks), active.Emptied(s.jobs.Dirty)
+	s.dirtyTasks = active.Emptied(s.dirtyTasks)
 	s.rec.Put("m", s.encodeCounters())
 }
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + s.steps.Unsettled() + len(s.namespaces.Dirty) + len(s.jobs.Dirty) + len(s.workers.Dirty) +
+	return len(s.dirtyTasks) + s.steps.Unsettled() + len(s.namespaces.Dirty) + s.jobs.Unsettled() + len(s.workers.Dirty) +
 		len(s.retention.RetentionClasses.Dirty) + s.placement.Unsettled() + s.ledgers.Unsettled()
 }
 
 // touch marks a live task that the current command changes.
 func (s *State) touch(t *record.Task) {
-	if !t.Changed {
-		t.Changed = true
-		s.memory.Changed = append(s.memory.Changed, t)
-	}
+	s.memory.Touch(t)
 	if !t.Dirty {
 		t.Dirty = true
 		s.dirtyTasks = append(s.dirtyTasks, t)

@@ -26,7 +26,7 @@ func (s *State) StepInfo(id string, token *record.Token) *record.StepInfo {
 func (s *State) describeStep(x *loops.Step) *record.StepInfo {
 	v := x.Describe()
 	v.State = s.loopState(x)
-	v.Blocked = cmp.Or(s.steps.DescribeSuperstepBlock(x, s.blocked.ByNamespace), s.describeStandstill(x))
+	v.Blocked = cmp.Or(s.steps.DescribeSuperstepBlock(x, &s.blocked), s.describeStandstill(x))
 	return v
 }
 
@@ -47,11 +47,10 @@ func (s *State) loopState(x *loops.Step) record.TaskState {
 	case !x.NeedsRepair() || x.ResumeFrom != 0, x.LacksParts() && x.Refusal == "":
 		return record.Running
 	}
-	canRun := func(e active.LiveEntry) bool {
-		t := e.Task
+	canRun := func(t *record.Task) bool {
 		return s.steps.StepOf(t) == x && (!t.Awaiting || t.IsDeferredTask()) && !t.Blocked()
 	}
-	if x.Released > 0 && slices.ContainsFunc(s.live.Entries, canRun) {
+	if x.Released > 0 && s.live.Any(canRun) {
 		return record.Running
 	}
 	return record.Failed
@@ -127,7 +126,7 @@ func (s *State) TakeLoopCounts() record.LoopCounts { return s.steps.TakeCounts()
 // MessageQueries answers the questions of a step's client about its messages. It reads the state,
 // and needs the same lock.
 type MessageQueries struct {
-	tasks   active.TaskTable
+	tasks   active.Tasks
 	steps   *loops.Store
 	blocked *active.BlockedTasks
 }
@@ -140,20 +139,15 @@ func (s *State) MessageQueries() MessageQueries {
 // Blocked returns the number of messages with one of the origins that wait in farm.Wait without a
 // time limit.
 func (q MessageQueries) Blocked(origins []string) (count int) {
-	if len(q.blocked.ByNamespace) == 0 {
+	if q.blocked.IsEmpty() {
 		return 0
 	}
 	isAsked := make(map[string]bool, len(origins))
 	for _, id := range origins {
 		isAsked[id] = id != ""
 	}
-	var names []string
-	for name := range q.blocked.ByNamespace { // sorted below
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		for _, t := range q.blocked.ByNamespace[name] {
+	for _, name := range q.blocked.Namespaces() {
+		for _, t := range q.blocked.In(name) {
 			if isAsked[t.Origin()] && !t.IsDelayed() && t.Namespaces()[0] == name { // a transaction is in several lists
 				count++
 			}
@@ -183,7 +177,7 @@ func (q MessageQueries) FilesOfPart(id, cursor string, limit int) (list []*recor
 
 func (q MessageQueries) withFiles(prefix, cursor string, limit int) (list []*record.Task, next string) {
 	var ids []string
-	q.tasks.Rec.Scan(prefix, prefix+cursor, func(key string, b []byte) bool {
+	q.tasks.Records().Scan(prefix, prefix+cursor, func(key string, b []byte) bool {
 		if len(ids) == limit {
 			next = key[len(prefix):]
 			return false

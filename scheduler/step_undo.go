@@ -175,7 +175,7 @@ func (s *State) removeFailed(x *loops.Step, t *record.Task) {
 		return
 	}
 	if t.Source() == source.Request {
-		s.linkReply(s.tasks.ByID[t.Binding().Reply], t)
+		s.linkReply(s.tasks.Live(t.Binding().Reply), t)
 	}
 	x.TookBack = x.TookBack || !t.IsPart()
 	if s.Level >= since.KeptMessages && x.Undone && !t.IsPart() {

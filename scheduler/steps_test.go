@@ -247,7 +247,7 @@ func TestFailedLoopStaysUntilItsRemoval(t *testing.T) {
 	s.wait(2 * record.MaxKeep)
 	s.refused(&record.RemoveTask{ID: failed}, record.Conflict, "cannot continue without")
 	s.do(&record.ChangeStep{ID: "l", Change: record.RemoveStep})
-	if s.state.Task(failed) != nil || len(s.state.tasks.ByID)+len(s.state.Loops(nil)) > 0 {
+	if s.state.Task(failed) != nil || s.state.tasks.Len()+len(s.state.Loops(nil)) > 0 {
 		t.Error("something of the loop is left")
 	}
 }

@@ -16,7 +16,7 @@ import (
 // submits inherits the attachments of parent that its job lacks too. A program for only one
 // architecture needs that one. A call of a deployed method has no program. parent can be nil.
 func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
-	if s.deployments.DeploymentFor(c) != nil {
+	if s.deployments.For(c) != nil {
 		return s.deployments.WithoutCode(c)
 	}
 	if c.Options == nil || c.Options.Work == "" || !c.Options.WorkKind().Has(kinds.Executables) {
@@ -31,7 +31,7 @@ func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submi
 		}
 		o.Attached = o.Attached.Inherit(from, o.WorkKind())
 	}
-	if a := x.AttachmentsIn(s.jobs.Open[c.Job]); a != nil && len(a.Program) == 1 {
+	if a := x.AttachmentsIn(s.jobs.FindOpen(c.Job)); a != nil && len(a.Program) == 1 {
 		need := kinds.ArchCapability(a.Program[0].Arch)
 		if i, found := slices.BinarySearch(o.Needs, need); !found {
 			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
@@ -73,7 +73,7 @@ func (s *State) arrive(t *record.Task) {
 // submit creates a task for the token by.
 func (s *State) submit(c *record.Submit, by string) record.Result {
 	if c.Kind == record.Commit && s.tasks.Continues(c, by, s.Level) {
-		return s.continueReservation(s.tasks.ByID[c.ID], c.Body)
+		return s.continueReservation(s.tasks.Live(c.ID), c.Body)
 	}
 	existing, replaced := s.retention.FindForClient(c, s.Level)
 	answer, existing, isAnswered := s.ledgers.AnswerTask(c, existing, s.Token(by), s.moment())
@@ -112,7 +112,7 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 	c = s.withProgram(c, nil)
 	isOfStage := s.Pipelines.IsOpenStage(c.Job) // its fingerprint counts when it has its products
 	if c.Options.FingerprintOrNil() != nil && c.FingerprintAllowed(s.Level).Code == record.OK {
-		c = c.WithWholeFingerprint(s.jobs.Open[c.Job], by, s.Level)
+		c = c.WithWholeFingerprint(s.jobs.FindOpen(c.Job), by, s.Level)
 		if earlier := s.reusableFor(c); earlier != nil && !isOfStage {
 			return s.submitReusing(c, earlier, replaced, by)
 		}
@@ -158,13 +158,13 @@ func (s *State) submitAllowed(c *record.Submit, parent *record.Task, b *batch) r
 		return r
 	}
 	if c.Kind == record.Run {
-		if r := s.queues.RoomInQueue(c.Options); r.Code != record.OK {
+		if r := s.queues.LengthAllowed(c.Options); r.Code != record.OK {
 			return r
 		}
 	}
 	var j *record.Job
 	if c.Job != "" {
-		j = s.jobs.Open[c.Job]
+		j = s.jobs.FindOpen(c.Job)
 		switch {
 		case j == nil:
 			return record.Refuse(record.NotFound, "there is no open job %s", c.Job)
@@ -194,7 +194,7 @@ func (s *State) codeAllowed(c *record.Submit, j *record.Job, b *batch) record.Re
 			return r
 		}
 	}
-	if r := attachmentsAllowed(&s.blobs, c, b, s.Level); r.Code != record.OK || s.deployments.DeploymentFor(c) != nil {
+	if r := attachmentsAllowed(&s.blobs, c, b, s.Level); r.Code != record.OK || s.deployments.For(c) != nil {
 		return r
 	}
 	return c.ProgramAllowed(j)
@@ -210,8 +210,8 @@ func (s *State) uniqueAllowed(u *record.UniqueKey) record.Result {
 		}
 		return r
 	}
-	if s.uniqueKeys.Held >= maxUniques(s.Level) {
-		return record.Crowded("%d unique keys are held, which is the limit", s.uniqueKeys.Held)
+	if s.uniqueKeys.Len() >= maxUniques(s.Level) {
+		return record.Crowded("%d unique keys are held, which is the limit", s.uniqueKeys.Len())
 	}
 	return record.Result{Code: record.OK}
 }
@@ -227,8 +227,8 @@ func maxLive(level uint64) int {
 // roomFor checks that one more task fits into the state and into a namespace. An empty name
 // means no namespace.
 func (s *State) roomFor(space string) record.Result {
-	if len(s.tasks.ByID) >= maxLive(s.Level) {
-		return record.NoRoom("%d tasks are waiting or running, which is the limit", len(s.tasks.ByID))
+	if s.tasks.Len() >= maxLive(s.Level) {
+		return record.NoRoom("%d tasks are waiting or running, which is the limit", s.tasks.Len())
 	}
 	if space == "" {
 		return record.Result{Code: record.OK}
@@ -271,11 +271,11 @@ func (s *State) RoomFor(c *record.Submit) int {
 	case s.addsToBacklog(c):
 		return 0
 	}
-	return min(free, shortLine)
+	return min(free, shortQueue)
 }
 
 func (s *State) roomByNumber(queue, namespace string) int {
-	free := maxLive(s.Level) - len(s.tasks.ByID)
+	free := maxLive(s.Level) - s.tasks.Len()
 	if q := s.placement.Queue(queue); q != nil {
 		free = min(free, record.MaxLive-q.Tasks())
 	}
@@ -300,7 +300,7 @@ func (s *State) comesTooEarly(c *record.Submit) bool {
 }
 
 func (s *State) detach(c *record.Detach) record.Result {
-	t := s.tasks.ByID[c.ID]
+	t := s.tasks.Live(c.ID)
 	if s.Level < since.FinalAnswers || t == nil || t.Source() != source.Call {
 		return record.Result{Code: record.Duplicate}
 	}

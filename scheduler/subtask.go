@@ -28,7 +28,7 @@ func (s *State) SubtaskBase(t *record.Task) string {
 	if strings.Contains(t.ID, "/") { // the first ancestor has made the ID unique
 		return ""
 	}
-	taken := s.live.Descendants[t.ID] > 0
+	taken := s.live.HasDescendants(t.ID)
 	if !taken {
 		s.rec.Scan("t/"+t.ID+"/", "", func(key string, _ []byte) bool {
 			taken = key != "t/"+record.FoldID(t.ID)
@@ -162,7 +162,7 @@ func (b *batch) childAllowed(t *record.Task, c *record.Submit) record.Result {
 // sameWork answers a submission whose ID belongs to the task t, or if that is nil, to an earlier
 // submission of the batch. If both describe the same work, the leader has already replaced the
 // body by the existing one, so that the bytes are equal.
-func sameWork(l *active.DeploymentList, c *record.Submit, t *record.Task, b *batch, level uint64) record.Result {
+func sameWork(l *active.Deployments, c *record.Submit, t *record.Task, b *batch, level uint64) record.Result {
 	if level < since.SameIDSameWork {
 		return record.Result{Code: record.Duplicate}
 	}
@@ -211,7 +211,7 @@ type batch struct {
 }
 
 func (s *State) newBatch() *batch {
-	return &batch{s: s, maxBytes: loops.MaxUndeliveredBytes, live: len(s.tasks.ByID), namespaces: s.namespaces.Count(), uniques: s.uniqueKeys.Held,
+	return &batch{s: s, maxBytes: loops.MaxUndeliveredBytes, live: s.tasks.Len(), namespaces: s.namespaces.Count(), uniques: s.uniqueKeys.Len(),
 		queued: map[string]int{}, taken: map[string]*record.Submit{}, needs: map[string]bool{},
 		queues: map[string]bool{}, keys: map[string]bool{}, owners: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
 }
@@ -296,7 +296,7 @@ func (b *batch) addOptions(c *record.Submit) record.Result {
 		}
 	}
 	if o.Key != "" && !q.HasKey(o.Key) {
-		b.keys[keyKey(name, o.Key)] = true
+		b.keys[name+"/"+o.Key] = true
 		if p.Keys()+len(b.keys) > active.MaxKeys(b.s.Level) {
 			return record.Refuse(record.Limit, "more than %d keys would be in use, which is the limit", active.MaxKeys(b.s.Level))
 		}
@@ -323,7 +323,7 @@ func (s *State) MessagesFrom(origin string, limit int) (live int, failed []*reco
 		return sender != nil && t.Order < sender.Order // an earlier task has had the same ID
 	})
 	expired = sender != nil && sender.Options != nil && sender.Options.ExpiredMessage
-	return s.live.ByOrigin[origin], failed, expired
+	return s.live.MessagesFrom(origin), failed, expired
 }
 
 // examinedLine is the number of tasks at the front of a namespace queue among which MessagesTo
@@ -377,7 +377,7 @@ func (s *State) OtherCode(t *record.Task) string {
 	if !t.CallsMethod() || t.Parent != "" || t.Deployment() != nil {
 		return ""
 	}
-	messages := s.messages[t.Namespace]
+	messages := s.messages.In(t.Namespace)
 	for _, x := range messages[:min(len(messages), comparedMessages)] {
 		if !record.IsSameProgram(x.Options.Attached.Program, t.Options.Attached.Program) {
 			return x.ID
@@ -393,7 +393,7 @@ func (s *State) Owes(t *record.Task) bool { return t.IsOwed() && s.retention.Bin
 // canFollow.
 func (s *State) cancelReplaced(by *record.Task, replaced []string) {
 	for _, id := range replaced {
-		if timer := s.tasks.ByID[id]; timer != nil {
+		if timer := s.tasks.Live(id); timer != nil {
 			timer.AddCause("task " + by.ID + " has replaced or cancelled the timer")
 			s.cancelTask(timer)
 		}
@@ -438,7 +438,7 @@ func (s *State) markReplied(t *record.Task) {
 // has ended the wait of a sender.
 func (s *State) cancelFinished(id string) record.Result {
 	awaitsRepair := func(t *record.Task) bool { return t.Source() == source.Reply && !s.tasks.HasOutcomeFor(t) }
-	if slices.ContainsFunc(s.dependencies.Waiting[id], awaitsRepair) {
+	if slices.ContainsFunc(s.dependencies.WaitingFor(id), awaitsRepair) {
 		return record.Refuse(record.Conflict, `task %s has failed, and its sender waits for a reply: use "farm task retry" or "farm task remove"`, id)
 	}
 	return record.Result{Code: record.Duplicate, Detail: "the task is finished"}

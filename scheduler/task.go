@@ -2,14 +2,10 @@ package scheduler
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
-	"slices"
 
-	"farm/internal/base/wire"
 	"farm/internal/work/source"
 	"farm/internal/work/warning/caution"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -17,41 +13,8 @@ import (
 
 // ---- records ----
 
-// queueRecords implements placement.Store.
-type queueRecords struct{ rec record.Records }
-
-func keyKey(queue, key string) string { return "K/" + queue + "/" + key }
-
-func (r queueRecords) DeleteQueue(name string) { r.rec.Delete("Q/" + name) }
-
-func (r queueRecords) DeleteKey(queue, name string) { r.rec.Delete(keyKey(queue, name)) }
-
-func (r queueRecords) PutQueue(q placement.QueueRecord) {
-	b := wire.AppendString(append(record.AppendOwner(nil, q.By), record.RecordVersion), q.Name)
-	b = wire.AppendBool(b, q.Paused)
-	b = appendLimits(appendLimits(b, q.Limits), q.KeyLimits)
-	r.rec.Put("Q/"+q.Name, wire.AppendInt(b, q.Next))
-}
-
-func (r queueRecords) PutKey(k placement.KeyRecord) {
-	version := byte(record.RecordVersion)
-	if k.Served > 0 {
-		version = active.ServedVersion
-	}
-	b := wire.AppendString(append([]byte(nil), version), k.Queue)
-	b = wire.AppendInt(wire.AppendString(b, k.Name), k.Next)
-	if k.Served > 0 {
-		b = wire.AppendUint(b, k.Served)
-	}
-	r.rec.Put(keyKey(k.Queue, k.Name), b)
-}
-
 func settingsOf(l placement.Limits) record.LimiterSettings {
 	return record.LimiterSettings{Concurrency: l.Concurrency, Rate: record.Rate(l.Rate)}
-}
-
-func appendLimits(b []byte, l placement.Limits) []byte {
-	return (*record.Rate)(&l.Rate).Append(wire.AppendUint(b, uint64(l.Concurrency)))
 }
 
 // maxUniques returns the greatest number of held unique keys. From the level QueueLimits on, the
@@ -86,7 +49,7 @@ func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *re
 		s.namespaces.MarkOwnMessage(t, parent, s.Level)
 		t.SetOrigin(c, parent, s.moment())
 	}
-	t.MarkNamesake(parent, s.Level)
+	t.MarkUnrelatedID(parent, s.Level)
 	t.MarkLateStart(s.Clock)
 	s.access.MarkCaller(t)
 	s.linkToStep(t, c, parent)
@@ -105,7 +68,7 @@ func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *re
 		s.blobs.Chunks.PinBody(t.Body)
 	}
 	if c.Job != "" {
-		j := s.jobs.Open[c.Job]
+		j := s.jobs.FindOpen(c.Job)
 		j.Total++
 		j.Receive(c, s.Level)
 		j.Inputs += c.Inputs
@@ -137,7 +100,7 @@ func (s *State) makeLive(t *record.Task) {
 	s.Order++
 	t.Order = s.Order
 	t.State = record.Queued
-	s.tasks.ByID[t.ID] = t
+	s.tasks.Add(t)
 	s.live.Add(t)
 	s.dependencies.Add(t, 1)
 	s.otherTimers.Add(t)
@@ -238,7 +201,7 @@ func (s *State) assign(t *record.Task, w *record.Worker, shared bool) {
 // unassign takes a running task from its worker. The task keeps its position in its namespace,
 // unless it is a transaction.
 func (s *State) unassign(t *record.Task) {
-	s.endRace(t)
+	s.endSpeculation(t)
 	s.retention.Observer.Unassigned(t)
 	served := uint64(0)
 	if s.Level >= since.FairKeys && t.Placing.HasKey() || s.placement.TakesTurns(&t.Placing) {
@@ -321,7 +284,7 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 			s.Cancelled++
 		}
 	}
-	delete(s.tasks.ByID, t.ID)
+	s.tasks.Remove(t)
 	s.live.Remove(t)
 	s.dependencies.Add(t, -1)
 	if t.Stored {
@@ -331,7 +294,7 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 	s.emit(record.Effect{Kind: record.TaskEnded, Task: t})
 	s.dependencies.End(t)
 	if t.Job != "" {
-		s.countJob(s.jobs.Open[t.Job], t)
+		s.countJob(s.jobs.FindOpen(t.Job), t)
 	} else if t.Namespace != "" {
 		s.recordEndOfBegin(t)
 	}
@@ -419,20 +382,7 @@ func (s *State) renew(t *record.Task) {
 // stops after look tasks, or if fn returns false. last is the Order of the last task, and more
 // reports whether others follow.
 func (s *State) LiveFrom(behind uint64, look int, fn func(*record.Task) bool) (last uint64, more bool) {
-	at, _ := slices.BinarySearchFunc(s.live.Entries, behind+1, func(e active.LiveEntry, order uint64) int { return cmp.Compare(e.Order, order) })
-	last = behind
-	on := true
-	for _, e := range s.live.Entries[at:] {
-		switch {
-		case e.Task == nil:
-			continue
-		case look == 0 || !on:
-			return last, true
-		}
-		look--
-		last, on = e.Order, fn(e.Task)
-	}
-	return last, false
+	return s.live.Page(behind, look, fn)
 }
 
 // setBody stores a copy of the body of a task. A task that is new must become live next.
@@ -488,7 +438,7 @@ func (s *State) optionsAllowed(c *record.Submit) record.Result {
 	if r := o.Attached.PlainAllowed(s.Level); r.Code != record.OK {
 		return r
 	}
-	return record.FirstRefusal(s.queues.RequirementsAllowed(o, s.Level), s.queues.HasRoomFor(o, s.Level))
+	return record.FirstRefusal(s.queues.RequirementsAllowed(o, s.Level), s.queues.TaskAllowed(o, s.Level))
 }
 
 // factsInJob returns the facts of a fold, part or replacement of a job's task.

@@ -205,7 +205,7 @@ func (m *bindingModel) step() {
 	default:
 		m.runMethod()
 	}
-	if len(m.s.pending.Cancelled.List) > 0 {
+	if !m.s.pending.Cancelled.IsEmpty() {
 		m.seen["removal in portions"]++
 	}
 	if m.one(10) {

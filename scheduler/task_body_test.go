@@ -24,7 +24,7 @@ func (g *traffic) body(text string) []byte {
 // checkBodies checks that tasks and the records of bodies belong together in pairs.
 func checkBodies(s *State) (err error) {
 	bodies := bodySizes{}
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		bodies.add(t)
 	}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {

@@ -35,7 +35,7 @@ func handling(name string, u *record.UniqueKey) *record.TaskOptions {
 // end reports on a task as soon as it runs, and returns its record.
 func (s series) end(id string, status record.Status, submits ...*record.Submit) *record.Task {
 	s.t.Helper()
-	x := s.state.tasks.ByID[id]
+	x := s.state.tasks.Live(id)
 	if x == nil {
 		s.t.Fatalf("task %s is not live", id)
 	}
@@ -68,7 +68,7 @@ func TestLimitsOfChains(t *testing.T) {
 		"timer at the previous level": {level: before, depth: record.MaxDepth, delay: 1},
 	} {
 		s := newSeries(t, c.level, handling("new", nil))
-		s.state.tasks.ByID["a"].Depth = c.depth
+		s.state.tasks.Live("a").Depth = c.depth
 		s.state.Advance(3 * record.Second)
 		o := handling("new", nil)
 		o.At = c.at
@@ -100,7 +100,7 @@ func TestEndlessTimer(t *testing.T) {
 		}
 		s.end(alert.ID, record.Success)
 		id = tick.ID
-		if s.state.tasks.ByID[id].Options.Trace == "" {
+		if s.state.tasks.Live(id).Options.Trace == "" {
 			newTraces = append(newTraces, i)
 		}
 	}
@@ -148,8 +148,8 @@ func TestPassedKeys(t *testing.T) {
 					t.Errorf("before the end of the periods, the key is held: %v", held)
 				}
 				s.state.Advance(until)
-				if s.state.uniqueKeys.Held != 0 {
-					t.Errorf("%d keys are held after the periods", s.state.uniqueKeys.Held)
+				if s.state.uniqueKeys.Len() != 0 {
+					t.Errorf("%d keys are held after the periods", s.state.uniqueKeys.Len())
 				}
 			})
 		}
@@ -227,7 +227,7 @@ func TestKeyThatPassesWithinItsPeriodIsRecordedOnce(t *testing.T) {
 // A key that passes on needs no room among the unique keys.
 func TestKeyPassesAtTheLimit(t *testing.T) {
 	s := newSeries(t, record.NewestLevel, handling("new", keyModes["running"]))
-	s.state.uniqueKeys.Held = maxUniques(s.state.Level)
+	setHeldKeys(s.state, maxUniques(s.state.Level))
 	if x := s.end("a", record.Success, &record.Submit{ID: "a/1", Options: handling("new", keyModes["running"])}); x.State != record.Succeeded {
 		t.Errorf("the parent is %s %q", x.State, x.Causes)
 	}

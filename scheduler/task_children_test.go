@@ -95,7 +95,7 @@ func TestReportLimits(t *testing.T) {
 		"broadcast":  {submits: many(record.MaxBroadcast+1, 0, ""), full: func(s *State) { s.Level = since.Broadcasts }, want: "the limit is 2000"},
 		"bytes":      {submits: many(100, record.MaxSubmitBytes/100, ""), want: fmt.Sprint("the limit is ", record.MaxSubmitBytes)},
 		"body":       {submits: many(1, record.MaxBodyBytes+1, ""), want: "submission 1: the task's body"},
-		"depth":      {submits: many(1, 0, ""), full: func(s *State) { s.tasks.ByID["a"].Depth = record.MaxDepth }, want: "the task has 1000 parents"},
+		"depth":      {submits: many(1, 0, ""), full: func(s *State) { s.tasks.Live("a").Depth = record.MaxDepth }, want: "the task has 1000 parents"},
 		"unfinished": {submits: many(9, 0, ""), full: func(s *State) { crowd(s, record.MaxLive-8) }, want: fmt.Sprintf("submission 9: %d tasks are waiting", record.MaxLive)},
 		"queue": {submits: many(9, 0, "n"), full: func(s *State) {
 			s.namespaces.ByName["n"] = &record.Namespace{Name: "n", Tasks: make([]*record.Task, record.MaxNamespaceQueue-8)}
@@ -114,7 +114,7 @@ func TestReportLimits(t *testing.T) {
 		if c.full != nil {
 			c.full(s)
 		}
-		live := len(s.tasks.ByID)
+		live := s.tasks.Len()
 		if r := s.Step(report); r.Code != record.OK {
 			t.Errorf("%s: the report is answered with %v %s", name, r.Code, r.Detail)
 		}
@@ -122,15 +122,15 @@ func TestReportLimits(t *testing.T) {
 		if a.State != record.Failed || len(a.Causes) != 1 || !strings.Contains(a.Causes[0], c.want) {
 			t.Errorf("%s: the task is %s %q, want %q", name, a.State, a.Causes, c.want)
 		}
-		if len(s.tasks.ByID) != live-1 || s.Task("c0") != nil {
+		if s.tasks.Len() != live-1 || s.Task("c0") != nil {
 			t.Errorf("%s: something was submitted", name)
 		}
 	}
 }
 
 func crowd(s *State, n int) {
-	for i := len(s.tasks.ByID); i < n; i++ {
-		s.tasks.ByID[fmt.Sprint("x", i)] = nil
+	for i := s.tasks.Len(); i < n; i++ {
+		addFiller(s, fmt.Sprint("x", i))
 	}
 }
 
@@ -142,8 +142,8 @@ func TestReportsToTheLimit(t *testing.T) {
 		report.Submits = append(report.Submits, &record.Submit{ID: fmt.Sprint("a/", i), Kind: record.Run, Body: make([]byte, record.MaxSubmitBytes/record.MaxSubmits-5)})
 	}
 	s.Step(report)
-	if len(s.tasks.ByID) != record.MaxSubmits {
-		t.Fatalf("%d tasks were submitted: %q", len(s.tasks.ByID), s.Task("a").Causes)
+	if s.tasks.Len() != record.MaxSubmits {
+		t.Fatalf("%d tasks were submitted: %q", s.tasks.Len(), s.Task("a").Causes)
 	}
 	s, report = runningParent(t)
 	for i := 1; s.Task(report.Task).Depth < record.MaxDepth; i++ {
@@ -189,7 +189,7 @@ func TestExistingDerivedID(t *testing.T) {
 	s.rec.Delete("t/a") // as if the task had expired
 	s.Step(&record.WorkerUp{Worker: "v", Incarnation: 1, Slots: 1})
 	submitted(t, s, record.Submit{ID: "a"}, record.OK, "")
-	report.Worker = s.tasks.ByID["a"].Worker
+	report.Worker = s.tasks.Live("a").Worker
 	s.Step(report)
 	if a := s.Task("a"); a.State != record.Failed || !strings.Contains(a.Causes[0], "conflict: submission 1: there is a task a/1") {
 		t.Errorf("the task is %s %q", a.State, a.Causes)

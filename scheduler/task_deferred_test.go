@@ -161,9 +161,9 @@ func TestRoutesKeepTheirOrder(t *testing.T) {
 		s, rnd := newSceneOfLevel(t, since.OrderedMessages), rand.New(rand.NewPCG(seed, 1))
 		s.do(&record.SetMemory{Bytes: 400_000 << (seed % 2 * 10), Node: "n"})
 		h := routeHistory{scene: s, rnd: rnd, received: map[record.Route]int{}}
-		for i := 0; i < 80 || len(s.state.tasks.ByID)+len(h.parts) > 0; i++ {
+		for i := 0; i < 80 || s.state.tasks.Len()+len(h.parts) > 0; i++ {
 			if i == 3000 {
-				t.Fatalf("seed %d: %d tasks never end", seed, len(s.state.tasks.ByID))
+				t.Fatalf("seed %d: %d tasks never end", seed, s.state.tasks.Len())
 			}
 			restarted := s.state.twin()
 			s.wait(1)

@@ -73,7 +73,7 @@ func (a *awaited) evaluate() (now, ever bool) {
 // checkDependents checks that a task waits exactly while its condition is open.
 func (h *history) checkDependents(s *State) error {
 	waiting := map[string][]*record.Task{}
-	for id, t := range s.tasks.ByID {
+	for id, t := range liveTasks(s) {
 		now, ever := true, true
 		if a := h.after[id]; a != nil && len(a.endStates) > 0 {
 			now, ever = a.evaluate()
@@ -87,15 +87,15 @@ func (h *history) checkDependents(s *State) error {
 	}
 	for id, list := range waiting {
 		slices.SortFunc(list, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
-		if !slices.Equal(list, s.dependencies.Waiting[id]) || s.tasks.ByID[id] == nil {
-			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), id, len(s.dependencies.Waiting[id]))
+		if !slices.Equal(list, s.dependencies.WaitingFor(id)) || s.tasks.Live(id) == nil {
+			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), id, len(s.dependencies.WaitingFor(id)))
 		}
 	}
-	if len(waiting) != len(s.dependencies.Waiting) || len(s.dependencies.Ended) > 0 {
-		return fmt.Errorf("%d tasks are waited for, %d are noted, %d have not fired", len(waiting), len(s.dependencies.Waiting), len(s.dependencies.Ended))
+	if err := s.dependencies.Check(&s.live); err != nil {
+		return err
 	}
 	for id := range h.after {
-		if s.tasks.ByID[id] == nil && !h.ended[id] {
+		if s.tasks.Live(id) == nil && !h.ended[id] {
 			delete(h.after, id)
 		}
 	}
@@ -103,7 +103,7 @@ func (h *history) checkDependents(s *State) error {
 }
 
 func (s *State) awaitingIn(space string) (n int) {
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		if t.Awaiting && t.Home() == space {
 			n++
 		}
@@ -171,7 +171,7 @@ func TestRefusedDependencies(t *testing.T) {
 	}
 	s.refused(after("x", record.Timing{After: []string{"a"}, AfterWhen: record.AllSucceeded}), record.Limit, fmt.Sprint(record.MaxDependents))
 	s.end("a", record.Success)
-	if len(s.state.dependencies.Waiting) != 0 || s.state.Task("d0").Awaits() != nil {
+	if s.state.dependencies.Check(&s.state.live) != nil || s.state.live.Any(func(t *record.Task) bool { return t.Awaits() != nil }) || s.state.Task("d0").Awaits() != nil {
 		t.Error("what waited still does")
 	}
 }
@@ -249,7 +249,7 @@ func TestLongDependencyChain(t *testing.T) {
 		s.submit(fmt.Sprint("t", i), "", record.Timing{After: []string{fmt.Sprint("t", i-1)}, AfterWhen: record.AllSucceeded})
 	}
 	s.end("t0", record.Permanent)
-	if len(s.state.tasks.ByID) != 0 || s.state.Failed != n {
-		t.Errorf("%d tasks live, %d failed", len(s.state.tasks.ByID), s.state.Failed)
+	if s.state.tasks.Len() != 0 || s.state.Failed != n {
+		t.Errorf("%d tasks live, %d failed", s.state.tasks.Len(), s.state.Failed)
 	}
 }

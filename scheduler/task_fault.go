@@ -120,10 +120,10 @@ func (s *State) followHealth() {
 	}
 	s.placement.UpdateServed() // no transaction gains or loses its last worker by that
 	if h.WorksChanged {
-		tasks := make([]*placement.Task, 0, len(s.tasks.ByID))
-		for _, e := range s.live.Entries {
-			if e.Task != nil && e.Task.Placing.Joined() {
-				tasks = append(tasks, &e.Task.Placing)
+		tasks := make([]*placement.Task, 0, s.tasks.Len())
+		for t := range s.live.All() {
+			if t.Placing.Joined() {
+				tasks = append(tasks, &t.Placing)
 			}
 		}
 		s.placement.SetAllAvoided(tasks, func(t *placement.Task) []placement.Avoid { return h.Avoided(t.Owner.(*record.Task)) })

@@ -17,7 +17,7 @@ import (
 // checkHistories checks that tasks and the records of their histories belong together.
 func checkHistories(s *State) (err error) {
 	histories := historyRecords{}
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		histories.add(t)
 	}
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {

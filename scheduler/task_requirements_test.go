@@ -253,7 +253,7 @@ func BenchmarkRequirements(b *testing.B) {
 			for f.state.Queue(record.DefaultQueue).Waiting < 20 {
 				f.submit(next())
 			}
-			for i := range record.MaxLive - len(f.state.tasks.ByID) - 1 { // without a round for each, which would take long
+			for i := range record.MaxLive - f.state.tasks.Len() - 1 { // without a round for each, which would take long
 				c := next()
 				c.ID, c.Kind = fmt.Sprint("w", i), record.Run
 				f.state.submit(&c, "")

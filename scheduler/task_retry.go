@@ -107,7 +107,7 @@ func (s *State) retryAllowed(t *record.Task) record.Result {
 		return r
 	}
 	if t.Options != nil {
-		if r := s.queues.HasRoomFor(t.Options, s.Level); r.Code != record.OK {
+		if r := s.queues.TaskAllowed(t.Options, s.Level); r.Code != record.OK {
 			return r
 		}
 	}
@@ -129,8 +129,8 @@ func (s *State) retryAllowed(t *record.Task) record.Result {
 			return record.Refuse(record.Conflict, `job %s of the task was cancelled: "farm job retry %[1]s" continues it`, t.Job)
 		case j.Stop.Reached && !j.Resuming:
 			return active.StillStopping(j)
-		case j.Finished != 0 && len(s.jobs.Open) >= record.MaxJobs:
-			return record.Crowded("%d jobs are open, which is the limit", len(s.jobs.Open))
+		case j.Finished != 0 && s.jobs.CountOpen() >= record.MaxJobs:
+			return record.Crowded("%d jobs are open, which is the limit", s.jobs.CountOpen())
 		default:
 			if r := s.unfinished.RetryAloneAllowed(j, t); r.Code != record.OK {
 				return r
@@ -184,7 +184,7 @@ func (s *State) reopenJobOf(t *record.Task) {
 	j.AddSkipped(t, -1)
 	j.RecordRetried(t, s.Level)
 	if !j.Stop.Reached {
-		j.UncountFailedTask(t, s.rec)
+		s.jobs.UncountFailedTask(j, t)
 	}
 	if t.FoldOf != "" {
 		j.FoldFailed--
@@ -202,7 +202,7 @@ func (s *State) discard(c *record.RemoveTask) record.Result {
 	switch {
 	case t == nil:
 		return record.Refuse(record.NotFound, "there is no task %s", c.ID)
-	case t.OutputFiles() != nil && (s.jobs.Open[t.Job] != nil || s.retention.Needed(t.ID, s.moment())):
+	case t.OutputFiles() != nil && (s.jobs.FindOpen(t.Job) != nil || s.retention.Needed(t.ID, s.moment())):
 		return stillNeeded(t)
 	case t.State != record.Failed && t.State != record.Cancelled && t.OutputFiles() == nil:
 		return record.Refuse(record.Conflict, "task %s is %s: only failed and cancelled tasks can be dropped", c.ID, t.State)
@@ -218,7 +218,7 @@ func (s *State) discard(c *record.RemoveTask) record.Result {
 
 // discardFailed removes a finished task that has passed the checks.
 func (s *State) discardFailed(t *record.Task) record.Result {
-	if s.jobs.JobKeeps(t, s.Level) {
+	if s.jobs.NeedsRecordOf(t, s.Level) {
 		s.retention.DismissFailure(t)
 		return record.Result{Code: record.OK, Order: t.Order}
 	}
@@ -243,7 +243,7 @@ func (s *State) purge(c *record.PurgeTask) record.Result {
 		return s.discard(&record.RemoveTask{ID: c.ID})
 	case s.retention.KeptForReply(t):
 		return neededByReply(t)
-	case s.jobs.Open[t.Job] != nil || s.retention.Needed(t.ID, s.moment()):
+	case s.jobs.FindOpen(t.Job) != nil || s.retention.Needed(t.ID, s.moment()):
 		return stillNeeded(t)
 	}
 	s.retention.ForgetFinished(t, s.moment())

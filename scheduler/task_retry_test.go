@@ -92,7 +92,7 @@ func TestRetryOfJob(t *testing.T) {
 	}
 	s.reload()
 	s.do(&record.Retry{ID: "a"})
-	if j := s.state.jobs.Open["j"]; j == nil || j.Finished != 0 || j.Failed != 0 || j.FirstError != "" {
+	if j := s.state.jobs.FindOpen("j"); j == nil || j.Finished != 0 || j.Failed != 0 || j.FirstError != "" {
 		t.Fatalf("the job is not open again: %+v", s.state.Job("j"))
 	}
 	s.reload()

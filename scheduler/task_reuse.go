@@ -18,8 +18,8 @@ func (s *State) reusableFor(c *record.Submit) *record.Task {
 	if !f.Reuse {
 		return nil
 	}
-	ids := active.ReusableTasks{Rec: s.rec}.List(f.Key())
-	if s.Level >= since.SeparateRuns && s.tasks.MayHaveServed(ids, s.jobs.Open[c.Job]) {
+	ids := active.NewReusableTasks(s.rec).List(f.Key())
+	if s.Level >= since.SeparateRuns && s.tasks.MayHaveServed(ids, s.jobs.FindOpen(c.Job)) {
 		return nil
 	}
 	for _, id := range slices.Backward(ids) {
@@ -36,7 +36,7 @@ func (s *State) WouldReuse(c *record.Submit, by string) *record.Task {
 	if c.Options.FingerprintOrNil() == nil || s.Pipelines.IsOpenStage(c.Job) {
 		return nil
 	}
-	return s.reusableFor(s.withProgram(c, nil).WithWholeFingerprint(s.jobs.Open[c.Job], by, s.Level))
+	return s.reusableFor(s.withProgram(c, nil).WithWholeFingerprint(s.jobs.FindOpen(c.Job), by, s.Level))
 }
 
 // Superseded reports whether a later task with the same work has ended the reuse of a successful
@@ -45,7 +45,7 @@ func (s *State) Superseded(t *record.Task) bool {
 	if !t.Reusable() {
 		return false
 	}
-	ids := active.ReusableTasks{Rec: s.rec}.List(t.Options.Fingerprint.Key())
+	ids := active.NewReusableTasks(s.rec).List(t.Options.Fingerprint.Key())
 	if slices.Contains(ids, t.ID) {
 		return false
 	}

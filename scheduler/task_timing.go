@@ -29,7 +29,7 @@ func (s *State) timesAllowed(c *record.Submit, b *batch) record.Result {
 }
 
 // setTimes computes the log times of a submitted task.
-func setTimes(t *record.Task, tasks active.TaskTable, at record.Moment) {
+func setTimes(t *record.Task, tasks active.Tasks, at record.Moment) {
 	o := t.Options
 	if o == nil {
 		return
@@ -60,7 +60,7 @@ func (s *State) startDelayed() {
 	if s.pending.Redating.By != 0 { // the heap has times of two calendars
 		return
 	}
-	if limit := int(s.memory.WorkBudget()); s.Level < since.WorkBudgets || s.delayed.DueBytes(0, s.Clock, limit) <= limit {
+	if limit := int(s.memory.WorkBudget()); s.Level < since.WorkBudgets || s.delayed.DueBytes(s.Clock, limit) <= limit {
 		s.pending.Lag = 0
 	}
 	for t := s.delayed.First(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.First() {
@@ -79,7 +79,8 @@ func (s *State) startDelayed() {
 		s.endDelay(t)
 		s.DueTask = ""
 	}
-	s.pending.Lag, s.delayed.ByLine = 0, nil
+	s.pending.Lag = 0
+	s.delayed.DropIndex()
 }
 
 // endDelay queues a delayed task whose time has come.
@@ -195,9 +196,9 @@ func (s *State) afterAllowed(id string, o *record.Timing, b *batch) record.Resul
 		switch {
 		case x == id:
 			return record.Refuse(record.Invalid, "task %s would wait for itself: a cycle", id)
-		case s.tasks.ByID[x] == nil && s.rec.Get("t/"+x) == nil && !b.has(x):
+		case s.tasks.Live(x) == nil && s.rec.Get("t/"+x) == nil && !b.has(x):
 			return record.Refuse(record.NotFound, "there is no task %s to wait for", x)
-		case len(s.dependencies.Waiting[x])+b.waitingFor(x) >= record.MaxDependents:
+		case len(s.dependencies.WaitingFor(x))+b.waitingFor(x) >= record.MaxDependents:
 			return record.Crowded("%d tasks wait for task %s, which is the limit", record.MaxDependents, x)
 		}
 	}
@@ -206,7 +207,7 @@ func (s *State) afterAllowed(id string, o *record.Timing, b *batch) record.Resul
 
 // recordEndStates stores the current states of the tasks on which t depends. A removed task keeps
 // its stored state, unless it was not final then.
-func recordEndStates(t *record.Task, tasks active.TaskTable) {
+func recordEndStates(t *record.Task, tasks active.Tasks) {
 	o := t.Options
 	if o == nil || len(o.After) == 0 {
 		return

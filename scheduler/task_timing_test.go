@@ -69,7 +69,7 @@ func (h *history) recordLive(s *State, c record.Command, effects []record.Effect
 		}
 	case *record.Retry:
 		again := slices.ContainsFunc(effects, func(e record.Effect) bool { return e.Kind == record.TaskEnded && e.Task.ID == c.ID })
-		if !h.ended[c.ID] || (s.tasks.ByID[c.ID] == nil && !again) {
+		if !h.ended[c.ID] || (s.tasks.Live(c.ID) == nil && !again) {
 			return
 		}
 		delete(h.ended, c.ID)
@@ -94,7 +94,7 @@ func (h *history) taskEnded(t *record.Task) {
 // no deadline has passed.
 func checkDue(s *State) error {
 	with := 0
-	for id, t := range s.tasks.ByID {
+	for id, t := range liveTasks(s) {
 		d := t.Deadline()
 		if d == 0 {
 			continue
@@ -104,15 +104,7 @@ func checkDue(s *State) error {
 			return fmt.Errorf("task %s is live at %d after its deadline %d", id, s.Clock, d)
 		}
 	}
-	for i, d := range s.deadlines.ByTime {
-		if !inOrder(s.deadlines.ByTime, i) || s.tasks.ByID[d.Task.ID] != d.Task {
-			return fmt.Errorf("the heap of deadlines is wrong at %d", i)
-		}
-	}
-	if with != len(s.deadlines.ByTime) {
-		return fmt.Errorf("%d live tasks have deadlines, %d are in the heap", with, len(s.deadlines.ByTime))
-	}
-	return nil
+	return s.deadlines.Check(s.tasks, with)
 }
 
 // scene is a state with one worker, for tests with a fixed sequence of events.
@@ -157,7 +149,7 @@ func (s *scene) submit(id, ns string, o record.Timing) {
 // end completes a running task.
 func (s *scene) end(id string, st record.Status) {
 	s.t.Helper()
-	t := s.state.tasks.ByID[id]
+	t := s.state.tasks.Live(id)
 	if t == nil || t.State != record.Running {
 		s.t.Fatalf("task %s does not run: %+v", id, t)
 	}
@@ -196,7 +188,7 @@ func TestBackoff(t *testing.T) {
 			t.Errorf("the next deadline is %d, the task waits until %d", s.state.NextDeadline(), x.NotBefore)
 		}
 		s.reload()
-		until := s.state.tasks.ByID["a"].NotBefore
+		until := s.state.tasks.Live("a").NotBefore
 		s.wait(until - s.now - 1)
 		s.wantState("a", record.Queued)
 		s.wait(1)

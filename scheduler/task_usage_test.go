@@ -91,7 +91,7 @@ func TestUsageOfAJob(t *testing.T) {
 func TestLimitsOfUsage(t *testing.T) {
 	s := usageFarm(since.RecordedUsage)
 	s.Step(&record.OpenJob{ID: "j"})
-	s.jobs.Open["j"].CPUMicros = math.MaxInt64 - 1
+	s.jobs.FindOpen("j").CPUMicros = math.MaxInt64 - 1
 	for id, c := range map[string]struct{ claimed, recorded record.AttemptUsage }{
 		"most":   {record.AttemptUsage{CPUMicros: record.MaxCPUMicros, PeakKiB: record.MaxPeakKiB}, record.AttemptUsage{CPUMicros: record.MaxCPUMicros, PeakKiB: record.MaxPeakKiB}},
 		"time":   {record.AttemptUsage{CPUMicros: record.MaxCPUMicros + 1, PeakKiB: 7}, record.AttemptUsage{CPUMicros: 0, PeakKiB: 7}},

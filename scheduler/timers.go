@@ -29,7 +29,7 @@ func (s *State) Timers(namespace string) []*record.Task {
 // pendingIn returns the wanted messages and timers of a namespace, without those that are being
 // cancelled.
 func (s *State) pendingIn(namespace string, isWanted func(*record.Task) bool) []*record.Task {
-	list := slices.DeleteFunc(slices.Concat(s.messages[namespace], s.otherTimers[namespace]), func(t *record.Task) bool {
+	list := slices.DeleteFunc(slices.Concat(s.messages.In(namespace), s.otherTimers.In(namespace)), func(t *record.Task) bool {
 		return !isWanted(t) || t.Cancelling || s.pending.CancellationOf(t) != nil
 	})
 	slices.SortFunc(list, func(a, b *record.Task) int {

@@ -116,8 +116,8 @@ func TestChannelKeepsOrder(t *testing.T) {
 		}
 		for m.run() {
 		}
-		if !slices.Equal(m.received, values) || !m.closed || len(m.s.tasks.ByID) > 0 {
-			t.Fatalf("received %q of %q; closed: %v; %d tasks are left", m.received, values, m.closed, len(m.s.tasks.ByID))
+		if !slices.Equal(m.received, values) || !m.closed || m.s.tasks.Len() > 0 {
+			t.Fatalf("received %q of %q; closed: %v; %d tasks are left", m.received, values, m.closed, m.s.tasks.Len())
 		}
 	})
 }

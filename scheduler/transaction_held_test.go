@@ -18,7 +18,7 @@ func checkClaims(s *State) error {
 	if len(s.heldBack) > 0 {
 		return fmt.Errorf("task %s has not stepped aside", s.heldBack[0].ID)
 	}
-	for id, t := range s.tasks.ByID {
+	for id, t := range liveTasks(s) {
 		if s.Level < since.HeldTransactions && t.Standing() != record.InNamespaceQueues {
 			return fmt.Errorf("task %s has a standing at level %d", id, s.Level)
 		}
@@ -106,7 +106,7 @@ func newHeldFarm(t *testing.T, limits record.SetQueue) heldFarm {
 	s.state.Step(&record.WorkerUp{Worker: "handlers", Incarnation: 1, Slots: 99, Has: []string{"handler:h"}})
 	s.state.Advance(record.Second)
 	s.state.Step(&record.Submit{ID: "create", Kind: record.Run, Namespace: "stock"})
-	s.succeed(s.state.tasks.ByID["create"])
+	s.succeed(s.state.tasks.Live("create"))
 	limits.Name, limits.Paused = "q", new(true)
 	if r := s.state.Step(&limits); r.Code != record.OK {
 		t.Fatalf("the limits of the queue: %+v", r)
@@ -166,9 +166,9 @@ func TestHeldTransactionDoesNotStarve(t *testing.T) {
 			s := newHeldFarm(t, limits)
 			submitted(t, s.state, record.Submit{ID: "waiter", Namespace: "stock"}, record.OK, "")
 			s.submitHandler("held", "stock")
-			for round := 0; s.state.tasks.ByID["held"] != nil; round++ {
+			for round := 0; s.state.tasks.Live("held") != nil; round++ {
 				if round == 9 {
-					t.Fatalf("the task still waits for %s", s.state.WaitsFor(s.state.tasks.ByID["held"]))
+					t.Fatalf("the task still waits for %s", s.state.WaitsFor(s.state.tasks.Live("held")))
 				}
 				for i := range 2 {
 					submitted(t, s.state, record.Submit{ID: fmt.Sprint("cell", round, "-", i), Namespace: "stock"}, record.OK, "")
@@ -199,12 +199,12 @@ func TestHeldTransactionsCostLittle(t *testing.T) {
 			g := newTraffic(1, s.state)
 			s.state.Settle()
 			s.state.Step(&record.SetQueue{Name: "q", Paused: new(false)})
-			for steps := 0; len(s.state.tasks.ByID) > 0; steps++ {
+			for steps := 0; s.state.tasks.Len() > 0; steps++ {
 				if len(s.state.dirtyTasks) > few {
 					t.Fatalf("step %d has changed %d tasks", steps, len(s.state.dirtyTasks))
 				}
 				if steps == 100*held {
-					t.Fatalf("%d tasks do not end", len(s.state.tasks.ByID))
+					t.Fatalf("%d tasks do not end", s.state.tasks.Len())
 				}
 				s.state.Settle()
 				s.state.Advance(s.state.Clock + g.rnd.Int64N(9*record.Second))

@@ -71,7 +71,7 @@ func (g *traffic) others(own string) []string {
 }
 
 func (g *traffic) sharingCommand() record.Command {
-	for _, t := range g.s.tasks.ByID {
+	for _, t := range liveTasks(g.s) {
 		if a := (record.AttemptRef{Task: t.ID, Number: t.Attempt}); t.State == record.Running && t.IsTransaction() && g.reads[a] == nil {
 			g.reads[a] = g.s.contentVersions(t.Namespaces())
 		}
@@ -169,7 +169,7 @@ func (g *traffic) write(name string) record.Write {
 }
 
 func (g *traffic) addAccess(c *record.Complete) {
-	t := g.s.tasks.ByID[c.Task]
+	t := g.s.tasks.Live(c.Task)
 	reads := g.reads[record.AttemptRef{Task: t.ID, Number: t.Attempt}]
 	if t.InAdvance() && !g.one(10) {
 		reads, c.BaseVersion = contentVersionsInSeries(g.s, t), sumOfVersions(g.s, t)
@@ -233,7 +233,7 @@ func (h *history) followTransaction(t *record.Task, c record.Command) {
 
 // checkLines checks that transactions stand in the right namespace queues, and only in those.
 func checkLines(s *State) error {
-	for id, t := range s.tasks.ByID {
+	for id, t := range liveTasks(s) {
 		var is, want []string
 		if t.IsTransaction() && !t.Blocked() && !t.Awaiting && t.NotBefore <= s.due() {
 			want = t.PlaceNames()
@@ -297,7 +297,7 @@ func checkTasksInNamespaceQueues(s *State) error {
 					return err
 				}
 			}
-			if s.tasks.ByID[t.ID] != t || (t.Home() != name && !slices.Contains(t.Places, n)) {
+			if s.tasks.Live(t.ID) != t || (t.Home() != name && !slices.Contains(t.Places, n)) {
 				return fmt.Errorf("task %s does not belong in the line of %s", t.ID, name)
 			}
 		}
@@ -317,11 +317,11 @@ func checkBlocked(s *State) error {
 		}
 	}
 	for name, list := range want {
-		if !slices.Equal(list, s.blocked.ByNamespace[name]) {
-			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), name, len(s.blocked.ByNamespace[name]))
+		if !slices.Equal(list, s.blocked.In(name)) {
+			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), name, len(s.blocked.In(name)))
 		}
 	}
-	if len(want) != len(s.blocked.ByNamespace) || len(s.blocked.Changed)+len(s.blocked.HandOvers)+len(s.commits)+len(s.extensible) > 0 {
+	if len(want) != len(s.blocked.Namespaces()) || s.blocked.HasChanged() || s.blocked.HasHandOver() || len(s.commits)+len(s.extensible) > 0 {
 		return fmt.Errorf("blocked tasks, changes or commits are left over")
 	}
 	return nil

@@ -52,7 +52,7 @@ func (s *State) findCycle(t *record.Task, maxSteps int) []string {
 			if steps > maxSteps || s.Head(im.Name) != nil {
 				return nil
 			}
-			for _, next := range s.blocked.ByNamespace[im.Name] {
+			for _, next := range s.blocked.In(im.Name) {
 				steps++
 				switch {
 				case steps > maxSteps:
@@ -140,7 +140,7 @@ func (s *State) keepChannelOrder(t *record.Task, c record.Condition) (rerun bool
 // passesBlocked reports whether an earlier message of the same sender waits for space in a channel.
 func (s *State) passesBlocked(t *record.Task) bool {
 	sender := s.Task(t.Parent)
-	return slices.ContainsFunc(s.blocked.ByNamespace[t.Namespace], func(o *record.Task) bool {
+	return slices.ContainsFunc(s.blocked.In(t.Namespace), func(o *record.Task) bool {
 		if o.Order > t.Order || o.Namespace != t.Namespace || !o.IsMessage() || !o.Condition().Room {
 			return false
 		}

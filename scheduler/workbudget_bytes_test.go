@@ -99,9 +99,9 @@ func TestLargeTransactionKeepsItsHistoryIfItFits(t *testing.T) {
 // Under ulimit -d of 1 GiB, a real node stores 270 MB of history at once, and dies of 300 MB. With
 // 230 MB in its memory budget, 150 MB just fit.
 func TestHistoryBudgetIsNearTheCapacityOfANode(t *testing.T) {
-	f := newSmallFarm(t, 288<<20, 1)
 	for used, fitting := range map[uint64]uint64{0: 270e6, 230e6: 150e6} {
-		f.state.memory.Tasks = used
+		f := newSmallFarm(t, 288<<20, 1)
+		f.state.memory.Count(&record.Task{State: record.Queued, Body: make([]byte, used*8/9)}) // a body counts an eighth more
 		if got := f.state.historyBudget(); got > fitting || got < fitting*3/4 {
 			t.Errorf("with %d bytes in the account the budget is %d, want a little less than %d", used, got, fitting)
 		}

@@ -31,8 +31,8 @@ func (s *State) useUpWorkBudgets() {
 
 // checkDoomed checks that no worker has a task whose end only waits for its work budget.
 func checkDoomed(s *State) error {
-	for id, t := range s.tasks.ByID {
-		j := s.jobs.Open[t.Job]
+	for id, t := range liveTasks(s) {
+		j := s.jobs.FindOpen(t.Job)
 		missedCancel := j != nil && j.Cancelled && !t.Cancelling
 		isDoomed := s.isOverdue(t) || s.pending.CancellationOf(t) != nil || missedCancel
 		if s.Level >= since.WorkBudgets && t.State == record.Running && isDoomed {
@@ -218,8 +218,8 @@ func (e crowdEvent) play(t *testing.T, level uint64) (fates []string, mostChange
 		f.report(record.Success)
 	}
 	recordTurns()
-	if len(f.state.tasks.ByID)+len(f.state.jobs.Open) > 0 || f.state.hasPendingChanges() {
-		t.Fatalf("%d tasks and %d jobs are left", len(f.state.tasks.ByID), len(f.state.jobs.Open))
+	if f.state.tasks.Len()+f.state.jobs.CountOpen() > 0 || f.state.hasPendingChanges() {
+		t.Fatalf("%d tasks and %d jobs are left", f.state.tasks.Len(), f.state.jobs.CountOpen())
 	}
 	for i := range crowdSize {
 		x := f.state.Task(fmt.Sprint("t", i))
@@ -382,7 +382,7 @@ func TestRetriesAvoidTheirWorkerInPortions(t *testing.T) {
 func TestCancelledTaskOfEarlyLevelHoldsNoQueue(t *testing.T) {
 	f := smallFarm{mustLoad(plainRecords{}), t}
 	f.must(&record.Submit{ID: "old", Kind: record.Run})
-	f.state.tasks.ByID["old"].Cancelling = true
+	f.state.tasks.Live("old").Cancelling = true
 	f.must(&record.RaiseLevel{Level: record.NewestLevel}, &record.Submit{ID: "next", Kind: record.Run}, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	if old, next := f.state.Task("old").State, f.state.Task("next").State; old != record.Cancelled || next != record.Running {
 		t.Errorf("the tasks are %s and %s, want cancelled and running", old, next)

@@ -181,9 +181,8 @@ func (s *State) updateAllBars() {
 	change := s.placement.ChangeNeeds()
 	var last *record.Task
 	var needs []string
-	for _, e := range s.live.Entries {
-		t := e.Task
-		if t == nil || !t.Placing.Joined() {
+	for t := range s.live.All() {
+		if !t.Placing.Joined() {
 			continue
 		}
 		if last == nil || !sameBars(t, last) {

@@ -84,9 +84,9 @@ func (f *sickFarm) submit(tasks int, retries uint32) {
 
 // run ends attempts until no task is left, and returns the number of failed tasks.
 func (f *sickFarm) run() uint64 {
-	for round := 0; len(f.state.tasks.ByID) > 0; round++ {
+	for round := 0; f.state.tasks.Len() > 0; round++ {
 		if round == 100_000 {
-			f.t.Fatalf("%d tasks never end", len(f.state.tasks.ByID))
+			f.t.Fatalf("%d tasks never end", f.state.tasks.Len())
 		}
 		f.state.Advance(f.state.Clock + record.Second/10)
 		for _, w := range f.state.Workers() {

@@ -127,7 +127,7 @@ func TestSecondAttemptsLeaveHungMachines(t *testing.T) {
 			f.addMachine(9, 1, 1, 0)
 			f.addMachine(1, 1+r.IntN(2), 2, 0)
 			f.submit(12, 0)
-			for step := 0; step < 600 && len(f.state.tasks.ByID) > 0; step++ {
+			for step := 0; step < 600 && f.state.tasks.Len() > 0; step++ {
 				f.state.Advance(f.state.Clock + record.Second)
 				if step == 10 {
 					f.addMachine(1+r.Uint64N(2), 3, 2, 0)
@@ -137,7 +137,7 @@ func TestSecondAttemptsLeaveHungMachines(t *testing.T) {
 					f.finishOn(f.state.Worker("h9-0"))
 				}
 			}
-			return len(f.state.tasks.ByID)
+			return f.state.tasks.Len()
 		}
 		leftBefore += left(since.SickMachines - 1)
 		if n := left(since.SickMachines); n > 0 {

@@ -106,7 +106,7 @@ func (s *State) restartAge(t *record.Task) {
 }
 
 func (s *State) ageChanged(t *record.Task) {
-	s.touch(s.tasks.ByID[t.ID]) // t can be a second attempt
+	s.touch(s.tasks.Live(t.ID)) // t can be a second attempt
 	if w := s.workers.Get(t.Worker); t.State == record.Running {
 		w.AddBusy(t)
 		s.placement.SetCapacity(&w.Place, w.Capacity())
@@ -172,7 +172,7 @@ func (s *State) loseResumably(worker string, lose func() record.Result) record.R
 func (s *State) resumeHeld(c *record.WorkerUp) bool {
 	var tasks []*record.Task
 	for _, a := range c.Held {
-		if t := s.tasks.ByID[a.Task]; t.Resumable(c.Worker, c.Incarnation, a.Number) {
+		if t := s.tasks.Live(a.Task); t.Resumable(c.Worker, c.Incarnation, a.Number) {
 			tasks = append(tasks, t)
 		}
 	}

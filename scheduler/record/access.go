@@ -390,7 +390,7 @@ func IsScheduledID(id string) bool {
 			return true
 		}
 	}
-	return strings.Contains(id, RunMark)
+	return strings.Contains(id, RunInfix)
 }
 
 func withoutDigit(r rune) rune {

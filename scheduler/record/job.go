@@ -497,14 +497,14 @@ func jobInID(id string) string {
 
 // MarkNamesake marks a new task if its ID names a job from which it does not come. parent can be
 // nil.
-func (t *Task) MarkNamesake(parent *Task, level uint64) {
+func (t *Task) MarkUnrelatedID(parent *Task, level uint64) {
 	job := jobInID(t.ID)
 	if level < since.RecordedDescent || job == "" || job == t.Job {
 		return
 	}
 	comesFromJob := parent != nil && (parent.Job == job || parent.DescendsFrom(job, level))
 	if !comesFromJob {
-		t.EnsureOptions().namesake = true
+		t.EnsureOptions().unrelatedID = true
 	}
 }
 
@@ -516,7 +516,7 @@ func (t *Task) DescendsFrom(job string, level uint64) bool {
 	if level < since.RecordedDescent {
 		return true
 	}
-	isMarked := t.Options != nil && t.Options.namesake
+	isMarked := t.Options != nil && t.Options.unrelatedID
 	// These facts reveal most namesakes of earlier levels. The work of a job has no origin.
 	isOfOtherWork := t.Parent == "" || t.Link() != nil || t.Origin() != ""
 	return !isMarked && !isOfOtherWork
@@ -548,3 +548,144 @@ func (c *LimitJob) TargetJob() string      { return c.ID }
 func (c *RaiseRetries) TargetJob() string  { return c.ID }
 func (c *SealJob) TargetJob() string       { return c.ID }
 func (c *SpeculateJob) TargetJob() string  { return c.ID }
+
+// DecodeJob reads the record of a job. Each optional field is a prefix, and their order is fixed.
+// Do not add another prefix: new fields get tags, and follow at the end.
+func DecodeJob(b []byte) (*Job, error) {
+	r := wire.NewReader(b)
+	by, usage, _, v := ReadRecordHead(r)
+	var attached *Attachments
+	var released bool
+	if v == AttachedVersion {
+		attached, released, v = ReadAttachments(r), r.Bool(), r.Byte()
+	}
+	var cancelledTasks, cancelledFolds uint64
+	if v == CancelledTasksVersion {
+		cancelledTasks, cancelledFolds, v = r.Uint(), r.Uint(), r.Byte()
+	}
+	var concurrency uint32
+	if v == LimitedVersion {
+		concurrency, v = uint32(r.Uint()), r.Byte()
+	}
+	var attendance Attendance
+	if v == AttendedVersion {
+		attendance, v = Attendance(r.Byte()), r.Byte()
+	}
+	var received Spans
+	var stop Stop
+	var begin BeginState
+	if v == RuledVersion {
+		received, stop, begin, v = ReadSpans(r), readStop(r), BeginState(r.Byte()), r.Byte()
+	}
+	var discarded DiscardedFiles
+	if v == DiscardedVersion {
+		discarded, v = ReadDiscarded(r), r.Byte()
+	}
+	var pace Pace
+	if v == PacedVersion {
+		pace, v = readPace(r), r.Byte()
+	}
+	var durations RecentDurations
+	if v == TimedVersion {
+		durations, v = readRecentDurations(r), r.Byte()
+	}
+	var speculation JobSpeculation
+	if v == SpeculatingVersion {
+		speculation, v = readJobSpeculation(r), r.Byte()
+	}
+	var reuse JobReuse
+	if v == ReusingVersion {
+		reuse, v = JobReuse{Asked: true, Inputs: r.Uint()}, r.Byte()
+	}
+	var guard *FoldGuard
+	if v == GuardedVersion {
+		guard, v = readFoldGuard(r), r.Byte()
+	}
+	var progress FoldProgress
+	if v == FoldProgressVersion {
+		progress, v = readFoldProgress(r), r.Byte()
+	}
+	var changed ChangedLimits
+	if v == ChangedLimitsVersion {
+		changed, v = readChangedLimits(r), r.Byte()
+	}
+	var tallies Tallies
+	if v == TalliedVersion {
+		tallies, v = readTallies(r), r.Byte()
+	}
+	var leastRetries uint32
+	if v == RaisedVersion {
+		leastRetries, v = uint32(r.Uint()), r.Byte()
+	}
+	if v != RecordVersion && (v < CountedVersion || v > CancelledVersion) || v == 3 {
+		return nil, &VersionError{What: "job record", Got: v, Want: CancelledVersion}
+	}
+	j := &Job{By: by, ID: r.String(), Body: r.Bytes(), Fold: r.String(), Sealed: r.Bool(), Cancelled: r.Bool(), Total: r.Uint(), Succeeded: r.Uint(),
+		Failed: r.Uint(), Folds: r.Uint(), Folded: r.Uint(), FoldFailed: r.Uint(), LastFold: r.String(), FirstError: r.String(), Created: r.Int(), Finished: r.Int()}
+	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
+	j.Attached, j.Released = attached, released
+	j.Concurrency, j.Attendance = concurrency, attendance
+	j.Received, j.Stop, j.Begin = received, stop, begin
+	j.Discarded = discarded
+	j.Pace = pace
+	j.Durations, j.Speculation = durations, speculation
+	j.Reuse = reuse
+	j.Guard, j.Progress, j.Changed = guard, progress, changed
+	j.Tallies, j.LeastRetries = tallies, leastRetries
+	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
+	if v >= SpawnedVersion {
+		j.Spawned = r.Uint()
+	}
+	if v == CountedVersion || v >= BothVersion {
+		j.Inputs, j.Done, j.Round, j.Mark = r.Uint(), r.Uint(), r.Uint(), r.Uint()
+	}
+	if v >= OrderedVersion {
+		j.Ordered, j.FoldAt, j.Waiting = true, r.Uint(), r.Uint()
+	}
+	if v == CancelledVersion {
+		j.Ordered, j.AtCancel, j.Resuming = r.Bool(), InputEnd(r.Byte()), r.Bool()
+	}
+	if err := j.ReadTagged(r); err != nil {
+		return nil, err
+	}
+	return j, r.Done()
+}
+
+func readStop(r *wire.Reader) Stop {
+	return Stop{After: uint32(r.Uint()), Failed: uint32(r.Uint()), Reached: r.Bool(), At: r.Uint(), SweepFrom: r.Uint(), Retried: r.Uint()}
+}
+
+func readFoldGuard(r *wire.Reader) *FoldGuard {
+	return &FoldGuard{Disturbance: Disturbance{Job: r.String(), Removed: r.Bool()}, Variables: ReadStrings(r), Fresh: r.Bool(), Since: r.Uint(), Version: r.Uint()}
+}
+
+func readFoldProgress(r *wire.Reader) FoldProgress {
+	return FoldProgress{OutOfOrder: r.Bool(), RetriedEnd: r.Uint(), Batch: r.Uint(), Part: r.Uint()}
+}
+
+func readTallies(r *wire.Reader) (l Tallies) {
+	for range r.Count() {
+		l = append(l, Tally{Worker: r.String(), Done: r.Uint(), Attempts: r.Uint(), Micros: r.Uint(), Failures: r.Uint()})
+	}
+	return l
+}
+
+func readPace(r *wire.Reader) Pace {
+	return Pace{Inputs: r.Uint(), Time: r.Int(), Until: r.Int()}
+}
+
+func readRecentDurations(r *wire.Reader) (d RecentDurations) {
+	d.Count = min(r.Count(), TimedTasks)
+	for i := range d.Count {
+		d.List[i] = r.Int()
+	}
+	return d
+}
+
+func readJobSpeculation(r *wire.Reader) JobSpeculation {
+	return JobSpeculation{Mode: SpeculationMode(r.Byte()), Started: r.Uint(), Won: r.Uint(), Needless: r.Uint(), Time: r.Int(), Overtaken: ReadStrings(r)}
+}
+
+func readChangedLimits(r *wire.Reader) ChangedLimits {
+	return ChangedLimits{Timeout: r.Int(), CPUs: uint32(r.Uint()), Memory: r.Int()}
+}

@@ -1,8 +1,6 @@
 package record
 
 import (
-	"encoding/binary"
-
 	"farm/internal/base/wire"
 	"farm/scheduler/since"
 )
@@ -39,25 +37,8 @@ func (c *LimitFailures) AppendTo(b []byte) []byte {
 	return wire.AppendUint(wire.AppendString(append(b, cmdLimitFailures), c.ID), uint64(c.StopAfter))
 }
 
-func FailurePrefix(job string) string { return "x/" + job + "/" }
-
-func FailureKey(job string, position uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte(FailurePrefix(job)), ^position))
-}
-
 func (j *Job) CountsFailureAt(position uint64) bool {
 	return j.Stop.After > 0 && !j.Cancelled && (!j.Stop.Reached || position < j.Stop.At)
-}
-
-// UncountFailedTask no longer counts the inputs of a task that runs again.
-func (j *Job) UncountFailedTask(t *Task, rec Records) {
-	p := t.InputSpan()
-	for position := p.First; position < p.End() && j.Stop.Failed > 0; position++ {
-		if key := FailureKey(j.ID, position); rec.Get(key) != nil {
-			rec.Delete(key)
-			j.Stop.Failed--
-		}
-	}
 }
 
 // RecordRetried records that a task of the job has become live. Until the tasks that replace failed

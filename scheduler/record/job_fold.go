@@ -1,7 +1,6 @@
 package record
 
 import (
-	"encoding/binary"
 	"slices"
 	"strconv"
 	"strings"
@@ -140,42 +139,13 @@ func (t *Task) Span() Span {
 	return t.Options.Span
 }
 
-func OrderPrefix(job string) string { return "o/" + job + "/" }
-
-func OrderKey(job string, position uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte(OrderPrefix(job)), position))
-}
-
 // FoldsInTurn reports whether results wait in records before they get fold tasks. In a job that is
 // not ordered they wait only for the task that begins the fold.
 func (j *Job) FoldsInTurn() bool { return j.Ordered || j.Begin != BeginDone || j.Waiting > 0 }
 
-// NextFinished returns the record of the next task in the order of inputs, or nil if that task
-// has not finished. If no more inputs can come, it returns the first remaining record.
-func (j *Job) NextFinished(rec Records, level uint64) (key string, b []byte) {
-	if j.holdsFold(level) {
-		return "", nil
-	}
-	key, b = passedRecord(rec, j)
-	if b == nil {
-		key = OrderKey(j.ID, j.FoldAt)
-		b = rec.Get(key)
-	}
-	if j.Ordered && j.Stop.Reached && PositionOf(key) > j.Stop.At {
-		return "", nil
-	}
-	if b != nil {
-		return key, b
-	}
-	if j.Ordered && (!j.Sealed || j.Stop.Reached || j.FoldAt < j.Inputs && j.Succeeded+j.Failed < j.Total) {
-		return "", nil
-	}
-	return firstFinished(rec, j)
-}
-
-// holdsFold reports whether the job must not fold its next result: the fold has not begun, or
+// HoldsFold reports whether the job must not fold its next result: the fold has not begun, or
 // retried inputs still run that may come before that result, or may stop the job there.
-func (j *Job) holdsFold(level uint64) bool {
+func (j *Job) HoldsFold(level uint64) bool {
 	mayStop := j.Ordered && j.Stop.After > 0
 	awaitsRetried := j.Stop.Retried > 0 && (mayStop || j.KeepsPositions(level))
 	return j.Begin != BeginDone || awaitsRetried || j.DropsResults(level)
@@ -230,31 +200,6 @@ func (j *Job) TurnOf(t *Task, level uint64) Span {
 		return t.RetriedInput()
 	}
 	return t.Span()
-}
-
-// PositionOf returns the position in the key of a finishedSpan.
-func PositionOf(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }
-
-// firstFinished returns the waiting record of a job that has the lowest position, or nil.
-func firstFinished(rec Records, j *Job) (key string, b []byte) {
-	rec.Scan(OrderPrefix(j.ID), "", func(k string, value []byte) bool {
-		key, b = k, value
-		return false
-	})
-	return key, b
-}
-
-// passedRecord returns the first waiting record if the fold has already passed its position, and
-// otherwise nil.
-func passedRecord(rec Records, j *Job) (key string, b []byte) {
-	if j.Progress.RetriedEnd == 0 {
-		return "", nil
-	}
-	key, b = firstFinished(rec, j)
-	if b == nil || PositionOf(key) >= j.FoldAt {
-		return "", nil
-	}
-	return key, b
 }
 
 // RecordFolded records the success of a fold task that had results.

@@ -153,9 +153,9 @@ func (t *Token) SeesBacklog(k OwnerKey) bool {
 
 // MemoryWait describes the discarded attempt of a task, until the state wakes or assigns the task.
 type MemoryWait struct {
-	Backlog  *BacklogID    // the tasks of a MemoryLine share it
+	Backlog  *BacklogID    // the tasks of a MemoryWaiters share it
 	Bytes    uint64        // of its subtasks and namespaces
-	Position heap.Position // in its MemoryLine; not stored
+	Position heap.Position // in its MemoryWaiters; not stored
 }
 
 // memoryWaitVersion is the mark before a MemoryWait in the record of its task.

@@ -69,7 +69,7 @@ func (t *Task) WasSkipped() bool { return t.verdict() == source.Skipped }
 
 // Finding is the result of a look at the earlier jobs. If skip and awaits are empty, the task has
 // all that it can get.
-type Finding struct {
+type StageLookup struct {
 	Skip, Awaits string
 	Sum          chunk.Hash // of the products, if the task has a fingerprint
 	Facts        StageFacts
@@ -79,7 +79,7 @@ type Finding struct {
 // EnterWith lets the first input of a task keep its place in the queue from stage to stage. So it
 // passes all stages before later inputs begin, and a broken stage shows early. A job that had ended
 // before gives no such advantage.
-func (f *Finding) EnterWith(x *Product, earlier, j *Job) {
+func (f *StageLookup) EnterWith(x *Product, earlier, j *Job) {
 	overlaps := earlier.Finished == 0 || earlier.Finished >= j.Created
 	if overlaps && earlier.By == j.By {
 		f.Facts.entered = max(f.Facts.entered, cmp.Or(x.Task.StageFacts().entered, x.Task.Order))
@@ -87,7 +87,7 @@ func (f *Finding) EnterWith(x *Product, earlier, j *Job) {
 }
 
 // TakeProducts records in a task that it has its products.
-func (t *Task) TakeProducts(found *Finding) {
+func (t *Task) TakeProducts(found *StageLookup) {
 	o, facts := t.Options, found.Facts
 	if facts.entered != 0 && o.Place == nil { // a part has the place of its batch
 		o.Place = &KeptPlace{Order: facts.entered, Position: t.InputSpan().First}

@@ -125,7 +125,7 @@ const (
 	MaxRateCount  = 1_000_000                // attempts in the period of a rate, and in a burst
 	MaxRatePeriod = 366 * 24 * 3600 * Second // nanoseconds of a period, and of the pause after which a full burst is possible
 	minRatePeriod = int64(1e6)
-	minStoreEvery = int64(1e3) // nanoseconds between two attempts: a million attempts in a second
+	minInterval   = int64(1e3) // nanoseconds between two attempts: a million attempts in a second
 )
 
 // Rate is a limit on the number of attempts that start in a period. Count attempts can start in
@@ -137,7 +137,7 @@ type Rate struct {
 	Burst  uint32
 }
 
-func (r *Rate) storeEvery() int64 { return (*placement.Rate)(r).Interval() }
+func (r *Rate) interval() int64 { return (*placement.Rate)(r).Interval() }
 
 func (r *Rate) Allowed() Result {
 	switch {
@@ -145,10 +145,10 @@ func (r *Rate) Allowed() Result {
 		return Result{Code: OK}
 	case r.Count == 0 || r.Count > MaxRateCount || r.Burst > MaxRateCount || r.Period < minRatePeriod || r.Period > MaxRatePeriod:
 		return Refuse(Invalid, "a rate must allow 1 to %d attempts in a period of 1 ms to 366 days", MaxRateCount)
-	case r.storeEvery() < minStoreEvery:
+	case r.interval() < minInterval:
 		return Refuse(Invalid, "a rate cannot allow more than a million attempts in a second")
-	case int64(r.Burst) > MaxRatePeriod/r.storeEvery():
-		return Refuse(Invalid, "a burst of %d is too high for this rate: use at most %d", r.Burst, MaxRatePeriod/r.storeEvery())
+	case int64(r.Burst) > MaxRatePeriod/r.interval():
+		return Refuse(Invalid, "a burst of %d is too high for this rate: use at most %d", r.Burst, MaxRatePeriod/r.interval())
 	}
 	return Result{Code: OK}
 }

@@ -46,7 +46,7 @@ type Schedule struct {
 	Skipped  uint64 // number of times without a task, outside its own pauses; below CountedMisses only because of the unique key
 	LastSkip string // reason for the newest of these times
 
-	HeapIndex heap.Position // position in ScheduleList.Due; a paused schedule has none
+	HeapIndex heap.Position // position in Schedules.Due; a paused schedule has none
 }
 
 // PutSchedule creates a schedule. With Replace, it changes an existing one.
@@ -214,9 +214,9 @@ func (x *Schedule) Same(c *PutSchedule) bool {
 }
 
 // RunID returns the ID of the task that a RunNow submits. id comes from the client.
-func RunID(schedule, id string) string { return schedule + RunMark + id }
+func RunID(schedule, id string) string { return schedule + RunInfix + id }
 
-const RunMark = ".run-"
+const RunInfix = ".run-"
 
 // RecordSkip records the present Problem as a skip. The next run clears only the Problem.
 func (x *Schedule) RecordSkip(levelCountsIt bool) {

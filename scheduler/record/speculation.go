@@ -19,9 +19,9 @@ const (
 	needlessPerStep  = 4
 	maxPatienceSteps = 15
 
-	maxOvertaken = 32  // workers that a job remembers as slow
-	MaxSecondRun = 256 // second attempts that one command starts
-	MaxMisses    = 64  // stragglers of a job for which one command searches a worker in vain
+	maxOvertaken    = 32  // workers that a job remembers as slow
+	MaxSecondStarts = 256 // second attempts that one command starts
+	MaxMisses       = 64  // stragglers of a job for which one command searches a worker in vain
 )
 
 // SpeculatingVersion is the mark before the rest of the record of a job with a JobSpeculation.
@@ -115,7 +115,7 @@ func (c *SpeculateJob) AppendTo(b []byte) []byte {
 func (c *Speculate) AppendTo(b []byte) []byte { return append(b, cmdSpeculate) }
 
 // Race is the part of TaskOptions for a task that has or has had a second attempt.
-type Race struct {
+type TaskSpeculation struct {
 	Second  *Task  // nil while the task has at most one attempt
 	Highest uint32 // number of the newest second attempt; Task.Attempt can be lower
 
@@ -126,7 +126,7 @@ type Race struct {
 	Ended     int64    // log time at which one of two attempts last ended
 }
 
-func (x *Race) append(b []byte) []byte {
+func (x *TaskSpeculation) append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(x.Highest))
 	b = AppendStrings(b, x.FailedOn)
 	b = wire.AppendBool(append(b, x.Mishaps), x.HasFailed)
@@ -139,8 +139,8 @@ func (x *Race) append(b []byte) []byte {
 }
 
 // readRace decodes a race. loadSecond completes the record of the second attempt.
-func readRace(r *wire.Reader) *Race {
-	x := &Race{Highest: uint32(r.Uint()), FailedOn: ReadStrings(r), Mishaps: r.Byte(), HasFailed: r.Bool(), Ended: r.Int()}
+func readTaskSpeculation(r *wire.Reader) *TaskSpeculation {
+	x := &TaskSpeculation{Highest: uint32(r.Uint()), FailedOn: ReadStrings(r), Mishaps: r.Byte(), HasFailed: r.Bool(), Ended: r.Int()}
 	if len(r.Rest()) > 0 {
 		x.Second = &Task{Attempt: x.Highest, Worker: r.String(), Incarnation: r.Uint(), Seq: r.Uint(), Started: r.Int(), Options: &TaskOptions{}}
 		x.Second.Options.Resent = r.Int()
@@ -148,25 +148,25 @@ func readRace(r *wire.Reader) *Race {
 	return x
 }
 
-var NoRace Race // never changed
+var NoSpeculation TaskSpeculation // never changed
 
 // Race returns the race of a task, which can be nil. The caller must not change it unless the task
 // has had a second attempt.
-func (t *Task) Race() *Race {
-	if t == nil || t.Options == nil || t.Options.Race == nil {
-		return &NoRace
+func (t *Task) Speculation() *TaskSpeculation {
+	if t == nil || t.Options == nil || t.Options.Speculation == nil {
+		return &NoSpeculation
 	}
-	return t.Options.Race
+	return t.Options.Speculation
 }
 
 // SecondAttempt returns a copy of the task with the number, worker and start of its second attempt,
 // or nil. t can be nil.
-func (t *Task) SecondAttempt() *Task { return t.Race().Second }
+func (t *Task) SecondAttempt() *Task { return t.Speculation().Second }
 
 // FailedBeside returns the last worker on which an attempt of a running task has failed while
 // another one ran, or "".
 func (t *Task) FailedBeside() string {
-	if list := t.Race().FailedOn; len(list) > 0 {
+	if list := t.Speculation().FailedOn; len(list) > 0 {
 		return list[len(list)-1]
 	}
 	return ""
@@ -198,7 +198,7 @@ func (t *Task) RunsOn(worker string, incarnation uint64) bool {
 }
 
 // NextAttempt returns the number of the task's next attempt.
-func (t *Task) NextAttempt() uint32 { return max(t.Attempt, t.Race().Highest) + 1 }
+func (t *Task) NextAttempt() uint32 { return max(t.Attempt, t.Speculation().Highest) + 1 }
 
 // DescribeSecond copies what a worker needs of the task into the record of its second attempt.
 func (t *Task) DescribeSecond(a *Task) {
@@ -207,11 +207,11 @@ func (t *Task) DescribeSecond(a *Task) {
 	a.Timeout, a.Retries, a.Failures, a.Losses, a.Priority = t.Timeout, t.Retries, t.Failures, t.Losses, t.Priority
 	a.Order, a.Submitted, a.State = t.Order, t.Submitted, Running
 	options := *t.Options
-	options.Race, options.Resent = nil, a.Timing().Resent
+	options.Speculation, options.Resent = nil, a.Timing().Resent
 	a.Options = &options
 }
 
 // HasFailedOn reports whether an attempt of a task has failed on a worker.
 func (t *Task) HasFailedOn(w *Worker) bool {
-	return slices.Contains(t.Race().FailedOn, w.ID) || slices.ContainsFunc(t.FailedAttempts().List, func(f FailedOn) bool { return f.Worker == w.ID })
+	return slices.Contains(t.Speculation().FailedOn, w.ID) || slices.ContainsFunc(t.FailedAttempts().List, func(f FailedOn) bool { return f.Worker == w.ID })
 }

@@ -200,7 +200,7 @@ type Task struct {
 	Separate   *SeparateBody  // replaces Body if it is not nil
 	History    *taskHistory   // nil unless earlier attempts are on disk
 	MemoryWait *MemoryWait    // see scheduler/memory_backlog.go
-	CountedFor *BacklogOwner  // see backlogList.count
+	CountedFor *BacklogOwner  // see Backlogs.count
 	Seq        uint64         // number of its assignment; orders the tasks of a worker
 	Ready      int64          // log time at which it began to wait, or 0; only for WaitingSince
 	InputsDone uint64         // inputs that have a result according to the last report
@@ -213,9 +213,9 @@ type Task struct {
 	TimerPlace    int32         // position in State.otherTimers, from 1
 	DeadlineIndex heap.Position // position in the heap of deadlines
 	DelayIndex    heap.Position // position in the heap of delayed tasks
-	CountedAs     BacklogPart   // see backlogList.count
+	CountedAs     BacklogPart   // see Backlogs.count
 	Facts         TaskFacts     // see task_source.go
-	Changed       bool          // it is in MemoryAccount.Changed
+	Changed       bool          // it is in MemoryBudget.Changed
 	Dirty         bool          // the record is not up to date
 	Stored        bool          // the task has a record q/<task>
 	Awaiting      bool          // waits for other tasks, so it is in no queue

@@ -90,7 +90,7 @@ const (
 	optNamesake       = 221
 	optReuseTerms     = 225
 	optReusedRun      = 226
-	optRace           = 240
+	optSpeculation    = 240
 	optLedger         = 250
 	optStage          = 251
 	optNewest         = optStage
@@ -198,12 +198,12 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Place != nil {
 		w.put(optPlace, o.Place.append(w.scratch[:0]))
 	}
-	if o.namesake {
+	if o.unrelatedID {
 		w.put(optNamesake, nil)
 	}
 	o.writeOfReuse(w)
-	if o.Race != nil {
-		w.put(optRace, o.Race.append(nil))
+	if o.Speculation != nil {
+		w.put(optSpeculation, o.Speculation.append(nil))
 	}
 	if facts := o.Remarks.Get().ledger; facts != nil {
 		w.put(optLedger, facts.append(w.scratch[:0]))
@@ -401,23 +401,23 @@ type RunState struct {
 	ExpiredMessage bool            // a failed message of the task has expired, see active/subtask.go
 	SentUnordered  bool            // see Task.SentUnordered
 	Postponed      bool            // the worker must repeat its report, see postponeReport
-	namesake       bool            // see job.go
+	unrelatedID    bool            // see job.go
 	MessageIndex   int32           // index in State.messages; not stored
 	Origin         string          // see active/subtask.go
 	Files          *chunk.Manifest // see OutputFiles
 	ranVersion     uint64          // see RanVersion
 	SentFrom       string          // see SentFrom
 	Remarks        *Remarks
-	failedAttempts *FailedAttempts // nil unless attempts of the live task have failed
-	Resumable      *Resumable      // see scheduler/worker_loss.go
-	Race           *Race           // see scheduler/speculation.go
-	Binding        *Binding        // see retention/subtask_binding.go
-	Step           *StepLink       // see scheduler/step.go
-	Place          *KeptPlace      // see job_batch.go
-	Sending        *Sending        // see subtask.go
-	laterEvents    *LaterEvents    // see task_source.go
-	Confined       *Confinement    // see access_handover.go
-	Deployment     *Deployment     // of a live call; not stored, see scheduler/deployment_calls.go
+	failedAttempts *FailedAttempts  // nil unless attempts of the live task have failed
+	Resumable      *Resumable       // see scheduler/worker_loss.go
+	Speculation    *TaskSpeculation // see scheduler/speculation.go
+	Binding        *Binding         // see retention/subtask_binding.go
+	Step           *StepLink        // see scheduler/step.go
+	Place          *KeptPlace       // see job_batch.go
+	Sending        *Sending         // see subtask.go
+	laterEvents    *LaterEvents     // see task_source.go
+	Confined       *Confinement     // see access_handover.go
+	Deployment     *Deployment      // of a live call; not stored, see scheduler/deployment_calls.go
 }
 
 // Remarks are rare facts about a task. They share a pointer, so that the options of all
@@ -527,8 +527,8 @@ func (o *RunState) set(tag uint64, r *wire.Reader) bool {
 		o.Confined = readConfinement(r)
 	case optDuplicates:
 		o.Remarks = o.Remarks.withDuplicates(ReadStrings(r))
-	case optRace:
-		o.Race = readRace(r)
+	case optSpeculation:
+		o.Speculation = readTaskSpeculation(r)
 	case optSingledOut:
 		o.SingledOut = true
 	case optPostponed:
@@ -564,7 +564,7 @@ func (o *RunState) set(tag uint64, r *wire.Reader) bool {
 	case optStage:
 		o.setStageFacts(readStageFacts(r))
 	case optNamesake:
-		o.namesake = true
+		o.unrelatedID = true
 	case optBinding:
 		o.Binding = readBinding(r)
 	case optRanVersion:
@@ -583,8 +583,8 @@ func (o *RunState) set(tag uint64, r *wire.Reader) bool {
 func (o *RunState) none() bool {
 	explains := o.ranVersion != 0 || o.SentFrom != "" || o.Remarks != nil || o.laterEvents != nil
 	ofMessage := o.OwnMessage || o.StartsLate || o.Origin != "" || o.ExpiredMessage || o.Step != nil || o.SentUnordered
-	ofAttempts := o.Race != nil || o.failedAttempts != nil || o.Resumable != nil || o.Postponed || o.Place != nil
+	ofAttempts := o.Speculation != nil || o.failedAttempts != nil || o.Resumable != nil || o.Postponed || o.Place != nil
 	ofFiles := o.Released || o.Files != nil
-	ofDescent := o.Confined != nil || o.Sending != nil || o.namesake
+	ofDescent := o.Confined != nil || o.Sending != nil || o.unrelatedID
 	return !explains && !ofMessage && !ofAttempts && !ofFiles && !ofDescent
 }

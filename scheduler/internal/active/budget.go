@@ -2,6 +2,7 @@ package active
 
 import (
 	"encoding/binary"
+	"fmt"
 	"math"
 	"slices"
 
@@ -17,17 +18,17 @@ const (
 )
 
 // WorkBudget returns the bytes after which an entry stops a background operation.
-func (m *MemoryAccount) WorkBudget() uint64 {
-	if m.Limit.Bytes == 0 {
+func (m *MemoryBudget) WorkBudget() uint64 {
+	if m.limit.Bytes == 0 {
 		return MaxWorkBudget
 	}
-	return min(m.Limit.Bytes/WorkBudgetPart+1, MaxWorkBudget)
+	return min(m.limit.Bytes/WorkBudgetPart+1, MaxWorkBudget)
 }
 
 // NodeMemory returns all the memory of the smallest node. It inverts the rule by which the leader
 // sets the limit: a fifth of that memory, or half of it beyond 448 MiB.
-func (m *MemoryAccount) NodeMemory(level uint64) uint64 {
-	limit := m.Limit.Bytes
+func (m *MemoryBudget) NodeMemory(level uint64) uint64 {
+	limit := m.limit.Bytes
 	if level < since.WeighedChanges || limit == 0 {
 		return math.MaxUint64
 	}
@@ -64,11 +65,29 @@ type PendingChanges struct {
 const PendingKey = "L"
 
 func NewPendingChanges(rec record.Records) PendingChanges {
-	queue := func(prefix string) EventQueue { return EventQueue{rec: rec, Prefix: prefix, names: map[string]int{}} }
+	queue := func(prefix string) EventQueue { return EventQueue{rec: rec, prefix: prefix, names: map[string]int{}} }
 	return PendingChanges{rec: rec, Ended: queue("Le/"), Changed: queue("Lw/"), Cancelled: queue("Lc/"), Followed: queue("Lf/")}
 }
 
-func (p *PendingChanges) Load(b []byte) error {
+// Load reads the record L.
+func (p *PendingChanges) Load() error {
+	if err := p.load(p.rec.Get(PendingKey)); err != nil {
+		return fmt.Errorf("record %q: %w", PendingKey, err)
+	}
+	return nil
+}
+
+// LoadEvents reads the events of all four queues.
+func (p *PendingChanges) LoadEvents() error {
+	for _, q := range []*EventQueue{&p.Ended, &p.Changed, &p.Cancelled, &p.Followed} {
+		if err := loadEach(p.rec, q.prefix, q.load); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *PendingChanges) load(b []byte) error {
 	if b == nil {
 		return nil
 	}
@@ -98,7 +117,7 @@ func (p *PendingChanges) Settle() {
 
 // Remains reports whether there is work for the next entry.
 func (p *PendingChanges) Remains() bool {
-	events := len(p.Ended.List) + len(p.Changed.List) + len(p.Cancelled.List) + len(p.Followed.List)
+	events := len(p.Ended.list) + len(p.Changed.list) + len(p.Cancelled.list) + len(p.Followed.list)
 	return p.needsRecord() || events+len(p.Turns) > 0
 }
 
@@ -106,7 +125,7 @@ func (p *PendingChanges) Remains() bool {
 // task opens a gate, and the next one closes it. The tasks that wait for the open gate must run in
 // between, so the second task must not start yet.
 func (p *PendingChanges) WakesIn(t *record.Task) bool {
-	return len(p.Changed.List) > 0 && slices.ContainsFunc(t.Namespaces(), p.Changed.Has)
+	return len(p.Changed.list) > 0 && slices.ContainsFunc(t.Namespaces(), p.Changed.Has)
 }
 
 // PendingEvent is an event that has happened, but has not reached all the tasks that it concerns.
@@ -121,20 +140,20 @@ type PendingEvent struct {
 // EventQueue stores pending events, the oldest first.
 type EventQueue struct {
 	rec    record.Records
-	Prefix string
-	List   []PendingEvent
+	prefix string
+	list   []PendingEvent
 	names  map[string]int // number of events with each name
 }
 
 func (q *EventQueue) key(n PendingEvent) string {
-	return string(binary.BigEndian.AppendUint64([]byte(q.Prefix), n.number))
+	return string(binary.BigEndian.AppendUint64([]byte(q.prefix), n.number))
 }
 
 func (q *EventQueue) Has(name string) bool { return q.names[name] > 0 }
 
 func (q *EventQueue) Push(n PendingEvent) {
-	if len(q.List) > 0 {
-		n.number = q.List[len(q.List)-1].number + 1
+	if len(q.list) > 0 {
+		n.number = q.list[len(q.list)-1].number + 1
 	}
 	b := wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, n.number), n.Name)
 	b = append(wire.AppendUint(b, n.UpTo), n.State)
@@ -143,13 +162,13 @@ func (q *EventQueue) Push(n PendingEvent) {
 }
 
 func (q *EventQueue) add(n PendingEvent) {
-	q.List = append(q.List, n)
+	q.list = append(q.list, n)
 	q.names[n.Name]++
 }
 
 // Pop removes the oldest event. The queue must not be empty.
 func (q *EventQueue) Pop() PendingEvent {
-	n := TakeFirst(&q.List)
+	n := TakeFirst(&q.list)
 	q.rec.Delete(q.key(n))
 	q.names[n.Name]--
 	if q.names[n.Name] == 0 {
@@ -158,7 +177,7 @@ func (q *EventQueue) Pop() PendingEvent {
 	return n
 }
 
-func (q *EventQueue) Load(b []byte) error {
+func (q *EventQueue) load(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of an event", Got: v, Want: record.RecordVersion}
@@ -166,3 +185,9 @@ func (q *EventQueue) Load(b []byte) error {
 	q.add(PendingEvent{number: r.Uint(), Name: r.String(), UpTo: r.Uint(), State: r.Byte(), Remover: r.String()})
 	return r.Done()
 }
+
+// IsEmpty reports whether the queue has no event.
+func (q *EventQueue) IsEmpty() bool { return len(q.list) == 0 }
+
+// First returns the oldest event. The queue must not be empty.
+func (q *EventQueue) First() *PendingEvent { return &q.list[0] }

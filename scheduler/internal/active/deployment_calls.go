@@ -9,7 +9,7 @@ import (
 )
 
 // DeploymentFor returns the version that runs a submission, or nil.
-func (l *DeploymentList) DeploymentFor(c *record.Submit) *record.Deployment {
+func (l *Deployments) For(c *record.Submit) *record.Deployment {
 	if !c.CallsMethod() {
 		return nil
 	}
@@ -17,7 +17,7 @@ func (l *DeploymentList) DeploymentFor(c *record.Submit) *record.Deployment {
 }
 
 // EndCall is the opposite of beginCall.
-func (l MessageList) EndCall(t *record.Task) {
+func (l Messages) EndCall(t *record.Task) {
 	if t.CallsMethod() {
 		t.Options.Deployment = nil
 		l.remove(t)
@@ -26,8 +26,8 @@ func (l MessageList) EndCall(t *record.Task) {
 
 // OwnCodeAllowed checks that a submission brings no other code, files or grants than the deployment
 // of its namespace.
-func (l *DeploymentList) OwnCodeAllowed(c *record.Submit) record.Result {
-	d := l.DeploymentFor(c)
+func (l *Deployments) OwnCodeAllowed(c *record.Submit) record.Result {
+	d := l.For(c)
 	if d == nil {
 		return record.Result{Code: record.OK}
 	}
@@ -41,8 +41,8 @@ func (l *DeploymentList) OwnCodeAllowed(c *record.Submit) record.Result {
 
 // WithoutCode returns a submission without the program, the files and the grants that a deployment
 // replaces.
-func (l *DeploymentList) WithoutCode(c *record.Submit) *record.Submit {
-	if l.DeploymentFor(c) == nil {
+func (l *Deployments) WithoutCode(c *record.Submit) *record.Submit {
+	if l.For(c) == nil {
 		return c
 	}
 	x, o := *c, *c.Options
@@ -54,7 +54,7 @@ func (l *DeploymentList) WithoutCode(c *record.Submit) *record.Submit {
 
 // CallAllowed checks that the call of a method has code to run. A message is refused here, while
 // its sender can still fail.
-func (l *DeploymentList) CallAllowed(namespace string, o *record.TaskOptions, body []byte, level uint64) record.Result {
+func (l *Deployments) CallAllowed(namespace string, o *record.TaskOptions, body []byte, level uint64) record.Result {
 	d := l.Of(namespace)
 	if d == nil && (o.HasProgram() || level < since.Deployments) {
 		return record.Result{Code: record.OK}
@@ -69,7 +69,7 @@ func (l *DeploymentList) CallAllowed(namespace string, o *record.TaskOptions, bo
 }
 
 // RunsNoOwnCode reports whether a task or submission is a call that only a deployment can run.
-func (l *DeploymentList) RunsNoOwnCode(namespace, job string, o *record.TaskOptions, level uint64) bool {
+func (l *Deployments) RunsNoOwnCode(namespace, job string, o *record.TaskOptions, level uint64) bool {
 	if level < since.Deployments || !record.CallsMethod(namespace, job, o) {
 		return false
 	}
@@ -77,12 +77,12 @@ func (l *DeploymentList) RunsNoOwnCode(namespace, job string, o *record.TaskOpti
 }
 
 // StartsNoOwnCode is RunsNoOwnCode for a submission.
-func (l *DeploymentList) StartsNoOwnCode(c *record.Submit, level uint64) bool {
+func (l *Deployments) StartsNoOwnCode(c *record.Submit, level uint64) bool {
 	return l.RunsNoOwnCode(c.Namespace, c.Job, c.Options, level)
 }
 
 // CallsIn returns the live calls in the namespaces of a pattern, by their Order.
-func (l *LiveList) CallsIn(pattern string) []*record.Task {
+func (l *OrderedTasks) CallsIn(pattern string) []*record.Task {
 	return l.Where(func(t *record.Task) bool { return t.CallsMethod() && record.Matches(pattern, t.Namespace) })
 }
 
@@ -127,7 +127,7 @@ func (n *PendingEvent) cause() string {
 }
 
 // ApplyCause records the reason of a cancellation in a task that ends in this entry.
-func (l *LiveList) ApplyCause(t *record.Task, n *PendingEvent, level uint64) {
+func (l *OrderedTasks) ApplyCause(t *record.Task, n *PendingEvent, level uint64) {
 	t.AddCause(n.cause())
 	if n.isOwnRemoval() {
 		l.dismissMessage(t, level)
@@ -136,8 +136,8 @@ func (l *LiveList) ApplyCause(t *record.Task, n *PendingEvent, level uint64) {
 
 // CancellationOf returns the unfinished cancellation that will end a task, or nil.
 func (p *PendingChanges) CancellationOf(t *record.Task) *PendingEvent {
-	for i := range p.Cancelled.List {
-		if n := &p.Cancelled.List[i]; n.Cancels(t) {
+	for i := range p.Cancelled.list {
+		if n := &p.Cancelled.list[i]; n.Cancels(t) {
 			return n
 		}
 	}

@@ -3,6 +3,7 @@ package active
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"farm/internal/base/wire"
 	"farm/internal/work/names"
@@ -11,136 +12,33 @@ import (
 	"farm/scheduler/since"
 )
 
-// DecodeJob reads the record of a job. Each optional field is a prefix, and their order is fixed.
-// Do not add another prefix: new fields get tags, and follow at the end.
-func DecodeJob(b []byte) (*record.Job, error) {
-	r := wire.NewReader(b)
-	by, usage, _, v := record.ReadRecordHead(r)
-	var attached *record.Attachments
-	var released bool
-	if v == record.AttachedVersion {
-		attached, released, v = record.ReadAttachments(r), r.Bool(), r.Byte()
-	}
-	var cancelledTasks, cancelledFolds uint64
-	if v == record.CancelledTasksVersion {
-		cancelledTasks, cancelledFolds, v = r.Uint(), r.Uint(), r.Byte()
-	}
-	var concurrency uint32
-	if v == record.LimitedVersion {
-		concurrency, v = uint32(r.Uint()), r.Byte()
-	}
-	var attendance record.Attendance
-	if v == record.AttendedVersion {
-		attendance, v = record.Attendance(r.Byte()), r.Byte()
-	}
-	var received record.Spans
-	var stop record.Stop
-	var begin record.BeginState
-	if v == record.RuledVersion {
-		received, stop, begin, v = record.ReadSpans(r), readStop(r), record.BeginState(r.Byte()), r.Byte()
-	}
-	var discarded record.DiscardedFiles
-	if v == record.DiscardedVersion {
-		discarded, v = record.ReadDiscarded(r), r.Byte()
-	}
-	var pace record.Pace
-	if v == record.PacedVersion {
-		pace, v = readPace(r), r.Byte()
-	}
-	var durations record.RecentDurations
-	if v == record.TimedVersion {
-		durations, v = readRecentDurations(r), r.Byte()
-	}
-	var speculation record.JobSpeculation
-	if v == record.SpeculatingVersion {
-		speculation, v = readJobSpeculation(r), r.Byte()
-	}
-	var reuse record.JobReuse
-	if v == record.ReusingVersion {
-		reuse, v = record.JobReuse{Asked: true, Inputs: r.Uint()}, r.Byte()
-	}
-	var guard *record.FoldGuard
-	if v == record.GuardedVersion {
-		guard, v = readFoldGuard(r), r.Byte()
-	}
-	var progress record.FoldProgress
-	if v == record.FoldProgressVersion {
-		progress, v = readFoldProgress(r), r.Byte()
-	}
-	var changed record.ChangedLimits
-	if v == record.ChangedLimitsVersion {
-		changed, v = readChangedLimits(r), r.Byte()
-	}
-	var tallies record.Tallies
-	if v == record.TalliedVersion {
-		tallies, v = readTallies(r), r.Byte()
-	}
-	var leastRetries uint32
-	if v == record.RaisedVersion {
-		leastRetries, v = uint32(r.Uint()), r.Byte()
-	}
-	if v != record.RecordVersion && (v < record.CountedVersion || v > record.CancelledVersion) || v == 3 {
-		return nil, &record.VersionError{What: "job record", Got: v, Want: record.CancelledVersion}
-	}
-	j := &record.Job{By: by, ID: r.String(), Body: r.Bytes(), Fold: r.String(), Sealed: r.Bool(), Cancelled: r.Bool(), Total: r.Uint(), Succeeded: r.Uint(),
-		Failed: r.Uint(), Folds: r.Uint(), Folded: r.Uint(), FoldFailed: r.Uint(), LastFold: r.String(), FirstError: r.String(), Created: r.Int(), Finished: r.Int()}
-	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
-	j.Attached, j.Released = attached, released
-	j.Concurrency, j.Attendance = concurrency, attendance
-	j.Received, j.Stop, j.Begin = received, stop, begin
-	j.Discarded = discarded
-	j.Pace = pace
-	j.Durations, j.Speculation = durations, speculation
-	j.Reuse = reuse
-	j.Guard, j.Progress, j.Changed = guard, progress, changed
-	j.Tallies, j.LeastRetries = tallies, leastRetries
-	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
-	if v >= record.SpawnedVersion {
-		j.Spawned = r.Uint()
-	}
-	if v == record.CountedVersion || v >= record.BothVersion {
-		j.Inputs, j.Done, j.Round, j.Mark = r.Uint(), r.Uint(), r.Uint(), r.Uint()
-	}
-	if v >= record.OrderedVersion {
-		j.Ordered, j.FoldAt, j.Waiting = true, r.Uint(), r.Uint()
-	}
-	if v == record.CancelledVersion {
-		j.Ordered, j.AtCancel, j.Resuming = r.Bool(), record.InputEnd(r.Byte()), r.Bool()
-	}
-	if err := j.ReadTagged(r); err != nil {
-		return nil, err
-	}
-	return j, r.Done()
-}
+// Jobs finds jobs by their ID. Open jobs are in memory, and finished ones only in the records.
+type Jobs struct {
+	rec   record.Records
+	open  map[string]*record.Job
+	dirty []*record.Job // the jobs that Settle must write
 
-// JobTable finds jobs by their ID. Open jobs are in memory, and finished ones only in the records.
-type JobTable struct {
-	Rec   record.Records
-	Open  map[string]*record.Job
-	Dirty []*record.Job // the jobs that Settle must write
+	bodyBytes uint64          // of the open jobs
+	unfolded  map[string]bool // IDs of the finished tasks whose results wait for their turn in a fold
 }
 
 // Find returns an open or finished job, or nil.
-func (l *JobTable) Find(id string) *record.Job {
-	if j := l.Open[id]; j != nil {
+func (l *Jobs) Find(id string) *record.Job {
+	if j := l.open[id]; j != nil {
 		return j
 	}
-	b := l.Rec.Get("h/" + id)
+	b := l.rec.Get("h/" + id)
 	if b == nil {
 		return nil
 	}
-	j, err := DecodeJob(b)
-	if err != nil {
-		panic("scheduler: finished job: " + err.Error())
-	}
-	return j
+	return mustFinishedJob(b)
 }
 
 // Touch marks a job that the current command changes.
-func (l *JobTable) Touch(j *record.Job) {
+func (l *Jobs) Touch(j *record.Job) {
 	if !j.Dirty {
 		j.Dirty = true
-		l.Dirty = append(l.Dirty, j)
+		l.dirty = append(l.dirty, j)
 	}
 }
 
@@ -149,7 +47,7 @@ func (l *JobTable) Touch(j *record.Job) {
 // nothing twice.
 
 // CountDiscarded adds the files of a task that ends with results to its job.
-func (l *JobTable) CountDiscarded(t *record.Task, d record.DiscardedFiles, level uint64) {
+func (l *Jobs) CountDiscarded(t *record.Task, d record.DiscardedFiles, level uint64) {
 	if d == (record.DiscardedFiles{}) || level < since.AccountedFiles {
 		return
 	}
@@ -158,7 +56,7 @@ func (l *JobTable) CountDiscarded(t *record.Task, d record.DiscardedFiles, level
 		own.Discarded = d
 		t.Options.Fingerprint = &own
 	}
-	if j := l.Open[t.Job]; j != nil {
+	if j := l.open[t.Job]; j != nil {
 		j.Discarded.Count += min(d.Count, math.MaxInt64-j.Discarded.Count)
 		j.Discarded.More = j.Discarded.More || d.More
 		l.Touch(j)
@@ -166,7 +64,7 @@ func (l *JobTable) CountDiscarded(t *record.Task, d record.DiscardedFiles, level
 }
 
 // BeginTask returns the task that begins the fold of a job, or nil.
-func (l TaskTable) BeginTask(j *record.Job) *record.Task {
+func (l Tasks) BeginTask(j *record.Job) *record.Task {
 	if t := l.Find(names.BeginID(j.ID)); t != nil && t.Namespace == j.Fold && t.Job == "" {
 		return t
 	}
@@ -189,13 +87,13 @@ func (l TaskTable) BeginTask(j *record.Job) *record.Task {
 // the level CountedFolds these keep no results, and fail if the results expire first.
 func (l *LiveWork) HasFoldOf(task string, level uint64) bool {
 	if level >= since.CountedFolds {
-		return l.Folds[task] > 0
+		return l.ordered.folds[task] > 0
 	}
-	return l.Tasks.ByID[record.FoldID(task)] != nil
+	return l.Tasks.byID[record.FoldID(task)] != nil
 }
 
 // LacksResultsToFold reports whether t is a fold task whose results are no longer kept.
-func (l TaskTable) LacksResultsToFold(t *record.Task, level uint64) bool {
+func (l Tasks) LacksResultsToFold(t *record.Task, level uint64) bool {
 	if t.FoldOf == "" {
 		return false
 	}
@@ -210,19 +108,11 @@ func HasTakenFoldedID(x, fold *record.Task, level uint64) bool {
 	return level >= since.DistinctFolds && x.ID == fold.FoldOf && isLater
 }
 
-func readFoldGuard(r *wire.Reader) *record.FoldGuard {
-	return &record.FoldGuard{Disturbance: record.Disturbance{Job: r.String(), Removed: r.Bool()}, Variables: record.ReadStrings(r), Fresh: r.Bool(), Since: r.Uint(), Version: r.Uint()}
-}
-
-func readFoldProgress(r *wire.Reader) record.FoldProgress {
-	return record.FoldProgress{OutOfOrder: r.Bool(), RetriedEnd: r.Uint(), Batch: r.Uint(), Part: r.Uint()}
-}
-
 // SideVersion is the record format of a share with a side or a pool, see
 // scheduler/deployment_calls.go.
 const SideVersion = 2
 
-func (l QueueList) LoadShare(b []byte) error {
+func (l Queues) loadShare(b []byte) error {
 	r := wire.NewReader(b)
 	v := r.Byte()
 	if v != record.RecordVersion && v != SideVersion {
@@ -232,20 +122,20 @@ func (l QueueList) LoadShare(b []byte) error {
 	if v == SideVersion {
 		s.Side, s.Pool = placement.Side(r.Byte()), r.String()
 	}
-	l.Placement.LoadShare(placement.ShareRecord{Share: s, Served: r.Uint()})
+	l.placement.LoadShare(placement.ShareRecord{Share: s, Served: r.Uint()})
 	return r.Done()
 }
 
 // TalliedJob returns the job in whose Tallies a task counts, or nil.
-func (l *JobTable) TalliedJob(t *record.Task, level uint64) *record.Job {
+func (l *Jobs) TalliedJob(t *record.Task, level uint64) *record.Job {
 	if level < since.RestingWorkers || t.WorkJob() == "" || t.Parent != "" {
 		return nil
 	}
-	return l.Open[t.Job]
+	return l.open[t.Job]
 }
 
 // openTally returns the Tally of a worker, or nil if the job has no space for it.
-func (l *JobTable) openTally(j *record.Job, worker string) *record.Tally {
+func (l *Jobs) openTally(j *record.Job, worker string) *record.Tally {
 	i, found := j.Tallies.Index(worker)
 	switch {
 	case found:
@@ -259,7 +149,7 @@ func (l *JobTable) openTally(j *record.Job, worker string) *record.Tally {
 }
 
 // TallyReport counts the report with which an attempt ends.
-func (l *JobTable) TallyReport(t *record.Task, c *record.Complete, level uint64) {
+func (l *Jobs) TallyReport(t *record.Task, c *record.Complete, level uint64) {
 	j := l.TalliedJob(t, level)
 	if j == nil {
 		return
@@ -292,7 +182,7 @@ func (l *JobTable) TallyReport(t *record.Task, c *record.Complete, level uint64)
 
 // TallyFailure counts an attempt that has ended with a status while its task goes on with another
 // one.
-func (l *JobTable) TallyFailure(t *record.Task, worker string, status record.Status, level uint64) {
+func (l *Jobs) TallyFailure(t *record.Task, worker string, status record.Status, level uint64) {
 	j := l.TalliedJob(t, level)
 	hasFailed := status == record.Failure || status == record.Permanent || status == record.Unfit
 	if j == nil || !hasFailed {
@@ -302,29 +192,6 @@ func (l *JobTable) TallyFailure(t *record.Task, worker string, status record.Sta
 		x.Failures++
 		l.Touch(j)
 	}
-}
-
-func readTallies(r *wire.Reader) (l record.Tallies) {
-	for range r.Count() {
-		l = append(l, record.Tally{Worker: r.String(), Done: r.Uint(), Attempts: r.Uint(), Micros: r.Uint(), Failures: r.Uint()})
-	}
-	return l
-}
-
-func readPace(r *wire.Reader) record.Pace {
-	return record.Pace{Inputs: r.Uint(), Time: r.Int(), Until: r.Int()}
-}
-
-func readRecentDurations(r *wire.Reader) (d record.RecentDurations) {
-	d.Count = min(r.Count(), record.TimedTasks)
-	for i := range d.Count {
-		d.List[i] = r.Int()
-	}
-	return d
-}
-
-func readJobSpeculation(r *wire.Reader) record.JobSpeculation {
-	return record.JobSpeculation{Mode: record.SpeculationMode(r.Byte()), Started: r.Uint(), Won: r.Uint(), Needless: r.Uint(), Time: r.Int(), Overtaken: record.ReadStrings(r)}
 }
 
 const (
@@ -338,10 +205,131 @@ const (
 
 // MayHaveSecond reports whether the state of a task allows a second attempt at the log time now. t
 // can be a second attempt itself.
-func (l TaskTable) MayHaveSecond(t *record.Task, now int64, level uint64) bool {
-	x := t.Race()
-	single := l.ByID[t.ID] == t && x.Second == nil
+func (l Tasks) MayHaveSecond(t *record.Task, now int64, level uint64) bool {
+	x := t.Speculation()
+	single := l.byID[t.ID] == t && x.Second == nil
 	private := t.Namespace == "" && len(t.Places) == 0 && t.Options.Folder() == ""
 	repeatable := t.LossLimit() > 1 && !t.Suspect(level) && x.Mishaps < MaxMishaps
 	return single && private && repeatable && !t.Cancelling && now >= x.Ended+secondPause
 }
+
+// NewJobs returns a table without open jobs.
+func NewJobs(rec record.Records) Jobs {
+	return Jobs{rec: rec, open: map[string]*record.Job{}, unfolded: map[string]bool{}}
+}
+
+// Load reads the open jobs.
+func (l *Jobs) Load() error {
+	return loadEach(l.rec, "j/", func(b []byte) error {
+		j, err := record.DecodeJob(b)
+		if err == nil {
+			j.Stored = true
+			l.Add(j)
+		}
+		return err
+	})
+}
+
+// Add enters an open job. The caller must touch a new one.
+func (l *Jobs) Add(j *record.Job) {
+	l.open[j.ID] = j
+	l.bodyBytes += uint64(len(j.Body))
+}
+
+// Close moves a job that has just finished from memory into its record, and returns the size of
+// that record.
+func (l *Jobs) Close(j *record.Job) (size uint64) {
+	delete(l.open, j.ID)
+	l.bodyBytes -= uint64(len(j.Body))
+	if j.Stored {
+		l.rec.Delete("j/" + j.ID)
+	}
+	b := j.Append(nil)
+	l.rec.Put("h/"+j.ID, b)
+	return uint64(len(b))
+}
+
+// Reopen undoes Close for a retry. The caller must touch the job.
+func (l *Jobs) Reopen(j *record.Job) {
+	l.rec.Delete("h/" + j.ID)
+	j.Finished, j.Stored = 0, false
+	l.Add(j)
+}
+
+// Update records a change of an open or finished job. A finished one is written at once, because
+// it is only a copy of its record.
+func (l *Jobs) Update(j *record.Job) {
+	if j.Finished != 0 {
+		l.rec.Put("h/"+j.ID, j.Append(nil))
+		return
+	}
+	l.Touch(j)
+}
+
+// Settle writes the open jobs that have been touched.
+func (l *Jobs) Settle() {
+	for _, j := range l.dirty {
+		j.Dirty = false
+		if j.Finished == 0 {
+			l.rec.Put("j/"+j.ID, j.Append(nil))
+			j.Stored = true
+		}
+	}
+	l.dirty = Emptied(l.dirty)
+}
+
+// Unsettled returns the number of jobs that the next Settle examines.
+func (l *Jobs) Unsettled() int { return len(l.dirty) }
+
+// FindOpen returns an open job, or nil.
+func (l *Jobs) FindOpen(id string) *record.Job { return l.open[id] }
+
+// HasFinished reports whether a finished job has the ID.
+func (l *Jobs) HasFinished(id string) bool { return l.rec.Get("h/"+id) != nil }
+
+// CountOpen returns the number of open jobs.
+func (l *Jobs) CountOpen() int { return len(l.open) }
+
+// Footprint returns the bytes that the open jobs count in the memory budget.
+func (l *Jobs) Footprint() uint64 { return l.bodyBytes + uint64(len(l.open)*record.JobMemory) }
+
+// AllOpen returns the open jobs by ID.
+func (l *Jobs) AllOpen() []*record.Job {
+	out := make([]*record.Job, 0, len(l.open))
+	for _, j := range l.open { // sorted below
+		out = append(out, j)
+	}
+	slices.SortFunc(out, func(a, b *record.Job) int { return strings.Compare(a.ID, b.ID) })
+	return out
+}
+
+// Finished returns up to limit finished jobs by ID, beginning with from.
+func (l *Jobs) Finished(from string, limit int) (out []*record.Job) {
+	l.rec.Scan("h/", "h/"+from, func(_ string, b []byte) bool {
+		out = append(out, mustFinishedJob(b))
+		return len(out) < limit
+	})
+	return out
+}
+
+func mustFinishedJob(b []byte) *record.Job {
+	j, err := record.DecodeJob(b)
+	if err != nil {
+		panic("scheduler: finished job: " + err.Error())
+	}
+	return j
+}
+
+// NewUnfinishedTasks returns the table in the given records.
+func NewUnfinishedTasks(rec record.Records) UnfinishedTasks { return UnfinishedTasks{rec} }
+
+// NewReusableTasks returns the table in the given records.
+func NewReusableTasks(rec record.Records) ReusableTasks { return ReusableTasks{rec} }
+
+// NewPipelines returns a table without links.
+func NewPipelines(rec record.Records, tasks Tasks, jobs *Jobs) Pipelines {
+	return Pipelines{rec: rec, tasks: tasks, jobs: jobs, holds: map[string]int{}}
+}
+
+// Load counts the links that hold each job.
+func (p *Pipelines) Load() error { return loadEach(p.rec, LinkPrefix, p.load) }

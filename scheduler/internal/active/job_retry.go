@@ -10,7 +10,7 @@ import (
 )
 
 // UnfinishedTasks has a record e/<job>/<order> for each Unfinished.
-type UnfinishedTasks struct{ Rec record.Records }
+type UnfinishedTasks struct{ rec record.Records }
 
 func unfinishedKey(job string, order uint64) string {
 	return "e/" + job + "/" + string(binary.BigEndian.AppendUint64(nil, order))
@@ -32,30 +32,30 @@ func (l UnfinishedTasks) CountInputs(j *record.Job, t *record.Task, owed bool) {
 func (l UnfinishedTasks) Add(j *record.Job, t *record.Task, owed bool) {
 	b := wire.AppendBool([]byte{record.RecordVersion}, owed)
 	b = wire.AppendBool(b, t.State != record.Succeeded && t.InputsDone > 0)
-	l.Rec.Put(unfinishedKey(j.ID, t.Order), wire.AppendString(b, t.ID))
+	l.rec.Put(unfinishedKey(j.ID, t.Order), wire.AppendString(b, t.ID))
 }
 
 // Has reports whether a retry of the job must handle a task.
 func (l UnfinishedTasks) Has(job string, t *record.Task) bool {
-	return l.Rec.Get(unfinishedKey(job, t.Order)) != nil
+	return l.rec.Get(unfinishedKey(job, t.Order)) != nil
 }
 
 // Get returns the record of a task. there is false if no retry of the job must handle it.
 func (l UnfinishedTasks) Get(job string, t *record.Task) (u record.Unfinished, there bool) {
 	key := unfinishedKey(job, t.Order)
-	b := l.Rec.Get(key)
+	b := l.rec.Get(key)
 	if b == nil {
 		return u, false
 	}
 	return MustUnfinished(key, b), true
 }
 
-func (l UnfinishedTasks) Remove(job string, order uint64) { l.Rec.Delete(unfinishedKey(job, order)) }
+func (l UnfinishedTasks) Remove(job string, order uint64) { l.rec.Delete(unfinishedKey(job, order)) }
 
 // List returns up to limit tasks of a job whose Order is at least from.
 func (l UnfinishedTasks) List(job string, from uint64, limit int) []record.Unfinished {
 	var out []record.Unfinished
-	l.Rec.Scan("e/"+job+"/", unfinishedKey(job, from), func(key string, value []byte) bool {
+	l.rec.Scan("e/"+job+"/", unfinishedKey(job, from), func(key string, value []byte) bool {
 		if len(out) < limit {
 			out = append(out, MustUnfinished(key, value))
 		}
@@ -64,7 +64,7 @@ func (l UnfinishedTasks) List(job string, from uint64, limit int) []record.Unfin
 	return out
 }
 
-func (l TaskTable) UnfinishedTask(u record.Unfinished) *record.Task {
+func (l Tasks) UnfinishedTask(u record.Unfinished) *record.Task {
 	if t := l.Find(u.Task); t != nil && t.Order == u.Order {
 		return t
 	}
@@ -114,7 +114,7 @@ func (l UnfinishedTasks) RemoveExpired(job string) bool {
 }
 
 // RoundAllowed checks whether a retry of a job can begin or continue with task t.
-func (l *JobTable) RoundAllowed(c *record.Replace, j *record.Job, t *record.Task, level uint64) record.Result {
+func (l *Jobs) RoundAllowed(c *record.Replace, j *record.Job, t *record.Task, level uint64) record.Result {
 	switch {
 	case level >= since.WholeJobs && j.Cancelled && j.LacksEnd():
 		return record.Refuse(record.Conflict, "job %s is cancelled, and lacks the end of its input", j.ID)
@@ -133,21 +133,21 @@ func (l *JobTable) RoundAllowed(c *record.Replace, j *record.Job, t *record.Task
 }
 
 // NextRoundAllowed checks whether another retry of a job can begin.
-func (l *JobTable) NextRoundAllowed(j *record.Job) record.Result {
+func (l *Jobs) NextRoundAllowed(j *record.Job) record.Result {
 	switch {
 	case !j.Sealed && !j.Resuming:
 		return record.Refuse(record.Conflict, "job %s is still being submitted", j.ID)
 	case j.Cancelled && j.Finished == 0:
 		return record.Refuse(record.Conflict, "job %s is being cancelled", j.ID)
-	case j.Finished != 0 && len(l.Open) >= record.MaxJobs:
-		return record.Crowded("%d jobs are open, which is the limit", len(l.Open))
+	case j.Finished != 0 && len(l.open) >= record.MaxJobs:
+		return record.Crowded("%d jobs are open, which is the limit", len(l.open))
 	}
 	return record.Result{Code: record.OK}
 }
 
 // LeftToRetry reports whether the current retry of a job has not handled all tasks yet.
-func (l TaskTable) LeftToRetry(j *record.Job, level uint64) (left bool) {
-	l.Rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
+func (l Tasks) LeftToRetry(j *record.Job, level uint64) (left bool) {
+	l.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
 		u := MustUnfinished(key, value)
 		left = u.Order <= j.Mark && l.TaskToRetry(u, level) != nil
 		return !left && u.Order <= j.Mark
@@ -155,7 +155,7 @@ func (l TaskTable) LeftToRetry(j *record.Job, level uint64) (left bool) {
 	return left
 }
 
-func (l TaskTable) TaskToRetry(u record.Unfinished, level uint64) *record.Task {
+func (l Tasks) TaskToRetry(u record.Unfinished, level uint64) *record.Task {
 	t := l.UnfinishedTask(u)
 	if t == nil || l.LacksResultsToFold(t, level) {
 		return nil
@@ -173,7 +173,7 @@ func (l UnfinishedTasks) CountLostResults(j *record.Job, level uint64) {
 }
 
 // StartInJob applies the job of a task to an attempt that has just been assigned.
-func (l *JobTable) StartInJob(t *record.Task, level uint64) {
+func (l *Jobs) StartInJob(t *record.Task, level uint64) {
 	if j := l.TalliedJob(t, level); j != nil {
 		t.Retries = max(t.Retries, j.LeastRetries)
 		l.openTally(j, t.Worker)
@@ -185,7 +185,7 @@ func (l *JobTable) StartInJob(t *record.Task, level uint64) {
 
 // Resized returns the requirements of the tasks that replace t, or nil if they keep those of t. A
 // fold asks for nothing.
-func (l QueueList) Resized(c *record.Replace, t *record.Task, level uint64) (*record.Requirements, record.Result) {
+func (l Queues) Resized(c *record.Replace, t *record.Task, level uint64) (*record.Requirements, record.Result) {
 	if !c.Resizes() || len(c.Items) == 0 || t.FoldOf != "" {
 		return nil, record.Result{Code: record.OK}
 	}
@@ -198,8 +198,4 @@ func (l QueueList) Resized(c *record.Replace, t *record.Task, level uint64) (*re
 	}
 	o.Requires.CPUs, o.Requires.Memory = cmp.Or(c.CPUs, o.Requires.CPUs), cmp.Or(c.Memory, o.Requires.Memory)
 	return o.Requires, l.RequirementsAllowed(&o, level)
-}
-
-func readChangedLimits(r *wire.Reader) record.ChangedLimits {
-	return record.ChangedLimits{Timeout: r.Int(), CPUs: uint32(r.Uint()), Memory: r.Int()}
 }

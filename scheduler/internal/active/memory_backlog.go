@@ -10,11 +10,11 @@ import (
 
 // Sketch returns the fields of a submission's task that decide about its backlog. parent can be
 // nil.
-func (l *DeploymentList) Sketch(c *record.Submit, parent *record.Task, at record.Moment) *record.Task {
+func (l *Deployments) Sketch(c *record.Submit, parent *record.Task, at record.Moment) *record.Task {
 	t := &record.Task{Namespace: c.Namespace, Job: c.Job, Kind: c.Kind}
 	if c.Options != nil {
 		t.Options = c.Options.Clone()
-		t.Options.Deployment = l.DeploymentFor(c)
+		t.Options.Deployment = l.For(c)
 	}
 	if c.Delay > 0 || t.Timing().At > at.Today {
 		t.NotBefore = at.Now + 1
@@ -26,13 +26,13 @@ func (l *DeploymentList) Sketch(c *record.Submit, parent *record.Task, at record
 }
 
 // BacklogOf returns the backlog that a task has or would join.
-func (m *MemoryAccount) BacklogOf(t *record.Task) record.BacklogID {
+func (m *MemoryBudget) BacklogOf(t *record.Task) record.BacklogID {
 	return record.BacklogID{Owner: m.Backlogs.keyOf(t), Depth: min(t.Depth, record.DeepestBacklog)}
 }
 
 // LastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can
 // have links without a delay: a message, or a start time that has passed.
-func (l TaskTable) LastTimerOf(t *record.Task) *record.Task {
+func (l Tasks) LastTimerOf(t *record.Task) *record.Task {
 	for range record.DeepestBacklog + 1 {
 		if t == nil || t.StartsLate() {
 			return t
@@ -42,30 +42,30 @@ func (l TaskTable) LastTimerOf(t *record.Task) *record.Task {
 	return nil
 }
 
-// backlogList has the owners with at least one task.
-type backlogList struct {
-	ByKey        map[record.OwnerKey]*record.BacklogOwner
+// Backlogs has the owners with at least one task.
+type Backlogs struct {
+	byKey        map[record.OwnerKey]*record.BacklogOwner
 	last         *record.BacklogOwner // the next task mostly has the same; in ByKey only if it has tasks
 	emptied      *record.BacklogOwner // the last one that has left ByKey, to which it often returns soon
-	Number       int                  // of backlogs with at least one task
-	ByDeployment bool                 // the farm has the level OwnLongLivedMemory
+	number       int                  // of backlogs with at least one task
+	byDeployment bool                 // the farm has the level OwnLongLivedMemory
 }
 
-func (l *backlogList) keyOf(t *record.Task) record.OwnerKey {
+func (l *Backlogs) keyOf(t *record.Task) record.OwnerKey {
 	k := record.OwnerKey{Queue: t.Options.QueueName(), NeedsWorker: t.Kind == record.Run, InJob: t.Job != "",
 		InNamespace: t.Namespace != "", Delayed: t.StartsLate()}
 	if o := t.Options; o != nil {
 		k.Work, k.Handler = o.Work, kinds.HandlerIn(o.Needs)
 	}
-	if d := t.Deployment(); d != nil && l.ByDeployment {
+	if d := t.Deployment(); d != nil && l.byDeployment {
 		k.Deployment = d.Pattern
 	}
-	k.Timers = l.ByDeployment && k.Delayed && t.CallsMethod()
+	k.Timers = l.byDeployment && k.Delayed && t.CallsMethod()
 	return k
 }
 
 // count replaces the bytes that a task has counted. They are 0 for a task that is not live.
-func (l *backlogList) count(t *record.Task, bytes uint64) {
+func (l *Backlogs) count(t *record.Task, bytes uint64) {
 	owner, part := t.CountedFor, t.CountedAs
 	t.CountedFor, t.CountedAs = nil, t.BacklogPart()
 	if bytes > 0 {
@@ -78,24 +78,24 @@ func (l *backlogList) count(t *record.Task, bytes uint64) {
 }
 
 // Move follows a call whose deployment has changed. Its record stays the same.
-func (l *backlogList) Move(t *record.Task) {
-	if l.ByDeployment {
+func (l *Backlogs) Move(t *record.Task) {
+	if l.byDeployment {
 		l.count(t, uint64(t.Counted))
 	}
 }
 
 // SplitByDeployment begins the level OwnLongLivedMemory.
-func (l *backlogList) SplitByDeployment(calls []*record.Task) {
-	l.ByDeployment = true
+func (l *Backlogs) SplitByDeployment(calls []*record.Task) {
+	l.byDeployment = true
 	for _, t := range calls {
 		l.Move(t)
 	}
 }
 
 // open returns the owner for a key, and creates it if necessary.
-func (l *backlogList) open(key record.OwnerKey) *record.BacklogOwner {
+func (l *Backlogs) open(key record.OwnerKey) *record.BacklogOwner {
 	if l.last == nil || l.last.Key != key {
-		l.last = l.ByKey[key]
+		l.last = l.byKey[key]
 	}
 	if l.last == nil && l.emptied != nil && l.emptied.Key == key {
 		l.last = l.emptied
@@ -104,38 +104,38 @@ func (l *backlogList) open(key record.OwnerKey) *record.BacklogOwner {
 		l.last = &record.BacklogOwner{Key: key, Name: key.Describe(0)}
 	}
 	if l.last.ByDepth[record.AllDepths].Tasks == 0 {
-		l.ByKey[key] = l.last
+		l.byKey[key] = l.last
 	}
 	return l.last
 }
 
-func (l *backlogList) add(o *record.BacklogOwner, depth uint32, tasks int, bytes uint64, part record.BacklogPart) {
+func (l *Backlogs) add(o *record.BacklogOwner, depth uint32, tasks int, bytes uint64, part record.BacklogPart) {
 	b, sum := &o.ByDepth[min(depth, record.DeepestBacklog)], &o.ByDepth[record.AllDepths]
 	if b.Tasks == 0 {
-		l.Number++
+		l.number++
 	}
 	b.Add(tasks, bytes, part)
 	sum.Add(tasks, bytes, part)
 	if b.Tasks == 0 {
-		l.Number--
+		l.number--
 	}
 	if sum.Tasks == 0 {
-		delete(l.ByKey, o.Key)
+		delete(l.byKey, o.Key)
 		l.emptied = o
 	}
 }
 
-func (l *backlogList) Get(id record.BacklogID) record.Backlog {
-	if o := l.ByKey[id.Owner]; o != nil {
+func (l *Backlogs) Get(id record.BacklogID) record.Backlog {
+	if o := l.byKey[id.Owner]; o != nil {
 		return o.ByDepth[id.Depth]
 	}
 	return record.Backlog{}
 }
 
 // Largest returns the owner with the most bytes. It is empty without live tasks.
-func (l *backlogList) Largest() *record.BacklogOwner {
+func (l *Backlogs) Largest() *record.BacklogOwner {
 	most := &record.BacklogOwner{}
-	for _, o := range l.ByKey { // only maxima
+	for _, o := range l.byKey { // only maxima
 		if o.Exceeds(most) {
 			most = o
 		}
@@ -143,13 +143,13 @@ func (l *backlogList) Largest() *record.BacklogOwner {
 	return most
 }
 
-// memoryWaits has a line for each backlog for which tasks wait. Their order differs between
+// MemoryWaits has a line for each backlog for which tasks wait. Their order differs between
 // replicas.
-type memoryWaits []*MemoryLine
+type MemoryWaits struct{ groups []*MemoryWaiters }
 
-type MemoryLine struct {
+type MemoryWaiters struct {
 	Backlog record.BacklogID
-	Tasks   heap.Heap[memoryWaiter]
+	tasks   heap.Heap[memoryWaiter]
 }
 
 type memoryWaiter struct{ Task *record.Task }
@@ -157,33 +157,33 @@ type memoryWaiter struct{ Task *record.Task }
 func (w memoryWaiter) Before(o memoryWaiter) bool { return w.Task.Order < o.Task.Order }
 func (w memoryWaiter) Position() *heap.Position   { return &w.Task.MemoryWait.Position }
 
-func (m *memoryWaits) lineOf(t *record.Task) int {
-	return slices.IndexFunc(*m, func(l *MemoryLine) bool { return l.Backlog == *t.MemoryWait.Backlog })
+func (m *MemoryWaits) groupOf(t *record.Task) int {
+	return slices.IndexFunc(m.groups, func(l *MemoryWaiters) bool { return l.Backlog == *t.MemoryWait.Backlog })
 }
 
 // Add does nothing for a task without a MemoryWait.
-func (m *memoryWaits) Add(t *record.Task) {
+func (m *MemoryWaits) Add(t *record.Task) {
 	if !t.HasMemoryWait() {
 		return
 	}
-	i := m.lineOf(t)
+	i := m.groupOf(t)
 	if i < 0 {
-		i = len(*m)
-		*m = append(*m, &MemoryLine{Backlog: *t.MemoryWait.Backlog})
+		i = len(m.groups)
+		m.groups = append(m.groups, &MemoryWaiters{Backlog: *t.MemoryWait.Backlog})
 	}
-	t.MemoryWait.Backlog = &(*m)[i].Backlog
-	heap.Push(&(*m)[i].Tasks, memoryWaiter{t})
+	t.MemoryWait.Backlog = &m.groups[i].Backlog
+	heap.Push(&m.groups[i].tasks, memoryWaiter{t})
 }
 
 // Remove removes the MemoryWait of a task, if it has one.
-func (m *memoryWaits) Remove(t *record.Task) {
+func (m *MemoryWaits) Remove(t *record.Task) {
 	if !t.HasMemoryWait() {
 		return
 	}
-	i := m.lineOf(t)
-	heap.Remove(&(*m)[i].Tasks, memoryWaiter{t})
-	if len((*m)[i].Tasks) == 0 {
-		*m = slices.Delete(*m, i, i+1)
+	i := m.groupOf(t)
+	heap.Remove(&m.groups[i].tasks, memoryWaiter{t})
+	if len(m.groups[i].tasks) == 0 {
+		m.groups = slices.Delete(m.groups, i, i+1)
 	}
 	t.MemoryWait = nil
 }

@@ -22,10 +22,10 @@ import (
 
 // Pipelines has the links between jobs, and answers the leader's questions about them.
 type Pipelines struct {
-	Rec   record.Records
-	Tasks TaskTable
-	Jobs  *JobTable
-	Holds map[string]int // number of the links that hold each job
+	rec   record.Records
+	tasks Tasks
+	jobs  *Jobs
+	holds map[string]int // number of the links that hold each job
 }
 
 const LinkPrefix = "jl/"
@@ -61,10 +61,10 @@ func mustJobLink(b []byte) jobLink {
 	return l
 }
 
-func (p *Pipelines) Load(b []byte) error {
+func (p *Pipelines) load(b []byte) error {
 	l, err := decodeJobLink(b)
 	if l.holds {
-		p.Holds[l.earlier]++
+		p.holds[l.earlier]++
 	}
 	return err
 }
@@ -82,7 +82,7 @@ func (p *Pipelines) OpenAllowed(c *record.OpenJob, level uint64) record.Result {
 	}
 	var joined *record.Job
 	for _, e := range c.Earlier {
-		j := p.Jobs.Find(e.ID)
+		j := p.jobs.Find(e.ID)
 		switch {
 		case e.Use < record.FromEach || e.Use > record.AfterAll || e.Created != 0:
 			return record.Refuse(record.Invalid, "the use of job %s is unknown", e.ID)
@@ -110,11 +110,11 @@ func (p *Pipelines) Link(j *record.Job, earlier []record.EarlierJob) {
 	}
 	j.Stage = &record.JobStage{Earlier: slices.Clone(earlier)}
 	for i, e := range earlier {
-		l := jobLink{earlier: e.ID, later: j.ID, created: p.Jobs.Find(e.ID).Created, holds: true}
+		l := jobLink{earlier: e.ID, later: j.ID, created: p.jobs.Find(e.ID).Created, holds: true}
 		j.Stage.Earlier[i].Created = l.created
-		if p.Rec.Get(l.key()) == nil { // a stage can use one job in two ways
-			p.Rec.Put(l.key(), l.record())
-			p.Holds[e.ID]++
+		if p.rec.Get(l.key()) == nil { // a stage can use one job in two ways
+			p.rec.Put(l.key(), l.record())
+			p.holds[e.ID]++
 		}
 	}
 }
@@ -123,13 +123,13 @@ func (p *Pipelines) Link(j *record.Job, earlier []record.EarlierJob) {
 func (p *Pipelines) Release(j *record.Job) {
 	for _, e := range j.EarlierJobs() {
 		l := jobLink{earlier: e.ID, later: j.ID, created: e.Created}
-		if !mustJobLink(p.Rec.Get(l.key())).holds {
+		if !mustJobLink(p.rec.Get(l.key())).holds {
 			continue
 		}
-		p.Rec.Put(l.key(), l.record())
-		p.Holds[e.ID]--
-		if p.Holds[e.ID] == 0 {
-			delete(p.Holds, e.ID)
+		p.rec.Put(l.key(), l.record())
+		p.holds[e.ID]--
+		if p.holds[e.ID] == 0 {
+			delete(p.holds, e.ID)
 		}
 	}
 }
@@ -138,15 +138,15 @@ func (p *Pipelines) Release(j *record.Job) {
 func (p *Pipelines) Unlink(j *record.Job) {
 	p.Release(j)
 	for _, e := range j.EarlierJobs() {
-		p.Rec.Delete((&jobLink{earlier: e.ID, later: j.ID}).key())
+		p.rec.Delete((&jobLink{earlier: e.ID, later: j.ID}).key())
 	}
 }
 
-func (p *Pipelines) IsHeld(job string) bool { return p.Holds[job] > 0 }
+func (p *Pipelines) IsHeld(job string) bool { return p.holds[job] > 0 }
 
 // HoldsTask reports whether an ID is that of a task in a job that is held. It reads no record.
 func (p *Pipelines) HoldsTask(id string) bool {
-	return len(p.Holds) > 0 && p.IsHeld(jobOfInput(id))
+	return len(p.holds) > 0 && p.IsHeld(jobOfInput(id))
 }
 
 // jobOfInput returns the job in the ID of a map's task, or of a task that replaces one.
@@ -162,7 +162,7 @@ func (p *Pipelines) RemovalAllowed(j *record.Job) record.Result {
 	}
 	links := p.linksFrom(j)
 	later := links[slices.IndexFunc(links, func(l jobLink) bool { return l.holds })].later
-	if p.Jobs.Open[later] != nil {
+	if p.jobs.open[later] != nil {
 		return record.Refuse(record.Conflict, "job %s needs job %s, and has not ended: wait for it, or cancel and remove it first", later, j.ID)
 	}
 	return record.Refuse(record.Conflict, `job %s needs job %s for a retry: "farm job remove %[1]s" must come first`, later, j.ID)
@@ -170,7 +170,7 @@ func (p *Pipelines) RemovalAllowed(j *record.Job) record.Result {
 
 // linksFrom returns the links to the stages that name a job.
 func (p *Pipelines) linksFrom(j *record.Job) (links []jobLink) {
-	p.Rec.Scan(LinkPrefix+j.ID+"/", "", func(_ string, b []byte) bool {
+	p.rec.Scan(LinkPrefix+j.ID+"/", "", func(_ string, b []byte) bool {
 		if l := mustJobLink(b); l.created == j.Created {
 			links = append(links, l)
 		}
@@ -182,7 +182,7 @@ func (p *Pipelines) linksFrom(j *record.Job) (links []jobLink) {
 // earlierJob returns nil if the farm no longer has the job, which is possible only after the stage
 // has succeeded.
 func (p *Pipelines) earlierJob(e record.EarlierJob) *record.Job {
-	if j := p.Jobs.Find(e.ID); j != nil && j.Created == e.Created {
+	if j := p.jobs.Find(e.ID); j != nil && j.Created == e.Created {
 		return j
 	}
 	return nil
@@ -213,7 +213,7 @@ const digestPortion = 4 << 20
 
 // ContinueDigest hashes a portion of the products.
 func (p *Pipelines) ContinueDigest(j *record.Job) {
-	p.Jobs.Touch(j)
+	p.jobs.Touch(j)
 	d := &j.Stage.Digest
 	d.State = record.DigestWanted
 	spent := 0
@@ -323,7 +323,7 @@ func (w *walk) addWithEarlier(j *record.Job, precedes bool) {
 // laterJobs returns the stages that name a job, the oldest first.
 func (w *walk) laterJobs(j *record.Job) (list []*record.Job) {
 	for _, l := range w.linksFrom(j) {
-		if later := w.Jobs.Find(l.later); w.sees(later) {
+		if later := w.jobs.Find(l.later); w.sees(later) {
 			list = append(list, later)
 		}
 	}

@@ -111,7 +111,7 @@ func (p *Pipelines) DescribeJobWait(t *record.Task) string {
 // Announce tells the tasks that wait for a job that they must look again. order is that of the
 // newest task.
 func (d *Dependencies) Announce(j *record.Job, order uint64, events *EventQueue) {
-	if name := jobEndPrefix + j.ID; len(d.Waiting[name]) > 0 {
+	if name := jobEndPrefix + j.ID; len(d.waiting[name]) > 0 {
 		events.Push(PendingEvent{Name: name, UpTo: order, State: record.HasSucceeded})
 	}
 }
@@ -119,7 +119,7 @@ func (d *Dependencies) Announce(j *record.Job, order uint64, events *EventQueue)
 // takeSome is like take for the end of a job, but takes at most jobEndWaiters tasks. more reports
 // whether that leaves some.
 func (d *Dependencies) takeSome(end PendingEvent) (some []*record.Task, more bool) {
-	list := d.Waiting[end.Name]
+	list := d.waiting[end.Name]
 	concerns := func(i int) bool { return i < len(list) && list[i].Order <= end.UpTo }
 	n := 0
 	for n < jobEndWaiters && concerns(n) {
@@ -127,14 +127,14 @@ func (d *Dependencies) takeSome(end PendingEvent) (some []*record.Task, more boo
 	}
 	some, more = slices.Clone(list[:n]), concerns(n)
 	clear(list[:n])
-	d.Waiting[end.Name] = list[n:]
+	d.waiting[end.Name] = list[n:]
 	if n == len(list) {
-		delete(d.Waiting, end.Name)
+		delete(d.waiting, end.Name)
 	}
 	return some, more
 }
 
-func (p *Pipelines) Look(j *record.Job, t *record.Task) (found record.Finding) {
+func (p *Pipelines) Look(j *record.Job, t *record.Task) (found record.StageLookup) {
 	found.Skip, found.Awaits = p.lookAtWholeJobs(j)
 	if found.Skip != "" || found.Awaits != "" {
 		return found
@@ -144,7 +144,7 @@ func (p *Pipelines) Look(j *record.Job, t *record.Task) (found record.Finding) {
 			p.ContinueDigest(j)
 		}
 		if j.Stage.Digest.State != record.DigestComplete {
-			return record.Finding{Awaits: jobEndPrefix + j.ID}
+			return record.StageLookup{Awaits: jobEndPrefix + j.ID}
 		}
 		found.Sum = j.Stage.Digest.Sum
 	}
@@ -169,7 +169,7 @@ func (p *Pipelines) lookAtWholeJobs(j *record.Job) (skip, awaits string) {
 }
 
 // lookAtPositions looks at the jobs of FromEach.
-func (p *Pipelines) lookAtPositions(j *record.Job, t *record.Task, found *record.Finding) {
+func (p *Pipelines) lookAtPositions(j *record.Job, t *record.Task, found *record.StageLookup) {
 	own := t.InputSpan()
 	var skips []string // by the index of the input; nil while none is skipped
 	for i, e := range j.Stage.Earlier {
@@ -222,15 +222,15 @@ func (p *Pipelines) StageOf(t *record.Task) *record.Job {
 	if !p.IsOpenStage(t.Job) || t.FoldOf != "" || t.Parent != "" {
 		return nil
 	}
-	return p.Jobs.Open[t.Job]
+	return p.jobs.open[t.Job]
 }
 
 // IsOpenStage reports whether a job is open, and has earlier jobs.
 func (p *Pipelines) IsOpenStage(job string) bool {
-	if len(p.Holds) == 0 {
+	if len(p.holds) == 0 {
 		return false
 	}
-	j := p.Jobs.Open[job]
+	j := p.jobs.open[job]
 	return j != nil && j.Stage != nil
 }
 
@@ -293,7 +293,7 @@ func (p *Pipelines) productAt(j *record.Job, batch *record.StoredOutcome, has re
 		if has.Count == 1 {
 			id = fmt.Sprintf("%s/r%d", batch.Task.ID, round)
 		}
-		if again := p.Tasks.Find(id); again != nil && again.Replaces(batch.Task) {
+		if again := p.tasks.Find(id); again != nil && again.Replaces(batch.Task) {
 			x.Task, x.Index, x.Stored = again, 0, &record.StoredOutcome{Task: again}
 			isLacking, reason = x.Stored.Lack(0)
 			break
@@ -318,7 +318,7 @@ const maxBatch = 4096
 // so the search goes backwards.
 func (p *Pipelines) batchAt(j *record.Job, position uint64, hint record.Span) *record.Task {
 	beginningAt := func(first uint64) *record.Task {
-		t := p.Tasks.Find(j.ID + "." + strconv.FormatUint(first, 10))
+		t := p.tasks.Find(j.ID + "." + strconv.FormatUint(first, 10))
 		if t == nil || t.Job != j.ID || t.Submitted < j.Created { // an earlier job can have had the same ID
 			return nil
 		}

@@ -1,12 +1,15 @@
 package active
 
 import (
+	"slices"
+	"strings"
+
 	"farm/internal/base/wire"
 	"farm/scheduler/internal/heap"
 	"farm/scheduler/record"
 )
 
-// dueSchedule is a schedule in ScheduleList.Due.
+// dueSchedule is a schedule in Schedules.Due.
 type dueSchedule struct{ *record.Schedule }
 
 func (x dueSchedule) Before(o dueSchedule) bool {
@@ -18,14 +21,14 @@ func (x dueSchedule) Before(o dueSchedule) bool {
 
 func (x dueSchedule) Position() *heap.Position { return &x.HeapIndex }
 
-// ScheduleList contains the schedules. It writes each change to the record s/<name>.
-type ScheduleList struct {
-	Rec    record.Records
-	ByName map[string]*record.Schedule
-	Due    heap.Heap[dueSchedule] // schedules that are not paused
+// Schedules contains the schedules. It writes each change to the record s/<name>.
+type Schedules struct {
+	rec    record.Records
+	byName map[string]*record.Schedule
+	due    heap.Heap[dueSchedule] // schedules that are not paused
 }
 
-func (l *ScheduleList) Load(b []byte) error {
+func (l *Schedules) load(b []byte) error {
 	r := wire.NewReader(b)
 	by, v := record.ReadOwner(r)
 	if v != record.RecordVersion && v != record.SkippedVersion {
@@ -48,40 +51,92 @@ func (l *ScheduleList) Load(b []byte) error {
 	return nil
 }
 
-func (l *ScheduleList) add(x *record.Schedule) {
-	l.ByName[x.Name] = x
+func (l *Schedules) add(x *record.Schedule) {
+	l.byName[x.Name] = x
 	if !x.Paused {
-		heap.Push(&l.Due, dueSchedule{x})
+		heap.Push(&l.due, dueSchedule{x})
 	}
 }
 
 // Put adds a schedule or updates a changed one. x can be a copy of the existing schedule.
-func (l *ScheduleList) Put(x *record.Schedule) {
-	if old := l.ByName[x.Name]; old != nil {
-		heap.Remove(&l.Due, dueSchedule{old})
+func (l *Schedules) Put(x *record.Schedule) {
+	if old := l.byName[x.Name]; old != nil {
+		heap.Remove(&l.due, dueSchedule{old})
 	}
 	x.HeapIndex = 0
 	l.add(x)
-	l.Rec.Put("s/"+x.Name, x.Record())
+	l.rec.Put("s/"+x.Name, x.Record())
 }
 
-func (l *ScheduleList) Remove(x *record.Schedule) {
-	heap.Remove(&l.Due, dueSchedule{x})
-	delete(l.ByName, x.Name)
-	l.Rec.Delete("s/" + x.Name)
+func (l *Schedules) Remove(x *record.Schedule) {
+	heap.Remove(&l.due, dueSchedule{x})
+	delete(l.byName, x.Name)
+	l.rec.Delete("s/" + x.Name)
 }
 
-// ScheduledPeriod is the period of a unique key for the schedule whose task has begun it.
-type ScheduledPeriod struct {
+// scheduledPeriod is the period of a unique key for the schedule whose task has begun it.
+type scheduledPeriod struct {
 	Schedule string // empty if no schedule has begun the period
 	Until    int64  // calendar time
 }
 
 // SetScheduled records that the task of a schedule has just taken a key.
-func (k *UniqueKeys) SetScheduled(key string, period ScheduledPeriod) {
+func (k *UniqueKeys) SetScheduled(key, schedule string, until int64) {
 	if h, held := k.Owner(key); held {
 		k.Remove(key, &h)
-		h.Scheduled = period
+		h.Scheduled = scheduledPeriod{Schedule: schedule, Until: until}
 		k.Put(key, &h)
 	}
 }
+
+// NewSchedules returns a table without schedules.
+func NewSchedules(rec record.Records) Schedules {
+	return Schedules{rec: rec, byName: map[string]*record.Schedule{}}
+}
+
+// Load reads all schedules.
+func (l *Schedules) Load() error { return loadEach(l.rec, "s/", l.load) }
+
+// Find returns a schedule, or nil.
+func (l *Schedules) Find(name string) *record.Schedule { return l.byName[name] }
+
+// Len returns the number of schedules.
+func (l *Schedules) Len() int { return len(l.byName) }
+
+// All returns the schedules by name.
+func (l *Schedules) All() []*record.Schedule {
+	out := make([]*record.Schedule, 0, len(l.byName))
+	for _, x := range l.byName { // sorted below
+		out = append(out, x)
+	}
+	slices.SortFunc(out, func(a, b *record.Schedule) int { return strings.Compare(a.Name, b.Name) })
+	return out
+}
+
+// Next returns the calendar time at which the next schedule is due, or 0.
+func (l *Schedules) Next() int64 {
+	if len(l.due) == 0 {
+		return 0
+	}
+	return l.due[0].Next
+}
+
+// NewUniqueKeys returns the table in the given records. Load must follow.
+func NewUniqueKeys(rec record.Records) UniqueKeys { return UniqueKeys{rec: rec} }
+
+// Len returns the number of keys that tasks hold.
+func (k *UniqueKeys) Len() int { return k.held }
+
+// EndScheduled frees a key if a task of the schedule holds it for a period that is over at the
+// given calendar time. It returns the former owner for Restore.
+func (k *UniqueKeys) EndScheduled(key, schedule string, at int64) (old KeyOwner, ended bool) {
+	old, _ = k.Owner(key)
+	ended = old.While == record.WhilePeriod && old.Scheduled.Schedule == schedule && old.Scheduled.Until <= at
+	if ended {
+		k.Remove(key, &old)
+	}
+	return old, ended
+}
+
+// Restore undoes EndScheduled, if the next task of the schedule is refused.
+func (k *UniqueKeys) Restore(key string, old KeyOwner) { k.Put(key, &old) }

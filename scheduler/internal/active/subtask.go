@@ -10,15 +10,15 @@ import (
 )
 
 // HasWorkOf reports whether a task has the same code and input as a submission.
-func (l *DeploymentList) HasWorkOf(t *record.Task, c *record.Submit) bool {
+func (l *Deployments) HasWorkOf(t *record.Task, c *record.Submit) bool {
 	return t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body) && l.SameKindAndFiles(c, t.Options)
 }
 
 // SameKindAndFiles compares a submission with the options of another task in its namespace. The
 // deployment chooses the code of its calls, so only their arguments count.
-func (l *DeploymentList) SameKindAndFiles(c *record.Submit, other *record.TaskOptions) bool {
+func (l *Deployments) SameKindAndFiles(c *record.Submit, other *record.TaskOptions) bool {
 	asked, had := c.Options.AttachedOrNil(), other.AttachedOrNil()
-	if l.DeploymentFor(c) != nil {
+	if l.For(c) != nil {
 		asked, had = asked.OnlyInput(), had.OnlyInput()
 	}
 	return c.Options.WorkKind().Stated() == other.WorkKind().Stated() && record.SameAttachments(asked, had)
@@ -37,30 +37,30 @@ func (l *DeploymentList) SameKindAndFiles(c *record.Submit, other *record.TaskOp
 // that sets itself again. A job could not replace the origin, because it has one program and takes
 // no methods.
 //
-// LiveList counts the live messages of each origin. Two records list a failed or cancelled message
+// OrderedTasks counts the live messages of each origin. Two records list a failed or cancelled message
 // for as long as the farm keeps it:
 //
 //	go/<origin> <inverted order>       its ID
 //	gn/<namespace> <inverted order>    the same
 
-func (l *LiveList) CountMessage(t *record.Task, by int) {
+func (l *OrderedTasks) CountMessage(t *record.Task, by int) {
 	origin := t.Origin()
 	if origin == "" {
 		return
 	}
-	if l.ByOrigin == nil {
-		l.ByOrigin = map[string]int{}
+	if l.byOrigin == nil {
+		l.byOrigin = map[string]int{}
 	}
-	l.ByOrigin[origin] += by
-	if l.ByOrigin[origin] == 0 {
-		delete(l.ByOrigin, origin)
+	l.byOrigin[origin] += by
+	if l.byOrigin[origin] == 0 {
+		delete(l.byOrigin, origin)
 	}
 }
 
 // dismissMessage takes a message out of its step, just before its object cancels it by removing
 // itself. As a failure, it would stop the step although the program has worked as written. A
 // resumption would then create the object again, or wait for a reply that must never run.
-func (l *LiveList) dismissMessage(t *record.Task, level uint64) {
+func (l *OrderedTasks) dismissMessage(t *record.Task, level uint64) {
 	if level < since.RecordedSteps {
 		return
 	}
@@ -75,12 +75,12 @@ func (l *LiveList) dismissMessage(t *record.Task, level uint64) {
 // The list can outlive the task or namespace that it is about. If a namespace is removed and
 // created again, for example, the old failures do not concern the new one. So the result ends
 // before the first message for which isOutdated is true.
-func (l TaskTable) FailedMessages(prefix string, limit int, isOutdated func(*record.Task) bool) (list []*record.Task) {
+func (l Tasks) FailedMessages(prefix string, limit int, isOutdated func(*record.Task) bool) (list []*record.Task) {
 	if limit <= 0 {
 		return nil
 	}
 	var ids []string
-	l.Rec.Scan(prefix, "", func(_ string, b []byte) bool {
+	l.rec.Scan(prefix, "", func(_ string, b []byte) bool {
 		ids = append(ids, string(b[1:]))
 		return len(ids) < limit
 	})
@@ -94,38 +94,38 @@ func (l TaskTable) FailedMessages(prefix string, limit int, isOutdated func(*rec
 	return list
 }
 
-// MessageList has the live calls of methods that other tasks have submitted, by their namespaces.
+// Messages has the live calls of methods that other tasks have submitted, by their namespaces.
 // Unlike a namespace queue, it includes the timers. The order within a namespace differs between
 // replicas, so a rule must sort them.
-type MessageList map[string][]*record.Task
+type Messages struct{ byNamespace map[string][]*record.Task }
 
-func (l MessageList) Add(t *record.Task) {
+func (l Messages) Add(t *record.Task) {
 	if t.Parent == "" {
 		return
 	}
-	t.Options.MessageIndex = int32(len(l[t.Namespace]))
-	l[t.Namespace] = append(l[t.Namespace], t)
+	t.Options.MessageIndex = int32(len(l.byNamespace[t.Namespace]))
+	l.byNamespace[t.Namespace] = append(l.byNamespace[t.Namespace], t)
 }
 
-func (l MessageList) remove(t *record.Task) {
+func (l Messages) remove(t *record.Task) {
 	if t.Parent == "" {
 		return
 	}
-	list := l[t.Namespace]
+	list := l.byNamespace[t.Namespace]
 	last := len(list) - 1
 	if last == 0 {
-		delete(l, t.Namespace)
+		delete(l.byNamespace, t.Namespace)
 		return
 	}
 	list[t.Options.MessageIndex] = list[last]
 	list[last].Options.MessageIndex = t.Options.MessageIndex
 	list[last] = nil
-	l[t.Namespace] = list[:last]
+	l.byNamespace[t.Namespace] = list[:last]
 }
 
 // OwnRemovalAllowed checks a report that removes the namespace n of its task. n can be nil.
-func (l TaskTable) OwnRemovalAllowed(c *record.Complete, n *record.Namespace, level uint64) record.Result {
-	byMethod := n != nil && l.ByID[c.Task].CallsMethod()
+func (l Tasks) OwnRemovalAllowed(c *record.Complete, n *record.Namespace, level uint64) record.Result {
+	byMethod := n != nil && l.byID[c.Task].CallsMethod()
 	if level < since.Deployments || !byMethod || !c.Delta.Empty() {
 		return record.Refuse(record.Invalid, "only a method can remove its namespace, instead of changing it")
 	}
@@ -133,7 +133,7 @@ func (l TaskTable) OwnRemovalAllowed(c *record.Complete, n *record.Namespace, le
 }
 
 // HasOutcomeFor reports whether the request of a reply can never run again.
-func (l TaskTable) HasOutcomeFor(reply *record.Task) bool {
+func (l Tasks) HasOutcomeFor(reply *record.Task) bool {
 	request := l.Find(reply.Binding().Request)
 	return request == nil || request.State == record.Succeeded || request.Binding().Replied
 }
@@ -141,6 +141,6 @@ func (l TaskTable) HasOutcomeFor(reply *record.Task) bool {
 // WaitAgain undoes Dependencies.Take for a reply.
 func (d *Dependencies) WaitAgain(reply *record.Task) {
 	id := reply.Binding().Request
-	i, _ := slices.BinarySearchFunc(d.Waiting[id], reply, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
-	d.Waiting[id] = slices.Insert(d.Waiting[id], i, reply)
+	i, _ := slices.BinarySearchFunc(d.waiting[id], reply, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
+	d.waiting[id] = slices.Insert(d.waiting[id], i, reply)
 }

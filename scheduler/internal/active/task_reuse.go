@@ -25,17 +25,17 @@ import (
 
 // IsOutdatedRepeat reports whether a task has repeated an input of its job, and the first of these
 // inputs has run again since.
-func (l TaskTable) IsOutdatedRepeat(t *record.Task) bool {
+func (l Tasks) IsOutdatedRepeat(t *record.Task) bool {
 	f := t.Options.Fingerprint
 	if f.Terms.Repeat == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(ReusableTasks{l.Rec}.List(f.Sum), func(id string) bool { return l.Find(id).Job == t.Job })
+	return !slices.ContainsFunc(ReusableTasks{l.rec}.List(f.Sum), func(id string) bool { return l.Find(id).Job == t.Job })
 }
 
 // MayHaveServed reports whether the run behind a record of reusable tasks may have given a result
 // to a job. j can be nil.
-func (l TaskTable) MayHaveServed(ids []string, j *record.Job) bool {
+func (l Tasks) MayHaveServed(ids []string, j *record.Job) bool {
 	if j == nil {
 		return false
 	}
@@ -54,20 +54,20 @@ func (l TaskTable) MayHaveServed(ids []string, j *record.Job) bool {
 }
 
 // ApplyFingerprint applies the fingerprint of a submitted task that must run.
-func (l *JobTable) ApplyFingerprint(t *record.Task, level uint64) {
+func (l *Jobs) ApplyFingerprint(t *record.Task, level uint64) {
 	f := t.Options.FingerprintOrNil()
 	if f != nil && f.Reuse {
-		j := l.Open[t.Job]
+		j := l.open[t.Job]
 		j.Reuse.Asked = true
 		l.Touch(j)
 	}
 	if f != nil && t.EndsReuse(level) {
-		ReusableTasks{l.Rec}.put(f.Key(), nil)
+		ReusableTasks{l.rec}.put(f.Key(), nil)
 	}
 }
 
 // PassResult prepares a live task to succeed with the outcome of an earlier one.
-func (l *JobTable) PassResult(earlier, t *record.Task, level uint64) {
+func (l *Jobs) PassResult(earlier, t *record.Task, level uint64) {
 	f := *earlier.Options.Fingerprint
 	if f.From == "" {
 		f.From = earlier.ID
@@ -76,14 +76,14 @@ func (l *JobTable) PassResult(earlier, t *record.Task, level uint64) {
 		}
 	}
 	t.Options.Fingerprint, t.LargeResult, t.InputsDone = &f, earlier.LargeResult, 1
-	j := l.Open[t.Job]
+	j := l.open[t.Job]
 	j.Reuse = record.JobReuse{Asked: true, Inputs: j.Reuse.Inputs + 1}
 	l.CountDiscarded(t, f.Discarded, level)
 }
 
 // ReusableTasks has a record r/<key> with the IDs of the newest successful tasks that have this
 // key, the oldest first.
-type ReusableTasks struct{ Rec record.Records }
+type ReusableTasks struct{ rec record.Records }
 
 const (
 	ReusablePrefix = "r/"
@@ -104,7 +104,7 @@ func decodeReusable(b []byte) ([]string, error) {
 }
 
 func (l ReusableTasks) List(sum chunk.Hash) []string {
-	b := l.Rec.Get(reusableKey(sum))
+	b := l.rec.Get(reusableKey(sum))
 	if b == nil {
 		return nil
 	}
@@ -117,10 +117,10 @@ func (l ReusableTasks) List(sum chunk.Hash) []string {
 
 func (l ReusableTasks) put(sum chunk.Hash, ids []string) {
 	if len(ids) == 0 {
-		l.Rec.Delete(reusableKey(sum))
+		l.rec.Delete(reusableKey(sum))
 		return
 	}
-	l.Rec.Put(reusableKey(sum), record.AppendStrings([]byte{record.RecordVersion}, ids))
+	l.rec.Put(reusableKey(sum), record.AppendStrings([]byte{record.RecordVersion}, ids))
 }
 
 // Add records a task that has just become final. A computed result replaces the earlier ones,
@@ -149,7 +149,7 @@ func (l ReusableTasks) Remove(t *record.Task) {
 func (l ReusableTasks) Check(key string, b []byte) error {
 	ids, err := decodeReusable(b)
 	for _, id := range ids {
-		t, err := record.DecodeTask(l.Rec.Get("t/" + id))
+		t, err := record.DecodeTask(l.rec.Get("t/" + id))
 		if err != nil || !t.Reusable() || reusableKey(t.Options.Fingerprint.Key()) != key {
 			return fmt.Errorf("there is no successful task %s with this fingerprint", id)
 		}
@@ -164,8 +164,8 @@ func (l ReusableTasks) Check(key string, b []byte) error {
 //	V/<8 bytes, time><key> the time at which the key expires
 //	U                      the number of keys that tasks hold
 type UniqueKeys struct {
-	Rec        record.Records
-	Held       int   // number of keys that tasks hold
+	rec        record.Records
+	held       int   // number of keys that tasks hold
 	nextExpiry int64 // time at which the next key may expire; 0: none does
 }
 
@@ -176,23 +176,23 @@ type KeyOwner struct {
 	until int64         // end of a period, which an ancestor can have passed on with the key; 0: none
 	Scope *record.Scope // of the task, which can be gone before the period ends; only with scopedVersion
 
-	Scheduled ScheduledPeriod // see scheduler/schedule.go
+	Scheduled scheduledPeriod // see scheduler/schedule.go
 }
 
 const (
 	scopedVersion    = 2 // format of an owner with a scope
-	scheduledVersion = 3 // precedes the format, and is followed by a ScheduledPeriod
+	scheduledVersion = 3 // precedes the format, and is followed by a scheduledPeriod
 )
 
 func (k *UniqueKeys) Owner(key string) (h KeyOwner, there bool) {
-	rec := k.Rec.Get("U/" + key)
+	rec := k.rec.Get("U/" + key)
 	if rec == nil {
 		return h, false
 	}
 	r := wire.NewReader(rec)
 	v := r.Byte()
 	if v == scheduledVersion {
-		h.Scheduled = ScheduledPeriod{Schedule: r.String(), Until: r.Int()}
+		h.Scheduled = scheduledPeriod{Schedule: r.String(), Until: r.Int()}
 		v = r.Byte()
 	}
 	if v != record.RecordVersion && v != scopedVersion {
@@ -223,7 +223,7 @@ func (k *UniqueKeys) Hold(t *record.Task, now int64, level uint64) {
 	}
 	if u.While == record.WhilePeriod {
 		h.until = max(h.until, now+u.Period)
-		h.Scheduled = ScheduledPeriod{} // the task begins a period of its own
+		h.Scheduled = scheduledPeriod{} // the task begins a period of its own
 		if level >= since.ScopedUniqueKeys {
 			h.Scope = new(t.Scope())
 		}
@@ -234,7 +234,7 @@ func (k *UniqueKeys) Hold(t *record.Task, now int64, level uint64) {
 // Put stores the owner of a key that has none.
 func (k *UniqueKeys) Put(key string, h *KeyOwner) {
 	if h.While == record.WhilePeriod {
-		k.Rec.Put(expiryKey(h.until, key), []byte{record.RecordVersion})
+		k.rec.Put(expiryKey(h.until, key), []byte{record.RecordVersion})
 		if k.nextExpiry == 0 || h.until < k.nextExpiry {
 			k.nextExpiry = h.until
 		}
@@ -249,7 +249,7 @@ func (k *UniqueKeys) Put(key string, h *KeyOwner) {
 		prefix := wire.AppendInt(wire.AppendString([]byte{scheduledVersion}, p.Schedule), p.Until)
 		b = append(prefix, b...)
 	}
-	k.Rec.Put("U/"+key, b)
+	k.rec.Put("U/"+key, b)
 	k.add(1)
 }
 
@@ -282,9 +282,9 @@ func (k *UniqueKeys) Release(t *record.Task, begun bool) {
 }
 
 func (k *UniqueKeys) Remove(key string, h *KeyOwner) {
-	k.Rec.Delete("U/" + key)
+	k.rec.Delete("U/" + key)
 	if h.While == record.WhilePeriod {
-		k.Rec.Delete(expiryKey(h.until, key))
+		k.rec.Delete(expiryKey(h.until, key))
 	}
 	k.add(-1)
 }
@@ -301,7 +301,7 @@ func (k *UniqueKeys) Expire(now int64) {
 	}
 	var over []string
 	k.nextExpiry = 0
-	k.Rec.Scan("V/", "", func(at string, _ []byte) bool {
+	k.rec.Scan("V/", "", func(at string, _ []byte) bool {
 		until := int64(binary.BigEndian.Uint64([]byte(at[2:10])))
 		if until > now || len(over) == record.MaxExpiredKeys {
 			k.nextExpiry = until
@@ -318,23 +318,23 @@ func (k *UniqueKeys) Expire(now int64) {
 }
 
 func (k *UniqueKeys) add(by int) {
-	k.Held += by
-	k.Rec.Put("U", wire.AppendUint([]byte{record.RecordVersion}, uint64(k.Held)))
+	k.held += by
+	k.rec.Put("U", wire.AppendUint([]byte{record.RecordVersion}, uint64(k.held)))
 }
 
 // Load reads the number of unique keys and the time at which the first one expires.
 func (k *UniqueKeys) Load() error {
-	if b := k.Rec.Get("U"); b != nil {
+	if b := k.rec.Get("U"); b != nil {
 		r := wire.NewReader(b)
 		if v := r.Byte(); v != record.RecordVersion {
 			return &record.VersionError{What: "record of unique keys", Got: v, Want: record.RecordVersion}
 		}
-		k.Held = int(r.Uint())
+		k.held = int(r.Uint())
 		if err := r.Done(); err != nil {
 			return err
 		}
 	}
-	k.Rec.Scan("V/", "", func(at string, _ []byte) bool {
+	k.rec.Scan("V/", "", func(at string, _ []byte) bool {
 		if len(at) > 10 {
 			k.nextExpiry = int64(binary.BigEndian.Uint64([]byte(at[2:10])))
 		}
@@ -356,7 +356,7 @@ func StartsInPeriod(t *record.Task, c *record.Submit, at record.Moment) bool {
 // RecordPassedKey adds a cause to a successful task whose unique key gets a second task within its
 // period. The next page of an import needs that, but a crawler does not expect it. Only the first
 // task of such a series gets the cause.
-func (l TaskTable) RecordPassedKey(t *record.Task, children []*record.Submit, at record.Moment) {
+func (l Tasks) RecordPassedKey(t *record.Task, children []*record.Submit, at record.Moment) {
 	own := t.Options.UniqueOrNil()
 	if at.Level < since.RecordedPasses || own == nil {
 		return

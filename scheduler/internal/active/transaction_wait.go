@@ -13,24 +13,24 @@ const MaxBlocked = 10_000
 
 // BlockedTasks knows which tasks wait for which namespaces.
 type BlockedTasks struct {
-	ByNamespace map[string][]*record.Task // each list by Task.Order
-	Changed     []string                  // changed namespaces whose tasks are still blocked
-	HandOvers   []HandOver                // likewise, see scheduler/transaction_wait.go
-	Longest     record.Fullest            // lengths of the lists in ByNamespace
+	byNamespace map[string][]*record.Task // each list by Task.Order
+	changed     []string                  // changed namespaces whose tasks are still blocked
+	handOvers   []HandOver                // likewise, see scheduler/transaction_wait.go
+	longest     record.Fullest            // lengths of the lists in ByNamespace
 }
 
 func NewBlockedTasks() BlockedTasks {
-	return BlockedTasks{ByNamespace: map[string][]*record.Task{}, Longest: record.Fullest{Limit: MaxBlocked}}
+	return BlockedTasks{byNamespace: map[string][]*record.Task{}, longest: record.Fullest{Limit: MaxBlocked}}
 }
 
 // setList replaces the tasks that wait for a namespace.
 func (b *BlockedTasks) setList(name string, list []*record.Task) {
-	b.Longest.Move(name, uint64(len(b.ByNamespace[name])), uint64(len(list)))
+	b.longest.Move(name, uint64(len(b.byNamespace[name])), uint64(len(list)))
 	if len(list) == 0 {
-		delete(b.ByNamespace, name)
+		delete(b.byNamespace, name)
 		return
 	}
-	b.ByNamespace[name] = list
+	b.byNamespace[name] = list
 }
 
 // Allows checks that a task can be blocked. NewNames has the namespaces that it is about to import.
@@ -43,7 +43,7 @@ func (b *BlockedTasks) Allows(t *record.Task, newNames ...string) record.Result 
 		return record.Refuse(record.Invalid, "a fold cannot wait, because later results would overtake it")
 	}
 	for _, name := range names {
-		if len(b.ByNamespace[name]) >= MaxBlocked {
+		if len(b.byNamespace[name]) >= MaxBlocked {
 			return record.Refuse(record.Limit, "%d tasks wait for a change of namespace %s, which is the limit", MaxBlocked, name)
 		}
 	}
@@ -56,8 +56,8 @@ func (b *BlockedTasks) Add(t *record.Task) {
 		t.Placing.CountDeferred(1)
 	}
 	for _, name := range t.Namespaces() {
-		i, _ := slices.BinarySearchFunc(b.ByNamespace[name], t, record.CompareInNamespaceQueue)
-		b.setList(name, slices.Insert(b.ByNamespace[name], i, t))
+		i, _ := slices.BinarySearchFunc(b.byNamespace[name], t, record.CompareInNamespaceQueue)
+		b.setList(name, slices.Insert(b.byNamespace[name], i, t))
 	}
 }
 
@@ -67,7 +67,7 @@ func (b *BlockedTasks) Remove(t *record.Task) {
 		t.Placing.CountDeferred(-1)
 	}
 	for _, name := range t.Namespaces() {
-		list := b.ByNamespace[name]
+		list := b.byNamespace[name]
 		if i, found := slices.BinarySearchFunc(list, t, record.CompareInNamespaceQueue); found {
 			b.setList(name, slices.Delete(list, i, i+1))
 		}
@@ -84,14 +84,14 @@ func (d *DelayedTasks) DropWaitLimit(t *record.Task) {
 
 // MarkChanged records that a namespace has changed.
 func (b *BlockedTasks) MarkChanged(name string) {
-	if len(b.ByNamespace[name]) > 0 {
-		b.Changed = append(b.Changed, name)
+	if len(b.byNamespace[name]) > 0 {
+		b.changed = append(b.changed, name)
 	}
 }
 
 // Take removes and returns the tasks of a namespace that it selects.
 func (b *BlockedTasks) Take(name string, selects func(*record.Task) bool) (taken []*record.Task) {
-	left := slices.DeleteFunc(b.ByNamespace[name], func(t *record.Task) bool {
+	left := slices.DeleteFunc(b.byNamespace[name], func(t *record.Task) bool {
 		selected := selects(t)
 		if selected {
 			taken = append(taken, t)
@@ -138,10 +138,43 @@ func (b *BlockedTasks) DropCondition(t *record.Task) {
 	}
 	if c.Guard != 0 && !t.Blocked() {
 		name := cmp.Or(c.GuardIn, t.Namespace, t.Namespaces()[0]) // one that all tasks with the guard use
-		b.HandOvers = append(b.HandOvers, HandOver{name, c.Guard})
+		b.handOvers = append(b.handOvers, HandOver{name, c.Guard})
 	}
 	if c.Room && t.IsMessage() {
-		b.HandOvers = append(b.HandOvers, HandOver{Namespace: t.Namespace})
+		b.handOvers = append(b.handOvers, HandOver{Namespace: t.Namespace})
 	}
 	t.Options.Sharing.Condition = record.Condition{}
 }
+
+// In returns the tasks that wait for a change of a namespace, in the order of its queue. The caller
+// must not change the list.
+func (b *BlockedTasks) In(namespace string) []*record.Task { return b.byNamespace[namespace] }
+
+// IsEmpty reports whether no task is blocked.
+func (b *BlockedTasks) IsEmpty() bool { return len(b.byNamespace) == 0 }
+
+// Namespaces returns the sorted names of the namespaces for which tasks wait.
+func (b *BlockedTasks) Namespaces() (names []string) {
+	for name := range b.byNamespace { // sorted below
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Usage compares the namespace with the most blocked tasks with MaxBlocked.
+func (b *BlockedTasks) Usage(t *record.Token) record.LimitUsage {
+	return b.longest.Usage("namespace_blocked_tasks", t)
+}
+
+// HasChanged reports whether a changed namespace has yet to wake its tasks.
+func (b *BlockedTasks) HasChanged() bool { return len(b.changed) > 0 }
+
+// TakeChanged removes and returns the first such namespace.
+func (b *BlockedTasks) TakeChanged() string { return TakeFirst(&b.changed) }
+
+// HasHandOver reports whether DropCondition has left a HandOver.
+func (b *BlockedTasks) HasHandOver() bool { return len(b.handOvers) > 0 }
+
+// TakeHandOver removes and returns the first HandOver.
+func (b *BlockedTasks) TakeHandOver() HandOver { return TakeFirst(&b.handOvers) }

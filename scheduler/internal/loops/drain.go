@@ -102,7 +102,7 @@ type WorkingCopyHomes struct {
 	steps      *Store
 	workers    *workers.List
 	namespaces *namespaces.Store
-	tasks      active.TaskTable
+	tasks      active.Tasks
 	full       *string        // see State.Full
 	bound      []*record.Task // can have tasks that are no longer bound candidates
 }
@@ -194,7 +194,7 @@ func (d *WorkingCopyHomes) workingCopiesOn(x *Step, w *record.Worker) (count int
 		if tasks == 0 || d.HomeOf(x.Group[position]) != w {
 			continue
 		}
-		isReported := h.Phase == Storing && uint64(position) < h.Cursor && d.tasks.ByID[x.StoreID(position)] == nil
+		isReported := h.Phase == Storing && uint64(position) < h.Cursor && d.tasks.Live(x.StoreID(position)) == nil
 		if !isReported {
 			count++
 		}

@@ -399,7 +399,7 @@ type valueFilter struct {
 	seesUnscoped bool // all other values without a scope
 }
 
-func newValueFilter(token *record.Token, x *Step, j *History, namespaces *namespaces.Store, tasks active.TaskTable) *valueFilter {
+func newValueFilter(token *record.Token, x *Step, j *History, namespaces *namespaces.Store, tasks active.Tasks) *valueFilter {
 	f := &valueFilter{token: token, newestRound: j.Value.round}
 	if !token.HasPatterns() {
 		return f

@@ -48,7 +48,7 @@ type Review struct {
 func (f *SlotReservations) probeOf(x *Step) *record.Task {
 	part := x.Task.In(x.ID, x.Group[0])
 	o := part.Options.Clone()
-	o.Needs, o.Deployment = x.WithLevel(o.Needs), f.deployments.DeploymentFor(part)
+	o.Needs, o.Deployment = x.WithLevel(o.Needs), f.deployments.For(part)
 	if a := o.AttachedOrNil(); a != nil && len(a.Program) == 1 {
 		o.Needs = append(slices.Clip(o.Needs), kinds.ArchCapability(a.Program[0].Arch))
 		slices.Sort(o.Needs)

@@ -191,7 +191,7 @@ func (d *WorkingCopyHomes) CutAllowed(x *Step) record.Result {
 // RoundCutter ends the rounds that a stopping loop cannot complete. It has no records.
 type RoundCutter struct {
 	*WorkingCopyHomes
-	live        *active.LiveList
+	live        *active.OrderedTasks
 	checkpoints *blobs.CheckpointList
 	counters    *record.Counters
 }

@@ -132,7 +132,7 @@ type SlotReservations struct {
 	placement   *placement.Placement
 	tokens      *access.TokenList
 	health      *workers.Health
-	deployments *active.DeploymentList
+	deployments *active.Deployments
 	counters    *record.Counters
 }
 
@@ -271,7 +271,7 @@ func (f *SlotReservations) ReviewDue(at record.Moment) {
 
 // EachDeadline calls next with the log times at which a review could let another task start.
 func (f *SlotReservations) EachDeadline(next func(int64)) {
-	keepsFromOthers := func(x *Step) bool { return len(x.SlotReservation.Allocations) > 0 && len(f.tasks.ByID) > x.Live }
+	keepsFromOthers := func(x *Step) bool { return len(x.SlotReservation.Allocations) > 0 && f.tasks.Len() > x.Live }
 	if !slices.ContainsFunc(f.steps.loops, keepsFromOthers) || !f.placement.HasCompetitors() {
 		return
 	}

@@ -104,7 +104,7 @@ type GroupGate struct {
 	namespaces *namespaces.Store
 	deferred   *DeferredTasks
 	blocked    *active.BlockedTasks
-	live       *active.LiveList
+	live       *active.OrderedTasks
 }
 
 // addSteered lists the group of a loop that orders other work.
@@ -312,14 +312,14 @@ func (g *GroupGate) reviewRound(x *Step, now int64) {
 func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 	willBegin := x.Round == x.Done && !x.NeedsRepair()
 	willCreate := willBegin || x.ResumeFrom != 0 || (x.LacksParts() && x.Refusal == "")
-	mayWait := x.Released == 0 || len(g.blocked.ByNamespace)+len(g.deferred.byNamespace) > 0
+	mayWait := x.Released == 0 || !g.blocked.IsEmpty() || len(g.deferred.byNamespace) > 0
 	isOwn := func(t *record.Task) bool { return g.steps.StepOf(t) == x }
 	if x.StoreInterval.Phase != Closed || willCreate || !mayWait || g.anyQueueHas(x, isOwn) {
 		return false, false
 	}
 	isOutside := func(name string) bool { return !x.Has(name) }
-	for _, e := range g.live.Entries {
-		switch t := e.Task; {
+	for t := range g.live.All() {
+		switch {
 		case !isOwn(t):
 		case t.Blocked():
 			awaitsOutside = awaitsOutside || t.IsDelayed() || slices.ContainsFunc(t.Namespaces(), isOutside)

@@ -412,8 +412,8 @@ func (l *Store) StepOf(t *record.Task) *Step {
 }
 
 // FailedIDs is like FailedInStep, but returns only the IDs.
-func FailedIDs(l active.TaskTable, x *Step, from uint64, limit int) (ids []string) {
-	l.Rec.Scan(record.FailuresOfStep(x.Serial), record.StepFailureKey(x.Serial, from), func(_ string, b []byte) bool {
+func FailedIDs(l active.Tasks, x *Step, from uint64, limit int) (ids []string) {
+	l.Records().Scan(record.FailuresOfStep(x.Serial), record.StepFailureKey(x.Serial, from), func(_ string, b []byte) bool {
 		ids = append(ids, string(b[1:]))
 		return len(ids) < limit
 	})
@@ -530,11 +530,11 @@ func (l *Store) StepEvent(t *record.Task, now int64) {
 }
 
 // MarkIfOvertaken follows the success of a plain step's message in the namespace at a position.
-func (x *Step) MarkIfOvertaken(position int, message *record.Task, tasks active.TaskTable) {
+func (x *Step) MarkIfOvertaken(position int, message *record.Task, tasks active.Tasks) {
 	if x.Members[position]&PartSucceeded != 0 {
 		return
 	}
-	if part := tasks.ByID[x.PartID(0, position)]; part == nil || part.Order > message.Order { // an older part has waited for it
+	if part := tasks.Live(x.PartID(0, position)); part == nil || part.Order > message.Order { // an older part has waited for it
 		x.Members[position] |= PartOvertaken
 	}
 }
@@ -633,7 +633,7 @@ func (l *Store) recordLoan(x *Step, part *record.Submit, level uint64) {
 }
 
 // LentTo returns WorkingCopy.Lent for a task of the step in its group.
-func (x *Step) lentTo(t *record.Task, tasks active.TaskTable, level uint64) []byte {
+func (x *Step) lentTo(t *record.Task, tasks active.Tasks, level uint64) []byte {
 	switch {
 	case t.IsPart():
 		return nil
@@ -664,13 +664,13 @@ func (x *Step) MayLoseDirectMessageFiles(workers []*record.Worker, level uint64)
 
 // DescribeSuperstepBlock returns a text if all tasks of a superstep are in farm.Wait while the loop
 // buffers messages, and otherwise "". Only a task outside the loop could end that wait.
-func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn map[string][]*record.Task) string {
+func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn *active.BlockedTasks) string {
 	if !x.IsLoop() || len(x.buffered) == 0 {
 		return ""
 	}
 	var blocked []*record.Task
 	for _, name := range x.Group {
-		for _, t := range blockedIn[name] {
+		for _, t := range blockedIn.In(name) {
 			if l.StepOf(t) == x && t.Namespace == name && !t.IsDelayed() {
 				blocked = append(blocked, t)
 			}
@@ -685,9 +685,9 @@ func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn map[string][]*record.T
 
 // AwaitsWorkOutside reports whether a task depends on a live task outside its step, whose end can
 // let it start.
-func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.TaskTable) bool {
+func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.Tasks) bool {
 	return slices.ContainsFunc(t.Options.After, func(id string) bool {
-		other := tasks.ByID[id]
+		other := tasks.Live(id)
 		return other != nil && l.StepOf(other) != l.StepOf(t)
 	})
 }

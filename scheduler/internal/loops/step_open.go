@@ -12,7 +12,7 @@ import (
 
 // HasLeftNothing reports whether all parts of a plain step have expired or were removed. Its ID is
 // then free, like the ID of a task.
-func (x *Step) HasLeftNothing(tasks active.TaskTable) bool {
+func (x *Step) HasLeftNothing(tasks active.Tasks) bool {
 	if x.IsLoop() || x.IsUndoneForGood() || x.Live > 0 || x.Holds {
 		return false
 	}
@@ -85,7 +85,7 @@ func (x *Step) MovePart(to int) {
 }
 
 // GroupAllowed checks that a repeated step gives no namespace a second part, and adopts no task.
-func (x *Step) GroupAllowed(names []string, tasks active.TaskTable) record.Result {
+func (x *Step) GroupAllowed(names []string, tasks active.Tasks) record.Result {
 	isShorter := len(names) < len(x.Group)
 	for i, name := range names[:min(len(names), len(x.Group))] {
 		if name != x.Group[i] && (isShorter || !x.isVacant(i, tasks)) {
@@ -105,12 +105,12 @@ func (x *Step) GroupAllowed(names []string, tasks active.TaskTable) record.Resul
 }
 
 // isVacant reports whether nothing of a plain step refers to a position.
-func (x *Step) isVacant(position int, tasks active.TaskTable) bool {
+func (x *Step) isVacant(position int, tasks active.Tasks) bool {
 	return x.Live == 0 && x.Members[position]&^partExpected == 0 && tasks.Find(x.PartID(0, position)) == nil
 }
 
 // ExpectAgain records whether the client of a repeated step will submit the part for a position.
-func (x *Step) ExpectAgain(position int, isResumed bool, tasks active.TaskTable) {
+func (x *Step) ExpectAgain(position int, isResumed bool, tasks active.Tasks) {
 	t := tasks.Find(x.PartID(0, position))
 	if t == nil && !isResumed { // a part that has expired or was removed runs again
 		x.Members[position] &^= PartSucceeded

@@ -103,8 +103,8 @@ func (f *DeferredTasks) closeGate(name string, x *Step) {
 // Code can choose the ID of a subtask, so a message can have that of a part which has expired or
 // was never submitted. Only the events of real parts open a gate. Below the level GenuineParts,
 // messages that waited for such a namesake could therefore wait for ever.
-func (x *Step) livePart(position int, tasks active.TaskTable, level uint64) *record.Task {
-	t := tasks.ByID[x.PartID(0, position)]
+func (x *Step) livePart(position int, tasks active.Tasks, level uint64) *record.Task {
+	t := tasks.Live(x.PartID(0, position))
 	if level >= since.GenuineParts && !t.IsPart() {
 		return nil
 	}
@@ -128,7 +128,7 @@ func (l *Store) WakeBuffering(now int64) {
 
 // PartReleases reports whether a message of a plain step can enter the queue of a namespace of the
 // group.
-func (x *Step) partReleases(position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
+func (x *Step) partReleases(position int, tasks active.Tasks, namespaces *namespaces.Store, level uint64) bool {
 	part := x.livePart(position, tasks, level)
 	if part.Link() == nil || part.IsOfOtherStep(x.ID) {
 		return x.Sealed || x.Members[position]&partExpected == 0
@@ -140,7 +140,7 @@ func (x *Step) partReleases(position int, tasks active.TaskTable, namespaces *na
 // GateIsOpen is PartReleases, but the messages of a named step also wait for the end of a part that
 // is in the namespace queue. That part can still fail, and the messages behind it would then run
 // without it.
-func (l *Store) GateIsOpen(x *Step, position int, tasks active.TaskTable, namespaces *namespaces.Store, level uint64) bool {
+func (l *Store) GateIsOpen(x *Step, position int, tasks active.Tasks, namespaces *namespaces.Store, level uint64) bool {
 	if !x.partReleases(position, tasks, namespaces, level) {
 		return false
 	}
@@ -161,7 +161,7 @@ func (l *Store) HoldsBackMessages(x *Step) bool {
 // was cancelled or has not come. A buffered message would block its namespace for ever. So it
 // fails, and the next command of the step revives it. A request or a reply cannot fail without an
 // effect, so it runs.
-func (l *Store) MissesPart(x *Step, t *record.Task, tasks active.TaskTable) bool {
+func (l *Store) MissesPart(x *Step, t *record.Task, tasks active.Tasks) bool {
 	position := x.Positions[t.Namespace]
 	if x.Members[position]&PartSucceeded != 0 || t.Source() != source.Message || !l.HoldsBackMessages(x) {
 		return false
@@ -231,7 +231,7 @@ func (l *Store) DescribeBuffered(t *record.Task) string {
 // from the records of the tasks.
 type DeferredTasks struct {
 	steps      *Store
-	tasks      active.TaskTable
+	tasks      active.Tasks
 	namespaces *namespaces.Store
 
 	byNamespace map[string][]*record.Task // by their place; without those that wait aside
@@ -244,7 +244,7 @@ type DeferredTasks struct {
 }
 
 // NewDeferredTasks returns an empty list. The state fills it while it loads the live tasks.
-func NewDeferredTasks(steps *Store, tasks active.TaskTable, namespaces *namespaces.Store) DeferredTasks {
+func NewDeferredTasks(steps *Store, tasks active.Tasks, namespaces *namespaces.Store) DeferredTasks {
 	return DeferredTasks{steps: steps, tasks: tasks, namespaces: namespaces,
 		byNamespace: map[string][]*record.Task{}, gates: map[string][]*Step{}, ofSteps: routeList{}, ofLoops: routeList{}}
 }

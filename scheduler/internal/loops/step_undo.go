@@ -116,7 +116,7 @@ func (x *Step) Has(name string) bool {
 
 // SenderStays reports whether a task of a step is a message whose sender an undo does not restore.
 // A message of an earlier level has no record of that. If its sender has expired too, it stays.
-func (x *Step) SenderStays(t *record.Task, tasks active.TaskTable) bool {
+func (x *Step) SenderStays(t *record.Task, tasks active.Tasks) bool {
 	switch {
 	case t.IsPart():
 		return false
@@ -130,12 +130,12 @@ func (x *Step) SenderStays(t *record.Task, tasks active.TaskTable) bool {
 }
 
 // UndoKeeps reports whether the end of a step keeps one of its live or failed tasks.
-func (x *Step) UndoKeeps(t *record.Task, tasks active.TaskTable, level uint64) bool {
+func (x *Step) UndoKeeps(t *record.Task, tasks active.Tasks, level uint64) bool {
 	return level >= since.KeptMessages && x.Undone && x.SenderStays(t, tasks)
 }
 
 // OutlastsUndo reports whether a live task of an ending step continues.
-func (x *Step) OutlastsUndo(t *record.Task, tasks active.TaskTable, level uint64) bool {
+func (x *Step) OutlastsUndo(t *record.Task, tasks active.Tasks, level uint64) bool {
 	return x.UndoKeeps(t, tasks, level) && !slices.ContainsFunc(t.OrderedNamespaces(), x.Has)
 }
 

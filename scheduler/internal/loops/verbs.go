@@ -464,23 +464,23 @@ func NewStore(rec record.Records, files *blobs.FileStore) Store {
 
 // NewWorkingCopyHomes returns the view of the workers for the loops in a store. full points to the
 // reason why the disks are full, which is empty while they are not.
-func NewWorkingCopyHomes(steps *Store, list *workers.List, namespaces *namespaces.Store, tasks active.TaskTable, full *string) WorkingCopyHomes {
+func NewWorkingCopyHomes(steps *Store, list *workers.List, namespaces *namespaces.Store, tasks active.Tasks, full *string) WorkingCopyHomes {
 	return WorkingCopyHomes{steps: steps, workers: list, namespaces: namespaces, tasks: tasks, full: full}
 }
 
 // NewSlotReservations returns the reviewer of the slot reservations. Call Loaded after Store.Load.
 func NewSlotReservations(homes *WorkingCopyHomes, p *placement.Placement, tokens *access.TokenList, health *workers.Health,
-	deployments *active.DeploymentList, counters *record.Counters) SlotReservations {
+	deployments *active.Deployments, counters *record.Counters) SlotReservations {
 	return SlotReservations{WorkingCopyHomes: homes, placement: p, tokens: tokens, health: health, deployments: deployments, counters: counters}
 }
 
 // NewRoundCutter returns the cutter for the loops that homes knows.
-func NewRoundCutter(homes *WorkingCopyHomes, live *active.LiveList, checkpoints *blobs.CheckpointList, counters *record.Counters) RoundCutter {
+func NewRoundCutter(homes *WorkingCopyHomes, live *active.OrderedTasks, checkpoints *blobs.CheckpointList, counters *record.Counters) RoundCutter {
 	return RoundCutter{WorkingCopyHomes: homes, live: live, checkpoints: checkpoints, counters: counters}
 }
 
 // NewGroupGate returns the gate for the loops in a store.
-func NewGroupGate(steps *Store, namespaces *namespaces.Store, deferred *DeferredTasks, blocked *active.BlockedTasks, live *active.LiveList) GroupGate {
+func NewGroupGate(steps *Store, namespaces *namespaces.Store, deferred *DeferredTasks, blocked *active.BlockedTasks, live *active.OrderedTasks) GroupGate {
 	return GroupGate{steps: steps, namespaces: namespaces, deferred: deferred, blocked: blocked, live: live}
 }
 
@@ -962,7 +962,7 @@ func (l *Store) LoopsBySpace(token *record.Token, onlyClosed bool, limit int) (i
 
 // ReadHistory answers a query for the history of a loop. It returns nil if the token sees no such
 // loop.
-func (l *Store) ReadHistory(id string, token *record.Token, q record.LoopHistoryQuery, namespaces *namespaces.Store, tasks active.TaskTable,
+func (l *Store) ReadHistory(id string, token *record.Token, q record.LoopHistoryQuery, namespaces *namespaces.Store, tasks active.Tasks,
 	level uint64) *record.LoopHistory {
 	x := l.Find(id)
 	if x == nil || !x.IsLoop() || !SeesStep(token, x) {
@@ -1027,7 +1027,7 @@ func (j *History) GiveWay(b *record.LoopHistoryBundle) {
 // changes the variable again, or until a command has continued the loop in spite of the warning.
 
 // UpdateMarks updates the loop markers of a namespace before a task changes it.
-func (l *Store) UpdateMarkers(d *namespaces.Store, n *record.Namespace, t *record.Task, c *record.Delta, tasks active.TaskTable, counters *record.Counters) {
+func (l *Store) UpdateMarkers(d *namespaces.Store, n *record.Namespace, t *record.Task, c *record.Delta, tasks active.Tasks, counters *record.Counters) {
 	if counters.Level < since.RestartedScripts || !l.HasMarkers() || c.Empty() {
 		return
 	}

@@ -113,7 +113,7 @@ const maxSetups = 64
 // FindSetups returns LoopMark.Setups for a loop that is about to change a namespace for the first
 // time. The search ends at the tasks of an earlier loop, whose own setup has prepared the namespace
 // too.
-func (d *Store) FindSetups(name string, marks []*record.LoopMarker, tasks active.TaskTable) (sums []record.ContentSum) {
+func (d *Store) FindSetups(name string, marks []*record.LoopMarker, tasks active.Tasks) (sums []record.ContentSum) {
 	add := func(sum record.ContentSum) {
 		if len(sums) < maxSetups && !slices.Contains(sums, sum) {
 			sums = append(sums, sum)

@@ -48,13 +48,13 @@ const passingPart = 4
 type Book struct {
 	*ledger.Store
 	Rec         record.Records
-	Tasks       active.TaskTable
+	Tasks       active.Tasks
 	Steps       *loops.Store
 	Retention   *retention.Store
 	Namespaces  *namespaces.Store
-	Live        *active.LiveList
-	Deployments *active.DeploymentList
-	Account     *active.MemoryAccount
+	Live        *active.OrderedTasks
+	Deployments *active.Deployments
+	Account     *active.MemoryBudget
 	Gate        *loops.GroupGate
 	Counters    *record.Counters
 
@@ -79,7 +79,7 @@ func (b *Book) endingOf(t *record.Task) *endingTask {
 func (b *Book) IsOn() bool { return b.Steps.Adoption.HasBegun() }
 
 func (b *Book) lacksMemory() bool {
-	limit := b.Account.Limit.Bytes
+	limit := b.Account.Limit().Bytes
 	return limit > 0 && b.Memory > limit/passingPart
 }
 
@@ -320,7 +320,7 @@ func (b *Book) outlives(author string, x *loops.Step) bool {
 	if x != nil && (x.Trace.Escaped || x.Kept > 0 || (x.Live > 0 && !x.IsLoop())) {
 		return true
 	}
-	return b.Live.ByAuthor[author] > 0 || len(b.Outliving(author)) > 0
+	return b.Live.HasAuthor(author) || len(b.Outliving(author)) > 0
 }
 
 // revive creates the finished task that stands for a receipt. by is the token of the submission, or
@@ -399,7 +399,7 @@ func (p *Replay) missingParts() (names []string) {
 }
 
 // FailedInStep returns at most limit failed tasks of a step, in the order of StepLink.Sent.
-func FailedInStep(l active.TaskTable, x *loops.Step, from uint64, limit int) (list []*record.Task) {
+func FailedInStep(l active.Tasks, x *loops.Step, from uint64, limit int) (list []*record.Task) {
 	for _, id := range loops.FailedIDs(l, x, from, limit) {
 		list = append(list, l.Find(id))
 	}

@@ -156,7 +156,7 @@ func (p *Replay) Anew() *record.Anew {
 
 // unfinishedWork returns the timers and other live subtasks of the commands with certain homes.
 func (b *Book) unfinishedWork(isHome map[string]bool) []*record.Task {
-	if len(b.Live.ByAuthor) == 0 {
+	if !b.Live.HasAnyAuthor() {
 		return nil
 	}
 	return b.Live.Where(func(t *record.Task) bool {

@@ -167,7 +167,7 @@ func (r *Store) holdOfReplaced(t *record.Task, level uint64) record.IDHold {
 	}
 	// A cancelled task is never marked as Replaced. But a job that keeps it awaits its retry until
 	// that retry has happened.
-	isReplacedOrRemoved := t.Handling != record.Unhandled || r.Live.Jobs.JobKeeps(t, level)
+	isReplacedOrRemoved := t.Handling != record.Unhandled || r.Live.Jobs.NeedsRecordOf(t, level)
 	x := r.replacementsOf(t)
 	switch {
 	case x.removed != nil && x.areParts: // the other inputs can have results
@@ -199,7 +199,7 @@ func (r *Store) replacementsOf(t *record.Task) (all replacements) {
 		all.areParts = strings.Contains(key[len(prefix):], "/")
 		return all.areParts || x.State != record.Succeeded // its own subtasks follow, and can be many
 	})
-	all.someStay = r.Live.Descendants[t.ID] > 0
+	all.someStay = r.Live.HasDescendants(t.ID)
 	for _, x := range finished {
 		awaitsRetry := r.unfinished.Has(x.Job, x)
 		isSuperseded := x.Handling != record.Unhandled || (x.State == record.Cancelled && !awaitsRetry)
@@ -232,7 +232,7 @@ func (r *Store) FindForClient(c *record.Submit, level uint64) (existing, replace
 	if !r.YieldsID(t, level) {
 		return t, nil
 	}
-	j := r.Live.Jobs.Open[c.Job]
+	j := r.Live.Jobs.FindOpen(c.Job)
 	takesTasks := j != nil && !j.Sealed
 	if c.Job == t.Job && !takesTasks {
 		return t, nil

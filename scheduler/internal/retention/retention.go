@@ -86,7 +86,7 @@ func (r *Store) Check(each eachRecord) {
 	})
 	each(JobKeepPrefix, func(key string, b []byte) error {
 		job := key[len(JobKeepPrefix):]
-		if r.Live.Jobs.Open[job] == nil && r.rec.Get("h/"+job) == nil {
+		if r.Live.Jobs.FindOpen(job) == nil && r.rec.Get("h/"+job) == nil {
 			return errors.New("the job does not exist")
 		}
 		_, err := blobs.ReadNumber(b)
@@ -259,8 +259,8 @@ type Store struct {
 	Observer         Observer // see State.Observe
 
 	Live        active.LiveWork
-	Steps       *loops.Store           // only read, see retention.go
-	Deployments *active.DeploymentList // only read, see kept.go
+	Steps       *loops.Store        // only read, see retention.go
+	Deployments *active.Deployments // only read, see kept.go
 
 	// The parts in which finished tasks and jobs hold data.
 	Blobs       *blobs.Store
@@ -281,7 +281,7 @@ func NewRetentionStore(rec record.Records, live active.LiveWork, blobs *blobs.St
 		Live:             live,
 		Blobs:            blobs,
 		checkpoints:      checkpoints,
-		unfinished:       active.UnfinishedTasks{Rec: rec},
+		unfinished:       active.NewUnfinishedTasks(rec),
 	}
 }
 
@@ -314,7 +314,7 @@ func (r *Store) RetainTask(t *record.Task, size uint64, at record.Moment) {
 	for _, key := range t.ListingKeys() {
 		r.rec.Put(key, append([]byte{record.RecordVersion}, t.ID...))
 	}
-	active.ReusableTasks{Rec: r.rec}.Add(t, at.Level)
+	active.NewReusableTasks(r.rec).Add(t, at.Level)
 	r.dismissRepaired(t, at.Level)
 	if at.Level >= since.RetentionByOutcome {
 		r.retainByOutcome(t, record.Listed{Kind: kind, At: at.Now, Size: size, ID: t.ID}, at)
@@ -533,8 +533,8 @@ func (r *Store) expireSoonest(at record.Moment) bool {
 // Needed reports whether a finished task must be kept after its retention period: for the fold
 // of its job, for a later job, or for a live task that depends on it.
 func (r *Store) Needed(task string, at record.Moment) bool {
-	awaitsFold := r.Live.Unfolded[task] || r.Live.HasFoldOf(task, at.Level)
-	return awaitsFold || r.Live.Pipelines.HoldsTask(task) || (at.Level >= since.KeptDependencies && r.Live.Dependents[task] > 0)
+	awaitsFold := r.Live.AwaitsFoldTask(task) || r.Live.HasFoldOf(task, at.Level)
+	return awaitsFold || r.Live.Pipelines.HoldsTask(task) || (at.Level >= since.KeptDependencies && r.Live.HasDependents(task))
 }
 
 // expireTask removes a finished task that no user has asked to remove.
@@ -568,7 +568,7 @@ func (r *Store) ReleaseFinished(t *record.Task, at record.Moment) {
 func (r *Store) deleteFinished(t *record.Task) {
 	r.Observer.Removed(t.ID, t.Finished)
 	r.Blobs.Chunks.Unpin(t.LargeResult)
-	active.ReusableTasks{Rec: r.rec}.Remove(t)
+	active.NewReusableTasks(r.rec).Remove(t)
 	record.LaterEventList{Rec: r.rec}.Unwatch(t)
 	for _, key := range t.ListingKeys() {
 		r.rec.Delete(key)
@@ -662,7 +662,7 @@ func (r *Store) dismissRepaired(t *record.Task, level uint64) {
 			continue
 		}
 		r.rec.Delete(failed.FailedInputKey())
-		if failed.Parked() && r.Live.Jobs.JobKeeps(failed, level) {
+		if failed.Parked() && r.Live.Jobs.NeedsRecordOf(failed, level) {
 			r.setHandling(failed, record.Dismissed)
 		}
 	}

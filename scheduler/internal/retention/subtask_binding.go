@@ -128,7 +128,7 @@ func (r *Store) BindingAllowsRetry(t *record.Task) record.Result {
 		return record.Refuse(record.Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove %[3]s"`, x.Timer, t.Namespace, t.ID)
 	case t.Source() == source.Reply && !r.Bindings().Holds(t):
 		return record.Refuse(record.Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove %[2]s"`, t.Namespace, t.ID)
-	case t.Source() == source.Reply && r.Live.Tasks.ByID[x.Request] == nil && !r.Live.Tasks.HasOutcomeFor(t):
+	case t.Source() == source.Reply && r.Live.Tasks.Live(x.Request) == nil && !r.Live.Tasks.HasOutcomeFor(t):
 		return record.Refuse(record.Conflict, `task %s is the reply to task %s: retry or remove that task first, see "farm task show %[2]s"`, t.ID, x.Request)
 	}
 	return record.Result{Code: record.OK}
@@ -230,7 +230,7 @@ func (r *Store) WithoutMovedTimers(t *record.Task, children []*record.Submit) []
 		if c.Binding == nil || c.Binding.Timer == "" {
 			return false
 		}
-		earlier := r.Live.Tasks.ByID[r.Bindings().owner(t.Namespace, c.Binding.Timer)]
+		earlier := r.Live.Tasks.Live(r.Bindings().owner(t.Namespace, c.Binding.Timer))
 		return earlier != nil && earlier != t
 	})
 }
