@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"farm/internal/base/wire"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
@@ -79,7 +78,7 @@ func (s *State) applyDue(previous int64) {
 	s.foldMore()
 	s.steps.WakeDue(s.Clock, s.memory.WorkBudget())
 	s.steps.Histories.Sweep(s.Clock)
-	s.ledgers.Sweep()
+	s.receipts.Sweep()
 }
 
 func (s *State) expireRatesAndLifetimes() {
@@ -144,7 +143,7 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.steps.Histories.NextExpiry(s.Clock); due != 0 {
 		next(due)
 	}
-	if len(s.folding) > 0 || s.removals.Len() > 0 || s.pending.Remains() || s.ledgers.NeedsSweep() {
+	if len(s.folding) > 0 || s.removals.Len() > 0 || s.pending.Remains() || s.receipts.NeedsSweep() {
 		next(s.Clock)
 	}
 	return at
@@ -221,7 +220,7 @@ func (s *State) Step(c record.Command) record.Result {
 	case *record.ReceiveFiles:
 		r = s.steps.ReceiveFiles(c, s.Level)
 	case *record.FreeFiles:
-		r = retention.Reclaimer(&s.steps, &s.retention, s.full != "", s.moment()).FreeFiles(c)
+		r = s.retention.FreeFiles(c, s.full != "", s.moment())
 	case *record.OpenJob:
 		r = s.openJob(c)
 	case *record.SealJob:
@@ -245,7 +244,7 @@ func (s *State) Step(c record.Command) record.Result {
 	case *record.KeepReceipt:
 		r = s.keepReceipt(c)
 	case *record.AdoptWork:
-		r = s.ledgers.AdoptWork(s.moment())
+		r = s.receipts.AdoptWork(s.moment())
 	case *record.Speculate:
 		r = s.speculate()
 	case *record.Tick:
@@ -397,40 +396,20 @@ func (s *State) Observe(o retention.Observer) {
 // is math.MaxUint64 for the newest page, and then the previous value of next, which is 0 at the
 // end.
 func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
-	list := retention.Lookup{From: &s.retention.Finished}
-	for n := min(below, s.retention.Finished.Next); n > s.retention.Finished.First; {
-		n--
-		if l := list.At(n); l.IsTask() {
-			ids = append(ids, l.ID)
-		}
-		if n%retention.PageEntries == 0 {
-			return ids, n
-		}
-	}
-	return ids, 0
+	return s.retention.ListedBefore(below)
 }
 
 // ClassEntriesFrom returns the IDs of some finished tasks in the retention classes that have ended
 // until a log time, the oldest first. from is empty at first, and then the previous value of next,
 // which is empty at the end.
 func (s *State) ClassEntriesFrom(from string, until int64) (ids []string, next string) {
-	for _, e := range s.retention.RetentionClasses.TasksFrom(from, until, active.KeysPerScan) {
-		ids = append(ids, e.ID)
-		if len(ids) == active.KeysPerScan {
-			next = retention.KeyAfter(&e.Listed)
-		}
-	}
-	return ids, next
+	return s.retention.ClassEntriesFrom(from, until)
 }
 
 // KeptIDs returns the IDs of the finished tasks that are neither in the list nor in a retention
 // class. A task can move from the list to a class, and from both to these, but not back.
 func (s *State) KeptIDs() []string {
-	ids := make([]string, len(s.retention.Kept.ByExpiry))
-	for i, k := range s.retention.Kept.ByExpiry {
-		ids[i] = k.ID
-	}
-	return ids
+	return s.retention.KeptIDs()
 }
 
 // LiveAt returns the live task with the given Order, or nil.

@@ -15,7 +15,7 @@ import (
 // enqueueNamespace makes the first task of a namespace a candidate if none of its tasks runs. If
 // some run, their worker may get more.
 func (s *State) enqueueNamespace(n *record.Namespace) {
-	s.namespaces.CountLine(n) // each change of a namespace queue ends here, unless a transaction joins it
+	s.namespaces.CountQueue(n) // each change of a namespace queue ends here, unless a transaction joins it
 	s.updatePulled(n)
 	if n.Gone || n.Running == len(n.Tasks) {
 		return
@@ -169,7 +169,7 @@ func (s *State) followUp() bool {
 
 // placeNamespace assigns a namespace and its first tasks to a worker.
 func (s *State) placeNamespace(n *record.Namespace, w *record.Worker) {
-	s.namespaces.Place(n, w, &s.Epoch)
+	s.namespaces.SetHomeWorker(n, w, &s.Epoch)
 	s.assignMore(n)
 }
 
@@ -243,7 +243,7 @@ func (s *State) joinNamespaceQueue(n *record.Namespace, t *record.Task) {
 		s.placement.Dequeue(&n.Tasks[0].Placing)
 	}
 	s.endClaimsBehind(n, n.Insert(t))
-	s.namespaces.CountLine(n)
+	s.namespaces.CountQueue(n)
 	s.updatePulled(n)
 }
 
@@ -351,7 +351,7 @@ func (s *State) carryOut(n *record.Namespace, t *record.Task) {
 	if !s.takesTurn(t) {
 		return
 	}
-	defer s.spendBytes(t.Kind.BackgroundOp(), s.namespaces.ChangedBytes)
+	defer s.spendBytes(t.Kind.BackgroundOp(), s.namespaces.ChangedBytes())
 	t.Attempt, t.Started = 1, s.Clock
 	var r record.Result
 	switch t.Kind {
@@ -364,13 +364,13 @@ func (s *State) carryOut(n *record.Namespace, t *record.Task) {
 		var receipts *ledger.Copy
 		c, r = s.planChange(n, t)
 		if r.Code == record.OK {
-			receipts, r = s.ledgers.TakeReceipts(&c, s.blobs.Chunks)
+			receipts, r = s.receipts.TakeReceipts(&c)
 		}
 		if r.Code == record.OK {
 			s.remarkOnRequests(t)
-			s.ledgers.FollowReplacement(n, t, &c, s.Level)
+			s.receipts.FollowReplacement(n, t, &c, s.Level)
 			s.change(n, t, &c)
-			s.ledgers.FollowImport(n, t, receipts, &s.access)
+			s.receipts.FollowImport(n, t, receipts)
 			loops.FinishUndo(&s.namespaces, n, t, &s.steps, s.moment())
 			s.remarkOnContent(t)
 		}
@@ -390,7 +390,7 @@ func (s *State) change(n *record.Namespace, t *record.Task, c *record.Delta) {
 		return
 	}
 	s.updateMarkers(n, t, c) // first, because followChange marks the namespace as changed by the step
-	s.ledgers.FollowChange(n, t, c)
+	s.receipts.FollowChange(n, t, c)
 	s.steps.UpdateUndoLog(&s.namespaces, n, t, c, &s.Counters)
 	s.gate.FollowChange(n, t, c, s.moment())
 	s.namespaces.Apply(n, t.ID, c, s.Clock)
@@ -411,7 +411,7 @@ func (s *State) clearNamespace(n *record.Namespace, by *record.Task) {
 		removed.Worker, removed.Incarnation = n.Worker, n.Incarnation
 	}
 	s.emit(removed)
-	s.ledgers.Clear(n.Name)
+	s.receipts.Clear(n.Name)
 	s.namespaces.Clear(n, s.Clock, s.Level)
 }
 

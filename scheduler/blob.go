@@ -55,7 +55,7 @@ func (s *State) jobWorkAllowed(c *record.OpenJob) record.Result {
 const userRecordsPerCall = 256
 
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
-var userPrefixes = []string{loops.HistoryFilesPrefix, record.ShownPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
+var userPrefixes = []string{loops.HistoryFilesPrefix, record.ReaderCopyPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
 // ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as
 // in "job render". A name can occur more than once. Each call reads only some records: from is
@@ -100,8 +100,8 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 	case "i/":
 		it, _ := namespaces.ReadItem(b)
 		return "namespace " + namespace, []*chunk.Manifest{it.Manifest}
-	case record.ShownPrefix:
-		return "the history of namespace " + namespace, []*chunk.Manifest{namespaces.ShownItem(prefix+name, b).Manifest}
+	case record.ReaderCopyPrefix:
+		return "the history of namespace " + namespace, []*chunk.Manifest{namespaces.CopiedItem(prefix+name, b).Manifest}
 	case loops.StagedPrefix:
 		member, c := loops.DecodeStaged(b)
 		for _, it := range c.Put {

@@ -232,7 +232,7 @@ func endEverything(s *State) {
 		s.Step(&record.Cancel{ID: t.ID})
 	}
 	for _, t := range s.Finished("", "", record.MaxLive) {
-		if s.retention.Lasts(t, s.Level) {
+		if s.retention.IsKeptFailure(t, s.Level) {
 			s.Step(&record.RemoveTask{ID: t.ID})
 		}
 	}

@@ -125,7 +125,7 @@ func recountBulk(b *bulk) error {
 			refs += uint64(len(it.Manifest.Chunks))
 		}
 	}
-	for name := range b.state.namespaces.ByName {
+	for name := range b.state.namespaces.TableForTests() {
 		b.state.StoredItems(name, 0, func(it record.Item, _ uint64) { add(it) })
 	}
 	b.state.rec.Scan("u/", "", func(_ string, rec []byte) bool {
@@ -334,7 +334,7 @@ func checkParts(s *State) error {
 			}
 		}
 	}
-	for name := range s.namespaces.ByName {
+	for name := range s.namespaces.TableForTests() {
 		s.StoredItems(name, 0, func(it record.Item, _ uint64) { add(it.Manifest) })
 	}
 	s.rec.Scan("u/", "", func(_ string, rec []byte) bool {
@@ -343,8 +343,8 @@ func checkParts(s *State) error {
 		}
 		return true
 	})
-	s.rec.Scan(record.ShownPrefix, "", func(key string, rec []byte) bool {
-		add(namespaces.ShownItem(key, rec).Manifest)
+	s.rec.Scan(record.ReaderCopyPrefix, "", func(key string, rec []byte) bool {
+		add(namespaces.CopiedItem(key, rec).Manifest)
 		return true
 	})
 	for _, t := range liveTasks(s) {

@@ -138,7 +138,7 @@ func (s *State) loadTurns() {
 // of ChangedBytes.
 func (s *State) spendBytes(c record.BackgroundOp, before uint64) {
 	if s.Level >= since.WeighedChanges {
-		s.entry.Spent[c] += s.namespaces.ChangedBytes - before
+		s.entry.Spent[c] += s.namespaces.ChangedBytes() - before
 	}
 }
 

@@ -37,8 +37,8 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		it, _ := namespaces.ReadItem(b)
 		return s.blobs.Chunks.CheckComplete(it.Manifest)
 	})
-	each(record.ShownPrefix, func(key string, b []byte) error {
-		return s.blobs.Chunks.CheckComplete(namespaces.ShownItem(key, b).Manifest)
+	each(record.ReaderCopyPrefix, func(key string, b []byte) error {
+		return s.blobs.Chunks.CheckComplete(namespaces.CopiedItem(key, b).Manifest)
 	})
 	each(loops.StagedPrefix, func(_ string, b []byte) error {
 		_, c := loops.DecodeStaged(b)

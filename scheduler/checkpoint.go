@@ -86,7 +86,7 @@ func (s *State) checkpointBasis(a *record.CheckpointAccess) (basis chunk.Hash, r
 	}
 	b := wire.AppendBytes(nil, a.Basis)
 	switch n := s.namespaces.Get(t.Home()); {
-	case t.InAdvance() && s.namespaces.Follows(t):
+	case t.InAdvance() && s.namespaces.FollowsInSlot(t):
 		return basis, record.Refuse(record.Conflict, "earlier transactions with the namespaces of task %s have not ended", a.Task)
 	case t.InAdvance() && !t.ContinuesSeries(a.BaseVersion):
 		return basis, record.Refuse(record.Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", a.Attempt, a.Task)

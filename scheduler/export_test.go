@@ -16,7 +16,7 @@ import (
 // ScaleRetention divides the greatest numbers of finished tasks. A state that is loaded has the
 // usual limits again.
 func (s *State) ScaleRetention(divisor uint64) {
-	s.retention.Limits = retention.UsualRetentionLimits()
+	s.retention.Limits = retention.DefaultLimits()
 	s.retention.Limits.Class.Count /= divisor
 	s.retention.Limits.Failures.Count = s.retention.Limits.Class.Count * (retention.MaxFailed / record.MaxFinished)
 	s.retention.Limits.Keep.Count = s.retention.Limits.Class.Count * (retention.MaxWithKeep / record.MaxFinished)

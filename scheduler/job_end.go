@@ -176,11 +176,11 @@ func (s *State) removeJob(c *record.RemoveJob) record.Result {
 	case s.removals.Len() >= record.MaxJobs:
 		return record.NoRoom("%d jobs are being removed, which is the limit", s.removals.Len())
 	}
-	x := &active.Removal{Job: j.ID, By: j.By, Created: j.Created, Began: s.Clock, Entry: s.retention.Finished.FirstSince(j.Created)}
+	x := &active.Removal{Job: j.ID, By: j.By, Created: j.Created, Began: s.Clock, Entry: s.retention.FirstEntrySince(j.Created)}
 	if r := record.FirstRefusal(s.Pipelines.RemovalAllowed(j), s.removalAllowed(x)); r.Code != record.OK {
 		return r
 	}
-	s.retention.RemoveEntry(record.ListedJob, j.ID, j.Finished)
+	s.retention.RemoveJobEntry(j)
 	s.retention.DeleteJob(j.ID, s.moment())
 	s.blobs.ReleaseJob(j, s.Clock)
 	s.blobs.Files.DropSpares(j.Attached)
@@ -220,12 +220,8 @@ func (s *State) removeMore() {
 func (s *State) stepRemoval(x *active.Removal) {
 	for work := 0; work < active.RemovalWork && x.Stage != active.RemovalDone; {
 		switch x.Stage {
-		case active.RemovingListed:
-			work += s.retention.RemoveListed(x, s.moment())
-		case active.RemovingClassEntries:
-			work += s.retention.RemoveClassEntry(x, s.moment())
-		case active.RemovingKept:
-			work += s.retention.RemoveKept(x, s.moment())
+		case active.RemovingListed, active.RemovingClassEntries, active.RemovingKept:
+			work += s.retention.RemoveTasksOfJob(x, s.moment())
 		default:
 			work += x.RemoveRecords(s.rec)
 		}

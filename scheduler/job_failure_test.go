@@ -27,7 +27,7 @@ func retryOfBatch() *record.Replace {
 func (s *scene) wantParked(want uint64) {
 	s.t.Helper()
 	for range 2 {
-		if got := s.state.retention.Parked.ByQueue[(*record.TaskOptions)(nil).QueueName()]; got != want {
+		if got := parkedByQueue(s.state)[(*record.TaskOptions)(nil).QueueName()]; got != want {
 			s.t.Errorf("level %d: %d tasks are parked, want %d", s.state.Level, got, want)
 		}
 		s.reload()

@@ -90,7 +90,7 @@ func (s *State) repeatBegin(j *record.Job) (t *record.Task, r record.Result) {
 
 // awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
 func (s *State) awaitsFold(t *record.Task) bool {
-	hasLiveFold := s.Level >= since.DistinctFolds && s.retention.Live.HasFoldOf(t.ID, s.Level)
+	hasLiveFold := s.Level >= since.DistinctFolds && s.retention.HasLiveFold(t.ID, s.Level)
 	return s.jobs.HasWaitingResults(t.ID) || hasLiveFold
 }
 

@@ -115,7 +115,7 @@ func (s *State) reopenJob(j *record.Job) {
 	if j.Finished == 0 {
 		return
 	}
-	s.retention.RemoveEntry(record.ListedJob, j.ID, j.Finished)
+	s.retention.RemoveJobEntry(j)
 	s.jobs.Reopen(j)
 }
 

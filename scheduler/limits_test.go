@@ -56,7 +56,7 @@ func TestFullNamespaceAndQueue(t *testing.T) {
 	submitted(t, s, record.Submit{ID: "more", Namespace: "n"}, record.Limit, fmt.Sprintf("%d tasks wait in namespace n", record.MaxNamespaceQueue))
 	submitted(t, s, record.Submit{ID: "more", Namespace: "m"}, record.OK, "")
 	for i := s.namespaces.Count(); i < record.FirstMaxNamespaces; i++ {
-		s.namespaces.ByName[fmt.Sprint("x", i)] = &record.Namespace{}
+		s.namespaces.TableForTests()[fmt.Sprint("x", i)] = &record.Namespace{}
 	}
 	submitted(t, s, record.Submit{ID: "another", Namespace: "new"}, record.Limit, fmt.Sprintf("%d namespaces", record.FirstMaxNamespaces))
 	submitted(t, s, record.Submit{ID: "another", Namespace: "m"}, record.OK, "")
@@ -244,7 +244,8 @@ func TestRetentionByBytes(t *testing.T) {
 	}
 	end("a")
 	end("b")
-	s.retention.Finished.Bytes += record.MaxFinishedBytes - s.retention.Finished.Bytes
+	_, _, bytes := s.retention.ListCounters()
+	*bytes = record.MaxFinishedBytes
 	end("c")
 	if s.Task("a") != nil || s.Task("c") == nil {
 		t.Error("the oldest is not the one that went")

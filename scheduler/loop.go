@@ -5,15 +5,14 @@ import (
 
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/loops"
-	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
 )
 
 // FilesCanGiveWay reports whether FreeFiles would remove files at a log time.
 func (s *State) FilesCanGiveWay(now int64) bool {
-	r := retention.Reclaimer(&s.steps, &s.retention, s.full != "", s.moment())
-	r.At.Now = max(r.At.Now, now)
-	return len(r.Candidates()) > 0
+	at := s.moment()
+	at.Now = max(at.Now, now)
+	return s.retention.CanFreeFiles(s.full != "", at)
 }
 
 // LoopsBySpace returns the IDs of the loops that a token sees, the largest first. It compares the

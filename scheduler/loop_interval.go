@@ -227,9 +227,9 @@ func (s *State) advanceCommit(x *loops.Step) {
 
 // applyStaged applies further deltas of a decided store, until they have changed so many bytes.
 func (s *State) applyStaged(x *loops.Step, limit uint64) {
-	h, before := &x.StoreInterval, s.namespaces.ChangedBytes
+	h, before := &x.StoreInterval, s.namespaces.ChangedBytes()
 	defer s.spendBytes(record.Reporting, before)
-	for h.Cursor < uint64(len(x.Group)) && s.namespaces.ChangedBytes-before < limit {
+	for h.Cursor < uint64(len(x.Group)) && s.namespaces.ChangedBytes()-before < limit {
 		position := int(h.Cursor)
 		// The history and the undo log name the last part as the author.
 		author := &record.Task{ID: x.PartID(x.Round, position), Namespace: x.Group[position], Kind: record.Run, By: x.By}

@@ -30,7 +30,7 @@ func (s *State) Memory() record.LimitUsage {
 
 func (s *State) memoryUsed() uint64 {
 	keys := s.placement.Keys() * record.KeyMemory
-	return s.memory.TaskBytes() + s.steps.Footprint() + s.jobs.Footprint() + s.namespaces.Footprint() + uint64(keys) + s.retention.Kept.WantedMemory + s.ledgers.Memory
+	return s.memory.TaskBytes() + s.steps.Footprint() + s.jobs.Footprint() + s.namespaces.Footprint() + uint64(keys) + s.retention.WantedMemory() + s.receipts.Memory()
 }
 
 // memoryIsFull reports whether the memory budget has reached its limit.
@@ -81,8 +81,8 @@ func (s *State) lackOfMemory(token string) record.Result {
 		remedy = "wait until tasks have ended, cancel tasks other than timers, remove namespaces, or give the nodes more memory"
 	}
 	limit := s.memory.Limit()
-	if kept := &s.retention.Kept; kept.WantedMemory > limit.Bytes/allowancePart {
-		remedy += fmt.Sprintf(`; %d finished tasks count too, because objects still want the timers and replies that "farm status" reports`, kept.Wanted.Count)
+	if s.retention.WantedMemory() > limit.Bytes/allowancePart {
+		remedy += fmt.Sprintf(`; %d finished tasks count too, because objects still want the timers and replies that "farm status" reports`, s.retention.WantedTasks())
 	}
 	if s.Level < since.OwnBacklogs {
 		return record.NoRoom("the farm takes no new work: its tasks and namespaces fill the %d MiB that node %s has for them; "+remedy, limit.Bytes>>20, limit.Node)

@@ -34,7 +34,7 @@ const (
 // not count for that, because only further work removes them: a deployment with a fix, and retries.
 func (s *State) share() uint64 {
 	limit := s.memory.Limit().Bytes
-	if s.memoryOfWork()-s.retention.Kept.WantedMemory >= 2*limit {
+	if s.memoryOfWork()-s.retention.WantedMemory() >= 2*limit {
 		return 0
 	}
 	return limit / allowancePart / uint64(max(s.memory.Backlogs.Len(), leastShares))
@@ -57,7 +57,7 @@ func (s *State) spareIn(id record.BacklogID) uint64 {
 	case record.NamespaceLongLived:
 		return bytesBelow(longLived, s.namespaces.Footprint())
 	case record.FailureLongLived:
-		return bytesBelow(longLived, s.retention.Kept.WantedMemory)
+		return bytesBelow(longLived, s.retention.WantedMemory())
 	}
 	spare := bytesBelow(share, s.memory.Backlogs.Get(id).Bytes)
 	all := s.memory.Backlogs.Get(record.BacklogID{Owner: id.Owner, Depth: record.AllDepths})
@@ -205,14 +205,14 @@ func (s *State) resumesTimer(next record.OwnerKey, parent *record.Task) bool {
 func (s *State) LargestBacklog() string { return s.describeLargest(s.memory.Backlogs.Largest()) }
 
 func (s *State) describeLargest(o *record.BacklogOwner) string {
-	sum, kept := o.ByDepth[record.AllDepths], &s.retention.Kept
-	switch max(sum.Bytes, s.namespaces.Footprint(), s.jobs.Footprint(), kept.WantedMemory) {
+	sum := o.ByDepth[record.AllDepths]
+	switch max(sum.Bytes, s.namespaces.Footprint(), s.jobs.Footprint(), s.retention.WantedMemory()) {
 	case s.namespaces.Footprint():
 		return fmt.Sprintf("%d namespaces", s.namespaces.Count())
 	case s.jobs.Footprint():
 		return fmt.Sprintf("%d open jobs", s.jobs.CountOpen())
-	case kept.WantedMemory:
-		return fmt.Sprintf("%d finished tasks that objects still want", kept.Wanted.Count)
+	case s.retention.WantedMemory():
+		return fmt.Sprintf("%d finished tasks that objects still want", s.retention.WantedTasks())
 	}
 	return o.Key.Describe(sum.Tasks)
 }
@@ -310,7 +310,7 @@ func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
 // freeFor returns the bytes that reports can now add to a backlog.
 func (s *State) freeFor(id record.BacklogID) uint64 {
 	limit := s.memory.Limit().Bytes
-	if id.LongLived == record.LastingLongLived && s.retention.IsFull(id.Owner.Work) {
+	if id.LongLived == record.LastingLongLived && s.retention.IsDestinationFull(id.Owner.Work) {
 		return 0
 	}
 	if id.LongLived == record.LastingLongLived || limit == 0 {

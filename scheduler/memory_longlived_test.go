@@ -165,7 +165,7 @@ func TestWantedFailuresLeaveMemoryForTheirRepair(t *testing.T) {
 	s.report("o/1r", record.Complete{Status: record.Failure, Cause: panicked})
 	passWeeks(s)
 	s.want(record.OK, "", &record.SetMemory{Bytes: shopMemory, Node: "n1"})
-	s.state.retention.Kept.WantedMemory += 2 * shopMemory // as if there were thousands
+	s.state.retention.AddWantedMemoryForTests(2 * shopMemory) // as if there were thousands
 	f := smallFarm{s.state, t}
 	f.must(&record.Retry{ID: "o/1r", Request: "repair"}, methodCall("check", "", "farm_describe", "v1"), methodCall("more", "acct-3", "A.Pay", ""))
 	for id, want := range map[string]record.TaskState{"o/1r": record.Succeeded, "more": record.Queued} {

@@ -19,11 +19,11 @@ func checkMemoryBudget(s *State) error {
 		return err
 	}
 	names := 0
-	for name := range s.namespaces.ByName {
+	for name := range s.namespaces.TableForTests() {
 		names += len(name)
 	}
-	if names != s.namespaces.NameBytes {
-		return fmt.Errorf("the account has %d bytes of names, want %d", s.namespaces.NameBytes, names)
+	if want := uint64(s.namespaces.Count()*record.NamespaceMemory + record.Allocated(names)); s.namespaces.Footprint() != want {
+		return fmt.Errorf("the account has %d bytes of namespaces, want %d", s.namespaces.Footprint(), want)
 	}
 	return nil
 }

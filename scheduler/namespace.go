@@ -1,29 +1,19 @@
 package scheduler
 
 import (
-	"fmt"
-
 	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
 	"farm/internal/work/source"
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/namespaces"
-	"farm/scheduler/internal/sorted"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
 // namespaceUsages returns the usages of the limits of each namespace. t is as in Fullest.Usage.
 func (s *State) namespaceUsages(t *record.Token) []record.LimitUsage {
-	u := &s.namespaces.Usage
-	return []record.LimitUsage{
-		u.Tasks.Usage("namespace_tasks", t),
-		s.blocked.Usage(t),
-		u.Items.Usage("namespace_items", t),
-		u.Bytes.Usage("namespace_bytes", t),
-		u.WholeBytes.Usage("namespace_unchunked_bytes", t),
-	}
+	return s.namespaces.Usages(s.blocked.Usage(t), t)
 }
 
 // Namespace returns a namespace, or nil. It also returns one that does not exist yet but has
@@ -33,11 +23,7 @@ func (s *State) Namespace(name string) *record.Namespace { return s.namespaces.G
 // Namespaces returns up to limit existing namespaces in the order of their names. The first one
 // is from, or the next one after it.
 func (s *State) Namespaces(from string, limit int) []*record.Namespace {
-	var out []*record.Namespace
-	for _, name := range sorted.Keys(&s.namespaces.Existing, from, limit) {
-		out = append(out, s.namespaces.Get(name))
-	}
-	return out
+	return s.namespaces.List(from, limit)
 }
 
 // Head returns the first waiting or running task of a namespace, or nil.
@@ -84,14 +70,7 @@ func (s *State) StoredItems(ns string, since uint64, fn func(it record.Item, ver
 }
 
 // FirstKey returns the key that sorts first among the items of a namespace, or "" if it has none.
-func (s *State) FirstKey(ns string) (key string) {
-	prefix := namespaces.ItemKey(ns, "")
-	s.namespaces.Rec.Scan(prefix, "", func(k string, _ []byte) bool {
-		key = k[len(prefix):]
-		return false
-	})
-	return key
-}
+func (s *State) FirstKey(ns string) string { return s.namespaces.FirstKey(ns) }
 
 // History returns the kept versions of a namespace, the newest first.
 func (s *State) History(ns string) []record.Version {
@@ -192,13 +171,9 @@ func (s *State) remarkOnUndoneReplies(t *record.Task) {
 // Load.
 func LoadNamespaces(rec record.Records, names []string) (*State, error) {
 	blobs := blobs.NewBlobStore(rec)
-	s := &State{rec: rec, blobs: blobs, namespaces: namespaces.NewNamespaceStore(rec, blobs.Chunks)}
-	for _, name := range names {
-		if b := rec.Get("n/" + name); b != nil {
-			if err := s.namespaces.Load(b); err != nil {
-				return nil, fmt.Errorf("namespace %s: %w", name, err)
-			}
-		}
+	s := &State{rec: rec, blobs: blobs, namespaces: namespaces.New(rec, blobs.Chunks)}
+	if err := s.namespaces.LoadOnly(names); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
@@ -237,9 +212,9 @@ func (s *State) AfterRounds(names []string, membership func(string) Membership) 
 	if s.steps.SteersNothing() {
 		return s
 	}
-	view := s.namespaces.Shown(names, exposure(s.rec, membership))
+	view := s.namespaces.ReaderView(names, exposure(s.rec, membership))
 	if view == nil {
 		return s
 	}
-	return &State{rec: view.Rec, blobs: s.blobs, namespaces: *view}
+	return &State{rec: view.Records(), blobs: s.blobs, namespaces: *view}
 }

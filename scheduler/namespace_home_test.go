@@ -67,7 +67,7 @@ func TestRaisedLevelCountsSmallerNamespaces(t *testing.T) {
 		t.Helper()
 		b.state.Settle()
 		for name, s := range map[string]*State{"applied": b.state, "loaded": mustLoad(b.state.rec)} {
-			if got := s.namespaces.LargeOn[record.HomeWorkerKey{Worker: "w", Incarnation: 1}]; got != want {
+			if got := largeByWorker(s)["w"]; got != want {
 				t.Errorf("%s the raise, the %s state counts %d large namespaces, want %d", when, name, got, want)
 			}
 		}
@@ -105,14 +105,14 @@ func TestLargeNamespacesSpreadAndStay(t *testing.T) {
 				b.state.Step(&record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: 1, Epoch: x.Epoch, BaseVersion: 1, Status: record.Success, Duration: took})
 			}
 			b.state.Settle()
-			counted := b.state.namespaces.LargeOn
+			counted := largeByWorker(b.state)
 			b.state = mustLoad(b.state.rec)
-			if !maps.Equal(counted, b.state.namespaces.LargeOn) {
-				t.Fatalf("the state has counted %v, and after loading %v", counted, b.state.namespaces.LargeOn)
+			if !maps.Equal(counted, largeByWorker(b.state)) {
+				t.Fatalf("the state has counted %v, and after loading %v", counted, largeByWorker(b.state))
 			}
 		}
-		held := b.state.namespaces.LargeOn
-		if moves := b.state.Epoch - before; moves > 8 || max(held[record.HomeWorkerKey{Worker: "w", Incarnation: 1}], held[record.HomeWorkerKey{Worker: "x", Incarnation: 1}], held[record.HomeWorkerKey{Worker: "y", Incarnation: 1}]) != 3 {
+		held := largeByWorker(b.state)
+		if moves := b.state.Epoch - before; moves > 8 || max(held["w"], held["x"], held["y"]) != 3 {
 			t.Errorf("steps of %d ns: after %d moves the workers hold %v", took, moves, held)
 		}
 	}
@@ -150,4 +150,13 @@ func TestEarlyWorkerGetsNoLargeVariable(t *testing.T) {
 	if x := b.state.Task(id); x.Worker != "x" {
 		t.Errorf("the task runs on %q", x.Worker)
 	}
+}
+
+// largeByWorker returns the number of large namespaces on each worker.
+func largeByWorker(s *State) map[string]int64 {
+	counts := map[string]int64{}
+	for _, w := range s.Workers() {
+		counts[w.ID] = s.namespaces.LargeOn(w)
+	}
+	return counts
 }

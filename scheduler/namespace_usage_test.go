@@ -50,7 +50,7 @@ func checkIndexes(s *State) error {
 	want := map[string]uint64{}
 	add := func(limit string, used uint64) { want[limit] = max(want[limit], used) }
 	var existing []*record.Namespace
-	for _, name := range slices.Sorted(maps.Keys(s.namespaces.ByName)) {
+	for _, name := range slices.Sorted(maps.Keys(s.namespaces.TableForTests())) {
 		n := s.Namespace(name)
 		add("namespace_tasks", uint64(n.Queue()))
 		add("namespace_items", n.Items)
@@ -161,11 +161,11 @@ var operationsAmongOrders = []struct {
 // The state has a namespace without a record, so a visit of all namespaces panics.
 func TestNothingVisitsAllNamespaces(t *testing.T) {
 	s := mustLoad(recordsOfOrders(2000))
-	s.namespaces.ByName[orderName(1999)] = nil
+	s.namespaces.TableForTests()[orderName(1999)] = nil
 	for _, op := range operationsAmongOrders {
 		s.Settle()
 		op.do(s)
-		if n := len(s.namespaces.Dirty); n > 2 {
+		if n := s.namespaces.Unsettled(); n > 2 {
 			t.Errorf("%s has changed %d namespaces", op.name, n)
 		}
 	}

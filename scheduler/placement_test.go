@@ -141,7 +141,7 @@ func checkReady(s *State) error {
 			want++
 		}
 	}
-	for _, n := range s.namespaces.ByName {
+	for _, n := range s.namespaces.TableForTests() {
 		if len(n.Tasks) > 0 && n.Tasks[0].InBackoff(s.due()) != s.isDelayed(n.Tasks[0]) {
 			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, n.Tasks[0].InBackoff(s.due()))
 		}

@@ -219,7 +219,7 @@ func checkLive(s *State) error {
 }
 
 func (h *history) checkNamespaces(s *State) error {
-	for name, n := range s.namespaces.ByName {
+	for name, n := range s.namespaces.TableForTests() {
 		for i, t := range n.Tasks {
 			onHomeWorker := t.State == record.Running && !t.IsTransaction()
 			if onHomeWorker != (i < n.Running) || i > 0 && n.Tasks[i-1].HoldsPlaces() == t.HoldsPlaces() && n.Tasks[i-1].Order >= t.Order {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"farm/internal/chunk"
@@ -120,9 +119,9 @@ func (s *State) Uploads() (parts int, bytes uint64) {
 func (s *State) Queues() []record.QueueInfo {
 	out := make([]record.QueueInfo, 0, len(s.placement.Queues()))
 	for _, q := range s.placement.Queues() {
-		out = append(out, queueInfo(q, s.retention.Parked.ByQueue))
+		out = append(out, queueInfo(q, &s.retention))
 	}
-	for i, name := range s.retention.Parked.Queues() {
+	for i, name := range s.retention.QueuesWithParked() {
 		if s.placement.Queue(name) == nil && i < record.MaxQueues {
 			out = append(out, s.Queue(name))
 		}
@@ -135,18 +134,18 @@ func (s *State) Queues() []record.QueueInfo {
 func (s *State) Queue(name string) record.QueueInfo {
 	q := s.placement.Queue(name)
 	if q == nil {
-		return record.QueueInfo{Name: name, Parked: int(s.retention.Parked.ByQueue[name])}
+		return record.QueueInfo{Name: name, Parked: s.retention.ParkedIn(name)}
 	}
-	info := queueInfo(q, s.retention.Parked.ByQueue)
+	info := queueInfo(q, &s.retention)
 	for _, k := range q.Busiest(record.MaxBusiest) {
 		info.Busiest = append(info.Busiest, record.KeyInfo{Key: k.Name, Running: k.Running, Waiting: k.Waiting})
 	}
 	return info
 }
 
-func queueInfo(queue *placement.Queue, parked map[string]uint64) record.QueueInfo {
+func queueInfo(queue *placement.Queue, finished *retention.Store) record.QueueInfo {
 	q := queue.State()
-	return record.QueueInfo{Name: q.Name, Parked: int(parked[q.Name]), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
+	return record.QueueInfo{Name: q.Name, Parked: finished.ParkedIn(q.Name), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
 		Waiting: q.Tasks - q.Running - q.Deferred, Running: q.Running, Delayed: q.Deferred, Limited: q.Limited, Keys: q.Keys}
 }
 
@@ -171,10 +170,10 @@ func (s *State) TakeLost() (lost []record.LostAttempt) {
 // Its time does not depend on the number of keys.
 func (s *State) QueueCounts() (out []record.QueueInfo) {
 	for _, q := range s.placement.Queues() {
-		i := queueInfo(q, s.retention.Parked.ByQueue)
+		i := queueInfo(q, &s.retention)
 		out = append(out, record.QueueInfo{Name: i.Name, Paused: i.Paused, Waiting: i.Waiting, Running: i.Running, Delayed: i.Delayed, Parked: i.Parked})
 	}
-	for i, name := range s.retention.Parked.Queues() {
+	for i, name := range s.retention.QueuesWithParked() {
 		if s.placement.Queue(name) == nil && i < record.MaxQueues {
 			out = append(out, s.Queue(name))
 		}
@@ -252,72 +251,19 @@ func (s *State) RealRetention(now int64) *record.RealRetention {
 	if s.Level < since.RetentionByOutcome {
 		return nil
 	}
-	since := func(cut int64) int64 {
-		if cut == 0 {
-			return record.Retention
-		}
-		return min(max(now, s.Clock)-cut, record.Retention)
-	}
-	r := &record.RealRetention{Tasks: since(s.retention.Finished.CutTasks), Jobs: since(s.retention.Finished.CutResults), Failed: record.Retention}
-	for _, h := range s.retention.RetentionClasses.ByExpiry {
-		if stay := since(h.Cut); stay < record.Retention {
-			r.Failed = min(r.Failed, stay)
-			r.Queues = append(r.Queues, record.QueueRetention{Queue: strings.TrimPrefix(h.Name, retention.FailureRetentionClass), Failed: stay})
-		}
-	}
-	slices.SortFunc(r.Queues, func(a, b record.QueueRetention) int { return strings.Compare(a.Queue, b.Queue) })
-	return r
+	return s.retention.RealRetention(max(now, s.Clock))
 }
 
 // ErrPlace is the error for an invalid position in the list of finished tasks.
 var ErrPlace = errors.New("scheduler: no place in the list of finished tasks")
 
-func parseListPosition(s string) (p retention.ListPosition, err error) {
-	below, rest, ok := strings.Cut(s, ".")
-	ended, id, more := strings.Cut(rest, ".")
-	p.ID = id
-	if p.Below, err = strconv.ParseUint(below, 10, 64); err != nil || !ok || !more {
-		return p, ErrPlace
-	}
-	if p.Ended, err = strconv.ParseInt(ended, 10, 64); err != nil {
-		return p, ErrPlace
-	}
-	return p, nil
-}
-
 // FinishedFrom calls fn for finished tasks, the newest first. It stops after look tasks, or if
 // fn returns false. from is a position that an earlier call returned, or "" for the newest
 // task. next is the position after the last task, or "" at the end. Error: ErrPlace.
 func (s *State) FinishedFrom(from string, look int, fn func(*record.Task) bool) (next string, err error) {
-	p := retention.ListPosition{Below: s.retention.Finished.Next, Ended: s.Clock + 1}
-	if from != "" {
-		if p, err = parseListPosition(from); err != nil {
-			return "", err
-		}
-		p.Below = min(p.Below, s.retention.Finished.Next)
+	next, ok := s.retention.FinishedFrom(from, look, s.moment(), fn)
+	if !ok {
+		return "", ErrPlace
 	}
-	own := s.retention.UnlistedBehind(p, look)
-	list := retention.Lookup{From: &s.retention.Finished}
-	for ; look > 0; look-- {
-		var l record.Listed
-		if p.Below > s.retention.Finished.First {
-			l = *list.At(p.Below - 1)
-		} else if len(own) == 0 {
-			return "", nil
-		}
-		if len(own) > 0 && (p.Below <= s.retention.Finished.First || own[0].At > l.At) {
-			p.Ended, p.ID = own[0].At, own[0].ID
-			l, own = own[0], own[1:]
-		} else {
-			p.Below--
-		}
-		hasRecord := l.IsTask() && !s.retention.IsOverwritten(l.ID, l.At, s.moment())
-		if hasRecord && !fn(record.MustTask(s.rec.Get(l.Key())).In(s.rec)) {
-			break
-		}
-	}
-	if p.Below <= s.retention.Finished.First && len(own) == 0 {
-		return "", nil
-	}
-	return p.String(), nil
+	return next, nil
 }

@@ -85,7 +85,7 @@ func (s *State) completeCurrent(t *record.Task, c *record.Complete) record.Resul
 		return s.postponeReport(t)
 	}
 	s.endPostponement(t)
-	defer s.spendBytes(record.Reporting, s.namespaces.ChangedBytes)
+	defer s.spendBytes(record.Reporting, s.namespaces.ChangedBytes())
 	return s.applyReport(t, c, n)
 }
 

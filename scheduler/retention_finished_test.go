@@ -57,8 +57,8 @@ func TestFinishedList(t *testing.T) {
 					t.Fatalf("after %d commands: %v", i, err)
 				}
 			}
-			if HasUsualSeed() && s.retention.Finished.First <= retention.PageEntries {
-				t.Errorf("no page was removed: the list is from %d to %d", s.retention.Finished.First, s.retention.Finished.Next)
+			if first, next := listBounds(s); HasUsualSeed() && first <= retention.PageEntries {
+				t.Errorf("no page was removed: the list is from %d to %d", first, next)
 			}
 		})
 	}

@@ -71,8 +71,8 @@ func TestWhichFailuresLast(t *testing.T) {
 				if x.lasts {
 					s.want(record.OK, s.admin, &record.Retry{ID: "o/1", Selected: true})
 				}
-				if kept := &s.state.retention.RetentionClasses; kept.Lasting != (retention.Amount{}) || kept.Destinations != 0 {
-					t.Errorf("%+v remain for %d destinations", kept.Lasting, kept.Destinations)
+				if kept, err := s.state.retention.LastingUsages()[0], checkRetained(s.state); kept.Used != 0 || err != nil {
+					t.Errorf("%+v remain, and the totals have the error %v", kept, err)
 				}
 			})
 		}
@@ -148,30 +148,6 @@ func TestKeptFailuresHoldBackOnlyTheirSenders(t *testing.T) {
 	s.wantState("b", record.Running)
 	if !s.sendAtLimit("b", pay("b/1", "acct-5")) || s.state.Task("b").Failures != 0 {
 		t.Errorf("after a removal the sender is %+v", s.state.Task("b"))
-	}
-}
-
-func TestManyDestinationsAreBounded(t *testing.T) {
-	s := newScene(t, 1)
-	s.do(&record.RaiseLevel{Level: record.NewestLevel})
-	r := &s.state.retention
-	r.Limits.Lasting.Count = 200
-	fill := func(class string, n int) {
-		for i := range n {
-			r.RetentionClasses.Add(retention.ClassEntry{Listed: record.Listed{Kind: record.ListedParked, ID: fmt.Sprint(class, i)}, Until: retention.Forever, RetentionClass: class})
-		}
-	}
-	for i := range retention.MaxDestinations {
-		fill(r.RetentionClassOfDestination(fmt.Sprint("c", i), "", nil), 1)
-	}
-	mail := r.RetentionClassOfDestination("", "", &record.TaskOptions{Needs: []string{record.NeedHandler + "mail"}})
-	fill(mail, 2)
-	if r.RetentionClasses.Destinations != retention.MaxDestinations/2+2 || !r.IsFull("uns=*") || r.IsFull(mail) {
-		t.Errorf("there are %d destinations, and the shared one has %+v", r.RetentionClasses.Destinations, r.RetentionClasses.Total("uns=*"))
-	}
-	fill("uns=c1x", 1000)
-	if !r.IsFull(mail) || r.IsFull("uns=c0") {
-		t.Errorf("with %+v in all, the limit is %+v", r.RetentionClasses.Lasting, r.LastingLimit())
 	}
 }
 

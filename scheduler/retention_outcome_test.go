@@ -1,15 +1,11 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
-	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
-	"farm/internal/testutil/seeds"
 	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -100,12 +96,14 @@ func TestQueuesShareTheLastRetentionClass(t *testing.T) {
 	s := newScene(t, 1)
 	s.do(&record.RaiseLevel{Level: record.NewestLevel})
 	s.state.retention.Limits.Class.Count = 2
-	for i := range retention.MaxRetentionClasses + 3 {
+	for i := range retention.MaxClasses + 3 {
 		s.finishTask(record.Submit{ID: fmt.Sprint("t", i), Options: &record.TaskOptions{Queue: fmt.Sprint("q", i)}}, record.Permanent)
 	}
 	want := []record.QueueRetention{{Queue: "", Failed: 2 * record.Second}}
-	if got := s.state.RealRetention(s.now).Queues; len(s.state.retention.RetentionClasses.ByName) != retention.MaxRetentionClasses+1 || !slices.Equal(got, want) || s.state.Task("t0") == nil {
-		t.Errorf("%d shelves, short retention %v", len(s.state.retention.RetentionClasses.ByName), got)
+	classes := 0
+	s.state.settled().Scan("FS/", "", func(string, []byte) bool { classes++; return true })
+	if got := s.state.RealRetention(s.now).Queues; classes != retention.MaxClasses+1 || !slices.Equal(got, want) || s.state.Task("t0") == nil {
+		t.Errorf("%d classes, short retention %v", classes, got)
 	}
 }
 
@@ -197,51 +195,6 @@ func TestRetryEndsBackoff(t *testing.T) {
 	}
 }
 
-// A retention class must return its entries like a sorted list, however much of it is in memory.
-func TestRetentionClassesLikeSortedList(t *testing.T) {
-	for seed := range seeds.Range(2, 10) {
-		rnd := rand.New(rand.NewPCG(seed, 0))
-		s := mustLoad(plainRecords{})
-		var all []retention.ClassEntry
-		for i := range 1500 {
-			addsOfTen := []int{8, 3}[i/250%2]
-			switch {
-			case len(all) == 0 || rnd.IntN(10) < addsOfTen:
-				at := []int64{0, 5, rnd.Int64N(50), rnd.Int64N(record.Retention)}[rnd.IntN(4)]
-				e := retention.ClassEntry{Listed: record.Listed{Kind: record.ListedTask, At: at, Size: 1, ID: fmt.Sprint(i)}, Until: rnd.Int64N(100), RetentionClass: retention.KeepRetentionClass}
-				s.retention.RetentionClasses.Add(e)
-				all = append(all, e)
-				slices.SortFunc(all, retention.CompareExpiry)
-			default:
-				k := []int{0, rnd.IntN(len(all))}[rnd.IntN(2)]
-				s.retention.RetentionClasses.Take(record.ListedTask, all[k].ID, all[k].At)
-				all = slices.Delete(all, k, k+1)
-			}
-			if first := s.retention.RetentionClasses.First(); len(all) > 0 && *first != all[0] {
-				t.Fatalf("seed %d, step %d: the first entry is %v, want %v", seed, i, first, all[0])
-			}
-			if i%100 != 99 {
-				continue
-			}
-			s = mustLoad(s.settled())
-			checkNewestFirst(t, &s.retention.RetentionClasses, slices.Clone(all), 1+rnd.IntN(30))
-		}
-	}
-}
-
-func checkNewestFirst(t *testing.T, a *retention.RetentionClasses, want []retention.ClassEntry, limit int) {
-	t.Helper()
-	slices.SortFunc(want, func(a, b retention.ClassEntry) int { return strings.Compare(a.ID, b.ID) })
-	slices.SortStableFunc(want, func(a, b retention.ClassEntry) int { return cmp.Compare(b.At, a.At) })
-	for last := (record.Listed{At: record.Retention}); len(want) > 0; {
-		n := min(limit, len(want))
-		if got := a.TasksBehind(last.At, last.ID, limit); len(got) < n || !reflect.DeepEqual(got[:n], want[:n]) {
-			t.Fatalf("behind %v: %v, want %v", last, got, want[:n])
-		}
-		last, want = want[n-1].Listed, want[n:]
-	}
-}
-
 // Load or CheckRecords must notice if any record of retention is missing or cut short, or lacks its
 // task or job.
 func TestCheckRetentionFindsDamage(t *testing.T) {
@@ -271,7 +224,7 @@ func TestCheckRetentionFindsDamage(t *testing.T) {
 			t.Errorf("record %q can be cut short", key)
 		}
 		delete(rec, key)
-		optional := key == retention.OutcomesKey || strings.HasPrefix(key, retention.JobKeepPrefix)
+		optional := key == "FO" || strings.HasPrefix(key, "FJ/")
 		if check(rec) == nil && !optional {
 			t.Errorf("record %q can be missing", key)
 		}

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,97 +13,7 @@ import (
 	"farm/scheduler/since"
 )
 
-// retainedSize returns the bytes that the limits of retention count for a record, given
-// the size in its entry.
-func retainedSize(s *State, key string, entry uint64) uint64 {
-	rec := s.rec.Get(key)
-	if strings.HasPrefix(key, "t/") && record.MustTask(rec).Handling != record.Unhandled {
-		return entry // the record has changed since its end, and may have lost its files
-	}
-	size := uint64(len(rec))
-	if strings.HasPrefix(key, "t/") && record.MustTask(rec).EnsureOptions().ExpiredMessage {
-		// A task counts with the size that it had at its end, and this mark comes later.
-		unmarked := record.MustTask(rec)
-		unmarked.Options.ExpiredMessage = false
-		size = uint64(len(unmarked.Append(nil)))
-	}
-	if strings.HasPrefix(key, "t/") && record.MustTask(rec).LargeResult != nil {
-		size += record.MustTask(rec).LargeResult.Size
-	}
-	if strings.HasPrefix(key, "t/") {
-		size += record.MustTask(rec).Separate.Bytes() + record.MustTask(rec).History.Bytes()
-	}
-	return size
-}
-
-// checkRetained checks that the list of finished tasks and jobs contains each one once.
-func checkRetained(s *State) error {
-	size, listed, stored, gone := uint64(0), 0, 0, 0
-	look := retention.Lookup{From: &s.retention.Finished}
-	for n := s.retention.Finished.First; n < s.retention.Finished.Next; n++ {
-		if l := look.At(n); l.Kind != record.ListedNothing {
-			listed++
-			size += retainedSize(s, l.Key(), l.Size)
-		} else {
-			gone++
-		}
-	}
-	if err := checkListRecords(s); err != nil {
-		return err
-	}
-	own, err := checkKept(s)
-	if err != nil {
-		return err
-	}
-	classEntry, err := checkRetentionClasses(s)
-	if err != nil {
-		return err
-	}
-	own += classEntry
-	for _, prefix := range []string{"t/", "h/"} {
-		s.rec.Scan(prefix, "", func(string, []byte) bool { stored++; return true })
-	}
-	if listed+own != stored || uint64(listed+gone) != s.retention.Finished.Next-s.retention.Finished.First || size != s.retention.Finished.Bytes {
-		return fmt.Errorf("%d finished are stored, %d listed, %d counted, of %d bytes, counted %d", stored, listed, s.retention.Finished.Next-s.retention.Finished.First, size, s.retention.Finished.Bytes)
-	}
-	return nil
-}
-
-// checkRetentionClasses checks the retention classes like "farm verify", and the sizes of their
-// entries. It returns the number of entries.
-func checkRetentionClasses(s *State) (n int, err error) {
-	each := func(prefix string, check func(string, []byte) error) {
-		s.rec.Scan(prefix, "", func(key string, b []byte) bool {
-			err = cmp.Or(err, check(key, b))
-			return err == nil
-		})
-	}
-	s.retention.Check(each)
-	each(record.ExpiryPrefix, func(key string, b []byte) error {
-		n++
-		e := retention.MustClassEntry(key, b)
-		size := retainedSize(s, e.Key(), e.Size)
-		if retention.IsLastingRetentionClass(e.RetentionClass) {
-			size = s.Task(e.ID).LastingBytes(size)
-		}
-		if e.Size != size {
-			return fmt.Errorf("the entry %+v has a wrong size", e)
-		}
-		return nil
-	})
-	return n, err
-}
-
-// checkListRecords checks that the list has the expected records, and no others.
-func checkListRecords(s *State) error {
-	pages := uint64(0)
-	s.rec.Scan("F/", "", func(string, []byte) bool { pages++; return true })
-	full := s.retention.Finished.Next/retention.PageEntries - s.retention.Finished.First/retention.PageEntries // without the last page, which may not be written yet
-	if pages < full || pages > full+min(s.retention.Finished.Next%retention.PageEntries, 1) {
-		return fmt.Errorf("%d pages are stored, of %d to %d", pages, s.retention.Finished.First, s.retention.Finished.Next)
-	}
-	return nil
-}
+func checkRetained(s *State) error { return s.retention.CheckInvariants(s.Clock) }
 
 // checkParkedCounts compares the numbers of parked tasks with the tasks.
 func checkParkedCounts(s *State) error {
@@ -116,8 +25,8 @@ func checkParkedCounts(s *State) error {
 		}
 		return true
 	})
-	if !maps.Equal(are, s.retention.Parked.ByQueue) {
-		return fmt.Errorf("parked are %v, counted %v", are, s.retention.Parked.ByQueue)
+	if !maps.Equal(are, parkedByQueue(s)) {
+		return fmt.Errorf("parked are %v, counted %v", are, parkedByQueue(s))
 	}
 	return nil
 }
@@ -128,30 +37,10 @@ func checkParked(s *State) error {
 		return err
 	}
 	again := mustLoad(s.settled())
-	if !maps.Equal(again.retention.Parked.ByQueue, s.retention.Parked.ByQueue) {
-		return fmt.Errorf("parked are %v, loaded %v", s.retention.Parked.ByQueue, again.retention.Parked.ByQueue)
+	if !maps.Equal(parkedByQueue(again), parkedByQueue(s)) {
+		return fmt.Errorf("parked are %v, loaded %v", parkedByQueue(s), parkedByQueue(again))
 	}
 	return nil
-}
-
-// checkKept checks the finished tasks with their own retention period.
-func checkKept(s *State) (n int, err error) {
-	size := uint64(0)
-	s.rec.Scan("k/", "", func(key string, _ []byte) bool {
-		n++
-		id := strings.TrimPrefix(key, "k/")
-		k, t := s.retention.Kept.ByID[id], s.Task(id)
-		if k == nil || t == nil || !t.State.Final() || k.Until < t.Finished+t.Timing().Keep || k.Until <= s.Clock {
-			err = fmt.Errorf("task %s is kept as %+v", id, k)
-			return false
-		}
-		size += retainedSize(s, "t/"+id, s.retention.Kept.ByID[id].Size)
-		return true
-	})
-	if err == nil && (n != len(s.retention.Kept.ByID) || n != len(s.retention.Kept.ByExpiry) || size != s.retention.Kept.Bytes) {
-		err = fmt.Errorf("%d tasks of %d bytes are kept, %d of %d counted", n, size, len(s.retention.Kept.ByID), s.retention.Kept.Bytes)
-	}
-	return n, err
 }
 
 // TestKeep checks that a finished task is kept for its own retention period, which can be
@@ -208,10 +97,7 @@ func TestKeptForFold(t *testing.T) {
 // TestKeptFully checks that the tasks that expire next are removed if a limit is exceeded.
 func TestKeptFully(t *testing.T) {
 	s := newScene(t, 1)
-	for i := range retention.MaxKept {
-		id := fmt.Sprint("x", i)
-		s.state.retention.Kept.ByID[id] = &retention.Kept{ID: id}
-	}
+	s.state.retention.Limits.Kept.Count = 0
 	s.submit("a", "", record.Timing{Keep: record.Second})
 	s.end("a", record.Success)
 	if s.state.Task("a") != nil {
@@ -324,7 +210,7 @@ func TestLongJobKeepsItsResults(t *testing.T) {
 	}
 
 	s = longJob(t, since.WholeJobs)
-	s.state.retention.Kept.Bytes += retention.MaxKeptBytes / 10 * 9
+	s.state.retention.Limits.Kept.Bytes = 0
 	if s.has("first", record.Retention) {
 		t.Error("the task is kept beyond the limit")
 	}
@@ -350,8 +236,8 @@ func TestOpenJobKeepsItsFiles(t *testing.T) {
 			s.wait(record.Retention)
 		}
 		s.wait(1)
-		if s.state.retention.Finished.First == 0 || s.state.Part(uploadOf("files").Hash) == nil {
-			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, s.state.retention.Finished.First, s.state.Task("a"))
+		if first, _ := listBounds(s.state); first == 0 || s.state.Part(uploadOf("files").Hash) == nil {
+			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, first, s.state.Task("a"))
 		}
 		s.do(&record.CancelJob{ID: "j"})
 		s.wait(record.RetentionAfterJob)
@@ -359,4 +245,19 @@ func TestOpenJobKeepsItsFiles(t *testing.T) {
 			t.Errorf("full: %v; the files remain", full)
 		}
 	}
+}
+
+// parkedByQueue returns the numbers of parked tasks that the state has counted.
+func parkedByQueue(s *State) map[string]uint64 {
+	counts := map[string]uint64{}
+	for _, queue := range s.retention.QueuesWithParked() {
+		counts[queue] = uint64(s.retention.ParkedIn(queue))
+	}
+	return counts
+}
+
+// listBounds returns the numbers of the oldest and the next entry in the list of finished tasks.
+func listBounds(s *State) (first, next uint64) {
+	oldest, following, _ := s.retention.ListCounters()
+	return *oldest, *following
 }

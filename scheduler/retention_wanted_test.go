@@ -45,7 +45,7 @@ func TestWantedFailuresCountAsMemory(t *testing.T) {
 		if used := s.state.Memory().Used; (used > before) != isNew {
 			s.t.Errorf("the account has gone from %d to %d bytes", before, used)
 		}
-		if !s.state.retention.Kept.CanKeepForJob(retention.MaxKeptBytes / 10 * 9) {
+		if !s.state.retention.CanKeepForJob(retention.MaxKeptBytes / 10 * 9) {
 			s.t.Error("the wanted tasks take the room of long jobs")
 		}
 		if !isNew {

@@ -10,7 +10,6 @@ import (
 	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/blobs"
-	"farm/scheduler/internal/ledger"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/internal/placement"
@@ -35,7 +34,7 @@ type State struct {
 	namespaces namespaces.Store
 	access     access.Control
 	retention  retention.Store
-	ledgers    receipts.Book
+	receipts   receipts.Book
 
 	// Live tasks, and the places in which they wait.
 	tasks        active.Tasks
@@ -143,8 +142,8 @@ func Load(rec record.Records) (*State, error) {
 	if err = s.access.Load(); err != nil {
 		return nil, err
 	}
-	if err = s.retention.Finished.Load(); err != nil {
-		return nil, fmt.Errorf("record %q: %w", retention.OutcomesKey, err)
+	if err = s.retention.LoadList(); err != nil {
+		return nil, err
 	}
 	each(pauseKey, s.pause.load)
 	load(s.memory.Load)
@@ -159,19 +158,15 @@ func Load(rec record.Records) (*State, error) {
 	s.workers.Loaded(s.Level)
 	each(workers.FailureRecordsPrefix, func(b []byte) error { return s.health.LoadFailureRecords(b, &s.workers) })
 	each(workers.StreaksPrefix, func(b []byte) error { return s.health.LoadStreaks(b, &s.workers) })
-	each("n/", s.namespaces.Load)
-	each(namespaces.DroppedKey, s.namespaces.LoadDropped)
-	each(record.UndoLogPrefix, s.namespaces.LoadUndoLog)
-	each(receipts.AdoptionKey, s.steps.Adoption.Load)
+	s.namespaces.Load(each)
+	s.receipts.LoadAdoption(each)
 	s.steps.Load(each)
 	load(s.jobs.Load)
 	load(s.Pipelines.Load)
 	load(s.removals.Load)
 	each("l/", s.blobs.Chunks.Load)
 	each(blobs.SparePrefix, s.blobs.Files.LoadSpare)
-	each(retention.ExpiredKey, s.retention.Expired.Load)
-	each("k/", s.retention.Kept.Load)
-	each(record.RetentionClassPrefix, s.retention.RetentionClasses.Load)
+	s.retention.Load(each)
 	each(blobs.CheckpointPrefix, s.checkpoints.Load)
 	load(s.schedules.Load)
 	load(s.deployments.Load)
@@ -186,7 +181,7 @@ func Load(rec record.Records) (*State, error) {
 		}
 		return e
 	})
-	if err = cmp.Or(err, s.ledgers.Load()); err != nil {
+	if err = cmp.Or(err, s.receipts.Load()); err != nil {
 		return nil, err
 	}
 	if err := s.loadLive(live); err != nil {
@@ -209,8 +204,7 @@ func (s *State) loadLive(live []*record.Task) error {
 	s.loadCandidates(live)
 	s.loadTurns()
 	s.slotReservations.Loaded()
-	s.namespaces.CountLines()
-	s.namespaces.AdaptLarge(s.Level)
+	s.namespaces.Loaded(s.Level)
 	s.placement.Loaded()
 	if s.Level >= since.ExactPlacement {
 		s.placement.SetExact()
@@ -229,7 +223,7 @@ func emptyState(rec record.Records) *State {
 		pending:      active.NewPendingChanges(rec),
 		uniqueKeys:   active.NewUniqueKeys(rec),
 		blobs:        store,
-		namespaces:   namespaces.NewNamespaceStore(rec, store.Chunks),
+		namespaces:   namespaces.New(rec, store.Chunks),
 		access:       access.NewAccessControl(rec),
 		checkpoints:  blobs.CheckpointList{Rec: rec, ByTask: map[string][]*blobs.Checkpoint{}},
 		schedules:    active.NewSchedules(rec),
@@ -257,14 +251,13 @@ func emptyState(rec record.Records) *State {
 	s.deferredTasks = loops.NewDeferredTasks(&s.steps, s.tasks, &s.namespaces)
 	s.Pipelines = active.NewPipelines(rec, s.tasks, &s.jobs)
 	live := active.NewLiveWork(s.tasks, &s.live, &s.dependencies, &s.jobs, &s.Pipelines)
-	s.retention = retention.NewRetentionStore(rec, live, &s.blobs, &s.checkpoints)
-	s.retention.Steps, s.retention.Deployments = &s.steps, &s.deployments
+	s.retention = retention.New(rec, live, &s.steps, &s.deployments, &s.blobs, &s.checkpoints)
 	s.gate = loops.NewGroupGate(&s.steps, &s.namespaces, &s.deferredTasks, &s.blocked, &s.live)
 	s.homeWorkers = loops.NewWorkingCopyHomes(&s.steps, &s.workers, &s.namespaces, s.tasks, &s.full)
 	s.slotReservations = loops.NewSlotReservations(&s.homeWorkers, p, &s.access.Tokens, &s.health, &s.deployments, &s.Counters)
 	s.cutter = loops.NewRoundCutter(&s.homeWorkers, &s.live, &s.checkpoints, &s.Counters)
-	s.ledgers = receipts.Book{Store: ledger.NewStore(rec), Rec: rec, Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
-		Live: &s.live, Deployments: &s.deployments, Account: &s.memory, Gate: &s.gate, Counters: &s.Counters}
+	s.receipts = receipts.New(rec, receipts.Parts{Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
+		Live: &s.live, Deployments: &s.deployments, Budget: &s.memory, Gate: &s.gate, Counters: &s.Counters, Blobs: &s.blobs, Access: &s.access})
 	s.Level = record.FirstLevel
 	return s
 }
@@ -272,11 +265,8 @@ func emptyState(rec record.Records) *State {
 // loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the
 // first entries of the retention classes.
 func (s *State) loadTotals() (err error) {
-	if err := s.retention.RetentionClasses.Loaded(); err != nil {
+	if err := s.retention.Loaded(); err != nil {
 		return err
-	}
-	if err := s.retention.Parked.Load(); err != nil {
-		return fmt.Errorf("record \"P\": %w", err)
 	}
 	if err := s.uniqueKeys.Load(); err != nil {
 		return fmt.Errorf("record \"U\": %w", err)
@@ -393,8 +383,9 @@ func (s *State) loadCandidates(live []*record.Task) {
 
 // numbers returns the numbers in the record "m", in their order.
 func (s *State) numbers() []*uint64 {
-	c, f := &s.Counters, &s.retention.Finished
-	return []*uint64{&c.Level, &c.Order, &c.Seq, &c.Epoch, &f.First, &f.Next, &f.Bytes, &c.Succeeded, &c.Failed, &c.Cancelled}
+	c := &s.Counters
+	first, next, bytes := s.retention.ListCounters()
+	return []*uint64{&c.Level, &c.Order, &c.Seq, &c.Epoch, first, next, bytes, &c.Succeeded, &c.Failed, &c.Cancelled}
 }
 
 // shiftedVersion is the format of the record "m" if the calendar differs from log time.
@@ -446,7 +437,7 @@ func (s *State) Settle() {
 	s.namespaces.Settle()
 	s.workers.Settle()
 	s.steps.Settle()
-	s.ledgers.Settle()
+	s.receipts.Settle()
 	s.jobs.Settle()
 	s.placement.Settle()
 	s.retention.Settle()
@@ -457,8 +448,8 @@ func (s *State) Settle() {
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + s.steps.Unsettled() + len(s.namespaces.Dirty) + s.jobs.Unsettled() + len(s.workers.Dirty) +
-		len(s.retention.RetentionClasses.Dirty) + s.placement.Unsettled() + s.ledgers.Unsettled()
+	return len(s.dirtyTasks) + s.steps.Unsettled() + s.namespaces.Unsettled() + s.jobs.Unsettled() + len(s.workers.Dirty) +
+		s.retention.Unsettled() + s.placement.Unsettled() + s.receipts.Unsettled()
 }
 
 // touch marks a live task that the current command changes.
@@ -528,5 +519,5 @@ const parkedMark = "P"
 // ExpiredFailures returns the failed tasks that would still be there without their Keep. now is the
 // log time.
 func (s *State) ExpiredFailures(now int64) []record.ExpiredFailures {
-	return s.retention.Expired.Current(max(now, s.Clock))
+	return s.retention.ExpiredFailures(max(now, s.Clock))
 }

@@ -50,7 +50,7 @@ func (s *State) advanceStep(x *loops.Step) {
 	switch {
 	case !s.steps.IsOpen(x): // it was removed
 	case x.IsOver(s.Clock):
-		s.ledgers.SaveRounds(x)
+		s.receipts.SaveRounds(x)
 		x.ReleaseCode(&s.blobs, s.Clock)
 		s.steps.Close(x, s.Clock)
 	case !s.mayDo(record.Stepping), x.StoreInterval.Phase == loops.Committing:

@@ -6,8 +6,6 @@ import (
 
 	"farm/internal/work/group"
 	"farm/scheduler/internal/loops"
-	"farm/scheduler/internal/receipts"
-	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -26,7 +24,7 @@ func (s *State) openStep(c *record.OpenStep) record.Result {
 	if r := loops.StoreEveryAllowed(c, c.Task, s.Level); r.Code != record.OK {
 		return r
 	}
-	replay := s.ledgers.ReplayOf(c)
+	replay := s.receipts.ReplayOf(c)
 	r := replay.Prepare(s.access.Actor, s.moment())
 	switch x := s.steps.Find(c.ID); {
 	case r.Code != record.OK:
@@ -254,7 +252,7 @@ const maxCheckedFailures = 1000
 // coversOpenTasks reports whether a token applies to all live and failed tasks of a step. It
 // could then cancel or remove each of them. The right to retry one is checked in resumeFailed.
 func (s *State) coversOpenTasks(token *record.Token, x *loops.Step) bool {
-	failed := receipts.FailedInStep(s.tasks, x, 0, maxCheckedFailures+1)
+	failed := loops.FailedInStep(s.tasks, x, 0, maxCheckedFailures+1)
 	return len(failed) <= maxCheckedFailures && token.CoversTasks(failed) && s.coversLiveTasks(token, x)
 }
 
@@ -336,7 +334,7 @@ func (s *State) resumeTasks(x *loops.Step) {
 	s.access.Actor = x.By // any command can continue the resumption
 	defer func() { s.access.Actor = actor }()
 	for x.ResumeFrom != 0 && s.mayDo(record.Stepping) {
-		list := receipts.FailedInStep(s.tasks, x, x.ResumeFrom, failuresPerScan)
+		list := loops.FailedInStep(s.tasks, x, x.ResumeFrom, failuresPerScan)
 		x.ResumeFrom = 0
 		for _, t := range list {
 			if t.Link().Sent > x.Resumed || !s.mayDo(record.Stepping) {
@@ -358,7 +356,7 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 			s.revive(t, "")
 		}
 	case s.steps.IsSpoilt(t):
-		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
+		s.retention.ForgetSpoilt(t, s.moment())
 	case t.IsPart() && !x.ContinuesCheckpoint(t, &s.checkpoints, s.Level):
 		part, r := s.partOf(x, int(t.Link().Sender))
 		if r.Code != record.OK {
@@ -384,7 +382,7 @@ func (s *State) skipMessage(t *record.Task) record.Result {
 	switch {
 	case t != nil && s.steps.StandsForMessage(t):
 		s.steps.StepOf(t).SkipFailure()
-		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
+		s.retention.ForgetSpoilt(t, s.moment())
 		return record.Result{Code: record.OK}
 	case t == nil || !t.StallsLoop() || t.IsPart():
 		return record.Refuse(record.NotFound, "no loop waits for such a message")

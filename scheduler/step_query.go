@@ -7,7 +7,6 @@ import (
 
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/loops"
-	"farm/scheduler/internal/receipts"
 	"farm/scheduler/record"
 )
 
@@ -71,9 +70,9 @@ func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails 
 	}
 	v.Repaired, v.RanAt = x.Repaired, s.Ledgers().RanAt(x.Group[0], x.ID)
 	if x.Failed > 0 {
-		v.Failed = receipts.FailedInStep(s.tasks, x, 0, maxListedFailures)
+		v.Failed = loops.FailedInStep(s.tasks, x, 0, maxListedFailures)
 	} else if !x.IsLoop() {
-		v.Failed = receipts.FailedInStep(s.tasks, x, 0, 1)
+		v.Failed = loops.FailedInStep(s.tasks, x, 0, 1)
 	}
 	for _, t := range v.Failed {
 		if t.IsPart() && s.steps.IsSpoilt(t) { // its round was dropped, but clients must know it as a part

@@ -44,7 +44,7 @@ func (s *State) changeStep(c *record.ChangeStep) record.Result {
 			x.UndoneBy = s.access.Actor
 		}
 		if x.Undone {
-			s.ledgers.BeginUndo(x)
+			s.receipts.BeginUndo(x)
 		}
 	}
 	return record.Result{Code: record.OK}
@@ -156,7 +156,7 @@ func (s *State) endTasksOf(x *loops.Step) {
 			s.steps.RemoveMarkers(x)
 		}
 		if !x.Undone {
-			s.ledgers.SaveRounds(x)
+			s.receipts.SaveRounds(x)
 			x.ReleaseCode(&s.blobs, s.Clock)
 			s.steps.Remove(x)
 		}
@@ -212,7 +212,7 @@ func (s *State) cancelTasksOf(x *loops.Step) {
 // followOwnRemoval updates the step of a method that is about to remove its namespace. The undo log
 // goes with the namespace, and WasReset must not take that for the work of somebody else.
 func (s *State) followOwnRemoval(t *record.Task) {
-	s.ledgers.FollowOwnRemoval(t)
+	s.receipts.FollowOwnRemoval(t)
 	x := s.steps.StepOf(t)
 	if x == nil {
 		return
@@ -277,8 +277,8 @@ func (s *State) releaseMessagesOf(x *loops.Step) {
 func planFork(d *namespaces.Store, n *record.Namespace, t *record.Task, gate *loops.GroupGate) (record.Delta, record.Result) {
 	r := wire.NewReader(t.Body)
 	name := r.String()
-	source := cmp.Or(d.Shown([]string{name}, gate.Exposes), d)
-	from := source.ByName[name]
+	source := cmp.Or(d.ReaderView([]string{name}, gate.Exposes), d)
+	from := source.Get(name)
 	switch {
 	case r.Done() != nil || !record.ValidName(name):
 		return record.Delta{}, record.Refuse(record.Invalid, "this is no namespace to fork")

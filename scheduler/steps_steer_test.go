@@ -77,7 +77,7 @@ func (s *storeIntervalScene) wantSteering(want ...string) {
 }
 
 func (s *storeIntervalScene) hasCopies() (has bool) {
-	s.state.rec.Scan(record.ShownPrefix, "", func(string, []byte) bool {
+	s.state.rec.Scan(record.ReaderCopyPrefix, "", func(string, []byte) bool {
 		has = true
 		return false
 	})

@@ -76,7 +76,7 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 		return s.continueReservation(s.tasks.Live(c.ID), c.Body)
 	}
 	existing, replaced := s.retention.FindForClient(c, s.Level)
-	answer, existing, isAnswered := s.ledgers.AnswerTask(c, existing, s.Token(by), s.moment())
+	answer, existing, isAnswered := s.receipts.AnswerTask(c, existing, s.Token(by), s.moment())
 	if isAnswered {
 		return answer
 	}
@@ -177,7 +177,7 @@ func (s *State) submitAllowed(c *record.Submit, parent *record.Task, b *batch) r
 	if r := record.FirstRefusal(s.optionsAllowed(c), s.importsAllowed(c)); r.Code != record.OK {
 		return r
 	}
-	if r := record.FirstRefusal(s.timesAllowed(c, b), s.retention.RoomToKeep(c.Options)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.timesAllowed(c, b), s.retention.KeepAllowed(c.Options)); r.Code != record.OK {
 		return r
 	}
 	if c.Kind == record.PatchChunks {

@@ -119,20 +119,20 @@ func (b *batch) childAllowed(t *record.Task, c *record.Submit) record.Result {
 	if r := s.staysConfined(t, c); r.Code != record.OK {
 		return r
 	}
-	homeWorker, isChosen := s.Task(c.ID), record.ValidID(c.ID, s.Level)
-	hold := s.retention.HoldOf(homeWorker, s.Level)
+	holder, isChosen := s.Task(c.ID), record.ValidID(c.ID, s.Level)
+	hold := s.retention.HoldOf(holder, s.Level)
 	if isChosen && hold == record.Yielding {
-		homeWorker = nil
+		holder = nil
 	}
-	switch there := homeWorker != nil; {
+	switch there := holder != nil; {
 	case c.Kind != record.Run:
 		return record.Refuse(record.Invalid, "a task can submit cells and calls only")
 	case b.has(c.ID) && !isChosen:
 		return record.Refuse(record.Invalid, "the id %s is derived twice", c.ID)
 	case isChosen && hold == record.Refusing:
-		return keptByJob(homeWorker)
+		return keptByJob(holder)
 	case (there || b.has(c.ID)) && isChosen:
-		return sameWork(&s.deployments, c, homeWorker, b, s.Level)
+		return sameWork(&s.deployments, c, holder, b, s.Level)
 	case there: // with a derived ID, the existing task does different work
 		return record.Refuse(record.Conflict, "there is a task %s, of an earlier task %s", c.ID, t.ID)
 	case s.steps.HasOpenLoop(c.ID):

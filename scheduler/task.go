@@ -62,7 +62,7 @@ func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *re
 	if parent != nil {
 		s.deferredTasks.RecordRoute(t, parent)
 		t.RecordSender(parent, s.Level)
-		s.ledgers.FollowSubtask(t, parent)
+		s.receipts.FollowSubtask(t, parent)
 	}
 	if c.Kind == record.PatchChunks {
 		s.blobs.Chunks.PinBody(t.Body)
@@ -273,7 +273,7 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 	switch st {
 	case record.Succeeded:
 		s.Succeeded++
-		s.ledgers.FollowSuccess(t)
+		s.receipts.FollowSuccess(t)
 	case record.Failed:
 		isOutdated := s.Level >= since.OutdatedUncounted && t.Outdated()
 		if !isOutdated && !t.OnlySkipped() {

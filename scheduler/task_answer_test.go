@@ -22,7 +22,7 @@ func TestOnlyTheErrorsOfClientsAreAnswers(t *testing.T) {
 		if got := s.state.Task(id).Answered(); got != isAnswer {
 			t.Errorf("task %s: Answered is %v", id, got)
 		}
-		if got := s.state.retention.Parked.ByQueue[record.DefaultQueue]; got != parked {
+		if got := parkedByQueue(s.state)[record.DefaultQueue]; got != parked {
 			t.Errorf("after task %s, %d tasks are parked, want %d", id, got, parked)
 		}
 	}

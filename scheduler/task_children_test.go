@@ -98,11 +98,11 @@ func TestReportLimits(t *testing.T) {
 		"depth":      {submits: many(1, 0, ""), full: func(s *State) { s.tasks.Live("a").Depth = record.MaxDepth }, want: "the task has 1000 parents"},
 		"unfinished": {submits: many(9, 0, ""), full: func(s *State) { crowd(s, record.MaxLive-8) }, want: fmt.Sprintf("submission 9: %d tasks are waiting", record.MaxLive)},
 		"queue": {submits: many(9, 0, "n"), full: func(s *State) {
-			s.namespaces.ByName["n"] = &record.Namespace{Name: "n", Tasks: make([]*record.Task, record.MaxNamespaceQueue-8)}
+			s.namespaces.TableForTests()["n"] = &record.Namespace{Name: "n", Tasks: make([]*record.Task, record.MaxNamespaceQueue-8)}
 		}, want: fmt.Sprintf("submission 9: %d tasks wait in namespace n", record.MaxNamespaceQueue)},
 		"namespaces": {submits: append(many(9, 0, "n"), &record.Submit{ID: "m", Kind: record.Run, Namespace: "m"}), full: func(s *State) {
 			for i := range record.FirstMaxNamespaces - 1 {
-				s.namespaces.ByName[fmt.Sprint("x", i)] = &record.Namespace{}
+				s.namespaces.TableForTests()[fmt.Sprint("x", i)] = &record.Namespace{}
 			}
 		}, want: fmt.Sprintf("submission 10: there are %d namespaces", record.FirstMaxNamespaces)},
 	} {

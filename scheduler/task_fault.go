@@ -144,7 +144,7 @@ const cutShortAfter = record.Second / 2
 // stops, and reports whether it has.
 func (s *State) countReturn(w *record.Worker, t *record.Task) bool {
 	ran := s.Clock - t.Began()
-	if s.Level < since.Resources || !w.Drain || ran < cutShortAfter || s.namespaces.Follows(t) {
+	if s.Level < since.Resources || !w.Drain || ran < cutShortAfter || s.namespaces.FollowsInSlot(t) {
 		return false
 	}
 	s.checkpoints.CountCutShort(t)

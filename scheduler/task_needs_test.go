@@ -15,7 +15,8 @@ import (
 func runTasks(s *State, n int) time.Duration {
 	began := time.Now()
 	for i := range n {
-		id := fmt.Sprintf("lap%d-%d", s.retention.Finished.Next, i)
+		_, next := listBounds(s)
+		id := fmt.Sprintf("lap%d-%d", next, i)
 		s.Step(&record.Submit{ID: id, Kind: record.Run})
 		s.Step(&record.Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: record.Success, Duration: 1e6})
 		s.Effects()

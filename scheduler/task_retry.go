@@ -5,7 +5,6 @@ import (
 
 	"farm/internal/work/source"
 	"farm/scheduler/internal/active"
-	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -42,7 +41,7 @@ func (s *State) retry(c *record.Retry) record.Result {
 		return r
 	}
 	if s.steps.IsSpoilt(t) {
-		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
+		s.retention.ForgetSpoilt(t, s.moment())
 		return record.Result{Code: record.OK, Order: t.Order}
 	}
 	s.retention.RemoveRetained(t)

@@ -116,7 +116,7 @@ func malformedTransaction() record.Result {
 
 // applyWrites applies the writes of a task that is about to succeed.
 func (s *State) applyWrites(t *record.Task, a *record.Access) {
-	s.namespaces.SkipsUndo = !s.historyFits(t, a)
+	s.namespaces.SkipUndo(!s.historyFits(t, a))
 	for i := range a.Writes {
 		w := &a.Writes[i]
 		if w.Drop {
@@ -127,7 +127,7 @@ func (s *State) applyWrites(t *record.Task, a *record.Access) {
 			s.change(s.namespaces.Open(w.Namespace, s.Clock), t, &w.Delta)
 		}
 	}
-	s.namespaces.SkipsUndo = false
+	s.namespaces.SkipUndo(false)
 	t.AddImports(a)
 }
 

@@ -287,7 +287,7 @@ func checkSeries(t, before *record.Task) error {
 }
 
 func checkTasksInNamespaceQueues(s *State) error {
-	for name, n := range s.namespaces.ByName {
+	for name, n := range s.namespaces.TableForTests() {
 		for i, t := range n.Tasks {
 			if t.InAdvance() && t.State != record.Running {
 				return fmt.Errorf("task %s is %s, but counts as assigned in advance", t.ID, t.State)

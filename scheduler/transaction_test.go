@@ -64,7 +64,7 @@ func TestImportLimits(t *testing.T) {
 	submitted(t, s, record.Submit{ID: "malformed", Kind: record.Commit, Body: []byte{9}, Options: with("a")}, record.OK, "")
 	wantRefusal(t, s.Task("malformed"), record.Invalid, "malformed")
 
-	s.namespaces.ByName["full"] = &record.Namespace{Name: "full", Tasks: make([]*record.Task, record.MaxNamespaceQueue)}
+	s.namespaces.TableForTests()["full"] = &record.Namespace{Name: "full", Tasks: make([]*record.Task, record.MaxNamespaceQueue)}
 	submitted(t, s, record.Submit{ID: "writer", Options: with("full")}, record.Limit, "wait in namespace full")
 	submitted(t, s, record.Submit{ID: "sender", Options: &record.TaskOptions{Sharing: importing([]string{"full"}, nil)}}, record.OK, "")
 	report := s.reportOf("sender", record.Success, &record.Access{Writes: []record.Write{writeOf("a", 1)}})
@@ -94,10 +94,10 @@ func TestWriteLimits(t *testing.T) {
 	} {
 		s := sharingState()
 		for _, name := range numberedNames(c.namespaces) {
-			s.namespaces.ByName[name] = nil
+			s.namespaces.TableForTests()[name] = nil
 		}
 		if c.b != nil {
-			s.namespaces.ByName["b"] = c.b
+			s.namespaces.TableForTests()["b"] = c.b
 		}
 		submitted(t, s, record.Submit{ID: "t"}, record.OK, "")
 		s.Step(s.reportOf("t", record.Success, &record.Access{Writes: []record.Write{writeOf("a", record.MaxChangeBytes/2), c.write}}))

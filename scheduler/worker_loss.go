@@ -38,7 +38,7 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 	kept := map[*record.Task]bool{}
 	w.Awaited = nil
 	for _, a := range c.Awaited {
-		if t := s.tasks.AttemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.namespaces.Follows(t) {
+		if t := s.tasks.AttemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.namespaces.FollowsInSlot(t) {
 			kept[t] = true
 			w.Awaited = append(w.Awaited, a)
 		} else if s.homeWorkers.NamesStoreIntervalOn(a, w, s.Level) {

@@ -68,44 +68,6 @@ func (t *Task) Revival() Revival { return t.LedgerFacts().Revival }
 // IsChosen reports whether a user has chosen the ID of a task or step.
 func IsChosen(id string) bool { return !group.IsGenerated(id) && !group.IsGeneratedStep(id) }
 
-// Numbers of the fields of an api.Work that identify it.
-const (
-	FieldSource = 1
-	FieldCall   = 2
-	FieldInputs = 3
-	FieldFiles  = 7
-	FieldArgv   = 500
-	FieldEnv    = 501
-)
-
-// LedgerWork describes the work of a task for its ledger.
-func LedgerWork(body []byte, isMethod bool, variable string) (w ledger.Work) {
-	if variable != "" {
-		return ledger.Work{IsSet: true, Cell: ledger.Cell{Defines: []string{variable}, Uses: []ledger.Use{{By: variable}}}}
-	}
-	var code, call []byte
-	ReadFields(body, func(field uint64, content []byte, _ bool) {
-		if field == FieldSource {
-			code = content
-		} else if field == FieldCall {
-			call = content
-		}
-	})
-	if isMethod {
-		return ledger.Work{Method: string(call)}
-	}
-	return ledger.Work{Cell: ledger.ReadCell(string(code) + "\n" + string(call))}
-}
-
-// LedgerWork is the function of that name for a client's task or a part.
-func (t *Task) LedgerWork() ledger.Work {
-	variable := t.LedgerFacts().Variable
-	if t.Kind != Run && variable == "" {
-		return ledger.Work{}
-	}
-	return LedgerWork(t.ReadBody(), t.CallsMethod(), variable)
-}
-
 // NameIn returns the name of a variable or declaration in the key of an item, or "".
 func NameIn(key string) (name string, isDeclaration bool) {
 	name, isDeclaration = strings.CutPrefix(key, "d/")
@@ -209,9 +171,6 @@ func (a *Adoption) Load(b []byte) error {
 	return r.Done()
 }
 
-// HasKept reports whether a namespace has existed since a log time.
-func (n *Namespace) HasKept(since int64) bool { return n.Exists() && n.Created <= since }
-
 func ResultOf(t *Task) ledger.Result {
 	r := ledger.Result{HadFiles: t.OutputFiles() != nil, Imports: len(t.Options.Imports()) > 0}
 	r.IsLarge = t.LargeResult != nil || len(t.Outcome) > ledger.MaxOutcome
@@ -219,12 +178,6 @@ func ResultOf(t *Task) ledger.Result {
 		r.Outcome = t.Outcome
 	}
 	return r
-}
-
-func (t *Task) SetEscaped() {
-	facts := t.LedgerFacts()
-	facts.Escaped = true
-	t.EnsureOptions().SetLedgerFacts(&facts)
 }
 
 // StepTrace has the facts about a named step that concern its receipts.

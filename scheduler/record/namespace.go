@@ -64,15 +64,6 @@ func (n *Namespace) Append(b []byte) []byte {
 	return b
 }
 
-// CountItem adds an item to the sizes of the namespace (sign 1) or subtracts it (-1).
-func (n *Namespace) CountItem(it *Item, sign int64) {
-	n.Items += uint64(sign)
-	n.Bytes += uint64(sign * int64(uint64(len(it.Key))+it.Size()))
-	if it.Manifest != nil {
-		n.ChunkedBytes += uint64(sign * int64(it.Manifest.Size))
-	}
-}
-
 // Item is one stored entry of a namespace. Only the engine of the namespace reads the bytes of
 // Value.
 type Item struct {
@@ -164,20 +155,11 @@ func (f *Fullest) Usage(limitName string, t *Token) LimitUsage {
 	return l
 }
 
-// NamespaceSize has the amounts of a namespace that depend on its items.
-type NamespaceSize struct{ Items, Bytes, WholeBytes uint64 }
-
-func (n *Namespace) Size() NamespaceSize {
-	return NamespaceSize{n.Items, n.Bytes, n.Bytes - n.ChunkedBytes}
-}
-
 // HomeWorkerKey names an incarnation of a worker. The zero value is no worker.
 type HomeWorkerKey struct {
 	Worker      string
 	Incarnation uint64
 }
-
-func (w *Worker) HomeWorkerKey() HomeWorkerKey { return HomeWorkerKey{w.ID, w.Incarnation} }
 
 // EarlyWorkers is an entry of Sharing.Barred that no token has as its ID. It keeps the task from
 // the workers of releases without the level LargeVariables.
@@ -185,4 +167,4 @@ const EarlyWorkers = "(early workers)"
 
 // ShownPrefix, a namespace and "/" make the key of the copy of its Namespace. The key of an item
 // follows for the copy of that item.
-const ShownPrefix = "Sb/"
+const ReaderCopyPrefix = "Sb/"

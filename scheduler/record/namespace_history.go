@@ -215,7 +215,7 @@ type ChangedItem struct {
 
 // IsNamespaceRecord reports whether LoadNamespaces and its state can read the record with this key.
 func IsNamespaceRecord(key string) bool {
-	if strings.HasPrefix(key, ChunkFilePrefix) || strings.HasPrefix(key, ShownPrefix) {
+	if strings.HasPrefix(key, ChunkFilePrefix) || strings.HasPrefix(key, ReaderCopyPrefix) {
 		return true
 	}
 	return len(key) > 2 && key[1] == '/' && strings.IndexByte("nip", key[0]) >= 0

@@ -113,14 +113,6 @@ func (x *Removal) Owns(t *record.Task, level uint64) bool {
 	return t.By == x.By && t.DescendsFrom(x.Job, level)
 }
 
-// LeaveList begins the stage after RemovingListed.
-func (x *Removal) LeaveList(level uint64) {
-	x.Stage = RemovingKept
-	if level >= since.RetentionByOutcome {
-		x.Stage, x.Key = RemovingClassEntries, record.KeySince(x.Created)
-	}
-}
-
 // RemoveRecords removes some of the other records of the job, and returns their number.
 func (x *Removal) RemoveRecords(rec record.Records) (work int) {
 	for _, prefix := range []string{"e/" + x.Job + "/", OrderPrefix(x.Job)} {

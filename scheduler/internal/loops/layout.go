@@ -511,7 +511,7 @@ func (f *SlotReservations) spreadDelay(x *Step) int64 {
 // largeBytes returns the size of the large members of a loop.
 func (f *SlotReservations) largeBytes(x *Step) (bytes int64) {
 	for _, name := range x.Group {
-		if n := f.namespaces.Get(name); n != nil && n.Bytes >= f.namespaces.LargeBytes {
+		if n := f.namespaces.Get(name); n != nil && f.namespaces.IsLarge(n) {
 			bytes += int64(n.Bytes)
 		}
 	}
@@ -550,7 +550,7 @@ func (f *SlotReservations) LayOut(d *Review, at record.Moment) {
 		homes = blocksOf(quotas)
 	}
 	for position, i := range homes {
-		f.namespaces.Place(f.namespaces.Open(x.Group[position], at.Now), sites[i].on, &f.counters.Epoch)
+		f.namespaces.SetHomeWorker(f.namespaces.Open(x.Group[position], at.Now), sites[i].on, &f.counters.Epoch)
 	}
 	f.divide(f.survey(x, at), at)
 }

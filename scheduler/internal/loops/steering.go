@@ -144,7 +144,7 @@ func (g *GroupGate) Release(x *Step, at record.Moment) {
 func (g *GroupGate) showPresent(x *Step, at record.Moment) {
 	if x.steering.hasCopies {
 		for _, name := range x.Group {
-			g.namespaces.ShowPresent(name)
+			g.namespaces.DropReaderCopies(name)
 		}
 	}
 	x.steering.hasCopies, x.steering.isMixed = false, false
@@ -225,7 +225,7 @@ func (g *GroupGate) FollowChange(n *record.Namespace, t *record.Task, c *record.
 		return
 	}
 	if !x.IsPausing() || x.steering.pause.isOneChange {
-		g.namespaces.KeepShown(n, c)
+		g.namespaces.CopyForReaders(n, c)
 		x.steering.hasCopies = true
 	}
 	if g.steps.StepOf(t) != x {

@@ -749,3 +749,11 @@ func (f *DeferredTasks) RecordRoute(t, parent *record.Task) {
 		t.EnsureOptions().Sending = &record.Sending{From: r.From}
 	}
 }
+
+// FailedInStep returns at most limit failed tasks of a step, in the order of StepLink.Sent.
+func FailedInStep(l active.Tasks, x *Step, from uint64, limit int) (list []*record.Task) {
+	for _, id := range FailedIDs(l, x, from, limit) {
+		list = append(list, l.Find(id))
+	}
+	return list
+}

@@ -12,7 +12,7 @@ import (
 
 // History returns the kept versions of a namespace, the newest first.
 func (d *Store) History(ns string) []record.Version {
-	n := d.ByName[ns]
+	n := d.byName[ns]
 	if n == nil {
 		return nil
 	}
@@ -126,7 +126,7 @@ func decodeUndo(b []byte) (*Undo, error) {
 // UndoOf returns the undo record of a version, or nil if it is not kept. It panics if the
 // record is damaged.
 func (d *Store) UndoOf(ns string, version uint64) *Undo {
-	rec := d.Rec.Get(UndoKey(ns, version))
+	rec := d.rec.Get(UndoKey(ns, version))
 	if rec == nil {
 		return nil
 	}
@@ -150,13 +150,13 @@ func (d *Store) addUndo(n *record.Namespace, u *Undo) {
 	for i := range u.Previous {
 		d.chunks.Pin(u.Previous[i].Manifest)
 	}
-	d.Rec.Put(UndoKey(n.Name, n.Version), u.Record())
+	d.rec.Put(UndoKey(n.Name, n.Version), u.Record())
 	if n.Version > record.HistoryVersions {
 		oldest := UndoKey(n.Name, n.Version-record.HistoryVersions)
-		if rec := d.Rec.Get(oldest); rec != nil && rec[0] == record.PartsVersion {
+		if rec := d.rec.Get(oldest); rec != nil && rec[0] == record.PartsVersion {
 			d.unpinPrevious(MustUndo(rec))
 		}
-		d.Rec.Delete(oldest)
+		d.rec.Delete(oldest)
 	}
 	if u.previousInChunks > 0 {
 		d.trimHistory(n, u.previousInChunks)
@@ -174,7 +174,7 @@ func (d *Store) unpinPrevious(u *Undo) {
 // undo record loses its values cannot be undone.
 func (d *Store) trimHistory(n *record.Namespace, size uint64) {
 	for v := n.Version - 1; v > 0 && v+record.HistoryVersions > n.Version; v-- {
-		rec := d.Rec.Get(UndoKey(n.Name, v))
+		rec := d.rec.Get(UndoKey(n.Name, v))
 		if rec == nil {
 			return
 		}
@@ -188,7 +188,7 @@ func (d *Store) trimHistory(n *record.Namespace, size uint64) {
 		}
 		d.unpinPrevious(u)
 		u.Complete, u.Previous, u.previousInChunks, u.size = false, nil, 0, 0
-		d.Rec.Put(UndoKey(n.Name, v), u.Record())
+		d.rec.Put(UndoKey(n.Name, v), u.Record())
 	}
 }
 
@@ -209,7 +209,7 @@ func (d *Store) planRestore(n *record.Namespace, t *record.Task, level uint64) (
 		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s has changed since version %d", n.Name, expected)
 	case to > n.Version:
 		return record.Delta{}, record.Refuse(record.NotFound, "namespace %s is at version %d, there is no version %d", n.Name, n.Version, to)
-	case d.Rec.Get(UndoKey(n.Name, to)) == nil:
+	case d.rec.Get(UndoKey(n.Name, to)) == nil:
 		return record.Delta{}, record.Refuse(record.NotFound, "version %d of namespace %s is no longer kept, only the last %d are", to, n.Name, record.HistoryVersions)
 	}
 	wanted := map[string]record.Item{}
@@ -277,7 +277,7 @@ func (d *Store) ChangedItems(ns string, limit int) []VersionItems {
 			removed, known := absent[it.Key]
 			absent[it.Key] = it.Value == nil && it.Manifest == nil
 			if len(v.Items) <= limit {
-				removed = removed || !known && d.Rec.Get(ItemKey(ns, it.Key)) == nil
+				removed = removed || !known && d.rec.Get(ItemKey(ns, it.Key)) == nil
 				v.Items = append(v.Items, record.ChangedItem{Key: it.Key, Added: absent[it.Key], Removed: removed && version.Restorable})
 			}
 		}

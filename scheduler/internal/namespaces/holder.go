@@ -42,7 +42,7 @@ func (d *Store) LostWith(w *record.Worker, tasks []*record.Task, level uint64) (
 			}
 		}
 	} else {
-		for _, n := range d.ByName { // sorted below
+		for _, n := range d.byName { // sorted below
 			if n.Worker == w.ID && n.Incarnation == w.Incarnation {
 				lost = append(lost, n)
 			}
@@ -54,7 +54,7 @@ func (d *Store) LostWith(w *record.Worker, tasks []*record.Task, level uint64) (
 
 // Place makes a worker the home worker of a namespace without running tasks. A change of the worker
 // begins a new epoch.
-func (d *Store) Place(n *record.Namespace, w *record.Worker, lastEpoch *uint64) {
+func (d *Store) SetHomeWorker(n *record.Namespace, w *record.Worker, lastEpoch *uint64) {
 	if n.Worker != w.ID || n.Incarnation != w.Incarnation {
 		*lastEpoch++
 		n.Epoch = *lastEpoch
@@ -71,7 +71,7 @@ func (d *Store) PreferHomeWorker(n *record.Namespace, t *record.Task, chosen *pl
 	if wouldMove && prefer.Bound {
 		return h
 	}
-	if level < since.StayingNamespaces || !wouldMove || n.Bytes < d.LargeBytes {
+	if level < since.StayingNamespaces || !wouldMove || n.Bytes < d.largeBytes {
 		return chosen
 	}
 	hasWaited := t.Attempt >= t.Failures+MaxStays
@@ -93,7 +93,7 @@ func (d *Store) PreferHomeWorker(n *record.Namespace, t *record.Task, chosen *pl
 // with fewer large namespaces.
 func (d *Store) spreadingPays(n *record.Namespace, o placement.Pool, from, to *record.Worker) bool {
 	fromSlots, toSlots := int64(from.Slots), int64(to.Slots)
-	fromLarge, toLarge := d.LargeOn[from.HomeWorkerKey()], d.LargeOn[to.HomeWorkerKey()]
+	fromLarge, toLarge := d.LargeOn(from), d.LargeOn(to)
 	crowded := fromLarge > fromSlots
 	spreads := (toLarge+1)*fromSlots < fromLarge*toSlots
 	wait := from.AverageIn(o) * int64(from.Place.LoadIn(o)) / fromSlots
@@ -103,19 +103,19 @@ func (d *Store) spreadingPays(n *record.Namespace, o placement.Pool, from, to *r
 // AdaptLarge sets the size from which namespaces are large at a feature level, and counts them
 // again if that size changes.
 func (d *Store) AdaptLarge(level uint64) {
-	if level < since.SmallerStays || d.LargeBytes == resources.StayingBytes {
+	if level < since.SmallerStays || d.largeBytes == resources.StayingBytes {
 		return
 	}
-	d.LargeBytes = resources.StayingBytes
+	d.largeBytes = resources.StayingBytes
 	var large []string
-	for name, n := range d.ByName { // sorted below
-		if n.Bytes >= d.LargeBytes {
+	for name, n := range d.byName { // sorted below
+		if n.Bytes >= d.largeBytes {
 			large = append(large, name)
 		}
 	}
 	slices.Sort(large)
 	for _, name := range large {
-		d.countLarge(d.ByName[name])
+		d.countLarge(d.byName[name])
 	}
 }
 
@@ -125,19 +125,19 @@ func (d *Store) countLarge(n *record.Namespace) {
 	if n.CountedOn != nil {
 		was = *n.CountedOn
 	}
-	if n.Bytes >= d.LargeBytes {
+	if n.Bytes >= d.largeBytes {
 		is = record.HomeWorkerKey{Worker: n.Worker, Incarnation: n.Incarnation}
 	}
 	if is == was {
 		return
 	}
-	d.LargeOn[was]--
-	if d.LargeOn[was] <= 0 {
-		delete(d.LargeOn, was)
+	d.largeOn[was]--
+	if d.largeOn[was] <= 0 {
+		delete(d.largeOn, was)
 	}
 	n.CountedOn = nil
 	if is.Worker != "" {
-		d.LargeOn[is]++
+		d.largeOn[is]++
 		n.CountedOn = new(is)
 	}
 }
@@ -172,25 +172,27 @@ func (d *Store) CannotLoad(w *record.Worker, t *record.Task, level uint64) bool 
 // absentItem stands for an item that did not exist. No record has the format 0.
 const absentItem = "\x00"
 
-func shownKey(namespace, item string) string { return record.ShownPrefix + namespace + "/" + item }
+func readerCopyKey(namespace, item string) string {
+	return record.ReaderCopyPrefix + namespace + "/" + item
+}
 
 // KeepShown copies the records that a delta is about to change, unless they have a copy.
-func (d *Store) KeepShown(n *record.Namespace, c *record.Delta) {
-	if d.Rec.Get(shownKey(n.Name, "")) == nil {
-		d.Rec.Put(shownKey(n.Name, ""), n.Append(nil))
+func (d *Store) CopyForReaders(n *record.Namespace, c *record.Delta) {
+	if d.rec.Get(readerCopyKey(n.Name, "")) == nil {
+		d.rec.Put(readerCopyKey(n.Name, ""), n.Append(nil))
 	}
 	keep := func(item string) {
-		key := shownKey(n.Name, item)
-		if d.Rec.Get(key) != nil {
+		key := readerCopyKey(n.Name, item)
+		if d.rec.Get(key) != nil {
 			return
 		}
-		entry := bytes.Clone(d.Rec.Get(ItemKey(n.Name, item)))
+		entry := bytes.Clone(d.rec.Get(ItemKey(n.Name, item)))
 		if entry == nil {
 			entry = []byte(absentItem)
 		}
-		d.chunks.Pin(ShownItem(key, entry).Manifest)
-		d.Rec.Put(key, entry)
-		d.ChangedBytes += uint64(len(entry) + record.RecordBytes)
+		d.chunks.Pin(CopiedItem(key, entry).Manifest)
+		d.rec.Put(key, entry)
+		d.changedBytes += uint64(len(entry) + record.RecordBytes)
 	}
 	for _, item := range c.Delete {
 		keep(item)
@@ -208,8 +210,8 @@ func (d *Store) RemovalOf(n *record.Namespace) *record.Delta {
 }
 
 // ShownItem returns the item in a record with ShownPrefix, or the zero value if it has none.
-func ShownItem(key string, entry []byte) (it record.Item) {
-	_, item, _ := strings.Cut(key[len(record.ShownPrefix):], "/")
+func CopiedItem(key string, entry []byte) (it record.Item) {
+	_, item, _ := strings.Cut(key[len(record.ReaderCopyPrefix):], "/")
 	if item != "" && string(entry) != absentItem {
 		it, _ = ReadItem(entry)
 	}
@@ -217,67 +219,67 @@ func ShownItem(key string, entry []byte) (it record.Item) {
 }
 
 // ShowPresent removes the copies of a namespace.
-func (d *Store) ShowPresent(name string) {
-	if d.Rec.Get(shownKey(name, "")) == nil {
+func (d *Store) DropReaderCopies(name string) {
+	if d.rec.Get(readerCopyKey(name, "")) == nil {
 		return
 	}
 	var keys []string
 	var large []*chunk.Manifest
-	d.Rec.Scan(shownKey(name, ""), "", func(key string, record []byte) bool {
-		keys, large = append(keys, key), append(large, ShownItem(key, record).Manifest)
+	d.rec.Scan(readerCopyKey(name, ""), "", func(key string, record []byte) bool {
+		keys, large = append(keys, key), append(large, CopiedItem(key, record).Manifest)
 		return true
 	})
 	for i, key := range keys {
-		d.Rec.Delete(key)
+		d.rec.Delete(key)
 		d.chunks.Unpin(large[i])
 	}
 }
 
 // Shown returns a store that has only the named namespaces, as their readers see them. It returns
 // nil if they see the present content. Nothing may change that store.
-func (d *Store) Shown(names []string, isExposed func(string) bool) *Store {
-	records := shownRecords{Records: d.Rec, hasCopies: map[string]bool{}}
+func (d *Store) ReaderView(names []string, isExposed func(string) bool) *Store {
+	records := readerRecords{Records: d.rec, hasCopies: map[string]bool{}}
 	for _, name := range names {
-		if d.Rec.Get(shownKey(name, "")) != nil && !isExposed(name) {
+		if d.rec.Get(readerCopyKey(name, "")) != nil && !isExposed(name) {
 			records.hasCopies[name] = true
 		}
 	}
 	if len(records.hasCopies) == 0 {
 		return nil
 	}
-	view := NewNamespaceStore(records, d.chunks)
+	view := New(records, d.chunks)
 	for _, name := range names {
 		switch n := d.Get(name); {
 		case view.Get(name) != nil:
 		case records.hasCopies[name]:
-			if err := view.Load(d.Rec.Get(shownKey(name, ""))); err != nil {
+			if err := view.loadNamespace(d.rec.Get(readerCopyKey(name, ""))); err != nil {
 				panic("scheduler: copy of a namespace record: " + err.Error())
 			}
 		case n != nil:
-			view.ByName[name] = n
+			view.byName[name] = n
 		}
 	}
 	return &view
 }
 
 // shownRecords reads the copies of some namespaces in place of their items.
-type shownRecords struct {
+type readerRecords struct {
 	record.Records
 	hasCopies map[string]bool
 }
 
 // keyOfCopy returns the key that the copy of an item would have, or "" if the record needs none. It
 // also converts the prefix of a namespace's items.
-func (r shownRecords) keyOfCopy(key string) string {
+func (r readerRecords) keyOfCopy(key string) string {
 	rest, isItem := strings.CutPrefix(key, "i/")
 	if name, _, _ := strings.Cut(rest, "/"); isItem && r.hasCopies[name] {
-		return record.ShownPrefix + rest
+		return record.ReaderCopyPrefix + rest
 	}
 	return ""
 }
 
 // Get implements Records.
-func (r shownRecords) Get(key string) []byte {
+func (r readerRecords) Get(key string) []byte {
 	var record []byte
 	if other := r.keyOfCopy(key); other != "" {
 		record = r.Records.Get(other)
@@ -292,7 +294,7 @@ func (r shownRecords) Get(key string) []byte {
 }
 
 // Scan implements Records for the prefix of one namespace's items.
-func (r shownRecords) Scan(prefix, from string, fn func(key string, value []byte) bool) {
+func (r readerRecords) Scan(prefix, from string, fn func(key string, value []byte) bool) {
 	copies := r.keyOfCopy(prefix)
 	if copies == "" {
 		r.Records.Scan(prefix, from, fn)

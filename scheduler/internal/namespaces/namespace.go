@@ -2,6 +2,7 @@ package namespaces
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -28,7 +29,7 @@ func (d *Store) Grows(c *record.Submit) bool {
 	}
 	was := 0
 	for _, it := range x.Put {
-		was += len(it.Key) + len(d.Rec.Get(ItemKey(c.Namespace, it.Key)))
+		was += len(it.Key) + len(d.rec.Get(ItemKey(c.Namespace, it.Key)))
 	}
 	return x.Size() > was
 }
@@ -36,7 +37,7 @@ func (d *Store) Grows(c *record.Submit) bool {
 func variableUseKey(namespace, variable string) string { return "fv/" + namespace + "/" + variable }
 
 func (d *Store) VariableUse(namespace, variable string) record.VariableUse {
-	b := d.Rec.Get(variableUseKey(namespace, variable))
+	b := d.rec.Get(variableUseKey(namespace, variable))
 	if b == nil {
 		return record.VariableUse{}
 	}
@@ -53,7 +54,7 @@ func (d *Store) PutVariableUse(namespace, variable string, u record.VariableUse)
 	for _, c := range [...]record.JobChange{u.Newest, u.Reset} {
 		b = wire.AppendUint(wire.AppendString(b, c.Job), c.Seq)
 	}
-	d.Rec.Put(variableUseKey(namespace, variable), b)
+	d.rec.Put(variableUseKey(namespace, variable), b)
 }
 
 // variableUseKeys returns the keys of these records for a namespace.
@@ -61,7 +62,7 @@ func (d *Store) variableUseKeys(namespace string, level uint64) (keys []string) 
 	if level < since.GuardedFolds {
 		return nil
 	}
-	d.Rec.Scan(variableUseKey(namespace, ""), "", func(key string, _ []byte) bool {
+	d.rec.Scan(variableUseKey(namespace, ""), "", func(key string, _ []byte) bool {
 		keys = append(keys, key)
 		return true
 	})
@@ -97,7 +98,7 @@ func (d *Store) hasItem(namespace string, it *record.Item) bool {
 // ImportsOf returns the namespaces that the code in a namespace can use. The item of an import has
 // a byte for its format, and then the path.
 func (d *Store) ImportsOf(namespace string) (names []string) {
-	d.Rec.Scan(ItemKey(namespace, "i/"), "", func(_ string, record []byte) bool {
+	d.rec.Scan(ItemKey(namespace, "i/"), "", func(_ string, record []byte) bool {
 		it, _ := ReadItem(record)
 		r := wire.NewReader(d.JoinChunks(&it))
 		r.Byte()
@@ -115,7 +116,7 @@ func (d *Store) NamesOf(n *record.Namespace) (list []string) {
 		return nil
 	}
 	prefix := ItemKey(n.Name, "")
-	d.Rec.Scan(prefix, "", func(key string, _ []byte) bool {
+	d.rec.Scan(prefix, "", func(key string, _ []byte) bool {
 		if name, _ := record.NameIn(key[len(prefix):]); name != "" {
 			list = append(list, name)
 		}
@@ -151,7 +152,7 @@ func (d *Store) ChangesOf(n *record.Namespace, c *record.Delta) (list []ledger.C
 }
 
 func (d *Store) Footprint() uint64 {
-	return uint64(d.Count()*record.NamespaceMemory + record.Allocated(d.NameBytes))
+	return uint64(d.Count()*record.NamespaceMemory + record.Allocated(d.nameBytes))
 }
 
 // Store holds the namespaces with their items and their history:
@@ -173,41 +174,39 @@ func (d *Store) Footprint() uint64 {
 // visit all of them, the loss of a worker below the level LastingHomeWorkers, and the raise to the
 // level SmallerStays.
 type Store struct {
-	Rec        record.Records
+	rec        record.Records
 	chunks     *blobs.ChunkStore
-	ByName     map[string]*record.Namespace
-	NameBytes  int // of the keys of ByName
-	Dirty      []*record.Namespace
+	byName     map[string]*record.Namespace
+	nameBytes  int // of the keys of ByName
+	dirty      []*record.Namespace
 	dropped    int64                          // see DroppedKey
-	LargeOn    map[record.HomeWorkerKey]int64 // number of large namespaces by their home worker, see holder.go
-	LargeBytes uint64                         // size from which a namespace is large
+	largeOn    map[record.HomeWorkerKey]int64 // number of large namespaces by their home worker, see holder.go
+	largeBytes uint64                         // size from which a namespace is large
 
-	// ChangedBytes grows with each record that a change writes or deletes. It begins at 0 after
-	// Load, so rules use only differences. See scheduler/budget.go.
-	ChangedBytes uint64
-	SkipsUndo    bool // the current change keeps no replaced values, see historyFits
+	changedBytes uint64
+	skipsUndo    bool // the current change keeps no replaced values, see historyFits
 
 	// Only queries read these indexes.
-	Existing sorted.Map[string, struct{}] // names of the namespaces that exist
-	Usage    namespaceUsage
+	existing sorted.Map[string, struct{}] // names of the namespaces that exist
+	usage    namespaceUsage
 }
 
-func NewNamespaceStore(rec record.Records, chunks *blobs.ChunkStore) Store {
-	return Store{Rec: rec, chunks: chunks, ByName: map[string]*record.Namespace{}, LargeOn: map[record.HomeWorkerKey]int64{},
-		LargeBytes: resources.CostlyMoveBytes, Usage: newNamespaceUsage()}
+func New(rec record.Records, chunks *blobs.ChunkStore) Store {
+	return Store{rec: rec, chunks: chunks, byName: map[string]*record.Namespace{}, largeOn: map[record.HomeWorkerKey]int64{},
+		largeBytes: resources.CostlyMoveBytes, usage: newNamespaceUsage()}
 }
 
 // Get returns a namespace, or nil.
-func (d *Store) Get(name string) *record.Namespace { return d.ByName[name] }
+func (d *Store) Get(name string) *record.Namespace { return d.byName[name] }
 
-func (d *Store) Lacks(name string) bool { return d.ByName[name] == nil }
+func (d *Store) Lacks(name string) bool { return d.byName[name] == nil }
 
 // Count returns the number of namespaces, including those that only have waiting tasks.
-func (d *Store) Count() int { return len(d.ByName) }
+func (d *Store) Count() int { return len(d.byName) }
 
 // GetOrEmpty returns a namespace, or an empty one that is not in the store.
 func (d *Store) GetOrEmpty(name string) *record.Namespace {
-	if n := d.ByName[name]; n != nil {
+	if n := d.byName[name]; n != nil {
 		return n
 	}
 	return &record.Namespace{Name: name}
@@ -215,11 +214,11 @@ func (d *Store) GetOrEmpty(name string) *record.Namespace {
 
 // Open returns a namespace, and creates it if necessary.
 func (d *Store) Open(name string, now int64) *record.Namespace {
-	n := d.ByName[name]
+	n := d.byName[name]
 	if n == nil {
 		n = &record.Namespace{Name: name, Created: now}
-		d.ByName[name] = n
-		d.NameBytes += len(name)
+		d.byName[name] = n
+		d.nameBytes += len(name)
 		d.Touch(n)
 	}
 	return n
@@ -228,14 +227,14 @@ func (d *Store) Open(name string, now int64) *record.Namespace {
 // Remove removes a namespace that has neither items nor tasks.
 func (d *Store) Remove(n *record.Namespace) {
 	n.Gone = true
-	delete(d.ByName, n.Name)
-	d.NameBytes -= len(n.Name)
-	d.Rec.Delete("n/" + n.Name)
+	delete(d.byName, n.Name)
+	d.nameBytes -= len(n.Name)
+	d.rec.Delete("n/" + n.Name)
 }
 
 // Head returns the first task in the queue of a namespace, or nil.
 func (d *Store) Head(ns string) *record.Task {
-	if n := d.ByName[ns]; n != nil && len(n.Tasks) > 0 {
+	if n := d.byName[ns]; n != nil && len(n.Tasks) > 0 {
 		return n.Tasks[0]
 	}
 	return nil
@@ -245,22 +244,22 @@ func (d *Store) Touch(n *record.Namespace) {
 	d.countLarge(n)
 	if !n.Dirty {
 		n.Dirty = true
-		d.Dirty = append(d.Dirty, n)
+		d.dirty = append(d.dirty, n)
 	}
 }
 
 // Settle writes the changed namespaces to the records.
 func (d *Store) Settle() {
-	for _, n := range d.Dirty {
+	for _, n := range d.dirty {
 		n.Dirty = false
 		if !n.Gone {
-			d.Rec.Put("n/"+n.Name, n.Append(nil))
+			d.rec.Put("n/"+n.Name, n.Append(nil))
 		}
 	}
-	d.Dirty = active.Emptied(d.Dirty)
+	d.dirty = active.Emptied(d.dirty)
 }
 
-func (d *Store) Load(b []byte) error {
+func (d *Store) loadNamespace(b []byte) error {
 	r := wire.NewReader(b)
 	v := r.Byte()
 	if v != record.RecordVersion && v != record.PartsVersion {
@@ -271,12 +270,12 @@ func (d *Store) Load(b []byte) error {
 	if v == record.PartsVersion {
 		n.ChunkedBytes = r.Uint()
 	}
-	d.ByName[n.Name] = n
-	d.NameBytes += len(n.Name)
+	d.byName[n.Name] = n
+	d.nameBytes += len(n.Name)
 	if n.Exists() {
-		sorted.Put(&d.Existing, n.Name, struct{}{})
+		sorted.Put(&d.existing, n.Name, struct{}{})
 	}
-	d.Usage.countSize(n, record.NamespaceSize{})
+	d.usage.countSize(n, size{})
 	d.countLarge(n)
 	return r.Done()
 }
@@ -324,7 +323,7 @@ func (d *Store) Replaced(n *record.Namespace, c *record.Delta) (bytes, whole uin
 // newItems returns the number of put items that the namespace does not have yet.
 func (d *Store) newItems(n *record.Namespace, c *record.Delta) (count uint64) {
 	for _, it := range c.Put {
-		if d.Rec.Get(ItemKey(n.Name, it.Key)) == nil {
+		if d.rec.Get(ItemKey(n.Name, it.Key)) == nil {
 			count++
 		}
 	}
@@ -335,17 +334,17 @@ func (d *Store) newItems(n *record.Namespace, c *record.Delta) (count uint64) {
 // checked.
 func (d *Store) Apply(n *record.Namespace, task string, c *record.Delta, now int64) {
 	if !n.Exists() {
-		sorted.Put(&d.Existing, n.Name, struct{}{})
+		sorted.Put(&d.existing, n.Name, struct{}{})
 	}
-	before := n.Size()
+	before := sizeOf(n)
 	n.Version++
 	n.Changed = d.changeTime(now)
-	u := &Undo{made: now, Task: task, Complete: !d.SkipsUndo, skipped: d.SkipsUndo}
+	u := &Undo{made: now, Task: task, Complete: !d.skipsUndo, skipped: d.skipsUndo}
 	for _, k := range c.Delete {
 		if old, _, there := d.Item(n.Name, k); there {
 			u.AddPrevious(old)
-			d.Rec.Delete(ItemKey(n.Name, k))
-			n.CountItem(&old, -1)
+			d.rec.Delete(ItemKey(n.Name, k))
+			countItem(n, &old, -1)
 			d.chunks.Unpin(old.Manifest)
 			n.Cleared = n.Version
 		}
@@ -355,18 +354,18 @@ func (d *Store) Apply(n *record.Namespace, task string, c *record.Delta, now int
 		d.chunks.Pin(it.Manifest)
 		old, _, there := d.Item(n.Name, it.Key)
 		if there {
-			n.CountItem(&old, -1)
+			countItem(n, &old, -1)
 			d.chunks.Unpin(old.Manifest)
 		} else {
 			old = record.Item{Key: it.Key}
 		}
 		u.AddPrevious(old)
-		n.CountItem(it, 1)
-		d.Rec.Put(ItemKey(n.Name, it.Key), it.Record(n.Version))
+		countItem(n, it, 1)
+		d.rec.Put(ItemKey(n.Name, it.Key), it.Record(n.Version))
 	}
-	d.ChangedBytes += uint64(c.Size() + u.size + (u.changed+1)*record.RecordBytes)
+	d.changedBytes += uint64(c.Size() + u.size + (u.changed+1)*record.RecordBytes)
 	d.addUndo(n, u)
-	d.Usage.countSize(n, before)
+	d.usage.countSize(n, before)
 	d.Touch(n)
 }
 
@@ -414,40 +413,40 @@ func (d *Store) conditionsHold(n *record.Namespace, c *record.Delta) bool {
 func (d *Store) Clear(n *record.Namespace, now int64, level uint64) {
 	if n.Exists() {
 		d.retireContentVersion(n, now, level)
-		sorted.Delete(&d.Existing, n.Name)
-		if watcher, ok := d.Rec.(removalWatcher); ok {
+		sorted.Delete(&d.existing, n.Name)
+		if watcher, ok := d.rec.(removalWatcher); ok {
 			watcher.NamespaceRemoved(n.Name)
 		}
 	}
 	d.RemoveUndoLog(n)
 	keys := d.variableUseKeys(n.Name, level)
 	var held []record.Item
-	d.Rec.Scan(ItemKey(n.Name, ""), "", func(k string, rec []byte) bool {
+	d.rec.Scan(ItemKey(n.Name, ""), "", func(k string, rec []byte) bool {
 		keys = append(keys, k)
-		d.ChangedBytes += uint64(len(rec) + record.RecordBytes)
+		d.changedBytes += uint64(len(rec) + record.RecordBytes)
 		if rec[0] == record.PartsVersion {
 			it, _ := ReadItem(rec)
 			held = append(held, it)
 		}
 		return true
 	})
-	d.Rec.Scan("u/"+n.Name+"/", "", func(k string, rec []byte) bool {
+	d.rec.Scan("u/"+n.Name+"/", "", func(k string, rec []byte) bool {
 		keys = append(keys, k)
-		d.ChangedBytes += uint64(len(rec) + record.RecordBytes)
+		d.changedBytes += uint64(len(rec) + record.RecordBytes)
 		if rec[0] == record.PartsVersion {
 			held = append(held, MustUndo(rec).Previous...)
 		}
 		return true
 	})
 	for _, k := range keys {
-		d.Rec.Delete(k)
+		d.rec.Delete(k)
 	}
 	for i := range held {
 		d.chunks.Unpin(held[i].Manifest)
 	}
-	before := n.Size()
+	before := sizeOf(n)
 	n.Version, n.Items, n.Bytes, n.ChunkedBytes, n.Cleared = 0, 0, 0, 0, 0
-	d.Usage.countSize(n, before)
+	d.usage.countSize(n, before)
 	n.Worker, n.Incarnation = "", 0
 	d.Touch(n)
 }
@@ -480,7 +479,7 @@ func ReadItem(rec []byte) (it record.Item, version uint64) {
 
 // Item returns an item of a namespace and the version that last changed it.
 func (d *Store) Item(ns, key string) (it record.Item, version uint64, there bool) {
-	rec := d.Rec.Get(ItemKey(ns, key))
+	rec := d.rec.Get(ItemKey(ns, key))
 	if rec == nil {
 		return it, 0, false
 	}
@@ -513,7 +512,7 @@ func (d *Store) JoinChunks(it *record.Item) []byte {
 // EachItem calls fn for the items of a namespace that changed after version since, by key.
 func (d *Store) EachItem(ns string, since uint64, fn func(it record.Item, version uint64)) {
 	prefix := ItemKey(ns, "")
-	d.Rec.Scan(prefix, "", func(k string, rec []byte) bool {
+	d.rec.Scan(prefix, "", func(k string, rec []byte) bool {
 		if it, v := ReadItem(rec); v > since {
 			it.Key = k[len(prefix):]
 			fn(it, v)
@@ -524,7 +523,7 @@ func (d *Store) EachItem(ns string, since uint64, fn func(it record.Item, versio
 
 // ContentVersion returns the version of the current content of a namespace.
 func (d *Store) ContentVersion(name string) record.ContentVersion {
-	if n := d.ByName[name]; n != nil && n.Exists() {
+	if n := d.byName[name]; n != nil && n.Exists() {
 		return record.ContentVersion{Namespace: name, Version: n.Version, Changed: n.Changed}
 	}
 	return record.ContentVersion{Namespace: name}
@@ -533,18 +532,18 @@ func (d *Store) ContentVersion(name string) record.ContentVersion {
 // DroppedKey is the record with the greatest Namespace.Changed of a namespace that was dropped
 // while the clock stood still. Later changes get a greater value, so that no content version occurs
 // twice.
-const DroppedKey = "X"
+const droppedKey = "X"
 
 // retireContentVersion keeps the content version of a namespace that is about to be cleared from
 // occurring again.
 func (d *Store) retireContentVersion(n *record.Namespace, now int64, level uint64) {
 	if level >= since.Transactions && n.Changed >= d.changeTime(now) {
 		d.dropped = n.Changed
-		d.Rec.Put(DroppedKey, wire.AppendInt([]byte{record.RecordVersion}, d.dropped))
+		d.rec.Put(droppedKey, wire.AppendInt([]byte{record.RecordVersion}, d.dropped))
 	}
 }
 
-func (d *Store) LoadDropped(b []byte) error {
+func (d *Store) loadDropped(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "drop record", Got: v, Want: record.RecordVersion}
@@ -572,38 +571,31 @@ func (d *Store) Outdated(reads []record.ContentVersion) string {
 }
 
 // namespaceUsage has the fullest namespaces for the limits of Store.
-type namespaceUsage struct{ Tasks, Items, Bytes, WholeBytes record.Fullest }
+type namespaceUsage struct{ tasks, items, bytes, wholeBytes record.Fullest }
 
 func newNamespaceUsage() namespaceUsage {
 	return namespaceUsage{
-		Tasks:      record.Fullest{Limit: record.MaxNamespaceQueue},
-		Items:      record.Fullest{Limit: record.MaxItems},
-		Bytes:      record.Fullest{Limit: record.MaxNamespaceBytes},
-		WholeBytes: record.Fullest{Limit: record.MaxWholeBytes},
+		tasks:      record.Fullest{Limit: record.MaxNamespaceQueue},
+		items:      record.Fullest{Limit: record.MaxItems},
+		bytes:      record.Fullest{Limit: record.MaxNamespaceBytes},
+		wholeBytes: record.Fullest{Limit: record.MaxWholeBytes},
 	}
 }
 
 // countSize records the size of a namespace after a change of its items.
-func (u *namespaceUsage) countSize(n *record.Namespace, before record.NamespaceSize) {
-	now := n.Size()
-	u.Items.Move(n.Name, before.Items, now.Items)
-	u.Bytes.Move(n.Name, before.Bytes, now.Bytes)
-	u.WholeBytes.Move(n.Name, before.WholeBytes, now.WholeBytes)
+func (u *namespaceUsage) countSize(n *record.Namespace, before size) {
+	now := sizeOf(n)
+	u.items.Move(n.Name, before.items, now.items)
+	u.bytes.Move(n.Name, before.bytes, now.bytes)
+	u.wholeBytes.Move(n.Name, before.wholeBytes, now.wholeBytes)
 }
 
 // CountLine records the length of a namespace queue that may have changed.
-func (d *Store) CountLine(n *record.Namespace) {
-	d.Usage.Tasks.Move(n.Name, uint64(n.CountedTasks), uint64(len(n.Tasks)))
+func (d *Store) CountQueue(n *record.Namespace) {
+	d.usage.tasks.Move(n.Name, uint64(n.CountedTasks), uint64(len(n.Tasks)))
 	n.CountedTasks = int32(len(n.Tasks))
 	if len(n.Tasks) == 0 {
 		n.Tasks = nil // an idle namespace must not keep the array of its longest namespace queue
-	}
-}
-
-// CountLines records the namespace queues that Load has filled.
-func (d *Store) CountLines() {
-	for _, n := range d.ByName { // only maxima
-		d.CountLine(n)
 	}
 }
 
@@ -685,13 +677,13 @@ func (d *Store) Conflict(t *record.Task, a *record.Access) string {
 
 // WritesFit checks that the state has room for the writes, and has their chunks.
 func (d *Store) WritesFit(a *record.Access, level uint64) record.Result {
-	count := len(d.ByName)
+	count := len(d.byName)
 	for i := range a.Writes {
 		w := &a.Writes[i]
 		if w.OnlyDrops() {
 			continue
 		}
-		if d.ByName[w.Namespace] == nil {
+		if d.byName[w.Namespace] == nil {
 			count++
 		}
 		n := d.GetOrEmpty(w.Namespace)
@@ -746,7 +738,7 @@ func (d *Store) FirstInSlot(t *record.Task) *record.Task {
 }
 
 // Follows reports whether a running task is behind another one in its namespace or series.
-func (d *Store) Follows(t *record.Task) bool { return d.FirstInSlot(t) != t }
+func (d *Store) FollowsInSlot(t *record.Task) bool { return d.FirstInSlot(t) != t }
 
 // ContentVersionsOf returns the value for Resumable.ContentVersions.
 func (d *Store) ContentVersionsOf(t *record.Task) string {
@@ -754,4 +746,109 @@ func (d *Store) ContentVersionsOf(t *record.Task) string {
 		return ""
 	}
 	return string(d.CompleteBasis(t, nil))
+}
+
+// Load reads the namespaces. each calls its function for every record with a prefix.
+func (d *Store) Load(each func(prefix string, load func([]byte) error)) {
+	each("n/", d.loadNamespace)
+	each(droppedKey, d.loadDropped)
+	each(record.UndoLogPrefix, d.loadUndoLog)
+}
+
+// Loaded completes Load, once the live tasks are in their namespace queues.
+func (d *Store) Loaded(level uint64) {
+	for _, n := range d.byName { // only maxima
+		d.CountQueue(n)
+	}
+	d.AdaptLarge(level)
+}
+
+// LoadOnly reads the named namespaces, for a store that only answers queries about their content.
+func (d *Store) LoadOnly(names []string) error {
+	for _, name := range names {
+		if b := d.rec.Get("n/" + name); b != nil {
+			if err := d.loadNamespace(b); err != nil {
+				return fmt.Errorf("namespace %s: %w", name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// Unsettled returns the number of namespaces that the next Settle writes.
+func (d *Store) Unsettled() int { return len(d.dirty) }
+
+// Records returns the records as the store reads them. Those of a [Store.Shown] differ from the
+// present ones.
+func (d *Store) Records() record.Records { return d.rec }
+
+// TableForTests returns the map of all namespaces. Tests visit it to check invariants, and fill it
+// to reach a limit. No rule may use it.
+func (d *Store) TableForTests() map[string]*record.Namespace { return d.byName }
+
+// List returns up to limit existing namespaces in the order of their names. The first one is from,
+// or the next one after it.
+func (d *Store) List(from string, limit int) (list []*record.Namespace) {
+	for _, name := range sorted.Keys(&d.existing, from, limit) {
+		list = append(list, d.Get(name))
+	}
+	return list
+}
+
+// ChangedBytes returns a counter that grows with each record that a change writes or deletes. The
+// work budget of a log entry reads it. It begins at 0 after Load, so rules use only differences.
+func (d *Store) ChangedBytes() uint64 { return d.changedBytes }
+
+// CountChangedBytes adds the bytes of other records that change together with a namespace.
+func (d *Store) CountChangedBytes(bytes int) { d.changedBytes += uint64(bytes) }
+
+// SkipUndo sets whether the following changes drop the values that they replace, so that nobody can
+// undo them. A transaction skips them if the nodes have too little memory for its history.
+func (d *Store) SkipUndo(skip bool) { d.skipsUndo = skip }
+
+// IsLarge reports whether a move of a namespace costs so much that its tasks rather wait.
+func (d *Store) IsLarge(n *record.Namespace) bool { return n.Bytes >= d.largeBytes }
+
+// LargeOn returns the number of large namespaces of which a worker is the home worker.
+func (d *Store) LargeOn(w *record.Worker) int64 {
+	return d.largeOn[record.HomeWorkerKey{Worker: w.ID, Incarnation: w.Incarnation}]
+}
+
+// Usages returns the greatest use that a namespace makes of each limit. blocked has the numbers of
+// blocked tasks. The token is as for [record.Fullest.Usage].
+func (d *Store) Usages(blocked record.LimitUsage, t *record.Token) []record.LimitUsage {
+	u := &d.usage
+	return []record.LimitUsage{
+		u.tasks.Usage("namespace_tasks", t),
+		blocked,
+		u.items.Usage("namespace_items", t),
+		u.bytes.Usage("namespace_bytes", t),
+		u.wholeBytes.Usage("namespace_unchunked_bytes", t),
+	}
+}
+
+// FirstKey returns the key that sorts first among the items of a namespace, or "" if it has none.
+func (d *Store) FirstKey(ns string) (key string) {
+	prefix := ItemKey(ns, "")
+	d.rec.Scan(prefix, "", func(k string, _ []byte) bool {
+		key = k[len(prefix):]
+		return false
+	})
+	return key
+}
+
+// countItem adds an item to the sizes of the namespace (sign 1) or subtracts it (-1).
+func countItem(n *record.Namespace, it *record.Item, sign int64) {
+	n.Items += uint64(sign)
+	n.Bytes += uint64(sign * int64(uint64(len(it.Key))+it.Size()))
+	if it.Manifest != nil {
+		n.ChunkedBytes += uint64(sign * int64(it.Manifest.Size))
+	}
+}
+
+// size has the amounts of a namespace that depend on its items.
+type size struct{ items, bytes, wholeBytes uint64 }
+
+func sizeOf(n *record.Namespace) size {
+	return size{n.Items, n.Bytes, n.Bytes - n.ChunkedBytes}
 }

@@ -37,11 +37,11 @@ func (d *Store) PutUndoLog(n *record.Namespace, l *record.UndoLog) {
 			b = wire.AppendBool(b, x.IsRepair)
 		}
 	}
-	d.Rec.Put(record.UndoLogPrefix+n.Name, b)
+	d.rec.Put(record.UndoLogPrefix+n.Name, b)
 	n.HasUndoLog = true
 }
 
-func (d *Store) LoadUndoLog(b []byte) error {
+func (d *Store) loadUndoLog(b []byte) error {
 	l, err := decodeUndoLog(b)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (d *Store) UndoLogOf(n *record.Namespace) *record.UndoLog {
 	if !n.HasUndoLog {
 		return &record.UndoLog{Namespace: n.Name}
 	}
-	l, err := decodeUndoLog(d.Rec.Get(record.UndoLogPrefix + n.Name))
+	l, err := decodeUndoLog(d.rec.Get(record.UndoLogPrefix + n.Name))
 	if err != nil {
 		panic("scheduler: trail record: " + err.Error())
 	}
@@ -71,9 +71,9 @@ func (d *Store) UndoLogOf(n *record.Namespace) *record.UndoLog {
 func (d *Store) CutUndoLog(l *record.UndoLog, from, to int) {
 	for _, x := range l.Steps[from:to] {
 		if x.InChunks > 0 {
-			d.unpinPrevious(MustUndo(d.Rec.Get(l.SavedKey(x.Serial))))
+			d.unpinPrevious(MustUndo(d.rec.Get(l.SavedKey(x.Serial))))
 		}
-		d.Rec.Delete(l.SavedKey(x.Serial))
+		d.rec.Delete(l.SavedKey(x.Serial))
 	}
 	l.Steps = slices.Delete(l.Steps, from, to)
 }
@@ -84,7 +84,7 @@ func (d *Store) RemoveUndoLog(n *record.Namespace) {
 	}
 	l := d.UndoLogOf(n)
 	d.CutUndoLog(l, 0, len(l.Steps))
-	d.Rec.Delete(record.UndoLogPrefix + n.Name)
+	d.rec.Delete(record.UndoLogPrefix + n.Name)
 	n.HasUndoLog = false
 }
 
@@ -109,7 +109,7 @@ func (d *Store) SaveItems(l *record.UndoLog, n *record.Namespace, c *record.Delt
 
 // SavedItems returns the items of an entry, sorted by key.
 func (d *Store) SavedItems(l *record.UndoLog, at int) []record.Item {
-	if b := d.Rec.Get(l.SavedKey(l.Steps[at].Serial)); b != nil {
+	if b := d.rec.Get(l.SavedKey(l.Steps[at].Serial)); b != nil {
 		return MustUndo(b).Previous
 	}
 	return nil
@@ -130,7 +130,7 @@ func (d *Store) ContentBefore(l *record.UndoLog, from int) map[string]record.Ite
 // AddSaved adds items to the saved ones of the newest step, and stores the undo log.
 func (d *Store) AddSaved(l *record.UndoLog, n *record.Namespace, saved, added []record.Item) {
 	step := l.Newest()
-	u := &Undo{Complete: step.Base > 0 && !d.SkipsUndo}
+	u := &Undo{Complete: step.Base > 0 && !d.skipsUndo}
 	all := record.Delta{Put: slices.Concat(saved, added)}
 	all.Sort()
 	for _, it := range all.Put {
@@ -141,8 +141,8 @@ func (d *Store) AddSaved(l *record.UndoLog, n *record.Namespace, saved, added []
 		for _, it := range added {
 			d.chunks.Pin(it.Manifest)
 		}
-		d.Rec.Put(l.SavedKey(step.Serial), u.Record())
-		d.ChangedBytes += uint64(u.size)
+		d.rec.Put(l.SavedKey(step.Serial), u.Record())
+		d.changedBytes += uint64(u.size)
 		l.Steps[len(l.Steps)-1] = step
 	} else {
 		d.CutUndoLog(l, 0, len(l.Steps))
@@ -160,7 +160,7 @@ func (d *Store) ResavedBytes(n *record.Namespace, c *record.Delta) uint64 {
 		return 0
 	}
 	l := d.UndoLogOf(n)
-	b := d.Rec.Get(l.SavedKey(l.Newest().Serial))
+	b := d.rec.Get(l.SavedKey(l.Newest().Serial))
 	if b == nil || len(d.unsavedItems(n, c, MustUndo(b).Previous)) == 0 {
 		return 0
 	}

@@ -15,13 +15,13 @@ import (
 )
 
 // AdoptionKey is the key of the record of an adoption, which exists from the first AdoptWork on.
-const AdoptionKey = "Ia"
+const adoptionKey = "Ia"
 
 // adoptedAtOnce is the number of records that one AdoptWork reads. The group of a loop counts too.
 const adoptedAtOnce = 4096
 
 func (b *Book) AdoptWork(at record.Moment) record.Result {
-	a := &b.Steps.Adoption
+	a := &b.steps.Adoption
 	switch {
 	case at.Level < since.NamespaceReceipts:
 		return record.Refuse(record.Invalid, "namespaces keep receipts only from feature level %d on", since.NamespaceReceipts)
@@ -33,7 +33,7 @@ func (b *Book) AdoptWork(at record.Moment) record.Result {
 		prefix := [...]string{record.AdoptingTasks: "t/", record.AdoptingLoops: loops.StepGroupPrefix, record.AdoptingChanges: ledger.NamespacePrefix, record.RemovingMarks: record.MarkersPrefix}[a.Phase]
 		b.Settle() // the scan must find the new ledgers
 		var keys []string
-		b.Rec.Scan(prefix, a.Next, func(key string, _ []byte) bool {
+		b.rec.Scan(prefix, a.Next, func(key string, _ []byte) bool {
 			keys = append(keys, key)
 			return len(keys) < budget
 		})
@@ -47,7 +47,7 @@ func (b *Book) AdoptWork(at record.Moment) record.Result {
 			a.Phase, a.Next = a.Phase+1, ""
 		}
 	}
-	b.Rec.Put(AdoptionKey, wire.AppendString([]byte{record.RecordVersion, byte(a.Phase)}, a.Next))
+	b.rec.Put(adoptionKey, wire.AppendString([]byte{record.RecordVersion, byte(a.Phase)}, a.Next))
 	return record.Result{Code: record.OK}
 }
 
@@ -55,15 +55,15 @@ func (b *Book) AdoptWork(at record.Moment) record.Result {
 func (b *Book) adoptRecord(phase record.AdoptionPhase, id string) (cost int) {
 	switch root, _, _ := strings.Cut(id, "/"); {
 	case phase == record.RemovingMarks:
-		b.Rec.Delete(record.MarkersPrefix + id)
+		b.rec.Delete(record.MarkersPrefix + id)
 	case phase == record.AdoptingChanges:
-		b.adoptChanges(b.Namespaces.GetOrEmpty(id))
+		b.adoptChanges(b.namespaces.GetOrEmpty(id))
 		return record.HistoryVersions
 	case !record.IsChosen(root):
 	case phase == record.AdoptingTasks:
-		b.adoptTask(b.Tasks.Find(id))
+		b.adoptTask(b.tasks.Find(id))
 	default:
-		x := b.Steps.Find(id)
+		x := b.steps.Find(id)
 		if x.IsLoop() && !x.Undone && !x.Ending {
 			b.adoptLoop(x)
 			return len(x.Group)
@@ -80,21 +80,21 @@ func (b *Book) earlierAuthor(t *record.Task) (key, home string, x *loops.Step) {
 		key, home = b.authorOf(t)
 		return key, home, nil
 	}
-	x = b.Steps.Find(k.ID)
+	x = b.steps.Find(k.ID)
 	switch {
 	case k.InLoop || !record.IsChosen(k.ID):
 		return "", "", nil
 	case x != nil && x.Serial == k.Serial && x.Undone:
 		return "", "", nil
 	case x != nil && x.Serial == k.Serial:
-		return b.StepKey(x), x.Group[0], x
+		return b.stepKey(x), x.Group[0], x
 	case k.ID == t.ID:
 		return k.ID, t.Namespace, nil
 	}
-	if first := b.Tasks.Find(group.TaskID(k.ID, 0)); first != nil {
+	if first := b.tasks.Find(group.TaskID(k.ID, 0)); first != nil {
 		home = first.Namespace
 	}
-	return k.ID + GroupMark, cmp.Or(home, t.Namespace), nil
+	return k.ID + groupSuffix, cmp.Or(home, t.Namespace), nil
 }
 
 func (b *Book) adoptTask(t *record.Task) {
@@ -106,14 +106,14 @@ func (b *Book) adoptTask(t *record.Task) {
 		return
 	}
 	key, _, x := b.earlierAuthor(t)
-	n := b.Namespaces.GetOrEmpty(t.Namespace)
+	n := b.namespaces.GetOrEmpty(t.Namespace)
 	if key == "" || b.findOrFree(n.Name, key) != nil {
 		return
 	}
-	if n.HasKept(t.Finished) {
+	if existsSince(n, t.Finished) {
 		r := &ledger.Receipt{Key: key, Kind: ledger.Single, Order: t.Order, At: t.Finished, HasRun: true,
 			Request: requestOf(t.ID, t.ReadBody(), t.Options), Result: record.ResultOf(t)}
-		w := t.LedgerWork()
+		w := workOfTask(t)
 		if d, err := record.DecodeDelta(t.Body); t.IsSet() && err == nil {
 			w = ledger.Work{IsSet: true, Cell: ledger.Cell{Defines: loops.NamesIn(&d)}}
 		}
@@ -135,29 +135,29 @@ func (b *Book) adoptTask(t *record.Task) {
 	}
 	t.Facts.HasReceipt = true
 	if record.ActsOutside(t.Needs()) {
-		t.SetEscaped()
+		setEscaped(t)
 	}
-	b.Rec.Put("t/"+t.ID, t.Append(nil))
+	b.rec.Put("t/"+t.ID, t.Append(nil))
 }
 
 // adoptSubtask records the effect of a finished subtask outside the group of its command.
 func (b *Book) adoptSubtask(t *record.Task) {
 	rootID, _, _ := strings.Cut(t.ID, "/")
-	root := b.Tasks.Find(rootID)
+	root := b.tasks.Find(rootID)
 	if root == nil || root.Parent != "" || root.Order > t.Order || root.Namespace == t.Namespace {
 		return
 	}
 	key, home, x := b.earlierAuthor(root)
-	author, n := ledger.Author(key, home), b.Namespaces.GetOrEmpty(t.Namespace)
+	author, n := ledger.Author(key, home), b.namespaces.GetOrEmpty(t.Namespace)
 	switch {
 	case key == "":
 	case x != nil && slices.Contains(x.Group, t.Namespace):
-		b.Steps.Reopen(x, b.Counters.Clock)
+		b.steps.Reopen(x, b.counters.Clock)
 		x.Trace.HasSent = true
-	case t.Namespace == "", b.Deployments.Of(t.Namespace) != nil:
+	case t.Namespace == "", b.deployments.Of(t.Namespace) != nil:
 		b.markEscape(key)
-	case !n.HasKept(t.Finished), b.findOrFree(n.Name, author) != nil:
-	case b.Extend(author, n.Name):
+	case !existsSince(n, t.Finished), b.findOrFree(n.Name, author) != nil:
+	case b.ledgers.Extend(author, n.Name):
 		r := &ledger.Receipt{Key: author, Kind: ledger.Outside, Order: t.Order, At: t.Finished, HasRun: true}
 		b.ledgerFor(n).Adopt(r, &ledger.Work{Lasts: t.Link() != nil})
 	default:
@@ -168,36 +168,36 @@ func (b *Book) adoptSubtask(t *record.Task) {
 // adoptLoop gives a loop its receipts. It has kept none of its messages, so any could have left its
 // group.
 func (b *Book) adoptLoop(x *loops.Step) {
-	key, isOpen := b.StepKey(x), b.Steps.IsOpen(x)
+	key, isOpen := b.stepKey(x), b.steps.IsOpen(x)
 	for position, name := range x.Group {
-		n := b.Namespaces.GetOrEmpty(name)
+		n := b.namespaces.GetOrEmpty(name)
 		if x.Members[position]&loops.MemberReceipt != 0 || (x.Round == 0 && x.Members[position]&loops.MemberChanged == 0) {
 			continue
 		}
 		if x.Members[position]&loops.MemberChanged != 0 {
 			x.Members[position] |= loops.MemberReceipt
 		}
-		if !n.HasKept(x.Active) || b.findOrFree(name, key) != nil {
+		if !existsSince(n, x.Active) || b.findOrFree(name, key) != nil {
 			continue
 		}
 		x.Members[position] |= loops.MemberReceipt
-		_, _, importsFarm := b.Namespaces.Item(name, "i/farm")
+		_, _, importsFarm := b.namespaces.Item(name, "i/farm")
 		isMethod := record.CallsMethod(name, "", x.Task.Options)
 		x.Trace.Escaped = x.Trace.Escaped || importsFarm || isMethod
 		r := &ledger.Receipt{Key: key, Kind: ledger.Loop, Order: x.Serial, At: x.Active, Request: requestOf(x.ID, x.Task.Body, x.Task.Options)}
-		if !isOpen && b.Tasks.Find(x.PartID(x.Done, position)) == nil { // its command has printed no result since that part expired
+		if !isOpen && b.tasks.Find(x.PartID(x.Done, position)) == nil { // its command has printed no result since that part expired
 			r.Rounds, r.HasRun = x.RoundsAt(position), x.HasSucceeded()
 		}
 		l := b.ledgerFor(n)
 		l.Adopt(r, &ledger.Work{Lasts: true})
-		b.adoptMark(l, n, loops.MarkerOf(b.Steps.MarkersIn(name), x))
+		b.adoptMark(l, n, loops.MarkerOf(b.steps.MarkersIn(name), x))
 	}
 	if isOpen {
-		b.Steps.Touch(x)
+		b.steps.Touch(x)
 		return
 	}
 	b.SaveRounds(x)
-	b.Rec.Put(loops.ClosedStepPrefix+x.ID, x.Record())
+	b.rec.Put(loops.ClosedStepPrefix+x.ID, x.Record())
 }
 
 // adoptMark passes on the variables that work without an ID has changed since a loop. m can be nil.
@@ -224,18 +224,18 @@ func (b *Book) adoptMark(l *ledger.Ledger, n *record.Namespace, m *record.LoopMa
 // adoptChanges passes on the names that work without an ID has changed since the newest receipt of
 // a namespace, as far as its history shows them. A loop has its mark for that.
 func (b *Book) adoptChanges(n *record.Namespace) {
-	l := b.Of(n.Name)
+	l := b.ledgers.Of(n.Name)
 	newest := l.Newest()
 	if newest == nil || !newest.IsAdopted() || newest.Kind == ledger.Loop {
 		return
 	}
 	var keys []string
 	left, culprits := map[string]record.Item{}, map[string]string{} // by the keys of items
-	for _, v := range b.Namespaces.History(n.Name) {
+	for _, v := range b.namespaces.History(n.Name) {
 		if v.Made <= newest.At {
 			break
 		}
-		for _, it := range b.Namespaces.UndoOf(n.Name, v.Number).Previous {
+		for _, it := range b.namespaces.UndoOf(n.Name, v.Number).Previous {
 			left[it.Key] = it
 			if group.LacksName(v.Task) && culprits[it.Key] == "" {
 				keys, culprits[it.Key] = append(keys, it.Key), v.Task
@@ -245,7 +245,7 @@ func (b *Book) adoptChanges(n *record.Namespace) {
 	for _, key := range keys {
 		name, _ := record.NameIn(key)
 		before := left[key]
-		now, _, _ := b.Namespaces.Item(n.Name, key)
+		now, _, _ := b.namespaces.Item(n.Name, key)
 		hasExisted := before.Value != nil || before.Manifest != nil
 		if name != "" && hasExisted && !before.Same(&now) {
 			change := ledger.Change{Name: name, Existed: true, Sums: func() (uint64, uint64) { return uint64(record.SumOf(&before)), 0 }}

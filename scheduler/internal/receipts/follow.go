@@ -13,28 +13,28 @@ import (
 
 // ledgerFor returns the ledger of a namespace, and creates it if necessary.
 func (b *Book) ledgerFor(n *record.Namespace) *ledger.Ledger {
-	if l := b.Of(n.Name); l != nil {
+	if l := b.ledgers.Of(n.Name); l != nil {
 		return l
 	}
-	return b.Create(n.Name, b.Namespaces.NamesOf(n), b.Counters.Order)
+	return b.ledgers.Create(n.Name, b.namespaces.NamesOf(n), b.counters.Order)
 }
 
 // Find returns the receipt with a key in a namespace, unless it has expired.
-func (b *Book) Find(namespace, key string) *ledger.Receipt {
-	if r := b.Of(namespace).Find(key); r != nil && !b.hasExpired(r) {
+func (b *Book) find(namespace, key string) *ledger.Receipt {
+	if r := b.ledgers.Of(namespace).Find(key); r != nil && !b.hasExpired(r) {
 		return r
 	}
 	return nil
 }
 
 func (b *Book) hasExpired(r *ledger.Receipt) bool {
-	return r.Until != 0 && r.Until <= b.Counters.Clock
+	return r.Until != 0 && r.Until <= b.counters.Clock
 }
 
 // findOrFree is find for work that takes effect. It removes an expired receipt, so that a new one
 // can have its key.
 func (b *Book) findOrFree(namespace, key string) *ledger.Receipt {
-	l := b.Of(namespace)
+	l := b.ledgers.Of(namespace)
 	r := l.Find(key)
 	if r != nil && b.hasExpired(r) {
 		l.Remove(r)
@@ -47,11 +47,11 @@ func (b *Book) findOrFree(namespace, key string) *ledger.Receipt {
 // setup, and the farm has no memory for its ledger.
 func (b *Book) begin(n *record.Namespace, r *ledger.Receipt, w ledger.Work, version uint64) *ledger.Receipt {
 	isSetup := w.Lasts || (len(w.Defines) > 0 && !w.IsSet)
-	if b.Of(n.Name) == nil && !isSetup && b.lacksMemory() {
+	if b.ledgers.Of(n.Name) == nil && !isSetup && b.lacksMemory() {
 		return nil
 	}
 	l := b.ledgerFor(n)
-	r.At, w.Names = b.Counters.Clock, func() []string { return b.Namespaces.NamesOf(n) }
+	r.At, w.Names = b.counters.Clock, func() []string { return b.namespaces.NamesOf(n) }
 	l.Begin(r, &w, version)
 	return r
 }
@@ -59,28 +59,28 @@ func (b *Book) begin(n *record.Namespace, r *ledger.Receipt, w ledger.Work, vers
 // beginOwn is begin for a namespace in the group of a task's command. The task is a client's, a
 // part, or a message of a step.
 func (b *Book) beginOwn(n *record.Namespace, t *record.Task, key string, version uint64) *ledger.Receipt {
-	r, x := &ledger.Receipt{Key: key, Kind: ledger.Single, Order: t.Order}, b.Steps.StepOf(t)
+	r, x := &ledger.Receipt{Key: key, Kind: ledger.Single, Order: t.Order}, b.steps.StepOf(t)
 	var w ledger.Work
 	switch {
 	case x != nil && x.IsLoop():
 		r.Kind, r.Order, r.Request = ledger.Loop, x.Serial, requestOf(x.ID, x.Task.Body, x.Task.Options)
 		r.Rounds = x.RoundsAt(x.Positions[n.Name])
-		w = record.LedgerWork(x.Task.Body, record.CallsMethod(n.Name, "", x.Task.Options), "")
+		w = workOf(x.Task.Body, record.CallsMethod(n.Name, "", x.Task.Options), "")
 	case t.Parent == "":
-		w = t.LedgerWork()
+		w = workOfTask(t)
 		if keep := t.Timing().Keep; keep != 0 {
-			r.Until = b.Counters.Clock + keep
+			r.Until = b.counters.Clock + keep
 		}
 	case x.Members[x.Positions[n.Name]]&loops.PartSucceeded != 0: // the namespace had no items then
 		r.HasRun = true
-		if part := b.Tasks.Find(x.PartID(0, x.Positions[n.Name])); part != nil {
+		if part := b.tasks.Find(x.PartID(0, x.Positions[n.Name])); part != nil {
 			r.Request, r.Result = requestOf(part.ID, part.ReadBody(), part.Options), record.ResultOf(part)
 		}
 	}
 	if x != nil {
 		w.Lasts = true
 		x.Members[x.Positions[n.Name]] |= loops.MemberReceipt
-		b.Steps.Touch(x)
+		b.steps.Touch(x)
 		if !x.IsSingle() && !x.IsLoop() {
 			r.Kind = ledger.Step
 		}
@@ -97,26 +97,26 @@ func (b *Book) outsideReceipt(n *record.Namespace, t *record.Task, key, home str
 		return r
 	}
 	var r *ledger.Receipt
-	if b.Deployments.Of(n.Name) == nil && len(b.Reach(author)) < ledger.MaxReach {
+	if b.deployments.Of(n.Name) == nil && len(b.ledgers.Reach(author)) < ledger.MaxReach {
 		r = &ledger.Receipt{Key: author, Kind: ledger.Outside, Order: t.Order, HasRun: true}
-		w := ledger.Work{Lasts: strings.HasSuffix(key, GroupMark)}
-		if x := b.Steps.StepOf(t); x != nil {
+		w := ledger.Work{Lasts: strings.HasSuffix(key, groupSuffix)}
+		if x := b.steps.StepOf(t); x != nil {
 			r.Order = x.Serial
-		} else if origin := b.Tasks.Find(t.Origin()); origin != nil {
+		} else if origin := b.tasks.Find(t.Origin()); origin != nil {
 			r.Order = origin.Order
 		}
-		if own := b.Find(home, key); own != nil {
+		if own := b.find(home, key); own != nil {
 			r.Until = own.Until
 		}
-		w.IsUnordered = b.overlaps(b.Of(n.Name).Newest(), r)
+		w.IsUnordered = b.overlaps(b.ledgers.Of(n.Name).Newest(), r)
 		r = b.begin(n, r, w, n.Version+1)
 	}
 	if r == nil {
 		b.markEscape(key)
 		return nil
 	}
-	b.Extend(author, n.Name)
-	b.Of(n.Name).Put(r)
+	b.ledgers.Extend(author, n.Name)
+	b.ledgers.Of(n.Name).Put(r)
 	return r
 }
 
@@ -128,18 +128,18 @@ func (b *Book) overlaps(newest, r *ledger.Receipt) bool {
 		return false
 	}
 	key, _ := ledger.SplitAuthor(newest.Key)
-	stillRuns := newest.Kind == ledger.Outside && b.Steps.Get(strings.TrimSuffix(key, GroupMark)) != nil
+	stillRuns := newest.Kind == ledger.Outside && b.steps.Get(strings.TrimSuffix(key, groupSuffix)) != nil
 	return newest.Order > r.Order || stillRuns
 }
 
 // FollowChange precedes each change of a namespace. Restores and forks have rules of their own.
 func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta) {
-	if !b.IsOn() || t.Kind == record.Restore || t.Kind == record.Fork {
+	if !b.isOn() || t.Kind == record.Restore || t.Kind == record.Fork {
 		return
 	}
 	key, home := b.authorOf(t)
 	var r *ledger.Receipt
-	x, version := b.Steps.StepOf(t), n.Version+1
+	x, version := b.steps.StepOf(t), n.Version+1
 	isOwnTask := t.Parent == "" && t.Namespace == n.Name
 	isNew := false
 	if key != "" {
@@ -152,15 +152,15 @@ func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta
 	default:
 		r = b.outsideReceipt(n, t, key, home)
 	}
-	l := b.Of(n.Name)
+	l := b.ledgers.Of(n.Name)
 	if l == nil {
 		return
 	}
 	if r == nil {
-		l.ApplyOther(t.ID, b.Namespaces.ChangesOf(n, c), version)
+		l.ApplyOther(t.ID, b.namespaces.ChangesOf(n, c), version)
 		return
 	}
-	mustPut := l.Apply(r, b.Namespaces.ChangesOf(n, c), version) || isNew
+	mustPut := l.Apply(r, b.namespaces.ChangesOf(n, c), version) || isNew
 	if !isOwnTask && !r.Received {
 		r.Received, mustPut = true, true
 	}
@@ -176,7 +176,7 @@ func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta
 // FollowSuccess completes the receipt of a task that has just succeeded, before the farm stores
 // that task.
 func (b *Book) FollowSuccess(t *record.Task) {
-	if !b.IsOn() || t.Namespace == "" || t.IsVoid() {
+	if !b.isOn() || t.Namespace == "" || t.IsVoid() {
 		return
 	}
 	if t.Parent != "" {
@@ -185,7 +185,7 @@ func (b *Book) FollowSuccess(t *record.Task) {
 	}
 	end := *b.endingOf(t)
 	b.ending = endingTask{}
-	n, x := b.Namespaces.Get(t.Namespace), b.Steps.StepOf(t)
+	n, x := b.namespaces.Get(t.Namespace), b.steps.StepOf(t)
 	if n == nil || !n.Exists() || end.removes {
 		return
 	}
@@ -195,8 +195,8 @@ func (b *Book) FollowSuccess(t *record.Task) {
 	}
 	key, _ := b.authorOf(t)
 	if key == "" {
-		if l := b.Of(n.Name); l != nil && t.Job == "" {
-			l.DefineOther(t.LedgerWork().Cell)
+		if l := b.ledgers.Of(n.Name); l != nil && t.Job == "" {
+			l.DefineOther(workOfTask(t).Cell)
 		}
 		return
 	}
@@ -210,9 +210,9 @@ func (b *Book) FollowSuccess(t *record.Task) {
 	if r == nil {
 		return
 	}
-	r.HasRun, r.At, r.Sent = true, b.Counters.Clock, end.hasSent || record.ActsOutside(t.Needs())
+	r.HasRun, r.At, r.Sent = true, b.counters.Clock, end.hasSent || record.ActsOutside(t.Needs())
 	r.Request, r.Result = requestOf(t.ID, t.ReadBody(), t.Options), record.ResultOf(t)
-	l := b.Of(n.Name)
+	l := b.ledgers.Of(n.Name)
 	l.Put(r)
 	l.Trim(b.lacksMemory())
 	t.Facts.HasReceipt = true
@@ -227,13 +227,13 @@ func (b *Book) followFilesOfMessage(t *record.Task) {
 	if t.OutputFiles() == nil {
 		return
 	}
-	x := b.Steps.StepOf(t)
+	x := b.steps.StepOf(t)
 	if x == nil || x.IsLoop() {
 		return
 	}
-	if r := b.Find(t.Namespace, b.StepKey(x)); r != nil && !r.Result.HadFiles {
+	if r := b.find(t.Namespace, b.stepKey(x)); r != nil && !r.Result.HadFiles {
 		r.Result.HadFiles = true
-		b.Of(t.Namespace).Put(r)
+		b.ledgers.Of(t.Namespace).Put(r)
 	}
 }
 
@@ -242,22 +242,22 @@ func (b *Book) followRound(n *record.Namespace, part *record.Task, x *loops.Step
 	if x.Members[x.Positions[n.Name]]&loops.MemberReceipt != 0 || x.StoreInterval.IsOpen() {
 		return
 	}
-	if key := b.StepKey(x); key != "" && b.findOrFree(n.Name, key) == nil {
+	if key := b.stepKey(x); key != "" && b.findOrFree(n.Name, key) == nil {
 		r := b.beginOwn(n, part, key, n.Version)
-		b.Of(n.Name).Put(r)
+		b.ledgers.Of(n.Name).Put(r)
 	}
 }
 
 // FollowSubtask lets a new subtask do the work of its parent's command.
 func (b *Book) FollowSubtask(t, parent *record.Task) {
-	if !b.IsOn() {
+	if !b.isOn() {
 		return
 	}
 	key, home := b.authorOf(parent)
 	if key == "" {
 		return
 	}
-	if x := b.Steps.StepOf(parent); x != nil {
+	if x := b.steps.StepOf(parent); x != nil {
 		x.Trace.HasSent = true
 	}
 	if parent.Parent == "" {
@@ -277,49 +277,49 @@ func (b *Book) markEscapeOf(t *record.Task, key string) {
 		b.markEscape(key)
 		return
 	}
-	t.SetEscaped()
+	setEscaped(t)
 }
 
 // markEscape records that a command has had an effect that no namespace shows, such as a handler
 // that sends a mail. No removal then frees its ID, for as long as the farm keeps its step or task.
 func (b *Book) markEscape(key string) {
-	id := strings.TrimSuffix(key, GroupMark)
-	if x := b.Steps.Find(id); x != nil && b.StepKey(x) == key {
+	id := strings.TrimSuffix(key, groupSuffix)
+	if x := b.steps.Find(id); x != nil && b.stepKey(x) == key {
 		if !x.Trace.Escaped {
-			b.Steps.Reopen(x, b.Counters.Clock)
+			b.steps.Reopen(x, b.counters.Clock)
 			x.Trace.Escaped = true
 		}
 		return
 	}
-	t := b.Tasks.Find(key)
+	t := b.tasks.Find(key)
 	if t == nil || t.LedgerFacts().Escaped {
 		return
 	}
-	t.SetEscaped()
+	setEscaped(t)
 	if t.State.Final() { // a live one is about to succeed
-		b.Rec.Put("t/"+t.ID, t.Append(nil))
+		b.rec.Put("t/"+t.ID, t.Append(nil))
 	}
 }
 
 // FollowOwnRemoval precedes the success of a method that removes its namespace. That is the work of
 // its command, which must not take the missing receipt for a loss.
 func (b *Book) FollowOwnRemoval(t *record.Task) {
-	if !b.IsOn() {
+	if !b.isOn() {
 		return
 	}
 	b.endingOf(t).removes = true
-	if x := b.Steps.StepOf(t); x != nil && x.Has(t.Namespace) {
+	if x := b.steps.StepOf(t); x != nil && x.Has(t.Namespace) {
 		x.Members[x.Positions[t.Namespace]] &^= loops.MemberReceipt
 	}
 	if key, home := b.authorOf(t); key != "" {
 		author := ledger.Author(key, home)
-		b.SetReach(author, slices.DeleteFunc(b.Reach(author), func(name string) bool { return name == t.Namespace }))
+		b.ledgers.SetReach(author, slices.DeleteFunc(b.ledgers.Reach(author), func(name string) bool { return name == t.Namespace }))
 	}
 }
 
 // FollowReplacement precedes the change of a task of the kind Restore or Fork.
 func (b *Book) FollowReplacement(n *record.Namespace, t *record.Task, c *record.Delta, level uint64) {
-	l := b.Of(n.Name)
+	l := b.ledgers.Of(n.Name)
 	switch undone := t.UndoneStep(level); {
 	case t.Kind == record.Fork:
 		if exported := b.Export(wire.NewReader(t.Body).String()); exported != nil {
@@ -327,16 +327,16 @@ func (b *Book) FollowReplacement(n *record.Namespace, t *record.Task, c *record.
 		}
 	case t.Kind != record.Restore || l == nil:
 	case undone != "":
-		b.followUndo(n, t, b.Steps.Find(undone), c)
+		b.followUndo(n, t, b.steps.Find(undone), c)
 	case !c.Empty():
-		l.Restore(t.ID, wire.NewReader(t.Body).Uint(), b.Namespaces.ChangesOf(n, c), n.Version+1)
+		l.Restore(t.ID, wire.NewReader(t.Body).Uint(), b.namespaces.ChangesOf(n, c), n.Version+1)
 	}
 }
 
 // followUndo follows the task that takes back a step in one namespace.
 func (b *Book) followUndo(n *record.Namespace, t *record.Task, x *loops.Step, c *record.Delta) {
-	l, changes := b.Of(n.Name), b.Namespaces.ChangesOf(n, c)
-	if r := l.Find(b.StepKey(x)); r != nil {
+	l, changes := b.ledgers.Of(n.Name), b.namespaces.ChangesOf(n, c)
+	if r := l.Find(b.stepKey(x)); r != nil {
 		l.Undo(r, changes, n.Version+1)
 		return
 	}
@@ -345,26 +345,26 @@ func (b *Book) followUndo(n *record.Namespace, t *record.Task, x *loops.Step, c 
 
 // BeginUndo removes the receipts of a step from the members that its undo will not restore.
 func (b *Book) BeginUndo(x *loops.Step) {
-	key := b.StepKey(x)
+	key := b.stepKey(x)
 	for position, name := range x.Group {
-		if r := b.Of(name).Find(key); r != nil && x.Members[position]&loops.MemberChanged == 0 {
-			b.Of(name).Remove(r)
+		if r := b.ledgers.Of(name).Find(key); r != nil && x.Members[position]&loops.MemberChanged == 0 {
+			b.ledgers.Of(name).Remove(r)
 		}
 	}
 }
 
 // Export returns the receipts of a namespace for a copy, or nil if it has none.
 func (b *Book) Export(namespace string) []byte {
-	l := b.Of(namespace)
+	l := b.ledgers.Of(namespace)
 	if l == nil {
 		return nil
 	}
-	return l.Export(b.Namespaces.GetOrEmpty(namespace).Version, b.UpdateRounds)
+	return l.Export(b.namespaces.GetOrEmpty(namespace).Version, b.updateRounds)
 }
 
 // UpdateRounds gives the copy of a receipt the figures of its open loop.
-func (b *Book) UpdateRounds(r *ledger.Receipt) {
-	if x := b.Steps.Get(strings.TrimSuffix(r.Key, GroupMark)); r.Kind == ledger.Loop && x != nil && x.Serial == r.Order {
+func (b *Book) updateRounds(r *ledger.Receipt) {
+	if x := b.steps.Get(strings.TrimSuffix(r.Key, groupSuffix)); r.Kind == ledger.Loop && x != nil && x.Serial == r.Order {
 		r.Rounds = x.RoundsAt(int(r.Rounds.Place))
 		r.Rounds.IsTorn = r.Rounds.IsTorn && !x.ShowsWholeRounds()
 	}
@@ -375,20 +375,20 @@ func (b *Book) mustImport(namespace string, exported []byte) {
 	if err != nil {
 		panic("scheduler: copy of a ledger: " + err.Error())
 	}
-	b.Import(namespace, c, func(string) bool { return false })
-	b.Namespaces.ChangedBytes += uint64(len(exported))
+	b.ledgers.Import(namespace, c, func(string) bool { return false })
+	b.namespaces.CountChangedBytes(len(exported))
 }
 
 // SaveRounds writes the figures and the last results of a loop to its receipts, before its record
 // leaves the memory.
 func (b *Book) SaveRounds(x *loops.Step) {
-	key := b.StepKey(x)
+	key := b.stepKey(x)
 	if !x.IsLoop() || key == "" || x.Undone {
 		return
 	}
 	request := requestOf(x.ID, x.Task.Body, x.Task.Options)
 	for position, name := range x.Group {
-		l := b.Of(name)
+		l := b.ledgers.Of(name)
 		r := l.Find(key)
 		if r == nil || r.Order != x.Serial {
 			continue
@@ -400,7 +400,7 @@ func (b *Book) SaveRounds(x *loops.Step) {
 		}
 		if rounds != r.Rounds || !r.HasRun {
 			r.At, r.Result = x.Active, ledger.Result{IsLarge: true} // unless its last part shows otherwise
-			if part := b.Tasks.Find(x.PartID(x.Done, position)); part != nil {
+			if part := b.tasks.Find(x.PartID(x.Done, position)); part != nil {
 				r.At, r.Result = cmp.Or(part.Revival().RanAt, part.Finished), record.ResultOf(part)
 			}
 		}

@@ -46,17 +46,19 @@ const passingPart = 4
 // Book is the part of the state with the receipts of namespaces. It changes finished tasks and
 // steps, and only reads the other parts.
 type Book struct {
-	*ledger.Store
-	Rec         record.Records
-	Tasks       active.Tasks
-	Steps       *loops.Store
-	Retention   *retention.Store
-	Namespaces  *namespaces.Store
-	Live        *active.OrderedTasks
-	Deployments *active.Deployments
-	Account     *active.MemoryBudget
-	Gate        *loops.GroupGate
-	Counters    *record.Counters
+	ledgers     *ledger.Store
+	rec         record.Records
+	tasks       active.Tasks
+	steps       *loops.Store
+	retention   *retention.Store
+	namespaces  *namespaces.Store
+	live        *active.OrderedTasks
+	deployments *active.Deployments
+	budget      *active.MemoryBudget
+	gate        *loops.GroupGate
+	counters    *record.Counters
+	blobs       *blobs.Store
+	access      *access.Control
 
 	ending endingTask
 }
@@ -76,17 +78,17 @@ func (b *Book) endingOf(t *record.Task) *endingTask {
 	return &b.ending
 }
 
-func (b *Book) IsOn() bool { return b.Steps.Adoption.HasBegun() }
+func (b *Book) isOn() bool { return b.steps.Adoption.HasBegun() }
 
 func (b *Book) lacksMemory() bool {
-	limit := b.Account.Limit().Bytes
-	return limit > 0 && b.Memory > limit/passingPart
+	limit := b.budget.Limit().Bytes
+	return limit > 0 && b.ledgers.Memory > limit/passingPart
 }
 
 // SplitSetID returns the two parts of the ID of a named set's task, or two empty texts. The first
 // stands for the user's ID, the namespace and the variable, and the second for the value. A try can
 // follow them.
-func SplitSetID(id string) (request, value string) {
+func splitSetID(id string) (request, value string) {
 	const prefix, hashLength = "set-", 24
 	id, _, _ = strings.Cut(id, ".")
 	hashes, hasPrefix := strings.CutPrefix(id, prefix)
@@ -98,23 +100,23 @@ func SplitSetID(id string) (request, value string) {
 
 // Marks in the keys of receipts. No ID has them.
 const (
-	GroupMark = "/" // follows the ID of a loop, or of a step whose parts have numbers
-	setMark   = "=" // stands between the ID of a set and its variable
+	groupSuffix  = "/" // follows the ID of a loop, or of a step whose parts have numbers
+	setSeparator = "=" // stands between the ID of a set and its variable
 )
 
 // TaskKey returns the key for the receipt of a client's task outside a step, or "" if it leaves
 // none.
-func (b *Book) TaskKey(id, namespace string, kind record.Kind, o *record.TaskOptions, n record.Naming) string {
-	if !b.IsOn() || namespace == "" || n.NoReceipt {
+func (b *Book) taskKey(id, namespace string, kind record.Kind, o *record.TaskOptions, n record.Naming) string {
+	if !b.isOn() || namespace == "" || n.NoReceipt {
 		return ""
 	}
-	if request, _ := SplitSetID(id); request != "" {
+	if request, _ := splitSetID(id); request != "" {
 		if n.SetID != "" { // so that a fork finds it too
-			return n.SetID + setMark + n.Variable
+			return n.SetID + setSeparator + n.Variable
 		}
 		return request
 	}
-	isDeployed := record.CallsMethod(namespace, "", o) && b.Deployments.Of(namespace) != nil
+	isDeployed := record.CallsMethod(namespace, "", o) && b.deployments.Of(namespace) != nil
 	beginsFold := strings.HasSuffix(id, names.BeginSuffix) // it must expire with its job
 	if kind != record.Run || !record.IsChosen(id) || isDeployed || beginsFold {
 		return ""
@@ -123,22 +125,22 @@ func (b *Book) TaskKey(id, namespace string, kind record.Kind, o *record.TaskOpt
 }
 
 // StepKey returns the key for the receipts of a step or loop, or "" if it leaves none.
-func (b *Book) StepKey(x *loops.Step) string {
-	isDeployedCall := x.IsSingle() && b.Deployments.Of(x.Group[0]) != nil
+func (b *Book) stepKey(x *loops.Step) string {
+	isDeployedCall := x.IsSingle() && b.deployments.Of(x.Group[0]) != nil
 	switch {
-	case !b.IsOn() || !record.IsChosen(x.ID) || isDeployedCall:
+	case !b.isOn() || !record.IsChosen(x.ID) || isDeployedCall:
 		return ""
 	case x.Alone:
 		return x.ID
 	}
-	return x.ID + GroupMark
+	return x.ID + groupSuffix
 }
 
 // authorOf returns the key and the home of the command whose work a live task does. The key is
 // empty for other work.
 func (b *Book) authorOf(t *record.Task) (key, home string) {
-	if x := b.Steps.StepOf(t); x != nil {
-		return b.StepKey(x), x.Group[0]
+	if x := b.steps.StepOf(t); x != nil {
+		return b.stepKey(x), x.Group[0]
 	}
 	facts := t.LedgerFacts()
 	if t.Parent != "" {
@@ -147,14 +149,14 @@ func (b *Book) authorOf(t *record.Task) (key, home string) {
 	if from := t.Source(); from != source.Client && from != source.Delayed {
 		return "", ""
 	}
-	return b.TaskKey(t.ID, t.Namespace, t.Kind, t.Options, facts.Naming), t.Namespace
+	return b.taskKey(t.ID, t.Namespace, t.Kind, t.Options, facts.Naming), t.Namespace
 }
 
 // title returns the words for the command of a receipt, or for the task of other work.
 func title(kind ledger.Kind, key string) string {
 	key, _ = ledger.SplitAuthor(key)
-	id, variable, isSet := strings.Cut(key, setMark)
-	id, hasGroup := strings.CutSuffix(id, GroupMark)
+	id, variable, isSet := strings.Cut(key, setSeparator)
+	id, hasGroup := strings.CutSuffix(id, groupSuffix)
 	switch {
 	case isSet:
 		return fmt.Sprintf("the set of %s with the ID %s", variable, id)
@@ -175,15 +177,15 @@ func requestOf(id string, body []byte, o *record.TaskOptions) (q ledger.Request)
 	var sorted [][]byte // the entries of maps, whose order is chance
 	isValid := record.ReadFields(body, func(field uint64, content []byte, _ bool) {
 		switch field {
-		case record.FieldSource, record.FieldCall, record.FieldInputs, record.FieldArgv, record.FieldEnv:
+		case fieldSource, fieldCall, fieldInputs, fieldArgv, fieldEnv:
 			work = wire.AppendBytes(wire.AppendUint(work, field), content)
-		case loops.FieldArgs, record.FieldFiles:
+		case loops.FieldArgs, fieldFiles:
 			sorted = append(sorted, wire.AppendBytes(wire.AppendUint(nil, field), content))
 		}
 	})
 	slices.SortFunc(sorted, bytes.Compare)
 	work = append(work, bytes.Join(sorted, nil)...)
-	if _, value := SplitSetID(id); value != "" {
+	if _, value := splitSetID(id); value != "" {
 		work = []byte(value)
 	} else if !isValid {
 		work = slices.Clone(body)
@@ -203,7 +205,7 @@ func requestOf(id string, body []byte, o *record.TaskOptions) (q ledger.Request)
 	return q
 }
 
-// AnswerTask lets the receipts decide about a client's submission. homeWorker is the task with its
+// AnswerTask lets the receipts decide about a client's submission. holder is the task with its
 // ID, or nil. If isAnswered is false, the usual rules go on with the returned holder, which is nil
 // if its ID is free again.
 //
@@ -211,28 +213,28 @@ func requestOf(id string, body []byte, o *record.TaskOptions) (q ledger.Request)
 // success. A set needs no task. The leader asks for its receipt by a submission without a body,
 // because the variable may have another type by now. The code is Stale if it has taken the wrong
 // one of these two ways.
-func (b *Book) AnswerTask(c *record.Submit, homeWorker *record.Task, by *record.Token, at record.Moment) (r record.Result, _ *record.Task, isAnswered bool) {
+func (b *Book) AnswerTask(c *record.Submit, holder *record.Task, by *record.Token, at record.Moment) (r record.Result, _ *record.Task, isAnswered bool) {
 	key := b.submissionKey(c)
 	if key == "" {
-		return r, homeWorker, false
+		return r, holder, false
 	}
-	request, _ := SplitSetID(c.ID)
-	receipt := b.FindOfTask(c.Namespace, key, request)
+	request, _ := splitSetID(c.ID)
+	receipt := b.findOfTask(c.Namespace, key, request)
 	hasRun := receipt != nil && receipt.HasRun
 	if request != "" && hasRun != (len(c.Body) == 0) {
 		return record.Refuse(record.Stale, "the receipt of the set has changed meanwhile"), nil, true
 	}
 	if !hasRun {
-		return r, b.holderWithoutReceipt(c, key, homeWorker, at), false
+		return r, b.holderWithoutReceipt(c, key, holder, at), false
 	}
-	isOriginal := homeWorker != nil && homeWorker.Namespace == c.Namespace && homeWorker.State == record.Succeeded
+	isOriginal := holder != nil && holder.Namespace == c.Namespace && holder.State == record.Succeeded
 	if (!isOriginal || request != "") && !receipt.Request.Equal(requestOf(c.ID, c.Body, c.Options)) {
 		const text = "task %s exists and has succeeded, but with different work: use another ID only for new work, because the same work would then run twice"
 		return record.Refuse(record.Conflict, text, c.ID), nil, true
 	}
-	isTaken := homeWorker != nil && !isOriginal && request == "" && !b.Retention.YieldsToReceipt(homeWorker, c.Namespace, at)
+	isTaken := holder != nil && !isOriginal && request == "" && !b.retention.YieldsToReceipt(holder, c.Namespace, at)
 	if isTaken {
-		return r, homeWorker, false
+		return r, holder, false
 	}
 	if c.Step == "" { // the command of a step has done that for all its parts
 		b.skipTask(c.Namespace, receipt)
@@ -241,9 +243,9 @@ func (b *Book) AnswerTask(c *record.Submit, homeWorker *record.Task, by *record.
 	case request != "":
 		return record.Result{Code: record.Duplicate}, nil, true
 	case isOriginal:
-		return r, homeWorker, false
-	case homeWorker != nil:
-		b.Retention.ForgetFinished(homeWorker, at)
+		return r, holder, false
+	case holder != nil:
+		b.retention.ForgetFinished(holder, at)
 	}
 	return r, b.revive(c, receipt, by, at), false
 }
@@ -251,67 +253,67 @@ func (b *Book) AnswerTask(c *record.Submit, homeWorker *record.Task, by *record.
 // skipTask follows the skip of a single task, also in the namespaces that its messages have
 // changed.
 func (b *Book) skipTask(home string, r *ledger.Receipt) {
-	b.Of(home).Skip(r, b.Counters.Order)
+	b.ledgers.Of(home).Skip(r, b.counters.Order)
 	author := ledger.Author(r.Key, home)
-	for _, name := range b.Reach(author) {
-		if outside := b.Find(name, author); outside != nil {
-			b.Of(name).Skip(outside, b.Counters.Order)
+	for _, name := range b.ledgers.Reach(author) {
+		if outside := b.find(name, author); outside != nil {
+			b.ledgers.Of(name).Skip(outside, b.counters.Order)
 		}
 	}
 }
 
 // submissionKey returns the key of the receipt that can answer a submission, or "".
 func (b *Book) submissionKey(c *record.Submit) string {
-	if !b.IsOn() || c.Job != "" || c.Scheduled {
+	if !b.isOn() || c.Job != "" || c.Scheduled {
 		return ""
 	}
 	if c.Step == "" {
-		return b.TaskKey(c.ID, c.Namespace, c.Kind, c.Options, c.Naming)
+		return b.taskKey(c.ID, c.Namespace, c.Kind, c.Options, c.Naming)
 	}
-	x := b.Steps.Find(c.Step)
-	if x == nil || x.IsLoop() || b.Steps.PartAllowed(c).Code != record.OK {
+	x := b.steps.Find(c.Step)
+	if x == nil || x.IsLoop() || b.steps.PartAllowed(c).Code != record.OK {
 		return ""
 	}
-	return b.StepKey(x)
+	return b.stepKey(x)
 }
 
 // FindOfTask is find for a single task. request is that of a set, under which clients of release
 // 0.11 keep it.
-func (b *Book) FindOfTask(namespace, key, request string) *ledger.Receipt {
-	r := b.Find(namespace, key)
+func (b *Book) findOfTask(namespace, key, request string) *ledger.Receipt {
+	r := b.find(namespace, key)
 	if r == nil && request != "" && request != key {
-		return b.Find(namespace, request)
+		return b.find(namespace, request)
 	}
 	return r
 }
 
 // holderWithoutReceipt removes the task with the ID of a submission if its effect is gone. It
 // returns the task otherwise.
-func (b *Book) holderWithoutReceipt(c *record.Submit, key string, homeWorker *record.Task, at record.Moment) *record.Task {
-	if homeWorker == nil || c.Step != "" || !b.HasLostReceipt(homeWorker) || b.Retention.Needed(homeWorker.ID, at) {
-		return homeWorker
+func (b *Book) holderWithoutReceipt(c *record.Submit, key string, holder *record.Task, at record.Moment) *record.Task {
+	if holder == nil || c.Step != "" || !b.hasLostReceipt(holder) || b.retention.Needed(holder.ID, at) {
+		return holder
 	}
-	author, x := ledger.Author(key, homeWorker.Namespace), b.Steps.Find(homeWorker.ID)
-	if homeWorker.LedgerFacts().Escaped || b.outlives(author, x) {
-		if l := b.Of(homeWorker.Namespace); l != nil {
+	author, x := ledger.Author(key, holder.Namespace), b.steps.Find(holder.ID)
+	if holder.LedgerFacts().Escaped || b.outlives(author, x) {
+		if l := b.ledgers.Of(holder.Namespace); l != nil {
 			l.NoteLack(author)
 		}
-		return homeWorker
+		return holder
 	}
-	b.Retention.ForgetFinished(homeWorker, at)
+	b.retention.ForgetFinished(holder, at)
 	return nil
 }
 
 // HasLostReceipt reports whether a removal, undo or restore has taken away the receipt of a single
 // task.
-func (b *Book) HasLostReceipt(t *record.Task) bool {
+func (b *Book) hasLostReceipt(t *record.Task) bool {
 	isNumberedPart := t.Link() != nil && t.Link().ID != t.ID
-	if !t.Facts.HasReceipt || isNumberedPart || b.Of(t.Namespace).MayHaveDisplaced(t.Order) {
+	if !t.Facts.HasReceipt || isNumberedPart || b.ledgers.Of(t.Namespace).MayHaveDisplaced(t.Order) {
 		return false
 	}
-	request, _ := SplitSetID(t.ID)
-	key := b.TaskKey(t.ID, t.Namespace, t.Kind, t.Options, t.LedgerFacts().Naming)
-	return key != "" && b.FindOfTask(t.Namespace, key, request) == nil
+	request, _ := splitSetID(t.ID)
+	key := b.taskKey(t.ID, t.Namespace, t.Kind, t.Options, t.LedgerFacts().Naming)
+	return key != "" && b.findOfTask(t.Namespace, key, request) == nil
 }
 
 // outlives reports whether work of a command has had an effect outside its group, or may still have
@@ -320,15 +322,15 @@ func (b *Book) outlives(author string, x *loops.Step) bool {
 	if x != nil && (x.Trace.Escaped || x.Kept > 0 || (x.Live > 0 && !x.IsLoop())) {
 		return true
 	}
-	return b.Live.HasAuthor(author) || len(b.Outliving(author)) > 0
+	return b.live.HasAuthor(author) || len(b.ledgers.Outliving(author)) > 0
 }
 
 // revive creates the finished task that stands for a receipt. by is the token of the submission, or
 // nil.
 func (b *Book) revive(c *record.Submit, r *ledger.Receipt, by *record.Token, at record.Moment) *record.Task {
-	b.Counters.Order++
+	b.counters.Order++
 	t := &record.Task{ID: c.ID, Namespace: c.Namespace, Kind: record.Run, Body: bytes.Clone(c.Body), State: record.Succeeded,
-		Order: b.Counters.Order, Submitted: at.Now, Finished: at.Now, Outcome: r.Result.Outcome}
+		Order: b.counters.Order, Submitted: at.Now, Finished: at.Now, Outcome: r.Result.Outcome}
 	t.Facts = record.TaskFacts{Source: source.Client, HasReceipt: true}
 	revival := record.Revival{RanAt: max(r.At, 1), LacksResult: r.Result.IsLarge, LacksFiles: r.Result.HadFiles}
 	if by != nil {
@@ -343,33 +345,33 @@ func (b *Book) revive(c *record.Submit, r *ledger.Receipt, by *record.Token, at 
 	}
 	o.SetLedgerFacts(&record.LedgerFacts{Revival: revival})
 	record := t.Append(nil)
-	b.Rec.Put("t/"+t.ID, record)
-	b.Retention.RetainTask(t, t.RetainedBytes(len(record)), at)
+	b.rec.Put("t/"+t.ID, record)
+	b.retention.RetainTask(t, t.RetainedBytes(len(record)), at)
 	return t
 }
 
 // TakeReceipts takes the receipts out of the change of an import. The copy is nil if the change has
 // none.
-func (b *Book) TakeReceipts(c *record.Delta, chunks *blobs.ChunkStore) (*ledger.Copy, record.Result) {
+func (b *Book) TakeReceipts(c *record.Delta) (*ledger.Copy, record.Result) {
 	isReceipts := func(it record.Item) bool { return it.Key == record.ReceiptsItem && it.Manifest != nil }
-	if c.At != 1 || !b.IsOn() || !slices.ContainsFunc(c.Put, isReceipts) {
+	if c.At != 1 || !b.isOn() || !slices.ContainsFunc(c.Put, isReceipts) {
 		return nil, record.Result{Code: record.OK}
 	}
-	exported, _ := chunk.Join(*c.Put[slices.IndexFunc(c.Put, isReceipts)].Manifest, record.MaxReceiptsBytes, chunks.Read) // nil does not decode
+	exported, _ := chunk.Join(*c.Put[slices.IndexFunc(c.Put, isReceipts)].Manifest, record.MaxReceiptsBytes, b.blobs.Chunks.Read) // nil does not decode
 	c.Put = slices.DeleteFunc(c.Put, isReceipts)
-	b.Namespaces.ChangedBytes += uint64(len(exported))
+	b.namespaces.CountChangedBytes(len(exported))
 	return record.DecodeReceipts(exported)
 }
 
 // FollowImport gives a namespace the result of TakeReceipts, after the first change, which is that
 // of t.
-func (b *Book) FollowImport(n *record.Namespace, t *record.Task, receipts *ledger.Copy, access *access.Control) {
+func (b *Book) FollowImport(n *record.Namespace, t *record.Task, receipts *ledger.Copy) {
 	if receipts == nil || !n.Exists() {
 		return
 	}
-	token := access.Token(t.By)
+	token := b.access.Token(t.By)
 	b.Clear(n.Name)
-	b.Import(n.Name, receipts, func(name string) bool {
+	b.ledgers.Import(n.Name, receipts, func(name string) bool {
 		return t.By == "" || (token != nil && token.CoversNamespace(name).Code == record.OK)
 	})
 }
@@ -383,14 +385,14 @@ func (p *Replay) missingParts() (names []string) {
 	for _, name := range p.lost {
 		hasRun[name] = true
 	}
-	if p.X != nil && !p.isInCopies() {
-		for _, position := range p.X.PositionsWith(loops.PartSucceeded) {
-			hasRun[p.X.Group[position]] = true
+	if p.step != nil && !p.isInCopies() {
+		for _, position := range p.step.PositionsWith(loops.PartSucceeded) {
+			hasRun[p.step.Group[position]] = true
 		}
 	}
 	isGone := p.isGone()
-	for position, r := range p.Receipts {
-		name := p.C.Group[position]
+	for position, r := range p.receipts {
+		name := p.command.Group[position]
 		if isDone := isGone || hasRun[name] || (r != nil && r.HasRun); !isDone {
 			names = append(names, name)
 		}
@@ -398,10 +400,110 @@ func (p *Replay) missingParts() (names []string) {
 	return names
 }
 
-// FailedInStep returns at most limit failed tasks of a step, in the order of StepLink.Sent.
-func FailedInStep(l active.Tasks, x *loops.Step, from uint64, limit int) (list []*record.Task) {
-	for _, id := range loops.FailedIDs(l, x, from, limit) {
-		list = append(list, l.Find(id))
+// Numbers of the fields of an api.Work that identify it.
+const (
+	fieldSource = 1
+	fieldCall   = 2
+	fieldInputs = 3
+	fieldFiles  = 7
+	fieldArgv   = 500
+	fieldEnv    = 501
+)
+
+// workOf describes the work of a task for its ledger.
+func workOf(body []byte, isMethod bool, variable string) (w ledger.Work) {
+	if variable != "" {
+		return ledger.Work{IsSet: true, Cell: ledger.Cell{Defines: []string{variable}, Uses: []ledger.Use{{By: variable}}}}
 	}
-	return list
+	var code, call []byte
+	record.ReadFields(body, func(field uint64, content []byte, _ bool) {
+		if field == fieldSource {
+			code = content
+		} else if field == fieldCall {
+			call = content
+		}
+	})
+	if isMethod {
+		return ledger.Work{Method: string(call)}
+	}
+	return ledger.Work{Cell: ledger.ReadCell(string(code) + "\n" + string(call))}
 }
+
+// workOfTask is workOf for a client's task or a part.
+func workOfTask(t *record.Task) ledger.Work {
+	variable := t.LedgerFacts().Variable
+	if t.Kind != record.Run && variable == "" {
+		return ledger.Work{}
+	}
+	return workOf(t.ReadBody(), t.CallsMethod(), variable)
+}
+
+// existsSince reports whether a namespace has existed since a log time.
+func existsSince(n *record.Namespace, since int64) bool { return n.Exists() && n.Created <= since }
+
+func setEscaped(t *record.Task) {
+	facts := t.LedgerFacts()
+	facts.Escaped = true
+	t.EnsureOptions().SetLedgerFacts(&facts)
+}
+
+// Parts are the other components of the state that a Book uses.
+type Parts struct {
+	Tasks       active.Tasks
+	Steps       *loops.Store
+	Retention   *retention.Store
+	Namespaces  *namespaces.Store
+	Live        *active.OrderedTasks
+	Deployments *active.Deployments
+	Budget      *active.MemoryBudget
+	Gate        *loops.GroupGate
+	Counters    *record.Counters
+	Blobs       *blobs.Store
+	Access      *access.Control
+}
+
+// New returns a book that has loaded none of its records.
+func New(rec record.Records, p Parts) Book {
+	return Book{
+		ledgers:     ledger.NewStore(rec),
+		rec:         rec,
+		tasks:       p.Tasks,
+		steps:       p.Steps,
+		retention:   p.Retention,
+		namespaces:  p.Namespaces,
+		live:        p.Live,
+		deployments: p.Deployments,
+		budget:      p.Budget,
+		gate:        p.Gate,
+		counters:    p.Counters,
+		blobs:       p.Blobs,
+		access:      p.Access,
+	}
+}
+
+// LoadAdoption reads the progress of [Book.AdoptWork]. It precedes the loading of the steps. each
+// calls its function for every record with a prefix.
+func (b *Book) LoadAdoption(each func(prefix string, load func([]byte) error)) {
+	each(adoptionKey, b.steps.Adoption.Load)
+}
+
+// Load reads the ledgers. An error wraps wire.ErrCorrupt.
+func (b *Book) Load() error { return b.ledgers.Load() }
+
+// Settle writes the changed ledgers to the records.
+func (b *Book) Settle() { b.ledgers.Settle() }
+
+// Unsettled returns the number of ledgers that the next Settle writes.
+func (b *Book) Unsettled() int { return b.ledgers.Unsettled() }
+
+// Memory returns the bytes that the ledgers count in the memory budget.
+func (b *Book) Memory() uint64 { return b.ledgers.Memory }
+
+// Clear removes the receipts of a namespace that is being removed. Sweep deletes their records.
+func (b *Book) Clear(namespace string) { b.ledgers.Clear(namespace) }
+
+// NeedsSweep reports whether records of removed ledgers remain.
+func (b *Book) NeedsSweep() bool { return b.ledgers.NeedsSweep() }
+
+// Sweep deletes a portion of the records of removed ledgers.
+func (b *Book) Sweep() { b.ledgers.Sweep() }

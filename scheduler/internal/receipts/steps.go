@@ -26,11 +26,11 @@ import (
 // Replay is the command of a named step or loop, with the receipts that it finds.
 type Replay struct {
 	*Book
-	C        *record.OpenStep
-	X        *loops.Step       // the record with its ID, or nil
+	command  *record.OpenStep
+	step     *loops.Step       // the record with its ID, or nil
 	original *loops.Step       // x, if the receipts are in copies of its namespaces
-	Key      string            // of its receipts
-	Receipts []*ledger.Receipt // by position in the command's group; nil where it has none
+	key      string            // of its receipts
+	receipts []*ledger.Receipt // by position in the command's group; nil where it has none
 	found    int               // their number
 	lost     []string          // members from which its receipt is gone
 }
@@ -38,91 +38,91 @@ type Replay struct {
 // ReplayOf returns nil for a command that has no receipts.
 func (b *Book) ReplayOf(c *record.OpenStep) *Replay {
 	asked := &loops.Step{ID: c.ID, Group: c.Group, Progress: loops.Progress{Rounds: c.Rounds}}
-	p := &Replay{Book: b, C: c, X: b.Steps.Find(c.ID), Key: b.StepKey(asked), Receipts: make([]*ledger.Receipt, len(c.Group))}
-	if p.Key == "" {
+	p := &Replay{Book: b, command: c, step: b.steps.Find(c.ID), key: b.stepKey(asked), receipts: make([]*ledger.Receipt, len(c.Group))}
+	if p.key == "" {
 		return nil
 	}
-	if p.X != nil {
-		p.Key = cmp.Or(b.StepKey(p.X), p.Key)
+	if p.step != nil {
+		p.key = cmp.Or(b.stepKey(p.step), p.key)
 	}
-	p.FindReceipts()
-	if p.found == 0 && p.X == nil && c.Rounds == 0 { // it may have begun in one namespace
-		p.Key = c.ID
-		p.FindReceipts()
+	p.findReceipts()
+	if p.found == 0 && p.step == nil && c.Rounds == 0 { // it may have begun in one namespace
+		p.key = c.ID
+		p.findReceipts()
 		isOfTask := func(r *ledger.Receipt) bool { return r == nil || r.Kind == ledger.Single }
-		if p.found == 0 || (!c.Watched && !c.Resume && !slices.ContainsFunc(p.Receipts, not(isOfTask))) {
-			p.Key, p.found = c.ID+GroupMark, 0
-			clear(p.Receipts)
+		if p.found == 0 || (!c.Watched && !c.Resume && !slices.ContainsFunc(p.receipts, not(isOfTask))) {
+			p.key, p.found = c.ID+groupSuffix, 0
+			clear(p.receipts)
 		}
 	}
-	p.FindOriginal()
+	p.findOriginal()
 	p.findLosses()
 	return p
 }
 
 func not[T any](f func(T) bool) func(T) bool { return func(x T) bool { return !f(x) } }
 
-func (p *Replay) FindReceipts() {
-	for position, name := range p.C.Group {
-		p.Receipts[position] = p.Find(name, p.Key)
-		if p.Receipts[position] != nil {
+func (p *Replay) findReceipts() {
+	for position, name := range p.command.Group {
+		p.receipts[position] = p.find(name, p.key)
+		if p.receipts[position] != nil {
 			p.found++
 		}
 	}
 }
 
 // first returns one of the receipts, or nil.
-func (p *Replay) first() *ledger.Receipt { return cmp.Or(p.Receipts...) }
+func (p *Replay) first() *ledger.Receipt { return cmp.Or(p.receipts...) }
 
-func (p *Replay) isLoop() bool { return p.C.Rounds > 0 }
+func (p *Replay) isLoop() bool { return p.command.Rounds > 0 }
 
 // isSingle reports whether the command counts as a single task.
-func (p *Replay) isSingle() bool { return len(p.C.Group) == 1 && !p.isLoop() }
+func (p *Replay) isSingle() bool { return len(p.command.Group) == 1 && !p.isLoop() }
 
 // Group returns the namespaces in which the command has run before, as far as the farm knows.
-func (p *Replay) Group() []string {
-	if p.X != nil && !p.isInCopies() {
-		return p.X.Group
+func (p *Replay) earlierGroup() []string {
+	if p.step != nil && !p.isInCopies() {
+		return p.step.Group
 	}
-	return p.C.Group
+	return p.command.Group
 }
 
-func (p *Replay) author() string { return ledger.Author(p.Key, p.Group()[0]) }
+func (p *Replay) author() string { return ledger.Author(p.key, p.earlierGroup()[0]) }
 
 // isInCopies reports whether the receipts stem from forks or imports, so that the record does not
 // describe them.
-func (p *Replay) isInCopies() bool { return p.X != nil && p.X == p.original }
+func (p *Replay) isInCopies() bool { return p.step != nil && p.step == p.original }
 
-func (p *Replay) FindOriginal() {
-	if p.X == nil || p.found == 0 {
+func (p *Replay) findOriginal() {
+	if p.step == nil || p.found == 0 {
 		return
 	}
-	isMember := make(map[string]bool, len(p.X.Group))
-	for _, name := range p.X.Group {
+	isMember := make(map[string]bool, len(p.step.Group))
+	for _, name := range p.step.Group {
 		isMember[name] = true
 	}
-	for position, r := range p.Receipts {
-		isOfRecord := r != nil && isMember[p.C.Group[position]]
-		if isOfRecord && (!p.X.IsLoop() || p.X.Owns(r)) {
+	for position, r := range p.receipts {
+		isOfRecord := r != nil && isMember[p.command.Group[position]]
+		if isOfRecord && (!p.step.IsLoop() || p.step.Owns(r)) {
 			return
 		}
 	}
-	p.original = p.X
+	p.original = p.step
 }
 
 // findLosses sets Replay.lost. Without a record, only the other receipts tell that a member must
 // have had one.
 func (p *Replay) findLosses() {
-	hasRecord := p.X != nil && !p.isInCopies()
+	hasRecord := p.step != nil && !p.isInCopies()
 	wasWhole := p.found > 0 && p.first().Kind != ledger.Single // the group of a single task can grow
 	needsAll := !hasRecord && wasWhole && (p.isLoop() || p.hasMessages())
-	for position, name := range p.Group() {
-		r := p.Find(name, p.Key)
+	for position, name := range p.earlierGroup() {
+		r := p.find(name, p.key)
 		isGone := r == nil
 		if r != nil && r.Kind == ledger.Loop {
-			isGone = (hasRecord && !p.X.Owns(r)) || (!hasRecord && r.Rounds.Done != p.first().Rounds.Done)
+			isGone = (hasRecord && !p.step.Owns(r)) || (!hasRecord && r.Rounds.Done != p.first().Rounds.Done)
 		}
-		hadReceipt := needsAll || (hasRecord && p.X.Members[position]&loops.MemberReceipt != 0)
+		hadReceipt := needsAll || (hasRecord && p.step.Members[position]&loops.MemberReceipt != 0)
 		if isGone && (hadReceipt || p.partWithReceipt(position) != nil) {
 			p.lost = append(p.lost, name)
 		}
@@ -132,16 +132,16 @@ func (p *Replay) findLosses() {
 // partWithReceipt returns the part of a plain step at a position of Replay.Group, if it has left a
 // receipt.
 func (p *Replay) partWithReceipt(position int) *record.Task {
-	id := group.TaskID(p.C.ID, position)
+	id := group.TaskID(p.command.ID, position)
 	switch {
-	case p.X != nil && p.X.IsLoop(), p.X == nil && p.isLoop():
+	case p.step != nil && p.step.IsLoop(), p.step == nil && p.isLoop():
 		return nil
-	case p.X != nil && !p.isInCopies():
-		id = p.X.PartID(0, position)
+	case p.step != nil && !p.isInCopies():
+		id = p.step.PartID(0, position)
 	}
-	t := p.Tasks.Find(id)
-	isOwn := t != nil && t.Facts.HasReceipt && t.Namespace == p.Group()[position] && !t.IsOfOtherStep(p.C.ID)
-	if !isOwn || p.Find(t.Namespace, t.ID) != nil { // a step without a record has the receipts of single tasks
+	t := p.tasks.Find(id)
+	isOwn := t != nil && t.Facts.HasReceipt && t.Namespace == p.earlierGroup()[position] && !t.IsOfOtherStep(p.command.ID)
+	if !isOwn || p.find(t.Namespace, t.ID) != nil { // a step without a record has the receipts of single tasks
 		return nil
 	}
 	return t
@@ -151,13 +151,13 @@ func (p *Replay) partWithReceipt(position int) *record.Task {
 // alone.
 func (p *Replay) hasMessages() bool {
 	hasMessage := func(r *ledger.Receipt) bool { return r != nil && (r.Sent || r.Received) }
-	return (p.X != nil && p.X.Trace.HasSent) || slices.ContainsFunc(p.Receipts, hasMessage)
+	return (p.step != nil && p.step.Trace.HasSent) || slices.ContainsFunc(p.receipts, hasMessage)
 }
 
 // isGone reports whether the command has run before, and no member has its effect any more.
 func (p *Replay) isGone() bool {
-	isUndone := p.X != nil && p.X.Undone
-	return p.staying() == nil && (len(p.lost) > 0 || isUndone || (p.X == nil && len(p.Outliving(p.author())) > 0))
+	isUndone := p.step != nil && p.step.Undone
+	return p.staying() == nil && (len(p.lost) > 0 || isUndone || (p.step == nil && len(p.ledgers.Outliving(p.author())) > 0))
 }
 
 // staying returns the members that still have the effect.
@@ -167,8 +167,8 @@ func (p *Replay) staying() []string {
 		lost[name] = true
 	}
 	var names []string
-	for _, name := range p.Group() {
-		if !lost[name] && p.Find(name, p.Key) != nil {
+	for _, name := range p.earlierGroup() {
+		if !lost[name] && p.find(name, p.key) != nil {
 			names = append(names, name)
 		}
 	}
@@ -178,7 +178,7 @@ func (p *Replay) staying() []string {
 // canRunAgain reports whether the command can run again where its effect is gone, without a second
 // effect anywhere.
 func (p *Replay) canRunAgain() bool {
-	record := p.X
+	record := p.step
 	if p.isInCopies() {
 		record = nil
 	}
@@ -189,7 +189,7 @@ func (p *Replay) canRunAgain() bool {
 // lackedTask returns the author of a single task whose effect a member lacks, or "".
 func (p *Replay) lackedTask() string {
 	for _, name := range p.lost {
-		if l := p.Of(name); l != nil && l.Lacks != "" && !p.isSingle() {
+		if l := p.ledgers.Of(name); l != nil && l.Lacks != "" && !p.isSingle() {
 			return l.Lacks
 		}
 	}
@@ -205,8 +205,8 @@ func (p *Replay) Prepare(by string, at record.Moment) record.Result {
 		return r
 	}
 	hasLoss := len(p.lost) > 0 || p.isGone()
-	runsAgain := hasLoss && p.canRunAgain() && !(p.C.Resume && p.X != nil && !p.X.Undone && p.isLoop())
-	if !p.C.Resume && !p.isSingle() {
+	runsAgain := hasLoss && p.canRunAgain() && !(p.command.Resume && p.step != nil && !p.step.Undone && p.isLoop())
+	if !p.command.Resume && !p.isSingle() {
 		if r := p.replayAllowed(hasLoss && !runsAgain); r.Code != record.OK {
 			return r
 		}
@@ -220,12 +220,12 @@ func (p *Replay) Prepare(by string, at record.Moment) record.Result {
 		}
 	case runsAgain:
 		p.forgetLostParts(at)
-	case hasLoss && p.X != nil && (p.C.Resume || !p.X.Undone):
+	case hasLoss && p.step != nil && (p.command.Resume || !p.step.Undone):
 		p.acceptLosses(at)
-	case hasLoss && p.X == nil && p.C.Resume:
+	case hasLoss && p.step == nil && p.command.Resume:
 		p.replaceLostReceipts()
 	}
-	if p.X == nil && p.found > 0 {
+	if p.step == nil && p.found > 0 {
 		return p.restoreRecord(by, at)
 	}
 	return record.Result{Code: record.OK}
@@ -233,27 +233,27 @@ func (p *Replay) Prepare(by string, at record.Moment) record.Result {
 
 // isWindingUp reports whether the record is being removed, or its undo has left an effect.
 func (p *Replay) isWindingUp() bool {
-	return p.X != nil && (p.X.Ending || (p.X.Undone && p.staying() != nil))
+	return p.step != nil && (p.step.Ending || (p.step.Undone && p.staying() != nil))
 }
 
 // workAllowed compares the command with receipts that have no record, and checks that new ones have
 // room.
 func (p *Replay) workAllowed() record.Result {
-	for position, r := range p.Receipts {
-		name, id := p.C.Group[position], p.C.ID
+	for position, r := range p.receipts {
+		name, id := p.command.Group[position], p.command.ID
 		switch {
-		case r == nil && p.Of(name).IsFull() && !p.isSingle():
+		case r == nil && p.ledgers.Of(name).IsFull() && !p.isSingle():
 			return record.Refuse(record.Conflict, `namespace %s has no room for the receipts of further steps and loops: `+
 				`run %s without an ID, or go on in a new namespace`, name, id)
-		case r == nil, p.X != nil && !p.isInCopies():
+		case r == nil, p.step != nil && !p.isInCopies():
 		case r.Kind == ledger.Loop && !p.isLoop():
 			return record.Refuse(record.Conflict, "step %s is a loop of %d rounds: add --rounds (Rounds), or use another ID for other work", id, r.Rounds.Done)
 		case r.Kind != ledger.Loop && p.isLoop():
 			return record.Refuse(record.Conflict, "step %s exists without rounds: use another ID for the loop", id)
 		case r.Kind != ledger.Loop:
-		case r.Rounds.Place != uint64(position) || r.Rounds.Members != uint64(len(p.C.Group)):
+		case r.Rounds.Place != uint64(position) || r.Rounds.Members != uint64(len(p.command.Group)):
 			return record.Refuse(record.Conflict, "loop %s exists with other namespaces: name them as the loop did, and use another ID only for new work", id)
-		case !p.C.Resume && !r.Request.Equal(requestOf(id, p.C.Task.Body, p.C.Task.Options)):
+		case !p.command.Resume && !r.Request.Equal(requestOf(id, p.command.Task.Body, p.command.Task.Options)):
 			return record.Refuse(record.Conflict, "loop %s exists with other code: only --resume (Resume) changes the code, after a failure or a stop", id)
 		}
 	}
@@ -266,13 +266,13 @@ func (p *Replay) each(fn func(namespace string, l *ledger.Ledger, r *ledger.Rece
 	if p.found == 0 {
 		return
 	}
-	for position, r := range p.Receipts {
-		if name := p.C.Group[position]; r != nil && !fn(name, p.Of(name), r) {
+	for position, r := range p.receipts {
+		if name := p.command.Group[position]; r != nil && !fn(name, p.ledgers.Of(name), r) {
 			return
 		}
 	}
-	for _, name := range p.Reach(p.author()) {
-		if r := p.Find(name, p.author()); r != nil && !fn(name, p.Of(name), r) {
+	for _, name := range p.ledgers.Reach(p.author()) {
+		if r := p.find(name, p.author()); r != nil && !fn(name, p.ledgers.Of(name), r) {
 			return
 		}
 	}
@@ -284,30 +284,30 @@ func (p *Replay) gainsRounds() (gains, hadEnded bool) {
 	switch r := p.first(); {
 	case r == nil || r.Kind != ledger.Loop:
 		return false, false
-	case p.X != nil && !p.isInCopies():
-		return !p.X.Agreed && p.C.Rounds > p.X.Done, r.HasRun
+	case p.step != nil && !p.isInCopies():
+		return !p.step.Agreed && p.command.Rounds > p.step.Done, r.HasRun
 	default:
-		return !r.Rounds.Agreed && p.C.Rounds > r.Rounds.Done, r.HasRun
+		return !r.Rounds.Agreed && p.command.Rounds > r.Rounds.Done, r.HasRun
 	}
 }
 
 // recordYields reports whether the record can give its ID to the copies of its namespaces.
 func (p *Replay) recordYields() bool {
-	x := p.X
+	x := p.step
 	hasReceipts := slices.ContainsFunc(x.Group, func(name string) bool {
-		r := p.Find(name, p.Key)
+		r := p.find(name, p.key)
 		return r != nil && (!x.IsLoop() || x.Owns(r))
 	})
 	if !hasReceipts {
 		return x.IsLoop() || x.Live == 0
 	}
-	j := p.Steps.Histories.OfStep(x)
-	return p.Steps.Get(x.ID) == nil && (j == nil || j.FileBytes == 0)
+	j := p.steps.Histories.OfStep(x)
+	return p.steps.Get(x.ID) == nil && (j == nil || j.FileBytes == 0)
 }
 
 // forgetRecord removes the record and the tasks of the command's earlier run.
 func (p *Replay) forgetRecord(at record.Moment) record.Result {
-	x := p.X
+	x := p.step
 	if x != nil && x.IsLoop() && (x.Live > 0 || x.Failed > 0) {
 		r := record.Refuse(record.Conflict, `the namespaces of loop %s were removed: remove the loop too, with "farm task remove %[1]s"`, x.ID)
 		r.Leftover = true
@@ -315,69 +315,69 @@ func (p *Replay) forgetRecord(at record.Moment) record.Result {
 	}
 	if !p.isInCopies() {
 		p.forgetLostParts(at)
-		p.SetReach(p.author(), nil)
+		p.ledgers.SetReach(p.author(), nil)
 	}
-	p.X = nil
+	p.step = nil
 	if x == nil {
 		return record.Result{Code: record.OK}
 	}
-	for _, t := range FailedInStep(p.Tasks, x, 0, record.MaxGroup) {
-		if !p.Retention.Needed(t.ID, at) && !p.Retention.KeptForReply(t) {
-			p.Retention.ForgetFinished(t, at)
+	for _, t := range loops.FailedInStep(p.tasks, x, 0, record.MaxGroup) {
+		if !p.retention.Needed(t.ID, at) && !p.retention.KeptForReply(t) {
+			p.retention.ForgetFinished(t, at)
 		}
 	}
-	p.Steps.Reopen(x, at.Now)
-	p.Gate.Release(x, at)
-	x.ReleaseCode(p.Retention.Blobs, at.Now)
-	p.Steps.Remove(x)
+	p.steps.Reopen(x, at.Now)
+	p.gate.Release(x, at)
+	x.ReleaseCode(p.blobs, at.Now)
+	p.steps.Remove(x)
 	return record.Result{Code: record.OK}
 }
 
 // forgetLostParts lets the parts of a plain step run again where their receipts are gone.
 func (p *Replay) forgetLostParts(at record.Moment) {
 	isWhole := p.staying() == nil
-	for position, name := range p.Group() {
-		if !isWhole && p.Find(name, p.Key) != nil {
+	for position, name := range p.earlierGroup() {
+		if !isWhole && p.find(name, p.key) != nil {
 			continue
 		}
 		t := p.partWithReceipt(position)
-		if isWhole && t == nil && p.X != nil && !p.X.IsLoop() { // it has succeeded in a namespace without items
-			t = p.Tasks.Find(p.X.PartID(0, position))
+		if isWhole && t == nil && p.step != nil && !p.step.IsLoop() { // it has succeeded in a namespace without items
+			t = p.tasks.Find(p.step.PartID(0, position))
 			if t != nil && (t.State != record.Succeeded || t.Link() == nil) {
 				t = nil
 			}
 		}
-		if t != nil && !p.Retention.Needed(t.ID, at) {
-			p.Retention.ForgetFinished(t, at)
+		if t != nil && !p.retention.Needed(t.ID, at) {
+			p.retention.ForgetFinished(t, at)
 		}
-		if p.X != nil && p.X.Members[position]&loops.MemberReceipt != 0 && !isWhole {
-			p.Steps.Reopen(p.X, at.Now)
-			p.X.Members[position] = 0
+		if p.step != nil && p.step.Members[position]&loops.MemberReceipt != 0 && !isWhole {
+			p.steps.Reopen(p.step, at.Now)
+			p.step.Members[position] = 0
 		}
 	}
 }
 
 // acceptLosses lets the command count as done where its effect is gone.
 func (p *Replay) acceptLosses(at record.Moment) {
-	x := p.X
-	if !p.C.Resume { // a single task is skipped each time
-		if l := p.Of(x.Group[0]); l != nil {
+	x := p.step
+	if !p.command.Resume { // a single task is skipped each time
+		if l := p.ledgers.Of(x.Group[0]); l != nil {
 			l.NoteLack(p.author())
 		}
 		return
 	}
-	p.Steps.Reopen(x, at.Now)
+	p.steps.Reopen(x, at.Now)
 	for position, name := range x.Group {
 		if !slices.Contains(p.lost, name) {
 			continue
 		}
 		if t := p.partWithReceipt(position); t != nil {
 			t.Facts.HasReceipt = false
-			p.Rec.Put("t/"+t.ID, t.Append(nil))
+			p.rec.Put("t/"+t.ID, t.Append(nil))
 		}
-		if r := p.Find(name, p.Key); r != nil && x.IsLoop() {
+		if r := p.find(name, p.key); r != nil && x.IsLoop() {
 			r.Order = x.Serial
-			p.Of(name).Put(r)
+			p.ledgers.Of(name).Put(r)
 		}
 		x.Members[position] &^= loops.MemberReceipt
 	}
@@ -390,40 +390,40 @@ func (p *Replay) acceptLosses(at record.Moment) {
 // replaceLostReceipts is acceptLosses for a command without a record. Its new receipts have no
 // result.
 func (p *Replay) replaceLostReceipts() {
-	pattern := ledger.Receipt{Key: p.Key, Kind: ledger.Step, Order: p.Counters.Order + 1, HasRun: true, Sent: true}
+	pattern := ledger.Receipt{Key: p.key, Kind: ledger.Step, Order: p.counters.Order + 1, HasRun: true, Sent: true}
 	if p.isLoop() {
-		pattern.Kind, pattern.Rounds.Done, pattern.Request = ledger.Loop, p.C.Rounds, requestOf(p.C.ID, p.C.Task.Body, p.C.Task.Options)
+		pattern.Kind, pattern.Rounds.Done, pattern.Request = ledger.Loop, p.command.Rounds, requestOf(p.command.ID, p.command.Task.Body, p.command.Task.Options)
 	}
 	if r := p.first(); r != nil {
 		pattern.Request, pattern.Rounds, pattern.HasRun = r.Request, r.Rounds, r.HasRun || !p.isLoop()
 	}
-	for position, name := range p.C.Group {
-		n := p.Namespaces.GetOrEmpty(name)
-		if p.Receipts[position] != nil || !n.Exists() {
+	for position, name := range p.command.Group {
+		n := p.namespaces.GetOrEmpty(name)
+		if p.receipts[position] != nil || !n.Exists() {
 			continue
 		}
 		r := pattern
-		r.Rounds.Place, r.Rounds.Members = uint64(position), uint64(len(p.C.Group))
-		p.Receipts[position] = p.begin(n, &r, ledger.Work{Lasts: true}, n.Version)
-		p.Of(name).Put(&r)
+		r.Rounds.Place, r.Rounds.Members = uint64(position), uint64(len(p.command.Group))
+		p.receipts[position] = p.begin(n, &r, ledger.Work{Lasts: true}, n.Version)
+		p.ledgers.Of(name).Put(&r)
 		p.found++
 	}
 }
 
 // restoreRecord creates the record of a step or loop from its receipts.
 func (p *Replay) restoreRecord(by string, at record.Moment) record.Result {
-	c, r := p.C, p.first()
+	c, r := p.command, p.first()
 	x := &loops.Step{ID: c.ID, Group: c.Group, Members: make([]loops.MemberFlags, len(c.Group))}
 	x.By, x.Began, x.Rounds, x.Trace.IsRestored = by, r.At, c.Rounds, true
-	x.Alone = !strings.HasSuffix(p.Key, GroupMark)
+	x.Alone = !strings.HasSuffix(p.key, groupSuffix)
 	if x.Alone {
-		x.AloneAt = uint64(max(slices.IndexFunc(p.Receipts, func(r *ledger.Receipt) bool { return r != nil && r.Kind == ledger.Single }), 0))
+		x.AloneAt = uint64(max(slices.IndexFunc(p.receipts, func(r *ledger.Receipt) bool { return r != nil && r.Kind == ledger.Single }), 0))
 	}
-	if r := p.Steps.CheckCapacity(x); r.Code != record.OK {
+	if r := p.steps.CheckCapacity(x); r.Code != record.OK {
 		return r
 	}
-	p.Counters.Order++
-	x.Serial = p.Counters.Order
+	p.counters.Order++
+	x.Serial = p.counters.Order
 	if x.IsLoop() {
 		x.Done, x.Round, x.Created = r.Rounds.Done, r.Rounds.Done, uint64(len(x.Group))
 		x.Rounds, x.Agreed = max(c.Rounds, x.Done), r.Rounds.Agreed
@@ -431,7 +431,7 @@ func (p *Replay) restoreRecord(by string, at record.Moment) record.Result {
 		x.StoreInterval.AllowDefault()
 		x.Task = c.Task.AsStepTask()
 	}
-	for position, r := range p.Receipts {
+	for position, r := range p.receipts {
 		if r == nil {
 			continue
 		}
@@ -439,13 +439,13 @@ func (p *Replay) restoreRecord(by string, at record.Moment) record.Result {
 		x.Trace.HasSent = x.Trace.HasSent || r.Sent
 		if x.IsLoop() {
 			r.Order, r.Rounds = x.Serial, x.RoundsAt(position)
-			p.Of(x.Group[position]).Put(r)
+			p.ledgers.Of(x.Group[position]).Put(r)
 		}
 	}
-	p.Steps.Add(x)
-	p.Steps.Define(x)
-	p.Steps.Changed(x, at.Now)
-	p.X = x
+	p.steps.Add(x)
+	p.steps.Define(x)
+	p.steps.Changed(x, at.Now)
+	p.step = x
 	return record.Result{Code: record.OK}
 }
 
@@ -459,7 +459,7 @@ func (p *Replay) Follow(token *record.Token, at record.Moment) {
 		return
 	}
 	gains, hadEnded := p.gainsRounds()
-	if p.C.Resume {
+	if p.command.Resume {
 		p.accept()
 	}
 	p.each(func(_ string, l *ledger.Ledger, r *ledger.Receipt) bool {
@@ -470,10 +470,10 @@ func (p *Replay) Follow(token *record.Token, at record.Moment) {
 			r.HasRun = r.Kind != ledger.Loop
 			l.Put(r)
 		}
-		l.Skip(r, p.Counters.Order)
+		l.Skip(r, p.counters.Order)
 		return true
 	})
-	x := p.Steps.Find(p.C.ID)
+	x := p.steps.Find(p.command.ID)
 	switch {
 	case x == nil:
 	case x.IsLoop():
@@ -487,14 +487,14 @@ func (p *Replay) Follow(token *record.Token, at record.Moment) {
 // accept lets the user go on with the present values.
 func (p *Replay) accept() {
 	if p.found > 0 {
-		p.SetReach(p.author(), p.Outliving(p.author()))
+		p.ledgers.SetReach(p.author(), p.ledgers.Outliving(p.author()))
 	}
 	p.each(func(_ string, l *ledger.Ledger, r *ledger.Receipt) bool {
 		l.Accept(r)
 		return true
 	})
 	for _, name := range p.lost {
-		if l := p.Of(name); l != nil {
+		if l := p.ledgers.Of(name); l != nil {
 			l.Accept(nil)
 		}
 	}
@@ -502,8 +502,8 @@ func (p *Replay) accept() {
 
 // followStep lets a plain step expect no part that has a receipt.
 func (p *Replay) followStep(x *loops.Step) {
-	for position, r := range p.Receipts {
-		own, isMember := x.Positions[p.C.Group[position]]
+	for position, r := range p.receipts {
+		own, isMember := x.Positions[p.command.Group[position]]
 		if r != nil && r.HasRun && isMember {
 			x.Members[own] |= loops.PartSucceeded | loops.MemberReceipt
 			x.Expect(own, false)
@@ -514,16 +514,16 @@ func (p *Replay) followStep(x *loops.Step) {
 // followLoop binds the receipts of a loop to its record, and revives the last parts of one that has
 // ended.
 func (p *Replay) followLoop(x *loops.Step, token *record.Token, at record.Moment) {
-	for position, r := range p.Receipts {
+	for position, r := range p.receipts {
 		if r == nil {
 			continue
 		}
 		if r.Order != x.Serial {
 			r.Order = x.Serial
-			p.Of(x.Group[position]).Put(r)
+			p.ledgers.Of(x.Group[position]).Put(r)
 		}
 		id := x.PartID(x.Round, position)
-		if x.HasSucceeded() && p.Tasks.Find(id) == nil {
+		if x.HasSucceeded() && p.tasks.Find(id) == nil {
 			part := x.Task.In(id, x.Group[position])
 			p.revive(part, r, token, at)
 		}

@@ -30,39 +30,33 @@ const (
 	LastPartsTime = 10 * record.Second
 )
 
-// FileReclaimer finds the bundles that can give way.
-type FileReclaimer struct {
-	steps     *loops.Store
-	retention *Store
-	isFull    bool
-	At        record.Moment
-}
-
-func Reclaimer(l *loops.Store, retention *Store, isFull bool, at record.Moment) FileReclaimer {
-	return FileReclaimer{steps: l, retention: retention, isFull: isFull, At: at}
-}
-
 // YieldingBundle is the oldest bundle of a loop history, if it can give way.
-type YieldingBundle struct {
+type yieldingBundle struct {
 	*record.LoopHistoryBundle
 	loopHistory *loops.History
 	part        *record.Task // it holds the same files, and must go too; can be nil
 }
 
-func (r FileReclaimer) Candidates() (list []YieldingBundle) {
-	if r.At.Level < since.YieldingFiles || r.At.Paused {
+// CanFreeFiles reports whether FreeFiles would remove files. isFull means that the farm refuses work
+// because its disks are full.
+func (r *Store) CanFreeFiles(isFull bool, at record.Moment) bool {
+	return len(r.yieldingBundles(isFull, at)) > 0
+}
+
+func (r *Store) yieldingBundles(isFull bool, at record.Moment) (list []yieldingBundle) {
+	if at.Level < since.YieldingFiles || at.Paused {
 		return nil
 	}
 	for _, j := range r.steps.Histories.All() {
-		if b, yields := r.oldestOf(j); yields {
+		if b, yields := r.oldestYielding(j, isFull, at); yields {
 			list = append(list, b)
 		}
 	}
 	return list
 }
 
-func (r FileReclaimer) oldestOf(j *loops.History) (b YieldingBundle, yields bool) {
-	b = YieldingBundle{LoopHistoryBundle: j.OldestReceived(), loopHistory: j}
+func (r *Store) oldestYielding(j *loops.History, isFull bool, at record.Moment) (b yieldingBundle, yields bool) {
+	b = yieldingBundle{LoopHistoryBundle: j.OldestReceived(), loopHistory: j}
 	if b.LoopHistoryBundle == nil {
 		return b, false
 	}
@@ -73,16 +67,16 @@ func (r FileReclaimer) oldestOf(j *loops.History) (b YieldingBundle, yields bool
 	if x == nil || x.Serial != j.Serial { // the farm has forgotten the loop
 		return b, true
 	}
-	b.part = r.retention.partWithFiles(x, b.Round, slices.Index(x.Group, b.Namespace))
+	b.part = r.partWithFiles(x, b.Round, slices.Index(x.Group, b.Namespace))
 	if b.part == nil {
 		return b, true
 	}
 	isAtRest := x.Undone || x.HasSucceeded() || x.IsStopped()
-	mayLoseParts := r.isFull && isAtRest && x.Active+LastPartsTime <= r.At.Now
+	mayLoseParts := isFull && isAtRest && x.Active+LastPartsTime <= at.Now
 	if !mayLoseParts || b.part.HasValueOrOutput() {
 		return b, false
 	}
-	return b, !r.retention.Needed(b.part.ID, r.At)
+	return b, !r.Needed(b.part.ID, at)
 }
 
 // partWithFiles returns the part of a loop's round if it has succeeded and holds files, or nil.
@@ -94,11 +88,11 @@ func (r *Store) partWithFiles(x *loops.Step, round uint64, position int) *record
 	return t
 }
 
-func (r FileReclaimer) FreeFiles(c *record.FreeFiles) record.Result {
-	if r.At.Level < since.YieldingFiles {
+func (r *Store) FreeFiles(c *record.FreeFiles, isFull bool, at record.Moment) record.Result {
+	if at.Level < since.YieldingFiles {
 		return record.Refuse(record.Invalid, "files give way only from feature level %d on", since.YieldingFiles)
 	}
-	list := r.Candidates()
+	list := r.yieldingBundles(isFull, at)
 	var freed uint64
 	for count := 0; count < freedBundles && freed < c.Bytes && len(list) > 0; count++ {
 		oldest := 0
@@ -108,9 +102,9 @@ func (r FileReclaimer) FreeFiles(c *record.FreeFiles) record.Result {
 			}
 		}
 		b := list[oldest]
-		r.remove(b)
+		r.removeBundle(b, at)
 		freed += b.Files.Size
-		if next, yields := r.oldestOf(b.loopHistory); yields {
+		if next, yields := r.oldestYielding(b.loopHistory, isFull, at); yields {
 			list[oldest] = next
 		} else {
 			list = slices.Delete(list, oldest, oldest+1)
@@ -119,10 +113,10 @@ func (r FileReclaimer) FreeFiles(c *record.FreeFiles) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-func (r FileReclaimer) remove(b YieldingBundle) {
+func (r *Store) removeBundle(b yieldingBundle, at record.Moment) {
 	b.loopHistory.GiveWay(b.LoopHistoryBundle)
 	if b.part != nil {
-		r.retention.ForgetFinished(b.part, r.At)
+		r.ForgetFinished(b.part, at)
 	}
 }
 

@@ -19,7 +19,7 @@ func (r *Store) MarkReplaced(t *record.Task, level uint64) {
 // results.
 func (r *Store) DismissFailure(t *record.Task) {
 	if t.OutputFiles() != nil && t.InputsDone == 0 {
-		r.Blobs.Files.Release(t.Options.Files, 0)
+		r.blobs.Files.Release(t.Options.Files, 0)
 		t.Options.Files = nil
 	}
 	r.setHandling(t, record.Dismissed)
@@ -27,7 +27,7 @@ func (r *Store) DismissFailure(t *record.Task) {
 
 // setHandling changes the record of a finished task, which keeps its place and its expiry.
 func (r *Store) setHandling(t *record.Task, x record.Handling) {
-	r.Parked.add(t, -1)
+	r.parked.add(t, -1)
 	t.Handling = x
 	r.rec.Put("t/"+t.ID, t.Append(nil))
 	r.announceChange(t)
@@ -38,27 +38,27 @@ func (r *Store) setHandling(t *record.Task, x record.Handling) {
 const bodyBytesPerWork = 16 << 10
 
 // RemoveListed searches one page of the list of finished tasks, and returns its work.
-func (r *Store) RemoveListed(x *active.Removal, at record.Moment) (work int) {
-	f := &r.Finished
-	x.Entry = max(x.Entry, f.First)
-	if x.Entry >= f.Next {
-		x.LeaveList(at.Level)
+func (r *Store) removeListed(x *active.Removal, at record.Moment) (work int) {
+	f := &r.list
+	x.Entry = max(x.Entry, f.first)
+	if x.Entry >= f.next {
+		leaveList(x, at.Level)
 		return 0
 	}
 	page, freed := x.Entry/PageEntries, false
 	list := f.page(page)
 	for i := x.Entry % PageEntries; i < uint64(len(list)) && work < active.RemovalWork; i++ {
 		l := &list[i]
-		if l.At > x.Began {
-			x.LeaveList(at.Level)
+		if l.at > x.Began {
+			leaveList(x, at.Level)
 			break
 		}
 		x.Entry++
 		work++
-		if l.IsTask() && x.Owns(r.task(l.ID), at.Level) {
-			work += r.removeWithJob(l.ID, at)
+		if l.isTask() && x.Owns(r.task(l.id), at.Level) {
+			work += r.removeWithJob(l.id, at)
 			f.count(l, -1)
-			*l, freed = record.Listed{Kind: record.ListedNothing, At: l.At}, true
+			*l, freed = listEntry{kind: listedNothing, at: l.at}, true
 		}
 	}
 	if freed {
@@ -68,17 +68,17 @@ func (r *Store) RemoveListed(x *active.Removal, at record.Moment) (work int) {
 }
 
 // RemoveClassEntry searches some tasks in the retention classes, and returns its work.
-func (r *Store) RemoveClassEntry(x *active.Removal, at record.Moment) (work int) {
-	list := r.RetentionClasses.TasksFrom(x.Key, x.Began, active.KeysPerScan)
+func (r *Store) removeClassEntry(x *active.Removal, at record.Moment) (work int) {
+	list := r.classes.tasksFrom(x.Key, x.Began, active.KeysPerScan)
 	for _, e := range list {
 		if work >= active.RemovalWork {
 			return work
 		}
-		x.Key = KeyAfter(&e.Listed)
+		x.Key = keyAfter(&e.listEntry)
 		work++
-		if x.Owns(r.task(e.ID), at.Level) {
-			r.RetentionClasses.remove(e)
-			work += r.removeWithJob(e.ID, at)
+		if x.Owns(r.task(e.id), at.Level) {
+			r.classes.remove(e)
+			work += r.removeWithJob(e.id, at)
 		}
 	}
 	if len(list) < active.KeysPerScan {
@@ -88,7 +88,7 @@ func (r *Store) RemoveClassEntry(x *active.Removal, at record.Moment) (work int)
 }
 
 // RemoveKept searches some kept tasks, and returns its work.
-func (r *Store) RemoveKept(x *active.Removal, at record.Moment) (work int) {
+func (r *Store) removeKept(x *active.Removal, at record.Moment) (work int) {
 	keys := active.FirstKeys(r.rec, "k/", x.Key)
 	for _, key := range keys {
 		if work >= active.RemovalWork {
@@ -96,9 +96,9 @@ func (r *Store) RemoveKept(x *active.Removal, at record.Moment) (work int) {
 		}
 		x.Key = key + "\x00"
 		work++
-		if k := r.Kept.ByID[key[len("k/"):]]; k.ended >= x.Created && x.Owns(r.task(k.ID), at.Level) {
-			r.Kept.remove(k)
-			work += r.removeWithJob(k.ID, at)
+		if k := r.kept.byID[key[len("k/"):]]; k.ended >= x.Created && x.Owns(r.task(k.id), at.Level) {
+			r.kept.remove(k)
+			work += r.removeWithJob(k.id, at)
 		}
 	}
 	if len(keys) < active.KeysPerScan {
@@ -112,7 +112,7 @@ func (r *Store) RemoveKept(x *active.Removal, at record.Moment) (work int) {
 func (r *Store) removeWithJob(id string, at record.Moment) (chunks int) {
 	t := r.removeFinished(id)
 	r.ReleaseFinished(t, at)
-	r.Blobs.Files.DropSpares(t.Options.AttachedOrNil())
+	r.blobs.Files.DropSpares(t.Options.AttachedOrNil())
 	for _, m := range append(t.Options.AttachedOrNil().Manifests(), t.OutputFiles(), t.LargeResult) {
 		if m != nil {
 			chunks += len(m.Chunks)
@@ -167,7 +167,7 @@ func (r *Store) holdOfReplaced(t *record.Task, level uint64) record.IDHold {
 	}
 	// A cancelled task is never marked as Replaced. But a job that keeps it awaits its retry until
 	// that retry has happened.
-	isReplacedOrRemoved := t.Handling != record.Unhandled || r.Live.Jobs.NeedsRecordOf(t, level)
+	isReplacedOrRemoved := t.Handling != record.Unhandled || r.live.Jobs.NeedsRecordOf(t, level)
 	x := r.replacementsOf(t)
 	switch {
 	case x.removed != nil && x.areParts: // the other inputs can have results
@@ -199,7 +199,7 @@ func (r *Store) replacementsOf(t *record.Task) (all replacements) {
 		all.areParts = strings.Contains(key[len(prefix):], "/")
 		return all.areParts || x.State != record.Succeeded // its own subtasks follow, and can be many
 	})
-	all.someStay = r.Live.HasDescendants(t.ID)
+	all.someStay = r.live.HasDescendants(t.ID)
 	for _, x := range finished {
 		awaitsRetry := r.unfinished.Has(x.Job, x)
 		isSuperseded := x.Handling != record.Unhandled || (x.State == record.Cancelled && !awaitsRetry)
@@ -232,7 +232,7 @@ func (r *Store) FindForClient(c *record.Submit, level uint64) (existing, replace
 	if !r.YieldsID(t, level) {
 		return t, nil
 	}
-	j := r.Live.Jobs.FindOpen(c.Job)
+	j := r.live.Jobs.FindOpen(c.Job)
 	takesTasks := j != nil && !j.Sealed
 	if c.Job == t.Job && !takesTasks {
 		return t, nil
@@ -265,4 +265,32 @@ func (r *Store) FreeIDOfSubtask(c *record.Submit, at record.Moment) {
 	if at.Level >= since.FreedIDs && record.ValidID(c.ID, at.Level) {
 		r.FreeID(r.task(c.ID), at)
 	}
+}
+
+// leaveList begins the stage after active.RemovingListed.
+func leaveList(x *active.Removal, level uint64) {
+	x.Stage = active.RemovingKept
+	if level >= since.RetentionByOutcome {
+		x.Stage, x.Key = active.RemovingClassEntries, keySince(x.Created)
+	}
+}
+
+// RemoveJobEntry takes a finished job out of retention, because it is opened again or removed.
+func (r *Store) RemoveJobEntry(j *record.Job) { r.removeEntry(listedJob, j.ID, j.Finished) }
+
+// FirstEntrySince returns the number of an entry of the list before which all have ended earlier
+// than a log time. The removal of a job begins its search there.
+func (r *Store) FirstEntrySince(at int64) uint64 { return r.list.firstSince(at) }
+
+// RemoveTasksOfJob searches a portion of the finished tasks for those of a removed job, and returns
+// its work. The stage of the removal tells where: in the list, in the classes, or among the kept
+// tasks.
+func (r *Store) RemoveTasksOfJob(x *active.Removal, at record.Moment) (work int) {
+	switch x.Stage {
+	case active.RemovingListed:
+		return r.removeListed(x, at)
+	case active.RemovingClassEntries:
+		return r.removeClassEntry(x, at)
+	}
+	return r.removeKept(x, at)
 }

@@ -18,14 +18,14 @@ import (
 // finished tasks nor in a retention class. Each one has a record k/<task>.
 type keptTasks struct {
 	rec      record.Records
-	ByID     map[string]*Kept
-	ByExpiry heap.Heap[*Kept]
-	Bytes    uint64
+	byID     map[string]*keptTask
+	byExpiry heap.Heap[*keptTask]
+	bytes    uint64
 
 	// The wanted tasks never expire, so no limit of this list can bound them. The memory budget
 	// does.
-	Wanted       Amount
-	WantedMemory uint64
+	wanted       Amount
+	wantedMemory uint64
 }
 
 // Limits of kept tasks. Below the level RetentionByOutcome, the tasks that would expire next are
@@ -36,66 +36,66 @@ const (
 )
 
 // Kept is a task of keptTasks.
-type Kept struct {
-	ID        string
+type keptTask struct {
+	id        string
 	ended     int64
-	Until     int64
-	Size      uint64        // result of Task.RetainedBytes
+	until     int64
+	size      uint64        // result of Task.RetainedBytes
 	wanted    bool          // it stays because of keptForObject
 	heapIndex heap.Position // position in keptTasks.ByExpiry
 }
 
-func (k *Kept) Before(o *Kept) bool {
-	if k.Until != o.Until {
-		return k.Until < o.Until
+func (k *keptTask) Before(o *keptTask) bool {
+	if k.until != o.until {
+		return k.until < o.until
 	}
-	return k.ID < o.ID
+	return k.id < o.id
 }
 
-func (k *Kept) Position() *heap.Position { return &k.heapIndex }
+func (k *keptTask) Position() *heap.Position { return &k.heapIndex }
 
 // wantedVersion is the format of the record of a wanted task. It has the same fields.
 const wantedVersion = 101
 
-func (k *Kept) record() []byte {
+func (k *keptTask) record() []byte {
 	version := byte(record.RecordVersion)
 	if k.wanted {
 		version = wantedVersion
 	}
 	b := wire.AppendInt([]byte{version}, k.ended)
-	b = wire.AppendInt(b, k.Until)
-	return append(wire.AppendUint(b, k.Size), k.ID...)
+	b = wire.AppendInt(b, k.until)
+	return append(wire.AppendUint(b, k.size), k.id...)
 }
 
-func (a *keptTasks) Load(b []byte) error {
+func (a *keptTasks) load(b []byte) error {
 	r := wire.NewReader(b)
 	v := r.Byte()
 	if v != record.RecordVersion && v != wantedVersion {
 		return &record.VersionError{What: "record of a kept task", Got: v, Want: record.RecordVersion}
 	}
-	k := &Kept{ended: r.Int(), Until: r.Int(), Size: r.Uint(), wanted: v == wantedVersion}
-	k.ID = string(r.Rest())
+	k := &keptTask{ended: r.Int(), until: r.Int(), size: r.Uint(), wanted: v == wantedVersion}
+	k.id = string(r.Rest())
 	a.index(k)
 	return r.Err()
 }
 
-func (a *keptTasks) index(k *Kept) {
-	a.ByID[k.ID] = k
-	heap.Push(&a.ByExpiry, k)
-	a.Bytes += k.Size
+func (a *keptTasks) index(k *keptTask) {
+	a.byID[k.id] = k
+	heap.Push(&a.byExpiry, k)
+	a.bytes += k.size
 	a.countWanted(k, 1)
 }
 
 // countWanted adds by, which is 1 or -1, to the totals if the task is wanted.
-func (a *keptTasks) countWanted(k *Kept, by int) {
+func (a *keptTasks) countWanted(k *keptTask, by int) {
 	if k.wanted {
-		a.Wanted.add(k.Size, by)
-		a.WantedMemory += uint64(by * (record.KeptMemory + 2*record.TextMemory(k.ID))) // package taskindex has the ID too
+		a.wanted.add(k.size, by)
+		a.wantedMemory += uint64(by * (record.KeptMemory + 2*record.TextMemory(k.id))) // package taskindex has the ID too
 	}
 }
 
 // extendWanted is extend for a task that has become wanted, or still is.
-func (a *keptTasks) extendWanted(k *Kept, until int64) {
+func (a *keptTasks) extendWanted(k *keptTask, until int64) {
 	if !k.wanted {
 		k.wanted = true
 		a.countWanted(k, 1)
@@ -103,39 +103,39 @@ func (a *keptTasks) extendWanted(k *Kept, until int64) {
 	a.extend(k, until)
 }
 
-func (a *keptTasks) add(k *Kept) {
-	if earlier := a.ByID[k.ID]; earlier != nil { // see active/job.go; a replica that has restarted would know only one
+func (a *keptTasks) add(k *keptTask) {
+	if earlier := a.byID[k.id]; earlier != nil { // see active/job.go; a replica that has restarted would know only one
 		a.remove(earlier)
 	}
 	a.index(k)
-	a.rec.Put("k/"+k.ID, k.record())
+	a.rec.Put("k/"+k.id, k.record())
 }
 
-func (a *keptTasks) remove(k *Kept) {
-	heap.Remove(&a.ByExpiry, k)
-	delete(a.ByID, k.ID)
-	a.Bytes -= k.Size
+func (a *keptTasks) remove(k *keptTask) {
+	heap.Remove(&a.byExpiry, k)
+	delete(a.byID, k.id)
+	a.bytes -= k.size
 	a.countWanted(k, -1)
-	a.rec.Delete("k/" + k.ID)
+	a.rec.Delete("k/" + k.id)
 }
 
-// full reports whether a limit is exceeded.
-func (a *keptTasks) full() bool { return len(a.ByID) > MaxKept || a.Bytes > MaxKeptBytes }
+func (a *keptTasks) total() Amount { return Amount{uint64(len(a.byID)), a.bytes} }
 
 // CanKeepForJob reports whether a further task of this size can be kept because of its job. Such
 // tasks leave a tenth of each limit to those with their own retention period. Wanted tasks take
 // none of the space.
-func (a *keptTasks) CanKeepForJob(size uint64) bool {
-	count, bytes := uint64(len(a.ByID))-a.Wanted.Count, a.Bytes-a.Wanted.Bytes
-	return count < MaxKept/10*9 && bytes+size <= MaxKeptBytes/10*9
+func (r *Store) CanKeepForJob(size uint64) bool {
+	a, limit := &r.kept, r.Limits.Kept
+	count, bytes := uint64(len(a.byID))-a.wanted.Count, a.bytes-a.wanted.Bytes
+	return count < limit.Count/10*9 && bytes+size <= limit.Bytes/10*9
 }
 
 // extend changes the end of a retention period.
-func (a *keptTasks) extend(k *Kept, until int64) {
-	heap.Remove(&a.ByExpiry, k)
-	k.Until = until
-	heap.Push(&a.ByExpiry, k)
-	a.rec.Put("k/"+k.ID, k.record())
+func (a *keptTasks) extend(k *keptTask, until int64) {
+	heap.Remove(&a.byExpiry, k)
+	k.until = until
+	heap.Push(&a.byExpiry, k)
+	a.rec.Put("k/"+k.id, k.record())
 }
 
 // The sender of a message, timer or subtask has committed, and counts on it: Alice has paid, and
@@ -169,19 +169,19 @@ const (
 	// maxDestinationBytes limits a name in the name of a retention class.
 	maxDestinationBytes = 200
 	// Forever is the expiry of an entry that has none.
-	Forever = math.MaxInt64
+	forever = math.MaxInt64
 )
 
-func IsLastingRetentionClass(name string) bool { return strings.HasPrefix(name, lastingRetentionClass) }
+func isLastingClass(name string) bool { return strings.HasPrefix(name, lastingClass) }
 
 // Lasts reports whether a finished task is a kept failure. A declined request is an answer even if
 // its sender is gone, and nobody can retry a named timer that its object has replaced.
-func (r *Store) Lasts(t *record.Task, level uint64) bool {
+func (r *Store) IsKeptFailure(t *record.Task, level uint64) bool {
 	if level < since.LastingFailures || !t.Parked() || t.Parent == "" || t.Job != "" {
 		return false
 	}
 	if t.Source().Bound() {
-		return bindingRecords{r.rec}.Holds(t)
+		return r.Bindings().Holds(t)
 	}
 	return t.Source() != source.Request || t.Failure().Kind != source.Returned
 }
@@ -189,7 +189,7 @@ func (r *Store) Lasts(t *record.Task, level uint64) bool {
 // RetentionClassOfDestination returns the name of the retention class for the failure of a task.
 // After its first letter, the name has the conditions that select these tasks, as in
 // "method=Mail.Send ns=mail-*".
-func (r *Store) RetentionClassOfDestination(namespace, method string, o *record.TaskOptions) string {
+func (r *Store) classOfDestination(namespace, method string, o *record.TaskOptions) string {
 	var handler string
 	if o != nil {
 		handler = kinds.HandlerIn(o.Needs)
@@ -198,7 +198,7 @@ func (r *Store) RetentionClassOfDestination(namespace, method string, o *record.
 	switch {
 	case method != "":
 		kind, name = "method", method
-		if d := r.Deployments.Of(namespace); d != nil {
+		if d := r.deployments.Of(namespace); d != nil {
 			name += " ns=" + d.Pattern
 		}
 	case handler != "":
@@ -207,54 +207,54 @@ func (r *Store) RetentionClassOfDestination(namespace, method string, o *record.
 		kind, name, classes = "ns", namespace, MaxDestinations/2 // a large group must leave retention classes to services
 	}
 	name = strings.ToValidUTF8(name[:min(len(name), maxDestinationBytes)], "")
-	own := lastingRetentionClass + kind + "=" + strings.ReplaceAll(name, "/", "_") // a slash ends the name in a key
-	if r.RetentionClasses.ByName[own] == nil && r.RetentionClasses.Destinations >= classes {
-		return lastingRetentionClass + kind + "=*"
+	own := lastingClass + kind + "=" + strings.ReplaceAll(name, "/", "_") // a slash ends the name in a key
+	if r.classes.byName[own] == nil && r.classes.destinations >= classes {
+		return lastingClass + kind + "=*"
 	}
 	return own
 }
 
 // retainLasting keeps a task for which lasts is true. An object can end its timer or reply at any
 // time, so such an entry is due at the time review.
-func (r *Store) retainLasting(t *record.Task, l record.Listed, review int64) {
+func (r *Store) retainLasting(t *record.Task, l listEntry, review int64) {
 	if !t.Source().Bound() {
-		review = Forever
+		review = forever
 	}
-	l.Size = t.LastingBytes(l.Size)
-	r.RetentionClasses.Add(ClassEntry{l, review, r.RetentionClassOfDestination(t.Namespace, t.Method(), t.Options)})
+	l.size = lastingBytes(t, l.size)
+	r.classes.add(classEntry{l, review, r.classOfDestination(t.Namespace, t.Method(), t.Options)})
 }
 
 // keepIfLasting keeps an entry that would leave its retention class if it is a kept failure, and
 // reports whether it did.
-func (r *Store) keepIfLasting(e ClassEntry, at record.Moment) bool {
-	if at.Level < since.LastingFailures || e.Kind != record.ListedParked {
+func (r *Store) keepIfLasting(e classEntry, at record.Moment) bool {
+	if at.Level < since.LastingFailures || e.kind != listedParked {
 		return false
 	}
-	t := r.task(e.ID)
-	if t == nil || !r.Lasts(t, at.Level) {
+	t := r.task(e.id)
+	if t == nil || !r.IsKeptFailure(t, at.Level) {
 		return false
 	}
-	r.RetentionClasses.remove(e)
-	e.Until = max(e.Until, at.Now+WantedExtension)
-	if IsLastingRetentionClass(e.RetentionClass) {
-		r.RetentionClasses.Add(e)
+	r.classes.remove(e)
+	e.until = max(e.until, at.Now+WantedExtension)
+	if isLastingClass(e.class) {
+		r.classes.add(e)
 	} else {
-		r.retainLasting(t, e.Listed, e.Until)
+		r.retainLasting(t, e.listEntry, e.until)
 	}
 	return true
 }
 
 // LastingLimit returns the amount at which the retention class of a destination is full.
-func (r *Store) LastingLimit() Amount {
+func (r *Store) lastingLimit() Amount {
 	limit := r.Limits.Lasting
-	if r.RetentionClasses.Lasting.reaches(Amount{crowdedFactor * limit.Count, crowdedFactor * limit.Bytes}) {
+	if r.classes.lasting.reaches(Amount{crowdedFactor * limit.Count, crowdedFactor * limit.Bytes}) {
 		return Amount{max(limit.Count/crowdedShare, 1), limit.Bytes / crowdedShare}
 	}
 	return limit
 }
 
-func (r *Store) IsFull(class string) bool {
-	return r.RetentionClasses.Total(class).reaches(r.LastingLimit())
+func (r *Store) IsDestinationFull(class string) bool {
+	return r.classes.total(class).reaches(r.lastingLimit())
 }
 
 // WaitForRepairs returns nil unless a successful report submits a task for a full destination.
@@ -263,7 +263,7 @@ func (r *Store) IsFull(class string) bool {
 // nothing, and the healthy series of timers continue. A loop stops at its first failure, so it
 // never waits.
 func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *record.MemoryWait {
-	if len(children) == 0 || !r.RetentionClasses.Lasting.reaches(r.Limits.Lasting) {
+	if len(children) == 0 || !r.classes.lasting.reaches(r.Limits.Lasting) {
 		return nil
 	}
 	if k := t.Link(); k != nil && k.InLoop {
@@ -271,18 +271,18 @@ func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *recor
 	}
 	var own string
 	if t.Parent != "" && t.Job == "" {
-		own = r.RetentionClassOfDestination(t.Namespace, t.Method(), t.Options)
+		own = r.classOfDestination(t.Namespace, t.Method(), t.Options)
 	}
 	for _, c := range children {
 		var method string
 		if c.CallsMethod() {
 			method = kinds.CallIn(c.Body)
 		}
-		switch class := r.RetentionClassOfDestination(c.Namespace, method, c.Options); {
+		switch class := r.classOfDestination(c.Namespace, method, c.Options); {
 		case c.Job != "":
 		case class == own:
 			own = ""
-		case r.IsFull(class):
+		case r.IsDestinationFull(class):
 			return &record.MemoryWait{Backlog: &record.BacklogID{LongLived: record.LastingLongLived, Owner: record.OwnerKey{Work: class}}}
 		}
 	}
@@ -291,10 +291,10 @@ func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *recor
 
 // LastingUsages returns the usage of the fullest destination.
 func (r *Store) LastingUsages() []record.LimitUsage {
-	limit := r.LastingLimit()
+	limit := r.lastingLimit()
 	count, bytes := record.Usage("kept_failures", 0, limit.Count), record.Usage("kept_failure_bytes", 0, limit.Bytes)
-	for _, h := range r.RetentionClasses.ByExpiry {
-		if destination, is := strings.CutPrefix(h.Name, lastingRetentionClass); is {
+	for _, h := range r.classes.byExpiry {
+		if destination, is := strings.CutPrefix(h.name, lastingClass); is {
 			count.Add(destination, h.Count)
 			bytes.Add(destination, h.Bytes)
 		}
@@ -309,7 +309,7 @@ func (r *Store) LastingUsages() []record.LimitUsage {
 //	P/<queue>    the number of parked tasks, if it is not 0
 type parkedTasks struct {
 	rec     record.Records
-	ByQueue map[string]uint64
+	byQueue map[string]uint64
 }
 
 func parkedKey(queue string) string { return "P/" + queue }
@@ -320,34 +320,34 @@ func (p *parkedTasks) add(t *record.Task, by int) {
 		return
 	}
 	name := t.Options.QueueName()
-	n := p.ByQueue[name] + uint64(by)
+	n := p.byQueue[name] + uint64(by)
 	if n == 0 {
-		delete(p.ByQueue, name)
+		delete(p.byQueue, name)
 		p.rec.Delete(parkedKey(name))
 		return
 	}
-	p.ByQueue[name] = n
+	p.byQueue[name] = n
 	p.rec.Put(parkedKey(name), wire.AppendUint([]byte{record.RecordVersion}, n))
 }
 
-func (p *parkedTasks) Load() (err error) {
+func (p *parkedTasks) load() (err error) {
 	p.rec.Scan(parkedKey(""), "", func(key string, b []byte) bool {
 		r := wire.NewReader(b)
 		if v := r.Byte(); v != record.RecordVersion {
 			err = &record.VersionError{What: "record of parked tasks", Got: v, Want: record.RecordVersion}
 			return false
 		}
-		p.ByQueue[key[len(parkedKey("")):]] = r.Uint()
+		p.byQueue[key[len(parkedKey("")):]] = r.Uint()
 		err = r.Done()
 		return err == nil
 	})
 	return err
 }
 
-// Queues returns the names of the queues with parked tasks, sorted.
-func (p *parkedTasks) Queues() []string {
-	out := make([]string, 0, len(p.ByQueue))
-	for name := range p.ByQueue { // sorted below
+// QueuesWithParked returns the names of the queues with parked tasks, sorted.
+func (r *Store) QueuesWithParked() []string {
+	out := make([]string, 0, len(r.parked.byQueue))
+	for name := range r.parked.byQueue { // sorted below
 		out = append(out, name)
 	}
 	slices.Sort(out)
@@ -360,7 +360,7 @@ func (p *parkedTasks) Queues() []string {
 // newest one.
 
 // ExpiredKey is the key of the record with all ExpiredFailures.
-const ExpiredKey = "FK"
+const expiredKey = "FK"
 
 // MaxExpiredScopes is the number of ExpiredFailures in the state. A further one displaces the
 // oldest.
@@ -379,7 +379,7 @@ func (e *expiredFailures) record(t *record.Task, at record.Moment) {
 		return
 	}
 	x := record.ExpiredFailures{By: t.By, Queue: t.Options.QueueName(), Count: 1, Task: t.ID, Ended: t.Finished}
-	list := e.Current(at.Now)
+	list := e.current(at.Now)
 	if i := slices.IndexFunc(list, func(o record.ExpiredFailures) bool { return o.By == x.By && o.Queue == x.Queue }); i >= 0 {
 		x.Count, x.Ended = list[i].Count+1, max(x.Ended, list[i].Ended)
 		list = slices.Delete(list, i, i+1)
@@ -392,10 +392,10 @@ func (e *expiredFailures) record(t *record.Task, at record.Moment) {
 		b = wire.AppendUint(wire.AppendString(wire.AppendString(b, x.By), x.Queue), x.Count)
 		b = wire.AppendInt(wire.AppendString(b, x.Task), x.Ended)
 	}
-	e.rec.Put(ExpiredKey, b)
+	e.rec.Put(expiredKey, b)
 }
 
-func (e *expiredFailures) Load(b []byte) error {
+func (e *expiredFailures) load(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of expired failures", Got: v, Want: record.RecordVersion}
@@ -407,6 +407,22 @@ func (e *expiredFailures) Load(b []byte) error {
 }
 
 // Current returns a copy of the list, without the failures that are older than Retention.
-func (e *expiredFailures) Current(now int64) []record.ExpiredFailures {
+func (e *expiredFailures) current(now int64) []record.ExpiredFailures {
 	return slices.DeleteFunc(slices.Clone(e.list), func(x record.ExpiredFailures) bool { return x.Ended+record.Retention <= now })
 }
+
+// ParkedIn returns the number of parked tasks of a queue.
+func (r *Store) ParkedIn(queue string) int { return int(r.parked.byQueue[queue]) }
+
+// ExpiredFailures returns the failed tasks that would still exist at a log time without their Keep.
+func (r *Store) ExpiredFailures(now int64) []record.ExpiredFailures { return r.expired.current(now) }
+
+// WantedTasks returns the number of finished tasks that stay because an object or a loop waits for
+// their repair.
+func (r *Store) WantedTasks() uint64 { return r.kept.wanted.Count }
+
+// WantedMemory returns the bytes that the wanted tasks count in the memory budget.
+func (r *Store) WantedMemory() uint64 { return r.kept.wantedMemory }
+
+// AddWantedMemoryForTests pretends that there are further wanted tasks.
+func (r *Store) AddWantedMemoryForTests(bytes uint64) { r.kept.wantedMemory += bytes }

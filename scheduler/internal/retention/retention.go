@@ -57,50 +57,50 @@ type eachRecord func(prefix string, check func(key string, b []byte) error)
 // jobs.
 func (r *Store) Check(each eachRecord) {
 	found := map[string]Amount{}
-	each(record.ExpiryPrefix, func(key string, b []byte) error {
+	each(expiryPrefix, func(key string, b []byte) error {
 		e, err := decodeClassEntry(key, b)
 		switch {
 		case err != nil:
 			return err
-		case key != e.expiryKey() || !bytes.Equal(b, r.rec.Get(e.EndKey())):
+		case key != e.expiryKey() || !bytes.Equal(b, r.rec.Get(e.endKey())):
 			return errors.New("the entry does not match its key, or its record in the order of ends")
-		case r.RetentionClasses.ByName[e.RetentionClass] == nil:
+		case r.classes.byName[e.class] == nil:
 			return errors.New("the shelf of the entry has no record")
 		}
-		found[e.RetentionClass] = found[e.RetentionClass].plus(Amount{1, e.Size})
-		return r.checkEnd(&e.Listed)
+		found[e.class] = found[e.class].plus(Amount{1, e.size})
+		return r.checkEnd(&e.listEntry)
 	})
-	each(record.EndPrefix, func(key string, b []byte) error {
+	each(endPrefix, func(key string, b []byte) error {
 		e, err := decodeClassEntry(key, b)
 		if err != nil {
 			return err
 		}
-		if key != e.EndKey() || !bytes.Equal(b, r.rec.Get(e.expiryKey())) {
+		if key != e.endKey() || !bytes.Equal(b, r.rec.Get(e.expiryKey())) {
 			return errors.New("the entry does not match its key, or its record in the order of expiry")
 		}
 		return nil
 	})
-	each(record.RetentionClassPrefix, func(key string, _ []byte) error {
-		name := key[len(record.RetentionClassPrefix):]
-		return checkAmount(r.RetentionClasses.Total(name), found[name])
+	each(classPrefix, func(key string, _ []byte) error {
+		name := key[len(classPrefix):]
+		return checkAmount(r.classes.total(name), found[name])
 	})
-	each(JobKeepPrefix, func(key string, b []byte) error {
-		job := key[len(JobKeepPrefix):]
-		if r.Live.Jobs.FindOpen(job) == nil && r.rec.Get("h/"+job) == nil {
+	each(jobKeepPrefix, func(key string, b []byte) error {
+		job := key[len(jobKeepPrefix):]
+		if r.live.Jobs.FindOpen(job) == nil && r.rec.Get("h/"+job) == nil {
 			return errors.New("the job does not exist")
 		}
 		_, err := blobs.ReadNumber(b)
 		return err
 	})
-	each(OutcomesKey, func(string, []byte) error {
+	each(outcomesKey, func(string, []byte) error {
 		var results Amount
-		list := Lookup{From: &r.Finished}
-		for n := r.Finished.First; n < r.Finished.Next; n++ {
-			if l := list.At(n); l.IsResult() {
-				results.add(l.Size, 1)
+		list := listReader{from: &r.list}
+		for n := r.list.first; n < r.list.next; n++ {
+			if l := list.at(n); l.isResult() {
+				results.add(l.size, 1)
 			}
 		}
-		return checkAmount(r.Finished.results, results)
+		return checkAmount(r.list.results, results)
 	})
 }
 
@@ -113,21 +113,21 @@ func checkAmount(counted, found Amount) error {
 
 // checkEnd checks that the task or job of an entry exists, and has ended at its time. Their records
 // must be readable.
-func (r *Store) checkEnd(l *record.Listed) error {
-	if record.IsFoldID(l.ID) { // see IsOverwritten; the backups of earlier releases must stay usable
+func (r *Store) checkEnd(l *listEntry) error {
+	if record.IsFoldID(l.id) { // see IsOverwritten; the backups of earlier releases must stay usable
 		return nil
 	}
-	if r.rec.Get(l.Key()) == nil {
-		return fmt.Errorf("record %q is missing", l.Key())
+	if r.rec.Get(l.key()) == nil {
+		return fmt.Errorf("record %q is missing", l.key())
 	}
 	var ended int64
-	if l.Kind == record.ListedJob {
-		ended = r.job(l.ID).Finished
+	if l.kind == listedJob {
+		ended = r.job(l.id).Finished
 	} else {
-		ended = r.task(l.ID).Finished
+		ended = r.task(l.id).Finished
 	}
-	if ended != l.At {
-		return fmt.Errorf("record %q has ended at another time", l.Key())
+	if ended != l.at {
+		return fmt.Errorf("record %q has ended at another time", l.key())
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func (r *Store) FreeFoldID(t *record.Task, at record.Moment) {
 // IsOverwritten reports whether an entry of retention belongs to a fold task that has lost its
 // record to another one. A missing record needs no level, because earlier releases panic when they
 // read it.
-func (r *Store) IsOverwritten(id string, ended int64, at record.Moment) bool {
+func (r *Store) isOverwritten(id string, ended int64, at record.Moment) bool {
 	if !record.IsFoldID(id) {
 		return false
 	}
@@ -191,16 +191,16 @@ func (r *Store) Usages(at record.Moment, loopOutput uint64) (list []record.Limit
 			record.LimitUsage{Name: name + "_tasks", Used: used.Count, Max: limit.Count, Expires: expires},
 			record.LimitUsage{Name: name + "_bytes", Used: used.Bytes, Max: limit.Bytes, Expires: expires})
 	}
-	add("finished", r.Finished.total(), r.Limits.Class, true)
+	add("finished", r.list.total(), r.Limits.Class, true)
 	if at.Level < since.RetentionByOutcome {
-		add("kept", Amount{uint64(len(r.Kept.ByID)), r.Kept.Bytes}, Amount{MaxKept, MaxKeptBytes}, true)
+		add("kept", r.kept.total(), r.Limits.Kept, true)
 		return list
 	}
-	add("kept", r.RetentionClasses.Total(KeepRetentionClass).plus(Amount{Bytes: loopOutput}), r.Limits.Keep, false)
+	add("kept", r.classes.total(keepClass).plus(Amount{Bytes: loopOutput}), r.Limits.Keep, false)
 	add("result", r.results(), r.Limits.Class, true)
-	add("failed", r.RetentionClasses.failures, r.Limits.Failures, true)
+	add("failed", r.classes.failures, r.Limits.Failures, true)
 	var fullest Amount
-	for _, h := range r.RetentionClasses.ByExpiry {
+	for _, h := range r.classes.byExpiry {
 		if h.hasFailures() {
 			fullest = Amount{max(fullest.Count, h.Count), max(fullest.Bytes, h.Bytes)}
 		}
@@ -212,23 +212,23 @@ func (r *Store) Usages(at record.Moment, loopOutput uint64) (list []record.Limit
 // ListPosition is a position in the sequence of finished tasks, the newest first. It consists
 // of a number in the list of finished tasks, and the end and ID of a task that is not in
 // that list. The next page has the tasks behind both.
-type ListPosition struct {
-	Below uint64
-	Ended int64
-	ID    string
+type listPosition struct {
+	below uint64
+	ended int64
+	id    string
 }
 
-func (p ListPosition) String() string { return fmt.Sprintf("%d.%d.%s", p.Below, p.Ended, p.ID) }
+func (p listPosition) String() string { return fmt.Sprintf("%d.%d.%s", p.below, p.ended, p.id) }
 
 // UnlistedBehind returns the tasks behind a position that are not in the list, the newest first. It
 // returns all of them, or more than look. Only the first look are sure to have no gaps.
-func (r *Store) UnlistedBehind(p ListPosition, look int) (list []record.Listed) {
-	order := func(a, b record.Listed) int { return cmp.Or(cmp.Compare(b.At, a.At), strings.Compare(a.ID, b.ID)) }
-	for _, e := range r.RetentionClasses.TasksBehind(p.Ended, p.ID, min(look, math.MaxInt-1)+1) {
-		list = append(list, e.Listed)
+func (r *Store) unlistedBehind(p listPosition, look int) (list []listEntry) {
+	order := func(a, b listEntry) int { return cmp.Or(cmp.Compare(b.at, a.at), strings.Compare(a.id, b.id)) }
+	for _, e := range r.classes.tasksBehind(p.ended, p.id, min(look, math.MaxInt-1)+1) {
+		list = append(list, e.listEntry)
 	}
-	for _, k := range r.Kept.ByExpiry {
-		if l := (record.Listed{Kind: record.ListedTask, At: k.ended, ID: k.ID}); order(l, record.Listed{At: p.Ended, ID: p.ID}) > 0 {
+	for _, k := range r.kept.byExpiry {
+		if l := (listEntry{kind: listedTask, at: k.ended, id: k.id}); order(l, listEntry{at: p.ended, id: p.id}) > 0 {
 			list = append(list, l)
 		}
 	}
@@ -249,51 +249,90 @@ func (r *Store) UnlistedBehind(p ListPosition, look int) (list []record.Listed) 
 // A task can move down this order, but never up. Below the level RetentionByOutcome there are no
 // retention classes, and tasks with a retention period of their own are kept tasks.
 type Store struct {
-	rec              record.Records
-	Finished         finishedList
-	RetentionClasses RetentionClasses
-	Kept             keptTasks
-	Parked           parkedTasks
-	Expired          expiredFailures
-	Limits           RetentionLimits
-	Observer         Observer // see State.Observe
+	rec      record.Records
+	list     finishedList
+	classes  classSet
+	kept     keptTasks
+	parked   parkedTasks
+	expired  expiredFailures
+	Limits   Limits
+	Observer Observer // see State.Observe
 
-	Live        active.LiveWork
-	Steps       *loops.Store        // only read, see retention.go
-	Deployments *active.Deployments // only read, see kept.go
+	live        active.LiveWork
+	steps       *loops.Store        // only read, see retention.go
+	deployments *active.Deployments // only read, see kept.go
 
 	// The parts in which finished tasks and jobs hold data.
-	Blobs       *blobs.Store
+	blobs       *blobs.Store
 	checkpoints *blobs.CheckpointList
 	unfinished  active.UnfinishedTasks
 }
 
-func NewRetentionStore(rec record.Records, live active.LiveWork, blobs *blobs.Store, checkpoints *blobs.CheckpointList) Store {
+// New returns a store that has loaded none of its records. It only reads live and deployments.
+func New(rec record.Records, live active.LiveWork, steps *loops.Store, deployments *active.Deployments, blobs *blobs.Store, checkpoints *blobs.CheckpointList) Store {
 	return Store{
-		rec:              rec,
-		Finished:         finishedList{rec: rec},
-		RetentionClasses: RetentionClasses{rec: rec, ByName: map[string]*RetentionClass{}},
-		Kept:             keptTasks{rec: rec, ByID: map[string]*Kept{}},
-		Parked:           parkedTasks{rec: rec, ByQueue: map[string]uint64{}},
-		Expired:          expiredFailures{rec: rec},
-		Limits:           UsualRetentionLimits(),
-		Observer:         NoObserver{},
-		Live:             live,
-		Blobs:            blobs,
-		checkpoints:      checkpoints,
-		unfinished:       active.NewUnfinishedTasks(rec),
+		rec:         rec,
+		list:        finishedList{rec: rec},
+		classes:     newClassSet(rec),
+		kept:        keptTasks{rec: rec, byID: map[string]*keptTask{}},
+		parked:      parkedTasks{rec: rec, byQueue: map[string]uint64{}},
+		expired:     expiredFailures{rec: rec},
+		Limits:      DefaultLimits(),
+		Observer:    NoObserver{},
+		live:        live,
+		steps:       steps,
+		deployments: deployments,
+		blobs:       blobs,
+		checkpoints: checkpoints,
+		unfinished:  active.NewUnfinishedTasks(rec),
 	}
 }
 
-// Settle writes the changed totals and the last page of the list.
-func (r *Store) Settle() {
-	r.Finished.settle()
-	r.RetentionClasses.settle()
+// ListCounters returns the counters of the list, for the record "m" of the state: the numbers of
+// its oldest and its next entry, and its bytes.
+func (r *Store) ListCounters() (first, next, bytes *uint64) {
+	return &r.list.first, &r.list.next, &r.list.bytes
 }
 
-func (r *Store) task(id string) *record.Task { return r.Live.Tasks.Find(id) }
+// LoadList reads the end of the list, once the caller has set its counters.
+func (r *Store) LoadList() error {
+	if err := r.list.load(); err != nil {
+		return fmt.Errorf("record %q: %w", outcomesKey, err)
+	}
+	return nil
+}
 
-func (r *Store) job(id string) *record.Job { return r.Live.Jobs.Find(id) }
+// Load reads the expired failures, the kept tasks and the totals of the classes. each calls its
+// function for every record with a prefix.
+func (r *Store) Load(each func(prefix string, load func([]byte) error)) {
+	each(expiredKey, r.expired.load)
+	each("k/", r.kept.load)
+	each(classPrefix, r.classes.load)
+}
+
+// Loaded completes Load with the first entries of the classes and the numbers of parked tasks.
+func (r *Store) Loaded() error {
+	if err := r.classes.loaded(); err != nil {
+		return err
+	}
+	if err := r.parked.load(); err != nil {
+		return fmt.Errorf("record \"P\": %w", err)
+	}
+	return nil
+}
+
+// Unsettled returns the number of classes that the next Settle writes.
+func (r *Store) Unsettled() int { return len(r.classes.dirty) }
+
+// Settle writes the changed totals and the last page of the list.
+func (r *Store) Settle() {
+	r.list.settle()
+	r.classes.settle()
+}
+
+func (r *Store) task(id string) *record.Task { return r.live.Tasks.Find(id) }
+
+func (r *Store) job(id string) *record.Job { return r.live.Jobs.Find(id) }
 
 // RetainTask keeps a task that has just become final. size is the result of Task.RetainedBytes.
 func (r *Store) RetainTask(t *record.Task, size uint64, at record.Moment) {
@@ -301,31 +340,31 @@ func (r *Store) RetainTask(t *record.Task, size uint64, at record.Moment) {
 	if t.State == record.Succeeded {
 		r.checkpoints.Remove(t.ID)
 	}
-	kind, keep := byte(record.ListedTask), t.Timing().Keep
+	kind, keep := byte(listedTask), t.Timing().Keep
 	hasBinding := t.Source().Bound() || t.Source() == source.Request
 	isInOtherRecords := t.ListingKeys() != nil || t.LaterEvents().Watched != 0
-	if t.HasValues() || t.HasFurtherRecords() || isInOtherRecords || hasBinding {
-		kind = record.ListedLarge
+	if hasValues(t) || t.HasFurtherRecords() || isInOtherRecords || hasBinding {
+		kind = listedLarge
 	}
 	if t.Parked() {
-		kind = record.ListedParked
+		kind = listedParked
 	}
-	r.Parked.add(t, 1)
+	r.parked.add(t, 1)
 	for _, key := range t.ListingKeys() {
 		r.rec.Put(key, append([]byte{record.RecordVersion}, t.ID...))
 	}
 	active.NewReusableTasks(r.rec).Add(t, at.Level)
 	r.dismissRepaired(t, at.Level)
 	if at.Level >= since.RetentionByOutcome {
-		r.retainByOutcome(t, record.Listed{Kind: kind, At: at.Now, Size: size, ID: t.ID}, at)
+		r.retainByOutcome(t, listEntry{kind: kind, at: at.Now, size: size, id: t.ID}, at)
 		return
 	}
 	if keep == 0 {
 		r.retain(kind, t.ID, size, at)
 		return
 	}
-	r.Kept.add(&Kept{ID: t.ID, ended: at.Now, Until: at.Now + keep, Size: size})
-	for n := 0; n < maxExpiredTasks && r.Kept.full(); n++ {
+	r.kept.add(&keptTask{id: t.ID, ended: at.Now, until: at.Now + keep, size: size})
+	for n := 0; n < maxExpiredTasks && r.kept.total().exceeds(r.Limits.Kept); n++ {
 		if !r.expireSoonest(at) && at.Level >= since.OrderedFolds {
 			return
 		}
@@ -335,7 +374,7 @@ func (r *Store) RetainTask(t *record.Task, size uint64, at record.Moment) {
 // RetainJob keeps a job that has just ended. size is that of its record.
 func (r *Store) RetainJob(j *record.Job, size uint64, at record.Moment) {
 	if at.Level < since.RetentionByOutcome {
-		r.retain(record.ListedJob, j.ID, size, at)
+		r.retain(listedJob, j.ID, size, at)
 		return
 	}
 	r.retainJobInClass(j, size)
@@ -349,9 +388,9 @@ const displacedByOne = 2
 // retain appends a finished task or job to the list and removes the oldest ones that exceed a
 // limit.
 func (r *Store) retain(kind byte, id string, size uint64, at record.Moment) {
-	l := &record.Listed{Kind: kind, At: at.Now, Size: size, ID: id}
-	r.Finished.add(l)
-	if l.IsResult() {
+	l := &listEntry{kind: kind, at: at.Now, size: size, id: id}
+	r.list.add(l)
+	if l.isResult() {
 		r.expireClassEntries(displacedByOne, at)
 	}
 	for range displacedByOne {
@@ -364,66 +403,66 @@ func (r *Store) retain(kind byte, id string, size uint64, at record.Moment) {
 // listCrowded reports whether the list, which must not be empty, must lose its oldest entry
 // whatever its age is.
 func (r *Store) listCrowded() bool {
-	return r.Finished.min().Kind == record.ListedNothing || r.Finished.total().exceeds(r.Limits.Class)
+	return r.list.oldestEntry().kind == listedNothing || r.list.total().exceeds(r.Limits.Class)
 }
 
 // expireOldest removes the oldest entry of the list if a limit requires it. It reports whether it
 // did.
 func (r *Store) expireOldest(at record.Moment) bool {
-	f := &r.Finished
-	if f.First == f.Next || at.Paused {
+	f := &r.list
+	if f.first == f.next || at.Paused {
 		return false
 	}
-	aged := f.min().At+record.Retention <= at.Now
+	aged := f.oldestEntry().at+record.Retention <= at.Now
 	if !aged && !r.listCrowded() {
 		return false
 	}
 	if at.Level >= since.RetentionByOutcome && r.moveOldestToClass(aged, at) {
 		return true
 	}
-	if until := r.keepsSetup(f.min(), at); until != 0 {
-		setup := ClassEntry{*f.min(), until, setupRetentionClass}
-		f.removeMin()
-		r.RetentionClasses.Add(setup)
+	if until := r.keepsSetup(f.oldestEntry(), at); until != 0 {
+		setup := classEntry{*f.oldestEntry(), until, setupClass}
+		f.removeOldest()
+		r.classes.add(setup)
 		return true
 	}
-	if !r.dismiss(f.min(), aged, at) {
+	if !r.dismiss(f.oldestEntry(), aged, at) {
 		return false
 	}
-	f.removeMin()
+	f.removeOldest()
 	return true
 }
 
 // dismiss removes the task or job of an entry that leaves the list or a retention class. A task
 // that must remain becomes a kept one. aged means that its retention period is over. dismiss
 // returns false if the next call must remove the rest.
-func (r *Store) dismiss(l *record.Listed, aged bool, at record.Moment) bool {
+func (r *Store) dismiss(l *listEntry, aged bool, at record.Moment) bool {
 	switch {
-	case l.Kind == record.ListedJob:
-		return r.expireJob(l.ID, at)
-	case l.Kind == record.ListedNothing, r.IsOverwritten(l.ID, l.At, at):
+	case l.kind == listedJob:
+		return r.expireJob(l.id, at)
+	case l.kind == listedNothing, r.isOverwritten(l.id, l.at, at):
 		return true
 	}
 	var forJob int64
 	// A busy farm removes a task for each one that ends. It does not read the records of ordinary
 	// ones.
-	mayStay := aged || (l.IsLarge() && !r.task(l.ID).HasOnlyFurtherRecords())
-	if mayStay && r.Kept.CanKeepForJob(l.Size) {
-		forJob = r.keptForJob(l.ID, at)
+	mayStay := aged || (l.isLarge() && !hasOnlyFurtherRecords(r.task(l.id)))
+	if mayStay && r.CanKeepForJob(l.size) {
+		forJob = r.keptForJob(l.id, at)
 	}
 	switch {
 	case forJob > at.Now:
-		r.Kept.add(&Kept{ID: l.ID, ended: l.At, Until: forJob, Size: l.Size})
-	case (l.Kind == record.ListedParked || l.Kind == record.ListedLarge) && r.keptForObject(r.task(l.ID), at):
-		r.Kept.add(&Kept{ID: l.ID, ended: l.At, Until: at.Now + WantedExtension, Size: l.Size, wanted: true})
-	case at.Level >= since.OrderedFolds && r.Needed(l.ID, at), l.Kind == record.ListedLarge && r.KeptForReply(r.task(l.ID)):
-		r.Kept.add(&Kept{ID: l.ID, ended: l.At, Until: at.Now + NeededExtension, Size: l.Size})
-	case l.Kind == record.ListedParked || l.IsLarge():
-		r.expireTask(l.ID, at)
+		r.kept.add(&keptTask{id: l.id, ended: l.at, until: forJob, size: l.size})
+	case (l.kind == listedParked || l.kind == listedLarge) && r.keptForObject(r.task(l.id), at):
+		r.kept.add(&keptTask{id: l.id, ended: l.at, until: at.Now + WantedExtension, size: l.size, wanted: true})
+	case at.Level >= since.OrderedFolds && r.Needed(l.id, at), l.kind == listedLarge && r.KeptForReply(r.task(l.id)):
+		r.kept.add(&keptTask{id: l.id, ended: l.at, until: at.Now + NeededExtension, size: l.size})
+	case l.kind == listedParked || l.isLarge():
+		r.expireTask(l.id, at)
 	default:
-		r.checkpoints.Remove(l.ID)
-		r.Observer.Removed(l.ID, l.At)
-		r.rec.Delete(l.Key())
+		r.checkpoints.Remove(l.id)
+		r.Observer.Removed(l.id, l.at)
+		r.rec.Delete(l.key())
 	}
 	return true
 }
@@ -434,8 +473,8 @@ func (r *Store) expireJob(id string, at record.Moment) bool {
 	if !r.unfinished.RemoveExpired(id) {
 		return false
 	}
-	if r.Blobs.Files.Bytes > 0 {
-		r.Blobs.ReleaseJob(r.job(id), at.Now)
+	if r.blobs.Files.Bytes > 0 {
+		r.blobs.ReleaseJob(r.job(id), at.Now)
 	}
 	r.DeleteJob(id, at)
 	return true
@@ -444,11 +483,11 @@ func (r *Store) expireJob(id string, at record.Moment) bool {
 // DeleteJob removes the record of a finished job that cannot be opened again.
 func (r *Store) DeleteJob(id string, at record.Moment) {
 	if at.Level >= since.StagedJobs {
-		r.Live.Pipelines.Unlink(r.job(id))
+		r.live.Pipelines.Unlink(r.job(id))
 	}
 	r.rec.Delete("h/" + id)
 	if at.Level >= since.RetentionByOutcome {
-		r.rec.Delete(JobKeepPrefix + id)
+		r.rec.Delete(jobKeepPrefix + id)
 	}
 }
 
@@ -462,7 +501,7 @@ func (r *Store) keptForJob(task string, at record.Moment) int64 {
 	if at.Level < since.WholeJobs {
 		return 0
 	}
-	if r.Live.Pipelines.HoldsTask(task) {
+	if r.live.Pipelines.HoldsTask(task) {
 		return at.Now + heldExtension
 	}
 	t := record.MustTask(r.rec.Get("t/" + task))
@@ -478,16 +517,16 @@ func (r *Store) keptForJob(task string, at record.Moment) int64 {
 
 // expireKept removes the kept tasks whose time is over.
 func (r *Store) expireKept(at record.Moment) {
-	for n := 0; n < maxExpiredTasks && len(r.Kept.ByExpiry) > 0 && r.Kept.ByExpiry[0].Until <= at.Now; n++ {
-		k := r.Kept.ByExpiry[0]
+	for n := 0; n < maxExpiredTasks && len(r.kept.byExpiry) > 0 && r.kept.byExpiry[0].until <= at.Now; n++ {
+		k := r.kept.byExpiry[0]
 		// Unlike in IsOverwritten, another end proves nothing, because k can be the only entry that
 		// is left.
-		if record.IsFoldID(k.ID) && r.rec.Get("t/"+k.ID) == nil {
-			r.Kept.remove(k)
+		if record.IsFoldID(k.id) && r.rec.Get("t/"+k.id) == nil {
+			r.kept.remove(k)
 			continue
 		}
-		if until := r.keptForJob(k.ID, at); until > at.Now {
-			r.Kept.extend(k, until)
+		if until := r.keptForJob(k.id, at); until > at.Now {
+			r.kept.extend(k, until)
 			continue
 		}
 		r.expireSoonest(at)
@@ -498,7 +537,7 @@ func (r *Store) expireKept(at record.Moment) {
 // RetentionByOutcome only the end of a task lets older ones expire, unless the farm has files,
 // which are too large to wait for that.
 func (r *Store) listExpiresByTime(at record.Moment) bool {
-	return at.Level >= since.RetentionByOutcome || r.Blobs.Files.Bytes > 0
+	return at.Level >= since.RetentionByOutcome || r.blobs.Files.Bytes > 0
 }
 
 // Expire removes the finished tasks and jobs that are due.
@@ -516,31 +555,31 @@ const NeededExtension = 60 * record.Second
 // expireSoonest removes the task whose own retention period ends first, and returns true. If the
 // task is still needed, it extends the period and returns false.
 func (r *Store) expireSoonest(at record.Moment) bool {
-	k := r.Kept.ByExpiry[0]
-	if r.keptForObject(r.task(k.ID), at) {
-		r.Kept.extendWanted(k, max(k.Until, at.Now)+WantedExtension)
+	k := r.kept.byExpiry[0]
+	if r.keptForObject(r.task(k.id), at) {
+		r.kept.extendWanted(k, max(k.until, at.Now)+WantedExtension)
 		return false
 	}
-	if r.Needed(k.ID, at) || r.KeptForReply(r.task(k.ID)) {
-		r.Kept.extend(k, max(k.Until, at.Now)+NeededExtension)
+	if r.Needed(k.id, at) || r.KeptForReply(r.task(k.id)) {
+		r.kept.extend(k, max(k.until, at.Now)+NeededExtension)
 		return false
 	}
-	r.Kept.remove(k)
-	r.expireTask(k.ID, at)
+	r.kept.remove(k)
+	r.expireTask(k.id, at)
 	return true
 }
 
 // Needed reports whether a finished task must be kept after its retention period: for the fold
 // of its job, for a later job, or for a live task that depends on it.
 func (r *Store) Needed(task string, at record.Moment) bool {
-	awaitsFold := r.Live.AwaitsFoldTask(task) || r.Live.HasFoldOf(task, at.Level)
-	return awaitsFold || r.Live.Pipelines.HoldsTask(task) || (at.Level >= since.KeptDependencies && r.Live.HasDependents(task))
+	awaitsFold := r.live.AwaitsFoldTask(task) || r.live.HasFoldOf(task, at.Level)
+	return awaitsFold || r.live.Pipelines.HoldsTask(task) || (at.Level >= since.KeptDependencies && r.live.HasDependents(task))
 }
 
 // expireTask removes a finished task that no user has asked to remove.
 func (r *Store) expireTask(id string, at record.Moment) {
 	t := r.removeFinished(id)
-	r.Expired.record(t, at)
+	r.expired.record(t, at)
 	r.markExpiredMessage(t)
 	r.ReleaseFinished(t, at)
 }
@@ -549,7 +588,7 @@ func (r *Store) expireTask(id string, at record.Moment) {
 // follows, the caller must call ReleaseFinished.
 func (r *Store) removeFinished(id string) *record.Task {
 	t := record.MustTask(r.rec.Get("t/" + id))
-	r.Parked.add(t, -1)
+	r.parked.add(t, -1)
 	r.deleteFinished(t)
 	return t
 }
@@ -558,16 +597,16 @@ func (r *Store) removeFinished(id string) *record.Task {
 // task.
 func (r *Store) ReleaseFinished(t *record.Task, at record.Moment) {
 	t.DeleteFurtherRecords(r.rec)
-	bindingRecords{r.rec}.release(t)
+	r.Bindings().release(t)
 	r.checkpoints.Remove(t.ID)
-	r.Blobs.ReleaseTask(t, at.Now)
-	r.Blobs.Files.Release(t.OutputFiles(), 0)
+	r.blobs.ReleaseTask(t, at.Now)
+	r.blobs.Files.Release(t.OutputFiles(), 0)
 }
 
 // deleteFinished removes the record and the large result of a finished task.
 func (r *Store) deleteFinished(t *record.Task) {
 	r.Observer.Removed(t.ID, t.Finished)
-	r.Blobs.Chunks.Unpin(t.LargeResult)
+	r.blobs.Chunks.Unpin(t.LargeResult)
 	active.NewReusableTasks(r.rec).Remove(t)
 	record.LaterEventList{Rec: r.rec}.Unwatch(t)
 	for _, key := range t.ListingKeys() {
@@ -578,23 +617,23 @@ func (r *Store) deleteFinished(t *record.Task) {
 
 // RemoveRetained removes a finished task before its retention period ends.
 func (r *Store) RemoveRetained(t *record.Task) {
-	if k := r.Kept.ByID[t.ID]; k != nil {
+	if k := r.kept.byID[t.ID]; k != nil {
 		followed := record.LaterEventList{Rec: r.rec}.Of(t)
-		r.Kept.remove(k)
+		r.kept.remove(k)
 		r.removeFinished(t.ID) // it reads its own copy of the task, but the caller can revive t
 		t.EndWatch(followed)
 		return
 	}
-	r.Parked.add(t, -1)
-	r.RemoveEntry(record.ListedTask, t.ID, t.Finished)
+	r.parked.add(t, -1)
+	r.removeEntry(listedTask, t.ID, t.Finished)
 	r.deleteFinished(t)
 }
 
 // RemoveEntry removes a task or job from its retention class or from the list. kind is ListedTask
 // or ListedJob.
-func (r *Store) RemoveEntry(kind byte, id string, ended int64) {
-	if !r.RetentionClasses.Take(kind, id, ended) {
-		r.Finished.remove(kind, id, ended)
+func (r *Store) removeEntry(kind byte, id string, ended int64) {
+	if !r.classes.take(kind, id, ended) {
+		r.list.remove(kind, id, ended)
 	}
 }
 
@@ -609,17 +648,17 @@ func (r *Store) RemoveEntry(kind byte, id string, ended int64) {
 
 // keepsSetup returns the time until which a due entry stays on the setupRetentionClass, or 0. It is
 // then due again, because its loop can have continued or ended meanwhile.
-func (r *Store) keepsSetup(l *record.Listed, at record.Moment) (until int64) {
-	if at.Level < since.RestartedScripts || !r.Steps.HasMarkers() || !l.MayBeSetup() {
+func (r *Store) keepsSetup(l *listEntry, at record.Moment) (until int64) {
+	if at.Level < since.RestartedScripts || !r.steps.HasMarkers() || !l.mayBeSetup() {
 		return 0
 	}
-	t := r.task(l.ID)
-	if !t.IsSetup() || r.RetentionClasses.Total(setupRetentionClass).exceeds(r.Limits.Class) {
+	t := r.task(l.id)
+	if !isSetup(t) || r.classes.total(setupClass).exceeds(r.Limits.Class) {
 		return 0
 	}
-	for _, m := range r.Steps.MarkersIn(t.Namespace) {
+	for _, m := range r.steps.MarkersIn(t.Namespace) {
 		if m.Opened > t.Order && !group.IsGenerated(m.ID) {
-			until = max(until, min(r.Steps.ExpiryOf(m.ID), at.Now+record.Retention))
+			until = max(until, min(r.steps.ExpiryOf(m.ID), at.Now+record.Retention))
 		}
 	}
 	if until <= at.Now {
@@ -646,7 +685,7 @@ const maxRepaired = 64
 // succeeded.
 func (r *Store) dismissRepaired(t *record.Task, level uint64) {
 	f := t.Options.FingerprintOrNil()
-	if t.State != record.Succeeded || !f.HasInput() || len(r.Parked.ByQueue) == 0 {
+	if t.State != record.Succeeded || !f.HasInput() || len(r.parked.byQueue) == 0 {
 		return
 	}
 	var ids []string
@@ -662,7 +701,7 @@ func (r *Store) dismissRepaired(t *record.Task, level uint64) {
 			continue
 		}
 		r.rec.Delete(failed.FailedInputKey())
-		if failed.Parked() && r.Live.Jobs.NeedsRecordOf(failed, level) {
+		if failed.Parked() && r.live.Jobs.NeedsRecordOf(failed, level) {
 			r.setHandling(failed, record.Dismissed)
 		}
 	}
@@ -689,12 +728,12 @@ func (r *Store) ForgetPart(x *loops.Step, round uint64, position int, at record.
 }
 
 // RepairSpoilt lets the loop of a spoilt task repeat its round.
-func RepairSpoilt(l *loops.Store, t *record.Task, retention *Store, at record.Moment) {
+func (r *Store) ForgetSpoilt(t *record.Task, at record.Moment) {
 	if at.Level >= since.DefaultStoreIntervals {
-		l.StepOf(t).ForgetFailedRound()
+		r.steps.StepOf(t).ForgetFailedRound()
 	}
-	l.UncountFailure(t, at.Now)
-	retention.ForgetFinished(t, at)
+	r.steps.UncountFailure(t, at.Now)
+	r.ForgetFinished(t, at)
 }
 
 func (r *Store) Hear(c *record.Hear) record.Result {
@@ -743,3 +782,39 @@ func (r *Store) markExpiredMessage(t *record.Task) {
 		r.rec.Put("t/"+origin.ID, origin.Append(nil))
 	}
 }
+
+// hasValues reports whether a finished task has a large result, attachments, output files or a
+// reusable result.
+func hasValues(t *record.Task) bool {
+	return t.LargeResult != nil || t.Holds() || t.OutputFiles() != nil || t.Reusable()
+}
+
+// hasOnlyFurtherRecords reports whether a task is listed as large only because of its body or
+// history. Limits displace it like an ordinary task.
+func hasOnlyFurtherRecords(t *record.Task) bool { return t.HasFurtherRecords() && !hasValues(t) }
+
+// isSetup reports whether a finished task must stay, so that its script does not run it again. That
+// includes a set that has failed as outdated: a repeated request needs it to find the later try
+// that has succeeded. A task with a short --keep is no setup, because its user wants it to expire.
+func isSetup(t *record.Task) bool {
+	hasRun := t.State == record.Succeeded || t.Outdated()
+	isOfClient := t.Source() == source.Client || t.Source() == source.Call
+	keep := t.Timing().Keep
+	hasShortKeep := keep != 0 && keep < record.Retention
+	return hasRun && isOfClient && t.Namespace != "" && !hasShortKeep
+}
+
+// lastingBytes adds the files that belong only to the task to its RetainedBytes. Large arguments
+// are such files.
+func lastingBytes(t *record.Task, retained uint64) uint64 {
+	if a := t.Options.AttachedOrNil(); a != nil && a.Input != nil {
+		retained += a.Input.Size
+	}
+	if files := t.OutputFiles(); files != nil {
+		retained += files.Size
+	}
+	return retained
+}
+
+// HasLiveFold reports whether a live task folds the results of a finished one.
+func (r *Store) HasLiveFold(task string, level uint64) bool { return r.live.HasFoldOf(task, level) }

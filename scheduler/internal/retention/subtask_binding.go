@@ -25,22 +25,17 @@ import (
 // records together, like its items.
 const maxBindings = record.MaxItems
 
-// bindingRecords reads and writes the records of the bound tasks.
-type bindingRecords struct{ rec record.Records }
+// Bindings reads and writes the records of the bound tasks.
+type Bindings struct{ store *Store }
 
 func bindingCountKey(namespace string) string { return "on/" + namespace }
 
-// ObservedBindings also tells the observer when an object ceases to wait for a finished task.
-type ObservedBindings struct {
-	bindingRecords
-	retention *Store
-}
-
-func (r *Store) Bindings() ObservedBindings { return ObservedBindings{bindingRecords{r.rec}, r} }
+// Bindings returns the bindings of all namespaces.
+func (r *Store) Bindings() Bindings { return Bindings{r} }
 
 // owner returns the ID of the task with a name, or "".
-func (l bindingRecords) owner(namespace, name string) string {
-	b := l.rec.Get(record.BindingKey(namespace, name))
+func (l Bindings) owner(namespace, name string) string {
+	b := l.store.rec.Get(record.BindingKey(namespace, name))
 	if b == nil {
 		return ""
 	}
@@ -48,12 +43,12 @@ func (l bindingRecords) owner(namespace, name string) string {
 }
 
 // Holds reports whether a task is bound, and its object still wants it.
-func (l bindingRecords) Holds(t *record.Task) bool {
+func (l Bindings) Holds(t *record.Task) bool {
 	return t.Source().Bound() && l.owner(t.Namespace, t.BindingName()) == t.ID
 }
 
-func (l bindingRecords) Count(namespace string) int {
-	n, err := blobs.ReadNumber(l.rec.Get(bindingCountKey(namespace)))
+func (l Bindings) Count(namespace string) int {
+	n, err := blobs.ReadNumber(l.store.rec.Get(bindingCountKey(namespace)))
 	if err != nil {
 		panic("scheduler: number of named timers and replies: " + err.Error())
 	}
@@ -61,50 +56,50 @@ func (l bindingRecords) Count(namespace string) int {
 }
 
 // Set gives a name to a task, or to none if the ID is empty. It returns the earlier owner, or "".
-func (l bindingRecords) Set(namespace, name, id string) (earlier string) {
+func (l Bindings) Set(namespace, name, id string) (earlier string) {
 	earlier = l.owner(namespace, name)
 	n := l.Count(namespace)
 	if earlier != "" {
 		n--
 	}
 	if id == "" {
-		l.rec.Delete(record.BindingKey(namespace, name))
+		l.store.rec.Delete(record.BindingKey(namespace, name))
 	} else {
-		l.rec.Put(record.BindingKey(namespace, name), append([]byte{record.RecordVersion}, id...))
+		l.store.rec.Put(record.BindingKey(namespace, name), append([]byte{record.RecordVersion}, id...))
 		n++
 	}
 	if n == 0 {
-		l.rec.Delete(bindingCountKey(namespace))
+		l.store.rec.Delete(bindingCountKey(namespace))
 	} else {
-		l.rec.Put(bindingCountKey(namespace), wire.AppendUint([]byte{record.RecordVersion}, uint64(n)))
+		l.store.rec.Put(bindingCountKey(namespace), wire.AppendUint([]byte{record.RecordVersion}, uint64(n)))
 	}
 	return earlier
 }
 
 // release removes the record of a task that can never run again, if it has one.
-func (l bindingRecords) release(t *record.Task) {
+func (l Bindings) release(t *record.Task) {
 	if l.Holds(t) {
 		l.Set(t.Namespace, t.BindingName(), "")
 	}
 }
 
 // Clear removes the records of a namespace, and reports whether it had any.
-func (l ObservedBindings) Clear(namespace string) bool {
+func (l Bindings) Clear(namespace string) bool {
 	if l.Count(namespace) == 0 {
 		return false
 	}
 	keys := []string{bindingCountKey(namespace)}
 	var owners []string
-	l.rec.Scan(record.BindingKey(namespace, ""), "", func(key string, b []byte) bool {
+	l.store.rec.Scan(record.BindingKey(namespace, ""), "", func(key string, b []byte) bool {
 		keys, owners = append(keys, key), append(owners, string(b[1:]))
 		return true
 	})
 	for _, key := range keys {
-		l.rec.Delete(key)
+		l.store.rec.Delete(key)
 	}
 	for _, id := range owners {
-		if t := l.retention.task(id); t != nil && t.IsOwed() {
-			l.retention.announceChange(t)
+		if t := l.store.task(id); t != nil && t.IsOwed() {
+			l.store.announceChange(t)
 		}
 	}
 	return true
@@ -112,7 +107,7 @@ func (l ObservedBindings) Clear(namespace string) bool {
 
 // MarkEnded marks a finished task if its object has cancelled it. A healthy service has many such
 // tasks, and selections leave them out.
-func (l bindingRecords) MarkEnded(t *record.Task) {
+func (l Bindings) MarkEnded(t *record.Task) {
 	if t.State == record.Cancelled && t.Source().Bound() && !l.Holds(t) {
 		t.Options.Binding.Ended = true
 	}
@@ -128,7 +123,7 @@ func (r *Store) BindingAllowsRetry(t *record.Task) record.Result {
 		return record.Refuse(record.Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove %[3]s"`, x.Timer, t.Namespace, t.ID)
 	case t.Source() == source.Reply && !r.Bindings().Holds(t):
 		return record.Refuse(record.Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove %[2]s"`, t.Namespace, t.ID)
-	case t.Source() == source.Reply && r.Live.Tasks.Live(x.Request) == nil && !r.Live.Tasks.HasOutcomeFor(t):
+	case t.Source() == source.Reply && r.live.Tasks.Live(x.Request) == nil && !r.live.Tasks.HasOutcomeFor(t):
 		return record.Refuse(record.Conflict, `task %s is the reply to task %s: retry or remove that task first, see "farm task show %[2]s"`, t.ID, x.Request)
 	}
 	return record.Result{Code: record.OK}
@@ -145,13 +140,13 @@ func (r *Store) keptForObject(t *record.Task, at record.Moment) bool {
 	if at.Level < since.WantedFailures {
 		return false
 	}
-	if t.StallsLoop() || r.Lasts(t, at.Level) { // the same holds for a loop, and for an old kept failure without a retention class
+	if t.StallsLoop() || r.IsKeptFailure(t, at.Level) { // the same holds for a loop, and for an old kept failure without a retention class
 		return true
 	}
 	if r.KeptForReply(t) {
 		t = r.task(t.Binding().Reply)
 	}
-	return t != nil && (t.State == record.Failed || t.IsOwed()) && bindingRecords{r.rec}.Holds(t)
+	return t != nil && (t.State == record.Failed || t.IsOwed()) && r.Bindings().Holds(t)
 }
 
 // Only the report of a method makes a task a named timer, a request or a reply. No encoding of a
@@ -230,7 +225,7 @@ func (r *Store) WithoutMovedTimers(t *record.Task, children []*record.Submit) []
 		if c.Binding == nil || c.Binding.Timer == "" {
 			return false
 		}
-		earlier := r.Live.Tasks.Live(r.Bindings().owner(t.Namespace, c.Binding.Timer))
+		earlier := r.live.Tasks.Live(r.Bindings().owner(t.Namespace, c.Binding.Timer))
 		return earlier != nil && earlier != t
 	})
 }
@@ -252,7 +247,7 @@ func (r *Store) RecordBindings(t *record.Task, c *record.Complete) (replaced []s
 }
 
 // AwaitsReply reports whether a task is a request whose reply can still run, perhaps after a retry.
-func (l bindingRecords) AwaitsReply(t *record.Task) bool {
+func (l Bindings) AwaitsReply(t *record.Task) bool {
 	x := t.Binding()
 	return t.Source() == source.Request && l.owner(x.Sender, record.ReplyName(x.Reply)) != ""
 }
@@ -260,5 +255,5 @@ func (l bindingRecords) AwaitsReply(t *record.Task) bool {
 // KeptForReply reports whether a finished task has an outcome that its reply has yet to read.
 func (r *Store) KeptForReply(t *record.Task) bool {
 	hasOutcome := t.State == record.Succeeded || t.Binding().Replied
-	return hasOutcome && bindingRecords{r.rec}.AwaitsReply(t)
+	return hasOutcome && r.Bindings().AwaitsReply(t)
 }
