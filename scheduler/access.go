@@ -163,7 +163,7 @@ func (s *State) FeedsHandlerOf(t *record.Token, id string) bool {
 	if t.May(record.MayWork).Code != record.OK || !record.MatchesAll(t.Queues) {
 		return false
 	}
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		if kinds.Hosted(w.Has) && t.CoversHandlers(w.Has).Code == record.OK &&
 			slices.ContainsFunc(w.Tasks, func(x *record.Task) bool {
 				return x != nil && slices.Contains(x.Timing().After, id) && s.InputOf(x, id) != nil
@@ -263,13 +263,15 @@ var enrollRules = rules[*record.Enroll]{
 }
 
 // Token returns the token with an ID, even if it has expired, or nil.
-func (s *State) Token(id string) *record.Token { return s.access.Token(id) }
+func (s *State) Token(id string) *record.Token { return s.access.Tokens.Get(id) }
 
 // Tokens returns all tokens, sorted by ID.
 func (s *State) Tokens() []*record.Token { return s.access.Tokens.All() }
 
 // TokenWithKey returns the token that has a key, or nil.
-func (s *State) TokenWithKey(key record.Fingerprint) *record.Token { return s.access.Tokens.ByKey[key] }
+func (s *State) TokenWithKey(key record.Fingerprint) *record.Token {
+	return s.access.Tokens.WithKey(key)
+}
 
 // ValidToken returns the token with an ID. The code is Denied if the token was revoked or has
 // expired.
@@ -279,8 +281,8 @@ func (s *State) ValidToken(id string) (*record.Token, record.Result) {
 
 // AuditEvents returns the first kept events whose numbers are greater than after, at most limit.
 func (s *State) AuditEvents(after uint64, limit int) (out []access.AuditEvent) {
-	return s.access.AuditLog.After(after, limit)
+	return s.access.AuditEvents(after, limit)
 }
 
 // Trust returns the farm's keys and its stage of security.
-func (s *State) Trust() *record.Trust { return s.access.Trust }
+func (s *State) Trust() *record.Trust { return s.access.Trust() }

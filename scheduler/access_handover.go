@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"math"
-	"slices"
 	"strings"
 
 	"farm/internal/work/kinds"
@@ -25,29 +24,16 @@ import (
 // keep the ID of the revoked token, and handOvers leads from that ID to the successor, whose rights
 // they have from then on.
 
-// MaxPredecessors limits the tokens whose work one token has inherited. At the limit, a hand-over
-// forgets the oldest ones that have no unfinished work.
-const MaxPredecessors = 1000
-
 func (s *State) handOverToken(c *record.HandOverToken) record.Result {
 	if r := s.access.HandOverAllowed(c, s.moment()); r.Code != record.OK {
 		return r
 	}
-	tokens := &s.access.Tokens
-	successor := tokens.ByID[c.To]
-	if r := s.couldSubmitWorkOf(successor, c.From); r.Code != record.OK {
+	if r := s.couldSubmitWorkOf(s.Token(c.To), c.From); r.Code != record.OK {
 		return r
 	}
-	busy := s.requesters(forPredecessors)
-	predecessors := trimPredecessors(slices.Concat(successor.Predecessors, tokens.HandOvers.Predecessors[c.From], []string{c.From}), busy)
-	if len(predecessors) > MaxPredecessors {
-		return record.Refuse(record.Limit, "token %s would have unfinished work of more than %d earlier tokens, which is the limit: use another token", c.To, MaxPredecessors)
+	if r := s.access.HandOver(c, s.requesters(forPredecessors), s.moment()); r.Code != record.OK {
+		return r
 	}
-	if tokens.ByID[c.From] != nil {
-		s.access.RemoveToken(&record.RemoveToken{ID: c.From}, s.moment())
-	}
-	tokens.Inherit(*successor, c.From, predecessors)
-	tokens.ForgetRevokedSuccessors(busy)
 	for _, x := range s.Schedules() {
 		if x.By == c.From {
 			s.giveSchedule(x, c.To)
@@ -102,20 +88,6 @@ func (s *State) couldSubmit(t *record.Token, kind record.Kind, namespace string,
 		return r
 	}
 	return t.CoversWork(kind, namespace, o)
-}
-
-// trimPredecessors removes the oldest tokens that are not busy, until the list has at most
-// MaxPredecessors. The newest token always stays.
-func trimPredecessors(list []string, busy map[string]bool) (kept []string) {
-	excess := len(list) - MaxPredecessors
-	for i, id := range list {
-		if excess > 0 && !busy[id] && i < len(list)-1 {
-			excess--
-			continue
-		}
-		kept = append(kept, id)
-	}
-	return kept
 }
 
 // giveSchedule makes a token the owner of a schedule.
@@ -220,7 +192,7 @@ const (
 	forSuccessor                         // couldSubmitWorkOf: what must the successor of a token be able to run?
 	forPredecessors                      // handOverToken: which revoked tokens must still lead to their successor?
 	forExpiredTokens                     // outdatedTokens: which expired tokens must stay?
-	forNodeKeys                          // keepRightsOfNodes: which keys of nodes must a restore keep as tokens?
+	forNodeKeys                          // RestoreFarm: which keys of nodes must a restore keep as tokens?
 	forChunkUsers                        // ChunkUsers: who suffers from a lost chunk?
 	forHolds                             // liveHolds: how many references must a value have?
 	lastingCheckCount

@@ -228,7 +228,7 @@ func TestPredecessorsAreBounded(t *testing.T) {
 	s.want(record.OK, busy, &record.Submit{ID: "t", Kind: record.Run})
 	want := []string{busy}
 	s.want(record.OK, s.admin, &record.HandOverToken{From: busy, To: successor})
-	for i := range MaxPredecessors + 1 {
+	for i := range access.MaxPredecessors + 1 {
 		want = append(want, fmt.Sprint("gone", i))
 		s.state.Step(&record.HandOverToken{From: want[len(want)-1], To: successor})
 	}

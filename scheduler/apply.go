@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"farm/internal/base/wire"
-	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -66,15 +65,14 @@ func (s *State) applyDue(previous int64) {
 	s.expireRatesAndLifetimes()
 	s.uniqueKeys.Expire(s.Clock)
 	s.expireTokens()
-	s.health.Review(s.workers.List, s.Clock)
+	s.health.Review(s.workers.All(), s.Clock)
 	s.health.ReviewCooldowns(s.Clock)
 	s.workers.ExpireUnseen(s.Clock)
 	s.failOverdue()
 	s.cancelMoreCalls()
 	s.removeMore()
 	s.retention.Expire(s.moment())
-	s.blobs.Files.ExpireSpares(s.Clock, s.full != "")
-	s.blobs.Chunks.Expire(s.Clock)
+	s.blobs.Expire(s.Clock, s.full != "")
 	s.foldMore()
 	s.steps.WakeDue(s.Clock, s.memory.WorkBudget())
 	s.steps.Histories.Sweep(s.Clock)
@@ -88,8 +86,7 @@ func (s *State) expireRatesAndLifetimes() {
 }
 
 func (s *State) expireTokens() {
-	if at := s.access.Tokens.NextExpiry; at != 0 && at <= s.Clock {
-		s.access.Tokens.FindNextExpiry(s.Clock)
+	if s.access.Tokens.Advance(s.Clock) {
 		s.dismissWorkers()
 	}
 }
@@ -108,9 +105,7 @@ func (s *State) NextDeadline() (at int64) {
 	if t := s.delayed.First(); t != nil {
 		next(t.NotBefore)
 	}
-	if len(s.blobs.Chunks.LeasesByEnd) > 0 {
-		next(s.blobs.Chunks.LeasesByEnd[0].Until)
-	}
+	s.blobs.EachDeadline(next)
 	if t := s.deadlines.First(); t != nil {
 		next(t.Deadline())
 	}
@@ -129,14 +124,9 @@ func (s *State) NextDeadline() (at int64) {
 	if len(s.health.Cooldowns) > 0 {
 		next(s.health.Cooldowns[0].Until)
 	}
-	if s.workers.UnseenEnd != 0 {
-		next(s.workers.UnseenEnd)
-	}
-	if s.access.Tokens.NextExpiry != 0 {
-		next(s.access.Tokens.NextExpiry)
-	}
-	if spares := s.blobs.Files.Spares; len(spares) > 0 {
-		next(spares[0].Until)
+	s.workers.EachDeadline(next)
+	if due := s.access.Tokens.NextExpiry(); due != 0 {
+		next(due)
 	}
 	s.steps.EachDeadline(next)
 	s.slotReservations.EachDeadline(next)
@@ -289,7 +279,7 @@ func (s *State) Step(c record.Command) record.Result {
 		r = s.stepAccess(c)
 	}
 	if r.Code == record.OK {
-		if s.access.Trust.Stage != record.StageOpen { // an open farm has no audit log
+		if s.access.Trust().Stage != record.StageOpen { // an open farm has no audit log
 			row.auditCommand(s, c)
 		}
 		row.reviewPlaces(s, c)
@@ -369,7 +359,7 @@ func (s *State) keepReceipt(c *record.KeepReceipt) record.Result {
 	case s.Receipt(s.access.Actor, c.Key) != "":
 		return record.Result{Code: record.Duplicate}
 	}
-	count, err := blobs.ReadNumber(s.rec.Get(receiptCountKey))
+	count, err := record.ReadNumber(s.rec.Get(receiptCountKey))
 	if err != nil {
 		panic("scheduler: the number of receipts: " + err.Error())
 	}

@@ -127,7 +127,7 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 }
 
 // keptValues returns the values in chunks that a task keeps. Some can be nil.
-func keptValues(t *record.Task, checkpoints *blobs.CheckpointList) []*chunk.Manifest {
+func keptValues(t *record.Task, checkpoints *blobs.Checkpoints) []*chunk.Manifest {
 	values := append(checkpoints.FilesOf(t.ID), t.LargeResult, t.OutputFiles())
 	if t.Holds() {
 		values = append(values, t.Options.Attached.Manifests()...)
@@ -140,16 +140,16 @@ func keptValues(t *record.Task, checkpoints *blobs.CheckpointList) []*chunk.Mani
 
 // Renewable reports whether an Upload without bytes would extend the lease of a chunk.
 func (s *State) Renewable(h chunk.Hash) bool {
-	return s.Level >= since.StatedKinds && s.blobs.Chunks.Leases[h] != nil
+	return s.Level >= since.StatedKinds && s.blobs.Chunks.Lease(h) != nil
 }
 
 // ChunkFileSize returns the size of a chunk that is stored in a file, and 0 for any other hash.
 func (s *State) ChunkFileSize(h chunk.Hash) uint64 {
-	return s.blobs.Chunks.Number(blobs.ChunkFileKey(h))
+	return s.blobs.Chunks.FileSize(h)
 }
 
 // UploadLowWaterMark returns the lowest Upload.UploadIndex that the state accepts.
-func (s *State) UploadLowWaterMark() uint64 { return s.blobs.Chunks.Number(record.LowWaterMarkKey) }
+func (s *State) UploadLowWaterMark() uint64 { return s.blobs.Chunks.LowWaterMark() }
 
 // RoomForUpload returns the refusal that an upload gets because of full disks, or the code OK.
 func (s *State) RoomForUpload(u *record.Upload) record.Result {
@@ -157,4 +157,4 @@ func (s *State) RoomForUpload(u *record.Upload) record.Result {
 }
 
 // FileSpace returns the present space for files.
-func (s *State) FileSpace() blobs.FileSpace { return blobs.FileSpace{Files: &s.blobs.Files} }
+func (s *State) FileSpace() blobs.FileSpace { return s.blobs.Files.Space() }

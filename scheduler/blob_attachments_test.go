@@ -196,9 +196,10 @@ func checkFiles(s *State) error {
 			}
 		}
 	}
-	for _, x := range s.blobs.Files.Spares {
-		held.add(&x.Manifest)
-		if held[blobs.HoldKey(x.ID)].references > 1 {
+	spares, _ := s.blobs.Files.Spares()
+	for _, x := range spares {
+		held.add(x)
+		if held[blobs.HoldKey(blobs.ValueID(x))].references > 1 {
 			return fmt.Errorf("a spare is in use")
 		}
 	}
@@ -207,7 +208,7 @@ func checkFiles(s *State) error {
 		want[h.manifest.Chunks[0]]++
 	}
 	s.rec.Scan("c/", "", func(key string, _ []byte) bool {
-		if h := chunk.Hash([]byte(key[2:])); s.blobs.Chunks.Leases[h] == nil {
+		if h := chunk.Hash([]byte(key[2:])); s.blobs.Chunks.Lease(h) == nil {
 			n, _ := s.blobs.Chunks.Count(h)
 			got[h] = n.Refs
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -202,12 +201,13 @@ func TestUploadLimits(t *testing.T) {
 		t.Errorf("the largest part: %v", r)
 	}
 	// Pretend that the worker has uploaded more.
-	s.blobs.Chunks.Uploaders["w"] += record.MaxUploaderBytes - chunk.MaxBytes - 100
+	s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{1}, Owner: "w", Until: record.UploadLease, Size: record.MaxUploaderBytes - chunk.MaxBytes - 100})
 	if r := send("w", 100); r.Code != record.OK {
 		t.Errorf("as much as one may send: %v", r)
 	}
 	refused(send("w", 8), fmt.Sprint(record.MaxUploaderBytes))
-	s.blobs.Chunks.LeasedBytes = record.MaxUploadBytes - 100
+	_, sent := s.Uploads()
+	s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{2}, Owner: "others", Until: record.UploadLease, Size: record.MaxUploadBytes - 100 - sent})
 	if r := send("v", 100); r.Code != record.OK {
 		t.Errorf("as much as all may send: %v", r)
 	}
@@ -221,7 +221,7 @@ func TestUploadLimits(t *testing.T) {
 	}
 	refused(send("", 8), fmt.Sprint(record.MaxUploads))
 	s.Advance(record.UploadLease)
-	if k, size := s.Uploads(); k != 0 || size != 0 || len(s.blobs.Chunks.Uploaders) != 0 || len(s.settled()) != 1 {
+	if k, size := s.Uploads(); k != 0 || size != 0 || s.blobs.Chunks.CheckLeases() != nil || len(s.settled()) != 1 {
 		t.Errorf("when their time is over, %d of %d bytes are left", k, size)
 	}
 	if r := send("", 8); r.Code != record.OK || s.NextDeadline() != 2*record.UploadLease {
@@ -362,14 +362,14 @@ func checkParts(s *State) error {
 	for _, h := range files {
 		add(h.manifest)
 	}
-	for _, x := range s.blobs.Files.Spares {
-		add(&x.Manifest)
+	spares, _ := s.blobs.Files.Spares()
+	for _, x := range spares {
+		add(x)
 	}
 	there, stored, size := 0, 0, uint64(0)
-	owners := map[string]uint64{}
 	for _, p := range partPool {
 		c, ok := s.blobs.Chunks.Count(p.Hash)
-		l := s.blobs.Chunks.Leases[p.Hash]
+		l := s.blobs.Chunks.Lease(p.Hash)
 		wanted := refs[p.Hash] > 0 || l != nil
 		if ok != wanted || c.Refs != refs[p.Hash] || (s.Part(p.Hash) != nil) != wanted || s.rec.Get(blobs.LeaseKey(p.Hash)) != nil != (l != nil) {
 			return fmt.Errorf("part %q: %d references, counted %d, there %v, leased %v", p.Bytes, refs[p.Hash], c.Refs, ok, l != nil)
@@ -385,15 +385,14 @@ func checkParts(s *State) error {
 				return fmt.Errorf("part %q has %d references and a lease until %d at %d", p.Bytes, c.Refs, l.Until, s.Clock)
 			}
 			size += l.Size
-			owners[l.Owner] += l.Size
 		}
 	}
 	s.rec.Scan("p/", "", func(string, []byte) bool { stored++; return true })
 	s.rec.Scan("c/", "", func(string, []byte) bool { stored++; return true })
-	if n, bytes := s.Uploads(); stored != 2*there || n != len(s.blobs.Chunks.LeasesByEnd) || bytes != size || !maps.Equal(owners, s.blobs.Chunks.Uploaders) {
-		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, len(s.blobs.Chunks.LeasesByEnd), size, n, s.blobs.Chunks.Uploaders, bytes)
+	if n, bytes := s.Uploads(); stored != 2*there || bytes != size {
+		return fmt.Errorf("%d records of %d parts; leases of %d bytes, counted %d of %d", stored, there, size, n, bytes)
 	}
-	return nil
+	return s.blobs.Chunks.CheckLeases()
 }
 
 func TestUploadWithoutBytesExtendsTheLease(t *testing.T) {

@@ -94,7 +94,7 @@ func TestLargeSharedFilesDisplaceNoSpare(t *testing.T) {
 			}
 		}
 	}
-	if f := &s.blobs.Files; f.SpareBytes != 100 || f.Bytes != 0 {
-		t.Errorf("%d bytes of spares, and %d of files", f.SpareBytes, f.Bytes)
+	if _, spares := s.blobs.Files.Spares(); spares != 100 || s.blobs.Files.Bytes() != 0 {
+		t.Errorf("%d bytes of spares, and %d of files", spares, s.blobs.Files.Bytes())
 	}
 }

@@ -25,8 +25,9 @@ func (s *State) usersOf(h chunk.Hash) (users []string) {
 func checkUsers(s *State) (err error) {
 	s.settled()
 	ofSpares := map[chunk.Hash]uint64{}
-	for _, x := range s.blobs.Files.Spares {
-		for _, h := range x.Manifest.Chunks {
+	spares, _ := s.blobs.Files.Spares()
+	for _, x := range spares {
+		for _, h := range x.Chunks {
 			ofSpares[h]++
 		}
 	}

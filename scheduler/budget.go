@@ -68,7 +68,7 @@ func (s *State) skip(t *record.Task) {
 // runningWhere returns the selected running tasks, the newest first. A background operation that
 // ends tasks must end these at once, because mustHold cannot stop a task that a worker already has.
 func (s *State) runningWhere(selects func(*record.Task) bool) (list []*record.Task) {
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		for _, t := range w.Tasks {
 			if selects(t) && s.tasks.Live(t.ID) == t { // a second attempt is a copy
 				list = append(list, t)

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"farm/internal/chunk"
 	"farm/scheduler/internal/active"
@@ -94,17 +93,18 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 	each(blobs.HoldPrefix, func(key string, b []byte) error {
 		h := held[key]
 		delete(held, key)
-		if n, err := blobs.ReadNumber(b); err != nil || n != h.references || h.manifest == nil {
+		if n, err := record.ReadNumber(b); err != nil || n != h.references || h.manifest == nil {
 			return fmt.Errorf("%d tasks, jobs and schedules hold these files, but the record has another number", h.references)
 		}
 		bytes += h.manifest.Size
 		return s.blobs.Chunks.CheckComplete(h.manifest)
 	})
-	for _, x := range s.blobs.Files.Spares {
-		each(blobs.SpareKey(x.ID), func(string, []byte) error { return s.blobs.Chunks.CheckComplete(&x.Manifest) })
+	spares, _ := s.blobs.Files.Spares()
+	for _, x := range spares {
+		each(blobs.SpareKey(blobs.ValueID(x)), func(string, []byte) error { return s.blobs.Chunks.CheckComplete(x) })
 	}
-	if err == nil && (len(held) > 0 || bytes != s.blobs.Files.Bytes) {
-		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", blobs.FileBytesKey, s.blobs.Files.Bytes, bytes, len(held))
+	if err == nil && (len(held) > 0 || bytes != s.blobs.Files.Bytes()) {
+		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", blobs.FileBytesKey, s.blobs.Files.Bytes(), bytes, len(held))
 	}
 	if err != nil {
 		return err
@@ -156,14 +156,7 @@ func (s *State) liveHolds() holds {
 	for w := range s.lasting(forHolds) {
 		h.add(w.Held.Manifests()...)
 	}
-	var saving []string
-	for task := range s.checkpoints.ByTask { // sorted below
-		saving = append(saving, task)
-	}
-	slices.Sort(saving)
-	for _, task := range saving {
-		h.add(s.FilesOfCheckpoints(task)...)
-	}
+	h.add(s.checkpoints.AllFiles()...)
 	return h
 }
 

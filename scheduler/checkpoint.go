@@ -3,8 +3,6 @@ package scheduler
 import (
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/work/kinds"
-	"farm/scheduler/internal/blobs"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -26,46 +24,29 @@ import (
 // job, is removed or expires. A Retry keeps them, and a Replace can first hand them over to its
 // tasks.
 
-// Limits of checkpoints.
-const (
-	MaxCheckpointBytes      = 1 << 20 // size of one checkpoint
-	MaxCheckpoints          = 100_000 // checkpoints in the farm
-	MaxTotalCheckpointBytes = 1 << 30 // their size together
-	// An attempt can save a checkpoint CheckpointBurst times at once, and once more after each
-	// CheckpointInterval, which is in nanoseconds.
-	CheckpointBurst    = 10
-	CheckpointInterval = record.Second
-)
-
 // HasCheckpoint reports whether a task has a checkpoint.
 func (s *State) HasCheckpoint(task string) bool { return s.checkpoints.Has(task) }
 
 // CheckpointsOf returns the size of all checkpoints of a task in bytes, and the log time of the
 // newest one. Both are 0 if it has none.
 func (s *State) CheckpointsOf(task string) (size uint64, saved int64) {
-	for _, x := range s.checkpoints.ByTask[task] {
-		size, saved = size+x.Size, max(saved, x.Saved)
-	}
-	return size, saved
+	return s.checkpoints.Summary(task)
 }
 
 // LoadCheckpoint returns a checkpoint for an attempt, or nil if there is none with its basis. The
 // codes are those of SaveCheckpoint. The caller must not change the data.
 func (s *State) LoadCheckpoint(a *record.CheckpointAccess) ([]byte, record.Result) {
 	basis, r := s.checkpointBasis(a)
-	if x := s.checkpoints.Get(a.Task, a.Input); r.Code == record.OK && x != nil && x.Basis == basis {
-		return s.rec.Get(x.Key(blobs.CheckpointDataPrefix))[1:], r
+	if r.Code != record.OK {
+		return nil, r
 	}
-	return nil, r
+	return s.checkpoints.Data(a.Task, a.Input, basis), r
 }
 
 // FilesOfCheckpoint returns the bundle in the checkpoint of an input, or nil. The caller must not
 // change it.
 func (s *State) FilesOfCheckpoint(task string, input uint32) *chunk.Manifest {
-	if x := s.checkpoints.Get(task, input); x != nil {
-		return x.Files
-	}
-	return nil
+	return s.checkpoints.FilesOfInput(task, input)
 }
 
 // FilesOfCheckpoints returns the bundles in all checkpoints of a task.
@@ -110,53 +91,14 @@ func (s *State) CheckpointAllowed(c *record.SaveCheckpoint, now int64) record.Re
 	if _, r := s.checkpointBasis(&c.CheckpointAccess); r.Code != record.OK {
 		return r
 	}
-	l, size := &s.checkpoints, uint64(len(c.Data))
-	old, others := l.Get(c.Task, c.Input), l.Bytes
-	if old != nil {
-		others -= old.Size
-	}
-	const remedy = `failed and cancelled tasks keep their checkpoints, see "farm task list --state failed"`
-	switch last, own := old.LastSaveOf(c.Attempt); {
-	case own && c.Number <= last.Number:
-		return record.Result{Code: record.Duplicate}
-	case size == 0:
-		return record.Refuse(record.Invalid, "the checkpoint is empty")
-	case size > MaxCheckpointBytes:
-		return record.Refuse(record.Limit, "the checkpoint has %d bytes; the limit is %d", size, MaxCheckpointBytes)
-	case s.full != "":
-		return record.Refuse(record.Limit, "the farm takes no checkpoints: %s", s.full)
-	case own && last.PaidUntil-max(now, s.Clock) > (CheckpointBurst-1)*CheckpointInterval:
-		return record.Refuse(record.Limit, "the attempt saves too often: after %d checkpoints, the limit is one in each second", CheckpointBurst)
-	case old == nil && l.Count >= MaxCheckpoints:
-		return record.Refuse(record.Limit, "the farm has %d checkpoints, which is the limit: %s", l.Count, remedy)
-	case others+size > MaxTotalCheckpointBytes:
-		return record.Refuse(record.Limit, "the checkpoints in the farm would have %d bytes, and the limit is %d: %s", others+size, MaxTotalCheckpointBytes, remedy)
-	case c.Files != nil && s.Level < since.CheckpointFiles:
-		return record.Refuse(record.Invalid, "a checkpoint with files needs feature level %d", since.CheckpointFiles)
-	case c.Files != nil && !s.tasks.Live(c.Task).Options.WorkKind().Has(kinds.KeptFiles):
-		return record.Refuse(record.Invalid, "a task of this kind cannot save files")
-	}
-	return s.blobs.Files.Admit(c.Files, record.MaxAttachedBytes, "the files of the checkpoint", &blobs.NewFiles{})
+	return s.checkpoints.SaveAllowed(c, s.tasks.Live(c.Task), s.full, max(now, s.Clock), s.Level)
 }
 
 func (s *State) saveCheckpoint(c *record.SaveCheckpoint) record.Result {
-	if r := s.CheckpointAllowed(c, s.Clock); r.Code != record.OK {
-		return r
+	r := s.CheckpointAllowed(c, s.Clock)
+	if r.Code == record.OK {
+		basis, _ := s.checkpointBasis(&c.CheckpointAccess)
+		s.checkpoints.Save(c, s.tasks.Live(c.Task), basis, s.Clock)
 	}
-	old := s.checkpoints.Get(c.Task, c.Input)
-	last, _ := old.LastSaveOf(c.Attempt)
-	now := blobs.LastSave{Attempt: c.Attempt, Number: c.Number, PaidUntil: max(last.PaidUntil, s.Clock) + CheckpointInterval}
-	if lead := old.LeadOver(c.Attempt); lead > 0 {
-		old.Competitor, old.Lead = now, lead-1
-		s.checkpoints.Describe(old)
-		return record.Result{Code: record.OK}
-	}
-	x := &blobs.Checkpoint{Task: c.Task, Input: c.Input, LastSave: now, Saved: s.Clock, Size: uint64(len(c.Data)), Files: c.Files}
-	x.Basis, _ = s.checkpointBasis(&c.CheckpointAccess)
-	if other := s.tasks.Live(c.Task).OtherAttempt(c.Attempt); other != nil {
-		x.Competitor, _ = old.LastSaveOf(other.Attempt)
-		x.Lead = old.LeadOver(other.Attempt) + 1
-	}
-	s.checkpoints.Put(x, c.Data)
-	return record.Result{Code: record.OK}
+	return r
 }

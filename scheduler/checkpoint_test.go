@@ -166,8 +166,9 @@ func TestLifeOfACheckpoint(t *testing.T) {
 				}
 			}
 			want := map[bool]int{true: 2}[c.stays]
-			if l := s.state.checkpoints; l.Count != want || l.Bytes != uint64(5*want) || records != 2*want || s.state.HasCheckpoint("j.0") != c.stays {
-				t.Errorf("%d checkpoints with %d bytes are in %d records, want %d checkpoints", l.Count, l.Bytes, records, want)
+			count, size := s.state.checkpoints.Usages()
+			if count.Used != uint64(want) || size.Used != uint64(5*want) || records != 2*want || s.state.HasCheckpoint("j.0") != c.stays {
+				t.Errorf("%d checkpoints with %d bytes are in %d records, want %d checkpoints", count.Used, size.Used, records, want)
 			}
 		})
 	}
@@ -180,11 +181,11 @@ func TestCheckpointRefusals(t *testing.T) {
 	s.refused(s.saving("a", 1, "x"), record.Invalid, "feature level 3")
 	s.do(&record.RaiseLevel{Level: since.Checkpoints})
 	s.refused(s.saving("a", 1, ""), record.Invalid, "empty")
-	s.refused(s.saving("a", 1, strings.Repeat("x", MaxCheckpointBytes+1)), record.Limit, "1048577 bytes")
-	for n := range uint64(CheckpointBurst) {
+	s.refused(s.saving("a", 1, strings.Repeat("x", blobs.MaxCheckpointBytes+1)), record.Limit, "1048577 bytes")
+	for n := range uint64(blobs.CheckpointBurst) {
 		s.do(s.saving("a", n+1, "burst"))
 	}
-	s.wait(CheckpointInterval - 1)
+	s.wait(blobs.CheckpointInterval - 1)
 	s.reload()
 	next := s.saving("a", 20, "next")
 	s.refused(next, record.Limit, "too often")
@@ -204,7 +205,7 @@ func TestCheckpointRefusals(t *testing.T) {
 	if err := s.state.CheckRecords(never); err != nil {
 		t.Error(err)
 	}
-	s.state.rec.Put(s.state.checkpoints.Get("a", 0).Key(blobs.CheckpointDataPrefix), []byte{record.RecordVersion})
+	s.state.rec.Put(blobs.CheckpointDataPrefix+"a/"+string(make([]byte, 8)), []byte{record.RecordVersion})
 	if err := s.state.CheckRecords(never); err == nil {
 		t.Error("nobody notices that the data is missing")
 	}
@@ -222,10 +223,10 @@ func (r recordsWithoutData) Put(key string, value []byte) {
 // At a limit of the farm a further checkpoint is refused, until a task with checkpoints ends.
 func TestCheckpointsFillTheFarm(t *testing.T) {
 	tier.Gate(t)
-	for size, fit := range map[int]int{1: MaxCheckpoints, MaxCheckpointBytes: MaxTotalCheckpointBytes / MaxCheckpointBytes} {
+	for size, fit := range map[int]int{1: blobs.MaxCheckpoints, blobs.MaxCheckpointBytes: blobs.MaxTotalCheckpointBytes / blobs.MaxCheckpointBytes} {
 		t.Run(fmt.Sprint(fit), func(t *testing.T) {
 			s := newCheckpointScene(t)
-			s.state.checkpoints.Rec = recordsWithoutData{s.state.rec}
+			s.state.checkpoints = blobs.NewCheckpoints(recordsWithoutData{s.state.rec}, &s.state.blobs.Files)
 			s.submit("many", "", record.Timing{})
 			s.submit("one", "", record.Timing{})
 			c := s.saving("many", 1, strings.Repeat("x", size))
@@ -257,4 +258,10 @@ func TestTokensForCheckpoints(t *testing.T) {
 	s.state.Advance(s.state.Clock + hour)
 	c.Number++
 	s.want(record.Denied, worker, c)
+}
+
+// checkpointCount returns the number of checkpoints in the farm.
+func checkpointCount(s *State) uint64 {
+	count, _ := s.checkpoints.Usages()
+	return count.Used
 }

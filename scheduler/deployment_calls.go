@@ -119,7 +119,7 @@ func (s *State) TakesRead(w *record.Worker, d *record.Deployment, namespace stri
 	if w.By == "" {
 		return true
 	}
-	token := s.access.Tokens.ByID[w.By]
+	token := s.access.Tokens.Get(w.By)
 	return token != nil && (!token.LimitsWorkers() || token.Admits(&record.Task{Kind: record.Run, Namespace: namespace}))
 }
 
@@ -144,16 +144,7 @@ func (s *State) dropAverages() {
 	for _, d := range s.deployments.Present() {
 		pools[d.Pool.Name] = true
 	}
-	for _, w := range s.workers.List {
-		w.Averages = slices.DeleteFunc(w.Averages, func(a record.PoolAverage) bool {
-			if pools[a.Pool] {
-				return false
-			}
-			s.placement.SetAheadIn(&w.Place, a.Pool, 0)
-			s.workers.Touch(w)
-			return true
-		})
-	}
+	s.workers.DropAverages(pools)
 }
 
 // Deployed calls for which a client waits take turns with all other deployed calls, such as timers

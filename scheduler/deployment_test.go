@@ -306,8 +306,8 @@ func TestDeployDoesNotStrandWaitingCalls(t *testing.T) {
 	s.want(record.OK, s.ci, &record.RemoveDeployment{Pattern: "acct-*", Force: true})
 	s.wantState("timer", record.Cancelled)
 	s.want(record.NotFound, s.web, &record.Retry{ID: "timer"})
-	if s.state.blobs.Files.Bytes != 0 {
-		t.Errorf("the farm still holds %d bytes of programs", s.state.blobs.Files.Bytes)
+	if s.state.blobs.Files.Bytes() != 0 {
+		t.Errorf("the farm still holds %d bytes of programs", s.state.blobs.Files.Bytes())
 	}
 }
 

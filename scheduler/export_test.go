@@ -71,7 +71,7 @@ func CheckInvariants(s *State) error {
 // checkAllocations compares the slots that the placement keeps with the slot reservations of the
 // loops.
 func checkAllocations(s *State) error {
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		var allocated []placement.Loop
 		for _, x := range s.steps.OpenLoops() {
 			if x.SlotReservation.AllocationOn(w.ID).Slots > 0 {

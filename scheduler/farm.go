@@ -403,7 +403,7 @@ func (s *State) nextDeadlineInPause() int64 {
 	if s.pause.removing {
 		return s.Clock
 	}
-	return s.access.Tokens.NextExpiry
+	return s.access.Tokens.NextExpiry()
 }
 
 // awaitedUnpause continues "waits for". It is the reason of every queued task, even of a timer: a
@@ -432,7 +432,7 @@ func (s *State) RestoreFarm(c *record.FarmRestore) error {
 	if err := s.skipGap(c.Skip); err != nil {
 		return err
 	}
-	s.keepRightsOfNodes()
+	s.access.KeepRightsOfNodes(s.requesters(forNodeKeys))
 	if r := s.access.RestoreFarm(c, s.moment()); r.Code != record.OK {
 		return fmt.Errorf("create the first token: %s", r.Detail)
 	}
@@ -502,15 +502,4 @@ func (s *State) skipGap(skip func(*record.Schedule, int64) (int64, uint64, error
 		s.fireSchedule(&record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next, Missed: missed})
 	}
 	return nil
-}
-
-// keepRightsOfNodes adds a token for each member whose key has requested unfinished work, which
-// would lose its rights together with the member.
-func (s *State) keepRightsOfNodes() {
-	hasWork := s.requesters(forNodeKeys)
-	for _, m := range s.access.Trust.Members {
-		if id := record.NodePrefix + m.Node; hasWork[id] {
-			s.access.Retire(record.Token{ID: id, Grant: access.AdminGrant(m.Node, m.Key), Created: m.Enrolled})
-		}
-	}
 }

@@ -189,7 +189,7 @@ func (g *traffic) command() record.Command {
 }
 
 func (g *traffic) plainCommand() record.Command {
-	if len(g.s.workers.List) == 0 && !g.one(4) {
+	if len(g.s.workers.All()) == 0 && !g.one(4) {
 		return g.workerUp()
 	}
 	switch k := g.rnd.IntN(54); {

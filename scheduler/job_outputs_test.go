@@ -74,8 +74,8 @@ func TestRetryOfAJobKeepsTheCheckpointOfEachInput(t *testing.T) {
 				t.Errorf("%s has the checkpoint %q and the timeout %d; %+v", task, got, s.Task(task).Timeout, r)
 			}
 		}
-		if r := s.Step(&record.SaveCheckpoint{CheckpointAccess: access("j.0/2/r1", 0), Number: 1, Data: []byte("newer")}); r.Code != record.OK || s.checkpoints.Count != 1 {
-			t.Errorf("the first checkpoint of the new task: %+v; the farm has %d", r, s.checkpoints.Count)
+		if r := s.Step(&record.SaveCheckpoint{CheckpointAccess: access("j.0/2/r1", 0), Number: 1, Data: []byte("newer")}); r.Code != record.OK || checkpointCount(s) != 1 {
+			t.Errorf("the first checkpoint of the new task: %+v; the farm has %d", r, checkpointCount(s))
 		}
 	}
 }

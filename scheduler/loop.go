@@ -192,7 +192,7 @@ func (s *State) considerFastPath(x *loops.Step) {
 	if !x.FastPathMayPay(s.Level) {
 		return
 	}
-	if !s.callsPassFreely(x) || !s.homeWorkers.CanUseFastPath(x, &s.access.Tokens) || x.MayLoseDirectMessageFiles(s.workers.List, s.Level) {
+	if !s.callsPassFreely(x) || !s.homeWorkers.CanUseFastPath(x, &s.access.Tokens) || x.MayLoseDirectMessageFiles(s.workers.All(), s.Level) {
 		return
 	}
 	s.Order++

@@ -51,7 +51,7 @@ import (
 // cannot be stored.
 func (s *State) beginStoreInterval(x *loops.Step) {
 	lastRound, isPossible := x.ConsiderInterval(s.Level)
-	if isPossible && x.ChooseInterval(s.obstacleToStoreInterval(x), lastRound, s.workers.List, s.moment()) {
+	if isPossible && x.ChooseInterval(s.obstacleToStoreInterval(x), lastRound, s.workers.All(), s.moment()) {
 		s.Order++
 		s.steps.OpenInterval(x, s.Order, s.Clock)
 	}

@@ -170,7 +170,7 @@ func (s *State) remarkOnUndoneReplies(t *record.Task) {
 // namespaces, and Part. Nodes use it for the records of an earlier log index. Errors are those of
 // Load.
 func LoadNamespaces(rec record.Records, names []string) (*State, error) {
-	blobs := blobs.NewBlobStore(rec)
+	blobs := blobs.New(rec)
 	s := &State{rec: rec, blobs: blobs, namespaces: namespaces.New(rec, blobs.Chunks)}
 	if err := s.namespaces.LoadOnly(names); err != nil {
 		return nil, err

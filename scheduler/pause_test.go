@@ -155,7 +155,7 @@ func TestCommandsInAPause(t *testing.T) {
 			}
 			s.Advance(now)
 			r, effects := s.Step(c), s.take()
-			if s.Paused() && (s.workers.Running > 0 || mustLoad(s.settled()).catchUp() < 0) {
+			if s.Paused() && (s.workers.Running() > 0 || mustLoad(s.settled()).catchUp() < 0) {
 				t.Fatalf("after %T %+v, a task runs or the leader spins: %q", c, c, effects)
 			}
 			for _, w := range twins {

@@ -12,11 +12,11 @@ import (
 )
 
 func checkWorkers(s *State) error {
-	if !slices.IsSortedFunc(s.workers.List, func(a, b *record.Worker) int { return strings.Compare(a.ID, b.ID) }) {
+	if !slices.IsSortedFunc(s.workers.All(), func(a, b *record.Worker) int { return strings.Compare(a.ID, b.ID) }) {
 		return fmt.Errorf("workers are not in order")
 	}
 	assigned := 0
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		load := 0
 		for _, t := range w.Tasks {
 			if t.State != record.Running || s.tasks.Live(t.ID) != t || !w.IsAssigned(t) {
@@ -46,8 +46,8 @@ func checkWorkers(s *State) error {
 			}
 		}
 	}
-	if assigned != s.workers.Running {
-		return fmt.Errorf("%d tasks are assigned, %d run", assigned, s.workers.Running)
+	if assigned != s.workers.Running() {
+		return fmt.Errorf("%d tasks are assigned, %d run", assigned, s.workers.Running())
 	}
 	return nil
 }

@@ -207,8 +207,8 @@ func checkTasks(s *State) error {
 			return fmt.Errorf("%s task %s is in %d places, want 1", t.State, id, places)
 		}
 	}
-	if running != s.workers.Running {
-		return fmt.Errorf("%d tasks run, %d are counted", running, s.workers.Running)
+	if running != s.workers.Running() {
+		return fmt.Errorf("%d tasks run, %d are counted", running, s.workers.Running())
 	}
 	return nil
 }

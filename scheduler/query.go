@@ -7,11 +7,10 @@ import (
 	"strings"
 
 	"farm/internal/chunk"
-	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/active"
-	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/internal/retention"
+	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -44,7 +43,7 @@ func (s *State) TaskWithPrefix(namespace, prefix string) (found *record.Task) {
 func (s *State) Job(id string) *record.Job { return s.jobs.Find(id) }
 
 // Workers returns the workers by ID.
-func (s *State) Workers() []*record.Worker { return s.workers.List }
+func (s *State) Workers() []*record.Worker { return s.workers.All() }
 
 // Worker returns a worker, or nil.
 func (s *State) Worker(id string) *record.Worker { return s.workers.Get(id) }
@@ -54,7 +53,7 @@ type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 
 // Counts returns the number of tasks by state.
 func (s *State) Counts() Counts {
-	run := uint64(s.workers.Running - s.secondAttempts)
+	run := uint64(s.workers.Running() - s.secondAttempts)
 	return Counts{Queued: uint64(s.tasks.Len()) - run, Running: run, Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled}
 }
 
@@ -111,7 +110,7 @@ func (s *State) Needed(h chunk.Hash) bool { return s.blobs.Chunks.Needed(h, s.Cl
 
 // Uploads returns the number and the bytes of the chunks without references.
 func (s *State) Uploads() (parts int, bytes uint64) {
-	return len(s.blobs.Chunks.Leases), s.blobs.Chunks.LeasedBytes
+	return s.blobs.Chunks.Uploads()
 }
 
 // Queues returns all queues that have live tasks, settings or parked tasks, by name. It returns
@@ -162,8 +161,7 @@ func (s *State) Waiting(t *record.Task) bool {
 
 // TakeLost returns the lost attempts since the last call. Call it after each entry, like Effects.
 func (s *State) TakeLost() (lost []record.LostAttempt) {
-	lost, s.workers.Lost = s.workers.Lost, nil
-	return lost
+	return s.workers.TakeLost()
 }
 
 // QueueCounts is like Queues, but only returns names, pauses and numbers of tasks, without Limited.
@@ -203,7 +201,9 @@ func (s *State) LimitUsages() []record.LimitUsage {
 	if memory := s.Memory(); memory.Max > 0 {
 		list = append(list, memory)
 	}
-	return append(list, queueTasks, queueKeys,
+	uploads, files := s.blobs.Usages(s.Level)
+	checkpoints, checkpointBytes := s.checkpoints.Usages()
+	list = append(list, queueTasks, queueKeys,
 		record.Usage("tasks", s.tasks.Len(), maxLive(s.Level)),
 		record.Usage("queues", len(p.Queues()), record.MaxQueues),
 		record.Usage("keys", p.Keys(), active.MaxKeys(s.Level)),
@@ -212,17 +212,12 @@ func (s *State) LimitUsages() []record.LimitUsage {
 		record.Usage("requirements", p.Requirements(false), active.MaxRequirements),
 		record.Usage("keyed_requirements", p.Requirements(true), active.MaxKeyedRequirements),
 		record.Usage("namespaces", s.namespaces.Count(), record.NamespaceLimit(s.Level)),
-		record.Usage("upload_bytes", s.blobs.Chunks.LeasedBytes, blobs.UploadLimitsAt(s.Level).Bytes),
-		record.Usage("file_bytes", s.blobs.Files.WantedBytes(), record.MaxFileBytes),
-		record.Usage("checkpoints", s.checkpoints.Count, MaxCheckpoints),
-		record.Usage("checkpoint_bytes", s.checkpoints.Bytes, MaxTotalCheckpointBytes),
+		uploads, files, checkpoints, checkpointBytes,
 		record.Usage("jobs", s.jobs.CountOpen(), record.MaxJobs),
 		record.Usage("schedules", s.schedules.Len(), record.MaxSchedules),
-		record.Usage("workers", len(s.workers.List), WorkerLimit(s.Level)),
-		record.Usage("tokens", len(s.access.Tokens.ByID), record.MaxTokens),
-		record.Usage("node_keys", len(s.access.Trust.Members), record.MaxMembers),
-		record.LimitUsage{Name: "audit_events", Used: min(slices.Max(s.access.AuditLog.Count[:]), access.MaxAuditEvents), Max: access.MaxAuditEvents, Expires: true},
+		record.Usage("workers", len(s.workers.All()), workers.Limit(s.Level)),
 	)
+	return append(list, s.access.Usages()...)
 }
 
 // UnsettledTasks helps a node to estimate the memory of its next flush. The record of a live task

@@ -179,7 +179,7 @@ func BenchmarkKeys(b *testing.B) {
 			s.Effects()
 			b.ResetTimer()
 			for i := range b.N {
-				x := s.workers.List[0].Tasks[0]
+				x := s.workers.All()[0].Tasks[0]
 				s.Step(&record.Complete{Task: x.ID, Attempt: x.Attempt, Worker: "w", Incarnation: 1, Status: record.Success, Duration: 1e6})
 				submit(waiting + i)
 				s.Effects()

@@ -84,12 +84,12 @@ func TestRestoredWorkKeepsItsRights(t *testing.T) {
 	}
 	s.want(record.Denied, alice, &record.Submit{ID: "x", Kind: record.Run, Namespace: "b"})
 	for _, name := range []string{"alice", "n1", record.FirstToken, "second"} {
-		if s.state.TokenWithKey(testKey(name)) != nil || s.state.access.Trust.Member(testKey(name)) != nil {
+		if s.state.TokenWithKey(testKey(name)) != nil || s.state.access.Trust().Member(testKey(name)) != nil {
 			t.Errorf("the key of %s is still valid", name)
 		}
 	}
-	if s.state.access.Trust.Stage != record.StageSecured || len(s.state.access.Trust.Chain) != 1 || string(s.state.access.Trust.PrivateKey) != "third" {
-		t.Errorf("the trust is %+v", s.state.access.Trust)
+	if s.state.access.Trust().Stage != record.StageSecured || len(s.state.access.Trust().Chain) != 1 || string(s.state.access.Trust().PrivateKey) != "third" {
+		t.Errorf("the trust is %+v", s.state.access.Trust())
 	}
 }
 

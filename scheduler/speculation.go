@@ -63,7 +63,7 @@ func (s *State) AwaitsConsent(t *record.Task, now int64) bool {
 	if j == nil || j.Speculation.Mode != record.SpeculateCells || j.Speculation.Covers(t, s.Level) || t.WritesGrantedFolder() {
 		return false
 	}
-	return j.Concurrency != 1 && len(s.workers.List) > 1 && s.tasks.MayHaveSecond(t, now, s.Level)
+	return j.Concurrency != 1 && len(s.workers.All()) > 1 && s.tasks.MayHaveSecond(t, now, s.Level)
 }
 
 // SpeculationDue reports whether a Speculate at the log time now would change the state. It changes
@@ -114,7 +114,7 @@ func (s *State) withSecondAttempts() (list []*record.Task) {
 	if s.secondAttempts == 0 {
 		return nil
 	}
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		for _, t := range w.Tasks {
 			if t.SecondAttempt() != nil {
 				list = append(list, t)
@@ -148,7 +148,7 @@ func (s *State) isMisplaced(t *record.Task, now int64) bool {
 	if s.isProvenElsewhere(second, t) {
 		return false
 	}
-	return slices.ContainsFunc(s.workers.List, func(w *record.Worker) bool {
+	return slices.ContainsFunc(s.workers.All(), func(w *record.Worker) bool {
 		return w.Place.HasFreeSlot() && !w.SharesHost(second) && s.isProvenElsewhere(w, t) && s.mayRunSecond(w, t, now)
 	})
 }
@@ -163,25 +163,25 @@ func (s *State) isProvenElsewhere(w *record.Worker, t *record.Task) bool {
 // worker. The caller can start each attempt before it takes the next.
 func (s *State) secondStarts(now int64) func(yield func(*record.Task, *record.Worker) bool) {
 	return func(yield func(*record.Task, *record.Worker) bool) {
-		idle := slices.DeleteFunc(slices.Clone(s.workers.List), func(w *record.Worker) bool { return !w.Place.HasFreeSlot() })
+		idle := slices.DeleteFunc(slices.Clone(s.workers.All()), func(w *record.Worker) bool { return !w.Place.HasFreeSlot() })
 		if len(idle) == 0 {
 			return
 		}
 		stragglers, surveys := s.findStragglers(now)
 		for _, t := range stragglers {
 			survey := surveys[t.Job]
-			if survey.Misses == record.MaxMisses || !t.Placing.BelowLimits(now) {
+			if survey.misses == record.MaxMisses || !t.Placing.BelowLimits(now) {
 				continue
 			}
 			w := s.workerForSecond(t, survey, idle, now)
 			if w == nil {
-				survey.Misses++
+				survey.misses++
 				continue
 			}
 			if !yield(t, w) {
 				return
 			}
-			survey.TrustedAtWork = survey.TrustedAtWork || survey.FailureRecordOf(w) == trusted
+			survey.trustedAtWork = survey.trustedAtWork || survey.suspicionOf(w) == trusted
 		}
 	}
 }
@@ -196,9 +196,9 @@ const (
 
 // findStragglers returns the stragglers that may have a second attempt, the oldest first, and a
 // survey for each of their jobs.
-func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys map[string]*workers.JobSurvey) {
-	surveys = map[string]*workers.JobSurvey{}
-	for _, w := range s.workers.List {
+func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys map[string]*jobSurvey) {
+	surveys = map[string]*jobSurvey{}
+	for _, w := range s.workers.All() {
 		for _, t := range w.Tasks {
 			if now-t.Began() < record.MinStraggler || !t.HasInputsOfJob() || !s.jobs.FindOpen(t.Job).Straggles(t, now, s.Level) {
 				continue
@@ -206,7 +206,7 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 			if surveys[t.Job] == nil {
 				surveys[t.Job] = s.newSurvey(s.jobs.FindOpen(t.Job))
 			}
-			surveys[t.Job].Suspect(w, hasStraggler)
+			surveys[t.Job].suspect(w, hasStraggler)
 			if s.tasks.MayHaveSecond(t, now, s.Level) {
 				stragglers = append(stragglers, t)
 			}
@@ -215,10 +215,10 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 	if len(stragglers) == 0 {
 		return nil, nil
 	}
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		for _, t := range w.Tasks {
-			if v := surveys[t.WorkJob()]; v != nil && v.FailureRecordOf(w) == trusted && t.HasInputsOfJob() && !w.Capacity().Drain {
-				v.TrustedAtWork = true
+			if v := surveys[t.WorkJob()]; v != nil && v.suspicionOf(w) == trusted && t.HasInputsOfJob() && !w.Capacity().Drain {
+				v.trustedAtWork = true
 			}
 		}
 	}
@@ -226,14 +226,44 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 	return stragglers, surveys
 }
 
-func (s *State) newSurvey(j *record.Job) *workers.JobSurvey {
-	v := &workers.JobSurvey{Job: j, Machines: &s.health.Machines, FailureRecords: map[string]int{}, HostFailureRecords: map[uint64]int{}}
+// jobSurvey describes the workers of a job with stragglers.
+type jobSurvey struct {
+	job            *record.Job
+	Machines       *workers.Machines
+	suspicions     map[string]int // by worker
+	hostSuspicions map[uint64]int // the strongest reason against each machine
+	trustedAtWork  bool           // a trusted worker runs a task of the job, so it will soon have a slot or a straggler
+	misses         int            // stragglers for which no worker was found
+}
+
+// suspicionOf returns the strongest reason against a worker. Until it has results, the reasons
+// against its machine count too.
+func (v *jobSurvey) suspicionOf(w *record.Worker) int {
+	if v.job.Tallies.HasResults(w.ID) {
+		return v.suspicions[w.ID]
+	}
+	return max(v.suspicions[w.ID], v.hostSuspicions[w.Host])
+}
+
+// suspect records a reason against a worker, which can be nil.
+func (v *jobSurvey) suspect(w *record.Worker, suspicion int) {
+	if w == nil {
+		return
+	}
+	v.suspicions[w.ID] = max(v.suspicions[w.ID], suspicion)
+	if host := v.Machines.HostOf(w); host != 0 {
+		v.hostSuspicions[host] = max(v.hostSuspicions[host], suspicion)
+	}
+}
+
+func (s *State) newSurvey(j *record.Job) *jobSurvey {
+	v := &jobSurvey{job: j, Machines: &s.health.Machines, suspicions: map[string]int{}, hostSuspicions: map[uint64]int{}}
 	for _, id := range j.Speculation.Overtaken {
-		v.Suspect(s.workers.Get(id), wasOvertaken)
+		v.suspect(s.workers.Get(id), wasOvertaken)
 	}
 	for _, x := range j.Tallies {
 		if x.Failures > 0 && x.Done == 0 {
-			v.Suspect(s.workers.Get(x.Worker), onlyFails)
+			v.suspect(s.workers.Get(x.Worker), onlyFails)
 		}
 	}
 	return v
@@ -243,7 +273,7 @@ func (s *State) newSurvey(j *record.Job) *workers.JobSurvey {
 // takes a doubtful worker only if it cannot expect a trusted one. Among equals it prefers one on
 // another machine, then one that has results of the job, and then the emptiest. After a useless
 // second attempt, it waits for a proven worker of another machine, if the farm has one.
-func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*record.Worker, now int64) (best *record.Worker) {
+func (s *State) workerForSecond(t *record.Task, v *jobSurvey, idle []*record.Worker, now int64) (best *record.Worker) {
 	j, first := s.jobs.FindOpen(t.Job), s.workers.Get(t.Worker)
 	rank := func(w *record.Worker) []int {
 		beside, untried := 0, 1
@@ -253,7 +283,7 @@ func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*re
 		if j.Tallies.HasResults(w.ID) {
 			untried = 0
 		}
-		return []int{v.FailureRecordOf(w), beside, untried, w.Place.Load() - int(w.Slots)}
+		return []int{v.suspicionOf(w), beside, untried, w.Place.Load() - int(w.Slots)}
 	}
 	isProven := func(w *record.Worker) bool { return s.isProvenElsewhere(w, t) && !t.HasFailedOn(w) }
 	needsProven := s.Level >= since.SickMachines && t.Speculation().Mishaps > 0 &&
@@ -265,7 +295,7 @@ func (s *State) workerForSecond(t *record.Task, v *workers.JobSurvey, idle []*re
 		if w.SharesHost(first) && j.Speculation.Mode != record.SpeculateAlways {
 			continue
 		}
-		eligible := v.FailureRecordOf(w) == trusted || !v.TrustedAtWork
+		eligible := v.suspicionOf(w) == trusted || !v.trustedAtWork
 		better := best == nil || slices.Compare(rank(w), rank(best)) < 0
 		if eligible && better && s.mayRunSecond(w, t, now) {
 			best = w

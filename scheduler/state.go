@@ -81,7 +81,7 @@ type State struct {
 	schedules        active.Schedules
 	deployments      active.Deployments
 	uniqueKeys       active.UniqueKeys
-	checkpoints      blobs.CheckpointList
+	checkpoints      blobs.Checkpoints
 
 	fullBackoffs bool // see KeepFullBackoffs
 
@@ -147,14 +147,10 @@ func Load(rec record.Records) (*State, error) {
 	}
 	each(pauseKey, s.pause.load)
 	load(s.memory.Load)
-	each(access.SuccessorPrefix, s.access.Tokens.HandOvers.Load)
-	each("T/", s.access.Tokens.Load)
-	s.access.Tokens.FindNextExpiry(s.Clock)
+	load(func() error { return s.access.Tokens.Load(s.Clock) })
 	load(s.queues.Load)
-	each("w/", s.workers.Load)
-	each(workers.StandingPrefix, s.workers.LoadOrder)
-	s.access.Tokens.Equip(s.workers.List)
-	each(workers.UnseenPrefix, s.workers.LoadUnseen)
+	load(s.workers.Load)
+	s.access.Tokens.UpdateBars(s.workers.All())
 	s.workers.Loaded(s.Level)
 	each(workers.FailureRecordsPrefix, func(b []byte) error { return s.health.LoadFailureRecords(b, &s.workers) })
 	each(workers.StreaksPrefix, func(b []byte) error { return s.health.LoadStreaks(b, &s.workers) })
@@ -164,10 +160,9 @@ func Load(rec record.Records) (*State, error) {
 	load(s.jobs.Load)
 	load(s.Pipelines.Load)
 	load(s.removals.Load)
-	each("l/", s.blobs.Chunks.Load)
-	each(blobs.SparePrefix, s.blobs.Files.LoadSpare)
+	load(s.blobs.Load)
 	s.retention.Load(each)
-	each(blobs.CheckpointPrefix, s.checkpoints.Load)
+	load(s.checkpoints.Load)
 	load(s.schedules.Load)
 	load(s.deployments.Load)
 	load(s.jobs.LoadWaitingResults)
@@ -217,15 +212,14 @@ func (s *State) loadLive(live []*record.Task) error {
 // emptyState returns a state that has loaded none of its records.
 func emptyState(rec record.Records) *State {
 	p := placement.New(active.QueueRecords(rec))
-	store := blobs.NewBlobStore(rec)
+	store := blobs.New(rec)
 	s := &State{
 		rec:          rec,
 		pending:      active.NewPendingChanges(rec),
 		uniqueKeys:   active.NewUniqueKeys(rec),
 		blobs:        store,
 		namespaces:   namespaces.New(rec, store.Chunks),
-		access:       access.NewAccessControl(rec),
-		checkpoints:  blobs.CheckpointList{Rec: rec, ByTask: map[string][]*blobs.Checkpoint{}},
+		access:       access.New(rec),
 		schedules:    active.NewSchedules(rec),
 		deployments:  active.NewDeployments(rec),
 		otherTimers:  active.NewOtherTimers(),
@@ -233,7 +227,7 @@ func emptyState(rec record.Records) *State {
 		dependencies: active.NewDependencies(),
 		blocked:      active.NewBlockedTasks(),
 		unfinished:   active.NewUnfinishedTasks(rec),
-		workers:      workers.List{Rec: rec, Placement: p, Orders: map[string]record.StandingOrder{}},
+		workers:      workers.NewList(rec, p),
 		health:       workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.FailureRecord{}, Streaks: map[*record.Worker][]*workers.Streak{}},
 		queues:       active.NewQueues(rec, p),
 		placement:    p,
@@ -246,14 +240,14 @@ func emptyState(rec record.Records) *State {
 		folding:      map[string]bool{},
 	}
 	s.health.Machines = workers.Machines{Workers: &s.workers, Level: &s.Level, Marks: map[uint64][]placement.Mark{}}
-	s.checkpoints.Files = &s.blobs.Files
+	s.checkpoints = blobs.NewCheckpoints(rec, &s.blobs.Files)
 	s.steps = loops.NewStore(rec, &s.blobs.Files)
 	s.deferredTasks = loops.NewDeferredTasks(&s.steps, s.tasks, &s.namespaces)
 	s.Pipelines = active.NewPipelines(rec, s.tasks, &s.jobs)
 	live := active.NewLiveWork(s.tasks, &s.live, &s.dependencies, &s.jobs, &s.Pipelines)
 	s.retention = retention.New(rec, live, &s.steps, &s.deployments, &s.blobs, &s.checkpoints)
 	s.gate = loops.NewGroupGate(&s.steps, &s.namespaces, &s.deferredTasks, &s.blocked, &s.live)
-	s.homeWorkers = loops.NewWorkingCopyHomes(&s.steps, &s.workers, &s.namespaces, s.tasks, &s.full)
+	s.homeWorkers = loops.NewWorkingCopyHomes(&s.steps, &s.workers, p, &s.namespaces, s.tasks, &s.full)
 	s.slotReservations = loops.NewSlotReservations(&s.homeWorkers, p, &s.access.Tokens, &s.health, &s.deployments, &s.Counters)
 	s.cutter = loops.NewRoundCutter(&s.homeWorkers, &s.live, &s.checkpoints, &s.Counters)
 	s.receipts = receipts.New(rec, receipts.Parts{Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
@@ -264,20 +258,14 @@ func emptyState(rec record.Records) *State {
 
 // loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the
 // first entries of the retention classes.
-func (s *State) loadTotals() (err error) {
+func (s *State) loadTotals() error {
 	if err := s.retention.Loaded(); err != nil {
 		return err
 	}
 	if err := s.uniqueKeys.Load(); err != nil {
 		return fmt.Errorf("record \"U\": %w", err)
 	}
-	if s.blobs.Files.Bytes, err = blobs.ReadNumber(s.rec.Get(blobs.FileBytesKey)); err != nil {
-		return fmt.Errorf("record %q: %w", blobs.FileBytesKey, err)
-	}
-	if s.blobs.Files.DefaultBytes, err = blobs.ReadNumber(s.rec.Get(blobs.DefaultBytesKey)); err != nil {
-		return fmt.Errorf("record %q: %w", blobs.DefaultBytesKey, err)
-	}
-	return nil
+	return s.blobs.Files.LoadTotals()
 }
 
 func (s *State) loadTask(t *record.Task) error {
@@ -448,7 +436,7 @@ func (s *State) Settle() {
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + s.steps.Unsettled() + s.namespaces.Unsettled() + s.jobs.Unsettled() + len(s.workers.Dirty) +
+	return len(s.dirtyTasks) + s.steps.Unsettled() + s.namespaces.Unsettled() + s.jobs.Unsettled() + s.workers.Unsettled() +
 		s.retention.Unsettled() + s.placement.Unsettled() + s.receipts.Unsettled()
 }
 
@@ -489,13 +477,13 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 	if reaches(since.GenuineParts) {
 		s.steps.WakeBuffering(s.Clock)
 	}
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		w.FindSuspect(s.Level)
 	}
 	if s.Level >= since.ExactPlacement {
 		s.placement.SetExact()
 	}
-	s.workers.MayBind = true
+	s.workers.MarkHomesChanged()
 	s.namespaces.AdaptLarge(s.Level)
 	if s.Level >= since.ClientFolders {
 		s.workers.SeekFolders(s.Level)
@@ -504,7 +492,7 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 		s.placement.ShareAllocations()
 		s.placement.UpdateServed()
 	}
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		s.health.MarkMachine(w.Host)
 	}
 	return record.Result{Code: record.OK}

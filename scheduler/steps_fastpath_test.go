@@ -282,7 +282,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 		{"c0 c1", "*", true}, {"c*", "sim", true},
 	} {
 		token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleWorker, Namespaces: strings.Fields(row.namespaces), Queues: strings.Fields(row.queues)}}
-		tokens := &access.TokenList{ByID: map[string]*record.Token{"t": token}}
+		tokens := listOfToken(token)
 		if got := loops.HindersFastPath(tokens, &record.Worker{By: "t", Has: []string{"level:11"}}, x); got != row.hinders {
 			t.Errorf("%+v: the result is %v", row, got)
 		}
@@ -290,7 +290,7 @@ func TestWorkerWithPatternsMustCoverTheWholeGroup(t *testing.T) {
 
 	// Such a worker has joined while the opening tasks were waiting.
 	token := &record.Token{ID: "t", Grant: record.Grant{Role: record.RoleWorker, Namespaces: []string{"c0"}, Queues: []string{"*"}}}
-	tokens := &access.TokenList{ByID: map[string]*record.Token{"t": token}}
+	tokens := listOfToken(token)
 	s.state.Worker("w").By = "t"
 	if s.state.homeWorkers.CanUseFastPath(x, tokens) || s.state.homeWorkers.BeginFastPath(x, tokens, s.now) || x.StoreInterval.Phase != loops.Lost {
 		t.Error("the sprint begins")
@@ -616,4 +616,11 @@ func TestFullMemoryDoesNotHoldUpTheReportOfAFastPath(t *testing.T) {
 	if x := s.loop(); x.Cells == 0 {
 		t.Errorf("the loop is %+v", x)
 	}
+}
+
+// listOfToken returns a list with only one token.
+func listOfToken(t *record.Token) *access.TokenList {
+	control := access.New(plainRecords{})
+	control.Tokens.Put(t)
+	return &control.Tokens
 }

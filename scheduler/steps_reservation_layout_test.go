@@ -248,11 +248,12 @@ func TestMachineGetsOnlyGroupsThatItsTokenCovers(t *testing.T) {
 		f := beginRing(t, since.FirmAnchors, simulation{members: 6}, 1, 1)
 		f.join("w2", 1)
 		token := &record.Token{ID: "lab", Grant: record.Grant{Role: record.RoleWorker, Queues: []string{"*"}, Namespaces: []string{pattern}}}
-		f.state.access.Tokens.ByID["lab"], f.state.Worker("w2").By = token, "lab"
+		f.state.access.Tokens.Put(token)
+		f.state.Worker("w2").By = "lab"
 		f.store()
 		f.wantLayout(want)
 		f.state.Worker("w2").By = ""
-		delete(f.state.access.Tokens.ByID, "lab")
+		f.state.Step(&record.RemoveToken{ID: "lab"})
 	}
 }
 

@@ -254,7 +254,7 @@ func (f *sharedFarm) run(duration int64) {
 			next = min(next, max(at, f.now))
 		}
 		var running, waiting []*record.Task
-		for _, w := range f.state.workers.List {
+		for _, w := range f.state.workers.All() {
 			if w.Silent() {
 				continue
 			}

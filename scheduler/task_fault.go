@@ -47,7 +47,7 @@ func (s *State) followReport(t *record.Task, c *record.Complete) *record.Complet
 
 func (s *State) followSuccess(t *record.Task) {
 	work, list := t.Work(), t.FailedAttempts().List
-	s.health.Succeeded(s.workers.List, s.workers.Get(t.Worker), work, s.Clock)
+	s.health.Succeeded(s.workers.All(), s.workers.Get(t.Worker), work, s.Clock)
 	differs := !slices.ContainsFunc(list, func(f record.FailedOn) bool { return f.Worker == t.Worker && f.At != 0 })
 	for _, f := range list {
 		s.health.Confirm(s.workers.Get(f.Worker), work, f, differs, s.Clock)

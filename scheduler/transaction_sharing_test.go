@@ -85,7 +85,7 @@ func (g *traffic) sharingCommand() record.Command {
 		return &record.RaiseLevel{Level: record.NewestLevel}
 	case g.s.Level >= since.Reservations && g.one(15):
 		return g.reservation()
-	case g.s.workers.Running > 0 && g.one(2):
+	case g.s.workers.Running() > 0 && g.one(2):
 		c = g.complete()
 	default:
 		c = g.plainCommand()
@@ -239,7 +239,7 @@ func checkLines(s *State) error {
 			want = t.PlaceNames()
 		}
 		// checkMachinesAreUsed knows which tasks the token of a worker keeps from it.
-		isBarred := t.Stranded && slices.ContainsFunc(s.workers.List, func(w *record.Worker) bool { return w.By != "" })
+		isBarred := t.Stranded && slices.ContainsFunc(s.workers.All(), func(w *record.Worker) bool { return w.By != "" })
 		if s.Level >= since.StrandedTransactions && t.State == record.Queued && t.Kind == record.Run && (isBarred || !hasLivingWorker(s, t)) {
 			want = nil
 		}
@@ -269,7 +269,7 @@ func checkLines(s *State) error {
 }
 
 func hasLivingWorker(s *State, t *record.Task) bool {
-	return slices.ContainsFunc(s.workers.List, func(w *record.Worker) bool {
+	return slices.ContainsFunc(s.workers.All(), func(w *record.Worker) bool {
 		return !w.Drain && !w.Silent() && w.Slots > 0 && fitting(w, t) && largeEnough(s, w, t) && (t.IsTransaction() || !avoids(s, w, t))
 	})
 }

@@ -220,7 +220,8 @@ func (p *player) do() (out []string) {
 	case "parts":
 		return p.parts()
 	case "files":
-		return []string{fmt.Sprintf("%d bytes of files, %d spares with %d bytes", record.MaxFileBytes-p.s.FileSpace().Room(), len(p.s.blobs.Files.Spares), p.s.blobs.Files.SpareBytes)}
+		spares, size := p.s.blobs.Files.Spares()
+		return []string{fmt.Sprintf("%d bytes of files, %d spares with %d bytes", record.MaxFileBytes-p.s.FileSpace().Room(), len(spares), size)}
 	case "queues":
 		return p.queues()
 	case "next":
@@ -390,7 +391,7 @@ func (p *player) parts() (out []string) {
 		h := chunk.Hash([]byte(k[2:]))
 		c, _ := p.s.blobs.Chunks.Count(h)
 		text := fmt.Sprintf("%s: %d references", rec[1:], c.Refs)
-		if l := p.s.blobs.Chunks.Leases[h]; l != nil {
+		if l := p.s.blobs.Chunks.Lease(h); l != nil {
 			text += fmt.Sprintf(", kept until %v for %q", float64(l.Until)/float64(record.Second), l.Owner)
 		}
 		out = append(out, text)

@@ -343,8 +343,8 @@ func TestWorkInAdvanceIsBounded(t *testing.T) {
 		for i := range x.tasks {
 			f.must(&record.Submit{ID: fmt.Sprint("t", i), Kind: record.Run, Namespace: x.namespace, Body: make([]byte, x.body)})
 		}
-		if f.state.workers.Running != x.want {
-			t.Errorf("%s: %d tasks are assigned, want %d", name, f.state.workers.Running, x.want)
+		if f.state.workers.Running() != x.want {
+			t.Errorf("%s: %d tasks are assigned, want %d", name, f.state.workers.Running(), x.want)
 		}
 	}
 }

@@ -20,38 +20,18 @@ func (s *State) welcomeWorker(c *record.WorkerUp) record.Result {
 }
 
 func (s *State) workerUp(c *record.WorkerUp) record.Result {
-	if !record.ValidName(c.Worker) || c.Slots == 0 || c.Slots > record.MaxSlots || len(c.Node) > record.MaxIDBytes {
-		return record.Refuse(record.Invalid, "the worker needs a valid name and 1 to %d slots", record.MaxSlots)
-	}
-	if r := record.FirstRefusal(record.PropertiesAllowed("the worker has", c.Has, record.MaxHas), c.Offer.Allowed(s.Level)); r.Code != record.OK {
+	w, isRestart, r := s.workers.Admit(c, s.Level)
+	if r.Code != record.OK {
 		return r
 	}
-	w := s.workers.Get(c.Worker)
-	switch {
-	case s.workers.IsStopped(c):
-		return record.Refuse(record.Conflict, "an operator has stopped worker %s", c.Worker)
-	case w == nil && len(s.workers.List) >= WorkerLimit(s.Level):
-		return record.Refuse(record.Limit, "there are %d workers, which is the limit", len(s.workers.List))
-	case w == nil:
-		w = &record.Worker{ID: c.Worker, Average: record.InitialAverage}
-		s.workers.Add(w)
-	case c.Incarnation == w.Incarnation:
-		return record.Result{Code: record.Duplicate}
-	case c.Incarnation < w.Incarnation:
-		return record.Refuse(record.Stale, "worker %s has a newer incarnation, %d", c.Worker, w.Incarnation)
-	default:
+	if isRestart {
 		s.loseWorker(w, nil, true, "the worker was started again")
 		w.Patience, w.Awaited = 0, nil
 		s.health.SetHost(w, 0)
 	}
-	w.Incarnation, w.Node, w.Slots = c.Incarnation, c.Node, c.Slots
-	s.workers.ApplyOrder(w)
-	w.Equip(c.Has)
-	w.Place.SeeksFolders = w.CanSeekFolders(s.Level)
+	s.workers.Register(w, c, s.Level)
 	s.access.BindToToken(w, s.Level)
-	s.workers.Changed(w)
-	s.workers.SetOffer(w, c.Offer)
-	s.placement.AddWorkers(&w.Place)
+	s.workers.Activate(w, c.Offer)
 	if c.Host != 0 && s.Level >= since.SickMachines {
 		s.health.SetHost(w, c.Host)
 	}
@@ -61,9 +41,9 @@ func (s *State) workerUp(c *record.WorkerUp) record.Result {
 }
 
 func (s *State) workerLost(c *record.WorkerLost) record.Result {
-	w := s.workers.Get(c.Worker)
-	if w == nil || w.Incarnation != c.Incarnation {
-		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
+	w, r := s.workers.Current(c.Worker, c.Incarnation)
+	if w == nil {
+		return r
 	}
 	s.loseWorker(w, c.Began, c.Guess, c.Cause)
 	s.workers.Remove(w)
@@ -74,7 +54,7 @@ func (s *State) workerLost(c *record.WorkerLost) record.Result {
 func (s *State) loseWorker(w *record.Worker, began []record.AttemptRef, guess bool, cause string) {
 	w.FastPathMembers = nil
 	s.health.Forget(w)
-	s.workers.SetUnseen(w, nil)
+	s.workers.ForgetUnseen(w)
 	s.loseCompetitors(w, nil, cause)
 	tasks := w.AssignedTasks()
 	s.blame(w, w.Begun(tasks, began, guess), func(*record.Task) bool { return false }, cause)
@@ -112,17 +92,6 @@ func (s *State) requeueLost(tasks []*record.Task) {
 			s.finish(t, record.Failed, nil)
 		}
 	}
-}
-
-// firstMaxWorkers is the greatest number of workers below the level ManyWorkers.
-const firstMaxWorkers = 1_000
-
-// WorkerLimit returns the greatest number of workers.
-func WorkerLimit(level uint64) int {
-	if level < since.ManyWorkers {
-		return firstMaxWorkers
-	}
-	return record.MaxWorkers
 }
 
 // maxEndError is the time by which the end of a worker in the state may be too late, because its
@@ -200,20 +169,14 @@ func sameBars(a, b *record.Task) bool {
 
 // followTokens applies a change of the tokens to workers and tasks, if the command has made one.
 func (s *State) followTokens() {
-	if !s.access.TokensChanged {
+	if !s.access.TakeTokensChanged() {
 		return
 	}
-	s.access.TokensChanged = false
 	s.dismissWorkers()
-	if !s.access.Tokens.LimitedChanged {
+	if !s.access.Tokens.UpdateBars(s.workers.All()) {
 		return
 	}
-	s.access.Tokens.Equip(s.workers.List)
-	all := make([]*placement.Worker, len(s.workers.List))
-	for i, w := range s.workers.List {
-		all[i] = &w.Place
-	}
-	s.placement.AddWorkers(all...)
+	s.workers.Regroup()
 	s.updateAllBars()
 	s.placement.UpdateServed()
 	s.reviewPlaces()
@@ -223,7 +186,7 @@ func (s *State) followTokens() {
 // without blame.
 func (s *State) dismissWorkers() {
 	var ended []*record.Worker
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		if w.By == "" {
 			continue
 		}
@@ -246,7 +209,7 @@ func (s *State) mayReceiveInputs(w *record.Worker, t *record.Task) bool {
 	if w.By == "" {
 		return true
 	}
-	token := s.access.Tokens.ByID[w.By]
+	token := s.access.Tokens.Get(w.By)
 	if token == nil || !token.LimitsWorkers() {
 		return true
 	}
@@ -266,7 +229,7 @@ func (s *State) mayReceiveInputs(w *record.Worker, t *record.Task) bool {
 // becomes one again.
 func (s *State) bar(t *record.Task, token string) {
 	x := t.Sharing()
-	x.Barred = append(slices.DeleteFunc(x.Barred, func(id string) bool { return id != record.EarlyWorkers && s.access.Tokens.ByID[id] == nil }), token)
+	x.Barred = append(slices.DeleteFunc(x.Barred, func(id string) bool { return id != record.EarlyWorkers && s.access.Tokens.Get(id) == nil }), token)
 	s.touch(t)
 	s.updateBars(t)
 	if len(t.Places) > 0 && t.Strands(s.Level) {
@@ -279,38 +242,20 @@ func (s *State) bar(t *record.Task, token string) {
 
 // orderWorker applies an OrderWorker.
 func (s *State) orderWorker(c *record.OrderWorker) record.Result {
-	l := &s.workers
-	w, o := l.Get(c.Worker), l.Orders[c.Worker]
-	switch {
-	case s.Level < since.ReturningWorkers:
-		return record.Refuse(record.Invalid, "stopping a worker from afar and lasting drains need feature level %d: upgrade all nodes", since.ReturningWorkers)
-	case c.Order < record.OrderDrain || c.Order > record.OrderStop:
-		return record.Refuse(record.Invalid, "the order for the worker is unknown")
-	case w == nil && (c.Order == record.OrderDrain && o.Drained || c.Order == record.OrderStop && o.Stopped):
-		return record.Result{Code: record.Duplicate}
-	case w == nil && (c.Order != record.OrderUse || !o.Drained):
-		return record.Refuse(record.NotFound, "there is no worker %s", c.Worker)
-	case c.Order == record.OrderStop && w.Node != "":
-		return record.Refuse(record.Conflict, `worker %s is part of node %s, and ends only with it: use "farm node drain %[2]s"`, w.ID, w.Node)
+	r := s.workers.OrderAllowed(c, s.Level)
+	if r.Code != record.OK {
+		return r
 	}
-	o.Given = s.Clock
-	if c.Order == record.OrderStop {
-		o.Stopped, o.Number = true, w.Incarnation
-		s.emit(record.Effect{Kind: record.WorkerStopped, Worker: w.ID, Incarnation: w.Incarnation})
-		s.returnAll(w)
-		s.workerLost(&record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
-	} else {
-		o.Drained = c.Order == record.OrderDrain
-		o.EndsWait = o.Drained && w.Silent()
-		if o.Drained && w.Node != "" {
-			o.Number = w.Incarnation
-		}
-		if w != nil {
-			l.Drain(&record.DrainWorker{Worker: w.ID, Drain: o.Drained})
-		}
+	if c.Order != record.OrderStop {
+		s.workers.OrderDrain(c.Worker, c.Order == record.OrderDrain, s.Clock)
+		return r
 	}
-	l.SetOrder(c.Worker, o)
-	return record.Result{Code: record.OK}
+	w := s.workers.Get(c.Worker)
+	s.emit(record.Effect{Kind: record.WorkerStopped, Worker: w.ID, Incarnation: w.Incarnation})
+	s.returnAll(w)
+	s.workerLost(&record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
+	s.workers.OrderStop(w, s.Clock)
+	return r
 }
 
 // returnAll returns the attempts of a worker that must end, as the worker itself would. A silent
@@ -475,9 +420,9 @@ func (s *State) extendStreak(j *record.Job, t *record.Task, took int64) {
 	switch {
 	case !x.Long:
 	case !s.hasBetterWorker(j, t):
-		h.EndCooldowns(s.workers.List, x.Work, func(*workers.Streak) bool { return true })
-	case x.Proven && h.FailsOnOtherProven(s.workers.List, x):
-		h.EndCooldowns(s.workers.List, x.Work, func(o *workers.Streak) bool { return o.Proven })
+		h.EndCooldowns(s.workers.All(), x.Work, func(*workers.Streak) bool { return true })
+	case x.Proven && h.FailsOnOtherProven(s.workers.All(), x):
+		h.EndCooldowns(s.workers.All(), x.Work, func(o *workers.Streak) bool { return o.Proven })
 	case x.Phase == workers.Counting:
 		h.BeginCooldown(x, workers.FirstCooldown, s.Clock)
 	case x.Phase == workers.Probed:
@@ -511,12 +456,12 @@ func (s *State) Rests(worker, job string) bool {
 }
 
 func (s *State) setWorkerHost(c *record.WorkerHost) record.Result {
-	w := s.workers.Get(c.Worker)
-	switch {
-	case s.Level < since.Speculation:
+	if s.Level < since.Speculation {
 		return noSpeculation()
-	case w == nil || w.Incarnation != c.Incarnation:
-		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
+	}
+	w, r := s.workers.Current(c.Worker, c.Incarnation)
+	if w == nil {
+		return r
 	}
 	if s.Level >= since.RequestedStores {
 		w.DrainTimeout = c.DrainTimeout
@@ -528,13 +473,7 @@ func (s *State) setWorkerHost(c *record.WorkerHost) record.Result {
 
 // returnElsewhere queues a running task again whose worker has not seen its folder.
 func (s *State) returnElsewhere(t *record.Task, cause string) {
-	w, need := s.workers.Get(t.Worker), t.Options.Folder()
-	if !slices.ContainsFunc(w.Place.Unseen, func(u placement.Unseen) bool { return u.Need == need }) {
-		until := (s.Clock + workers.UnseenFor + workers.UnseenStep - 1) / workers.UnseenStep * workers.UnseenStep
-		kept := w.Place.Unseen[max(len(w.Place.Unseen)+1-workers.MaxUnseen, 0):]
-		s.workers.SetUnseen(w, append(kept, placement.Unseen{Need: need, Cause: cause[:min(len(cause), record.MaxCauseBytes)], Until: until}))
-		s.placement.UpdateServed()
-	}
+	s.workers.AddUnseen(t, cause, s.Clock)
 	s.returnFaulted(t, &record.Complete{Status: record.Elsewhere, Cause: cause})
 }
 

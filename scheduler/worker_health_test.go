@@ -15,7 +15,7 @@ import (
 
 // avoids reports whether a task keeps away from a worker, as placement/avoid.go describes it.
 func avoids(s *State, w *record.Worker, t *record.Task) bool {
-	left := slices.DeleteFunc(slices.Clone(s.workers.List), func(o *record.Worker) bool {
+	left := slices.DeleteFunc(slices.Clone(s.workers.All()), func(o *record.Worker) bool {
 		lacks := slices.ContainsFunc(s.access.Tokens.NeedsOf(t), func(need string) bool { return !slices.Contains(o.Place.Has, need) })
 		suits := !lacks && fitting(o, t) && o.Offer.Covers(t.Requirements().ForPlacement().Amounts)
 		return !suits || o.Drain || (o.Slots == 0 && !o.Silent())

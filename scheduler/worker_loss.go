@@ -43,7 +43,7 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 			w.Awaited = append(w.Awaited, a)
 		} else if s.homeWorkers.NamesStoreIntervalOn(a, w, s.Level) {
 			w.Awaited = append(w.Awaited, a)
-			s.workers.MayBind = true
+			s.workers.MarkHomesChanged()
 		}
 	}
 	for _, t := range w.Tasks {
@@ -83,7 +83,9 @@ func (s *State) workerHeard(c *record.WorkerHeard) record.Result {
 		return record.Refuse(record.Invalid, "the patience of a worker is at most %d hours", record.MaxPatience/record.Second/3600)
 	}
 	w.Patience, w.Awaited = c.Patience, nil
-	s.workers.MayBind = s.workers.MayBind || w.Drain
+	if w.Drain {
+		s.workers.MarkHomesChanged()
+	}
 	s.workers.Changed(w)
 	for _, a := range c.Resent {
 		// Started stays, because priorities, limits, pauses and unique keys were checked at that
@@ -201,7 +203,9 @@ func (s *State) resumeHeld(c *record.WorkerUp) bool {
 		}
 	}
 	w.Drain = drain
-	s.workers.MayBind = s.workers.MayBind || drain
+	if drain {
+		s.workers.MarkHomesChanged()
+	}
 	s.workers.Changed(w)
 	return true
 }

@@ -21,9 +21,16 @@ func TestOrdersAreBounded(t *testing.T) {
 			s.Step(&record.WorkerLost{Worker: name, Incarnation: 1})
 		}
 	}
-	orders := mustLoad(s.settled()).workers.Orders
-	if len(orders) != workers.MaxOrders || !orders["w0"].Drained || orders["w1"].Drained {
-		t.Errorf("there are %d orders; the present worker has %+v, and the oldest absent one %+v", len(orders), orders["w0"], orders["w1"])
+	s = mustLoad(s.settled())
+	orders := 0
+	s.rec.Scan("O/", "", func(string, []byte) bool {
+		orders++
+		return true
+	})
+	s.Step(&record.WorkerUp{Worker: "w1", Incarnation: 2, Slots: 1})
+	present, oldest := s.Worker("w0").Order, s.Worker("w1").Order
+	if orders != workers.MaxOrders || !present.Drained || oldest.Drained {
+		t.Errorf("there are %d orders; the present worker has %+v, and the oldest absent one %+v", orders, present, oldest)
 	}
 }
 

@@ -1,6 +1,8 @@
 package record
 
 import (
+	"fmt"
+
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
 )
@@ -29,4 +31,28 @@ func hashText(h uint64, text string) uint64 {
 		h = (h ^ uint64(text[i])) * hashPrime
 	}
 	return h * hashPrime
+}
+
+// ReadNumber decodes a record that has one number. A missing record means 0.
+func ReadNumber(b []byte) (uint64, error) {
+	if b == nil {
+		return 0, nil
+	}
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != RecordVersion {
+		return 0, &VersionError{What: "record of files", Got: v, Want: RecordVersion}
+	}
+	n := r.Uint()
+	return n, r.Done()
+}
+
+// LoadEach calls load with each record that has a prefix, and stops at the first error.
+func LoadEach(rec Records, prefix string, load func([]byte) error) (err error) {
+	rec.Scan(prefix, "", func(key string, value []byte) bool {
+		if e := load(value); e != nil {
+			err = fmt.Errorf("record %q: %w", key, e)
+		}
+		return err == nil
+	})
+	return err
 }

@@ -43,7 +43,7 @@ const (
 	MaxChangeBytes    = 1 << 20   // bytes of the keys and values that one task puts, without values in chunks
 	MaxNamespaceBytes = 1 << 30   // bytes of the keys and values of a namespace, without its history
 	MaxWholeBytes     = 32 << 20  // bytes of the keys and values of a namespace that are not in chunks
-	MaxWorkers        = 6_000     // workers at the same time; see WorkerLimit
+	MaxWorkers        = 6_000     // workers at the same time, from the level ManyWorkers on
 	MaxSlots          = 4_096     // slots of one worker
 	MaxJobs           = 10_000    // open jobs
 	MaxFinished       = 1_000_000 // finished tasks and jobs of one class, see retention/finished.go

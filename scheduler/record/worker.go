@@ -448,3 +448,43 @@ func (o *TaskOptions) Folder() string {
 func (w *Worker) CanSeekFolders(level uint64) bool {
 	return level >= since.ClientFolders && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.ClientFolders)))
 }
+
+// DecodeWorker reads the result of Worker.Append.
+func DecodeWorker(b []byte) (*Worker, error) {
+	r := wire.NewReader(b)
+	by, v := ReadOwner(r)
+	var averages []PoolAverage
+	if v == PooledVersion {
+		averages, v = readAverages(r), r.Byte()
+	}
+	var host uint64
+	if v == HostedVersion {
+		host, v = r.Uint(), r.Byte()
+	}
+	var drainTimeout int64
+	if v == DrainingVersion {
+		drainTimeout, v = r.Int(), r.Byte()
+	}
+	if v != RecordVersion && v != OptionsVersion {
+		return nil, &VersionError{What: "worker record", Got: v, Want: OptionsVersion}
+	}
+	w := &Worker{ID: r.String(), Incarnation: r.Uint(), Node: r.String(), Slots: uint32(r.Uint()), Drain: r.Bool(), Average: r.Int()}
+	var has []string
+	if v == OptionsVersion {
+		has = ReadStrings(r)
+	}
+	w.By, w.Host, w.DrainTimeout, w.Averages = by, host, drainTimeout, averages
+	w.Equip(has)
+	w.ReadPatience(r)
+	if len(r.Rest()) > 0 {
+		w.Offer = ReadOffer(r)
+	}
+	return w, r.Done()
+}
+
+func readAverages(r *wire.Reader) (list []PoolAverage) {
+	for range r.Count() {
+		list = append(list, PoolAverage{Pool: r.String(), Average: r.Int()})
+	}
+	return list
+}

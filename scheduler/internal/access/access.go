@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"farm/internal/chunk"
@@ -12,8 +13,8 @@ import (
 
 // RestoreFarm makes the new node the only member, and replaces the authority if c has one.
 func (a *Control) RestoreFarm(c *record.FarmRestore, at record.Moment) record.Result {
-	if c.Authority == nil && a.Trust.Stage < record.StageTokens { // at StageNodes no further node could join
-		a.Trust = &record.Trust{}
+	if c.Authority == nil && a.trust.Stage < record.StageTokens { // at StageNodes no further node could join
+		a.trust = &record.Trust{}
 		a.rec.Delete(trustKey)
 		return record.Result{Code: record.OK}
 	}
@@ -37,19 +38,19 @@ func (a *Control) RestoreFarm(c *record.FarmRestore, at record.Moment) record.Re
 	r := a.createFirstToken(c.Admin, at)
 	for _, t := range earlier {
 		if t.May(record.MayRun|record.MayCall).Code == record.OK { // other tokens own no work
-			a.Retire(*t)
+			a.retire(*t)
 		}
 	}
-	a.Tokens.FindNextExpiry(at.Now)
+	a.Tokens.findNextExpiry(at.Now)
 	return r
 }
 
-// Retire stores a token with which nobody can connect. Its tasks and schedules keep its rights, and
+// retire stores a token with which nobody can connect. Its tasks and schedules keep its rights, and
 // its name becomes free for a new token.
-func (a *Control) Retire(t record.Token) {
+func (a *Control) retire(t record.Token) {
 	const prefix = "restored-"
 	name := prefix + strings.TrimPrefix(t.Name, prefix)
-	t.Name, t.By, t.Generation = name[:min(len(name), record.MaxTokenName)], record.RestoredBy, a.Trust.Generation
+	t.Name, t.By, t.Generation = name[:min(len(name), record.MaxTokenName)], record.RestoredBy, a.trust.Generation
 	t.Key = chunk.HashOf([]byte("this text is longer than a public key: " + t.ID))
 	a.Tokens.Put(&t)
 }
@@ -62,29 +63,29 @@ func (a *Control) Retire(t record.Token) {
 // updates the workers and tasks that depend on them.
 type Control struct {
 	rec      record.Records
-	Trust    *record.Trust
+	trust    *record.Trust
 	Tokens   TokenList
-	AuditLog auditLog
+	auditLog auditLog
 
 	Actor         string // token of the command that Step is applying, or empty
-	TokensChanged bool   // the command has created or removed a token, and State.followTokens has not run yet
+	tokensChanged bool   // the command has created or removed a token, and State.followTokens has not run yet
 }
 
-func NewAccessControl(rec record.Records) Control {
-	successors := handOvers{rec: rec, Predecessors: map[string][]string{}, successors: map[string]string{}}
+func New(rec record.Records) Control {
+	successors := handOvers{rec: rec, predecessors: map[string][]string{}, successors: map[string]string{}}
 	return Control{
 		rec:      rec,
-		Tokens:   TokenList{rec: rec, ByID: map[string]*record.Token{}, ByKey: map[record.Fingerprint]*record.Token{}, HandOvers: successors},
-		AuditLog: auditLog{rec: rec},
+		Tokens:   TokenList{rec: rec, byID: map[string]*record.Token{}, byKey: map[record.Fingerprint]*record.Token{}, handOvers: successors},
+		auditLog: auditLog{rec: rec},
 	}
 }
 
 // Load loads the trust and the counters of the audit log.
 func (a *Control) Load() (err error) {
-	if a.Trust, err = record.DecodeTrust(a.rec.Get(trustKey)); err != nil {
+	if a.trust, err = record.DecodeTrust(a.rec.Get(trustKey)); err != nil {
 		return fmt.Errorf("record %q: %w", trustKey, err)
 	}
-	if err := a.AuditLog.load(); err != nil {
+	if err := a.auditLog.load(); err != nil {
 		return fmt.Errorf("record %q: %w", auditKey, err)
 	}
 	return nil
@@ -94,7 +95,7 @@ func (a *Control) Load() (err error) {
 // rights, and a hand-over replaces them.
 func (a *Control) TokenOfWork(id string, now int64, level uint64) (*record.Token, record.Result) {
 	id = a.Tokens.OwnerOf(id)
-	if t := a.Tokens.ByID[id]; t != nil && level >= since.LastingRights {
+	if t := a.Tokens.byID[id]; t != nil && level >= since.LastingRights {
 		return t, record.Result{Code: record.OK}
 	}
 	return a.ValidToken(id, now)
@@ -115,7 +116,7 @@ func (a *Control) CoversWorker(t *record.Token, c *record.WorkerUp, old *record.
 	if !record.MatchesAll(t.Queues) {
 		return record.Refuse(record.Denied, "token %s is limited to some queues, but a worker serves its handlers in all queues", t.ID)
 	}
-	if a.Trust.HasNode(c.Worker) || old != nil && (old.By != "" || t.CoversHandlers(old.Has).Code != record.OK) {
+	if a.trust.HasNode(c.Worker) || old != nil && (old.By != "" || t.CoversHandlers(old.Has).Code != record.OK) {
 		return t.Outside("worker", c.Worker)
 	}
 	return t.CoversHandlers(c.Has)
@@ -132,7 +133,7 @@ func (a *Control) KindAllowed(o *record.TaskOptions, level uint64) record.Result
 		return record.Refuse(record.Invalid, "feature level %d has no such kind of work", level)
 	case kinds.Hosted(o.Needs): // a worker with that handler would get the task
 		return record.Refuse(record.Invalid, "a task of the kind %s cannot need a handler", k.Name)
-	case k.Secured && a.Trust.Stage < record.StageSecured:
+	case k.Secured && a.trust.Stage < record.StageSecured:
 		return record.Refuse(record.Denied, `a farm that accepts clients without a token never runs %s, because anybody could use its machines: `+
 			`secure it with "farm secure"`, k.Name.Plural())
 	}
@@ -153,7 +154,7 @@ func (a *Control) MayStartKind(t *record.Token, o *record.TaskOptions, level uin
 
 // AuditDeployment adds the event for a new version.
 func (a *Control) AuditDeployment(d *record.Deployment, at record.Moment) {
-	if a.Trust.Stage == record.StageOpen {
+	if a.trust.Stage == record.StageOpen {
 		return
 	}
 	action, detail := "deployment.deploy", fmt.Sprintf("version %d of %s", d.Version, d.Source)
@@ -186,7 +187,7 @@ func (a *Control) TimerList(t *record.Task, timers []*record.Task, at record.Mom
 // OwnerOfRestored returns the token of a timer that the token by restores. The timer of a tenant
 // must not get the rights of an administrator, so it keeps its token while the farm has that.
 func (a *Control) OwnerOfRestored(earlier, by string, at record.Moment) string {
-	client := a.Token(by)
+	client := a.Tokens.Get(by)
 	isAdmin := client != nil && client.Unrestricted() && client.May(record.MayManage).Code == record.OK
 	if _, r := a.TokenOfWork(earlier, at.Now, at.Level); isAdmin && r.Code == record.OK {
 		return earlier
@@ -199,7 +200,7 @@ func (a *Control) MarkCaller(t *record.Task) {
 	if !t.CallsMethod() {
 		return
 	}
-	if token := a.Token(t.By); token != nil && token.Role == record.RoleCall {
+	if token := a.Tokens.Get(t.By); token != nil && token.Role == record.RoleCall {
 		t.Options.Caller |= record.CallerOnlyCalls
 	}
 }
@@ -207,7 +208,29 @@ func (a *Control) MarkCaller(t *record.Task) {
 // AuditDrop adds the event for a namespace that a transaction has removed. The command can have
 // another token than the task.
 func (a *Control) AuditDrop(t *record.Task, name string, at record.Moment) {
-	if a.Trust.Stage != record.StageOpen {
-		a.AuditLog.add(UserEvents, AuditEvent{Time: at.Today, By: t.By, Action: "namespace." + record.AuditedKinds[record.Drop], Object: name, Detail: "task " + t.ID})
+	if a.trust.Stage != record.StageOpen {
+		a.auditLog.add(UserEvents, AuditEvent{Time: at.Today, By: t.By, Action: "namespace." + record.AuditedKinds[record.Drop], Object: name, Detail: "task " + t.ID})
+	}
+}
+
+// Trust returns the keys of the farm, and its stage of security.
+func (a *Control) Trust() *record.Trust { return a.trust }
+
+// KeepRightsOfNodes adds a token for each member whose key has requested unfinished work, which
+// would lose its rights together with the member. hasWork has the tokens of all such work.
+func (a *Control) KeepRightsOfNodes(hasWork map[string]bool) {
+	for _, m := range a.trust.Members {
+		if id := record.NodePrefix + m.Node; hasWork[id] {
+			a.retire(record.Token{ID: id, Grant: AdminGrant(m.Node, m.Key), Created: m.Enrolled})
+		}
+	}
+}
+
+// Usages returns the usage of the limits of tokens, keys of nodes and audit events.
+func (a *Control) Usages() []record.LimitUsage {
+	return []record.LimitUsage{
+		record.Usage("tokens", len(a.Tokens.byID), record.MaxTokens),
+		record.Usage("node_keys", len(a.trust.Members), record.MaxMembers),
+		{Name: "audit_events", Used: min(slices.Max(a.auditLog.count[:]), MaxAuditEvents), Max: MaxAuditEvents, Expires: true},
 	}
 }

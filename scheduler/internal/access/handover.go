@@ -17,11 +17,11 @@ const SuccessorPrefix = "TH/"
 // successor includes the work that it had inherited.
 type handOvers struct {
 	rec          record.Records
-	Predecessors map[string][]string // by successor, the oldest first; a list never changes
+	predecessors map[string][]string // by successor, the oldest first; a list never changes
 	successors   map[string]string   // by predecessor
 }
 
-func (h *handOvers) Load(b []byte) error {
+func (h *handOvers) load(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of a hand-over", Got: v, Want: record.RecordVersion}
@@ -31,7 +31,7 @@ func (h *handOvers) Load(b []byte) error {
 }
 
 func (h *handOvers) index(successor string, predecessors []string) {
-	h.Predecessors[successor] = predecessors
+	h.predecessors[successor] = predecessors
 	for _, id := range predecessors {
 		h.successors[id] = successor
 	}
@@ -44,16 +44,16 @@ func (h *handOvers) put(successor string, predecessors []string) {
 }
 
 func (h *handOvers) remove(successor string) {
-	for _, id := range h.Predecessors[successor] {
+	for _, id := range h.predecessors[successor] {
 		delete(h.successors, id)
 	}
-	delete(h.Predecessors, successor)
+	delete(h.predecessors, successor)
 	h.rec.Delete(SuccessorPrefix + successor)
 }
 
 // where returns the successors for which keep returns true, sorted.
 func (h *handOvers) where(keep func(successor string) bool) (out []string) {
-	for successor := range h.Predecessors { // sorted below
+	for successor := range h.predecessors { // sorted below
 		if keep(successor) {
 			out = append(out, successor)
 		}
@@ -64,7 +64,7 @@ func (h *handOvers) where(keep func(successor string) bool) (out []string) {
 
 // OwnerOf returns the ID of the token that owns the work which the token by has requested.
 func (l *TokenList) OwnerOf(by string) string {
-	if successor, ok := l.HandOvers.successors[by]; ok {
+	if successor, ok := l.handOvers.successors[by]; ok {
 		return successor
 	}
 	return by
@@ -72,7 +72,7 @@ func (l *TokenList) OwnerOf(by string) string {
 
 // HandOverAllowed checks the two tokens of a hand-over.
 func (a *Control) HandOverAllowed(c *record.HandOverToken, at record.Moment) record.Result {
-	successor, owner := a.Tokens.ByID[c.To], a.Tokens.OwnerOf(c.From)
+	successor, owner := a.Tokens.byID[c.To], a.Tokens.OwnerOf(c.From)
 	switch {
 	case at.Level < since.InheritedWork:
 		return record.Refuse(record.Invalid, "handing over a token needs feature level %d: upgrade all nodes", since.InheritedWork)
@@ -96,30 +96,30 @@ func (a *Control) HandOverAllowed(c *record.HandOverToken, at record.Moment) rec
 	return record.Result{Code: record.OK}
 }
 
-// Inherit replaces a token by a copy with other predecessors, which include those of the token
+// inherit replaces a token by a copy with other predecessors, which include those of the token
 // from.
-func (l *TokenList) Inherit(successor record.Token, from string, predecessors []string) {
-	l.HandOvers.remove(from)
-	l.HandOvers.put(successor.ID, predecessors)
+func (l *TokenList) inherit(successor record.Token, from string, predecessors []string) {
+	l.handOvers.remove(from)
+	l.handOvers.put(successor.ID, predecessors)
 	l.index(&successor)
 }
 
-// ForgetRevokedSuccessors removes the records of revoked successors that have no unfinished work of
+// forgetRevokedSuccessors removes the records of revoked successors that have no unfinished work of
 // a predecessor, so that their number stays bounded.
-func (l *TokenList) ForgetRevokedSuccessors(busy map[string]bool) {
+func (l *TokenList) forgetRevokedSuccessors(busy map[string]bool) {
 	isBusy := func(id string) bool { return busy[id] }
 	unneeded := func(successor string) bool {
-		return l.ByID[successor] == nil && !slices.ContainsFunc(l.HandOvers.Predecessors[successor], isBusy)
+		return l.byID[successor] == nil && !slices.ContainsFunc(l.handOvers.predecessors[successor], isBusy)
 	}
-	for _, successor := range l.HandOvers.where(unneeded) {
-		l.HandOvers.remove(successor)
+	for _, successor := range l.handOvers.where(unneeded) {
+		l.handOvers.remove(successor)
 	}
 }
 
 // TakesOverSchedule reports whether the actor, which has repeated the client call for a schedule,
 // becomes its token.
 func (a *Control) TakesOverSchedule(x *record.Schedule, at record.Moment) bool {
-	actor := a.Token(a.Actor)
+	actor := a.Tokens.Get(a.Actor)
 	if at.Level < since.InheritedWork || actor == nil || x.By == "" {
 		return false
 	}
@@ -141,7 +141,7 @@ func (a *Control) ConfinementBelow(parent *record.Task, level uint64) *record.Co
 	if level < since.ConfinedSubtasks || parent.Deployment() != nil { // no caller chooses what a deployed method submits
 		return nil
 	}
-	return parent.Options.Confinement().With(a.Token(a.Actor))
+	return parent.Options.Confinement().With(a.Tokens.Get(a.Actor))
 }
 
 // WidenConfinement gives a retried task the patterns of the newest tokens that extend its
@@ -224,4 +224,39 @@ func (a *Control) HandedTask(x *record.Schedule, token string, level uint64) *re
 		return x.Task.WithOutsiders(record.OutsiderChose)
 	}
 	return x.Task
+}
+
+// MaxPredecessors limits the tokens whose work one token has inherited. At the limit, a hand-over
+// forgets the oldest ones that have no unfinished work.
+const MaxPredecessors = 1000
+
+// HandOver revokes the token c.From, and makes c.To its successor. HandOverAllowed must have
+// accepted the command. busy has the tokens that have requested unfinished work.
+func (a *Control) HandOver(c *record.HandOverToken, busy map[string]bool, at record.Moment) record.Result {
+	tokens := &a.Tokens
+	successor := tokens.byID[c.To]
+	predecessors := trimPredecessors(slices.Concat(successor.Predecessors, tokens.handOvers.predecessors[c.From], []string{c.From}), busy)
+	if len(predecessors) > MaxPredecessors {
+		return record.Refuse(record.Limit, "token %s would have unfinished work of more than %d earlier tokens, which is the limit: use another token", c.To, MaxPredecessors)
+	}
+	if tokens.byID[c.From] != nil {
+		a.RemoveToken(&record.RemoveToken{ID: c.From}, at)
+	}
+	tokens.inherit(*successor, c.From, predecessors)
+	tokens.forgetRevokedSuccessors(busy)
+	return record.Result{Code: record.OK}
+}
+
+// trimPredecessors removes the oldest tokens that are not busy, until the list has at most
+// MaxPredecessors. The newest token always stays.
+func trimPredecessors(list []string, busy map[string]bool) (kept []string) {
+	excess := len(list) - MaxPredecessors
+	for i, id := range list {
+		if excess > 0 && !busy[id] && i < len(list)-1 {
+			excess--
+			continue
+		}
+		kept = append(kept, id)
+	}
+	return kept
 }

@@ -21,39 +21,39 @@ func AdminGrant(name string, key record.Fingerprint) record.Grant {
 // TokenList contains the tokens. It writes each change to the record T/<id>.
 type TokenList struct {
 	rec        record.Records
-	ByID       map[string]*record.Token
-	ByKey      map[record.Fingerprint]*record.Token
-	HandOvers  handOvers
-	NextExpiry int64 // log time at which the next token expires, or 0
+	byID       map[string]*record.Token
+	byKey      map[record.Fingerprint]*record.Token
+	handOvers  handOvers
+	nextExpiry int64 // log time at which the next token expires, or 0
 
 	limited        []*record.Token // those that limit their workers, by ID; see scheduler/worker.go
-	LimitedChanged bool            // workers and tasks do not have the bars of limited yet
+	limitedChanged bool            // workers and tasks do not have the bars of limited yet
 	lastSet        tokenSet        // argument of the last call of bars
 	lastBars       []string        // its result
 }
 
 // index makes a token available in memory.
 func (l *TokenList) index(t *record.Token) {
-	t.Predecessors = l.HandOvers.Predecessors[t.ID]
-	l.ByID[t.ID], l.ByKey[t.Key] = t, t
+	t.Predecessors = l.handOvers.predecessors[t.ID]
+	l.byID[t.ID], l.byKey[t.Key] = t, t
 	l.findLimited(t)
 }
 
 // findLimited updates limited after a token was added or removed.
 func (l *TokenList) findLimited(changed *record.Token) {
 	if changed.LimitsWorkers() {
-		l.limited, l.LimitedChanged = l.Where(func(t *record.Token) bool { return t.LimitsWorkers() }), true
+		l.limited, l.limitedChanged = l.Where(func(t *record.Token) bool { return t.LimitsWorkers() }), true
 		l.lastSet, l.lastBars = 0, nil
 	}
 }
 
-// FindNextExpiry updates nextExpiry. The leader advances the clock at that time, so that all nodes
+// findNextExpiry updates nextExpiry. The leader advances the clock at that time, so that all nodes
 // see the token expire, whatever their own clocks show.
-func (l *TokenList) FindNextExpiry(now int64) {
-	l.NextExpiry = 0
+func (l *TokenList) findNextExpiry(now int64) {
+	l.nextExpiry = 0
 	for _, t := range l.Where(func(t *record.Token) bool { return t.Expires > now }) {
-		if l.NextExpiry == 0 || t.Expires < l.NextExpiry {
-			l.NextExpiry = t.Expires
+		if l.nextExpiry == 0 || t.Expires < l.nextExpiry {
+			l.nextExpiry = t.Expires
 		}
 	}
 }
@@ -61,7 +61,7 @@ func (l *TokenList) FindNextExpiry(now int64) {
 // allowedVersion is the format of the record of a token with Grant.Allow.
 const allowedVersion = 2
 
-func (l *TokenList) Load(b []byte) error {
+func (l *TokenList) load(b []byte) error {
 	r := wire.NewReader(b)
 	v := r.Byte()
 	if v != record.RecordVersion && v != allowedVersion {
@@ -85,13 +85,13 @@ func (l *TokenList) Put(t *record.Token) {
 		b = record.AppendStrings(b, t.Allow)
 		b[0] = allowedVersion
 	}
-	l.rec.Put("T/"+t.ID, b)
+	l.rec.Put(tokenPrefix+t.ID, b)
 }
 
 func (l *TokenList) remove(t *record.Token) {
-	delete(l.ByID, t.ID)
-	delete(l.ByKey, t.Key)
-	l.rec.Delete("T/" + t.ID)
+	delete(l.byID, t.ID)
+	delete(l.byKey, t.Key)
+	l.rec.Delete(tokenPrefix + t.ID)
 	l.findLimited(t)
 }
 
@@ -100,7 +100,7 @@ func (l *TokenList) All() []*record.Token { return l.Where(func(*record.Token) b
 
 // Where returns the tokens for which keep returns true, sorted by ID.
 func (l *TokenList) Where(keep func(*record.Token) bool) (out []*record.Token) {
-	for _, t := range l.ByID { // sorted below
+	for _, t := range l.byID { // sorted below
 		if keep(t) {
 			out = append(out, t)
 		}
@@ -124,16 +124,16 @@ func (a *Control) CreateToken(c *record.CreateToken, outdated []*record.Token, a
 		return r
 	}
 	id := record.TokenID(c.Name, c.Key)
-	switch old := a.Tokens.ByKey[c.Key]; {
-	case a.Trust.Stage < record.StageTokens:
+	switch old := a.Tokens.byKey[c.Key]; {
+	case a.trust.Stage < record.StageTokens:
 		return refuseOpen()
 	case c.Lifetime < 0 || c.Lifetime > record.MaxTokenLifetime:
 		return record.Refuse(record.Invalid, "the lifetime of a token must be between 0 and 100 years")
 	case old != nil && old.ID == id:
 		return record.Result{Code: record.Duplicate}
-	case old != nil || a.Tokens.ByID[id] != nil || a.Tokens.OwnerOf(id) != id || a.Trust.Member(c.Key) != nil:
+	case old != nil || a.Tokens.byID[id] != nil || a.Tokens.OwnerOf(id) != id || a.trust.Member(c.Key) != nil:
 		return record.Refuse(record.Conflict, "the key or the ID of token %s is in use: create the token again", id)
-	case len(a.Tokens.ByID)-len(outdated) >= record.MaxTokens:
+	case len(a.Tokens.byID)-len(outdated) >= record.MaxTokens:
 		return record.Refuse(record.Limit, "there are %d tokens, which is the limit", record.MaxTokens)
 	case c.LimitsWorkers() && len(a.Tokens.limited) >= MaxLimitedWorkerTokens:
 		return record.Refuse(record.Limit, "%d tokens with the role worker have patterns, which is the limit: remove one, also if it has expired", MaxLimitedWorkerTokens)
@@ -141,21 +141,19 @@ func (a *Control) CreateToken(c *record.CreateToken, outdated []*record.Token, a
 	for _, t := range outdated {
 		a.Tokens.remove(t)
 	}
-	t := &record.Token{ID: id, Grant: c.Grant, Created: at.Now, By: a.Actor, Generation: a.Trust.Generation}
+	t := &record.Token{ID: id, Grant: c.Grant, Created: at.Now, By: a.Actor, Generation: a.trust.Generation}
 	if c.Lifetime > 0 {
 		t.Expires = at.Now + c.Lifetime
 	}
 	a.Tokens.Put(t)
-	a.Tokens.FindNextExpiry(at.Now)
-	a.TokensChanged = true
+	a.Tokens.findNextExpiry(at.Now)
+	a.tokensChanged = true
 	a.Audit(at, AdminEvents, "token.create", id, t.Describe())
 	return record.Result{Code: record.OK}
 }
 
-func (a *Control) Token(id string) *record.Token { return a.Tokens.ByID[id] }
-
 func (a *Control) RemoveToken(c *record.RemoveToken, at record.Moment) record.Result {
-	t := a.Tokens.ByID[c.ID]
+	t := a.Tokens.byID[c.ID]
 	switch {
 	case t == nil:
 		return record.Refuse(record.NotFound, "there is no token %s", c.ID)
@@ -163,15 +161,15 @@ func (a *Control) RemoveToken(c *record.RemoveToken, at record.Moment) record.Re
 		return record.Refuse(record.Conflict, "token %s cannot remove itself: use another token with the role admin", c.ID)
 	}
 	a.Tokens.remove(t)
-	a.Tokens.FindNextExpiry(at.Now)
-	a.TokensChanged = true
+	a.Tokens.findNextExpiry(at.Now)
+	a.tokensChanged = true
 	a.Audit(at, AdminEvents, "token.remove", t.ID, "")
 	return record.Result{Code: record.OK}
 }
 
 func (a *Control) ValidToken(id string, now int64) (*record.Token, record.Result) {
-	t := a.Tokens.ByID[id]
-	if node, ok := strings.CutPrefix(id, record.NodePrefix); ok && a.Trust.HasNode(node) {
+	t := a.Tokens.byID[id]
+	if node, ok := strings.CutPrefix(id, record.NodePrefix); ok && a.trust.HasNode(node) {
 		t = &record.Token{ID: id, Grant: AdminGrant(node, record.Fingerprint{})}
 	}
 	switch {
@@ -190,7 +188,7 @@ func (a *Control) ValidToken(id string, now int64) (*record.Token, record.Result
 // RenewToken applies a RenewToken. It accepts an expired token, because the creator's machine may
 // have slept. Only that case enters the audit log, which regular renewals would fill.
 func (a *Control) RenewToken(c *record.RenewToken, at record.Moment) record.Result {
-	t := a.Tokens.ByID[c.ID]
+	t := a.Tokens.byID[c.ID]
 	switch {
 	case at.Level < since.RenewedTokens:
 		return record.Refuse(record.Invalid, "renewing a token needs feature level %d: upgrade all nodes", since.RenewedTokens)
@@ -207,8 +205,8 @@ func (a *Control) RenewToken(c *record.RenewToken, at record.Moment) record.Resu
 	renewed := *t
 	renewed.Expires = at.Now + record.RenewedLifetime
 	a.Tokens.Put(&renewed)
-	a.Tokens.FindNextExpiry(at.Now)
-	a.TokensChanged = true
+	a.Tokens.findNextExpiry(at.Now)
+	a.tokensChanged = true
 	return record.Result{Code: record.OK}
 }
 
@@ -242,7 +240,7 @@ const (
 // has the counters.
 type auditLog struct {
 	rec   record.Records
-	Count [eventClasses]uint64 // events so far, including the expired ones
+	count [eventClasses]uint64 // events so far, including the expired ones
 }
 
 const auditKey = "A"
@@ -260,15 +258,15 @@ func (l *auditLog) load() error {
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "audit record", Got: v, Want: record.RecordVersion}
 	}
-	l.Count[AdminEvents], l.Count[UserEvents] = r.Uint(), r.Uint()
+	l.count[AdminEvents], l.count[UserEvents] = r.Uint(), r.Uint()
 	return r.Done()
 }
 
 // add gives an event the next number and stores it.
 func (l *auditLog) add(class eventClass, e AuditEvent) {
-	position := l.Count[class]
-	l.Count[class]++
-	b := wire.AppendUint([]byte{record.RecordVersion}, l.Count[AdminEvents]+l.Count[UserEvents])
+	position := l.count[class]
+	l.count[class]++
+	b := wire.AppendUint([]byte{record.RecordVersion}, l.count[AdminEvents]+l.count[UserEvents])
 	b = wire.AppendInt(b, e.Time)
 	for _, text := range []string{e.By, e.Action, e.Object, e.Detail} {
 		b = wire.AppendString(b, text)
@@ -277,7 +275,7 @@ func (l *auditLog) add(class eventClass, e AuditEvent) {
 	if position >= MaxAuditEvents {
 		l.rec.Delete(eventKey(class, position-MaxAuditEvents))
 	}
-	l.rec.Put(auditKey, wire.AppendUint(wire.AppendUint([]byte{record.RecordVersion}, l.Count[AdminEvents]), l.Count[UserEvents]))
+	l.rec.Put(auditKey, wire.AppendUint(wire.AppendUint([]byte{record.RecordVersion}, l.count[AdminEvents]), l.count[UserEvents]))
 }
 
 func (l *auditLog) event(class eventClass, position uint64) AuditEvent {
@@ -288,10 +286,10 @@ func (l *auditLog) event(class eventClass, position uint64) AuditEvent {
 	return AuditEvent{r.Uint(), r.Int(), r.String(), r.String(), r.String(), r.String()}
 }
 
-// After returns up to limit events that follow the event with a number.
-func (l *auditLog) After(number uint64, limit int) (out []AuditEvent) {
+// after returns up to limit events that follow the event with a number.
+func (l *auditLog) after(number uint64, limit int) (out []AuditEvent) {
 	for class := range eventClasses {
-		end := l.Count[class]
+		end := l.count[class]
 		first := end - min(end, MaxAuditEvents)
 		from := first + uint64(sort.Search(int(end-first), func(i int) bool { return l.event(class, first+uint64(i)).Number > number }))
 		for position := from; position < min(end, from+uint64(limit)); position++ {
@@ -307,5 +305,48 @@ func (a *Control) Audit(at record.Moment, class eventClass, action, object, deta
 	if len(detail) > maxAuditDetail {
 		detail = detail[:maxAuditDetail] + "…"
 	}
-	a.AuditLog.add(class, AuditEvent{Time: at.Today, By: a.Actor, Action: action, Object: object, Detail: detail})
+	a.auditLog.add(class, AuditEvent{Time: at.Today, By: a.Actor, Action: action, Object: object, Detail: detail})
+}
+
+// tokenPrefix begins the key of the record of a token.
+const tokenPrefix = "T/"
+
+// Load reads the hand-overs and the tokens.
+func (l *TokenList) Load(now int64) error {
+	if err := record.LoadEach(l.rec, SuccessorPrefix, l.handOvers.load); err != nil {
+		return err
+	}
+	err := record.LoadEach(l.rec, tokenPrefix, l.load)
+	l.findNextExpiry(now)
+	return err
+}
+
+// Get returns the token with an ID, even if it has expired, or nil.
+func (l *TokenList) Get(id string) *record.Token { return l.byID[id] }
+
+// WithKey returns the token that has a key, or nil.
+func (l *TokenList) WithKey(key record.Fingerprint) *record.Token { return l.byKey[key] }
+
+// NextExpiry returns the log time at which the next token expires, or 0. The leader advances the
+// clock at that time, so that all nodes see the token expire, whatever their own clocks show.
+func (l *TokenList) NextExpiry() int64 { return l.nextExpiry }
+
+// Advance reports whether a token has expired since the last call.
+func (l *TokenList) Advance(now int64) (hasExpired bool) {
+	if l.nextExpiry == 0 || l.nextExpiry > now {
+		return false
+	}
+	l.findNextExpiry(now)
+	return true
+}
+
+// TakeTokensChanged reports whether a token was created, renewed or removed since the last call.
+func (a *Control) TakeTokensChanged() (changed bool) {
+	changed, a.tokensChanged = a.tokensChanged, false
+	return changed
+}
+
+// AuditEvents returns the first kept events whose numbers are greater than after, at most limit.
+func (a *Control) AuditEvents(after uint64, limit int) []AuditEvent {
+	return a.auditLog.after(after, limit)
 }

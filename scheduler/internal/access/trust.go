@@ -10,11 +10,11 @@ import (
 
 // changeTrust replaces the trust by a changed copy.
 func (a *Control) changeTrust(change func(*record.Trust)) {
-	t := *a.Trust
+	t := *a.trust
 	t.Version++
 	t.Members = slices.Clone(t.Members)
 	change(&t)
-	a.Trust = &t
+	a.trust = &t
 	a.rec.Put(trustKey, t.Encode())
 }
 
@@ -23,7 +23,7 @@ func refuseOpen() record.Result {
 }
 
 func (a *Control) Secure(c *record.Secure, at record.Moment) record.Result {
-	from := a.Trust.Stage
+	from := a.trust.Stage
 	passes := func(stage record.Stage) bool { return from < stage && stage <= c.Stage }
 	switch {
 	case at.Level < since.Security:
@@ -67,12 +67,12 @@ func (a *Control) Rotate(c *record.Rotate, at record.Moment) record.Result {
 		return t.Generation+record.MaxAuthorities <= c.Generation && !t.Expired(at.Now)
 	})
 	switch {
-	case a.Trust.Stage < record.StageTokens:
+	case a.trust.Stage < record.StageTokens:
 		return refuseOpen()
-	case c.Generation <= a.Trust.Generation:
+	case c.Generation <= a.trust.Generation:
 		return record.Result{Code: record.Duplicate}
-	case c.Generation != a.Trust.Generation+1 || len(c.Authority.PrivateKey) == 0:
-		return record.Refuse(record.Invalid, "authority %d cannot follow authority %d", c.Generation, a.Trust.Generation)
+	case c.Generation != a.trust.Generation+1 || len(c.Authority.PrivateKey) == 0:
+		return record.Refuse(record.Invalid, "authority %d cannot follow authority %d", c.Generation, a.trust.Generation)
 	case len(stranded) > 0:
 		return record.Refuse(record.Limit, "token %s has lasted for %d authorities, which is the limit: replace it first", stranded[0].ID, record.MaxAuthorities)
 	}
@@ -82,17 +82,17 @@ func (a *Control) Rotate(c *record.Rotate, at record.Moment) record.Result {
 }
 
 func (a *Control) Enroll(c *record.Enroll, at record.Moment) record.Result {
-	token := a.Tokens.ByID[a.Actor]
+	token := a.Tokens.byID[a.Actor]
 	switch {
-	case a.Trust.Stage < record.StageTokens:
+	case a.trust.Stage < record.StageTokens:
 		return refuseOpen()
-	case !record.ValidName(c.Node) || len(c.Instance) > record.MaxIDBytes || a.Tokens.ByKey[c.Key] != nil:
+	case !record.ValidName(c.Node) || len(c.Instance) > record.MaxIDBytes || a.Tokens.byKey[c.Key] != nil:
 		return record.Refuse(record.Invalid, "the ID, instance or key of the node is invalid")
-	case a.Trust.Member(c.Key) != nil:
+	case a.trust.Member(c.Key) != nil:
 		return record.Result{Code: record.Duplicate}
 	case token != nil && token.Once && token.Used:
 		return record.Refuse(record.Denied, "token %s is for one node, and another node has used it", token.ID)
-	case len(a.Trust.Members) >= record.MaxMembers:
+	case len(a.trust.Members) >= record.MaxMembers:
 		return record.Refuse(record.Limit, "the farm knows the keys of %d nodes, which is the limit", record.MaxMembers)
 	}
 	if token != nil {
@@ -108,7 +108,7 @@ func (a *Control) Enroll(c *record.Enroll, at record.Moment) record.Result {
 }
 
 func (a *Control) ChangeMember(c *record.ChangeMember, at record.Moment) record.Result {
-	m := a.Trust.Member(c.Key)
+	m := a.trust.Member(c.Key)
 	if m == nil || c.Change == record.MemberJoined && m.Joined {
 		return record.Result{Code: record.Duplicate}
 	}

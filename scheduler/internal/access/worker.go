@@ -19,7 +19,7 @@ func (a *Control) coversMachine(t *record.Token, c *record.WorkerUp, old *record
 	if r := t.May(record.MayCompute); r.Code != record.OK {
 		return r
 	}
-	if a.Trust.HasNode(c.Worker) || old != nil && old.By != t.ID {
+	if a.trust.HasNode(c.Worker) || old != nil && old.By != t.ID {
 		return record.Refuse(record.Denied, "the name %s belongs to a node or to a worker of another token: choose another name", c.Worker)
 	}
 	return record.Result{Code: record.OK}
@@ -51,12 +51,18 @@ func (l *TokenList) giveBars(w *record.Worker) {
 	w.Place.Has = slices.DeleteFunc(slices.Compact(has), func(x string) bool { return x == own })
 }
 
-// Equip calls giveBars for all workers.
-func (l *TokenList) Equip(workers []*record.Worker) {
-	l.LimitedChanged = false
+// UpdateBars gives the workers their bars, if the tokens that limit workers have changed. It reports
+// whether they have. The caller must then pass the workers and the needs of all live tasks to the
+// placement.
+func (l *TokenList) UpdateBars(workers []*record.Worker) bool {
+	if !l.limitedChanged {
+		return false
+	}
+	l.limitedChanged = false
 	for _, w := range workers {
 		l.giveBars(w)
 	}
+	return true
 }
 
 // NeedsOf returns the needs of a task with its bars.

@@ -80,7 +80,7 @@ func (p *PendingChanges) Load() error {
 // LoadEvents reads the events of all four queues.
 func (p *PendingChanges) LoadEvents() error {
 	for _, q := range []*EventQueue{&p.Ended, &p.Changed, &p.Cancelled, &p.Followed} {
-		if err := loadEach(p.rec, q.prefix, q.load); err != nil {
+		if err := record.LoadEach(p.rec, q.prefix, q.load); err != nil {
 			return err
 		}
 	}

@@ -94,7 +94,7 @@ func (l *Deployments) RemoveVersions(versions []*record.Deployment, blobs *blobs
 func NewDeployments(rec record.Records) Deployments { return Deployments{rec: rec} }
 
 // Load reads the present version of each deployment.
-func (l *Deployments) Load() error { return loadEach(l.rec, record.DeploymentPrefix, l.load) }
+func (l *Deployments) Load() error { return record.LoadEach(l.rec, record.DeploymentPrefix, l.load) }
 
 // Present returns the present versions, sorted by pattern. The caller must not change the list.
 func (l *Deployments) Present() []*record.Deployment { return l.present }

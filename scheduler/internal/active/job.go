@@ -220,7 +220,7 @@ func NewJobs(rec record.Records) Jobs {
 
 // Load reads the open jobs.
 func (l *Jobs) Load() error {
-	return loadEach(l.rec, "j/", func(b []byte) error {
+	return record.LoadEach(l.rec, "j/", func(b []byte) error {
 		j, err := record.DecodeJob(b)
 		if err == nil {
 			j.Stored = true
@@ -332,4 +332,4 @@ func NewPipelines(rec record.Records, tasks Tasks, jobs *Jobs) Pipelines {
 }
 
 // Load counts the links that hold each job.
-func (p *Pipelines) Load() error { return loadEach(p.rec, LinkPrefix, p.load) }
+func (p *Pipelines) Load() error { return record.LoadEach(p.rec, LinkPrefix, p.load) }

@@ -223,7 +223,7 @@ const removalPrefix = "R/"
 func NewRemovals(rec record.Records) Removals { return Removals{rec: rec} }
 
 // Load reads the unfinished removals.
-func (l *Removals) Load() error { return loadEach(l.rec, removalPrefix, l.load) }
+func (l *Removals) Load() error { return record.LoadEach(l.rec, removalPrefix, l.load) }
 
 // Len returns the number of unfinished removals.
 func (l *Removals) Len() int { return len(l.list) }

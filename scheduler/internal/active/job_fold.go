@@ -125,7 +125,7 @@ func (l *Jobs) passedRecord(j *record.Job) (key string, b []byte) {
 
 // LoadWaitingResults finds the finished tasks whose results wait for their turn.
 func (l *Jobs) LoadWaitingResults() error {
-	return loadEach(l.rec, "o/", func(b []byte) error {
+	return record.LoadEach(l.rec, "o/", func(b []byte) error {
 		f, err := readFinishedSpan(b)
 		if f.results {
 			l.unfolded[f.task] = true

@@ -102,7 +102,7 @@ func NewMemoryBudget(rec record.Records) MemoryBudget {
 }
 
 // Load reads the limit.
-func (m *MemoryBudget) Load() error { return loadEach(m.rec, MemoryKey, m.load) }
+func (m *MemoryBudget) Load() error { return record.LoadEach(m.rec, MemoryKey, m.load) }
 
 // LoadTasks counts the live tasks of a state that has just been loaded.
 func (m *MemoryBudget) LoadTasks(live []*record.Task, level uint64) {

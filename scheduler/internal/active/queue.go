@@ -210,11 +210,11 @@ func NewQueues(rec record.Records, p *placement.Placement) Queues {
 
 // Load gives the placement its queues, keys and shares.
 func (l Queues) Load() error {
-	if err := loadEach(l.rec, "Q/", l.loadQueue); err != nil {
+	if err := record.LoadEach(l.rec, "Q/", l.loadQueue); err != nil {
 		return err
 	}
-	if err := loadEach(l.rec, "K/", l.loadKey); err != nil {
+	if err := record.LoadEach(l.rec, "K/", l.loadKey); err != nil {
 		return err
 	}
-	return loadEach(l.rec, sharePrefix, l.loadShare)
+	return record.LoadEach(l.rec, sharePrefix, l.loadShare)
 }

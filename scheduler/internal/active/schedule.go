@@ -95,7 +95,7 @@ func NewSchedules(rec record.Records) Schedules {
 }
 
 // Load reads all schedules.
-func (l *Schedules) Load() error { return loadEach(l.rec, "s/", l.load) }
+func (l *Schedules) Load() error { return record.LoadEach(l.rec, "s/", l.load) }
 
 // Find returns a schedule, or nil.
 func (l *Schedules) Find(name string) *record.Schedule { return l.byName[name] }

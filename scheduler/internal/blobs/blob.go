@@ -22,7 +22,7 @@ func (b *Store) UploadsWhenFull(owner string, workers *workers.List, level uint6
 		return owner != ""
 	}
 	w := workers.Get(owner)
-	return w != nil && (b.Chunks.LeasedBytes < MaxUploadBytesWhenFull ||
+	return w != nil && (b.Chunks.leasedBytes < MaxUploadBytesWhenFull ||
 		!slices.ContainsFunc(w.Tasks, func(t *record.Task) bool { return t != nil && t.Options.WorkKind().Has(kinds.KeptFiles) }))
 }
 
@@ -43,8 +43,8 @@ type Store struct {
 	Files  FileStore
 }
 
-func NewBlobStore(rec record.Records) Store {
-	chunks := &ChunkStore{rec: rec, Leases: map[chunk.Hash]*Lease{}, Uploaders: map[string]uint64{}}
+func New(rec record.Records) Store {
+	chunks := &ChunkStore{rec: rec, leases: map[chunk.Hash]*Lease{}, uploaders: map[string]uint64{}}
 	return Store{chunks, FileStore{rec: rec, chunks: chunks}}
 }
 
@@ -60,8 +60,8 @@ func (b *Store) Upload(u *record.Upload, workers *workers.List, now int64, level
 	if u.Size() == 0 && level >= since.StatedKinds {
 		return b.Chunks.renew(u.Hash, now)
 	}
-	limit := UploadLimitsAt(level)
-	if level >= since.StatedKinds && b.Chunks.Uploaders[u.Owner]+limit.chunkBytes > limit.uploaderBytes && workers.Get(u.Owner) != nil {
+	limit := uploadLimitsAt(level)
+	if level >= since.StatedKinds && b.Chunks.uploaders[u.Owner]+limit.chunkBytes > limit.uploaderBytes && workers.Get(u.Owner) != nil {
 		b.Chunks.endOldestLeases(u.Owner, limit.uploaderBytes)
 	}
 	return b.Chunks.upload(u, now, b.limitsFor(u.Owner, workers, level))
@@ -70,23 +70,23 @@ func (b *Store) Upload(u *record.Upload, workers *workers.List, now int64, level
 // limitsFor returns the limits up to which the farm accepts a chunk of an uploader. Many workers
 // could fill the space for unused chunks with the beginnings of their values, and then wait for
 // each other. So the worker that has sent the most can go beyond it.
-func (b *Store) limitsFor(owner string, workers *workers.List, level uint64) UploadLimits {
+func (b *Store) limitsFor(owner string, workers *workers.List, level uint64) uploadLimits {
 	busy := func(id string) bool {
 		w := workers.Get(id)
 		return w != nil && w.Assigned() > 0 && !w.Silent()
 	}
-	limit := UploadLimitsAt(level)
-	if level < since.StatedKinds || b.Chunks.LeasedBytes+limit.chunkBytes <= limit.Bytes || !busy(owner) {
+	limit := uploadLimitsAt(level)
+	if level < since.StatedKinds || b.Chunks.leasedBytes+limit.chunkBytes <= limit.bytes || !busy(owner) {
 		return limit
 	}
-	own := b.Chunks.Uploaders[owner]
-	for id, sent := range b.Chunks.Uploaders { // only maxima
+	own := b.Chunks.uploaders[owner]
+	for id, sent := range b.Chunks.uploaders { // only maxima
 		ahead := sent > own || (sent == own && id < owner)
 		if ahead && busy(id) {
 			return limit
 		}
 	}
-	limit.Bytes += limit.uploaderBytes
+	limit.bytes += limit.uploaderBytes
 	return limit
 }
 
@@ -117,20 +117,20 @@ func (b *Store) AdmitAttachments(a *record.Attachments, k *kinds.Kind, added *Ne
 		if !slices.Contains(kinds.Architectures, x.Arch) || i > 0 && a.Program[i-1].Arch >= x.Arch {
 			return record.Refuse(record.Invalid, "a program cannot be for the architecture %.64q: use amd64 and arm64, sorted, each once", x.Arch)
 		}
-		if r := b.Files.Admit(&x.Content, record.MaxAttachedBytes, "the program", added); r.Code != record.OK {
+		if r := b.Files.admit(&x.Content, record.MaxAttachedBytes, "the program", added); r.Code != record.OK {
 			return r
 		}
 	}
-	if r := b.Files.Admit(a.Shared, maxBundle(level), "the shared files", added); r.Code != record.OK {
+	if r := b.Files.admit(a.Shared, maxBundle(level), "the shared files", added); r.Code != record.OK {
 		return r
 	}
-	if r := b.Files.Admit(a.PlainShared, record.MaxAttachedBytes, "the shared files", added); r.Code != record.OK {
+	if r := b.Files.admit(a.PlainShared, record.MaxAttachedBytes, "the shared files", added); r.Code != record.OK {
 		return r
 	}
-	if r := b.Files.Admit(a.PlainInput, record.MaxAttachedBytes, "the input files", added); r.Code != record.OK {
+	if r := b.Files.admit(a.PlainInput, record.MaxAttachedBytes, "the input files", added); r.Code != record.OK {
 		return r
 	}
-	return b.Files.Admit(a.Input, maxBundle(level), "the input files", added)
+	return b.Files.admit(a.Input, maxBundle(level), "the input files", added)
 }
 
 // Hold adds a reference to each value of the attachments, which can be nil.
@@ -191,7 +191,7 @@ func (b *Store) OutputFilesAllowed(t *record.Task, c *record.Complete, level uin
 			return r
 		}
 	}
-	return b.Files.Admit(c.Files, maxBundle(level), "the output files", &NewFiles{})
+	return b.Files.admit(c.Files, maxBundle(level), "the output files", &NewFiles{})
 }
 
 // KeepOutputFiles gives a task that succeeds its files, and releases its attachments.
@@ -249,19 +249,19 @@ func (b *Store) LargeResultAllowed(m *chunk.Manifest, level uint64) record.Resul
 }
 
 // HandOver moves the checkpoint of an input, if it has one, to a new task that has only this input.
-func (l *CheckpointList) HandOver(from string, input uint32, to string) {
+func (l *Checkpoints) HandOver(from string, input uint32, to string) {
 	i, found := l.find(from, input)
 	if !found {
 		return
 	}
-	old := l.ByTask[from][i]
-	data := slices.Clone(l.Rec.Get(old.Key(CheckpointDataPrefix))[1:])
+	old := l.byTask[from][i]
+	data := slices.Clone(l.rec.Get(old.key(CheckpointDataPrefix))[1:])
 	// It belongs to no attempt of the new task, whose numbers begin again.
-	l.Put(&Checkpoint{Task: to, Saved: old.Saved, Size: old.Size, Basis: old.Basis, Files: old.Files}, data)
+	l.put(&checkpoint{task: to, saved: old.saved, size: old.size, basis: old.basis, files: old.files}, data)
 	l.delete(old)
-	l.ByTask[from] = slices.Delete(l.ByTask[from], i, i+1)
-	if len(l.ByTask[from]) == 0 {
-		delete(l.ByTask, from)
+	l.byTask[from] = slices.Delete(l.byTask[from], i, i+1)
+	if len(l.byTask[from]) == 0 {
+		delete(l.byTask, from)
 	}
 }
 
@@ -281,12 +281,42 @@ func (c *ChunkStore) NewBytes(d *record.Delta) uint64 {
 }
 
 // CountCutShort counts the current attempt of a task as one that its worker has cut short.
-func (l *CheckpointList) CountCutShort(t *record.Task) {
+func (l *Checkpoints) CountCutShort(t *record.Task) {
 	c := &t.EnsureOptions().CutShort
 	c.All, c.InVain = min(c.All+1, record.CirclingAtAll), min(c.InVain+1, record.CirclingAtAll)
-	for _, x := range l.ByTask[t.ID] {
-		if x.Attempt == t.Attempt {
+	for _, x := range l.byTask[t.ID] {
+		if x.attempt == t.Attempt {
 			c.InVain = 0
 		}
 	}
+}
+
+// Load reads the leases and the spares.
+func (b *Store) Load() error {
+	if err := record.LoadEach(b.Files.rec, leasePrefix, b.Chunks.loadLease); err != nil {
+		return err
+	}
+	return record.LoadEach(b.Files.rec, SparePrefix, b.Files.loadSpare)
+}
+
+// Expire removes the spares and the uploads whose time is over. Full disks end all spares.
+func (b *Store) Expire(now int64, isFull bool) {
+	b.Files.expireSpares(now, isFull)
+	b.Chunks.expire(now)
+}
+
+// EachDeadline calls next with the log times at which Expire next has work.
+func (b *Store) EachDeadline(next func(int64)) {
+	if leases := b.Chunks.leasesByEnd; len(leases) > 0 {
+		next(leases[0].Until)
+	}
+	if spares := b.Files.spares; len(spares) > 0 {
+		next(spares[0].until)
+	}
+}
+
+// Usages returns the usage of the limits of uploads and of files.
+func (b *Store) Usages(level uint64) (uploads, files record.LimitUsage) {
+	return record.Usage("upload_bytes", b.Chunks.leasedBytes, uploadLimitsAt(level).bytes),
+		record.Usage("file_bytes", b.Files.WantedBytes(), record.MaxFileBytes)
 }

@@ -23,17 +23,17 @@ const (
 	maxLargeUploaderBytes = 17 << 30 // enough for the largest bundle, and small ones beside it
 )
 
-// UploadLimits are the limits of the chunks without references.
-type UploadLimits struct {
+// uploadLimits are the limits of the chunks without references.
+type uploadLimits struct {
 	chunks               int
-	Bytes, uploaderBytes uint64
+	bytes, uploaderBytes uint64
 	chunkBytes           uint64 // of one chunk
 }
 
-func UploadLimitsAt(level uint64) UploadLimits {
-	limit := UploadLimits{chunks: record.MaxUploads, Bytes: record.MaxUploadBytes, uploaderBytes: record.MaxUploaderBytes, chunkBytes: chunk.MaxBytes}
+func uploadLimitsAt(level uint64) uploadLimits {
+	limit := uploadLimits{chunks: record.MaxUploads, bytes: record.MaxUploadBytes, uploaderBytes: record.MaxUploaderBytes, chunkBytes: chunk.MaxBytes}
 	if level >= since.LargeFiles {
-		limit.chunks, limit.Bytes, limit.uploaderBytes = maxLargeUploads, MaxLargeUploadBytes, maxLargeUploaderBytes
+		limit.chunks, limit.bytes, limit.uploaderBytes = maxLargeUploads, MaxLargeUploadBytes, maxLargeUploaderBytes
 	}
 	if level >= since.LongChunks {
 		limit.chunkBytes = chunk.MaxLongBytes
@@ -52,16 +52,16 @@ func UploadLimitsAt(level uint64) UploadLimits {
 // A chunk exists as long as it has a reference or a lease. The first reference ends the lease.
 type ChunkStore struct {
 	rec         record.Records
-	Leases      map[chunk.Hash]*Lease
-	LeasesByEnd heap.Heap[*Lease]
-	LeasedBytes uint64            // bytes of all chunks with a lease
-	Uploaders   map[string]uint64 // the same by uploader
+	leases      map[chunk.Hash]*Lease
+	leasesByEnd heap.Heap[*Lease]
+	leasedBytes uint64            // bytes of all chunks with a lease
+	uploaders   map[string]uint64 // the same by uploader
 	orphans     []chunk.Hash      // chunks that may have lost their last reference
 }
 
 func ChunkKey(h chunk.Hash) string { return "p/" + string(h[:]) }
 func countKey(h chunk.Hash) string { return "c/" + string(h[:]) }
-func LeaseKey(h chunk.Hash) string { return "l/" + string(h[:]) }
+func LeaseKey(h chunk.Hash) string { return leasePrefix + string(h[:]) }
 
 // Lease keeps a chunk without references for a while.
 type Lease struct {
@@ -88,8 +88,7 @@ func (l *Lease) record() []byte {
 	return append(b, l.Hash[:]...)
 }
 
-// Load loads the lease of a chunk.
-func (c *ChunkStore) Load(b []byte) error {
+func (c *ChunkStore) loadLease(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "lease record", Got: v, Want: record.RecordVersion}
@@ -100,29 +99,29 @@ func (c *ChunkStore) Load(b []byte) error {
 }
 
 func (c *ChunkStore) AddLease(l *Lease) {
-	c.Leases[l.Hash] = l
-	heap.Push(&c.LeasesByEnd, l)
-	c.LeasedBytes += l.Size
-	c.Uploaders[l.Owner] += l.Size
+	c.leases[l.Hash] = l
+	heap.Push(&c.leasesByEnd, l)
+	c.leasedBytes += l.Size
+	c.uploaders[l.Owner] += l.Size
 }
 
 func (c *ChunkStore) removeLease(l *Lease) {
-	delete(c.Leases, l.Hash)
-	heap.Remove(&c.LeasesByEnd, l)
-	c.LeasedBytes -= l.Size
-	c.Uploaders[l.Owner] -= l.Size
-	if c.Uploaders[l.Owner] == 0 {
-		delete(c.Uploaders, l.Owner)
+	delete(c.leases, l.Hash)
+	heap.Remove(&c.leasesByEnd, l)
+	c.leasedBytes -= l.Size
+	c.uploaders[l.Owner] -= l.Size
+	if c.uploaders[l.Owner] == 0 {
+		delete(c.uploaders, l.Owner)
 	}
 	c.rec.Delete(LeaseKey(l.Hash))
 }
 
-// Counted is the number of references to a chunk, and its size in bytes, which is never 0.
-type Counted struct{ Refs, Size uint64 }
+// ChunkCount is the number of references to a chunk, and its size in bytes, which is never 0.
+type ChunkCount struct{ Refs, Size uint64 }
 
 // Count returns the number of references to a chunk. ok is false if the chunk does not exist. A
 // damaged record is a bug or a disk error, so count panics.
-func (c *ChunkStore) Count(h chunk.Hash) (n Counted, ok bool) {
+func (c *ChunkStore) Count(h chunk.Hash) (n ChunkCount, ok bool) {
 	rec := c.rec.Get(countKey(h))
 	if rec == nil {
 		return n, false
@@ -131,14 +130,14 @@ func (c *ChunkStore) Count(h chunk.Hash) (n Counted, ok bool) {
 	if v := r.Byte(); v != record.RecordVersion {
 		panic(&record.VersionError{What: "part count", Got: v, Want: record.RecordVersion})
 	}
-	n = Counted{r.Uint(), r.Uint()}
+	n = ChunkCount{r.Uint(), r.Uint()}
 	if err := r.Done(); err != nil {
 		panic("scheduler: part count: " + err.Error())
 	}
 	return n, true
 }
 
-func (c *ChunkStore) putCount(h chunk.Hash, n Counted) {
+func (c *ChunkStore) putCount(h chunk.Hash, n ChunkCount) {
 	c.rec.Put(countKey(h), wire.AppendUint(wire.AppendUint([]byte{record.RecordVersion}, n.Refs), n.Size))
 }
 
@@ -147,7 +146,7 @@ const endedLeaseBytes = 32 << 20
 
 func (c *ChunkStore) endOldestLeases(owner string, limit uint64) {
 	own := c.leasesOf(owner)
-	for i := 0; c.Uploaders[owner] > limit-endedLeaseBytes; i++ {
+	for i := 0; c.uploaders[owner] > limit-endedLeaseBytes; i++ {
 		c.endLease(own[i])
 	}
 }
@@ -159,7 +158,7 @@ func (c *ChunkStore) endLease(l *Lease) {
 }
 
 // upload stores a chunk, or extends the lease of an existing one. limit is the result of limitsFor.
-func (c *ChunkStore) upload(u *record.Upload, now int64, limit UploadLimits) record.Result {
+func (c *ChunkStore) upload(u *record.Upload, now int64, limit uploadLimits) record.Result {
 	switch {
 	case u.Owner != "" && !record.ValidName(u.Owner):
 		return record.Refuse(record.Invalid, "%q is not a valid name of an uploader", u.Owner)
@@ -175,7 +174,7 @@ func (c *ChunkStore) upload(u *record.Upload, now int64, limit UploadLimits) rec
 		return r
 	}
 	c.putBytes(u)
-	c.putCount(u.Hash, Counted{Size: u.Size()})
+	c.putCount(u.Hash, ChunkCount{Size: u.Size()})
 	c.startLease(&Lease{Hash: u.Hash, Owner: u.Owner, Size: u.Size()}, now)
 	return record.Result{Code: record.OK}
 }
@@ -190,7 +189,7 @@ type joiningRecords interface {
 // in memory.
 func (c *ChunkStore) putBytes(u *record.Upload) {
 	if u.InFile() {
-		c.putNumber(ChunkFileKey(u.Hash), u.FileBytes)
+		c.putNumber(chunkFileKey(u.Hash), u.FileBytes)
 		return
 	}
 	if rec, ok := c.rec.(joiningRecords); ok && len(u.Bytes) >= chunk.MinBytes {
@@ -202,7 +201,7 @@ func (c *ChunkStore) putBytes(u *record.Upload) {
 
 // renew starts the lease of a chunk again. Without a lease, the result is Duplicate.
 func (c *ChunkStore) renew(h chunk.Hash, now int64) record.Result {
-	l := c.Leases[h]
+	l := c.leases[h]
 	if l == nil {
 		return record.Result{Code: record.Duplicate}
 	}
@@ -217,23 +216,23 @@ func (c *ChunkStore) startLease(l *Lease, now int64) {
 	c.rec.Put(LeaseKey(l.Hash), l.record())
 }
 
-func (c *ChunkStore) uploadFits(u *record.Upload, limit UploadLimits) record.Result {
+func (c *ChunkStore) uploadFits(u *record.Upload, limit uploadLimits) record.Result {
 	n := u.Size()
 	switch {
-	case len(c.Leases) >= limit.chunks:
-		return record.NoRoom("%d uploaded chunks are not used yet, which is the limit: try again later", len(c.Leases))
-	case c.LeasedBytes+n > limit.Bytes:
-		return record.NoRoom("uploaded chunks with %d bytes are not used yet, the limit is %d: try again later", c.LeasedBytes, limit.Bytes)
-	case c.Uploaders[u.Owner]+n > limit.uploaderBytes:
-		return record.NoRoom("chunks with %d bytes from %q are not used yet, the limit is %d: try again later", c.Uploaders[u.Owner], u.Owner, limit.uploaderBytes)
+	case len(c.leases) >= limit.chunks:
+		return record.NoRoom("%d uploaded chunks are not used yet, which is the limit: try again later", len(c.leases))
+	case c.leasedBytes+n > limit.bytes:
+		return record.NoRoom("uploaded chunks with %d bytes are not used yet, the limit is %d: try again later", c.leasedBytes, limit.bytes)
+	case c.uploaders[u.Owner]+n > limit.uploaderBytes:
+		return record.NoRoom("chunks with %d bytes from %q are not used yet, the limit is %d: try again later", c.uploaders[u.Owner], u.Owner, limit.uploaderBytes)
 	}
 	return record.Result{Code: record.OK}
 }
 
-// Expire ends the leases whose time is over, and removes their chunks.
-func (c *ChunkStore) Expire(now int64) {
-	for len(c.LeasesByEnd) > 0 && c.LeasesByEnd[0].Until <= now {
-		c.endLease(c.LeasesByEnd[0])
+// expire ends the leases whose time is over, and removes their chunks.
+func (c *ChunkStore) expire(now int64) {
+	for len(c.leasesByEnd) > 0 && c.leasesByEnd[0].Until <= now {
+		c.endLease(c.leasesByEnd[0])
 	}
 	c.RemoveOrphans()
 }
@@ -241,7 +240,7 @@ func (c *ChunkStore) Expire(now int64) {
 // endLeases ends the leases of the chunks of a value early.
 func (c *ChunkStore) endLeases(m *chunk.Manifest) {
 	for _, h := range m.Chunks {
-		if l := c.Leases[h]; l != nil {
+		if l := c.leases[h]; l != nil {
 			c.endLease(l)
 		}
 	}
@@ -259,7 +258,7 @@ func (c *ChunkStore) Pin(m *chunk.Manifest) {
 		}
 		n.Refs++
 		c.putCount(h, n)
-		if l := c.Leases[h]; l != nil {
+		if l := c.leases[h]; l != nil {
 			c.removeLease(l)
 		}
 	}
@@ -303,7 +302,7 @@ func EachManifest(body []byte, do func(*chunk.Manifest)) {
 // RemoveOrphans removes the chunks without references and leases.
 func (c *ChunkStore) RemoveOrphans() {
 	for _, h := range c.orphans {
-		if n, there := c.Count(h); there && n.Refs == 0 && c.Leases[h] == nil {
+		if n, there := c.Count(h); there && n.Refs == 0 && c.leases[h] == nil {
 			c.removeBytes(h)
 			c.rec.Delete(countKey(h))
 		}
@@ -356,7 +355,7 @@ func (c *ChunkStore) Read(h chunk.Hash) []byte {
 
 // Needed reports whether a client must send a chunk before it refers to it.
 func (c *ChunkStore) Needed(h chunk.Hash, now int64) bool {
-	if l := c.Leases[h]; l != nil {
+	if l := c.leases[h]; l != nil {
 		return l.Until-now < record.UploadLease/2
 	}
 	return c.rec.Get(countKey(h)) == nil
@@ -369,7 +368,7 @@ func (c *ChunkStore) CheckComplete(m *chunk.Manifest) error {
 	}
 	var size uint64
 	for _, h := range m.Chunks {
-		size += uint64(len(c.Read(h))) + c.Number(ChunkFileKey(h))
+		size += uint64(len(c.Read(h))) + c.number(chunkFileKey(h))
 	}
 	if size != m.Size {
 		return fmt.Errorf("the value has %d bytes, but its chunks have %d", m.Size, size)
@@ -377,12 +376,12 @@ func (c *ChunkStore) CheckComplete(m *chunk.Manifest) error {
 	return nil
 }
 
-func ChunkFileKey(h chunk.Hash) string { return record.ChunkFilePrefix + string(h[:]) }
+func chunkFileKey(h chunk.Hash) string { return record.ChunkFilePrefix + string(h[:]) }
 
-// Number returns the number in a record, or 0 without the record. It panics if the record is
+// number returns the number in a record, or 0 without the record. It panics if the record is
 // damaged.
-func (c *ChunkStore) Number(key string) uint64 {
-	n, err := ReadNumber(c.rec.Get(key))
+func (c *ChunkStore) number(key string) uint64 {
+	n, err := record.ReadNumber(c.rec.Get(key))
 	if err != nil {
 		panic("scheduler: chunks in files: " + err.Error())
 	}
@@ -397,7 +396,7 @@ func (c *ChunkStore) RaiseLowWaterMark(f *record.FenceUploads, level uint64) rec
 	switch {
 	case level < since.ChunkFiles:
 		return record.Refuse(record.Invalid, "chunks in files need feature level %d", since.ChunkFiles)
-	case f.Below <= c.Number(record.LowWaterMarkKey):
+	case f.Below <= c.number(record.LowWaterMarkKey):
 		return record.Result{Code: record.Duplicate}
 	}
 	c.putNumber(record.LowWaterMarkKey, f.Below)
@@ -409,7 +408,7 @@ func (c *ChunkStore) admitFile(u *record.Upload, level uint64) record.Result {
 	switch {
 	case level < since.ChunkFiles:
 		return record.Refuse(record.Invalid, "chunks in files need feature level %d", since.ChunkFiles)
-	case u.UploadIndex < c.Number(record.LowWaterMarkKey):
+	case u.UploadIndex < c.number(record.LowWaterMarkKey):
 		return record.Refuse(record.Stale, "the nodes may have removed the chunk before it was committed: send it again")
 	}
 	return record.Result{Code: record.OK}
@@ -417,7 +416,7 @@ func (c *ChunkStore) admitFile(u *record.Upload, level uint64) record.Result {
 
 // removeBytes removes the record with the bytes of a chunk, or the one that stands for its file.
 func (c *ChunkStore) removeBytes(h chunk.Hash) {
-	if key := ChunkFileKey(h); c.rec.Get(key) != nil {
+	if key := chunkFileKey(h); c.rec.Get(key) != nil {
 		c.rec.Delete(key)
 		return
 	}
@@ -426,7 +425,7 @@ func (c *ChunkStore) removeBytes(h chunk.Hash) {
 
 // CheckFileRecord checks that the record of a chunk in a file fits its count.
 func (c *ChunkStore) CheckFileRecord(key string, b []byte) error {
-	size, err := ReadNumber(b)
+	size, err := record.ReadNumber(b)
 	if err != nil {
 		return err
 	}
@@ -448,7 +447,7 @@ type recordsWithFiles interface {
 // ReadAnywhere is like read, but also reads files. Its result depends on the node, so only queries
 // can use it.
 func (c *ChunkStore) ReadAnywhere(h chunk.Hash) []byte {
-	if rec, ok := c.rec.(recordsWithFiles); ok && c.Number(ChunkFileKey(h)) > 0 {
+	if rec, ok := c.rec.(recordsWithFiles); ok && c.number(chunkFileKey(h)) > 0 {
 		return rec.ReadChunkFile(h)
 	}
 	return c.Read(h)
@@ -462,8 +461,8 @@ func (c *ChunkStore) EndUploads(level uint64) record.Result {
 	if level < since.EndedUploads {
 		return record.Refuse(record.Invalid, "uploads can be ended only from feature level %d on", since.EndedUploads)
 	}
-	for len(c.LeasesByEnd) > 0 {
-		c.endLease(c.LeasesByEnd[0])
+	for len(c.leasesByEnd) > 0 {
+		c.endLease(c.leasesByEnd[0])
 	}
 	return record.Result{Code: record.OK}
 }
@@ -471,7 +470,7 @@ func (c *ChunkStore) EndUploads(level uint64) record.Result {
 // EndUploadsOfJob ends the leases of the chunks that were sent for a job.
 func (c *ChunkStore) EndUploadsOfJob(job string, level uint64) {
 	owner := names.JobUploader(job)
-	if level < since.EndedUploads || c.Uploaders[owner] == 0 {
+	if level < since.EndedUploads || c.uploaders[owner] == 0 {
 		return
 	}
 	for _, l := range c.leasesOf(owner) {
@@ -481,7 +480,35 @@ func (c *ChunkStore) EndUploadsOfJob(job string, level uint64) {
 
 // leasesOf returns the leases of an uploader, the oldest first.
 func (c *ChunkStore) leasesOf(owner string) []*Lease {
-	own := slices.DeleteFunc(slices.Clone(c.LeasesByEnd), func(l *Lease) bool { return l.Owner != owner })
+	own := slices.DeleteFunc(slices.Clone(c.leasesByEnd), func(l *Lease) bool { return l.Owner != owner })
 	slices.SortFunc(own, compareLeases)
 	return own
 }
+
+// leasePrefix begins the key of the record of a lease.
+const leasePrefix = "l/"
+
+// Lease returns the lease of a chunk, or nil. The caller must not change it.
+func (c *ChunkStore) Lease(h chunk.Hash) *Lease { return c.leases[h] }
+
+// Uploads returns the number and the bytes of the chunks without references.
+func (c *ChunkStore) Uploads() (chunks int, bytes uint64) { return len(c.leases), c.leasedBytes }
+
+// CheckLeases returns an error unless the sums for each uploader agree with the leases.
+func (c *ChunkStore) CheckLeases() error {
+	sums := map[string]uint64{}
+	for _, l := range c.leasesByEnd {
+		sums[l.Owner] += l.Size
+	}
+	isWrong := func(l *Lease) bool { return c.leases[l.Hash] != l || c.uploaders[l.Owner] != sums[l.Owner] }
+	if len(c.leases) != len(c.leasesByEnd) || len(c.uploaders) != len(sums) || slices.ContainsFunc(c.leasesByEnd, isWrong) {
+		return fmt.Errorf("%d leases have the sizes %v, but %d are counted with %v", len(c.leasesByEnd), sums, len(c.leases), c.uploaders)
+	}
+	return nil
+}
+
+// FileSize returns the size of a chunk that is stored in a file, and 0 for any other hash.
+func (c *ChunkStore) FileSize(h chunk.Hash) uint64 { return c.number(chunkFileKey(h)) }
+
+// LowWaterMark returns the lowest upload index that the state accepts.
+func (c *ChunkStore) LowWaterMark() uint64 { return c.number(record.LowWaterMarkKey) }

@@ -30,22 +30,22 @@ func maxBundle(level uint64) uint64 {
 type FileStore struct {
 	rec    record.Records
 	chunks *ChunkStore
-	Bytes  uint64
-	// DefaultBytes is the part of bytes that is kept only by default. See files.go.
-	DefaultBytes uint64
-	Spares       []*spare // in the order of compareSpares
-	SpareBytes   uint64
+	bytes  uint64
+	// defaultBytes is the part of bytes that is kept only by default. See files.go.
+	defaultBytes uint64
+	spares       []*spare // in the order of compareSpares
+	spareBytes   uint64
 }
 
 // spare is a value without references whose chunks remain for a while.
 type spare struct {
-	ID       chunk.Hash
-	Until    int64 // log time
-	Manifest chunk.Manifest
+	id       chunk.Hash
+	until    int64 // log time
+	manifest chunk.Manifest
 }
 
 func compareSpares(a, b *spare) int {
-	return cmp.Or(cmp.Compare(a.Until, b.Until), bytes.Compare(a.ID[:], b.ID[:]))
+	return cmp.Or(cmp.Compare(a.until, b.until), bytes.Compare(a.id[:], b.id[:]))
 }
 
 const (
@@ -58,19 +58,6 @@ func ValueID(m *chunk.Manifest) chunk.Hash { return chunk.HashOf(m.AppendTo(nil)
 func HoldKey(id chunk.Hash) string         { return HoldPrefix + string(id[:]) }
 func SpareKey(id chunk.Hash) string        { return SparePrefix + string(id[:]) }
 
-// ReadNumber decodes a record that has one number. A missing record means 0.
-func ReadNumber(b []byte) (uint64, error) {
-	if b == nil {
-		return 0, nil
-	}
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return 0, &record.VersionError{What: "record of files", Got: v, Want: record.RecordVersion}
-	}
-	n := r.Uint()
-	return n, r.Done()
-}
-
 func (f *FileStore) putNumber(key string, n uint64) {
 	if n == 0 {
 		f.rec.Delete(key)
@@ -79,20 +66,20 @@ func (f *FileStore) putNumber(key string, n uint64) {
 	f.rec.Put(key, wire.AppendUint([]byte{record.RecordVersion}, n))
 }
 
-func (f *FileStore) LoadSpare(b []byte) error {
+func (f *FileStore) loadSpare(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of a spare", Got: v, Want: record.RecordVersion}
 	}
-	x := &spare{Until: r.Int(), Manifest: chunk.ReadManifest(r)}
-	x.ID = ValueID(&x.Manifest)
+	x := &spare{until: r.Int(), manifest: chunk.ReadManifest(r)}
+	x.id = ValueID(&x.manifest)
 	f.insertSpare(x)
 	return r.Done()
 }
 
 // References returns the number of references to a value. It panics if the record is damaged.
 func (f *FileStore) References(id chunk.Hash) uint64 {
-	n, err := ReadNumber(f.rec.Get(HoldKey(id)))
+	n, err := record.ReadNumber(f.rec.Get(HoldKey(id)))
 	if err != nil {
 		panic("scheduler: references to files: " + err.Error())
 	}
@@ -116,9 +103,9 @@ func (f *FileStore) addReference(id chunk.Hash, m *chunk.Manifest) bool {
 	if n > 0 {
 		return false
 	}
-	f.Bytes += m.Size
-	f.putNumber(FileBytesKey, f.Bytes)
-	if i := slices.IndexFunc(f.Spares, func(x *spare) bool { return x.ID == id }); i >= 0 {
+	f.bytes += m.Size
+	f.putNumber(FileBytesKey, f.bytes)
+	if i := slices.IndexFunc(f.spares, func(x *spare) bool { return x.id == id }); i >= 0 {
 		f.removeSpare(i)
 	} else {
 		f.chunks.Pin(m)
@@ -143,41 +130,41 @@ func (f *FileStore) Release(m *chunk.Manifest, until int64) {
 		return
 	}
 	f.unmarkDefault(id, m.Size)
-	f.Bytes -= m.Size
-	f.putNumber(FileBytesKey, f.Bytes)
+	f.bytes -= m.Size
+	f.putNumber(FileBytesKey, f.bytes)
 	if until == 0 || m.Size > record.MaxSpareBytes {
 		f.chunks.Unpin(m)
 		return
 	}
 	f.insertSpare(&spare{id, until, *m})
 	f.rec.Put(SpareKey(id), m.AppendTo(wire.AppendInt([]byte{record.RecordVersion}, until)))
-	for len(f.Spares) > record.MaxSpares || f.SpareBytes > record.MaxSpareBytes {
+	for len(f.spares) > record.MaxSpares || f.spareBytes > record.MaxSpareBytes {
 		f.expireSpare()
 	}
 }
 
 func (f *FileStore) insertSpare(x *spare) {
-	i, _ := slices.BinarySearchFunc(f.Spares, x, compareSpares)
-	f.Spares = slices.Insert(f.Spares, i, x)
-	f.SpareBytes += x.Manifest.Size
+	i, _ := slices.BinarySearchFunc(f.spares, x, compareSpares)
+	f.spares = slices.Insert(f.spares, i, x)
+	f.spareBytes += x.manifest.Size
 }
 
 // removeSpare removes a spare, but not its references to chunks.
 func (f *FileStore) removeSpare(i int) {
-	f.rec.Delete(SpareKey(f.Spares[i].ID))
-	f.SpareBytes -= f.Spares[i].Manifest.Size
-	f.Spares = slices.Delete(f.Spares, i, i+1)
+	f.rec.Delete(SpareKey(f.spares[i].id))
+	f.spareBytes -= f.spares[i].manifest.Size
+	f.spares = slices.Delete(f.spares, i, i+1)
 }
 
 // expireSpare releases the chunks of the oldest spare.
 func (f *FileStore) expireSpare() {
-	f.chunks.Unpin(&f.Spares[0].Manifest)
+	f.chunks.Unpin(&f.spares[0].manifest)
 	f.removeSpare(0)
 }
 
-// ExpireSpares removes the spares whose time is over, or all of them.
-func (f *FileStore) ExpireSpares(now int64, all bool) {
-	for len(f.Spares) > 0 && (f.Spares[0].Until <= now || all) {
+// expireSpares removes the spares whose time is over, or all of them.
+func (f *FileStore) expireSpares(now int64, all bool) {
+	for len(f.spares) > 0 && (f.spares[0].until <= now || all) {
 		f.expireSpare()
 	}
 }
@@ -186,7 +173,7 @@ func (f *FileStore) ExpireSpares(now int64, all bool) {
 func (f *FileStore) DropSpares(a *record.Attachments) {
 	for _, m := range a.Manifests() {
 		id := ValueID(m)
-		if i := slices.IndexFunc(f.Spares, func(x *spare) bool { return x.ID == id }); i >= 0 {
+		if i := slices.IndexFunc(f.spares, func(x *spare) bool { return x.id == id }); i >= 0 {
 			f.chunks.Unpin(m)
 			f.removeSpare(i)
 		}
@@ -201,7 +188,7 @@ type NewFiles struct {
 
 // Admit checks that the state can hold a value of at most limit bytes, and adds it to those of the
 // command. of names the value in messages.
-func (f *FileStore) Admit(m *chunk.Manifest, limit uint64, of string, added *NewFiles) record.Result {
+func (f *FileStore) admit(m *chunk.Manifest, limit uint64, of string, added *NewFiles) record.Result {
 	switch {
 	case m == nil:
 		return record.Result{Code: record.OK}
@@ -237,19 +224,19 @@ func (f *FileStore) Admit(m *chunk.Manifest, limit uint64, of string, added *New
 //	ad          the bytes of all default files
 //	ad/<hash>   marks a value as default files: its size
 const (
-	DefaultBytesKey = "ad"
+	defaultBytesKey = "ad"
 	defaultPrefix   = "ad/"
 )
 
 func defaultKey(id chunk.Hash) string { return defaultPrefix + string(id[:]) }
 
 // WantedBytes returns the size of all values except default files.
-func (f *FileStore) WantedBytes() uint64 { return f.Bytes - f.DefaultBytes }
+func (f *FileStore) WantedBytes() uint64 { return f.bytes - f.defaultBytes }
 
 // defaultRoom returns the bytes of further default files that fit into a space for all of them.
 func (f *FileStore) defaultRoom(space uint64) uint64 {
 	space = min(space, record.MaxDefaultFileBytes)
-	return min(space-min(f.DefaultBytes, space), record.MaxFileBytes-min(f.Bytes, record.MaxFileBytes))
+	return min(space-min(f.defaultBytes, space), record.MaxFileBytes-min(f.bytes, record.MaxFileBytes))
 }
 
 // admitDefault checks that default files fit. m can be nil.
@@ -271,19 +258,19 @@ func (f *FileStore) HoldCreated(m *chunk.Manifest, byDefault bool) {
 	id := ValueID(m)
 	if f.addReference(id, m) {
 		f.putNumber(defaultKey(id), m.Size)
-		f.DefaultBytes += m.Size
-		f.putNumber(DefaultBytesKey, f.DefaultBytes)
+		f.defaultBytes += m.Size
+		f.putNumber(defaultBytesKey, f.defaultBytes)
 	}
 }
 
 // unmarkDefault takes a value out of the budget of default files, if it is there.
 func (f *FileStore) unmarkDefault(id chunk.Hash, size uint64) {
-	if f.DefaultBytes == 0 || f.rec.Get(defaultKey(id)) == nil {
+	if f.defaultBytes == 0 || f.rec.Get(defaultKey(id)) == nil {
 		return
 	}
 	f.rec.Delete(defaultKey(id))
-	f.DefaultBytes -= size
-	f.putNumber(DefaultBytesKey, f.DefaultBytes)
+	f.defaultBytes -= size
+	f.putNumber(defaultBytesKey, f.defaultBytes)
 }
 
 // CheckDefaults returns an error unless the budget of default files agrees with their marks.
@@ -291,33 +278,58 @@ func (f *FileStore) CheckDefaults() (err error) {
 	var bytes uint64
 	f.rec.Scan(defaultPrefix, defaultPrefix, func(key string, b []byte) bool {
 		var size uint64
-		size, err = ReadNumber(b)
+		size, err = record.ReadNumber(b)
 		if err == nil && f.rec.Get(HoldPrefix+key[len(defaultPrefix):]) == nil {
 			err = fmt.Errorf("record %q: nothing holds these files", key)
 		}
 		bytes += size
 		return err == nil
 	})
-	if err == nil && bytes != f.DefaultBytes {
-		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d", DefaultBytesKey, f.DefaultBytes, bytes)
+	if err == nil && bytes != f.defaultBytes {
+		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d", defaultBytesKey, f.defaultBytes, bytes)
 	}
 	return err
 }
 
 // FileSpace describes the space for files. It is valid as long as its state does not change.
-type FileSpace struct{ Files *FileStore }
+type FileSpace struct{ files *FileStore }
 
 // Room returns the bytes of further programs and files that MaxFileBytes permits.
 func (x FileSpace) Room() uint64 {
-	return record.MaxFileBytes - min(x.Files.WantedBytes(), record.MaxFileBytes)
+	return record.MaxFileBytes - min(x.files.WantedBytes(), record.MaxFileBytes)
 }
 
 // ForDefault returns Complete.DefaultSpace for disks with some usable bytes. It is never 0. Uploads
 // count as free space, because they can be the very files that ask for room.
 func (x FileSpace) ForDefault(usable uint64) uint64 {
-	space := x.Files.DefaultBytes + x.Files.chunks.LeasedBytes + min(usable, record.MaxFileBytes)
+	space := x.files.defaultBytes + x.files.chunks.leasedBytes + min(usable, record.MaxFileBytes)
 	return max(min(space/2, record.MaxDefaultFileBytes), 1)
 }
 
 // DefaultRoom returns the bytes of further default files that fit into a result of ForDefault.
-func (x FileSpace) DefaultRoom(space uint64) uint64 { return x.Files.defaultRoom(space) }
+func (x FileSpace) DefaultRoom(space uint64) uint64 { return x.files.defaultRoom(space) }
+
+// LoadTotals reads the sizes of all values and of the default files.
+func (f *FileStore) LoadTotals() (err error) {
+	if f.bytes, err = record.ReadNumber(f.rec.Get(FileBytesKey)); err != nil {
+		return fmt.Errorf("record %q: %w", FileBytesKey, err)
+	}
+	if f.defaultBytes, err = record.ReadNumber(f.rec.Get(defaultBytesKey)); err != nil {
+		return fmt.Errorf("record %q: %w", defaultBytesKey, err)
+	}
+	return nil
+}
+
+// Bytes returns the size of all values with references.
+func (f *FileStore) Bytes() uint64 { return f.bytes }
+
+// Spares returns the spares in the order of their ends, and their size together.
+func (f *FileStore) Spares() (values []*chunk.Manifest, bytes uint64) {
+	for _, x := range f.spares {
+		values = append(values, &x.manifest)
+	}
+	return values, f.spareBytes
+}
+
+// Space returns the present space for files.
+func (f *FileStore) Space() FileSpace { return FileSpace{f} }

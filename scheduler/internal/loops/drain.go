@@ -9,6 +9,7 @@ import (
 	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/namespaces"
+	"farm/scheduler/internal/placement"
 	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -101,6 +102,7 @@ func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
 type WorkingCopyHomes struct {
 	steps      *Store
 	workers    *workers.List
+	placement  *placement.Placement
 	namespaces *namespaces.Store
 	tasks      active.Tasks
 	full       *string        // see State.Full
@@ -158,14 +160,15 @@ func (d *WorkingCopyHomes) FollowCandidate(t *record.Task, level uint64) {
 // TakeBound empties the list, and returns the bound candidates in the order that they have after
 // Load.
 func (d *WorkingCopyHomes) TakeBound(level uint64) []*record.Task {
-	if len(d.bound) == 0 && !d.workers.MayBind { // every command asks
+	homesChanged := d.workers.TakeHomesChanged()
+	if len(d.bound) == 0 && !homesChanged { // every command asks
 		return nil
 	}
 	list := d.bound
-	if d.workers.MayBind {
+	if homesChanged {
 		list = d.firstTasks()
 	}
-	d.bound, d.workers.MayBind = nil, false
+	d.bound = nil
 	list = slices.DeleteFunc(list, func(t *record.Task) bool { return !t.Placing.IsCandidate() || !d.isBound(t, level) })
 	slices.SortFunc(list, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
 	return slices.Compact(list)
@@ -206,7 +209,7 @@ func (d *WorkingCopyHomes) workingCopiesOn(x *Step, w *record.Worker) (count int
 func (d *WorkingCopyHomes) isPaused(x *Step) bool { return d.isQueuePaused(x.Task.Options.QueueName()) }
 
 func (d *WorkingCopyHomes) isQueuePaused(name string) bool {
-	q := d.workers.Placement.Queue(name)
+	q := d.placement.Queue(name)
 	return q != nil && q.IsPaused()
 }
 
@@ -359,13 +362,13 @@ func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.M
 		isRevoked = r.Code != record.OK
 	}
 	tokenEndsSoon := func(w *record.Worker) bool { // the farm then dismisses the worker
-		token := access.Tokens.ByID[w.By]
+		token := access.Tokens.Get(w.By)
 		return token != nil && token.Expired(at.Now+EndMargin+x.timeToStore())
 	}
 	switch {
 	case at.Now < x.exit.ordinaryUntil, isRevoked, *d.full != "", d.isPaused(x):
 		return byRequest
-	case access.Tokens.NextExpiry != 0 && d.hasHomeWorker(x, tokenEndsSoon):
+	case access.Tokens.NextExpiry() != 0 && d.hasHomeWorker(x, tokenEndsSoon):
 		return ByEndingWorker
 	case x.StoreInterval.cadence.isDefault && d.restricts(x.Task.Options): // other tasks could use up the limit for hours
 		return byLimit
@@ -387,7 +390,7 @@ func (d *WorkingCopyHomes) PassesQueue(t *record.Task, level uint64) bool {
 
 // restricts reports whether a pause or a limit applies to the tasks with some options.
 func (d *WorkingCopyHomes) restricts(o *record.TaskOptions) bool {
-	return d.workers.Placement.Queue(o.QueueName()).Restricts(o.Key)
+	return d.placement.Queue(o.QueueName()).Restricts(o.Key)
 }
 
 // PassesFullDisks reports whether the tasks with working copies start although the disks are full.
@@ -450,7 +453,7 @@ func (x *Step) measureStore(at record.Moment) {
 func (d *WorkingCopyHomes) FollowObstacles(command record.Command, at record.Moment) {
 	switch c := command.(type) {
 	case *record.SetQueue, *record.SetFull:
-		d.workers.MayBind = true
+		d.workers.MarkHomesChanged()
 	case *record.AdvanceFastPath:
 		if x := d.steps.open[c.Loop]; x.StoreInterval.IsIn(OnFastPath) {
 			d.judgeRound(x, c.Slowest, at.Level)
@@ -467,7 +470,7 @@ func (d *WorkingCopyHomes) dropStranded(c record.Command, at record.Moment) {
 	for _, x := range d.steps.loops {
 		waits := func(w *record.Worker) bool { return w.Drain && d.workingCopiesOn(x, w) > 0 }
 		switch {
-		case !x.StoreInterval.CanBeLost() || !slices.ContainsFunc(d.workers.List, waits):
+		case !x.StoreInterval.CanBeLost() || !slices.ContainsFunc(d.workers.All(), waits):
 		case d.lacksWorkerForFirstRound(x): // no complete round is dropped, so this is no loss
 			d.steps.AbandonStoreInterval(x, at.Now)
 		case d.workingCopiesOn(x, nil) > 0:
@@ -497,7 +500,7 @@ func (d *WorkingCopyHomes) lacksWorkerForFirstRound(x *Step) bool {
 	takesMembers := func(w *record.Worker) bool {
 		return !w.Drain && w.Slots > 0 && w.Place.Meets(own.Needs) && w.Offer.Covers(own.Requires.ForPlacement().Amounts)
 	}
-	if slices.ContainsFunc(d.workers.List, takesMembers) {
+	if slices.ContainsFunc(d.workers.All(), takesMembers) {
 		return false
 	}
 	for position, tasks := range x.StoreInterval.workingCopies {

@@ -144,7 +144,7 @@ func (x *Step) CallOptions(isPart bool) *record.TaskOptions {
 // admittedMembers returns the number of a loop's members for which a worker may get both parts and
 // messages, and reports whether it may get any part.
 func admittedMembers(l *access.TokenList, w *record.Worker, x *Step) (count int, getsParts bool) {
-	token := l.ByID[w.By]
+	token := l.Get(w.By)
 	if token == nil || !token.LimitsWorkers() {
 		return len(x.Group), true
 	}
@@ -177,7 +177,7 @@ func (d *WorkingCopyHomes) CanUseFastPath(x *Step, tokens *access.TokenList) boo
 		homeWorkers, areAll := d.homeWorkersOf(x)
 		return areAll && !slices.ContainsFunc(homeWorkers, hinders)
 	}
-	return !slices.ContainsFunc(d.workers.List, func(w *record.Worker) bool { return x.couldUse(w) && hinders(w) })
+	return !slices.ContainsFunc(d.workers.All(), func(w *record.Worker) bool { return x.couldUse(w) && hinders(w) })
 }
 
 // couldUse reports whether a worker offers what the parts of a loop need.

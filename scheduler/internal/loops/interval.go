@@ -178,7 +178,7 @@ func (d *WorkingCopyHomes) noticeWaste(x *Step, took int64, at record.Moment) {
 		return
 	}
 	slots := 0
-	for _, w := range d.workers.List {
+	for _, w := range d.workers.All() {
 		if x.couldUse(w) {
 			slots += int(w.Slots)
 		}

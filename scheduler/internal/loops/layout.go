@@ -69,7 +69,7 @@ func (f *SlotReservations) survey(x *Step, at record.Moment) *Review {
 	members, workingCopies := f.countMembers(x)
 	needs, avoided, admits := probe.Needs(), f.health.Avoided(probe), f.admitsGroup(x, probe)
 	allocated := 0
-	for _, w := range f.workers.List {
+	for _, w := range f.workers.All() {
 		if w.Silent() { // the farm can wait for it for hours, so its tasks do not count as running
 			d.cutOff = d.cutOff || workingCopies[w] > 0
 			if before := x.SlotReservation.AllocationOn(w.ID); x.HoldsAnchors(at.Level) && workingCopies[w] > 0 && before.Slots > 0 {
@@ -129,7 +129,7 @@ func (f *SlotReservations) countMembers(x *Step) (members, workingCopies map[*re
 func (f *SlotReservations) admitsGroup(x *Step, probe *record.Task) func(*record.Worker) bool {
 	known := map[*record.Token]bool{}
 	return func(w *record.Worker) bool {
-		token := f.tokens.ByID[w.By]
+		token := f.tokens.Get(w.By)
 		if token == nil || !token.LimitsWorkers() {
 			return true
 		}

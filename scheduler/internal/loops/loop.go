@@ -192,7 +192,7 @@ func (d *WorkingCopyHomes) CutAllowed(x *Step) record.Result {
 type RoundCutter struct {
 	*WorkingCopyHomes
 	live        *active.OrderedTasks
-	checkpoints *blobs.CheckpointList
+	checkpoints *blobs.Checkpoints
 	counters    *record.Counters
 }
 

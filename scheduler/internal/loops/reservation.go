@@ -242,7 +242,7 @@ func (f *SlotReservations) isUnderWay(x *Step) bool {
 }
 
 func (f *SlotReservations) nextReview(x *Step) int64 {
-	examined := len(f.steps.loops) * (len(x.Group) + len(f.workers.List))
+	examined := len(f.steps.loops) * (len(x.Group) + len(f.workers.All()))
 	return x.SlotReservation.reviewed + ReviewInterval + int64(examined)*reviewSpacing
 }
 
@@ -367,7 +367,7 @@ func (f *SlotReservations) anchorWorkingCopies(x *Step, h *slotReservation) {
 		return
 	}
 	_, workingCopies := f.countMembers(x)
-	for _, w := range f.workers.List {
+	for _, w := range f.workers.All() {
 		if workingCopies[w] > 0 {
 			h.anchor(x, w.ID)
 		}

@@ -713,7 +713,7 @@ func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
 	}
 	x.fastPathShows = !x.fastPathShows
 	if !x.fastPathShows {
-		for _, w := range d.workers.List {
+		for _, w := range d.workers.All() {
 			w.FastPathMembers = slices.DeleteFunc(w.FastPathMembers, func(id string) bool { return id == x.ID })
 		}
 		return

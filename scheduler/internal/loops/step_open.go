@@ -130,7 +130,7 @@ func (x *Step) BeginResume(order uint64) {
 // ContinuesCheckpoint reports whether the failed part of a loop runs again with its checkpoint.
 // Such a part keeps its body. So corrected code or other arguments need a new part, which starts
 // from the beginning.
-func (x *Step) ContinuesCheckpoint(t *record.Task, checkpoints *blobs.CheckpointList, level uint64) bool {
+func (x *Step) ContinuesCheckpoint(t *record.Task, checkpoints *blobs.Checkpoints, level uint64) bool {
 	return checkpoints.Has(t.ID) && (level < since.CorrectedParts || bytes.Equal(t.ReadBody(), x.Task.Body))
 }
 

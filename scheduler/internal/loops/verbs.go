@@ -464,8 +464,8 @@ func NewStore(rec record.Records, files *blobs.FileStore) Store {
 
 // NewWorkingCopyHomes returns the view of the workers for the loops in a store. full points to the
 // reason why the disks are full, which is empty while they are not.
-func NewWorkingCopyHomes(steps *Store, list *workers.List, namespaces *namespaces.Store, tasks active.Tasks, full *string) WorkingCopyHomes {
-	return WorkingCopyHomes{steps: steps, workers: list, namespaces: namespaces, tasks: tasks, full: full}
+func NewWorkingCopyHomes(steps *Store, list *workers.List, p *placement.Placement, namespaces *namespaces.Store, tasks active.Tasks, full *string) WorkingCopyHomes {
+	return WorkingCopyHomes{steps: steps, workers: list, placement: p, namespaces: namespaces, tasks: tasks, full: full}
 }
 
 // NewSlotReservations returns the reviewer of the slot reservations. Call Loaded after Store.Load.
@@ -475,7 +475,7 @@ func NewSlotReservations(homes *WorkingCopyHomes, p *placement.Placement, tokens
 }
 
 // NewRoundCutter returns the cutter for the loops that homes knows.
-func NewRoundCutter(homes *WorkingCopyHomes, live *active.OrderedTasks, checkpoints *blobs.CheckpointList, counters *record.Counters) RoundCutter {
+func NewRoundCutter(homes *WorkingCopyHomes, live *active.OrderedTasks, checkpoints *blobs.Checkpoints, counters *record.Counters) RoundCutter {
 	return RoundCutter{WorkingCopyHomes: homes, live: live, checkpoints: checkpoints, counters: counters}
 }
 

@@ -369,7 +369,7 @@ func (b *Book) FollowImport(n *record.Namespace, t *record.Task, receipts *ledge
 	if receipts == nil || !n.Exists() {
 		return
 	}
-	token := b.access.Token(t.By)
+	token := b.access.Tokens.Get(t.By)
 	b.Clear(n.Name)
 	b.ledgers.Import(n.Name, receipts, func(name string) bool {
 		return t.By == "" || (token != nil && token.CoversNamespace(name).Code == record.OK)

@@ -9,7 +9,6 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/work/group"
-	"farm/scheduler/internal/blobs"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -382,7 +381,7 @@ func (r *Store) crowdedFailures(own *class) *class {
 const jobKeepPrefix = "FJ/"
 
 func (r *Store) keepOfJob(job string) int64 {
-	keep, err := blobs.ReadNumber(r.rec.Get(jobKeepPrefix + job))
+	keep, err := record.ReadNumber(r.rec.Get(jobKeepPrefix + job))
 	if err != nil {
 		panic("scheduler: retention period of a job: " + err.Error())
 	}

@@ -89,7 +89,7 @@ func (r *Store) Check(each eachRecord) {
 		if r.live.Jobs.FindOpen(job) == nil && r.rec.Get("h/"+job) == nil {
 			return errors.New("the job does not exist")
 		}
-		_, err := blobs.ReadNumber(b)
+		_, err := record.ReadNumber(b)
 		return err
 	})
 	each(outcomesKey, func(string, []byte) error {
@@ -264,12 +264,12 @@ type Store struct {
 
 	// The parts in which finished tasks and jobs hold data.
 	blobs       *blobs.Store
-	checkpoints *blobs.CheckpointList
+	checkpoints *blobs.Checkpoints
 	unfinished  active.UnfinishedTasks
 }
 
 // New returns a store that has loaded none of its records. It only reads live and deployments.
-func New(rec record.Records, live active.LiveWork, steps *loops.Store, deployments *active.Deployments, blobs *blobs.Store, checkpoints *blobs.CheckpointList) Store {
+func New(rec record.Records, live active.LiveWork, steps *loops.Store, deployments *active.Deployments, blobs *blobs.Store, checkpoints *blobs.Checkpoints) Store {
 	return Store{
 		rec:         rec,
 		list:        finishedList{rec: rec},
@@ -473,7 +473,7 @@ func (r *Store) expireJob(id string, at record.Moment) bool {
 	if !r.unfinished.RemoveExpired(id) {
 		return false
 	}
-	if r.blobs.Files.Bytes > 0 {
+	if r.blobs.Files.Bytes() > 0 {
 		r.blobs.ReleaseJob(r.job(id), at.Now)
 	}
 	r.DeleteJob(id, at)
@@ -537,7 +537,7 @@ func (r *Store) expireKept(at record.Moment) {
 // RetentionByOutcome only the end of a task lets older ones expire, unless the farm has files,
 // which are too large to wait for that.
 func (r *Store) listExpiresByTime(at record.Moment) bool {
-	return at.Level >= since.RetentionByOutcome || r.blobs.Files.Bytes > 0
+	return at.Level >= since.RetentionByOutcome || r.blobs.Files.Bytes() > 0
 }
 
 // Expire removes the finished tasks and jobs that are due.

@@ -5,7 +5,6 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/work/source"
-	"farm/scheduler/internal/blobs"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -48,7 +47,7 @@ func (l Bindings) Holds(t *record.Task) bool {
 }
 
 func (l Bindings) Count(namespace string) int {
-	n, err := blobs.ReadNumber(l.store.rec.Get(bindingCountKey(namespace)))
+	n, err := record.ReadNumber(l.store.rec.Get(bindingCountKey(namespace)))
 	if err != nil {
 		panic("scheduler: number of named timers and replies: " + err.Error())
 	}

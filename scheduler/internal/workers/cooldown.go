@@ -2,8 +2,8 @@ package workers
 
 import (
 	"slices"
+	"strings"
 
-	"farm/internal/base/wire"
 	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
@@ -260,7 +260,7 @@ func (m *Machines) HostOf(w *record.Worker) uint64 {
 
 // HasNeighbour reports whether another worker on the machine of w matches.
 func (m *Machines) HasNeighbour(w *record.Worker, matches func(*record.Worker) bool) bool {
-	return m.HostOf(w) != 0 && slices.ContainsFunc(m.Workers.List, func(o *record.Worker) bool { return o != w && o.SharesHost(w) && matches(o) })
+	return m.HostOf(w) != 0 && slices.ContainsFunc(m.Workers.all, func(o *record.Worker) bool { return o != w && o.SharesHost(w) && matches(o) })
 }
 
 // SetHost moves a worker to a host.
@@ -278,7 +278,7 @@ func (h *Health) MarkMachine(host uint64) {
 		return
 	}
 	var marks []placement.Mark
-	for _, w := range m.Workers.List {
+	for _, w := range m.Workers.all {
 		if w.Host != host {
 			continue
 		}
@@ -300,97 +300,91 @@ func (h *Health) MarkMachine(host uint64) {
 	if len(marks) == 0 {
 		delete(m.Marks, host)
 	}
-	for _, w := range m.Workers.List {
+	for _, w := range m.Workers.all {
 		if w.Host == host {
 			h.markWorker(w)
 		}
 	}
 }
 
-// The tasks of a job with --here need the folder of their client. Only a worker can find out
-// whether it sees that folder, so each one counts as having the need until it ends an attempt as
-// Elsewhere. That is no fault: the task uses no retry, and the worker gets no mark. It only loses
-// that need for a time, after which the folder may have been mounted.
+// Avoided returns the rules with which a live task avoids workers.
+func (h *Health) Avoided(t *record.Task) []placement.Avoid {
+	return h.rules(t, t.FailedAttempts().Hold)
+}
 
-const (
-	// UnseenFor is the time for which a worker gets no tasks for a folder that it has not seen.
-	UnseenFor = 300 * record.Second
-	// UnseenStep is the unit of the ends of these times, because each end examines all workers.
-	UnseenStep = 30 * record.Second
-	// MaxUnseen is the number of such folders of one worker; the oldest gives way.
-	MaxUnseen = 256
-
-	UnseenPrefix = "W/"
-)
-
-// SeekFolders follows a change of the level.
-func (l *List) SeekFolders(level uint64) {
-	for _, w := range l.List {
-		if w.Place.SeeksFolders != w.CanSeekFolders(level) {
-			w.Place.SeeksFolders = true
-			l.Placement.AddWorkers(&w.Place)
+// rules returns the rules of a task for a hold, the most important first.
+//
+// A transaction without a worker would lose its place in its namespace queues. So it does not wait
+// for a silent worker, and with a duration it avoids none, because the others may end too soon.
+func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoid) {
+	nothingToAvoid := hold == record.NotHeld && len(h.QuarantinedWorks) == 0
+	if nothingToAvoid || (t.IsTransaction() && t.Requirements().ForPlacement().Duration > 0) {
+		return nil
+	}
+	work := t.Work()
+	own := func(unfit bool, grade uint64) {
+		first := len(rules)
+		for _, f := range slices.Backward(t.FailedAttempts().List) {
+			if hold == record.HeldByTask && f.Unfit == unfit {
+				rules = append(rules, placement.Avoid{Worker: f.Worker, Mark: work.Mark(grade)})
+			}
 		}
+		// The last failure comes first, so a task that has failed everywhere changes its worker.
+		// The others are sorted, so that more tasks share a set.
+		slices.SortFunc(rules[min(first+1, len(rules)):], func(a, b placement.Avoid) int { return strings.Compare(a.Worker, b.Worker) })
 	}
-	l.Placement.UpdateServed()
-}
-
-// SetUnseen replaces the folders that a worker has not seen, the oldest first.
-// placement.UpdateServed must follow.
-func (l *List) SetUnseen(w *record.Worker, list []placement.Unseen) {
-	if len(list) == 0 && len(w.Place.Unseen) == 0 {
-		return
+	own(true, record.UnfitMark)
+	if h.hasAside(work) {
+		rules = append(rules, placement.Avoid{Mark: work.Mark(record.QuarantineMark)})
 	}
-	w.Place.Unseen = list
-	l.Placement.AddWorkers(&w.Place)
-	l.findUnseenEnd()
-	if len(list) == 0 {
-		l.Rec.Delete(UnseenPrefix + w.ID)
-		return
-	}
-	b := wire.AppendString([]byte{record.RecordVersion}, w.ID)
-	b = wire.AppendUint(b, uint64(len(list)))
-	for _, u := range list {
-		b = wire.AppendString(b, u.Need)
-		b = wire.AppendString(b, u.Cause)
-		b = wire.AppendInt(b, u.Until)
-	}
-	l.Rec.Put(UnseenPrefix+w.ID, b)
-}
-
-func (l *List) LoadUnseen(b []byte) error {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "record of the folders that a worker has not seen", Got: v, Want: record.RecordVersion}
-	}
-	w := l.Get(r.String())
-	if w == nil {
-		return wire.ErrCorrupt
-	}
-	for range r.Count() {
-		w.Place.Unseen = append(w.Place.Unseen, placement.Unseen{Need: r.String(), Cause: r.String(), Until: r.Int()})
-	}
-	return r.Done()
-}
-
-// findUnseenEnd sets UnseenEnd.
-func (l *List) findUnseenEnd() {
-	l.UnseenEnd = 0
-	for _, w := range l.List {
-		if list := w.Place.Unseen; len(list) > 0 && (l.UnseenEnd == 0 || list[0].Until < l.UnseenEnd) {
-			l.UnseenEnd = list[0].Until
+	switch hosts := t.FailedAttempts().Hosts(); {
+	case hold == record.NotHeld:
+	case len(hosts) == 0:
+		rules = append(rules, placement.Avoid{Mark: work.Mark(record.SuspectMark)}, placement.Avoid{Mark: work.Mark(record.PendingMark)})
+		own(false, record.FailedMark)
+	default: // a further worker of a broken machine has no failures yet, so the task's own come first
+		rules = append(rules, placement.Avoid{Mark: work.Mark(record.SuspectMark)})
+		own(false, record.FailedMark)
+		for _, host := range hosts {
+			if hold == record.HeldByTask {
+				rules = append(rules, placement.Avoid{Mark: work.HostMark(host)})
+			}
 		}
+		rules = append(rules, placement.Avoid{Mark: work.Mark(record.PendingMark)}, placement.Avoid{Mark: work.Mark(record.NearMark)})
 	}
+	if h.hasAside(work) { // last, because a cooldown has the least evidence
+		rules = append(rules, placement.Avoid{Mark: work.Mark(record.CooldownMark)})
+	}
+	for i := range rules {
+		rules[i].Impatient = t.IsTransaction()
+	}
+	return rules
 }
 
-// ExpireUnseen lets workers look again for the folders whose time is over.
-func (l *List) ExpireUnseen(now int64) {
-	if l.UnseenEnd == 0 || l.UnseenEnd > now {
-		return
+// Hold makes a task that is no candidate wait for a better worker than w. It reports whether there
+// is one.
+func (h *Health) Hold(t *record.Task, w *placement.Worker) bool {
+	x := t.FailedAttempts()
+	if len(x.List) == 0 || x.Hold != record.NotHeld || h.Placement.AvoidingSets() >= record.MaxAvoidingSets {
+		return false
 	}
-	for _, w := range l.List {
-		if list := w.Place.Unseen; len(list) > 0 && list[0].Until <= now {
-			l.SetUnseen(w, slices.DeleteFunc(list, func(u placement.Unseen) bool { return u.Until <= now }))
-		}
+	hold := record.HeldByTask
+	if h.Placement.AvoidingSets() >= record.MaxAvoidingSets/2 {
+		hold = record.HeldByWork
 	}
-	l.Placement.UpdateServed()
+	rules := h.rules(t, hold)
+	if !h.Placement.WouldAvoid(&t.Placing, rules, w) {
+		return false
+	}
+	x.Hold = hold
+	h.Placement.SetAvoided(&t.Placing, rules)
+	return true
+}
+
+// Release ends the hold of a task that starts.
+func (h *Health) Release(t *record.Task) {
+	if x := t.FailedAttempts(); x.Hold != record.NotHeld {
+		x.Hold = record.NotHeld
+		h.Placement.SetAvoided(&t.Placing, h.Avoided(t))
+	}
 }
