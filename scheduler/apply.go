@@ -65,8 +65,7 @@ func (s *State) applyDue(previous int64) {
 	s.expireRatesAndLifetimes()
 	s.uniqueKeys.Expire(s.Clock)
 	s.expireTokens()
-	s.health.Review(s.workers.All(), s.Clock)
-	s.health.ReviewCooldowns(s.Clock)
+	s.health.Advance(s.Clock)
 	s.workers.ExpireUnseen(s.Clock)
 	s.failOverdue()
 	s.cancelMoreCalls()
@@ -115,14 +114,9 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.placement.NextDeadline(); due != 0 {
 		next(due)
 	}
-	if due := s.health.NextReview(); due != 0 {
-		next(due)
-	}
+	s.health.EachDeadline(next)
 	if due := s.nextMemoryReview(); due != 0 {
 		next(due)
-	}
-	if len(s.health.Cooldowns) > 0 {
-		next(s.health.Cooldowns[0].Until)
 	}
 	s.workers.EachDeadline(next)
 	if due := s.access.Tokens.NextExpiry(); due != 0 {

@@ -184,7 +184,7 @@ func (s *State) endJob(j *record.Job) {
 	}
 	s.unfinished.CountLostResults(j, s.Level)
 	s.jobs.EndFailures(j)
-	s.health.ForgetJob(s.workers.All(), j.ID)
+	s.health.ForgetJob(j.ID)
 	delete(s.folding, j.ID)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
 		s.blobs.ReleaseJob(j, s.Clock)

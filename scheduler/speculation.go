@@ -229,7 +229,7 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 // jobSurvey describes the workers of a job with stragglers.
 type jobSurvey struct {
 	job            *record.Job
-	Machines       *workers.Machines
+	health         *workers.Health
 	suspicions     map[string]int // by worker
 	hostSuspicions map[uint64]int // the strongest reason against each machine
 	trustedAtWork  bool           // a trusted worker runs a task of the job, so it will soon have a slot or a straggler
@@ -251,13 +251,13 @@ func (v *jobSurvey) suspect(w *record.Worker, suspicion int) {
 		return
 	}
 	v.suspicions[w.ID] = max(v.suspicions[w.ID], suspicion)
-	if host := v.Machines.HostOf(w); host != 0 {
+	if host := v.health.HostOf(w); host != 0 {
 		v.hostSuspicions[host] = max(v.hostSuspicions[host], suspicion)
 	}
 }
 
 func (s *State) newSurvey(j *record.Job) *jobSurvey {
-	v := &jobSurvey{job: j, Machines: &s.health.Machines, suspicions: map[string]int{}, hostSuspicions: map[uint64]int{}}
+	v := &jobSurvey{job: j, health: &s.health, suspicions: map[string]int{}, hostSuspicions: map[uint64]int{}}
 	for _, id := range j.Speculation.Overtaken {
 		v.suspect(s.workers.Get(id), wasOvertaken)
 	}

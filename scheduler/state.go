@@ -134,7 +134,7 @@ func Load(rec record.Records) (*State, error) {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
 	}
 	if err = s.health.LoadWorks(); err != nil {
-		return nil, fmt.Errorf("record %q: %w", workers.QuarantinedWorksKey, err)
+		return nil, err
 	}
 	if s.cluster != "" && rec.Get(pagesMark) == nil {
 		return nil, errors.New("an unreleased build of farm founded this farm, and no release can read its data")
@@ -152,8 +152,7 @@ func Load(rec record.Records) (*State, error) {
 	load(s.workers.Load)
 	s.access.Tokens.UpdateBars(s.workers.All())
 	s.workers.Loaded(s.Level)
-	each(workers.FailureRecordsPrefix, func(b []byte) error { return s.health.LoadFailureRecords(b, &s.workers) })
-	each(workers.StreaksPrefix, func(b []byte) error { return s.health.LoadStreaks(b, &s.workers) })
+	load(s.health.Load)
 	s.namespaces.Load(each)
 	s.receipts.LoadAdoption(each)
 	s.steps.Load(each)
@@ -228,7 +227,6 @@ func emptyState(rec record.Records) *State {
 		blocked:      active.NewBlockedTasks(),
 		unfinished:   active.NewUnfinishedTasks(rec),
 		workers:      workers.NewList(rec, p),
-		health:       workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.FailureRecord{}, Streaks: map[*record.Worker][]*workers.Streak{}},
 		queues:       active.NewQueues(rec, p),
 		placement:    p,
 		pulled:       map[*record.Namespace]*record.Task{},
@@ -239,7 +237,7 @@ func emptyState(rec record.Records) *State {
 		removals:     active.NewRemovals(rec),
 		folding:      map[string]bool{},
 	}
-	s.health.Machines = workers.Machines{Workers: &s.workers, Level: &s.Level, Marks: map[uint64][]placement.Mark{}}
+	s.health = workers.NewHealth(&s.workers, &s.Level)
 	s.checkpoints = blobs.NewCheckpoints(rec, &s.blobs.Files)
 	s.steps = loops.NewStore(rec, &s.blobs.Files)
 	s.deferredTasks = loops.NewDeferredTasks(&s.steps, s.tasks, &s.namespaces)
@@ -492,9 +490,7 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 		s.placement.ShareAllocations()
 		s.placement.UpdateServed()
 	}
-	for _, w := range s.workers.All() {
-		s.health.MarkMachine(w.Host)
-	}
+	s.health.MarkMachines()
 	return record.Result{Code: record.OK}
 }
 

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"farm/scheduler/internal/access"
-	"farm/scheduler/internal/placement"
 	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -370,89 +369,13 @@ func (s *State) auditOrderWorker(c *record.OrderWorker) {
 	s.access.AuditDrain(c.Worker, c.Order == record.OrderDrain, s.moment())
 }
 
-// SetAside describes a work that a worker does not get at present, unless no other worker is left.
-type SetAside struct {
-	Work        string // for people, such as "job sweep"
-	By          string // token of the work
-	Task, Cause string // the last failure on the worker
-	Until       int64  // log time at which the worker gets such tasks again
-}
-
 // QuarantinedFor returns the works for which a worker is quarantined.
-func (s *State) QuarantinedFor(w *record.Worker) (list []SetAside) {
-	for _, d := range s.health.ByWorker[w] {
-		if d.Aside {
-			list = append(list, SetAside{Work: d.Name, By: d.By, Task: d.Task, Cause: d.Cause, Until: d.ReviewAt})
-		}
-	}
-	return list
-}
-
-// followStreak updates the streak of a worker for the accepted report of a running task, before the
-// attempt ends.
-func (s *State) followStreak(t *record.Task, c *record.Complete) {
-	hasResults := c.Status == record.Success || c.InputsDone > 0
-	// A task that is divided or retried would count its inputs twice.
-	isNewFailure := c.Status == record.Failure && t.Failures == 0 && len(c.Parts) < 2 && !t.Cancelling
-	switch {
-	case hasResults && len(s.health.Streaks) > 0:
-		s.health.EndStreak(s.health.StreakOf(s.workers.Get(t.Worker), t.Work()))
-	case !hasResults && isNewFailure:
-		if j := s.jobs.TalliedJob(t, s.Level); j != nil {
-			s.extendStreak(j, t, c.Duration)
-		}
-	}
-}
-
-// extendStreak counts the failure of a running task, and decides whether its worker cools down.
-func (s *State) extendStreak(j *record.Job, t *record.Task, took int64) {
-	h, w := &s.health, s.workers.Get(t.Worker)
-	x := h.OpenStreak(w, t)
-	x.Failures++
-	x.FailedAt = s.Clock
-	x.Longest = max(x.Longest, min(took, workers.LongestHold))
-	x.Proven = !j.Tallies.LacksResults(w.ID)
-	hasLongStreak := func(o *record.Worker) bool {
-		other := h.StreakOf(o, x.Work)
-		return other != nil && other.Long
-	}
-	x.Long = x.Long || x.Failures > x.Tolerated() || (!x.Proven && h.Machines.HasNeighbour(w, hasLongStreak))
-	switch {
-	case !x.Long:
-	case !s.hasBetterWorker(j, t):
-		h.EndCooldowns(s.workers.All(), x.Work, func(*workers.Streak) bool { return true })
-	case x.Proven && h.FailsOnOtherProven(s.workers.All(), x):
-		h.EndCooldowns(s.workers.All(), x.Work, func(o *workers.Streak) bool { return o.Proven })
-	case x.Phase == workers.Counting:
-		h.BeginCooldown(x, workers.FirstCooldown, s.Clock)
-	case x.Phase == workers.Probed:
-		h.BeginCooldown(x, min(x.Pause*workers.CooldownGrowth, workers.LongestPause), s.Clock)
-	}
-	h.StreaksChanged(w)
-}
-
-// hasBetterWorker reports whether another worker could run a failing task, and does not only fail
-// such tasks. A worker that is full of other work counts only if it has had results in the job, or
-// else bad inputs would wait for it.
-func (s *State) hasBetterWorker(j *record.Job, t *record.Task) bool {
-	work := t.Work()
-	return s.placement.HasWorker(&t.Placing, func(p *placement.Worker) bool {
-		w := p.Owner.(*record.Worker)
-		if w.ID == t.Worker || w.Silent() {
-			return false
-		}
-		if x := s.health.StreakOf(w, work); x != nil && x.Long {
-			return x.HasSurvivor(s.Clock)
-		}
-		ofJob := func(o *record.Task) bool { return o.WorkJob() == j.ID }
-		return p.Load() < int(w.Slots) || j.Tallies.HasResults(w.ID) || slices.ContainsFunc(w.Tasks, ofJob)
-	})
-}
+func (s *State) QuarantinedFor(w *record.Worker) []workers.Quarantine { return s.health.Quarantines(w) }
 
 // Rests reports whether a worker gets the inputs of a job only as probes, because they keep failing
 // there.
 func (s *State) Rests(worker, job string) bool {
-	return slices.ContainsFunc(s.health.Streaks[s.workers.Get(worker)], func(x *workers.Streak) bool { return x.Job == job && x.Phase != workers.Counting })
+	return s.health.CoolsDown(s.workers.Get(worker), job)
 }
 
 func (s *State) setWorkerHost(c *record.WorkerHost) record.Result {

@@ -22,15 +22,8 @@ func avoids(s *State, w *record.Worker, t *record.Task) bool {
 	})
 	for _, rule := range s.health.Avoided(t) {
 		excluded := func(o *record.Worker) bool {
-			marks := machineMarks(s, o)
-			for _, d := range s.health.ByWorker[o] {
-				marks = d.AppendMarks(marks)
-			}
-			for _, x := range s.health.Streaks[o] {
-				if x.Until != 0 {
-					marks = append(marks, x.Work.Mark(record.CooldownMark))
-				}
-			}
+			own, _ := s.health.Marks(o)
+			marks := append(own, machineMarks(s, o, t.Work())...)
 			return slices.Contains(marks, rule.Mark) && (rule.Worker == "" || rule.Worker == o.ID)
 		}
 		rest := slices.DeleteFunc(slices.Clone(left), excluded)
@@ -208,7 +201,7 @@ func TestNoWorkerIsFit(t *testing.T) {
 		}
 		f.submit(c.tasks, 0)
 		began := f.state.Clock
-		if failed := f.run(); failed != uint64(c.tasks) || f.attempts > c.attempts || f.state.Clock-began > workers.FirstPause || len(f.wasAside) > 0 {
+		if failed := f.run(); failed != uint64(c.tasks) || f.attempts > c.attempts || f.state.Clock-began > workers.FirstQuarantine || len(f.wasAside) > 0 {
 			t.Errorf("%+v: %d failed after %d attempts and %d ns; set aside: %v", c, failed, f.attempts, f.state.Clock-began, f.wasAside)
 		}
 		x := f.state.Task("t0")
@@ -243,19 +236,21 @@ func TestHealthIsBounded(t *testing.T) {
 	f.addWorker("sick1", 1, record.Unfit)
 	f.addWorker("sick2", 1, record.Unfit)
 	f.addWorker("well", 1, 0)
-	for i := range 2 * workers.MaxQuarantinedWorks {
+	for i := range 2 * workers.MaxPausingWorks {
 		job := fmt.Sprint("j", i)
 		f.state.Step(&record.OpenJob{ID: job})
 		f.state.Step(&record.Submit{ID: job + ".0", Job: job, Kind: record.Run})
-		if failed := f.run(); failed > 0 || len(f.state.health.QuarantinedWorks) > workers.MaxQuarantinedWorks || len(f.state.health.ByWorker[f.state.Worker("sick0")]) > workers.MaxFailureRecords {
-			t.Fatalf("job %d: %d failed, %d works, %d doubts", i, failed, len(f.state.health.QuarantinedWorks), len(f.state.health.ByWorker[f.state.Worker("sick0")]))
+		failed := f.run()
+		if size := f.state.health.Size(); failed > 0 || size.Works > workers.MaxPausingWorks || size.Failures > workers.MaxTrackRecords {
+			t.Fatalf("job %d: %d failed, and the health has the size %+v", i, failed, size)
 		}
 	}
 	for range 5 {
 		f.state.Advance(f.state.Clock + workers.LongestPause)
 	}
-	if at := f.state.health.NextReview(); at != 0 || f.state.rec.Get(workers.QuarantinedWorksKey) != nil {
-		t.Errorf("an idle farm has a review at %d, and the works %v", at, f.state.health.QuarantinedWorks)
+	f.state.health.EachDeadline(func(at int64) { t.Errorf("an idle farm has a review at %d", at) })
+	if works := f.state.rec.Get("H"); works != nil {
+		t.Errorf("an idle farm has the works %x", works)
 	}
 }
 

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -14,24 +13,31 @@ import (
 	"farm/scheduler/since"
 )
 
-// machineMarks returns the marks that a worker must have because of the failure records on its
+// machineMarks returns the marks for a work that a worker must have because of the failures on its
 // machine.
-func machineMarks(s *State, w *record.Worker) (marks []placement.Mark) {
-	for o, failureRecords := range s.health.ByWorker {
+func machineMarks(s *State, w *record.Worker, work record.WorkID) (marks []placement.Mark) {
+	for _, o := range s.workers.All() {
 		if s.Level < since.SickMachines || !o.SharesHost(w) {
 			continue
 		}
-		for _, d := range failureRecords {
-			own := d.AppendMarks(nil)
-			if slices.Contains(own, d.Work.Mark(record.FailedMark)) {
-				marks = append(marks, d.Work.HostMark(w.Host))
-			}
-			if slices.Contains(own, d.Work.Mark(record.PendingMark)) {
-				marks = append(marks, d.Work.Mark(record.NearMark))
-			}
+		own, _ := s.health.Marks(o)
+		if slices.Contains(own, work.Mark(record.FailedMark)) {
+			marks = append(marks, work.HostMark(w.Host))
+		}
+		if slices.Contains(own, work.Mark(record.PendingMark)) {
+			marks = append(marks, work.Mark(record.NearMark))
 		}
 	}
 	return marks
+}
+
+// haveSameMarks reports whether two states give their workers and machines the same marks.
+func haveSameMarks(a, b *State) bool {
+	return a.health.Size() == b.health.Size() && slices.EqualFunc(a.Workers(), b.Workers(), func(v, w *record.Worker) bool {
+		ownA, machineA := a.health.Marks(v)
+		ownB, machineB := b.health.Marks(w)
+		return slices.Equal(ownA, ownB) && slices.Equal(machineA, machineB)
+	})
 }
 
 // addMachine adds some workers with the same host and sickness. The first one of host 1 is "h1-0".
@@ -179,7 +185,7 @@ func TestMachinesAfterLoad(t *testing.T) {
 					s.finishOn(s.state.Worker(id))
 				}
 			}
-			sameMarks := maps.EqualFunc(f.state.health.Machines.Marks, loaded.state.health.Machines.Marks, slices.Equal)
+			sameMarks := haveSameMarks(f.state, loaded.state)
 			if a, b := f.state.take(), loaded.state.take(); !slices.Equal(a, b) || !sameMarks {
 				t.Fatalf("seed %d, step %d: effects %q, after loading %q; same marks: %v", seed, step, a, b, sameMarks)
 			}

@@ -179,7 +179,7 @@ func TestBrokenWorkersFailFewInputs(t *testing.T) {
 		if got := f.state.Job("job").Tallies; !reflect.DeepEqual(got, want) {
 			t.Errorf("seed %d: the tallies are %v, want %v", seed, got, want)
 		}
-		if len(f.state.health.Streaks) > 0 || len(f.state.health.Cooldowns) > 0 {
+		if size := f.state.health.Size(); size.Streaks > 0 || size.Cooldowns > 0 {
 			t.Errorf("seed %d: streaks have outlasted their job", seed)
 		}
 	}
@@ -332,13 +332,13 @@ func TestTalliesAndStreaksAreBounded(t *testing.T) {
 	}
 	one := newSickFarm(t, record.NewestLevel)
 	one.addWorker("sick", 1, record.Failure)
-	for i := range 2 * workers.MaxStreaks {
+	for i := range 2 * workers.MaxTrackRecords {
 		job := fmt.Sprint("j", i)
 		one.state.Step(&record.OpenJob{ID: job})
 		one.state.Step(&record.Submit{ID: job + ".0", Job: job, Kind: record.Run})
 		one.run()
 	}
-	if n := len(one.state.health.Streaks[one.state.Worker("sick")]); n != workers.MaxStreaks {
+	if n := one.state.health.Size().Streaks; n != workers.MaxTrackRecords {
 		t.Errorf("the worker has %d streaks", n)
 	}
 }

@@ -2,18 +2,14 @@ package workers
 
 import (
 	"slices"
-	"strings"
 
-	"farm/scheduler/internal/heap"
+	"farm/internal/base/wire"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
-// Without retries no task runs on two workers, so nothing confirms a failure record (see
-// health.go). From the level RestingWorkers on, the state therefore also counts the streak of a
-// worker: the inputs of a job that have failed there in a row. After a long streak the worker cools
-// down, if another worker has no such streak and can do the job:
+// The streak of a worker consists of the inputs of a job that have failed there in a row. After a
+// long streak the worker cools down, if another worker has no such streak and can do the job:
 //
 //	             long streak            the pause is over          it gets one task
 //	counting ──────────────▶ cooling ───────────────────▶ ready ──────────────────▶ probed
@@ -22,369 +18,201 @@ import (
 //	    └──────────────────── the probe outlives the failures ────────────────────────┘
 //
 // The tasks of the job avoid a worker while it is cooling or probed. Any success on the worker ends
-// its streak, and so does the end of the job or of the worker. A cooldown only steers first
-// attempts, so it repeats nothing.
+// its streak, and so does the end of the job. A cooldown only steers first attempts, so it repeats
+// nothing.
 //
 // The inputs can be bad instead of the worker. So the first pause is short, and all cooldowns of a
 // job end when no worker is left that does better.
 
 const (
-	FirstCooldown  = 3 * record.Second
-	CooldownGrowth = 10 // from one pause to the next, up to LongestPause
+	firstCooldown  = 3 * record.Second
+	cooldownGrowth = 10 // from one pause to the next, up to LongestPause
 
 	// An attempt has outlived the failures of a streak after outliveFactor times the longest of
 	// them, plus outliveMargin.
 	outliveFactor = 2
 	outliveMargin = record.Second
-
-	MaxStreaks = 16 // of one worker; the one with the oldest failure gives way
 )
 
-// streakPhase is the state of a streak in the diagram above.
-type streakPhase uint8
+// phase is the state of a streak in the diagram above.
+type phase uint8
 
 const (
-	Counting streakPhase = iota
+	counting phase = iota
 	cooling
 	ready
-	Probed
+	probed
 )
 
-// Streak has the inputs of one work that have failed on one worker since its last success.
-type Streak struct {
-	worker *record.Worker
-	Work   record.WorkID
-	Job    string
+// streak is the part of a track record that can make the worker cool down. Its timer is the end of
+// the phase cooling or probed.
+type streak struct {
+	count    uint32 // inputs that have failed since the last success
+	long     bool   // they are enough for a cooldown
+	proven   bool   // the worker has had results in the job before
+	failedAt int64  // log time of the last failure
+	longest  int64  // duration of the longest failed attempt
 
-	Failures uint32
-	Long     bool  // there are enough failures for a cooldown
-	Proven   bool  // the worker has had results in the job before
-	FailedAt int64 // time of the last failure
-	Longest  int64 // duration of the longest failed attempt
-
-	Phase streakPhase
-	Pause int64 // length of the last cooldown
-	Until int64 // end of the phase cooling or probed; 0 in the others
-
-	heapIndex heap.Position
+	phase phase
+	pause int64 // length of the last cooldown
 }
 
-// Before orders streaks by the ends of their phases.
-func (x *Streak) Before(o *Streak) bool {
+// CoolsDown reports whether a worker gets the inputs of a job only as probes. w can be nil.
+func (h *Health) CoolsDown(w *record.Worker, job string) bool {
+	return slices.ContainsFunc(h.tracks[w][cooldown], func(x *trackRecord) bool { return x.job == job && x.streak.phase != counting })
+}
+
+// followStreak is the part of FollowReport for cooldowns.
+func (h *Health) followStreak(t *record.Task, c *record.Complete, tallied *record.Job, now int64) {
+	hasResults := c.Status == record.Success || c.InputsDone > 0
+	// A task that is divided or retried would count its inputs twice.
+	isNewFailure := c.Status == record.Failure && t.Failures == 0 && len(c.Parts) < 2 && !t.Cancelling
 	switch {
-	case x.Until != o.Until:
-		return x.Until < o.Until
-	case x.worker != o.worker:
-		return x.worker.ID < o.worker.ID
+	case hasResults && len(h.tracks) > 0:
+		if x := h.find(h.workers.Get(t.Worker), t.Work(), cooldown); x != nil {
+			h.endStreak(x)
+		}
+	case !hasResults && isNewFailure && tallied != nil:
+		h.extendStreak(tallied, t, c.Duration, now)
 	}
-	return x.Work < o.Work
 }
 
-// Position implements heap.Item.
-func (x *Streak) Position() *heap.Position { return &x.heapIndex }
+func (h *Health) endStreak(x *trackRecord) {
+	h.drop(x, cooldown)
+	h.changed(x.worker, cooldown)
+}
 
-// Tolerated returns the number of failures that a streak can have without being long. One superstep
-// of attempts is no evidence yet. With the attempts that still run, a broken worker thus fails at
-// most twice its slots.
-func (x *Streak) Tolerated() uint32 {
-	if x.Proven {
+// extendStreak counts the failure of a running task, and decides whether its worker cools down.
+func (h *Health) extendStreak(j *record.Job, t *record.Task, took, now int64) {
+	x, _ := h.open(h.workers.Get(t.Worker), t, cooldown)
+	k := &x.streak
+	k.count++
+	k.failedAt = now
+	k.longest = max(k.longest, min(took, longestHold))
+	k.proven = !j.Tallies.LacksResults(x.worker.ID)
+	isLong := func(o *trackRecord) bool { return o.streak.long }
+	k.long = k.long || k.count > x.tolerated() || (!k.proven && h.hasNeighbour(x, cooldown, isLong))
+	switch {
+	case !k.long:
+	case !h.hasBetterWorker(j, t, now):
+		h.endCooldowns(x.work, func(*streak) bool { return true })
+	case k.proven && h.failsOnOtherProven(x):
+		h.endCooldowns(x.work, func(o *streak) bool { return o.proven })
+	case k.phase == counting:
+		h.beginCooldown(x, firstCooldown, now)
+	case k.phase == probed:
+		h.beginCooldown(x, min(k.pause*cooldownGrowth, LongestPause), now)
+	}
+	h.changed(x.worker, cooldown)
+}
+
+// tolerated returns the number of failures that a streak can have without being long. One failure
+// in each slot is no evidence yet. With the attempts that still run, a broken worker thus fails at
+// most twice as many inputs as it has slots.
+func (x *trackRecord) tolerated() uint32 {
+	if x.streak.proven {
 		return x.worker.Slots + ManyFailures
 	}
 	return x.worker.Slots
 }
 
-// survival returns the age at which an attempt has outlived the failures.
-func (x *Streak) survival() int64 { return outliveFactor*x.Longest + outliveMargin }
-
-// HasSurvivor reports whether the worker runs an attempt of the job that has outlived the failures.
-func (x *Streak) HasSurvivor(now int64) bool {
-	return slices.ContainsFunc(x.worker.Tasks, func(t *record.Task) bool { return t.WorkJob() == x.Job && now-t.Started >= x.survival() })
-}
-
-// StreakOf returns a streak, or nil.
-func (h *Health) StreakOf(w *record.Worker, work record.WorkID) *Streak {
-	for _, x := range h.Streaks[w] {
-		if x.Work == work {
-			return x
+// hasBetterWorker reports whether another worker could run a failing task, and does not only fail
+// such tasks. A worker that is full of other work counts only if it has had results in the job, or
+// else bad inputs would wait for it.
+func (h *Health) hasBetterWorker(j *record.Job, t *record.Task, now int64) bool {
+	work := t.Work()
+	return h.placement.HasWorker(&t.Placing, func(p *placement.Worker) bool {
+		w := p.Owner.(*record.Worker)
+		if w.ID == t.Worker || w.Silent() {
+			return false
 		}
-	}
-	return nil
-}
-
-// OpenStreak returns the streak for the work of a task, as the newest one of the worker.
-func (h *Health) OpenStreak(w *record.Worker, t *record.Task) *Streak {
-	x := h.StreakOf(w, t.Work())
-	if x == nil {
-		x = &Streak{worker: w, Work: t.Work(), Job: t.Job}
-	}
-	list := slices.DeleteFunc(h.Streaks[w], func(o *Streak) bool { return o == x })
-	if len(list) == MaxStreaks {
-		heap.Remove(&h.Cooldowns, list[0])
-		list = slices.Delete(list, 0, 1)
-	}
-	h.Streaks[w] = append(list, x)
-	return x
-}
-
-// FailsOnOtherProven reports whether a further worker with results in the job has just had a long
-// streak. Two machines seldom break together, so the job has then reached a run of bad inputs.
-func (h *Health) FailsOnOtherProven(workers []*record.Worker, x *Streak) bool {
-	return slices.ContainsFunc(workers, func(w *record.Worker) bool {
-		o := h.StreakOf(w, x.Work)
-		return o != nil && o != x && o.Long && o.Proven && x.FailedAt-o.FailedAt <= LongestPause
+		if x := h.find(w, work, cooldown); x != nil && x.streak.long {
+			return x.hasSurvivor(now)
+		}
+		ofJob := func(o *record.Task) bool { return o.WorkJob() == j.ID }
+		return p.Load() < int(w.Slots) || j.Tallies.HasResults(w.ID) || slices.ContainsFunc(w.Tasks, ofJob)
 	})
 }
 
-// BeginCooldown begins a pause.
-func (h *Health) BeginCooldown(x *Streak, pause, now int64) {
-	x.Pause = pause
+// hasSurvivor reports whether the worker runs an attempt of the job that has outlived the failures.
+func (x *trackRecord) hasSurvivor(now int64) bool {
+	return slices.ContainsFunc(x.worker.Tasks, func(t *record.Task) bool { return t.WorkJob() == x.job && now-t.Started >= x.streak.survival() })
+}
+
+// survival returns the age at which an attempt has outlived the failures.
+func (k *streak) survival() int64 { return outliveFactor*k.longest + outliveMargin }
+
+// failsOnOtherProven reports whether a further worker with results in the job has just had a long
+// streak. Two machines seldom break together, so the job has then reached a run of bad inputs.
+func (h *Health) failsOnOtherProven(x *trackRecord) bool {
+	return slices.ContainsFunc(h.workers.all, func(w *record.Worker) bool {
+		o := h.find(w, x.work, cooldown)
+		return o != nil && o != x && o.streak.long && o.streak.proven && x.streak.failedAt-o.streak.failedAt <= LongestPause
+	})
+}
+
+func (h *Health) beginCooldown(x *trackRecord, pause, now int64) {
+	x.streak.pause = pause
 	h.enter(x, cooling, now+pause)
 }
 
-// enter begins a phase. until is its end, or 0. No worker cools down if too many works have workers
-// that their tasks avoid.
-func (h *Health) enter(x *Streak, phase streakPhase, until int64) {
-	if until != 0 && !h.listAside(x.Work, until+LongestPause) {
-		phase, until = Counting, 0
-	}
-	x.Phase, x.Until = phase, until
-	heap.Update(&h.Cooldowns, x, until != 0)
-}
-
-// EndCooldowns gives the tasks of a work to all workers again whose streaks match.
-func (h *Health) EndCooldowns(workers []*record.Worker, work record.WorkID, matches func(*Streak) bool) {
-	for _, w := range workers {
-		if x := h.StreakOf(w, work); x != nil && x.Phase != Counting && matches(x) {
-			h.enter(x, Counting, 0)
-			h.StreaksChanged(w)
+// endCooldowns gives the tasks of a work to all workers again whose streaks match.
+func (h *Health) endCooldowns(work record.WorkID, matches func(*streak) bool) {
+	for _, w := range h.workers.all {
+		if x := h.find(w, work, cooldown); x != nil && x.streak.phase != counting && matches(&x.streak) {
+			h.enter(x, counting, 0)
+			h.changed(w, cooldown)
 		}
 	}
 }
 
-// RecordProbe follows the start of an attempt. A worker whose pause is over gets only this one.
+// enter begins a phase. until is its end, or 0. If workers pause for too many works, the streak
+// returns to counting instead.
+func (h *Health) enter(x *trackRecord, p phase, until int64) {
+	if until != 0 && !h.keepPausing(x.work, until+LongestPause) {
+		p, until = counting, 0
+	}
+	x.streak.phase = p
+	h.setTimer(x, cooldown, until)
+}
+
+// RecordProbe follows the start of an attempt. A worker whose cooldown is over gets only this one.
 func (h *Health) RecordProbe(t *record.Task, w *record.Worker, now int64) {
-	if len(h.Streaks[w]) == 0 {
+	if len(h.tracks) == 0 || len(h.tracks[w][cooldown]) == 0 {
 		return
 	}
-	if x := h.StreakOf(w, t.Work()); x != nil && x.Phase == ready {
-		h.enter(x, Probed, now+x.survival())
-		h.StreaksChanged(w)
+	if x := h.find(w, t.Work(), cooldown); x != nil && x.streak.phase == ready {
+		h.enter(x, probed, now+x.streak.survival())
+		h.changed(w, cooldown)
 	}
 }
 
-// ReviewCooldowns ends the phases whose time is over.
-func (h *Health) ReviewCooldowns(now int64) {
-	for len(h.Cooldowns) > 0 && h.Cooldowns[0].Until <= now {
-		x := h.Cooldowns[0]
-		if x.Phase == Probed && x.HasSurvivor(now) {
-			h.EndStreak(x)
+// reviewCooldowns ends the phases whose time is over.
+func (h *Health) reviewCooldowns(now int64) {
+	for len(h.timers[cooldown]) > 0 && h.timers[cooldown][0].at <= now {
+		x := h.timers[cooldown][0].of
+		if x.streak.phase == probed && x.hasSurvivor(now) {
+			h.endStreak(x)
 			continue
 		}
 		h.enter(x, ready, 0)
-		h.StreaksChanged(x.worker)
+		h.changed(x.worker, cooldown)
 	}
 }
 
-// EndStreak removes a streak. x can be nil.
-func (h *Health) EndStreak(x *Streak) {
-	if x != nil {
-		h.endStreaks(x.worker, func(o *Streak) bool { return o == x })
+func (x *trackRecord) appendStreak(b []byte) []byte {
+	k := &x.streak
+	b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(k.count)), k.long), k.proven)
+	b = append(b, byte(k.phase))
+	for _, t := range [...]int64{k.failedAt, k.longest, k.pause, x.timers[cooldown].at} {
+		b = wire.AppendInt(b, t)
 	}
+	return b
 }
 
-// endStreaks removes the streaks of a worker that match.
-func (h *Health) endStreaks(w *record.Worker, matches func(*Streak) bool) {
-	if !slices.ContainsFunc(h.Streaks[w], matches) {
-		return
-	}
-	for _, x := range h.Streaks[w] {
-		if matches(x) {
-			heap.Remove(&h.Cooldowns, x)
-		}
-	}
-	h.Streaks[w] = slices.DeleteFunc(h.Streaks[w], matches)
-	h.StreaksChanged(w)
-}
-
-// ForgetJob removes the streaks of a job that has ended. Before a retry, its user may have removed
-// their cause.
-func (h *Health) ForgetJob(workers []*record.Worker, job string) {
-	if len(h.Streaks) == 0 {
-		return
-	}
-	for _, w := range workers {
-		h.endStreaks(w, func(x *Streak) bool { return x.Job == job })
-	}
-}
-
-// StreaksChanged applies and stores the streaks of a worker.
-func (h *Health) StreaksChanged(w *record.Worker) {
-	h.mark(w)
-	h.storeStreaks(w)
-	if len(h.Streaks[w]) == 0 {
-		delete(h.Streaks, w)
-	}
-}
-
-// Several workers can run on one machine, as the nodes of a local farm do. They share its cores, so
-// a second attempt among them usually only slows down the first. A second attempt therefore prefers
-// another machine.
-//
-// They also share its libraries and file servers. From the level SickMachines on, the failure
-// records and streaks of a worker therefore count against the other workers of its machine:
-//
-//   - A retry avoids the machines on which its task has failed, and then the machines on which
-//     other tasks have.
-//   - Beside a worker that is quarantined, one task that succeeds elsewhere quarantines a worker.
-//   - Beside a worker with a long streak, the first failure of a worker without results is a long
-//     streak.
-//
-// A worker can also be broken alone, for example by its GPU. So it keeps getting new tasks until it
-// has failed itself.
-
-// Machines groups the workers by their hosts. It follows from the workers and their failure
-// records, so it has no record.
-type Machines struct {
-	Workers *List
-	Level   *uint64
-	Marks   map[uint64][]placement.Mark // by host, sorted; each worker of the host has them
-}
-
-// HostOf returns the host that shares the blame for the failures of a worker, or 0.
-func (m *Machines) HostOf(w *record.Worker) uint64 {
-	if *m.Level < since.SickMachines {
-		return 0
-	}
-	return w.Host
-}
-
-// HasNeighbour reports whether another worker on the machine of w matches.
-func (m *Machines) HasNeighbour(w *record.Worker, matches func(*record.Worker) bool) bool {
-	return m.HostOf(w) != 0 && slices.ContainsFunc(m.Workers.all, func(o *record.Worker) bool { return o != w && o.SharesHost(w) && matches(o) })
-}
-
-// SetHost moves a worker to a host.
-func (h *Health) SetHost(w *record.Worker, host uint64) {
-	before := w.Host
-	w.Host = host
-	h.MarkMachine(before)
-	h.mark(w)
-}
-
-// MarkMachine gives all workers of a host the marks that follow from their failure records.
-func (h *Health) MarkMachine(host uint64) {
-	m := &h.Machines
-	if host == 0 || *m.Level < since.SickMachines {
-		return
-	}
-	var marks []placement.Mark
-	for _, w := range m.Workers.all {
-		if w.Host != host {
-			continue
-		}
-		for _, d := range h.ByWorker[w] {
-			if d.failures > 0 && !d.excused {
-				marks = append(marks, d.Work.HostMark(host))
-			}
-			if d.pending > 0 && !d.excused {
-				marks = append(marks, d.Work.Mark(record.NearMark))
-			}
-		}
-	}
-	slices.Sort(marks)
-	marks = slices.Compact(marks)
-	if slices.Equal(marks, m.Marks[host]) {
-		return
-	}
-	m.Marks[host] = marks
-	if len(marks) == 0 {
-		delete(m.Marks, host)
-	}
-	for _, w := range m.Workers.all {
-		if w.Host == host {
-			h.markWorker(w)
-		}
-	}
-}
-
-// Avoided returns the rules with which a live task avoids workers.
-func (h *Health) Avoided(t *record.Task) []placement.Avoid {
-	return h.rules(t, t.FailedAttempts().Hold)
-}
-
-// rules returns the rules of a task for a hold, the most important first.
-//
-// A transaction without a worker would lose its place in its namespace queues. So it does not wait
-// for a silent worker, and with a duration it avoids none, because the others may end too soon.
-func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoid) {
-	nothingToAvoid := hold == record.NotHeld && len(h.QuarantinedWorks) == 0
-	if nothingToAvoid || (t.IsTransaction() && t.Requirements().ForPlacement().Duration > 0) {
-		return nil
-	}
-	work := t.Work()
-	own := func(unfit bool, grade uint64) {
-		first := len(rules)
-		for _, f := range slices.Backward(t.FailedAttempts().List) {
-			if hold == record.HeldByTask && f.Unfit == unfit {
-				rules = append(rules, placement.Avoid{Worker: f.Worker, Mark: work.Mark(grade)})
-			}
-		}
-		// The last failure comes first, so a task that has failed everywhere changes its worker.
-		// The others are sorted, so that more tasks share a set.
-		slices.SortFunc(rules[min(first+1, len(rules)):], func(a, b placement.Avoid) int { return strings.Compare(a.Worker, b.Worker) })
-	}
-	own(true, record.UnfitMark)
-	if h.hasAside(work) {
-		rules = append(rules, placement.Avoid{Mark: work.Mark(record.QuarantineMark)})
-	}
-	switch hosts := t.FailedAttempts().Hosts(); {
-	case hold == record.NotHeld:
-	case len(hosts) == 0:
-		rules = append(rules, placement.Avoid{Mark: work.Mark(record.SuspectMark)}, placement.Avoid{Mark: work.Mark(record.PendingMark)})
-		own(false, record.FailedMark)
-	default: // a further worker of a broken machine has no failures yet, so the task's own come first
-		rules = append(rules, placement.Avoid{Mark: work.Mark(record.SuspectMark)})
-		own(false, record.FailedMark)
-		for _, host := range hosts {
-			if hold == record.HeldByTask {
-				rules = append(rules, placement.Avoid{Mark: work.HostMark(host)})
-			}
-		}
-		rules = append(rules, placement.Avoid{Mark: work.Mark(record.PendingMark)}, placement.Avoid{Mark: work.Mark(record.NearMark)})
-	}
-	if h.hasAside(work) { // last, because a cooldown has the least evidence
-		rules = append(rules, placement.Avoid{Mark: work.Mark(record.CooldownMark)})
-	}
-	for i := range rules {
-		rules[i].Impatient = t.IsTransaction()
-	}
-	return rules
-}
-
-// Hold makes a task that is no candidate wait for a better worker than w. It reports whether there
-// is one.
-func (h *Health) Hold(t *record.Task, w *placement.Worker) bool {
-	x := t.FailedAttempts()
-	if len(x.List) == 0 || x.Hold != record.NotHeld || h.Placement.AvoidingSets() >= record.MaxAvoidingSets {
-		return false
-	}
-	hold := record.HeldByTask
-	if h.Placement.AvoidingSets() >= record.MaxAvoidingSets/2 {
-		hold = record.HeldByWork
-	}
-	rules := h.rules(t, hold)
-	if !h.Placement.WouldAvoid(&t.Placing, rules, w) {
-		return false
-	}
-	x.Hold = hold
-	h.Placement.SetAvoided(&t.Placing, rules)
-	return true
-}
-
-// Release ends the hold of a task that starts.
-func (h *Health) Release(t *record.Task) {
-	if x := t.FailedAttempts(); x.Hold != record.NotHeld {
-		x.Hold = record.NotHeld
-		h.Placement.SetAvoided(&t.Placing, h.Avoided(t))
-	}
+func (x *trackRecord) readStreak(r *wire.Reader) (until int64) {
+	k := &x.streak
+	k.count, k.long, k.proven, k.phase = uint32(r.Uint()), r.Bool(), r.Bool(), phase(r.Byte())
+	k.failedAt, k.longest, k.pause = r.Int(), r.Int(), r.Int()
+	return r.Int()
 }

@@ -1,6 +1,7 @@
 package workers
 
 import (
+	"fmt"
 	"slices"
 
 	"farm/internal/base/wire"
@@ -9,507 +10,379 @@ import (
 	"farm/scheduler/record"
 )
 
+// Health keeps tasks away from the workers on which they fail.
+//
 // A worker that fails fast always has the most free slots, so it would get every task and every
-// retry. From the level SickWorkers on, the state therefore has a failure record for each worker
-// and work with a failure since the last success. A failure record gives its worker marks, and
-// scheduler/task_fault.go says which tasks avoid them:
+// retry. But the inputs can be bad instead of the worker, and a worker can be broken for one job
+// only. So Health has a track record for each worker and each work ([record.Task.Work]) that has
+// failed there. Two triggers read it, because tasks with and without retries give different
+// evidence:
 //
-//	failed    a task has failed there that has not turned out to be bad
-//	pending   such a task has not ended, so the cause is still open
-//	suspect   many such tasks have failed there, or the worker was unfit for one
-//	unfit     the worker could not start or store a task
-//	aside     tasks that failed there have succeeded elsewhere
+//	              quarantine                            cooldown
+//	evidence      tasks that failed on the worker       many inputs of a job have failed on the
+//	              have succeeded elsewhere              worker in a row, and another does better
+//	needs         retries, or a fault of the worker     a job
+//	first pause   30 s                                  3 s, because the evidence is weak
+//	afterwards    the worker gets tasks as usual        the worker gets one task, as a probe
+//	a failure     doubles the pause                     makes the pause ten times as long
+//	level         SickWorkers                           RestingWorkers
 //
-// Only the last mark keeps new tasks away, and only it is shown. Failures alone never cause it,
-// because the inputs can be bad. They only let a worker cool down, see cooldown.go.
+// For example, lab8 lacks a library. If the job has retries, three of its tasks fail on lab8 and
+// then succeed on lab7, which quarantines lab8. Without retries no task runs twice, so nothing
+// proves that lab8 is the cause. It then cools down when it has failed more inputs than it has
+// slots.
 //
-// Each mark ends by itself, see review. A success on the worker ends all but unfit, which may
-// concern only some inputs. A worker that is lost or starts again has no failure records.
+// No pause is longer than LongestPause, and a success on the worker ends both kinds. A worker that
+// is lost or starts again has no track records. A pause never leaves a task without a worker: it
+// only gives the worker a mark, and the placement ignores a mark that all suitable workers have.
+type Health struct {
+	rec       record.Records
+	placement *placement.Placement
+	workers   *List
+	level     *uint64 // feature level of the state
 
+	// tracks has the track records of each worker that has any. For each trigger it lists those in
+	// which that trigger has evidence, the one with the oldest failure first.
+	tracks map[*record.Worker][triggers][]*trackRecord
+	timers [triggers]heap.Heap[*timer] // those that are set
+
+	pausingWorks []pausingWork
+	hostMarks    map[uint64][]placement.Mark // sorted; each worker of the host has them
+
+	// Changes that ApplyMarks has not seen yet.
+	marksChanged, worksChanged bool
+}
+
+// Limits of Health.
 const (
-	// convincing is the number of successes elsewhere that quarantine a worker.
-	convincing = 3
-	// ManyFailures is the number of failed tasks that make a worker suspect.
-	ManyFailures = 8
-
-	FirstPause   = 30 * record.Second  // until the review of a failure record, and for which a worker is quarantined at first
-	LongestPause = 600 * record.Second // for which a worker is quarantined; the time doubles while it keeps failing
-	LongestHold  = 3600 * record.Second
-	reviewStep   = 5 * record.Second // reviews take place at multiples of it, because each can examine all running tasks
-
-	MaxFailureRecords   = 16 // of one worker; the one with the oldest failure gives way
-	MaxQuarantinedWorks = 32 // works for which workers are quarantined or cool down at the same time
+	// LongestPause limits one quarantine or cooldown.
+	LongestPause = 600 * record.Second
+	// longestHold limits the time for which one failure counts against a worker.
+	longestHold = 3600 * record.Second
+	// MaxTrackRecords limits the works for which one trigger has evidence against one worker. A
+	// further work displaces the one with the oldest failure.
+	MaxTrackRecords = 16
 )
 
-// FailureRecord has the failures of one work on one worker.
-type FailureRecord struct {
+// trigger is a cause for which a worker pauses.
+type trigger uint8
+
+const (
+	quarantine trigger = iota
+	cooldown
+	triggers
+)
+
+// trackRecord has the failures of one work on one worker.
+type trackRecord struct {
 	worker *record.Worker
-	Work   record.WorkID
+	work   record.WorkID
 	job    string // job of the work, or empty
 
-	since     int64  // time of the first failure that counts as evidence; 0: none
-	failedAt  int64  // time of the last failure
-	failures  uint32 // tasks that have failed here, without those that have turned out to be bad
-	pending   uint32 // those of them that have not ended
-	confirmed uint8  // tasks that have failed here and succeeded elsewhere
-	excused   bool   // the failures give the worker no marks any more
-	Unfit     bool
-	Aside     bool
-	Pause     int64 // for which the worker was last quarantined; 0 if its trial is over
-	ReviewAt  int64 // 0: never
+	failures failures // the evidence for a quarantine; zero if there is none
+	streak   streak   // the evidence for a cooldown; zero if there is none
+	timers   [triggers]timer
+}
 
-	// For people:
-	Name, By    string // the work, and its token
-	Task, Cause string // the last failure
-
+// timer is the next time at which a trigger must look at a track record.
+type timer struct {
+	of        *trackRecord
+	at        int64 // log time; 0: never
 	heapIndex heap.Position
 }
 
-// Before orders failure records by their reviews.
-func (d *FailureRecord) Before(o *FailureRecord) bool {
+// Before orders timers by their times.
+func (t *timer) Before(o *timer) bool {
 	switch {
-	case d.ReviewAt != o.ReviewAt:
-		return d.ReviewAt < o.ReviewAt
-	case d.worker != o.worker:
-		return d.worker.ID < o.worker.ID
+	case t.at != o.at:
+		return t.at < o.at
+	case t.of.worker != o.of.worker:
+		return t.of.worker.ID < o.of.worker.ID
 	}
-	return d.Work < o.Work
+	return t.of.work < o.of.work
 }
 
 // Position implements heap.Item.
-func (d *FailureRecord) Position() *heap.Position { return &d.heapIndex }
+func (t *timer) Position() *heap.Position { return &t.heapIndex }
 
-func (d *FailureRecord) AppendMarks(marks []placement.Mark) []placement.Mark {
-	grades := [...]bool{
-		record.FailedMark:     d.failures > 0 && !d.excused,
-		record.PendingMark:    d.pending > 0 && !d.excused,
-		record.SuspectMark:    d.failures >= ManyFailures && !d.excused || d.Unfit,
-		record.UnfitMark:      d.Unfit,
-		record.QuarantineMark: d.Aside,
+// NewHealth returns the health of a list of workers, without any failures. level points to the
+// feature level of the state.
+func NewHealth(workers *List, level *uint64) Health {
+	return Health{
+		rec:       workers.rec,
+		placement: workers.placement,
+		workers:   workers,
+		level:     level,
+		tracks:    map[*record.Worker][triggers][]*trackRecord{},
+		hostMarks: map[uint64][]placement.Mark{},
 	}
-	for grade, has := range grades {
-		if has {
-			marks = append(marks, d.Work.Mark(uint64(grade)))
-		}
+}
+
+// FollowReport counts the accepted report of a running task, before the attempt ends. It returns
+// the report that counts for the task. If the report is a failure, tallied is the job that counts
+// the results of the task by worker, or nil.
+func (h *Health) FollowReport(t *record.Task, c *record.Complete, tallied *record.Job, now int64) *record.Complete {
+	h.followStreak(t, c, tallied, now)
+	return h.followFailures(t, c, now)
+}
+
+// Advance ends the pauses and marks whose time is over.
+func (h *Health) Advance(now int64) {
+	h.reviewFailures(now)
+	h.reviewCooldowns(now)
+}
+
+// EachDeadline calls next with the log times at which Advance next has work.
+func (h *Health) EachDeadline(next func(int64)) {
+	if at := h.nextReview(); at != 0 {
+		next(at)
 	}
-	return marks
+	if timers := h.timers[cooldown]; len(timers) > 0 {
+		next(timers[0].at)
+	}
 }
 
-// counts reports whether pending includes a failed attempt of a task of the work.
-func (d *FailureRecord) counts(f record.FailedOn) bool {
-	return f.Worker == d.worker.ID && !f.Unfit && d.pending > 0 && d.since != 0 && f.At >= d.since
+// Forget removes all track records of a worker.
+func (h *Health) Forget(w *record.Worker) {
+	all := func(*trackRecord) bool { return true }
+	h.dropWhere(w, cooldown, all)
+	h.dropWhere(w, quarantine, all)
 }
 
-// quarantinedWork is a work whose tasks avoid the marks aside and cooldown. Each change of that
-// moves all live tasks of the work, so it outlasts the marks.
-type quarantinedWork struct {
-	work  record.WorkID
-	until int64
+// ForgetJob removes the streaks of a job that has ended. Before a retry, its user may have removed
+// their cause.
+func (h *Health) ForgetJob(job string) {
+	if len(h.tracks) == 0 {
+		return
+	}
+	for _, w := range h.workers.all {
+		h.dropWhere(w, cooldown, func(x *trackRecord) bool { return x.job == job })
+	}
 }
 
-// Health contains the failure records and streaks. Those of a worker have the records H/<worker>
-// and HS/<worker>, and the QuarantinedWorks have the record H.
-type Health struct {
-	Rec              record.Records
-	Placement        *placement.Placement
-	ByWorker         map[*record.Worker][]*FailureRecord // the oldest failure first
-	reviews          heap.Heap[*FailureRecord]
-	QuarantinedWorks []quarantinedWork
-	Streaks          map[*record.Worker][]*Streak // the oldest failure first
-	Cooldowns        heap.Heap[*Streak]           // those whose phase has an end
-	Machines         Machines
-
-	// Changes that followHealth must apply.
-	MarksChanged, WorksChanged bool
-}
-
-// Get returns a failure record, or nil. w can be nil.
-func (h *Health) Get(w *record.Worker, work record.WorkID) *FailureRecord {
-	for _, d := range h.ByWorker[w] {
-		if d.Work == work {
-			return d
+// find returns the track record of a work if a trigger has evidence in it, and otherwise nil. w can
+// be nil.
+func (h *Health) find(w *record.Worker, work record.WorkID, by trigger) *trackRecord {
+	for _, x := range h.tracks[w][by] {
+		if x.work == work {
+			return x
 		}
 	}
 	return nil
 }
 
-// Failed records a failed attempt on a worker, before the task has this failed attempt. unfit means
-// that the attempt could not start or could not be stored.
-func (h *Health) Failed(w *record.Worker, t *record.Task, cause string, unfit bool, now int64) {
-	d := h.Get(w, t.Work())
-	if d == nil {
-		d = &FailureRecord{worker: w, Work: t.Work(), job: t.WorkJob(), Name: t.DescribeWork(), By: t.By}
+// open returns the track record in which a trigger counts a further failure of a task, and makes it
+// the newest one of that trigger. isNew means that the trigger had no evidence in it.
+func (h *Health) open(w *record.Worker, t *record.Task, by trigger) (x *trackRecord, isNew bool) {
+	work := t.Work()
+	x = h.find(w, work, by)
+	isNew = x == nil
+	if isNew {
+		x = h.trackRecordOf(w, work, t.WorkJob())
 	}
-	list := slices.DeleteFunc(h.ByWorker[w], func(o *FailureRecord) bool { return o == d })
-	if len(list) == MaxFailureRecords {
-		heap.Remove(&h.reviews, list[0])
-		list = slices.Delete(list, 0, 1)
+	h.unlist(x, by)
+	if list := h.tracks[w][by]; len(list) == MaxTrackRecords {
+		h.drop(list[0], by)
 	}
-	h.ByWorker[w] = append(list, d)
-	if d.since == 0 {
-		d.since = now
-	}
-	d.failedAt, d.Task, d.Cause = now, t.ID, cause[:min(len(cause), record.MaxCauseBytes)]
-	d.Unfit = d.Unfit || unfit
-	d.excused = d.excused && unfit
-	if !unfit && !slices.ContainsFunc(t.FailedAttempts().List, d.counts) {
-		d.failures++
-		d.pending++
-	}
-	switch {
-	case d.Pause > 0 && !d.Aside: // it has failed its trial
-		h.quarantine(d, now)
-	case d.ReviewAt == 0:
-		h.reviewAfter(d, now, FirstPause)
-	}
-	h.changed(w)
+	h.setList(w, by, append(h.tracks[w][by], x))
+	return x, isNew
 }
 
-// Succeeded records a success on one of the workers.
-func (h *Health) Succeeded(workers []*record.Worker, w *record.Worker, work record.WorkID, now int64) {
-	d := h.Get(w, work)
-	if d == nil || d.Unfit && d.since == 0 {
+// trackRecordOf returns the track record that any trigger has for a work, or else a new one.
+func (h *Health) trackRecordOf(w *record.Worker, work record.WorkID, job string) *trackRecord {
+	for by := range triggers {
+		if x := h.find(w, work, by); x != nil && x.job == job { // two jobs can have the same hash
+			return x
+		}
+	}
+	x := &trackRecord{worker: w, work: work, job: job}
+	x.timers = [triggers]timer{{of: x}, {of: x}}
+	return x
+}
+
+// setTimer sets the time at which a trigger next looks at a track record. 0 means never.
+func (h *Health) setTimer(x *trackRecord, by trigger, at int64) {
+	x.timers[by].at = at
+	heap.Update(&h.timers[by], &x.timers[by], at != 0)
+}
+
+// drop removes the evidence of a trigger from a track record. changed must follow.
+func (h *Health) drop(x *trackRecord, by trigger) {
+	h.setTimer(x, by, 0)
+	h.unlist(x, by)
+	if by == quarantine {
+		x.failures = failures{}
+	} else {
+		x.streak = streak{}
+	}
+}
+
+// dropWhere removes the evidence of a trigger from those track records of a worker that match.
+func (h *Health) dropWhere(w *record.Worker, by trigger, matches func(*trackRecord) bool) {
+	if !slices.ContainsFunc(h.tracks[w][by], matches) {
 		return
 	}
-	if d.failures >= convincing {
-		h.dropEvidence(workers, work)
-	}
-	if d.Aside {
-		h.reviewAfter(d, now, FirstPause)
-	}
-	d.since, d.failures, d.pending, d.confirmed = 0, 0, 0, 0
-	d.Aside, d.Pause = false, 0
-	if !d.Unfit {
-		h.remove(d)
-	}
-	h.changed(w)
-}
-
-// dropEvidence forgets the failures of a work that has failed again and again, also on a worker on
-// which it now succeeds. Their cause was outside the workers, such as a database that was down.
-func (h *Health) dropEvidence(workers []*record.Worker, work record.WorkID) {
-	for _, w := range workers {
-		if d := h.Get(w, work); d != nil && d.since != 0 && !d.Unfit && d.Pause == 0 {
-			d.since, d.pending, d.confirmed = 0, 0, 0
-			h.changed(w)
+	for _, x := range slices.Clone(h.tracks[w][by]) {
+		if matches(x) {
+			h.drop(x, by)
 		}
 	}
+	h.changed(w, by)
 }
 
-// Confirm records that a task has succeeded after a failure on a worker. differs means that it has
-// done so on a worker on which it had not failed.
-func (h *Health) Confirm(w *record.Worker, work record.WorkID, f record.FailedOn, differs bool, now int64) {
-	d := h.Get(w, work)
-	if d == nil || d.since == 0 || f.At < d.since {
-		return
-	}
-	if d.counts(f) {
-		d.pending--
-	}
-	if differs && !d.Aside {
-		d.confirmed = min(d.confirmed+1, convincing)
-		isAside := func(o *record.Worker) bool {
-			other := h.Get(o, work)
-			return other != nil && other.Aside
-		}
-		if f.Unfit || d.confirmed == convincing || h.Machines.HasNeighbour(w, isAside) {
-			h.quarantine(d, now)
-		}
-	}
-	h.changed(w)
+func (h *Health) unlist(x *trackRecord, by trigger) {
+	h.setList(x.worker, by, slices.DeleteFunc(h.tracks[x.worker][by], func(o *trackRecord) bool { return o == x }))
 }
 
-// Acquit takes back a failure on a worker, because its task has failed for good.
-func (h *Health) Acquit(w *record.Worker, work record.WorkID, f record.FailedOn) {
-	d := h.Get(w, work)
-	if d == nil || !d.counts(f) {
-		return
-	}
-	d.failures--
-	d.pending--
-	if d.failures == 0 && !d.Unfit && d.Pause == 0 {
-		h.remove(d)
-	}
-	h.changed(w)
-}
-
-// quarantine quarantines a worker for a work, unless too many works have such workers.
-func (h *Health) quarantine(d *FailureRecord, now int64) {
-	pause := min(max(2*d.Pause, FirstPause), LongestPause)
-	if !h.listAside(d.Work, reviewTime(now+pause)+LongestPause) {
-		return
-	}
-	d.Aside, d.confirmed, d.Pause = true, 0, pause
-	h.reviewAfter(d, now, pause)
-}
-
-// listAside keeps a work among the QuarantinedWorks at least until a time. It returns false if
-// these have no space.
-func (h *Health) listAside(work record.WorkID, until int64) bool {
-	i := slices.IndexFunc(h.QuarantinedWorks, func(a quarantinedWork) bool { return a.work == work })
-	if i < 0 {
-		if len(h.QuarantinedWorks) == MaxQuarantinedWorks {
-			return false
-		}
-		i = len(h.QuarantinedWorks)
-		h.QuarantinedWorks = append(h.QuarantinedWorks, quarantinedWork{work: work})
-		h.WorksChanged = true
-	}
-	h.QuarantinedWorks[i].until = max(h.QuarantinedWorks[i].until, until)
-	h.storeWorks()
-	return true
-}
-
-func (h *Health) hasAside(work record.WorkID) bool {
-	return slices.ContainsFunc(h.QuarantinedWorks, func(a quarantinedWork) bool { return a.work == work })
-}
-
-// reviewTime returns the first time from at on at which a review can take place.
-func reviewTime(at int64) int64 { return (at + reviewStep - 1) / reviewStep * reviewStep }
-
-func (h *Health) reviewAfter(d *FailureRecord, now, pause int64) {
-	d.ReviewAt = reviewTime(now + pause)
-	heap.Update(&h.reviews, d, true)
-}
-
-// NextReview returns the next time at which review has something to do, or 0.
-func (h *Health) NextReview() (at int64) {
-	if len(h.reviews) > 0 {
-		at = h.reviews[0].ReviewAt
-	}
-	for _, a := range h.QuarantinedWorks {
-		if at == 0 || a.until < at {
-			at = a.until
-		}
-	}
-	return at
-}
-
-// Review ends the marks whose time is over. A worker that was quarantined gets tasks again, and is
-// quarantined at once if one fails soon.
-//
-// The marks of failures last while other workers run tasks of the same job, up to LongestHold. A
-// slot then becomes free there before long, and a retry on the failing worker would be wasted.
-func (h *Health) Review(workers []*record.Worker, now int64) {
-	if at := h.NextReview(); at == 0 || at > now {
-		return
-	}
-	running := runningJobs(workers)
-	for len(h.reviews) > 0 && h.reviews[0].ReviewAt <= now {
-		d := h.reviews[0]
-		elsewhere := running[d.job] != nil && (len(running[d.job]) > 1 || running[d.job][0] != d.worker)
-		switch {
-		case d.Aside:
-			h.reviewAfter(d, now, FirstPause)
-		case d.failures > 0 && elsewhere && now < d.failedAt+LongestHold:
-			d.Pause = 0
-			h.reviewAfter(d, now, FirstPause)
-		default: // the evidence stays, because the tasks that failed here can take hours elsewhere
-			d.excused, d.Pause, d.ReviewAt = true, 0, 0
-			heap.Remove(&h.reviews, d)
-		}
-		d.Aside, d.Unfit = false, false
-		if d.since == 0 && d.ReviewAt == 0 {
-			h.remove(d)
-		}
-		h.changed(d.worker)
-	}
-	before := len(h.QuarantinedWorks)
-	h.QuarantinedWorks = slices.DeleteFunc(h.QuarantinedWorks, func(a quarantinedWork) bool { return a.until <= now })
-	if len(h.QuarantinedWorks) < before {
-		h.WorksChanged = true
-		h.storeWorks()
+func (h *Health) setList(w *record.Worker, by trigger, list []*trackRecord) {
+	lists := h.tracks[w]
+	lists[by] = list
+	h.tracks[w] = lists
+	if len(lists[quarantine])+len(lists[cooldown]) == 0 {
+		delete(h.tracks, w)
 	}
 }
 
-// runningJobs returns up to two workers for each job with running tasks.
-func runningJobs(workers []*record.Worker) map[string][]*record.Worker {
-	jobs := map[string][]*record.Worker{}
-	for _, w := range workers {
-		for _, t := range w.Tasks {
-			if job := t.WorkJob(); job != "" && len(jobs[job]) < 2 && !slices.Contains(jobs[job], w) {
-				jobs[job] = append(jobs[job], w)
-			}
-		}
-	}
-	return jobs
-}
-
-func (h *Health) remove(d *FailureRecord) {
-	heap.Remove(&h.reviews, d)
-	h.ByWorker[d.worker] = slices.DeleteFunc(h.ByWorker[d.worker], func(o *FailureRecord) bool { return o == d })
-}
-
-// Forget removes all failure records and streaks of a worker.
-func (h *Health) Forget(w *record.Worker) {
-	h.endStreaks(w, func(*Streak) bool { return true })
-	if len(h.ByWorker[w]) == 0 {
-		return
-	}
-	for _, d := range h.ByWorker[w] {
-		heap.Remove(&h.reviews, d)
-	}
-	h.ByWorker[w] = nil
-	h.changed(w)
-}
-
-// changed applies and stores the failure records of a worker.
-func (h *Health) changed(w *record.Worker) {
+// changed applies and stores a change of the evidence that a trigger has against a worker.
+func (h *Health) changed(w *record.Worker, by trigger) {
 	h.mark(w)
-	h.store(w)
-	if len(h.ByWorker[w]) == 0 {
-		delete(h.ByWorker, w)
-	}
+	h.store(w, by)
 }
 
-// mark updates the marks of a worker and of its machine.
-func (h *Health) mark(w *record.Worker) {
-	h.MarkMachine(w.Host)
-	h.markWorker(w)
+// Size counts what a Health has in memory, all of which is bounded.
+type Size struct {
+	Failures, Streaks int // most track records of one worker with evidence for each trigger
+	Cooldowns         int // pauses and probes that have not ended
+	Works             int // works whose tasks look out for workers that pause
+	Hosts             int // machines with marks
 }
 
-func (h *Health) markWorker(w *record.Worker) {
-	marks := slices.Clone(h.Machines.Marks[w.Host])
-	for _, d := range h.ByWorker[w] {
-		marks = d.AppendMarks(marks)
+// Size returns the present size.
+func (h *Health) Size() Size {
+	n := Size{Cooldowns: len(h.timers[cooldown]), Works: len(h.pausingWorks), Hosts: len(h.hostMarks)}
+	for _, lists := range h.tracks { // only maxima
+		n.Failures, n.Streaks = max(n.Failures, len(lists[quarantine])), max(n.Streaks, len(lists[cooldown]))
 	}
-	for _, x := range h.Streaks[w] {
-		if x.Phase == cooling || x.Phase == Probed {
-			marks = append(marks, x.Work.Mark(record.CooldownMark))
-		}
-	}
-	if h.Placement.SetMarks(&w.Place, marks) {
-		h.MarksChanged = true
-	}
+	return n
 }
 
-// Keys of the records of Health.
-const (
-	QuarantinedWorksKey  = "H"
-	FailureRecordsPrefix = "H/"
-	StreaksPrefix        = "HS/"
-)
+// formats describes the record in which each trigger stores its evidence against one worker.
+var formats = [triggers]struct {
+	prefix, what string
+	append       func(*trackRecord, []byte) []byte
+	read         func(*trackRecord, *wire.Reader) (timer int64)
+}{
+	quarantine: {"H/", "record of a worker's failures", (*trackRecord).appendFailures, (*trackRecord).readFailures},
+	cooldown:   {"HS/", "record of a worker's streaks", (*trackRecord).appendStreak, (*trackRecord).readStreak},
+}
 
-func (h *Health) store(w *record.Worker) {
-	list := h.ByWorker[w]
+func (h *Health) store(w *record.Worker, by trigger) {
+	format, list := &formats[by], h.tracks[w][by]
 	if len(list) == 0 {
-		h.Rec.Delete(FailureRecordsPrefix + w.ID)
-		return
-	}
-	b := wire.AppendString([]byte{record.RecordVersion}, w.ID)
-	b = wire.AppendUint(b, uint64(len(list)))
-	for _, d := range list {
-		b = wire.AppendUint(b, uint64(d.Work))
-		for _, text := range d.texts() {
-			b = wire.AppendString(b, *text)
-		}
-		for _, t := range d.times() {
-			b = wire.AppendInt(b, *t)
-		}
-		b = wire.AppendUint(b, uint64(d.failures))
-		b = wire.AppendUint(b, uint64(d.pending))
-		b = append(b, d.confirmed)
-		b = wire.AppendBool(b, d.excused)
-		b = wire.AppendBool(b, d.Unfit)
-		b = wire.AppendBool(b, d.Aside)
-	}
-	h.Rec.Put(FailureRecordsPrefix+w.ID, b)
-}
-
-func (d *FailureRecord) texts() [5]*string {
-	return [...]*string{&d.job, &d.Name, &d.By, &d.Task, &d.Cause}
-}
-
-func (d *FailureRecord) times() [4]*int64 {
-	return [...]*int64{&d.since, &d.failedAt, &d.Pause, &d.ReviewAt}
-}
-
-// LoadFailureRecords loads the failure records of one worker.
-func (h *Health) LoadFailureRecords(b []byte, workers *List) error {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "record of a worker's failures", Got: v, Want: record.RecordVersion}
-	}
-	w := workers.Get(r.String())
-	if w == nil {
-		return wire.ErrCorrupt
-	}
-	for range r.Count() {
-		d := &FailureRecord{worker: w, Work: record.WorkID(r.Uint())}
-		for _, text := range d.texts() {
-			*text = r.String()
-		}
-		for _, t := range d.times() {
-			*t = r.Int()
-		}
-		d.failures, d.pending, d.confirmed = uint32(r.Uint()), uint32(r.Uint()), r.Byte()
-		d.excused, d.Unfit, d.Aside = r.Bool(), r.Bool(), r.Bool()
-		h.ByWorker[w] = append(h.ByWorker[w], d)
-		heap.Update(&h.reviews, d, d.ReviewAt != 0)
-	}
-	h.mark(w)
-	return r.Done()
-}
-
-func (h *Health) storeStreaks(w *record.Worker) {
-	list := h.Streaks[w]
-	if len(list) == 0 {
-		h.Rec.Delete(StreaksPrefix + w.ID)
+		h.rec.Delete(format.prefix + w.ID)
 		return
 	}
 	b := wire.AppendString([]byte{record.RecordVersion}, w.ID)
 	b = wire.AppendUint(b, uint64(len(list)))
 	for _, x := range list {
-		b = wire.AppendString(wire.AppendUint(b, uint64(x.Work)), x.Job)
-		b = wire.AppendUint(b, uint64(x.Failures))
-		b = wire.AppendBool(wire.AppendBool(b, x.Long), x.Proven)
-		b = append(b, byte(x.Phase))
-		for _, t := range x.times() {
-			b = wire.AppendInt(b, *t)
-		}
+		b = format.append(x, wire.AppendString(wire.AppendUint(b, uint64(x.work)), x.job))
 	}
-	h.Rec.Put(StreaksPrefix+w.ID, b)
+	h.rec.Put(format.prefix+w.ID, b)
 }
 
-func (x *Streak) times() [4]*int64 { return [...]*int64{&x.FailedAt, &x.Longest, &x.Pause, &x.Until} }
+// Load reads the track records. The workers must have been loaded.
+func (h *Health) Load() error {
+	for by := range triggers {
+		if err := record.LoadEach(h.rec, formats[by].prefix, func(b []byte) error { return h.load(b, by) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
-// LoadStreaks loads the streaks of one worker.
-func (h *Health) LoadStreaks(b []byte, workers *List) error {
+func (h *Health) load(b []byte, by trigger) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "record of a worker's streaks", Got: v, Want: record.RecordVersion}
+		return &record.VersionError{What: formats[by].what, Got: v, Want: record.RecordVersion}
 	}
-	w := workers.Get(r.String())
+	w := h.workers.Get(r.String())
 	if w == nil {
 		return wire.ErrCorrupt
 	}
 	for range r.Count() {
-		x := &Streak{worker: w, Work: record.WorkID(r.Uint()), Job: r.String(), Failures: uint32(r.Uint()), Long: r.Bool(), Proven: r.Bool(), Phase: streakPhase(r.Byte())}
-		for _, t := range x.times() {
-			*t = r.Int()
-		}
-		h.Streaks[w] = append(h.Streaks[w], x)
-		heap.Update(&h.Cooldowns, x, x.Until != 0)
+		x := h.trackRecordOf(w, record.WorkID(r.Uint()), r.String())
+		h.setTimer(x, by, formats[by].read(x, r))
+		h.setList(w, by, append(h.tracks[w][by], x))
 	}
 	h.mark(w)
 	return r.Done()
 }
 
-func (h *Health) storeWorks() {
-	if len(h.QuarantinedWorks) == 0 {
-		h.Rec.Delete(QuarantinedWorksKey)
-		return
-	}
-	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(h.QuarantinedWorks)))
-	for _, a := range h.QuarantinedWorks {
-		b = wire.AppendUint(b, uint64(a.work))
-		b = wire.AppendInt(b, a.until)
-	}
-	h.Rec.Put(QuarantinedWorksKey, b)
+// MaxPausingWorks limits the works for which workers are quarantined or cool down at the same time.
+// Beyond it, no worker pauses for a further work.
+const MaxPausingWorks = 32
+
+// pausingWork is a work whose tasks avoid the workers that pause for it. Adding or removing such a
+// work moves all its live tasks in the placement, so it outlasts the pauses.
+type pausingWork struct {
+	work  record.WorkID
+	until int64 // log time
 }
 
+// pausingWorksKey is the key of the record with these works.
+const pausingWorksKey = "H"
+
+// keepPausing keeps a work among the pausing works at least until a time. It returns false if there
+// are too many.
+func (h *Health) keepPausing(work record.WorkID, until int64) bool {
+	i := h.indexOfPausing(work)
+	if i < 0 {
+		if len(h.pausingWorks) == MaxPausingWorks {
+			return false
+		}
+		i = len(h.pausingWorks)
+		h.pausingWorks = append(h.pausingWorks, pausingWork{work: work})
+		h.worksChanged = true
+	}
+	h.pausingWorks[i].until = max(h.pausingWorks[i].until, until)
+	h.storeWorks()
+	return true
+}
+
+func (h *Health) indexOfPausing(work record.WorkID) int {
+	return slices.IndexFunc(h.pausingWorks, func(p pausingWork) bool { return p.work == work })
+}
+
+func (h *Health) expireWorks(now int64) {
+	before := len(h.pausingWorks)
+	h.pausingWorks = slices.DeleteFunc(h.pausingWorks, func(p pausingWork) bool { return p.until <= now })
+	if len(h.pausingWorks) < before {
+		h.worksChanged = true
+		h.storeWorks()
+	}
+}
+
+func (h *Health) storeWorks() {
+	if len(h.pausingWorks) == 0 {
+		h.rec.Delete(pausingWorksKey)
+		return
+	}
+	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(h.pausingWorks)))
+	for _, p := range h.pausingWorks {
+		b = wire.AppendInt(wire.AppendUint(b, uint64(p.work)), p.until)
+	}
+	h.rec.Put(pausingWorksKey, b)
+}
+
+// LoadWorks reads the works for which workers pause.
 func (h *Health) LoadWorks() error {
-	b := h.Rec.Get(QuarantinedWorksKey)
+	if err := h.decodeWorks(h.rec.Get(pausingWorksKey)); err != nil {
+		return fmt.Errorf("record %q: %w", pausingWorksKey, err)
+	}
+	return nil
+}
+
+func (h *Health) decodeWorks(b []byte) error {
 	if b == nil {
 		return nil
 	}
@@ -518,7 +391,7 @@ func (h *Health) LoadWorks() error {
 		return &record.VersionError{What: "record of the works with failing workers", Got: v, Want: record.RecordVersion}
 	}
 	for range r.Count() {
-		h.QuarantinedWorks = append(h.QuarantinedWorks, quarantinedWork{record.WorkID(r.Uint()), r.Int()})
+		h.pausingWorks = append(h.pausingWorks, pausingWork{record.WorkID(r.Uint()), r.Int()})
 	}
 	return r.Done()
 }
