@@ -47,7 +47,7 @@ func (s *State) outdatedTokens() []*record.Token {
 	}
 	needed := map[string]bool{}
 	for w := range s.lasting(forExpiredTokens) {
-		needed[s.access.Tokens.OwnerOf(w.By)] = true
+		needed[s.access.Tokens.OwnerOf(w.by)] = true
 	}
 	return slices.DeleteFunc(list, func(t *record.Token) bool { return needed[t.ID] })
 }

@@ -1,13 +1,11 @@
 package scheduler
 
 import (
-	"math"
 	"strings"
 
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler/internal/access"
-	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -46,12 +44,12 @@ func (s *State) handOverToken(c *record.HandOverToken) record.Result {
 // couldSubmitWorkOf checks that a token has the rights for the lasting work of the token from.
 func (s *State) couldSubmitWorkOf(successor *record.Token, from string) record.Result {
 	for w := range s.lasting(forSuccessor) {
-		if s.access.Tokens.OwnerOf(w.By) != from {
+		if s.access.Tokens.OwnerOf(w.by) != from {
 			continue
 		}
 		if r := s.couldContinue(successor, &w); r.Code != record.OK {
-			r = record.Refuse(record.Conflict, "the new token could not submit %s %s: %s", record.LastingNouns[w.Kind], w.Name, r.Detail)
-			r.Detail += w.HowToStop()
+			r = record.Refuse(record.Conflict, "the new token could not submit %s %s: %s", lastingNouns[w.kind], w.name, r.Detail)
+			r.Detail += w.howToStop()
 			return r
 		}
 	}
@@ -59,20 +57,20 @@ func (s *State) couldSubmitWorkOf(successor *record.Token, from string) record.R
 }
 
 // couldContinue checks that a token has the rights for all that some work will run.
-func (s *State) couldContinue(successor *record.Token, w *loops.LastingWork) record.Result {
-	switch t := w.Task; {
+func (s *State) couldContinue(successor *record.Token, w *lastingWork) record.Result {
+	switch t := w.task; {
 	case t != nil:
 		return record.FirstRefusal(successor.CouldOwn(t), s.couldSubmit(successor, t.Kind, t.Namespace, t.Options))
-	case w.Deployment != nil:
-		return s.permits(successor, &record.Deploy{Deployment: *w.Deployment})
-	case w.Job != nil:
-		return record.FirstRefusal(successor.May(record.MayRun), successor.CoversFold(w.Job.Fold))
-	case w.Step != nil && !w.Step.NeedsItsToken():
+	case w.deployment != nil:
+		return s.permits(successor, &record.Deploy{Deployment: *w.deployment})
+	case w.job != nil:
+		return record.FirstRefusal(successor.May(record.MayRun), successor.CoversFold(w.job.Fold))
+	case w.step != nil && !w.step.NeedsItsToken():
 		return record.Result{Code: record.OK}
 	}
 	r := successor.May(record.MayRun)
-	for _, namespace := range w.Namespaces {
-		r = record.FirstRefusal(r, s.couldSubmit(successor, record.Run, namespace, w.Next.Options))
+	for _, namespace := range w.namespaces {
+		r = record.FirstRefusal(r, s.couldSubmit(successor, record.Run, namespace, w.next.Options))
 	}
 	return r
 }
@@ -177,148 +175,4 @@ func (s *State) LendingAllowed(actor string, c record.Command) record.Result {
 	}
 	return record.Refuse(record.Denied, "token %s cannot start %s with the rights of token %s, which may do without the sandbox: use that token, "+
 		"or wait until all nodes are upgraded to feature level %d", actor, o.WorkKind().Name.Plural(), owner, since.NotedOutsiders)
-}
-
-// Lasting work is everything in memory that can still run or create tasks after its command. It
-// keeps a token, code and files for that. So whoever takes one of these away must look at all of
-// it: a deployment that drops a method, a hand-over that replaces a token, a restore that ends a
-// key. These checks read one list, and the table lastingChecks says which kinds each of them gets.
-
-// lastingCheck is a function that reads the list.
-type lastingCheck uint8
-
-const (
-	forCallers       lastingCheck = iota // findCaller: who needs a deployed method?
-	forSuccessor                         // couldSubmitWorkOf: what must the successor of a token be able to run?
-	forPredecessors                      // handOverToken: which revoked tokens must still lead to their successor?
-	forExpiredTokens                     // outdatedTokens: which expired tokens must stay?
-	forNodeKeys                          // RestoreFarm: which keys of nodes must a restore keep as tokens?
-	forChunkUsers                        // ChunkUsers: who suffers from a lost chunk?
-	forHolds                             // liveHolds: how many references must a value have?
-	lastingCheckCount
-)
-
-// exempt means that a check never needs a kind. A comment beside it gives the reason.
-const exempt = math.MaxUint64
-
-// lastingChecks has the feature level from which each check gets each kind. A check that is no rule
-// of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for an empty
-// column.
-var lastingChecks = [lastingCheckCount][record.LastingKinds]uint64{
-	forCallers: {
-		record.LastingLoop:       since.LoopsAsCallers,
-		record.LastingStep:       exempt, // its parts are tasks, and a resumption checks each call
-		record.LastingDeployment: exempt, // it calls nothing by itself
-		record.LastingVersion:    exempt, // likewise
-		record.LastingSchedule:   record.FirstLevel,
-		record.LastingJob:        exempt, // the tasks of a job call no methods
-		record.LastingTask:       exempt, // findCaller gets the calls, which a switch needs anyway
-	},
-	forSuccessor: {
-		record.LastingLoop:       since.LastingTokens,
-		record.LastingStep:       exempt, // its parts are tasks, and a resumption checks each task
-		record.LastingDeployment: record.FirstLevel,
-		record.LastingVersion:    exempt, // a rollback has the token of its own client
-		record.LastingSchedule:   record.FirstLevel,
-		record.LastingJob:        record.FirstLevel,
-		record.LastingTask:       record.FirstLevel,
-	},
-	forPredecessors: {
-		record.LastingLoop:       record.FirstLevel,
-		record.LastingStep:       exempt, // its token has live tasks, or the step only waits for its client
-		record.LastingDeployment: record.FirstLevel,
-		record.LastingVersion:    exempt, // a rollback has the token of its own client
-		record.LastingSchedule:   exempt, // a hand-over writes the successor into each schedule
-		record.LastingJob:        record.FirstLevel,
-		record.LastingTask:       record.FirstLevel,
-	},
-	forExpiredTokens: {
-		record.LastingLoop:       since.LastingTokens,
-		record.LastingStep:       exempt, // it uses its token only for some entries after a command of that token
-		record.LastingDeployment: record.FirstLevel,
-		record.LastingVersion:    exempt, // a rollback has the token of its own client
-		record.LastingSchedule:   record.FirstLevel,
-		record.LastingJob:        since.LastingTokens, // its fold tasks have its token
-		record.LastingTask:       record.FirstLevel,
-	},
-	forNodeKeys: {
-		record.LastingLoop:       record.FirstLevel,
-		record.LastingStep:       record.FirstLevel,
-		record.LastingDeployment: record.FirstLevel,
-		record.LastingVersion:    exempt, // a rollback has the token of its own client
-		record.LastingSchedule:   record.FirstLevel,
-		record.LastingJob:        record.FirstLevel,
-		record.LastingTask:       record.FirstLevel,
-	},
-	forChunkUsers: {
-		record.LastingLoop:       record.FirstLevel,
-		record.LastingStep:       record.FirstLevel,
-		record.LastingDeployment: record.FirstLevel,
-		record.LastingVersion:    record.FirstLevel,
-		record.LastingSchedule:   record.FirstLevel,
-		record.LastingJob:        exempt, // ChunkUsers reads its record, as for a finished job
-		record.LastingTask:       exempt, // likewise
-	},
-	forHolds: {
-		record.LastingLoop:       record.FirstLevel,
-		record.LastingStep:       record.FirstLevel,
-		record.LastingDeployment: record.FirstLevel,
-		record.LastingVersion:    record.FirstLevel,
-		record.LastingSchedule:   record.FirstLevel,
-		record.LastingJob:        record.FirstLevel,
-		record.LastingTask:       record.FirstLevel,
-	},
-}
-
-// lasting returns an iterator over the work that a check needs at the present level.
-func (s *State) lasting(check lastingCheck) func(yield func(loops.LastingWork) bool) {
-	return func(yield func(loops.LastingWork) bool) {
-		for kind, from := range lastingChecks[check] {
-			if s.Level >= from && !s.eachLasting(record.LastingKind(kind), yield) {
-				return
-			}
-		}
-	}
-}
-
-// eachLasting passes the work of one kind to yield, and returns false as soon as yield does.
-func (s *State) eachLasting(kind record.LastingKind, yield func(loops.LastingWork) bool) bool {
-	switch kind {
-	case record.LastingLoop:
-		return yieldEach(s.steps.OpenLoops(), (*loops.Step).AsLasting, yield)
-	case record.LastingStep:
-		return yieldEach(s.steps.Plain(), (*loops.Step).AsLasting, yield)
-	case record.LastingDeployment:
-		return yieldEach(s.deployments.Present(), loops.LastingDeployment, yield)
-	case record.LastingVersion:
-		return yieldEach(s.deployments.Earlier(), loops.AsEarlierVersion, yield)
-	case record.LastingSchedule:
-		return yieldEach(s.Schedules(), loops.LastingSchedule, yield)
-	case record.LastingJob:
-		return yieldEach(s.OpenJobs(), loops.LastingJob, yield)
-	}
-	for t := range s.live.All() {
-		if !yield(loops.LastingTask(t)) {
-			return false
-		}
-	}
-	return true
-}
-
-func yieldEach[T any](list []T, describe func(T) loops.LastingWork, yield func(loops.LastingWork) bool) bool {
-	for _, x := range list {
-		if !yield(describe(x)) {
-			return false
-		}
-	}
-	return true
-}
-
-// requesters returns the tokens that have requested the work which a check needs.
-func (s *State) requesters(check lastingCheck) map[string]bool {
-	tokens := map[string]bool{}
-	for w := range s.lasting(check) {
-		tokens[w.By] = true
-	}
-	return tokens
 }

@@ -85,7 +85,7 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 		}
 	}
 	for w := range s.lasting(forChunkUsers) {
-		add(w.Label(), w.Held.Manifests())
+		add(w.label(), w.held.Manifests())
 	}
 	return users, ""
 }

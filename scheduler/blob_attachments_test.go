@@ -485,7 +485,7 @@ func TestAbandonedUploadsMakeRoom(t *testing.T) {
 		recent, next := uploadOf("recent"), &record.Upload{Owner: "w", Bytes: make([]byte, chunk.MaxBytes)}
 		recent.Owner = "w"
 		s.Step(recent)
-		s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{1}, Owner: "w", Until: record.Second, Size: record.MaxUploaderBytes - 100})
+		s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{1}, Owner: "w", Until: record.Second, Size: blobs.MaxUploaderBytes - 100})
 		if r := s.Step(next); r.Code != want || s.Needed(recent.Hash) {
 			t.Errorf("level %d: %v; the recent chunk is lost: %v", level, r, s.Needed(recent.Hash))
 		}

@@ -201,25 +201,25 @@ func TestUploadLimits(t *testing.T) {
 		t.Errorf("the largest part: %v", r)
 	}
 	// Pretend that the worker has uploaded more.
-	s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{1}, Owner: "w", Until: record.UploadLease, Size: record.MaxUploaderBytes - chunk.MaxBytes - 100})
+	s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{1}, Owner: "w", Until: record.UploadLease, Size: blobs.MaxUploaderBytes - chunk.MaxBytes - 100})
 	if r := send("w", 100); r.Code != record.OK {
 		t.Errorf("as much as one may send: %v", r)
 	}
-	refused(send("w", 8), fmt.Sprint(record.MaxUploaderBytes))
+	refused(send("w", 8), fmt.Sprint(blobs.MaxUploaderBytes))
 	_, sent := s.Uploads()
-	s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{2}, Owner: "others", Until: record.UploadLease, Size: record.MaxUploadBytes - 100 - sent})
+	s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{2}, Owner: "others", Until: record.UploadLease, Size: blobs.MaxUploadBytes - 100 - sent})
 	if r := send("v", 100); r.Code != record.OK {
 		t.Errorf("as much as all may send: %v", r)
 	}
-	refused(send("u", 8), fmt.Sprint(uint64(record.MaxUploadBytes)))
+	refused(send("u", 8), fmt.Sprint(uint64(blobs.MaxUploadBytes)))
 	if !tier.IsNightly {
 		return
 	}
 	s = mustLoad(plainRecords{})
-	for range record.MaxUploads {
+	for range blobs.MaxUploads {
 		send("", 8)
 	}
-	refused(send("", 8), fmt.Sprint(record.MaxUploads))
+	refused(send("", 8), fmt.Sprint(blobs.MaxUploads))
 	s.Advance(record.UploadLease)
 	if k, size := s.Uploads(); k != 0 || size != 0 || s.blobs.Chunks.CheckLeases() != nil || len(s.settled()) != 1 {
 		t.Errorf("when their time is over, %d of %d bytes are left", k, size)

@@ -154,7 +154,7 @@ func (h holds) addJob(j *record.Job) {
 func (s *State) liveHolds() holds {
 	h := holds{}
 	for w := range s.lasting(forHolds) {
-		h.add(w.Held.Manifests()...)
+		h.add(w.held.Manifests()...)
 	}
 	h.add(s.checkpoints.AllFiles()...)
 	return h

@@ -10,7 +10,6 @@ import (
 	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/blobs"
-	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -228,7 +227,7 @@ func (s *State) objectionsTo(plan []*patternSwitch) (texts []string) {
 			texts = append(texts, fmt.Sprintf("%s calls %.200s, which the new version lacks or has changed: keep that method and add the new one "+
 				"under another name, or end its calls first; --force lets them fail%s", n.caller, n.method, n.advice))
 		}
-		if text := loops.ObjectionOfOwnCode(&p.next, s.lasting(forCallers)); text != "" {
+		if text := objectionOfOwnCode(&p.next, s.lasting(forCallers)); text != "" {
 			texts = append(texts, text)
 		}
 	}

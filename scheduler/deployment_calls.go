@@ -58,12 +58,12 @@ type neededMethod struct {
 // method is wanted. A loop comes before its parts, because cancelling those would make it fail.
 func (s *State) findCaller(pattern string, calls []*record.Task, wanted func(method string) bool) (found neededMethod) {
 	for w := range s.lasting(forCallers) {
-		method := kinds.CallIn(w.Next.Body)
-		if !wanted(method) || !w.CallsIn(pattern) {
+		method := kinds.CallIn(w.next.Body)
+		if !wanted(method) || !w.callsIn(pattern) {
 			continue
 		}
-		found = neededMethod{caller: w.Label(), method: method, advice: w.HowToStop()}
-		if w.Kind == record.LastingLoop {
+		found = neededMethod{caller: w.label(), method: method, advice: w.howToStop()}
+		if w.kind == lastingLoop {
 			return found
 		}
 		break

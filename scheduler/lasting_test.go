@@ -15,12 +15,12 @@ import (
 func TestEachCheckDecidesEachKind(t *testing.T) {
 	for check, row := range lastingChecks {
 		for kind, level := range row {
-			if level == 0 || record.LastingNouns[kind] == "" {
-				t.Errorf("check %d has no column for the kind %d (%s)", check, kind, record.LastingNouns[kind])
+			if level == 0 || lastingNouns[kind] == "" {
+				t.Errorf("check %d has no column for the kind %d (%s)", check, kind, lastingNouns[kind])
 			}
 		}
 	}
-	source, err := os.ReadFile("access_handover.go")
+	source, err := os.ReadFile("lasting.go")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -261,12 +261,12 @@ func TestLastingWorkUsesItsChunks(t *testing.T) {
 			t.Errorf("the users of the program %s are %q, want %s", program, got, user)
 		}
 	}
-	var listed []record.LastingKind
+	var listed []lastingKind
 	for w := range s.state.lasting(forHolds) {
-		listed = append(listed, w.Kind)
+		listed = append(listed, w.kind)
 	}
 	listed = slices.Compact(listed)
-	if len(listed) != int(record.LastingKinds) {
+	if len(listed) != int(lastingKinds) {
 		t.Errorf("the list has only the kinds %v", listed)
 	}
 	if err := s.state.CheckRecords(neverStop); err != nil {

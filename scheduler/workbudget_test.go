@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/testutil/tier"
 	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -331,10 +332,10 @@ func TestWorkInAdvanceIsBounded(t *testing.T) {
 		namespace            string
 		want                 int
 	}{
-		"small tasks":   {workers: 1, tasks: 9000, want: record.MaxWorkerBytes / record.AttemptOverhead},
+		"small tasks":   {workers: 1, tasks: 9000, want: workers.MaxWorkerBytes / record.AttemptOverhead},
 		"large inputs":  {workers: 1, tasks: 400, body: 62 << 10, want: 256},
 		"one namespace": {workers: 1, tasks: 40, body: 510 << 10, namespace: "n", want: 32},
-		"many workers":  {workers: 4, tasks: 18_000, want: record.ManyAttempts},
+		"many workers":  {workers: 4, tasks: 18_000, want: workers.ManyAttempts},
 	} {
 		f := newSmallFarm(t, 1<<30, 200)
 		for i := 1; i < x.workers; i++ {

@@ -183,7 +183,7 @@ func TestHalfOfManyWorkersFail(t *testing.T) {
 				f.finishOn(w)
 			}
 		}
-		if n := f.state.placement.AvoidingSets(); n > record.MaxAvoidingSets {
+		if n := f.state.placement.AvoidingSets(); n > workers.MaxAvoidingSets {
 			t.Fatalf("%d sets avoid workers", n)
 		}
 	}

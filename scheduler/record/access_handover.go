@@ -196,19 +196,3 @@ func (c *Submit) WithOutsiders(parts Outsiders) *Submit {
 	x.Options.Outsiders = parts
 	return &x
 }
-
-// LastingKind is a kind of lasting work. A refusal names the first match in this order.
-type LastingKind uint8
-
-const (
-	LastingLoop       LastingKind = iota // running, failed or recently stopped
-	LastingStep                          // a plain one; it has code only during a resumption
-	LastingDeployment                    // the present version
-	LastingVersion                       // an earlier version, which a rollback can repeat
-	LastingSchedule
-	LastingJob  // an open one
-	LastingTask // a live one
-	LastingKinds
-)
-
-var LastingNouns = [LastingKinds]string{"loop", "step", "deployment", "deployment", "schedule", "job", "task"}

@@ -210,7 +210,7 @@ func decodeJobWork(r *wire.Reader) (Command, error) {
 // workers of release 0.3. No worker reads them, but logs and records have them.
 
 // ErrPlainBundles is the error for a plain twin below the level PlainBundles.
-var ErrPlainBundles = errors.New("files for workers of several releases need feature level 5: upgrade all nodes")
+var errPlainBundles = errors.New("files for workers of several releases need feature level 5: upgrade all nodes")
 
 // The numbers of manifests that a bundle can have. The first two are encoded like a bool.
 const (
@@ -220,13 +220,13 @@ const (
 )
 
 // HasPlain reports whether a bundle has a plain twin. a can be nil.
-func (a *Attachments) HasPlain() bool {
+func (a *Attachments) hasPlain() bool {
 	return a != nil && (a.PlainShared != nil || a.PlainInput != nil)
 }
 
 // withoutPlain returns the attachments without their plain twins. a can be nil.
 func (a *Attachments) withoutPlain() *Attachments {
-	if !a.HasPlain() {
+	if !a.hasPlain() {
 		return a
 	}
 	return &Attachments{Program: a.Program, Shared: a.Shared, Input: a.Input}
@@ -234,14 +234,14 @@ func (a *Attachments) withoutPlain() *Attachments {
 
 // PlainAllowed checks the plain twins. a can be nil.
 func (a *Attachments) PlainAllowed(level uint64) Result {
-	if !a.HasPlain() {
+	if !a.hasPlain() {
 		return Result{Code: OK}
 	}
 	lacksShared := a.PlainShared != nil && a.Shared == nil
 	lacksInput := a.PlainInput != nil && a.Input == nil
 	switch {
 	case level < since.PlainBundles:
-		return Refuse(Invalid, "%v", ErrPlainBundles)
+		return Refuse(Invalid, "%v", errPlainBundles)
 	case lacksShared || lacksInput:
 		return Refuse(Invalid, "a plain twin needs its bundle")
 	}
@@ -319,13 +319,10 @@ func (t *Task) RetainedBytes(record int) uint64 {
 // Limits of large values. A change with more than MaxChangeBytes must have values in chunks,
 // which are uploaded before it.
 const (
-	MaxValueBytes    = 514 << 20 // bytes of one value: the largest variable with the header of its item
-	MaxDeltaBytes    = 1 << 30   // bytes that one task puts, including values in chunks
-	MaxImportBytes   = 1 << 30   // the same for a patch, which can import a whole namespace
-	MaxPastBytes     = 256 << 20 // bytes of previous values in chunks that the undo records of a namespace keep
-	MaxUploads       = 65_536    // chunks without references
-	MaxUploadBytes   = 4 << 30   // bytes of all chunks without references; see also limitsFor
-	MaxUploaderBytes = 5 << 28   // the same for one uploader: enough for one change of MaxImportBytes and a quarter more
+	MaxValueBytes  = 514 << 20 // bytes of one value: the largest variable with the header of its item
+	MaxDeltaBytes  = 1 << 30   // bytes that one task puts, including values in chunks
+	MaxImportBytes = 1 << 30   // the same for a patch, which can import a whole namespace
+	MaxPastBytes   = 256 << 20 // bytes of previous values in chunks that the undo records of a namespace keep
 	// UploadLease is the time for which a chunk without references is kept after its last
 	// upload, in nanoseconds of log time.
 	UploadLease = 600 * Second

@@ -883,7 +883,7 @@ func readWorkerCommand(t byte, r *wire.Reader) Command {
 	case cmdWorkerHeard:
 		return &WorkerHeard{Worker: r.String(), Incarnation: r.Uint(), Patience: r.Int(), Resent: readAttempts(r)}
 	case cmdWorkerOffers:
-		return &WorkerOffers{Worker: r.String(), Incarnation: r.Uint(), Offer: ReadOffer(r)}
+		return &WorkerOffers{Worker: r.String(), Incarnation: r.Uint(), Offer: readOffer(r)}
 	case cmdWorkerIdle:
 		return &DrainWorker{Worker: r.String(), Drain: r.Bool()}
 	case cmdOrderWorker:

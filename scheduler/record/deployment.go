@@ -160,7 +160,7 @@ func (d *Deployment) PartsAllowed() Result {
 		return Refuse(Invalid, "invalid namespace pattern %.200q: use a name, in which '*' stands for any text", d.Pattern)
 	case d.Attached.Parts()&kinds.Executables == 0:
 		return Refuse(Invalid, "a deployment needs a compiled program")
-	case d.Attached.Input != nil, d.Attached.HasPlain(), kinds.FolderIn(d.Needs) != "":
+	case d.Attached.Input != nil, d.Attached.hasPlain(), kinds.FolderIn(d.Needs) != "":
 		return Refuse(Invalid, "a deployment has shared files and grants, but no other files")
 	case d.Slots > 0 && d.Requires != nil:
 		return Refuse(Invalid, "a call that books resources takes an ordinary slot: give the deployment either --slots, or --cpus, --memory and --resource")

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"farm/internal/base/wire"
-	"farm/internal/work/kinds"
 	"farm/scheduler/since"
 )
 
@@ -13,11 +12,6 @@ const (
 	// MaxUnfit is the number of unfit workers at which an attempt fails although further workers
 	// are suitable.
 	MaxUnfit = 100
-	// MaxAvoidingSets limits placement.AvoidingSets. Beyond half of it, a held task avoids only the
-	// marks of its work, as all tasks of that work can do in one set.
-	MaxAvoidingSets = 128
-	// RefaultPause is the wait of a task after a worker has been unfit for it a second time.
-	RefaultPause = Second
 )
 
 // MaxFailedAttempts is the number of workers that a task remembers.
@@ -183,23 +177,6 @@ func (t *Task) Work() WorkID {
 		h = hashText(h, string(AppendAmounts(nil, r.Amounts)))
 	}
 	return WorkID(h)
-}
-
-// DescribeWork names the work of a task for people.
-func (t *Task) DescribeWork() string {
-	var kind, handler string
-	if t.Options != nil {
-		kind, handler = t.Options.Work, kinds.HandlerIn(t.Options.Needs)
-	}
-	switch {
-	case t.WorkJob() != "":
-		return "job " + t.Job
-	case handler != "":
-		return "handler " + handler
-	case kind != "":
-		return kinds.Name(kind).Plural()
-	}
-	return kinds.Cell.Plural()
 }
 
 // Limits of lost workers.

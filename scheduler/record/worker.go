@@ -104,7 +104,7 @@ func (w *Worker) Begun(tasks []*Task, began []AttemptRef, guess bool) (begun []*
 func (w *Worker) Append(b []byte) []byte {
 	b = w.appendAverages(AppendOwner(b, w.By))
 	if w.Host != 0 {
-		b = wire.AppendUint(append(b, HostedVersion), w.Host)
+		b = wire.AppendUint(append(b, hostedVersion), w.Host)
 	}
 	if w.DrainTimeout != 0 {
 		b = wire.AppendInt(append(b, DrainingVersion), w.DrainTimeout)
@@ -153,11 +153,11 @@ func (o *Offer) none() bool { return o.Ends == 0 && o.None() }
 
 func (o *Offer) append(b []byte) []byte { return wire.AppendInt(AppendAmounts(b, o.Amounts), o.Ends) }
 
-func ReadOffer(r *wire.Reader) Offer { return Offer{ReadAmounts(r), r.Int()} }
+func readOffer(r *wire.Reader) Offer { return Offer{ReadAmounts(r), r.Int()} }
 
 // decodeOffering decodes an offer and the WorkerUp to which it belongs.
 func decodeOffering(r *wire.Reader) (Command, error) {
-	offer, t := ReadOffer(r), r.Byte()
+	offer, t := readOffer(r), r.Byte()
 	if offer.none() || t != cmdWorkerUp && t != cmdWorkerWith {
 		return nil, wire.ErrCorrupt
 	}
@@ -267,13 +267,8 @@ func (w *Worker) aheadAsNonLoopTask(t *Task) int {
 	return AheadAt(w.AverageIn(NonLoopPool))
 }
 
-// The leader and the worker hold each assigned attempt in memory, and one entry can assign or
-// revoke all of them. So the work in advance has limits besides its time.
-const (
-	MaxWorkerBytes  = 16 << 20 // of the attempts of a worker that gets more in advance
-	AttemptOverhead = 2 << 10  // bytes that an attempt counts without its body
-	ManyAttempts    = 16 << 10 // attempts in the farm from which each slot gets only one in advance
-)
+// AttemptOverhead is the number of bytes that an attempt counts without its body.
+const AttemptOverhead = 2 << 10
 
 // AttemptBytes returns the size of an attempt. Only a yield changes it while the task runs.
 func (t *Task) AttemptBytes() int { return AttemptOverhead + t.BodyBytes() }
@@ -385,7 +380,7 @@ func (id WorkID) Mark(grade uint64) placement.Mark {
 }
 
 // HostedVersion is the mark before the rest of the record of a worker with a Host.
-const HostedVersion = 74
+const hostedVersion = 74
 
 // WorkerHost sets the Host and the DrainTimeout of a worker. It needs the level Speculation.
 type WorkerHost struct {
@@ -458,7 +453,7 @@ func DecodeWorker(b []byte) (*Worker, error) {
 		averages, v = readAverages(r), r.Byte()
 	}
 	var host uint64
-	if v == HostedVersion {
+	if v == hostedVersion {
 		host, v = r.Uint(), r.Byte()
 	}
 	var drainTimeout int64
@@ -475,9 +470,9 @@ func DecodeWorker(b []byte) (*Worker, error) {
 	}
 	w.By, w.Host, w.DrainTimeout, w.Averages = by, host, drainTimeout, averages
 	w.Equip(has)
-	w.ReadPatience(r)
+	w.readPatience(r)
 	if len(r.Rest()) > 0 {
-		w.Offer = ReadOffer(r)
+		w.Offer = readOffer(r)
 	}
 	return w, r.Done()
 }

@@ -73,7 +73,7 @@ func (w *Worker) appendPatience(b []byte) []byte {
 	return appendAwaited(wire.AppendInt(b, w.Patience), w.Awaited)
 }
 
-func (w *Worker) ReadPatience(r *wire.Reader) {
+func (w *Worker) readPatience(r *wire.Reader) {
 	if len(r.Rest()) > 0 {
 		w.Patience, w.Awaited = r.Int(), readAwaited(r)
 	}

@@ -15,6 +15,13 @@ import (
 	"farm/scheduler/since"
 )
 
+// Limits of the chunks without references.
+const (
+	MaxUploads       = 65_536  // their number
+	MaxUploadBytes   = 4 << 30 // their size, which Store.limitsFor can raise
+	MaxUploaderBytes = 5 << 28 // the same for one uploader: MaxImportBytes and a quarter more
+)
+
 // These limits replace MaxUploads, MaxUploadBytes and MaxUploaderBytes from the level LargeFiles
 // on.
 const (
@@ -31,7 +38,7 @@ type uploadLimits struct {
 }
 
 func uploadLimitsAt(level uint64) uploadLimits {
-	limit := uploadLimits{chunks: record.MaxUploads, bytes: record.MaxUploadBytes, uploaderBytes: record.MaxUploaderBytes, chunkBytes: chunk.MaxBytes}
+	limit := uploadLimits{chunks: MaxUploads, bytes: MaxUploadBytes, uploaderBytes: MaxUploaderBytes, chunkBytes: chunk.MaxBytes}
 	if level >= since.LargeFiles {
 		limit.chunks, limit.bytes, limit.uploaderBytes = maxLargeUploads, MaxLargeUploadBytes, maxLargeUploaderBytes
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"iter"
 	"slices"
 	"strconv"
 
@@ -30,71 +29,8 @@ func (l *Store) FirstEnding() (first *Step) {
 	return first
 }
 
-// LastingWork is an element of the list.
-type LastingWork struct {
-	Kind record.LastingKind
-	Name string
-	By   string              // token that has requested it; see TokenList.OwnerOf
-	Held *record.Attachments // nil if it holds none
-
-	// A schedule, loop or step creates the task next in each of the namespaces. next can be nil.
-	Next       *record.Submit
-	Namespaces []string
-
-	// At most one of these records is set, for the checks that need more.
-	Step       *Step
-	Deployment *record.Deployment
-	Job        *record.Job
-	Task       *record.Task
-}
-
-// Label returns the kind and the name, as in "job render".
-func (w *LastingWork) Label() string { return record.LastingNouns[w.Kind] + " " + w.Name }
-
-func (x *Step) AsLasting() LastingWork {
-	w := LastingWork{Kind: record.LastingStep, Name: x.ID, By: x.By, Next: x.Task, Namespaces: x.Group, Step: x}
-	if x.IsLoop() {
-		w.Kind = record.LastingLoop
-	}
-	if x.Holds {
-		w.Held = x.Task.Options.AttachedOrNil()
-	}
-	return w
-}
-
-func LastingDeployment(d *record.Deployment) LastingWork {
-	return LastingWork{Kind: record.LastingDeployment, Name: d.Pattern, By: d.By, Held: d.Attached, Deployment: d}
-}
-
-func AsEarlierVersion(d *record.Deployment) LastingWork {
-	w := LastingDeployment(d)
-	w.Kind = record.LastingVersion
-	return w
-}
-
-func LastingSchedule(x *record.Schedule) LastingWork {
-	return LastingWork{Kind: record.LastingSchedule, Name: x.Name, By: x.By, Held: x.Task.Options.AttachedOrNil(),
-		Next: x.Task, Namespaces: []string{x.Task.Namespace}}
-}
-
-func LastingJob(j *record.Job) LastingWork {
-	w := LastingWork{Kind: record.LastingJob, Name: j.ID, By: j.By, Job: j}
-	if !j.Released {
-		w.Held = j.Attached
-	}
-	return w
-}
-
-func LastingTask(t *record.Task) LastingWork {
-	w := LastingWork{Kind: record.LastingTask, Name: t.ID, By: t.By, Task: t}
-	if t.Holds() {
-		w.Held = t.Options.Attached
-	}
-	return w
-}
-
-// createsParts reports whether a loop will create further parts without another command.
-func (x *Step) createsParts() bool {
+// CreatesParts reports whether a loop will create further parts without another command.
+func (x *Step) CreatesParts() bool {
 	switch {
 	case x.Undone || x.Ending || x.HasSucceeded():
 		return false
@@ -110,46 +46,8 @@ func (x *Step) NeedsItsToken() bool {
 	return !x.Undone && !x.Ending && !x.HasSucceeded() && !x.IsStopped()
 }
 
-// HowToStop returns the advice for a loop that stands in the way of a command, or "" for other
-// work.
-func (w *LastingWork) HowToStop() string {
-	switch {
-	case w.Kind != record.LastingLoop:
-		return ""
-	case w.Step.NeedsRepair():
-		return fmt.Sprintf(`; to stop the failed loop, resume it, and then use "farm task cancel %s"`, w.Name)
-	}
-	return fmt.Sprintf(`; "farm task cancel %s" stops the loop at the end of its round`, w.Name)
-}
-
 // Plain returns the open steps that are no loops, the oldest first.
 func (l *Store) Plain() []*Step { return slices.DeleteFunc(l.all(), (*Step).IsLoop) }
-
-// ObjectionOfOwnCode names a running loop whose next part a version would refuse because of its
-// program, files or grants, or returns "". The tasks of a schedule drop these instead.
-func ObjectionOfOwnCode(d *record.Deployment, callers iter.Seq[LastingWork]) string {
-	for w := range callers {
-		if w.Kind != record.LastingLoop || !w.CallsIn(d.Pattern) {
-			continue
-		}
-		if other := d.DifferenceTo(w.Next.Options); other != "" {
-			return fmt.Sprintf("%s brings %s, which the new version would refuse: stop the loop first, and after the switch "+
-				"resume it with only the name of its method; --force lets it fail%s", w.Label(), other, w.HowToStop())
-		}
-	}
-	return ""
-}
-
-// CallsIn reports whether some work will call a method in a namespace of a pattern. A failed or
-// stopped loop does not count: its user may deploy a repair, and then resumes it with any method.
-func (w *LastingWork) CallsIn(pattern string) bool {
-	if w.Step != nil && !w.Step.createsParts() {
-		return false
-	}
-	return slices.ContainsFunc(w.Namespaces, func(name string) bool {
-		return record.CallsMethod(name, "", w.Next.Options) && record.Matches(pattern, name)
-	})
-}
 
 // Owners that are no tokens. No token has a space in its ID.
 const (

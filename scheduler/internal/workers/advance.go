@@ -91,14 +91,21 @@ func (l *List) StopAheadIn(w *record.Worker, o placement.Pool) {
 	l.setAverage(w, o.Name, max(w.AverageIn(o), record.Lookahead))
 }
 
+// The leader and the worker hold each assigned attempt in memory, and one log entry can assign or
+// revoke all of them. So the work in advance has limits besides its time.
+const (
+	MaxWorkerBytes = 16 << 20 // of the attempts of a worker that gets more in advance
+	ManyAttempts   = 16 << 10 // attempts in the farm from which each slot gets only one in advance
+)
+
 // IsLaden reports whether a worker has so many attempts, or such large ones, that it must get no
 // more in advance.
 func (l *List) IsLaden(w *record.Worker, level uint64) bool {
 	if level < since.BoundedAdvance {
 		return false
 	}
-	hasItsShare := l.running >= record.ManyAttempts && len(w.Tasks) >= 2*int(w.Slots)
-	return hasItsShare || w.Bytes >= record.MaxWorkerBytes
+	hasItsShare := l.running >= ManyAttempts && len(w.Tasks) >= 2*int(w.Slots)
+	return hasItsShare || w.Bytes >= MaxWorkerBytes
 }
 
 // IsExcessAdvance reports whether the placement has chosen a worker without a free slot that must

@@ -76,15 +76,20 @@ func (h *Health) ApplyMarks() (rulesChanged bool) {
 	return rulesChanged
 }
 
+// MaxAvoidingSets limits the combinations of rules that the placement has at the same time. Beyond
+// half of it, a held task avoids only the marks of its work, as all tasks of that work can do with
+// the same rules.
+const MaxAvoidingSets = 128
+
 // Hold makes a task that has failed before wait for a better worker than w. It reports whether
 // there is one. The task must not be a candidate.
 func (h *Health) Hold(t *record.Task, w *placement.Worker) bool {
 	x := t.FailedAttempts()
-	if len(x.List) == 0 || x.Hold != record.NotHeld || h.placement.AvoidingSets() >= record.MaxAvoidingSets {
+	if len(x.List) == 0 || x.Hold != record.NotHeld || h.placement.AvoidingSets() >= MaxAvoidingSets {
 		return false
 	}
 	hold := record.HeldByTask
-	if h.placement.AvoidingSets() >= record.MaxAvoidingSets/2 {
+	if h.placement.AvoidingSets() >= MaxAvoidingSets/2 {
 		hold = record.HeldByWork
 	}
 	rules := h.rules(t, hold)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
 	"farm/internal/work/source"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
@@ -31,6 +32,8 @@ const (
 	FirstQuarantine = 30 * record.Second
 	// Reviews take place at multiples of reviewStep, because each can examine all running tasks.
 	reviewStep = 5 * record.Second
+	// refaultPause is the wait of a task after a worker has been unfit for it a second time.
+	refaultPause = record.Second
 )
 
 // failures is the part of a track record that can quarantine the worker. Its timer is the time of
@@ -98,7 +101,7 @@ func (h *Health) countFailure(t *record.Task, cause string, unfit bool, now int6
 	x, isNew := h.open(h.workers.Get(t.Worker), t, quarantine)
 	f := &x.failures
 	if isNew {
-		f.name, f.by = t.DescribeWork(), t.By
+		f.name, f.by = describeWork(t), t.By
 	}
 	if f.since == 0 {
 		f.since = now
@@ -135,7 +138,7 @@ func (h *Health) followUnfit(t *record.Task, c *record.Complete, now int64) *rec
 		return &record.Complete{Status: record.Failure, Cause: c.Cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
 	if again && !t.IsTransaction() { // a transaction would lose its place in its namespace queues
-		t.NotBefore = now + record.RefaultPause
+		t.NotBefore = now + refaultPause
 	}
 	return c
 }
@@ -343,4 +346,21 @@ func (x *trackRecord) readFailures(r *wire.Reader) (reviewAt int64) {
 	f.count, f.pending, f.confirmed = uint32(r.Uint()), uint32(r.Uint()), r.Byte()
 	f.excused, f.unfit, f.quarantined = r.Bool(), r.Bool(), r.Bool()
 	return reviewAt
+}
+
+// describeWork names the work of a task for people.
+func describeWork(t *record.Task) string {
+	var kind, handler string
+	if t.Options != nil {
+		kind, handler = t.Options.Work, kinds.HandlerIn(t.Options.Needs)
+	}
+	switch {
+	case t.WorkJob() != "":
+		return "job " + t.Job
+	case handler != "":
+		return "handler " + handler
+	case kind != "":
+		return kinds.Name(kind).Plural()
+	}
+	return kinds.Cell.Plural()
 }
