@@ -167,7 +167,7 @@ func (s *State) Step(c record.Command) record.Result {
 	case *record.Retry:
 		r = s.retry(c)
 	case *record.RemoveTask:
-		r = s.discard(c)
+		r = s.removeTask(c)
 	case *record.PurgeTask:
 		r = s.purge(c)
 	case *record.Return:

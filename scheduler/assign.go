@@ -391,7 +391,7 @@ func (s *State) change(n *record.Namespace, t *record.Task, c *record.Delta) {
 	}
 	s.updateMarkers(n, t, c) // first, because followChange marks the namespace as changed by the step
 	s.receipts.FollowChange(n, t, c)
-	s.steps.UpdateUndoLog(&s.namespaces, n, t, c, &s.Counters)
+	s.steps.UpdateUndoLog(&s.namespaces, n, t, c, &s.counters)
 	s.gate.FollowChange(n, t, c, s.moment())
 	s.namespaces.Apply(n, t.ID, c, s.Clock)
 	s.blocked.MarkChanged(n.Name)

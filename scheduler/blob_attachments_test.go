@@ -471,8 +471,8 @@ func TestUploadsDoNotWaitForEachOther(t *testing.T) {
 			}
 		}
 	}
-	if s.Succeeded != workers {
-		t.Errorf("%d tasks have succeeded", s.Succeeded)
+	if s.Counts().Succeeded != workers {
+		t.Errorf("%d tasks have succeeded", s.Counts().Succeeded)
 	}
 }
 

@@ -166,3 +166,40 @@ func checkChunkRecord(key string, b []byte) error {
 	}
 	return nil
 }
+
+// bodySizes has the sizes of the bodies that tasks refer to, by the keys of their records.
+type bodySizes map[string]uint64
+
+func (l bodySizes) add(t *record.Task) {
+	if t.Separate != nil {
+		l[t.Separate.Key()] = t.Separate.Size
+	}
+}
+
+// check compares the record of a body with its task, and takes it off the list.
+func (l bodySizes) check(key string, b []byte) error {
+	size, known := l[key]
+	delete(l, key)
+	if !known || uint64(len(b)) != size+1 {
+		return errors.New("no task has this body")
+	}
+	return nil
+}
+
+// historyRecords has the keys of the records to which tasks refer.
+type historyRecords map[string]bool
+
+func (l historyRecords) add(t *record.Task) {
+	for _, key := range t.HistoryKeys() {
+		l[key] = true
+	}
+}
+
+// check takes a record off the list.
+func (l historyRecords) check(key string, _ []byte) error {
+	if !l[key] {
+		return errors.New("no task has this history")
+	}
+	delete(l, key)
+	return nil
+}

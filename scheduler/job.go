@@ -22,13 +22,13 @@ func (s *State) openJob(c *record.OpenJob) record.Result {
 	case s.jobs.CountOpen() >= record.MaxJobs:
 		return record.Crowded("%d jobs are open, which is the limit", s.jobs.CountOpen())
 	}
-	if r := record.FirstRefusal(s.jobWorkAllowed(c), s.Pipelines.OpenAllowed(c, s.Level)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.jobWorkAllowed(c), s.pipelines.OpenAllowed(c, s.Level)); r.Code != record.OK {
 		return r
 	}
 	s.blobs.Hold(c.Attached)
 	j := &record.Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.Actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	j.Guard = newFoldGuard(c, s.Level)
-	s.Pipelines.Link(j, c.Earlier)
+	s.pipelines.Link(j, c.Earlier)
 	s.jobs.Add(j)
 	s.jobs.Touch(j)
 	s.awaitBegin(j)
@@ -52,7 +52,7 @@ func (s *State) sealJob(c *record.SealJob) record.Result {
 	case j.Total-j.Spawned != c.Total:
 		return record.Refuse(record.Conflict, "job %s has %d tasks, not %d", c.ID, j.Total-j.Spawned, c.Total)
 	}
-	if r := s.Pipelines.SealAllowed(j); r.Code != record.OK {
+	if r := s.pipelines.SealAllowed(j); r.Code != record.OK {
 		return r
 	}
 	j.Sealed = true
@@ -188,9 +188,9 @@ func (s *State) endJob(j *record.Job) {
 	delete(s.folding, j.ID)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
 		s.blobs.ReleaseJob(j, s.Clock)
-		s.Pipelines.Release(j)
+		s.pipelines.Release(j)
 	}
-	s.Pipelines.RecordCause(j)
+	s.pipelines.RecordCause(j)
 	if j.WantsDigest() { // the first task of a retry continues it
 		j.Stage.Digest.State = record.DigestUnwanted
 	}
@@ -199,7 +199,7 @@ func (s *State) endJob(j *record.Job) {
 	size := s.jobs.Close(j)
 	s.retention.RetainJob(j, size, s.moment())
 	s.emit(record.Effect{Kind: record.JobEnded, Job: j})
-	if s.Pipelines.IsHeld(j.ID) {
+	if s.pipelines.IsHeld(j.ID) {
 		s.dependencies.Announce(j, s.Order, &s.pending.Ended)
 	}
 }
@@ -271,14 +271,14 @@ func (s *State) applyJobLimit(j *record.Job) {
 // awaitsEarlier lets a queued task of a stage look at its earlier jobs. It returns false if the
 // task can go on to a worker, as all other tasks can.
 func (s *State) awaitsEarlier(t *record.Task) bool {
-	j := s.Pipelines.StageOf(t)
+	j := s.pipelines.StageOf(t)
 	if j == nil {
 		return false
 	}
 	t.ForgetProducts()
 	s.dependencies.Await(t, "")
 	s.touch(t)
-	found := s.Pipelines.Look(j, t)
+	found := s.pipelines.Look(j, t)
 	s.entry.Spent[record.Informing] += found.Cost
 	if j.WantsDigest() {
 		s.folding[j.ID] = true // Advance continues it

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/work/source"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -169,4 +170,12 @@ func (s *State) beginTurns() {
 	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job != "" && t.Placing.Joined() }) {
 		s.placement.SetTurns(&t.Placing, s.jobs.FindOpen(t.Job).TurnsOf(t, s.Level), t.State == record.Running)
 	}
+}
+
+// factsInJob returns the facts of a fold, part or replacement of a job's task.
+func factsInJob(of *record.Task, level uint64) record.TaskFacts {
+	if level < since.RecordedSources {
+		return record.TaskFacts{}
+	}
+	return record.TaskFacts{Source: source.Job, Awaited: of.Facts.Awaited}
 }

@@ -177,7 +177,7 @@ func (s *State) removeJob(c *record.RemoveJob) record.Result {
 		return record.NoRoom("%d jobs are being removed, which is the limit", s.removals.Len())
 	}
 	x := &active.Removal{Job: j.ID, By: j.By, Created: j.Created, Began: s.Clock, Entry: s.retention.FirstEntrySince(j.Created)}
-	if r := record.FirstRefusal(s.Pipelines.RemovalAllowed(j), s.removalAllowed(x)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.pipelines.RemovalAllowed(j), s.removalAllowed(x)); r.Code != record.OK {
 		return r
 	}
 	s.retention.RemoveJobEntry(j)

@@ -225,7 +225,7 @@ func (s *State) foldMore() {
 				s.stopFolding(j)
 			}
 			if j.WantsDigest() {
-				s.Pipelines.ContinueDigest(j)
+				s.pipelines.ContinueDigest(j)
 				if j.WantsDigest() {
 					s.folding[j.ID] = true
 				} else {

@@ -164,7 +164,7 @@ const cutGrace = record.Second
 
 // followLoops updates the marks of a namespace before a task changes it.
 func (s *State) updateMarkers(n *record.Namespace, t *record.Task, c *record.Delta) {
-	s.steps.UpdateMarkers(&s.namespaces, n, t, c, s.tasks, &s.Counters)
+	s.steps.UpdateMarkers(&s.namespaces, n, t, c, s.tasks, &s.counters)
 }
 
 // Membership describes a namespace in the group of a running loop that orders the other work there.

@@ -114,8 +114,8 @@ func TestTimersGoOnBeyondReserve(t *testing.T) {
 		c.Submits[1].Delay = crowdTime
 		return c
 	})
-	if want := timers * (2*days + 1); f.state.Succeeded != want || discarded > 0 {
-		t.Errorf("%d tasks have succeeded and %d reports were discarded, want %d and none", f.state.Succeeded, discarded, want)
+	if want := timers * (2*days + 1); f.state.Counts().Succeeded != want || discarded > 0 {
+		t.Errorf("%d tasks have succeeded and %d reports were discarded, want %d and none", f.state.Counts().Succeeded, discarded, want)
 	}
 }
 

@@ -131,8 +131,8 @@ func TestFreeMemoryEndsWaits(t *testing.T) {
 	for range 3 {
 		nextSecond()
 	}
-	if f.state.Succeeded != deposits {
-		t.Errorf("%d deposits have succeeded, want %d", f.state.Succeeded, deposits)
+	if f.state.Counts().Succeeded != deposits {
+		t.Errorf("%d deposits have succeeded, want %d", f.state.Counts().Succeeded, deposits)
 	}
 }
 
@@ -152,8 +152,8 @@ func TestEmptyBacklogEndsItsWaits(t *testing.T) {
 	f.sendReceipts()
 	f.must(cancels...)
 	f.state.Advance(f.state.NextDeadline())
-	if f.sendReceipts() != 1 || f.state.Succeeded != 21 || f.state.Clock > record.Second {
-		t.Errorf("%d tasks have succeeded at time %d", f.state.Succeeded, f.state.Clock)
+	if f.sendReceipts() != 1 || f.state.Counts().Succeeded != 21 || f.state.Clock > record.Second {
+		t.Errorf("%d tasks have succeeded at time %d", f.state.Counts().Succeeded, f.state.Clock)
 	}
 }
 

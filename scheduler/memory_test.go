@@ -128,8 +128,8 @@ func TestTreesFinishInFullMemory(t *testing.T) {
 		}
 	}
 	want := roots * (1 + 3 + 9 + 27)
-	if reports != want || f.state.Succeeded != uint64(want) {
-		t.Errorf("%d attempts have made %d tasks succeed, want %d of both", reports, f.state.Succeeded, want)
+	if reports != want || f.state.Counts().Succeeded != uint64(want) {
+		t.Errorf("%d attempts have made %d tasks succeed, want %d of both", reports, f.state.Counts().Succeeded, want)
 	}
 }
 
@@ -164,8 +164,8 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 	if postponed == 0 {
 		t.Error("no task has waited for memory")
 	}
-	if want := uint64(roots * (1 + fanOut)); f.state.Succeeded != want {
-		t.Errorf("%d tasks have succeeded and %d have failed, want %d successes", f.state.Succeeded, f.state.Failed, want)
+	if want := uint64(roots * (1 + fanOut)); f.state.Counts().Succeeded != want {
+		t.Errorf("%d tasks have succeeded and %d have failed, want %d successes", f.state.Counts().Succeeded, f.state.Counts().Failed, want)
 	}
 }
 
@@ -373,8 +373,8 @@ func TestPipelineFinishesBeyondReserve(t *testing.T) {
 		}
 		return c
 	})
-	if want := uint64(roots * (1 + 4 + 8)); f.state.Succeeded != want {
-		t.Errorf("%d tasks have succeeded, want %d", f.state.Succeeded, want)
+	if want := uint64(roots * (1 + 4 + 8)); f.state.Counts().Succeeded != want {
+		t.Errorf("%d tasks have succeeded, want %d", f.state.Counts().Succeeded, want)
 	}
 }
 

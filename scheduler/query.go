@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"errors"
+	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -54,7 +55,7 @@ type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 // Counts returns the number of tasks by state.
 func (s *State) Counts() Counts {
 	run := uint64(s.workers.Running() - s.secondAttempts)
-	return Counts{Queued: uint64(s.tasks.Len()) - run, Running: run, Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled}
+	return Counts{Queued: uint64(s.tasks.Len()) - run, Running: run, Succeeded: s.ended.succeeded, Failed: s.ended.failed, Cancelled: s.ended.cancelled}
 }
 
 // Now returns the log time in unix nanoseconds.
@@ -261,4 +262,14 @@ func (s *State) FinishedFrom(from string, look int, fn func(*record.Task) bool) 
 		return "", ErrPlace
 	}
 	return next, nil
+}
+
+// PipelineQueries has the queries about jobs that take their inputs from earlier jobs. The methods
+// of [active.Pipelines] describe them.
+type PipelineQueries interface {
+	IsOpenStage(job string) bool
+	EarlierOf(t *record.Task) []record.EarlierJob
+	Products(t *record.Task, index int, from uint64) iter.Seq[record.Product]
+	Of(j *record.Job, limit int, sees func(*record.Job) bool) []active.PipelineJob
+	ToRetry(j *record.Job, sees func(*record.Job) bool) []active.PipelineJob
 }

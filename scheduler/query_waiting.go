@@ -34,8 +34,8 @@ func (s *State) WaitsFor(t *record.Task) string {
 		return s.deferredTasks.DescribeDeferredTask(t)
 	case t.Awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.Binding().Request
-	case t.Awaiting && s.Pipelines.StageOf(t) != nil:
-		return s.Pipelines.DescribeWait(t)
+	case t.Awaiting && s.pipelines.StageOf(t) != nil:
+		return s.pipelines.DescribeWait(t)
 	case t.Awaiting:
 		return describeAwaited(t.Awaits())
 	case t.InBackoff(s.due()):
@@ -92,7 +92,7 @@ func (w WaitReasons) withoutPause(t *record.Task) record.WaitReason {
 	case t.Blocked():
 		return record.WaitReason{Code: waiting.Condition, Text: "a change of a namespace (farm.Wait)", Blocked: true, Delayed: true}
 	case t.Awaiting && t.IsOfStage():
-		return record.WaitReason{Code: waiting.EarlierJob, Text: s.Pipelines.DescribeJobWait(t), Delayed: true}
+		return record.WaitReason{Code: waiting.EarlierJob, Text: s.pipelines.DescribeJobWait(t), Delayed: true}
 	case t.Awaiting:
 		return record.WaitReason{Code: waiting.Dependency, Text: "other tasks", Delayed: true}
 	case t.InBackoff(s.due()) && t.MemoryWait.AwaitsRepairs():

@@ -50,7 +50,7 @@ func TestRestoreFarmAnyState(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s.Cluster() != "new" || s.RestoredFrom() != c.Taken || s.Level < record.FloorLevel || s.Epoch < record.EpochGap || len(s.Workers()) > 0 || s.Full() != "" || s.StartOf("n1", "i") != (record.Start{}) {
-			t.Fatalf("the new farm has traits of the original: %+v", s.Counters)
+			t.Fatalf("the new farm has traits of the original: %+v", s.counters)
 		}
 		for _, old := range before.live.Where(func(x *record.Task) bool { return x.State == record.Running && !x.Cancelling && !s.isOverdue(x) }) {
 			x := s.Task(old.ID)

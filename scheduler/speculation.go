@@ -337,8 +337,8 @@ func (s *State) startSecond(t *record.Task, w *record.Worker) {
 	if o := t.EnsureOptions(); o.Speculation == nil {
 		o.Speculation = &record.TaskSpeculation{}
 	}
-	s.Seq++
-	a := &record.Task{Attempt: t.NextAttempt(), Worker: w.ID, Incarnation: w.Incarnation, Started: s.Clock, Seq: s.Seq}
+	s.assignments++
+	a := &record.Task{Attempt: t.NextAttempt(), Worker: w.ID, Incarnation: w.Incarnation, Started: s.Clock, Seq: s.assignments}
 	t.Speculation().Second, t.Speculation().Highest = a, a.Attempt
 	s.joinSecond(t, a)
 	s.placement.Book(s.workers.Attach(a, w, false, s.Level))

@@ -24,11 +24,13 @@ import (
 // documentation lists its parts, and [TaskState] explains how tasks move through them.
 type State struct {
 	rec record.Records
-	record.Counters
-	cluster string
-	full    string // see Full
-	pause   farmPause
-	memory  active.MemoryBudget
+	counters
+	assignments uint64
+	ended       struct{ succeeded, failed, cancelled uint64 }
+	cluster     string
+	full        string // see Full
+	pause       farmPause
+	memory      active.MemoryBudget
 
 	blobs      blobs.Store
 	namespaces namespaces.Store
@@ -64,7 +66,8 @@ type State struct {
 
 	// Jobs.
 	jobs       active.Jobs
-	Pipelines  active.Pipelines
+	pipelines  active.Pipelines
+	Pipelines  PipelineQueries
 	unfinished active.UnfinishedTasks
 	removals   active.Removals
 	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
@@ -95,6 +98,9 @@ type State struct {
 
 	dirtyTasks []*record.Task
 }
+
+// counters lets State embed the counters without exporting them as a whole.
+type counters = record.Counters
 
 func (s *State) moment() record.Moment {
 	return record.Moment{Level: s.Level, Now: s.Clock, Today: s.Today(), Cluster: s.cluster, Paused: s.pause.on}
@@ -157,7 +163,7 @@ func Load(rec record.Records) (*State, error) {
 	s.receipts.LoadAdoption(each)
 	s.steps.Load(each)
 	load(s.jobs.Load)
-	load(s.Pipelines.Load)
+	load(s.pipelines.Load)
 	load(s.removals.Load)
 	load(s.blobs.Load)
 	s.retention.Load(each)
@@ -241,15 +247,16 @@ func emptyState(rec record.Records) *State {
 	s.checkpoints = blobs.NewCheckpoints(rec, &s.blobs.Files)
 	s.steps = loops.NewStore(rec, &s.blobs.Files)
 	s.deferredTasks = loops.NewDeferredTasks(&s.steps, s.tasks, &s.namespaces)
-	s.Pipelines = active.NewPipelines(rec, s.tasks, &s.jobs)
-	live := active.NewLiveWork(s.tasks, &s.live, &s.dependencies, &s.jobs, &s.Pipelines)
+	s.pipelines = active.NewPipelines(rec, s.tasks, &s.jobs)
+	s.Pipelines = &s.pipelines
+	live := active.NewLiveWork(s.tasks, &s.live, &s.dependencies, &s.jobs, &s.pipelines)
 	s.retention = retention.New(rec, live, &s.steps, &s.deployments, &s.blobs, &s.checkpoints)
 	s.gate = loops.NewGroupGate(&s.steps, &s.namespaces, &s.deferredTasks, &s.blocked, &s.live)
 	s.homeWorkers = loops.NewWorkingCopyHomes(&s.steps, &s.workers, p, &s.namespaces, s.tasks, &s.full)
-	s.slotReservations = loops.NewSlotReservations(&s.homeWorkers, p, &s.access.Tokens, &s.health, &s.deployments, &s.Counters)
-	s.cutter = loops.NewRoundCutter(&s.homeWorkers, &s.live, &s.checkpoints, &s.Counters)
+	s.slotReservations = loops.NewSlotReservations(&s.homeWorkers, p, &s.access.Tokens, &s.health, &s.deployments, &s.counters)
+	s.cutter = loops.NewRoundCutter(&s.homeWorkers, &s.live, &s.checkpoints, &s.counters)
 	s.receipts = receipts.New(rec, receipts.Parts{Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
-		Live: &s.live, Deployments: &s.deployments, Budget: &s.memory, Gate: &s.gate, Counters: &s.Counters, Blobs: &s.blobs, Access: &s.access})
+		Live: &s.live, Deployments: &s.deployments, Budget: &s.memory, Gate: &s.gate, Counters: &s.counters, Blobs: &s.blobs, Access: &s.access})
 	s.Level = record.FirstLevel
 	return s
 }
@@ -369,9 +376,10 @@ func (s *State) loadCandidates(live []*record.Task) {
 
 // numbers returns the numbers in the record "m", in their order.
 func (s *State) numbers() []*uint64 {
-	c := &s.Counters
+	c := &s.counters
 	first, next, bytes := s.retention.ListCounters()
-	return []*uint64{&c.Level, &c.Order, &c.Seq, &c.Epoch, first, next, bytes, &c.Succeeded, &c.Failed, &c.Cancelled}
+	return []*uint64{&c.Level, &c.Order, &s.assignments, &c.Epoch, first, next, bytes,
+		&s.ended.succeeded, &s.ended.failed, &s.ended.cancelled}
 }
 
 // shiftedVersion is the format of the record "m" if the calendar differs from log time.
@@ -390,7 +398,7 @@ func (s *State) encodeCounters() []byte {
 }
 
 func (s *State) decodeCounters(b []byte) error {
-	c := &s.Counters
+	c := &s.counters
 	r := wire.NewReader(b)
 	switch v := r.Byte(); v {
 	case record.RecordVersion:

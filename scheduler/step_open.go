@@ -316,7 +316,7 @@ func (s *State) removeInterruptedPart(x *loops.Step, position int) {
 		return
 	}
 	if removal := (&record.RemoveTask{ID: t.ID}); s.permitsWork(s.access.Actor, removal).Code == record.OK {
-		s.discard(removal)
+		s.removeTask(removal)
 	}
 }
 
@@ -368,7 +368,7 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 		part.Attempts = t.Attempt // a repeated report of the failure must not pass for a new one
 		s.createPart(x, part)
 	case s.retention.IsReplyToRemoved(t) && s.permitsWork(x.By, &record.RemoveTask{ID: t.ID}).Code == record.OK:
-		s.discard(&record.RemoveTask{ID: t.ID})
+		s.removeTask(&record.RemoveTask{ID: t.ID})
 	case s.permitsWork(x.By, &record.Retry{ID: t.ID}).Code == record.OK && s.retryAllowed(t).Code == record.OK:
 		s.retention.RemoveRetained(t)
 		s.reviseMessage(x, t)
@@ -391,7 +391,7 @@ func (s *State) skipMessage(t *record.Task) record.Result {
 	case s.retention.KeptForReply(t):
 		return neededByReply(t)
 	}
-	return s.discardFailed(t)
+	return s.removeFinished(t)
 }
 
 // reviseMessage gives a task the program of its step, and those options that the step states.

@@ -12,7 +12,7 @@ import (
 
 // viewsOfState are the types that may refer to State. The first two last only for one command or
 // query, and the others have functions instead of data.
-var viewsOfState = []string{"batch", "WaitReasons", "rules", "row"}
+var viewsOfState = []string{"batch", "WaitReasons", "rules", "commandSpec"}
 
 // TestPartsDoNotKnowState checks that no part of the state has a State in a field, or receives one.
 func TestPartsDoNotKnowState(t *testing.T) {
@@ -33,7 +33,7 @@ func TestPartsDoNotKnowState(t *testing.T) {
 }
 
 // methodsOfState is the number of State's methods. Lower it when a method goes, and never raise it.
-const methodsOfState = 696
+const methodsOfState = 679
 
 // TestStateGainsNoMethods keeps new rules on the parts and records, whose methods can change less.
 func TestStateGainsNoMethods(t *testing.T) {
@@ -55,7 +55,7 @@ func TestStateGainsNoMethods(t *testing.T) {
 }
 
 // actsAsMethodOfState reports whether a function has the receiver State, or takes a
-// State instead. The generic functions in rows do not count, because a method cannot be generic.
+// State instead. The generic functions of command specs do not count, because a method cannot be generic.
 func actsAsMethodOfState(fn *ast.FuncDecl) bool {
 	if fn.Recv != nil {
 		return mentionsState(fn.Recv)

@@ -99,7 +99,7 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 	}
 	if c.Job != "" {
 		j := s.Job(c.Job)
-		if r := record.FirstRefusal(j.InputsAllowed(c), s.Pipelines.InputsAllowed(j, c)); r.Code != record.OK {
+		if r := record.FirstRefusal(j.InputsAllowed(c), s.pipelines.InputsAllowed(j, c)); r.Code != record.OK {
 			return r
 		}
 	}
@@ -110,7 +110,7 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 		return r
 	}
 	c = s.withProgram(c, nil)
-	isOfStage := s.Pipelines.IsOpenStage(c.Job) // its fingerprint counts when it has its products
+	isOfStage := s.pipelines.IsOpenStage(c.Job) // its fingerprint counts when it has its products
 	if c.Options.FingerprintOrNil() != nil && c.FingerprintAllowed(s.Level).Code == record.OK {
 		c = c.WithWholeFingerprint(s.jobs.FindOpen(c.Job), by, s.Level)
 		if earlier := s.reusableFor(c); earlier != nil && !isOfStage {
@@ -238,13 +238,13 @@ func (s *State) roomFor(space string) record.Result {
 		return record.Refuse(record.Limit, "there are %d namespaces, which is the limit", s.namespaces.Count())
 	}
 	if n != nil && len(n.Tasks) >= record.MaxNamespaceQueue {
-		return record.NoRoom("%s", fullLine(n.Name, len(n.Tasks), s.Level))
+		return record.NoRoom("%s", fullNamespaceQueue(n.Name, len(n.Tasks), s.Level))
 	}
 	return record.Result{Code: record.OK}
 }
 
-// fullLine returns the reason why a namespace takes no more tasks.
-func fullLine(name string, tasks int, level uint64) string {
+// fullNamespaceQueue returns the reason why a namespace takes no more tasks.
+func fullNamespaceQueue(name string, tasks int, level uint64) string {
 	text := fmt.Sprintf("%d tasks wait in namespace %s, which is the limit", tasks, name)
 	if level >= since.Transactions {
 		text += " for tasks and undelivered messages"

@@ -267,7 +267,7 @@ func (b *batch) add(c *record.Submit) record.Result {
 			return record.Refuse(record.Limit, "there are %d namespaces, which is the limit", record.NamespaceLimit(b.s.Level))
 		}
 	} else if len(n.Tasks)+b.queued[c.Namespace] > record.MaxNamespaceQueue {
-		return record.Refuse(record.Limit, "%s", fullLine(n.Name, record.MaxNamespaceQueue, b.s.Level))
+		return record.Refuse(record.Limit, "%s", fullNamespaceQueue(n.Name, record.MaxNamespaceQueue, b.s.Level))
 	}
 	return record.Result{Code: record.OK}
 }

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"bytes"
-	"errors"
 
 	"farm/internal/work/source"
 	"farm/internal/work/warning/caution"
@@ -169,8 +168,8 @@ func (s *State) enqueueAgain(t *record.Task) {
 // assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace
 // or series.
 func (s *State) assign(t *record.Task, w *record.Worker, shared bool) {
-	s.Seq++
-	t.Seq = s.Seq
+	s.assignments++
+	t.Seq = s.assignments
 	t.State = record.Running
 	if s.Level >= since.OwnBacklogs && t.StartsLate() { // a backoff will overwrite NotBefore
 		t.EnsureOptions().StartsLate = true
@@ -258,7 +257,7 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 	}
 	s.blobs.Chunks.Pin(t.LargeResult)
 	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
-	if j := s.Pipelines.StageOf(t); j != nil {
+	if j := s.pipelines.StageOf(t); j != nil {
 		s.dependencies.Await(t, "")
 		if st == record.Failed {
 			t.CountSkipped(j)
@@ -272,16 +271,16 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 	s.memory.Count(t)
 	switch st {
 	case record.Succeeded:
-		s.Succeeded++
+		s.ended.succeeded++
 		s.receipts.FollowSuccess(t)
 	case record.Failed:
 		isOutdated := s.Level >= since.OutdatedUncounted && t.Outdated()
 		if !isOutdated && !t.OnlySkipped() {
-			s.Failed++
+			s.ended.failed++
 		}
 	default:
 		if s.Level < since.UncountedDrops || !t.IsVoid() {
-			s.Cancelled++
+			s.ended.cancelled++
 		}
 	}
 	s.tasks.Remove(t)
@@ -401,25 +400,6 @@ func (s *State) setBody(t *record.Task, body []byte) {
 	t.KeepMethod()
 }
 
-// bodySizes has the sizes of the bodies that tasks refer to, by the keys of their records.
-type bodySizes map[string]uint64
-
-func (l bodySizes) add(t *record.Task) {
-	if t.Separate != nil {
-		l[t.Separate.Key()] = t.Separate.Size
-	}
-}
-
-// check compares the record of a body with its task, and takes it off the list.
-func (l bodySizes) check(key string, b []byte) error {
-	size, known := l[key]
-	delete(l, key)
-	if !known || uint64(len(b)) != size+1 {
-		return errors.New("no task has this body")
-	}
-	return nil
-}
-
 // optionsAllowed checks the options of a submission, also against the state.
 func (s *State) optionsAllowed(c *record.Submit) record.Result {
 	o := c.Options
@@ -439,14 +419,6 @@ func (s *State) optionsAllowed(c *record.Submit) record.Result {
 		return r
 	}
 	return record.FirstRefusal(s.queues.RequirementsAllowed(o, s.Level), s.queues.TaskAllowed(o, s.Level))
-}
-
-// factsInJob returns the facts of a fold, part or replacement of a job's task.
-func factsInJob(of *record.Task, level uint64) record.TaskFacts {
-	if level < since.RecordedSources {
-		return record.TaskFacts{}
-	}
-	return record.TaskFacts{Source: source.Job, Awaited: of.Facts.Awaited}
 }
 
 // farm knows the history of a task, but not whether its work is still wanted. So it advises no

@@ -249,7 +249,7 @@ func TestLongDependencyChain(t *testing.T) {
 		s.submit(fmt.Sprint("t", i), "", record.Timing{After: []string{fmt.Sprint("t", i-1)}, AfterWhen: record.AllSucceeded})
 	}
 	s.end("t0", record.Permanent)
-	if s.state.tasks.Len() != 0 || s.state.Failed != n {
-		t.Errorf("%d tasks live, %d failed", s.state.tasks.Len(), s.state.Failed)
+	if s.state.tasks.Len() != 0 || s.state.Counts().Failed != n {
+		t.Errorf("%d tasks live, %d failed", s.state.tasks.Len(), s.state.Counts().Failed)
 	}
 }

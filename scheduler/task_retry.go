@@ -1,8 +1,6 @@
 package scheduler
 
 import (
-	"errors"
-
 	"farm/internal/work/source"
 	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
@@ -196,7 +194,7 @@ func (s *State) reopenJobOf(t *record.Task) {
 	s.jobs.Touch(j)
 }
 
-func (s *State) discard(c *record.RemoveTask) record.Result {
+func (s *State) removeTask(c *record.RemoveTask) record.Result {
 	t := s.Task(c.ID)
 	switch {
 	case t == nil:
@@ -212,11 +210,11 @@ func (s *State) discard(c *record.RemoveTask) record.Result {
 	case s.awaitsFold(t):
 		return record.Refuse(record.Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
-	return s.discardFailed(t)
+	return s.removeFinished(t)
 }
 
-// discardFailed removes a finished task that has passed the checks.
-func (s *State) discardFailed(t *record.Task) record.Result {
+// removeFinished removes a finished task that has passed the checks.
+func (s *State) removeFinished(t *record.Task) record.Result {
 	if s.jobs.NeedsRecordOf(t, s.Level) {
 		s.retention.DismissFailure(t)
 		return record.Result{Code: record.OK, Order: t.Order}
@@ -239,7 +237,7 @@ func (s *State) purge(c *record.PurgeTask) record.Result {
 	case !t.State.Final():
 		return record.Refuse(record.Conflict, "task %s is %s: only finished tasks can be removed", c.ID, t.State)
 	case t.State != record.Succeeded:
-		return s.discard(&record.RemoveTask{ID: c.ID})
+		return s.removeTask(&record.RemoveTask{ID: c.ID})
 	case s.retention.KeptForReply(t):
 		return neededByReply(t)
 	case s.jobs.FindOpen(t.Job) != nil || s.retention.Needed(t.ID, s.moment()):
@@ -309,22 +307,4 @@ func (s *State) delayNamespace(n *record.Namespace) bool {
 func (s *State) fail(t *record.Task, kind source.Failure, detail string) {
 	t.AddFailure(record.LastFailure{Kind: kind}, record.FailureWords[kind]+record.KindMark+detail)
 	s.finish(t, record.Failed, nil)
-}
-
-// historyRecords has the keys of the records to which tasks refer.
-type historyRecords map[string]bool
-
-func (l historyRecords) add(t *record.Task) {
-	for _, key := range t.HistoryKeys() {
-		l[key] = true
-	}
-}
-
-// check takes a record off the list.
-func (l historyRecords) check(key string, _ []byte) error {
-	if !l[key] {
-		return errors.New("no task has this history")
-	}
-	delete(l, key)
-	return nil
 }

@@ -33,7 +33,7 @@ func (s *State) reusableFor(c *record.Submit) *record.Task {
 // WouldReuse returns the finished task whose result a submission with the given token would get
 // now, or nil. For a stage that is not known yet.
 func (s *State) WouldReuse(c *record.Submit, by string) *record.Task {
-	if c.Options.FingerprintOrNil() == nil || s.Pipelines.IsOpenStage(c.Job) {
+	if c.Options.FingerprintOrNil() == nil || s.pipelines.IsOpenStage(c.Job) {
 		return nil
 	}
 	return s.reusableFor(s.withProgram(c, nil).WithWholeFingerprint(s.jobs.FindOpen(c.Job), by, s.Level))

@@ -162,7 +162,7 @@ func (b *batch) importWithTimers(c *record.Submit, replaced *record.Task, by str
 	t := s.createTask(c, nil, by)
 	for _, x := range timers {
 		if old := s.Task(x.Task.ID); old != nil {
-			s.discardFailed(old)
+			s.removeFinished(old)
 		}
 		if x.Name != "" {
 			s.retention.Bindings().Set(c.Namespace, x.Name, x.Task.ID)

@@ -54,9 +54,9 @@ func TestOneEntryChangesOnePortionOfBytes(t *testing.T) {
 				f.state = mustLoad(f.state.settled())
 				f.state.Advance(0)
 			}
-			if (most < 4*layer) != isBounded || f.state.Succeeded != f.state.Order {
+			if (most < 4*layer) != isBounded || f.state.Counts().Succeeded != f.state.Order {
 				t.Errorf("kind %d at level %d: an entry changes %d bytes, and %d of %d tasks succeed",
-					c.Kind, level, most, f.state.Succeeded, f.state.Order)
+					c.Kind, level, most, f.state.Counts().Succeeded, f.state.Order)
 			}
 		}
 	}

@@ -216,8 +216,8 @@ func (s *State) mayReceiveInputs(w *record.Worker, t *record.Task) bool {
 		x := s.InputOf(t, id)
 		return x != nil && !token.Admits(x)
 	}
-	for i := range s.Pipelines.EarlierOf(t) {
-		if x := s.Pipelines.FirstProducer(t, i); x != nil && !token.Admits(x) { // the tasks of a map have the same queue and handler
+	for i := range s.pipelines.EarlierOf(t) {
+		if x := s.pipelines.FirstProducer(t, i); x != nil && !token.Admits(x) { // the tasks of a map have the same queue and handler
 			return false
 		}
 	}

@@ -90,7 +90,7 @@ func (f *sickFarm) run() uint64 {
 		}
 		f.state.Effects()
 	}
-	return f.state.Failed
+	return f.state.Counts().Failed
 }
 
 // finishOn ends the attempts of a worker that are due: all of a sick one, and otherwise one for
@@ -224,8 +224,8 @@ func TestOutageQuarantinesNobody(t *testing.T) {
 	clear(f.sickness)
 	f.state.Advance(f.state.Clock + 100*record.Second)
 	f.finishOn(f.state.Worker("a"))
-	if got := f.state.QuarantinedFor(f.state.Worker("b")); f.state.Succeeded != 4 || len(got) > 0 {
-		t.Errorf("%d tasks have succeeded, and b is set aside for %v", f.state.Succeeded, got)
+	if got := f.state.QuarantinedFor(f.state.Worker("b")); f.state.Counts().Succeeded != 4 || len(got) > 0 {
+		t.Errorf("%d tasks have succeeded, and b is set aside for %v", f.state.Counts().Succeeded, got)
 	}
 }
 

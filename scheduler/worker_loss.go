@@ -162,7 +162,7 @@ func (s *State) loseResumably(worker string, lose func() record.Result) record.R
 	r := lose()
 	for i, t := range tasks {
 		if t.State == record.Queued {
-			t.EnsureOptions().Resumable = &record.Resumable{Seq: s.Seq, ContentVersions: s.namespaces.ContentVersionsOf(t), Blamed: t.Losses > losses[i], InAdvance: inAdvance[i]}
+			t.EnsureOptions().Resumable = &record.Resumable{Seq: s.assignments, ContentVersions: s.namespaces.ContentVersionsOf(t), Blamed: t.Losses > losses[i], InAdvance: inAdvance[i]}
 			s.touch(t)
 		}
 	}

@@ -195,8 +195,8 @@ func TestBrokenWorkerEatsJobBelowItsLevel(t *testing.T) {
 			f.state.workers.StopAhead(f.state.Worker("w2"))
 		}
 		f.run(60)
-		if tallied := len(f.state.Job("job").Tallies) > 0; f.state.Failed != want || tallied != (level == since.RestingWorkers) {
-			t.Errorf("level %d: %d inputs have failed, want %d; tallied: %v", level, f.state.Failed, want, tallied)
+		if tallied := len(f.state.Job("job").Tallies) > 0; f.state.Counts().Failed != want || tallied != (level == since.RestingWorkers) {
+			t.Errorf("level %d: %d inputs have failed, want %d; tallied: %v", level, f.state.Counts().Failed, want, tallied)
 		}
 	}
 }
@@ -205,8 +205,8 @@ func TestWorkerThatBreaksLaterCoolsDown(t *testing.T) {
 	f := newTimedFarm(t, record.NewestLevel, 2, 2, 2)
 	f.breaks(10*record.Second, func(_ int, worker string) bool { return worker == "w0" && f.state.Clock > 30*record.Second })
 	took := f.run(200)
-	if most := 2*2 + workers.ManyFailures + probesWithin(took); f.state.Failed == 0 || f.state.Failed > most {
-		t.Errorf("%d inputs have failed, want 1 to %d", f.state.Failed, most)
+	if most := 2*2 + workers.ManyFailures + probesWithin(took); f.state.Counts().Failed == 0 || f.state.Counts().Failed > most {
+		t.Errorf("%d inputs have failed, want 1 to %d", f.state.Counts().Failed, most)
 	}
 }
 
@@ -214,8 +214,8 @@ func TestRepairedWorkerReturns(t *testing.T) {
 	f := newTimedFarm(t, record.NewestLevel, 4, 1)
 	f.breaks(1000*record.Second, func(_ int, worker string) bool { return worker == "w0" && f.state.Clock < 10*record.Second })
 	// All four slots work a second after the probe at 33 s, long before its success.
-	if took := f.run(9 + 5); f.state.Failed != 9 || took > 1035*record.Second {
-		t.Errorf("%d inputs have failed, and the job took %d s", f.state.Failed, took/record.Second)
+	if took := f.run(9 + 5); f.state.Counts().Failed != 9 || took > 1035*record.Second {
+		t.Errorf("%d inputs have failed, and the job took %d s", f.state.Counts().Failed, took/record.Second)
 	}
 }
 
@@ -318,8 +318,8 @@ func TestRaisedRetriesFinishTheJobElsewhere(t *testing.T) {
 	f.reloads = true
 	f.breaks(record.Second, onFirstWorker)
 	f.run(20)
-	if f.state.Failed > 0 || f.reported["w0"].Failures == 0 {
-		t.Errorf("%d inputs have failed, after the attempts %v", f.state.Failed, f.reported)
+	if f.state.Counts().Failed > 0 || f.reported["w0"].Failures == 0 {
+		t.Errorf("%d inputs have failed, after the attempts %v", f.state.Counts().Failed, f.reported)
 	}
 }
 

@@ -53,17 +53,14 @@ const (
 	Second            = int64(1e9)
 )
 
-// Counters is the record "m".
+// Counters has the numbers of the whole farm that components and nodes read. They are part of the
+// record "m".
 type Counters struct {
-	Level     uint64 // feature level, see RaiseLevel
-	Clock     int64  // log time in unix nanoseconds, see scheduler/farm.go
-	Shift     int64  // nanoseconds from log time to calendar time
-	Order     uint64
-	Seq       uint64 // number of assignments so far
-	Epoch     uint64
-	Succeeded uint64 // total since the farm was founded, like Failed and Cancelled
-	Failed    uint64
-	Cancelled uint64
+	Level uint64 // feature level; only RaiseLevel changes it
+	Clock int64  // log time in unix nanoseconds; it never runs backwards
+	Shift int64  // nanoseconds from log time to calendar time
+	Order uint64 // last number in the order of tasks, which also orders steps and turns
+	Epoch uint64 // last epoch that the placement of a namespace has got
 }
 
 // Moment is the part of the state that the methods of its parts and records read besides their own
