@@ -12,6 +12,60 @@ import (
 	"farm/scheduler/since"
 )
 
+// A task that waits for nothing else takes this way to a worker:
+//
+//	enqueue             makes a task without namespaces a candidate, and queues any other in them
+//	joinNamespaceQueue  inserts the task into the queue of a namespace
+//	enqueueNamespace    lets the first task of that queue go on
+//	addCandidate        offers a task to the placement
+//	assignReady         runs at the end of each command, until nothing is left to do
+//	followUp            does the work that needs no worker
+//	assignCandidates    takes the best candidate and its worker from the placement, again and again
+//	placeNamespace      makes that worker the home worker of the candidate's namespace
+//	assignMore          gives the home worker the next tasks of the namespace queue
+//	assign              starts an attempt, and emits the effect Assigned
+//
+// The leader then sends the task to the worker, whose report comes to [State.complete].
+//
+// The tasks of a namespace take effect one at a time, in the order of Task.Order. Its home worker
+// receives several of them at once, and runs them one after the other on its own copy. Each
+// placement of the namespace has a new epoch, so that the reports of an earlier home worker are
+// refused.
+//
+// Two kinds of tasks leave this way. [State.carryOut] executes a task that needs no worker, such as
+// a Patch, when it is its turn. A transaction stands in several namespace queues, and becomes a
+// candidate when it is first in all of them; see [State.takePlaces].
+
+// enqueue adds a task to its queue, or to the queues of its namespaces.
+func (s *State) enqueue(t *record.Task) {
+	t.Ready = s.Clock
+	switch {
+	case s.steps.AwaitsStore(t, s.Level):
+		s.deferTask(t, t.Order)
+	case t.IsTransaction():
+		s.takePlaces(t)
+	case t.Namespace == "":
+		s.addCandidate(t)
+	default:
+		n := s.namespaces.Open(t.Namespace, s.Clock)
+		s.joinNamespaceQueue(n, t)
+		s.enqueueNamespace(n)
+	}
+}
+
+// joinNamespaceQueue adds a queued task to a namespace queue. A task that it overtakes is no longer
+// a candidate.
+func (s *State) joinNamespaceQueue(n *record.Namespace, t *record.Task) {
+	s.endIntervalFor(n, t)
+	if len(n.Tasks) > 0 && record.CompareInNamespaceQueue(t, n.Tasks[0]) < 0 {
+		s.delayed.Remove(n.Tasks[0]) // the backoff of a task counts only while it is first
+		s.placement.Dequeue(&n.Tasks[0].Placing)
+	}
+	s.endClaimsBehind(n, n.Insert(t))
+	s.namespaces.CountQueue(n)
+	s.updatePulled(n)
+}
+
 // enqueueNamespace makes the first task of a namespace a candidate if none of its tasks runs. If
 // some run, their worker may get more.
 func (s *State) enqueueNamespace(n *record.Namespace) {
@@ -34,28 +88,15 @@ func (s *State) enqueueNamespace(n *record.Namespace) {
 	}
 }
 
-// joinPlacement tells the placement about a live task, unless the task needs no worker.
-func (s *State) joinPlacement(t *record.Task) {
-	if t.Kind != record.Run {
-		return
-	}
-	d := s.jobs.LimitsOf(t, s.Level)
-	d.Needs, d.Avoid = s.access.Tokens.NeedsOf(t), s.health.Avoided(t)
-	d.Pool = t.DeployedPool()
-	if side := t.OwnSide(s.Level); side != 0 || s.Level >= since.CommonTurns {
-		d.Turns = loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level)
-	}
-	t.Placing.Owner = t
-	s.placement.Join(&t.Placing, d)
-}
-
 // addCandidate lets a task start as soon as a worker and the limits allow it.
 func (s *State) addCandidate(t *record.Task) {
 	s.placement.Enqueue(&t.Placing, t.Priority, t.Place())
 	s.homeWorkers.FollowCandidate(t, s.Level)
 }
 
-// assignReady carries out tasks that need no worker. Then it assigns the others.
+// assignReady does all work that the current command has left, and assigns every task that can
+// start. The end of one task can release any number of others. So the rules only note such work in
+// lists, and this loop takes the place of an unbounded recursion.
 func (s *State) assignReady() {
 	s.followHealth()
 	for again := true; again; {
@@ -66,9 +107,57 @@ func (s *State) assignReady() {
 	}
 }
 
+// followUp does one piece of the work that needs no worker, and returns false if there is none. The
+// order of the cases is a rule: it decides which task gets ahead.
+func (s *State) followUp() bool {
+	switch {
+	case len(s.cancelled) > 0:
+		if t := active.TakeFirst(&s.cancelled); t.State == record.Queued {
+			s.endIfCancelling(t)
+		}
+	case len(s.stopping) > 0:
+		s.sweep(active.TakeFirst(&s.stopping))
+	case !s.pending.Changed.IsEmpty() && s.mayDo(record.Waking):
+		s.wake(s.pending.Changed.Pop().Name)
+	case s.blocked.HasChanged():
+		s.wake(s.blocked.TakeChanged())
+	case s.blocked.HasHandOver():
+		s.wakeNext(s.blocked.TakeHandOver())
+	case !s.pending.Ended.IsEmpty() && s.mayDo(record.Informing):
+		s.updateDependents(s.pending.Ended.Pop())
+	case s.dependencies.HasEnded():
+		t := s.dependencies.TakeEnded()
+		s.updateDependents(active.PendingEvent{Name: t.ID, UpTo: s.Order, State: endState(t)})
+	case !s.pending.Followed.IsEmpty() && s.mayReleaseDeferredTask():
+		s.releaseDeferredTask(s.pending.Followed.Pop().Name)
+	case s.deferredTasks.HasChanged():
+		s.releaseDeferredTask(s.deferredTasks.TakeChanged())
+	case s.steps.HasPending():
+		s.advanceStep(s.steps.TakePending())
+	case len(s.workerless) > 0:
+		if n := active.TakeFirst(&s.workerless); n.Running == 0 && len(n.Tasks) > 0 && n.Tasks[0].Kind != record.Run && n.Tasks[0].Kind != record.Commit {
+			s.carryOut(n, n.Tasks[0])
+		}
+	case len(s.commits) > 0:
+		if t := active.TakeFirst(&s.commits); t.State == record.Queued && t.BehindIn() == nil {
+			s.carryOut(nil, t)
+		}
+	case len(s.heldBack) > 0:
+		s.stepAsideIfHeld(active.TakeFirst(&s.heldBack))
+	case len(s.extensible) > 0:
+		s.extendSeries(active.TakeFirst(&s.extensible))
+	default:
+		return false
+	}
+	return true
+}
+
 // assignCandidates assigns candidates to workers, the best ones first, until no worker has capacity
-// for the rest. It reports whether it has barred a task or lost a store interval, which can leave
-// work that needs no worker.
+// for the rest. The placement chooses the task and the worker. Each case of the switch but the last
+// two is a reason against that choice, or a special way to assign the task.
+//
+// It reports whether it has barred a task from some workers or lost a store interval. Both can
+// leave work that needs no worker.
 func (s *State) assignCandidates() (barred bool) {
 	barred = s.assignBound()
 	for s.assignsTasks() {
@@ -123,48 +212,11 @@ func (s *State) assignCandidates() (barred bool) {
 	return barred
 }
 
-// followUp takes one step that needs no worker, and returns false if there is none.
-func (s *State) followUp() bool {
-	switch {
-	case len(s.cancelled) > 0:
-		if t := active.TakeFirst(&s.cancelled); t.State == record.Queued {
-			s.endIfCancelling(t)
-		}
-	case len(s.stopping) > 0:
-		s.sweep(active.TakeFirst(&s.stopping))
-	case !s.pending.Changed.IsEmpty() && s.mayDo(record.Waking):
-		s.wake(s.pending.Changed.Pop().Name)
-	case s.blocked.HasChanged():
-		s.wake(s.blocked.TakeChanged())
-	case s.blocked.HasHandOver():
-		s.wakeNext(s.blocked.TakeHandOver())
-	case !s.pending.Ended.IsEmpty() && s.mayDo(record.Informing):
-		s.updateDependents(s.pending.Ended.Pop())
-	case s.dependencies.HasEnded():
-		t := s.dependencies.TakeEnded()
-		s.updateDependents(active.PendingEvent{Name: t.ID, UpTo: s.Order, State: endState(t)})
-	case !s.pending.Followed.IsEmpty() && s.mayReleaseDeferredTask():
-		s.releaseDeferredTask(s.pending.Followed.Pop().Name)
-	case s.deferredTasks.HasChanged():
-		s.releaseDeferredTask(s.deferredTasks.TakeChanged())
-	case s.steps.HasPending():
-		s.advanceStep(s.steps.TakePending())
-	case len(s.workerless) > 0:
-		if n := active.TakeFirst(&s.workerless); n.Running == 0 && len(n.Tasks) > 0 && n.Tasks[0].Kind != record.Run && n.Tasks[0].Kind != record.Commit {
-			s.carryOut(n, n.Tasks[0])
-		}
-	case len(s.commits) > 0:
-		if t := active.TakeFirst(&s.commits); t.State == record.Queued && t.BehindIn() == nil {
-			s.carryOut(nil, t)
-		}
-	case len(s.heldBack) > 0:
-		s.stepAsideIfHeld(active.TakeFirst(&s.heldBack))
-	case len(s.extensible) > 0:
-		s.extendSeries(active.TakeFirst(&s.extensible))
-	default:
-		return false
-	}
-	return true
+// skip returns a chosen task to the placement. Until the end of assignCandidates, the placement
+// offers neither this task nor those that wait behind it.
+func (s *State) skip(t *record.Task) {
+	s.addCandidate(t)
+	s.placement.Skip(&t.Placing)
 }
 
 // placeNamespace assigns a namespace and its first tasks to a worker.
@@ -175,7 +227,8 @@ func (s *State) placeNamespace(n *record.Namespace, w *record.Worker) {
 
 // assignMore assigns more tasks of a namespace to its home worker. It stops at the limit for tasks
 // in advance, and at a task that has limits, needs no worker, or needs another one. It also stops
-// if another side or owner has the next turn, see deployment_calls.go and job_batch.go.
+// if the worker owes its next slot to other work, such as a waiting caller or the job of another
+// token.
 func (s *State) assignMore(n *record.Namespace) {
 	w := s.workers.Get(n.Worker)
 	for n.Running < len(n.Tasks) && n.Running <= w.AheadFor(n.Tasks[0]) && n.Tasks[n.Running].Kind == record.Run {
@@ -217,133 +270,37 @@ func (s *State) canFollow(t, before *record.Task) bool {
 	return !t.IsTransaction() && t.Order > before.Order && before.Requirements() == nil && !t.InBackoff(s.due()) && (t.Attempt < maxInAdvance || woken)
 }
 
-// The queue of a namespace is Namespace.Tasks: first the running tasks, then the queued ones by
-// Task.Order. A task that has left a namespace queue and returns keeps its Order, so it gets ahead
-// of younger tasks and cannot starve.
-//
-// Running tasks wait for nothing, and all namespace queues order the others in the same way. So the
-// oldest queued task becomes the first in all of its namespace queues, and a deadlock is
-// impossible.
-
-// sortRequeued moves the first queued task, which has just been running, behind older ones.
-func (s *State) sortRequeued(n *record.Namespace) {
-	i := n.Running
-	for ; i+1 < len(n.Tasks) && n.Tasks[i+1].Order < n.Tasks[i].Order; i++ {
-		n.Tasks[i], n.Tasks[i+1] = n.Tasks[i+1], n.Tasks[i]
+// assign starts an attempt. shared means that it uses the slot of an earlier task of its namespace
+// or series.
+func (s *State) assign(t *record.Task, w *record.Worker, shared bool) {
+	s.assignments++
+	t.Seq = s.assignments
+	t.State = record.Running
+	if s.Level >= since.OwnBacklogs && t.StartsLate() { // a backoff will overwrite NotBefore
+		t.EnsureOptions().StartsLate = true
 	}
-	s.endClaimsBehind(n, i)
-}
-
-// joinNamespaceQueue adds a queued task to a namespace queue. A task that it overtakes is no longer
-// a candidate.
-func (s *State) joinNamespaceQueue(n *record.Namespace, t *record.Task) {
-	s.endIntervalFor(n, t)
-	if len(n.Tasks) > 0 && record.CompareInNamespaceQueue(t, n.Tasks[0]) < 0 {
-		s.delayed.Remove(n.Tasks[0]) // see delayNamespace
-		s.placement.Dequeue(&n.Tasks[0].Placing)
+	t.Attempt = t.NextAttempt()
+	t.RecordRanVersion(s.Level)
+	t.Worker, t.Incarnation = w.ID, w.Incarnation
+	t.SetStarted(s.Clock)
+	t.DropResumable()
+	t.Usage = record.AttemptUsage{}
+	s.memory.Waits.Remove(t)
+	s.endPostponement(t)
+	if t.Home() != "" {
+		t.Epoch = s.namespaces.Get(t.Namespace).Epoch
 	}
-	s.endClaimsBehind(n, n.Insert(t))
-	s.namespaces.CountQueue(n)
-	s.updatePulled(n)
-}
-
-// recordAbsent records which imports of a transaction have no namespace queue.
-func (s *State) recordAbsent(t *record.Task) {
-	for i, im := range t.Options.Imports() {
-		absent := s.namespaces.Get(im.Name) == nil
-		t.Options.Sharing.Imports[i].Absent = absent
-		if absent != im.Absent || s.Level < since.WorkBudgets {
-			s.touch(t)
-		}
-	}
-}
-
-// takePlaces adds a queued transaction to its namespace queues, unless it is stranded. The coming
-// or going of one worker calls it for all transactions, so it touches only those that change.
-func (s *State) takePlaces(t *record.Task) {
-	s.recordAbsent(t)
-	t.Stranded = t.Strands(s.Level)
-	if t.Stranded {
-		if t.Condition() != (record.Condition{}) {
-			s.blocked.DropCondition(t)
-			s.touch(t)
-		}
-		return
-	}
-	if t.NeedsClaim(s.Level) && !t.Placing.BelowLimits(s.Clock) && s.mayDo(record.Turning) { // otherwise it steps aside at its turn
-		t.Options.Standing = record.Aside
-		s.entry.Spend(record.Turning, t)
-		s.touch(t)
-	}
-	s.joinNamespaceQueues(t)
-}
-
-// joinNamespaceQueues adds a queued transaction to each of its namespace queues in which it does
-// not stand yet.
-func (s *State) joinNamespaceQueues(t *record.Task) {
-	if s.Level >= since.RequestedStores && s.steps.AwaitsStore(t, s.Level) { // it has been stranded, or has stood aside
-		s.leavePlaces(t)
-		s.deferTask(t, t.Order)
-		return
-	}
-	had := t.Places
-	t.Places = nil
-	for _, name := range t.PlaceNames() {
-		n := s.namespaces.Open(name, s.Clock)
-		if !slices.Contains(had, n) {
-			s.joinNamespaceQueue(n, t)
-		}
-		t.Places = append(t.Places, n)
-	}
-	s.enqueueIfFirst(t)
-	if len(t.Places) > 0 {
+	s.jobs.StartInJob(t, s.Level)
+	s.health.Release(t)
+	s.health.RecordProbe(t, w, s.Clock)
+	s.placement.Book(s.workers.Attach(t, w, shared, s.Level))
+	s.uniqueKeys.Release(t, true)
+	s.touch(t)
+	s.emit(record.Effect{Kind: record.Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
+	if len(t.Places) > 0 && !shared {
 		s.scheduleSeries(t.Places[0])
 	}
 }
-
-// leavePlaces removes a transaction from its namespace queues. It must not be a candidate.
-func (s *State) leavePlaces(t *record.Task) {
-	places := t.Places
-	t.Places, t.Stranded = nil, false
-	if t.Granted() {
-		t.Options.Sharing.Granted = false
-	}
-	if t.Standing() != record.InNamespaceQueues {
-		s.setStanding(t, record.InNamespaceQueues)
-	}
-	s.leaveNamespaceQueues(t, places)
-}
-
-// leaveNamespaceQueues removes a transaction from some namespace queues, and lets these continue.
-func (s *State) leaveNamespaceQueues(t *record.Task, places []*record.Namespace) {
-	for _, n := range places {
-		n.Remove(t)
-	}
-	for _, n := range places {
-		s.deferredTasks.MarkChanged(n.Name) // the messages behind a cell that has left are not due
-		s.enqueueNamespace(n)
-		s.removeIfUnused(n)
-	}
-}
-
-// enqueueIfFirst lets a transaction start if it is first in all of its namespace queues.
-func (s *State) enqueueIfFirst(t *record.Task) {
-	switch {
-	case t.State != record.Queued || t.Placing.IsCandidate() || t.BehindIn() != nil:
-	case t.Reserves() && s.Level >= since.Reservations:
-		s.grant(t)
-	case t.Kind == record.Commit:
-		s.commits = append(s.commits, t)
-	case t.NeedsClaim(s.Level) && !t.Placing.BelowLimits(s.Clock):
-		s.heldBack = append(s.heldBack, t) // the caller may still be changing namespace queues
-	default:
-		s.secureTurn(t)
-		s.addCandidate(t)
-	}
-}
-
-// Store changes data and knows nothing of its consequences. The methods here call it for a task,
-// and then wake the blocked tasks and tell the workers.
 
 // carryOut executes a task that needs no worker, in this entry or a later one. n is its namespace,
 // or nil for a Commit.
@@ -384,19 +341,6 @@ func (s *State) carryOut(n *record.Namespace, t *record.Task) {
 	s.finish(t, record.Failed, nil)
 }
 
-// change applies the delta of a task to a namespace. An empty delta makes no new version.
-func (s *State) change(n *record.Namespace, t *record.Task, c *record.Delta) {
-	if c.Empty() {
-		return
-	}
-	s.updateMarkers(n, t, c) // first, because followChange marks the namespace as changed by the step
-	s.receipts.FollowChange(n, t, c)
-	s.steps.UpdateUndoLog(&s.namespaces, n, t, c, &s.counters)
-	s.gate.FollowChange(n, t, c, s.moment())
-	s.namespaces.Apply(n, t.ID, c, s.Clock)
-	s.blocked.MarkChanged(n.Name)
-}
-
 // clearNamespace removes the items and the history of a namespace. The namespace itself is
 // removed when its last task ends.
 func (s *State) clearNamespace(n *record.Namespace, by *record.Task) {
@@ -415,40 +359,82 @@ func (s *State) clearNamespace(n *record.Namespace, by *record.Task) {
 	s.namespaces.Clear(n, s.Clock, s.Level)
 }
 
-// removeIfUnused removes a namespace that no task has changed and for which none waits.
-func (s *State) removeIfUnused(n *record.Namespace) {
-	isInUse := len(n.Tasks) > 0 || n.Delayed > 0 || n.Exists()
-	if isInUse || n.Gone || s.steps.IntervalIn(n.Name) != nil {
+// The queue of a namespace is Namespace.Tasks: first the running tasks, then the queued ones by
+// Task.Order. A transaction has a place in the queue of each namespace that it writes. A task that
+// has left a namespace queue and returns keeps its Order, so it gets ahead of younger tasks and
+// cannot starve.
+//
+// Running tasks wait for nothing, and all namespace queues order the others in the same way. So the
+// oldest queued task becomes the first in all of its namespace queues, and a deadlock is
+// impossible.
+
+// takePlaces adds a queued transaction to its namespace queues. A stranded transaction, which no
+// worker could run, stays outside. The coming or going of one worker calls takePlaces for all
+// transactions, so it touches only those that change.
+func (s *State) takePlaces(t *record.Task) {
+	s.recordAbsent(t)
+	t.Stranded = t.Strands(s.Level)
+	if t.Stranded {
+		if t.Condition() != (record.Condition{}) {
+			s.blocked.DropCondition(t)
+			s.touch(t)
+		}
 		return
 	}
-	s.namespaces.Remove(n)
-	s.emit(record.Effect{Kind: record.NamespaceRemoved, Namespace: n.Name})
+	if t.NeedsClaim(s.Level) && !t.Placing.BelowLimits(s.Clock) && s.mayDo(record.Turning) { // otherwise it steps aside at its turn
+		t.Options.Standing = record.Aside
+		s.entry.Spend(record.Turning, t)
+		s.touch(t)
+	}
+	s.joinNamespaceQueues(t)
 }
 
-// An attempt that a stopping worker has cut short shows that its task needs more time than the
-// attempt had. From the level ThriftyAllocations on, the task remembers that time, and prefers the
-// workers that have more left.
-//
-// A task that an allocation has returned also insists on such a worker, because its wait causes a
-// new allocation. The task may still finish in less time, if it keeps a restart file. So the need
-// falls to the lifetime of each new allocation that is too short.
+// recordAbsent records which imports of a transaction have no namespace queue.
+func (s *State) recordAbsent(t *record.Task) {
+	for i, im := range t.Options.Imports() {
+		absent := s.namespaces.Get(im.Name) == nil
+		t.Options.Sharing.Imports[i].Absent = absent
+		if absent != im.Absent || s.Level < since.WorkBudgets {
+			s.touch(t)
+		}
+	}
+}
 
-// offerWholeLifetime lets the waiting tasks that insist on more time take a new allocation, since
-// no later one will have more.
-func (s *State) offerWholeLifetime(w *record.Worker) {
-	if s.Level < since.ThriftyAllocations || w.Offer.Ends == 0 || !w.IsAllocation() {
+// joinNamespaceQueues adds a queued transaction to each of its namespace queues in which it does
+// not stand yet.
+func (s *State) joinNamespaceQueues(t *record.Task) {
+	if s.Level >= since.RequestedStores && s.steps.AwaitsStore(t, s.Level) { // it has been stranded, or has stood aside
+		s.leavePlaces(t)
+		s.deferTask(t, t.Order)
 		return
 	}
-	left := w.Offer.Ends - s.Clock - placement.EndMargin
-	offered := uint32(min(max((left-min(left/4, record.FreshTime))/record.Second, 1), record.MaxAhead/record.Second))
-	for t := range s.live.All() {
-		if t.State != record.Queued {
-			continue
+	had := t.Places
+	t.Places = nil
+	for _, name := range t.PlaceNames() {
+		n := s.namespaces.Open(name, s.Clock)
+		if !slices.Contains(had, n) {
+			s.joinNamespaceQueue(n, t)
 		}
-		if o := t.Timing(); o.CutShort.Insists && o.Needed > offered && t.Placing.Fits(&w.Place) {
-			o.Needed = offered
-			s.touch(t)
-			t.UpdateRequirement(s.placement)
-		}
+		t.Places = append(t.Places, n)
+	}
+	s.enqueueIfFirst(t)
+	if len(t.Places) > 0 {
+		s.scheduleSeries(t.Places[0])
+	}
+}
+
+// enqueueIfFirst lets a transaction start if it is first in all of its namespace queues.
+func (s *State) enqueueIfFirst(t *record.Task) {
+	switch {
+	case t.State != record.Queued || t.Placing.IsCandidate() || t.BehindIn() != nil:
+	case t.Reserves() && s.Level >= since.Reservations:
+		s.grant(t)
+	case t.Kind == record.Commit:
+		s.commits = append(s.commits, t)
+	case t.NeedsClaim(s.Level) && !t.Placing.BelowLimits(s.Clock):
+		s.heldBack = append(s.heldBack, t) // the caller may still be changing namespace queues
+	default:
+		s.secureTurn(t)
+		s.addCandidate(t)
 	}
 }

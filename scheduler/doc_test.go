@@ -4,37 +4,55 @@ import (
 	"go/ast"
 	"go/doc/comment"
 	"os"
+	"path"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
 
 // The package documentation is the map of the scheduler. These tests compare it with the source.
 
-func TestMapHasEachPartOfState(t *testing.T) {
-	var fields []string
-	for field := range reflect.TypeFor[State]().Fields() {
-		fields = append(fields, field.Name)
-	}
-	compareWithMap(t, "Parts of the state", fields)
-}
-
-func TestMapHasEachPrefixOfFiles(t *testing.T) {
-	files, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var prefixes []string
-	for _, name := range files {
-		prefix, _, _ := strings.Cut(strings.TrimSuffix(name, ".go"), "_")
-		if isSource(name) && prefix != "doc" && !slices.Contains(prefixes, prefix) {
-			prefixes = append(prefixes, prefix)
+// TestLayersImportOnlyDownwards checks the imports against the picture of the layers.
+func TestLayersImportOnlyDownwards(t *testing.T) {
+	layers := firstColumn(packageComment(t)) // from the top
+	exists := map[string]bool{}
+	for _, f := range parseAll(t).files {
+		name := f.Name.Name
+		exists[name] = true
+		for _, imported := range f.Imports {
+			target, _ := strconv.Unquote(imported.Path.Value) // the parser has checked the literal
+			isAbove := slices.Index(layers, path.Base(target)) <= slices.Index(layers, name)
+			if strings.HasPrefix(target, ownPath) && isAbove {
+				t.Errorf("%s: doc.go does not show %s below %s", fileSet.Position(imported.Pos()), target, name)
+			}
 		}
 	}
-	compareWithMap(t, "Files", prefixes)
+	for _, name := range layers {
+		if !exists[name] {
+			t.Errorf("doc.go shows the layer %s, which does not exist", name)
+		}
+	}
+}
+
+// TestWaysReadFromTopToBottom checks that a file declares the functions of its opening table, in
+// the order of that table.
+func TestWaysReadFromTopToBottom(t *testing.T) {
+	for _, name := range []string{"apply.go", "submit.go", "assign.go", "report.go"} {
+		f := parseFile(t, name)
+		way := firstColumn(f.Comments[0].Text())
+		var declared []string
+		for _, d := range f.Decls {
+			if fn, ok := d.(*ast.FuncDecl); ok && slices.Contains(way, fn.Name.Name) {
+				declared = append(declared, fn.Name.Name)
+			}
+		}
+		if len(way) == 0 || !slices.Equal(way, declared) {
+			t.Errorf("the table in %s has %v, but the file declares %v", name, way, declared)
+		}
+	}
 }
 
 func TestWayOfARoundHasOnlyFunctions(t *testing.T) {
@@ -46,66 +64,46 @@ func TestWayOfARoundHasOnlyFunctions(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range namesInMap(t, "Steps, loops and store intervals") {
+	way := tables(parseFile(t, "round.go").Comments[0].Text())[0]
+	for _, name := range regexp.MustCompile(`\b[a-z]+[A-Z]\w*`).FindAllString(way, -1) {
 		if !isDeclared[name] {
-			t.Errorf("doc.go names the function %s, which does not exist", name)
+			t.Errorf("the table in round.go names the function %s, which does not exist", name)
 		}
 	}
 }
 
 func TestFilesOfTheMapExist(t *testing.T) {
-	for _, name := range regexp.MustCompile(`\b[a-z_/]+\.go\b`).FindAllString(packageComment(t), -1) {
-		path := name
+	for _, name := range regexp.MustCompile(`\b[a-z_/]+\.(go|md)\b`).FindAllString(packageComment(t), -1) {
 		if strings.Contains(name, "/") {
-			path = filepath.Join("..", name)
+			name = filepath.Join("..", name)
 		}
-		if _, err := os.Stat(path); err != nil {
+		if _, err := os.Stat(name); err != nil {
 			t.Errorf("doc.go names a file that does not exist: %v", err)
 		}
 	}
 }
 
-// compareWithMap checks that the tables in a section of the map have exactly the given names.
-func compareWithMap(t *testing.T, heading string, want []string) {
-	t.Helper()
-	listed := namesInMap(t, heading)
-	for _, name := range want {
-		if !slices.Contains(listed, name) {
-			t.Errorf("add %s to the section %q in doc.go", name, heading)
-		}
-	}
-	for _, name := range listed {
-		if !slices.Contains(want, name) {
-			t.Errorf("the section %q in doc.go lists %s, which does not exist", heading, name)
-		}
-	}
+// firstColumn returns the names with which the rows of the tables in a comment begin.
+func firstColumn(text string) []string {
+	return regexp.MustCompile(`(?m)^\w+`).FindAllString(strings.Join(tables(text), ""), -1)
 }
 
-// namesInMap returns the names in the first column of the tables below a heading.
-func namesInMap(t *testing.T, heading string) (names []string) {
-	t.Helper()
-	var isInSection bool
-	for _, block := range new(comment.Parser).Parse(packageComment(t)).Content {
-		switch b := block.(type) {
-		case *comment.Heading:
-			isInSection = b.Text[0] == comment.Plain(heading)
-		case *comment.Code:
-			if !isInSection {
-				continue
-			}
-			for row := range strings.Lines(b.Text) {
-				column, _, _ := strings.Cut(row, "  ")
-				names = append(names, strings.Split(column, ", ")...)
-			}
+// tables returns the indented blocks of a comment.
+func tables(text string) (list []string) {
+	for _, block := range new(comment.Parser).Parse(text).Content {
+		if table, ok := block.(*comment.Code); ok {
+			list = append(list, table.Text)
 		}
 	}
-	if len(names) == 0 {
-		t.Fatalf("doc.go has no table in the section %q", heading)
-	}
-	return names
+	return list
 }
 
 func packageComment(t *testing.T) string {
 	t.Helper()
-	return parse(t, ".", func(name string) bool { return name == "doc.go" }).files[0].Doc.Text()
+	return parseFile(t, "doc.go").Doc.Text()
+}
+
+func parseFile(t *testing.T, name string) *ast.File {
+	t.Helper()
+	return parse(t, ".", func(other string) bool { return other == name }).files[0]
 }

@@ -18,8 +18,8 @@ import (
 //	history, records, trace    two replicas apply its commands
 //	tasks, jobs, steps,        the actions of users and operators, by subject
 //	services, access, operation
-//	store intervals            loops that store now and then, with their promises
-//	fastPaths                  the leader that runs their rounds, and a loop whose result is known
+//	intervals                  loops that store now and then, with their promises
+//	fastpath                   the leader that runs their rounds, and a loop whose result is known
 //	steering                   changes, cuts and readers of a loop that runs
 //	marks                      what a loop tells a script that starts again
 //	cautions                   the facts that follow the failure of a task
@@ -28,7 +28,7 @@ import (
 //	options                    what a submission can ask for
 //	workers, reports           what workers and the code on them do
 //	ledger, messages,          the promises that hold at all times
-//	placement, slot reservations
+//	placement, reservations
 //	turns                      the promise that nobody starves
 //	ending                     the promise that all work finishes, or is a problem
 //	levels, view, intended     the comparison of the open level with that of the last release
@@ -37,7 +37,7 @@ import (
 // such as whose turn it is, because it would become a second scheduler with faults of its own.
 // The transcripts in testdata show these choices. So a seed that fails has found a bug.
 //
-// A new feature is a row in the actions of its subject, in taskOptions, in failed attempts or in
+// A new feature is a row in the actions of its subject, in taskOptions, in failedAttempts or in
 // deeds.
 
 // subjects has all actions. Each history concentrates on one subject.

@@ -387,7 +387,7 @@ func (g *traffic) complete() record.Command {
 	if j := g.s.jobs.FindOpen(t.Job); j != nil && j.Counted() && g.one(2) {
 		c.InputsDone = 1
 	}
-	if g.s.Level >= since.LargeResults && g.one(4) || g.one(60) {
+	if (g.s.Level >= since.LargeResults && g.one(4)) || g.one(60) {
 		c.LargeResult = g.manifest()
 	}
 	return c

@@ -22,7 +22,7 @@ func checkWorkers(s *State) error {
 			if t.State != record.Running || s.tasks.Live(t.ID) != t || !w.IsAssigned(t) {
 				return fmt.Errorf("worker %s has task %s, which does not run", w.ID, t.ID)
 			}
-			if n := s.namespaces.Get(t.Home()); n == nil && t.BehindIn() == nil || n != nil && n.Tasks[0] == t {
+			if n := s.namespaces.Get(t.Home()); (n == nil && t.BehindIn() == nil) || (n != nil && n.Tasks[0] == t) {
 				load++
 			}
 		}

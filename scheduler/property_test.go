@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -33,7 +34,14 @@ type expectedNamespace struct {
 }
 
 func newHistory() *history {
-	return &history{map[string]bool{}, map[string]int64{}, record.OK, map[string]*awaited{}, map[string]*expectedNamespace{}, newFlow()}
+	return &history{
+		ended:      map[string]bool{},
+		ticks:      map[string]int64{},
+		answer:     record.OK,
+		after:      map[string]*awaited{},
+		namespaces: map[string]*expectedNamespace{},
+		flow:       newFlow(),
+	}
 }
 
 func (h *history) namespace(name string) *expectedNamespace {
@@ -110,7 +118,7 @@ func (h *history) follow(t *record.Task, c record.Command) error {
 		h.followTransaction(t, c)
 		return nil
 	}
-	if t.Namespace == "" || t.State == record.Cancelled || t.State == record.Failed && t.Kind != record.Restore && t.Kind != record.Fork {
+	if t.Namespace == "" || t.State == record.Cancelled || (t.State == record.Failed && t.Kind != record.Restore && t.Kind != record.Fork) {
 		return nil
 	}
 	sp := h.namespace(t.Namespace)
@@ -175,7 +183,7 @@ func checkTasks(s *State) error {
 		if n != nil {
 			places += count(n.Tasks, func(x *record.Task) bool { return x == t })
 		}
-		if t.Awaiting || t.Blocked() || t.Stranded || t.Granted() || t.State == record.Queued && t.BehindIn() != nil {
+		if t.Awaiting || t.Blocked() || t.Stranded || t.Granted() || (t.State == record.Queued && t.BehindIn() != nil) {
 			places++
 		}
 		if (n == nil || !t.InBackoff(s.due())) && !t.Blocked() {
@@ -222,7 +230,7 @@ func (h *history) checkNamespaces(s *State) error {
 	for name, n := range s.namespaces.TableForTests() {
 		for i, t := range n.Tasks {
 			onHomeWorker := t.State == record.Running && !t.IsTransaction()
-			if onHomeWorker != (i < n.Running) || i > 0 && n.Tasks[i-1].HoldsPlaces() == t.HoldsPlaces() && n.Tasks[i-1].Order >= t.Order {
+			if onHomeWorker != (i < n.Running) || (i > 0 && n.Tasks[i-1].HoldsPlaces() == t.HoldsPlaces() && n.Tasks[i-1].Order >= t.Order) {
 				return fmt.Errorf("namespace %s: its queue is wrong at %d", name, i)
 			}
 			if onHomeWorker && (t.Worker != n.Worker || t.Incarnation != n.Incarnation || t.Epoch != n.Epoch) {
@@ -435,4 +443,20 @@ func TestRestore(t *testing.T) {
 			}
 		}
 	})
+}
+
+// checkKeySummary compares the description of a queue with a plain sort of its keys.
+func checkKeySummary(s *State, name string) error {
+	var keys []record.KeyInfo
+	for _, k := range s.keyStates(name) {
+		keys = append(keys, record.KeyInfo{Key: k.Name, Running: k.Running, Waiting: k.Waiting})
+	}
+	slices.SortFunc(keys, func(a, b record.KeyInfo) int {
+		return cmp.Or(cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting), cmp.Compare(a.Key, b.Key))
+	})
+	keys = keys[:min(len(keys), record.MaxBusiest)]
+	if got := s.Queue(name).Busiest; !slices.Equal(got, keys) {
+		return fmt.Errorf("queue %s: the busiest keys are %v, want %v", name, got, keys)
+	}
+	return nil
 }

@@ -1,9 +1,7 @@
 package scheduler
 
 import (
-	"errors"
 	"iter"
-	"math"
 	"slices"
 	"strings"
 
@@ -16,8 +14,20 @@ import (
 	"farm/scheduler/since"
 )
 
+// The queries read the state, and change no record. The caller must hold the lock of the state for
+// as long as it uses their results.
+
+// Cluster returns the ID of the cluster. It is empty until FoundCluster sets it.
+func (s *State) Cluster() string { return s.cluster }
+
+// Now returns the log time in unix nanoseconds.
+func (s *State) Now() int64 { return s.Clock }
+
 // Task returns a live or finished task, or nil. The caller must not change it.
 func (s *State) Task(id string) *record.Task { return s.tasks.Find(id) }
+
+// IsLive reports whether a task exists and is not final.
+func (s *State) IsLive(id string) bool { return s.tasks.Live(id) != nil }
 
 // TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the
 // finished tasks with that prefix, it only looks at the one with the first ID.
@@ -40,48 +50,33 @@ func (s *State) TaskWithPrefix(namespace, prefix string) (found *record.Task) {
 	return found
 }
 
+// UniqueHolder returns the ID of the task that holds a unique key, or "".
+func (s *State) UniqueHolder(key string) string {
+	h, there := s.uniqueKeys.Owner(key)
+	if !there || h.Expired(s.Clock) {
+		return ""
+	}
+	return h.Task
+}
+
 // Job returns an open or finished job, or nil. The caller must not change it.
 func (s *State) Job(id string) *record.Job { return s.jobs.Find(id) }
+
+// PipelineQueries has the queries about jobs that take their inputs from earlier jobs. The methods
+// of [active.Pipelines] describe them.
+type PipelineQueries interface {
+	IsOpenStage(job string) bool
+	EarlierOf(t *record.Task) []record.EarlierJob
+	Products(t *record.Task, index int, from uint64) iter.Seq[record.Product]
+	Of(j *record.Job, limit int, sees func(*record.Job) bool) []active.PipelineJob
+	ToRetry(j *record.Job, sees func(*record.Job) bool) []active.PipelineJob
+}
 
 // Workers returns the workers by ID.
 func (s *State) Workers() []*record.Worker { return s.workers.All() }
 
 // Worker returns a worker, or nil.
 func (s *State) Worker(id string) *record.Worker { return s.workers.Get(id) }
-
-// Counts contains the number of tasks by state. Final tasks count since the farm was founded.
-type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
-
-// Counts returns the number of tasks by state.
-func (s *State) Counts() Counts {
-	run := uint64(s.workers.Running() - s.secondAttempts)
-	return Counts{Queued: uint64(s.tasks.Len()) - run, Running: run, Succeeded: s.ended.succeeded, Failed: s.ended.failed, Cancelled: s.ended.cancelled}
-}
-
-// Now returns the log time in unix nanoseconds.
-func (s *State) Now() int64 { return s.Clock }
-
-// Live returns up to limit tasks that are not final, by submission. It filters them by
-// namespace and job unless ns or job is empty.
-func (s *State) Live(ns, job string, limit int) []*record.Task {
-	out := s.live.Where(func(t *record.Task) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
-	return out[:min(limit, len(out))]
-}
-
-// IsLive reports whether a task exists and is not final.
-func (s *State) IsLive(id string) bool { return s.tasks.Live(id) != nil }
-
-// Finished returns up to limit finished tasks, the newest first. It filters them like Live.
-func (s *State) Finished(ns, job string, limit int) []*record.Task {
-	var out []*record.Task
-	_, _ = s.FinishedFrom("", math.MaxInt, func(t *record.Task) bool { // the empty position is always valid
-		if len(out) < limit && (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) {
-			out = append(out, t)
-		}
-		return len(out) < limit
-	})
-	return out
-}
 
 // Assigned returns the tasks of a worker in the order of their assignment. For a second attempt,
 // the list has the result of Task.SecondAttempt.
@@ -91,15 +86,6 @@ func (s *State) Assigned(worker string) []*record.Task {
 		return nil
 	}
 	return w.AssignedTasks()
-}
-
-// UniqueHolder returns the ID of the task that holds a unique key, or "".
-func (s *State) UniqueHolder(key string) string {
-	h, there := s.uniqueKeys.Owner(key)
-	if !there || h.Expired(s.Clock) {
-		return ""
-	}
-	return h.Task
 }
 
 // Part returns the bytes of a chunk, or nil if it does not exist.
@@ -149,10 +135,57 @@ func queueInfo(queue *placement.Queue, finished *retention.Store) record.QueueIn
 		Waiting: q.Tasks - q.Running - q.Deferred, Running: q.Running, Delayed: q.Deferred, Limited: q.Limited, Keys: q.Keys}
 }
 
-// Cluster returns the ID of the cluster. It is empty until FoundCluster sets it.
-func (s *State) Cluster() string { return s.cluster }
+// ---- records ----
 
-// This file has figures for monitoring. Step never reads them, so they may differ between replicas.
+func settingsOf(l placement.Limits) record.LimiterSettings {
+	return record.LimiterSettings{Concurrency: l.Concurrency, Rate: record.Rate(l.Rate)}
+}
+
+// Room returns how many more tasks fit into a queue and a namespace. An empty name means no
+// namespace.
+func (s *State) Room(queue, namespace string) int {
+	if s.memoryIsFull() {
+		return 0
+	}
+	return s.roomByNumber(queue, namespace)
+}
+
+// RoomFor is like Room, but also knows how many tasks like this one a full memory budget admits. It
+// reads no body.
+func (s *State) RoomFor(c *record.Submit) int {
+	free := s.roomByNumber(c.Options.QueueName(), c.Namespace)
+	switch {
+	case !s.memoryIsFull():
+		return free
+	case s.addsToBacklog(c):
+		return 0
+	}
+	return min(free, shortQueue)
+}
+
+// roomByNumber returns how many more tasks the limits of the farm, a queue and a namespace allow.
+func (s *State) roomByNumber(queue, namespace string) int {
+	free := maxLive(s.Level) - s.tasks.Len()
+	if q := s.placement.Queue(queue); q != nil {
+		free = min(free, record.MaxLive-q.Tasks())
+	}
+	if n := s.namespaces.Get(namespace); n != nil {
+		free = min(free, record.MaxNamespaceQueue-len(n.Tasks))
+	}
+	return max(free, 0)
+}
+
+// The queries below serve monitoring. Step never reads their results, so these may differ between
+// replicas.
+
+// Counts contains the number of tasks by state. Final tasks count since the farm was founded.
+type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
+
+// Counts returns the number of tasks by state.
+func (s *State) Counts() Counts {
+	run := uint64(s.workers.Running() - s.secondAttempts)
+	return Counts{Queued: uint64(s.tasks.Len()) - run, Running: run, Succeeded: s.ended.succeeded, Failed: s.ended.failed, Cancelled: s.ended.cancelled}
+}
 
 // Waiting reports whether a task could start if a worker had capacity, its turn had come and no
 // limit held it back. QueueInfo.Waiting counts these tasks.
@@ -178,15 +211,6 @@ func (s *State) QueueCounts() (out []record.QueueInfo) {
 		}
 	}
 	return out
-}
-
-// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. It counts only
-// those that use more than half of a limit. If the token is nil, it returns LimitUsages.
-func (s *State) LimitUsagesSeenBy(t *record.Token) []record.LimitUsage {
-	if t == nil {
-		return s.LimitUsages()
-	}
-	return s.namespaceUsages(t)
 }
 
 // LimitUsages returns the usage of the limits of the state.
@@ -221,24 +245,13 @@ func (s *State) LimitUsages() []record.LimitUsage {
 	return append(list, s.access.Usages()...)
 }
 
-// UnsettledTasks helps a node to estimate the memory of its next flush. The record of a live task
-// is written only by Settle, so an estimate from the written records would miss a burst of
-// submissions.
-//
-// UnsettledTasks calls fn for each live task that has changed since the last Settle, with the
-// prefix and ID that form its key, and with its memory in bytes. changed is the number of all
-// changed tasks, including the finished ones. Pass it as skip to the next call before a Settle: if
-// one call returns 100 and five further tasks change, the next call visits only these five.
-//
-// A task that fn has counted can end before the flush. So the caller should cap its sum at limit,
-// the memory of all live tasks.
-func (s *State) UnsettledTasks(skip int, fn func(prefix, id string, bytes int)) (changed, limit int) {
-	for _, t := range s.dirtyTasks[skip:] {
-		if !t.State.Final() {
-			fn("q/", t.ID, int(t.Counted))
-		}
+// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. It counts only
+// those that use more than half of a limit. If the token is nil, it returns LimitUsages.
+func (s *State) LimitUsagesSeenBy(t *record.Token) []record.LimitUsage {
+	if t == nil {
+		return s.LimitUsages()
 	}
-	return len(s.dirtyTasks), int(s.memory.TaskBytes())
+	return s.namespaceUsages(t)
 }
 
 // RealRetention returns the real retention at a log time. It returns nil below the level
@@ -250,26 +263,8 @@ func (s *State) RealRetention(now int64) *record.RealRetention {
 	return s.retention.RealRetention(max(now, s.Clock))
 }
 
-// ErrPlace is the error for an invalid position in the list of finished tasks.
-var ErrPlace = errors.New("scheduler: no place in the list of finished tasks")
-
-// FinishedFrom calls fn for finished tasks, the newest first. It stops after look tasks, or if
-// fn returns false. from is a position that an earlier call returned, or "" for the newest
-// task. next is the position after the last task, or "" at the end. Error: ErrPlace.
-func (s *State) FinishedFrom(from string, look int, fn func(*record.Task) bool) (next string, err error) {
-	next, ok := s.retention.FinishedFrom(from, look, s.moment(), fn)
-	if !ok {
-		return "", ErrPlace
-	}
-	return next, nil
-}
-
-// PipelineQueries has the queries about jobs that take their inputs from earlier jobs. The methods
-// of [active.Pipelines] describe them.
-type PipelineQueries interface {
-	IsOpenStage(job string) bool
-	EarlierOf(t *record.Task) []record.EarlierJob
-	Products(t *record.Task, index int, from uint64) iter.Seq[record.Product]
-	Of(j *record.Job, limit int, sees func(*record.Job) bool) []active.PipelineJob
-	ToRetry(j *record.Job, sees func(*record.Job) bool) []active.PipelineJob
+// ExpiredFailures returns the failed tasks that would still be there without their Keep. now is the
+// log time.
+func (s *State) ExpiredFailures(now int64) []record.ExpiredFailures {
+	return s.retention.ExpiredFailures(max(now, s.Clock))
 }

@@ -27,7 +27,8 @@ import (
 //	replay_rules_test.go    shows that the logs notice each rule that begins too early
 //	replay_record_test.go   records the logs of the open level, once for each release
 //
-// Never record the logs of a closed level again. If one fails, the change needs a rule in level.go.
+// Never record the logs of a closed level again. If one fails, the change needs a rule in package
+// since.
 // The names of the fields in recordedLog are part of the files.
 //
 // Release 0.11 has recorded the levels 1 to 11. A log has the name of the test, generated history

@@ -5,49 +5,34 @@ import (
 	"farm/scheduler/since"
 )
 
-// keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the
-// working copy.
-func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
-	if !s.steps.CountInWorkingCopy(t, c, s.Level) {
-		s.change(n, t, &c.Delta)
-	}
-}
+// A worker reports the end of an attempt with a Complete. The worker says how the attempt has
+// ended, but the scheduler decides whether that counts. The report takes this way:
+//
+//	complete         finds the task
+//	completeCurrent  refuses the report of an attempt that is no longer current
+//	applyReport      gets the verdict, and carries it out
+//	judgeReport      reaches the verdict, without changing the state
+//	completeAllowed  checks the status, the sizes and the changes of the namespace
+//	outputsAllowed   checks the files and the subtasks
+//	carryOutVerdict  applies the changes, and lets the task end, run again or be divided
+//	keepChanges      makes the changes the next version of the namespace
+//	endAttempt       decides by the status whether the task finishes or tries again
+//	createSubtasks   creates the tasks that the attempt has submitted
+//	finish           makes the task final, and tells its step, its job and its dependents
+//	unassign         frees the worker's slot
+//	dequeue          takes the task out of its namespace queue, so that the next one goes on
+//	storeFinished    writes the record of the finished task
+//
+// Suppose that a transaction reports a success. If a namespace that it has read has changed since,
+// the verdict is to run it again. If its variables exceed a limit, the verdict is a failure with
+// that cause. Otherwise the report counts as it is. All checks come before the first change, so the
+// changes, files and subtasks of an attempt take effect together or not at all.
+//
+// The calls into other files concern loops, transactions, jobs, second attempts and the health of
+// workers. They do little or nothing for a task without that feature. When the rule returns,
+// [State.assignReady] starts the tasks that the report has released.
 
-// storeFinished keeps a task that has just become final. The messages of a loop would displace all
-// other tasks, so they stay only while another task needs their result.
-func (s *State) storeFinished(t *record.Task) {
-	isSpent := t.IsSpentMessage() && !s.dependencies.HasDependents(t.ID) && t.Options.Binding == nil
-	if t.State == record.Succeeded {
-		record.LaterEventList{Rec: s.rec}.NoteSuccess(t, s.Level)
-	}
-	if t.IsVoid() || isSpent {
-		s.blobs.Chunks.Unpin(t.LargeResult)
-		s.retention.ReleaseFinished(t, s.moment())
-		return
-	}
-	if t.State != record.Succeeded && s.Level >= since.RecordedLaterEvents {
-		record.LaterEventList{Rec: s.rec}.Watch(t, s.namespaces.GetOrEmpty(t.Namespace))
-	}
-	rec := s.encoder.record(t)
-	s.rec.Put("t/"+t.ID, rec)
-	s.retention.RetainTask(t, t.RetainedBytes(len(rec)), s.moment())
-}
-
-// keepsFailedFiles reports whether a report has files, and a failure that ends its running task.
-func keepsFailedFiles(t *record.Task, c *record.Complete, level uint64) bool {
-	if c.Files == nil || level < since.AccountedFiles {
-		return false
-	}
-	return t.EndsWith(c.Status)
-}
-
-func maxDeltaAt(level uint64) uint64 {
-	if level < since.LargeVariables {
-		return record.EarlyValueBytes
-	}
-	return record.MaxDeltaBytes
-}
-
+// complete applies the report of a worker.
 func (s *State) complete(c *record.Complete) record.Result {
 	for _, child := range c.Submits {
 		s.makeWayFor(child)
@@ -112,6 +97,112 @@ func (s *State) applyReport(t *record.Task, c *record.Complete, n *record.Namesp
 	return record.Result{Code: record.OK, Order: t.Order}
 }
 
+// judgeReport decides about the report of a current attempt. n is the namespace in which it has
+// run, or nil.
+func (s *State) judgeReport(t *record.Task, c *record.Complete, n *record.Namespace) record.Verdict {
+	if r := s.completeAllowed(c, n); r.Code != record.OK {
+		return refusedVerdict(c, r, r.Detail)
+	}
+	v := record.Verdict{Report: c, Parts: c.Parts, Checked: s.steps.StoreIntervalsAllow(t, c, s.moment())}
+	if v.Checked.Code == record.OK {
+		v.Rerun, v.RerunBy, v.Checked = s.checkSharing(t, c)
+	}
+	if v.Checked.Code == record.OK && v.Succeeds() {
+		v.Rerun, v.RerunBy, v.Checked = s.keepChannelOrder(t, c.Condition)
+	}
+	if v.Checked.Code == record.OK {
+		v.Children, v.Checked = s.outputsAllowed(t, c, v.Succeeds())
+	}
+	if r := v.Checked; r.Code != record.OK {
+		return refusedVerdict(c, r, r.Code.String()+record.KindMark+r.Detail)
+	}
+	return v
+}
+
+// refusedVerdict returns the verdict by which an attempt fails for good, because a check has
+// refused its report.
+func refusedVerdict(c *record.Complete, checked record.Result, cause string) record.Verdict {
+	failure := &record.Complete{Status: record.Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration, Notes: c.Notes}
+	return record.Verdict{Checked: checked, Report: failure, Parts: c.Parts}
+}
+
+// completeAllowed checks the report of a current attempt. If it refuses the report, the attempt
+// fails for this reason.
+func (s *State) completeAllowed(c *record.Complete, n *record.Namespace) record.Result {
+	hasInvalidWait := c.Wait < 0 || c.Wait > record.MaxDelay
+	hasEffects := !c.Delta.Empty() || len(c.Submits) > 0
+	switch {
+	case !c.Status.Known(s.Level):
+		return record.Refuse(record.Invalid, "the worker reported an unknown status")
+	case c.Status == record.Elsewhere && s.tasks.Live(c.Task).Options.Folder() == "":
+		return record.Refuse(record.Invalid, "the worker reported a missing folder, but the task needs none")
+	case c.Status == record.Snoozed && n != nil:
+		return record.Refuse(record.Invalid, "a task in a namespace cannot be put off")
+	case c.Status == record.Snoozed && (hasInvalidWait || hasEffects):
+		return record.Refuse(record.Invalid, "a task can be put off for 0 to %d seconds", record.MaxDelay/record.Second)
+	case len(c.Outcome) > record.MaxOutcome:
+		c.Outcome = nil
+		return record.Refuse(record.Limit, "the outcome is over the limit of %d bytes", record.MaxOutcome)
+	}
+	if r := s.blobs.LargeResultAllowed(c.LargeResult, s.Level); r.Code != record.OK {
+		return r
+	}
+	switch {
+	case c.Status != record.Success:
+		return record.Result{Code: record.OK}
+	case c.Removes:
+		return s.tasks.OwnRemovalAllowed(c, n, s.Level)
+	case n == nil && !c.Delta.Empty():
+		return record.Refuse(record.Invalid, "a private task reported a change of a namespace")
+	case n == nil:
+		return record.Result{Code: record.OK}
+	}
+	if r := c.Delta.Check(maxDeltaAt(s.Level), s.Level); r.Code != record.OK {
+		return r
+	}
+	if r := s.namespaces.ChangeFits(n, &c.Delta); r.Code != record.OK {
+		return r
+	}
+	return s.blobs.Chunks.DeltaExists(&c.Delta)
+}
+
+// maxDeltaAt returns the greatest size of the changes of one task, in bytes.
+func maxDeltaAt(level uint64) uint64 {
+	if level < since.LargeVariables {
+		return record.EarlyValueBytes
+	}
+	return record.MaxDeltaBytes
+}
+
+// outputsAllowed checks the files, tasks and folded results that a report leaves behind, and
+// returns these tasks.
+func (s *State) outputsAllowed(t *record.Task, c *record.Complete, succeeds bool) (children []*record.Submit, r record.Result) {
+	if !succeeds && !keepsFailedFiles(t, c, s.Level) {
+		return nil, record.Result{Code: record.OK}
+	}
+	if succeeds && s.FoldIsGivenUp(t) {
+		return nil, record.Refuse(record.Limit, "the fold has failed for its first %d results, so it takes no others; a retry of the job tries each result", record.MaxVainFolds)
+	}
+	r = s.blobs.OutputFilesAllowed(t, c, s.Level)
+	if r.Code != record.OK || !succeeds {
+		return nil, r
+	}
+	submits, r := s.retention.BoundSubmits(t, c, s.Level)
+	if r.Code != record.OK {
+		return nil, r
+	}
+	children, r = s.submitsAllowed(t, submits)
+	return children, record.FirstRefusal(r, s.memoryForOrdered(t, c, children))
+}
+
+// keepsFailedFiles reports whether a report has files, and a failure that ends its running task.
+func keepsFailedFiles(t *record.Task, c *record.Complete, level uint64) bool {
+	if c.Files == nil || level < since.AccountedFiles {
+		return false
+	}
+	return t.EndsWith(c.Status)
+}
+
 // carryOutVerdict ends a running attempt. n is the namespace in which it has run, or nil.
 func (s *State) carryOutVerdict(t *record.Task, n *record.Namespace, v record.Verdict) {
 	c := v.Report
@@ -143,6 +234,27 @@ func (s *State) carryOutVerdict(t *record.Task, n *record.Namespace, v record.Ve
 	default:
 		s.endAttempt(t, c, v.Children)
 	}
+}
+
+// keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the
+// working copy.
+func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
+	if !s.steps.CountInWorkingCopy(t, c, s.Level) {
+		s.change(n, t, &c.Delta)
+	}
+}
+
+// change applies the delta of a task to a namespace. An empty delta makes no new version.
+func (s *State) change(n *record.Namespace, t *record.Task, c *record.Delta) {
+	if c.Empty() {
+		return
+	}
+	s.updateMarkers(n, t, c) // first, because followChange marks the namespace as changed by the step
+	s.receipts.FollowChange(n, t, c)
+	s.steps.UpdateUndoLog(&s.namespaces, n, t, c, &s.counters)
+	s.gate.FollowChange(n, t, c, s.moment())
+	s.namespaces.Apply(n, t.ID, c, s.Clock)
+	s.blocked.MarkChanged(n.Name)
 }
 
 // endAttempt finishes a task after its report was accepted, or lets it try again.
@@ -226,232 +338,184 @@ func (s *State) createSubtasks(t *record.Task, c *record.Complete, children []*r
 	s.cancelReplaced(t, replaced)
 }
 
-// snooze queues a running private task again after a wait in nanoseconds.
-func (s *State) snooze(t *record.Task, wait int64) {
-	if s.endIfCancelling(t) {
-		return
+// finish makes a task final. In the same entry it stores the finished record, updates the job,
+// and creates a fold task if necessary.
+func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
+	if t.State == record.Running {
+		s.unassign(t)
 	}
-	s.requeue(t)
-	t.NotBefore = s.Clock + wait
-	if t.NotBefore > s.due() {
-		s.delay(t)
-		return
+	t.DropResumable()
+	s.blocked.DropCondition(t)
+	s.dequeue(t)
+	s.deadlines.Remove(t)
+	s.placement.Leave(&t.Placing)
+	s.otherTimers.Remove(t)
+	s.messages.EndCall(t)
+	t.DropFailedAttempts()
+	t.DropPlace()
+	s.memory.Waits.Remove(t)
+	s.uniqueKeys.Release(t, false)
+	if t.Kind == record.PatchChunks {
+		s.blobs.Chunks.UnpinBody(t.Body)
 	}
-	s.enqueue(t)
-}
-
-func (s *State) returnAttempts(c *record.Return) record.Result {
-	w := s.workers.Get(c.Worker)
-	if w == nil || w.Incarnation != c.Incarnation {
-		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
-	}
-	if !c.LacksNamespace {
-		s.stopAheadAfter(w, c.Attempts)
-	}
-	for _, a := range c.Attempts {
-		switch t := s.tasks.AttemptOn(w, a); {
-		case t == nil:
-		case s.hasCompetitor(t):
-			s.endOneOfTwo(s.tasks.Live(t.ID), a.Number, record.Revoked, "")
-		default:
-			s.revokeFollowers(t)
-			if s.endIfCancelling(t) {
-				continue
-			}
-			isCutShort := s.countReturn(w, t)
-			s.requeueWithSuccessors(t)
-			if isCutShort {
-				t.RecordNeededTime(w, s.placement, s.moment())
-			}
+	s.blobs.Chunks.Pin(t.LargeResult)
+	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
+	if j := s.pipelines.StageOf(t); j != nil {
+		s.dependencies.Await(t, "")
+		if st == record.Failed {
+			t.CountSkipped(j)
 		}
 	}
-	return record.Result{Code: record.OK}
-}
-
-func (s *State) cancel(c *record.Cancel) record.Result {
-	t := s.tasks.Live(c.ID)
-	if t == nil {
-		if s.rec.Get("t/"+c.ID) != nil {
-			return s.cancelFinished(c.ID)
+	t.RecallCauses() // the clients that wait for the task read it without the lock
+	s.markReplied(t)
+	s.retention.Bindings().MarkEnded(t)
+	s.steps.FollowEnd(t, s.Clock)
+	s.leaveStep(t)
+	s.memory.Count(t)
+	switch st {
+	case record.Succeeded:
+		s.ended.succeeded++
+		s.receipts.FollowSuccess(t)
+	case record.Failed:
+		isOutdated := s.Level >= since.OutdatedUncounted && t.Outdated()
+		if !isOutdated && !t.OnlySkipped() {
+			s.ended.failed++
 		}
-		return record.Refuse(record.NotFound, "there is no task %s", c.ID)
+	default:
+		if s.Level < since.UncountedDrops || !t.IsVoid() {
+			s.ended.cancelled++
+		}
 	}
-	s.cancelTask(t)
-	return record.Result{Code: record.OK, Order: t.Order}
+	s.tasks.Remove(t)
+	s.live.Remove(t)
+	s.dependencies.Add(t, -1)
+	if t.Stored {
+		s.rec.Delete("q/" + t.ID)
+	}
+	s.storeFinished(t)
+	s.emit(record.Effect{Kind: record.TaskEnded, Task: t})
+	s.dependencies.End(t)
+	if t.Job != "" {
+		s.countJob(s.jobs.FindOpen(t.Job), t)
+	} else if t.Namespace != "" {
+		s.recordEndOfBegin(t)
+	}
 }
 
-func (s *State) cancelTask(t *record.Task) {
-	s.revokeSecond(t, "")
-	if t.State == record.Running && s.workers.Get(t.Worker).Silent() { // the worker would not answer
-		s.revokeWithSuccessors(t)
+// unassign takes a running task from its worker. The task keeps its position in its namespace,
+// unless it is a transaction.
+func (s *State) unassign(t *record.Task) {
+	s.endSpeculation(t)
+	s.retention.Observer.Unassigned(t)
+	served := uint64(0)
+	if (s.Level >= since.FairKeys && t.Placing.HasKey()) || s.placement.TakesTurns(&t.Placing) {
+		s.Order++
+		served = s.Order
 	}
-	if t.State == record.Queued {
-		s.finish(t, record.Cancelled, nil)
+	series := t.Series()
+	shared := len(series) > 1
+	if n := s.namespaces.Get(t.Home()); n != nil {
+		n.Running--
+		shared = n.Running > 0
+	}
+	s.placement.Release(s.workers.Detach(t, shared, s.Level), served)
+	if len(series) > 1 && series[0] == t {
+		s.restartAge(series[1])
+	}
+	if t.InAdvance() {
+		t.Options.Sharing.InAdvance = false
+	}
+	s.leavePlaces(t)
+}
+
+// leavePlaces removes a transaction from its namespace queues. It must not be a candidate.
+func (s *State) leavePlaces(t *record.Task) {
+	places := t.Places
+	t.Places, t.Stranded = nil, false
+	if t.Granted() {
+		t.Options.Sharing.Granted = false
+	}
+	if t.Standing() != record.InNamespaceQueues {
+		s.setStanding(t, record.InNamespaceQueues)
+	}
+	s.leaveNamespaceQueues(t, places)
+}
+
+// leaveNamespaceQueues removes a transaction from some namespace queues, and lets these continue.
+func (s *State) leaveNamespaceQueues(t *record.Task, places []*record.Namespace) {
+	for _, n := range places {
+		n.Remove(t)
+	}
+	for _, n := range places {
+		s.deferredTasks.MarkChanged(n.Name) // the messages behind a cell that has left are not due
+		s.enqueueNamespace(n)
+		s.removeIfUnused(n)
+	}
+}
+
+// dequeue removes a task from all queues.
+func (s *State) dequeue(t *record.Task) {
+	if t.Blocked() {
+		s.blocked.Remove(t)
+		s.delayed.DropWaitLimit(t)
 		return
 	}
-	if !t.Cancelling {
-		t.Cancelling = true
-		s.touch(t)
-		s.emit(record.Effect{Kind: record.StopTask, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt})
-	}
-}
-
-// endIfCancelling ends a task that was cancelled while it ran, and reports whether it did. Each
-// rule that ends an attempt without a success or failure must call it before the task waits again.
-func (s *State) endIfCancelling(t *record.Task) bool {
-	if !t.Cancelling {
-		return false
-	}
-	s.finish(t, record.Cancelled, nil)
-	return true
-}
-
-// requeueWithSuccessors queues a running task again. It also revokes the later tasks of the same
-// namespace or series, because they build on this one. It does nothing for a task that is already
-// revoked.
-func (s *State) requeueWithSuccessors(t *record.Task) {
-	if t.State != record.Running {
-		return
+	held := t.Awaiting
+	if held {
+		s.stopWaiting(t)
 	}
 	if t.Home() == "" {
-		s.requeue(t)
-		if t.InBackoff(s.due()) {
-			s.delay(t)
-			return
-		}
-		s.enqueue(t)
+		s.delayed.Remove(t)
+		s.placement.Dequeue(&t.Placing)
+		s.leavePlaces(t)
 		return
 	}
 	n := s.namespaces.Get(t.Home())
-	for n.Running > 0 && n.Tasks[n.Running-1] != t {
-		s.revoke(n.Tasks[n.Running-1])
+	if t.IsDelayed() {
+		s.delayed.Remove(t)
+		if !t.InBackoff(s.due()) {
+			n.Delayed--
+		}
 	}
-	s.requeue(t)
+	if held {
+		s.removeIfUnused(n)
+		return
+	}
+	n.Dequeue(s.placement)
+	if n.Running > 0 && n.Tasks[0] == t {
+		s.restartAge(n.Tasks[1]) // it was assigned in advance
+	}
+	n.Remove(t)
 	s.enqueueNamespace(n)
+	s.removeIfUnused(n)
 }
 
-// revoke takes a running task back from its worker, and tells the worker.
-func (s *State) revoke(t *record.Task) {
-	s.revokeFollowers(t) // first, or the worker would return them
-	s.emit(record.Effect{Kind: record.Revoked, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()})
-	s.requeue(t)
-	if t.Cancelling && s.Level >= since.RevokedCancellations {
-		s.cancelled = append(s.cancelled, t)
+// removeIfUnused removes a namespace that no task has changed and for which none waits.
+func (s *State) removeIfUnused(n *record.Namespace) {
+	isInUse := len(n.Tasks) > 0 || n.Delayed > 0 || n.Exists()
+	if isInUse || n.Gone || s.steps.IntervalIn(n.Name) != nil {
+		return
 	}
+	s.namespaces.Remove(n)
+	s.emit(record.Effect{Kind: record.NamespaceRemoved, Namespace: n.Name})
 }
 
-// revokeNamespace revokes all running tasks of a namespace and ends its placement.
-func (s *State) revokeNamespace(n *record.Namespace) {
-	for n.Running > 0 {
-		s.revoke(n.Tasks[n.Running-1])
+// storeFinished keeps a task that has just become final. The messages of a loop would displace all
+// other tasks, so they stay only while another task needs their result.
+func (s *State) storeFinished(t *record.Task) {
+	isSpent := t.IsSpentMessage() && !s.dependencies.HasDependents(t.ID) && t.Options.Binding == nil
+	if t.State == record.Succeeded {
+		record.LaterEventList{Rec: s.rec}.NoteSuccess(t, s.Level)
 	}
-	n.Worker, n.Incarnation = "", 0
-	s.namespaces.Touch(n)
-	s.enqueueNamespace(n)
-}
-
-// A worker says how an attempt has ended, but the scheduler decides whether that counts. The
-// functions in this file check a report and reach a verdict, without changing the state.
-// applyReport carries it out.
-//
-// Suppose that a transaction reports a success. If a namespace that it has read has changed since,
-// the verdict is to run it again. If its variables exceed a limit, the verdict is a failure with
-// that cause. Otherwise the report counts as it is.
-
-// refusedVerdict returns the verdict by which an attempt fails for good, because a check has
-// refused its report.
-func refusedVerdict(c *record.Complete, checked record.Result, cause string) record.Verdict {
-	failure := &record.Complete{Status: record.Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration, Notes: c.Notes}
-	return record.Verdict{Checked: checked, Report: failure, Parts: c.Parts}
-}
-
-// judgeReport decides about the report of a current attempt. n is the namespace in which it has
-// run, or nil.
-func (s *State) judgeReport(t *record.Task, c *record.Complete, n *record.Namespace) record.Verdict {
-	if r := s.completeAllowed(c, n); r.Code != record.OK {
-		return refusedVerdict(c, r, r.Detail)
+	if t.IsVoid() || isSpent {
+		s.blobs.Chunks.Unpin(t.LargeResult)
+		s.retention.ReleaseFinished(t, s.moment())
+		return
 	}
-	v := record.Verdict{Report: c, Parts: c.Parts, Checked: s.steps.StoreIntervalsAllow(t, c, s.moment())}
-	if v.Checked.Code == record.OK {
-		v.Rerun, v.RerunBy, v.Checked = s.checkSharing(t, c)
+	if t.State != record.Succeeded && s.Level >= since.RecordedLaterEvents {
+		record.LaterEventList{Rec: s.rec}.Watch(t, s.namespaces.GetOrEmpty(t.Namespace))
 	}
-	if v.Checked.Code == record.OK && v.Succeeds() {
-		v.Rerun, v.RerunBy, v.Checked = s.keepChannelOrder(t, c.Condition)
-	}
-	if v.Checked.Code == record.OK {
-		v.Children, v.Checked = s.outputsAllowed(t, c, v.Succeeds())
-	}
-	if r := v.Checked; r.Code != record.OK {
-		return refusedVerdict(c, r, r.Code.String()+record.KindMark+r.Detail)
-	}
-	return v
-}
-
-// completeAllowed checks the report of a current attempt. If it refuses the report, the attempt
-// fails for this reason.
-func (s *State) completeAllowed(c *record.Complete, n *record.Namespace) record.Result {
-	hasInvalidWait := c.Wait < 0 || c.Wait > record.MaxDelay
-	hasEffects := !c.Delta.Empty() || len(c.Submits) > 0
-	switch {
-	case !c.Status.Known(s.Level):
-		return record.Refuse(record.Invalid, "the worker reported an unknown status")
-	case c.Status == record.Elsewhere && s.tasks.Live(c.Task).Options.Folder() == "":
-		return record.Refuse(record.Invalid, "the worker reported a missing folder, but the task needs none")
-	case c.Status == record.Snoozed && n != nil:
-		return record.Refuse(record.Invalid, "a task in a namespace cannot be put off")
-	case c.Status == record.Snoozed && (hasInvalidWait || hasEffects):
-		return record.Refuse(record.Invalid, "a task can be put off for 0 to %d seconds", record.MaxDelay/record.Second)
-	case len(c.Outcome) > record.MaxOutcome:
-		c.Outcome = nil
-		return record.Refuse(record.Limit, "the outcome is over the limit of %d bytes", record.MaxOutcome)
-	}
-	if r := s.blobs.LargeResultAllowed(c.LargeResult, s.Level); r.Code != record.OK {
-		return r
-	}
-	switch {
-	case c.Status != record.Success:
-		return record.Result{Code: record.OK}
-	case c.Removes:
-		return s.tasks.OwnRemovalAllowed(c, n, s.Level)
-	case n == nil && !c.Delta.Empty():
-		return record.Refuse(record.Invalid, "a private task reported a change of a namespace")
-	case n == nil:
-		return record.Result{Code: record.OK}
-	}
-	if r := c.Delta.Check(maxDeltaAt(s.Level), s.Level); r.Code != record.OK {
-		return r
-	}
-	if r := s.namespaces.ChangeFits(n, &c.Delta); r.Code != record.OK {
-		return r
-	}
-	return s.blobs.Chunks.DeltaExists(&c.Delta)
-}
-
-// outputsAllowed checks the files, tasks and folded results that a report leaves behind, and
-// returns these tasks.
-func (s *State) outputsAllowed(t *record.Task, c *record.Complete, succeeds bool) (children []*record.Submit, r record.Result) {
-	if !succeeds && !keepsFailedFiles(t, c, s.Level) {
-		return nil, record.Result{Code: record.OK}
-	}
-	if succeeds && s.FoldIsGivenUp(t) {
-		return nil, record.Refuse(record.Limit, "the fold has failed for its first %d results, so it takes no others; a retry of the job tries each result", record.MaxVainFolds)
-	}
-	r = s.blobs.OutputFilesAllowed(t, c, s.Level)
-	if r.Code != record.OK || !succeeds {
-		return nil, r
-	}
-	submits, r := s.retention.BoundSubmits(t, c, s.Level)
-	if r.Code != record.OK {
-		return nil, r
-	}
-	children, r = s.submitsAllowed(t, submits)
-	return children, record.FirstRefusal(r, s.memoryForOrdered(t, c, children))
-}
-
-// SetDetached records in the call of a method that its client does not wait. It does nothing for
-// other submissions, or if older nodes could not read the mark.
-func (s *State) SetDetached(c *record.Submit) {
-	if s.Level >= since.FinalAnswers && c.CallsMethod() {
-		c.Options.Caller |= record.CallerDetached
-	}
+	rec := s.encoder.record(t)
+	s.rec.Put("t/"+t.ID, rec)
+	s.retention.RetainTask(t, t.RetainedBytes(len(rec)), s.moment())
 }

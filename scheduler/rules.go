@@ -4,7 +4,7 @@ import "farm/scheduler/record"
 
 // Each command has one command spec, which answers all questions that the shared parts of Step ask
 // about it: who may request it, whether it needs space, and what follows its success. A spec stands
-// in the file SUBJECT_rules.go, and commandSpecOf finds it.
+// beside the rules of its subject, and commandSpecOf finds it.
 //
 // Commands with the same answers share a command spec. No column has a default, so the author of a
 // command decides each question. TestEachCommandHasASpec fails for a command without a spec, and
@@ -28,7 +28,7 @@ type rules[C record.Command] struct {
 	backlog func(*State, C) bool
 	// holds returns the options whose programs and files the command will hold, so that Step checks
 	// them before anything changes. It returns nil for a command that is refused or repeats another
-	// one, because clients upload only after the answer Missing. See blobs/blob.go.
+	// one, because clients upload only after the answer Missing.
 	holds func(*State, C) *record.TaskOptions
 
 	// audit adds the event of a command that has succeeded in a secured farm.
@@ -229,11 +229,6 @@ var raiseLevelRules = rules[*record.RaiseLevel]{
 	review:    (*State).reviewAtNewLevel,
 	continues: never[*record.RaiseLevel],
 	paused:    pauseAccepts[*record.RaiseLevel],
-}
-
-func (s *State) reviewAtNewLevel(*record.RaiseLevel) {
-	s.reviewPlaces()
-	s.reviewClaims(func(*record.Task) bool { return true })
 }
 
 var uploadRules = rules[*record.Upload]{

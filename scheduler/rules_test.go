@@ -72,16 +72,16 @@ func TestEachCommandHasASpec(t *testing.T) {
 		switch {
 		case name == "Access": // a part of Complete
 		case !slices.Contains(withRow, name):
-			t.Errorf("%s has no row: see rules.go", name)
+			t.Errorf("%s has no spec: see rules.go", name)
 		case commands[name] == nil:
 			t.Errorf("%s is not decoded from zeros: add it to commandsByType", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(commands)) {
-		row := reflect.ValueOf(commandSpecOf(commands[name])).Elem()
-		for i := range row.NumField() {
-			if row.Field(i).IsZero() {
-				t.Errorf("the row of %s has no column %s", name, row.Type().Field(i).Name)
+		spec := reflect.ValueOf(commandSpecOf(commands[name])).Elem()
+		for i := range spec.NumField() {
+			if spec.Field(i).IsZero() {
+				t.Errorf("the spec of %s has no column %s", name, spec.Type().Field(i).Name)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -21,82 +22,95 @@ import (
 )
 
 // State is the replicated state of a farm. It is not safe for concurrent use. The package
-// documentation lists its parts, and [TaskState] explains how tasks move through them.
+// documentation shows its layers, and [record.TaskState] explains how tasks move through it.
 type State struct {
 	rec record.Records
+
+	// The whole farm.
+
 	counters
-	assignments uint64
-	ended       struct{ succeeded, failed, cancelled uint64 }
-	cluster     string
-	full        string // see Full
-	pause       farmPause
+	assignments uint64                                        // number of attempts that workers have got
+	ended       struct{ succeeded, failed, cancelled uint64 } // tasks, since the farm was founded
+	cluster     string                                        // ID of the farm
+	full        string                                        // reason why the disks allow no new work, or ""
+	pause       farmPause                                     // a restored farm can begin paused
 	memory      active.MemoryBudget
 
-	blobs      blobs.Store
-	namespaces namespaces.Store
-	access     access.Control
-	retention  retention.Store
-	receipts   receipts.Book
+	// Live tasks, and the lists in which they wait.
 
-	// Live tasks, and the places in which they wait.
-	tasks        active.Tasks
+	tasks        active.Tasks        // by ID
 	live         active.OrderedTasks // the same tasks by Task.Order
-	dependencies active.Dependencies
-	delayed      active.DelayedTasks
-	blocked      active.BlockedTasks
+	dependencies active.Dependencies // tasks that wait for other tasks
+	delayed      active.DelayedTasks // tasks that wait for a time
+	blocked      active.BlockedTasks // tasks that wait for a change of a namespace
 	deadlines    active.Deadlines
-	otherTimers  active.OtherTimers
-	messages     active.Messages
-	placement    *placement.Placement
-	pulled       map[*record.Namespace]*record.Task // see deployment_calls.go
+	messages     active.Messages    // messages and timers of methods, by namespace
+	otherTimers  active.OtherTimers // timers of cells and clients, by namespace
+	uniqueKeys   active.UniqueKeys
+	queues       active.Queues
+	placement    *placement.Placement // tasks that can start, and the capacity of workers
 
-	secondAttempts int // tasks with two attempts, see speculation.go
+	// Jobs, schedules and deployments.
 
-	// Work that assignReady does before the command ends.
-	workerless []*record.Namespace // namespaces whose first task needs no worker
-	commits    []*record.Task      // tasks of the kind Commit that are first in their namespace queues
-	heldBack   []*record.Task      // transactions that are first in their namespace queues, but that a limit holds back
-	extensible []*record.Namespace // namespaces whose series may get more transactions
-	cancelled  []*record.Task      // tasks that were revoked while they were being cancelled
-	stopping   []*record.Job       // jobs that may have to cancel tasks, see sweep
+	jobs           active.Jobs
+	pipelines      active.Pipelines
+	unfinished     active.UnfinishedTasks // tasks that a retry of their job must handle
+	removals       active.Removals        // removed jobs of which tasks may remain
+	secondAttempts int                    // number of stragglers that run twice
+	schedules      active.Schedules
+	deployments    active.Deployments
+	// pulled has the task of each namespace that takes the turn of a waiting call behind it.
+	pulled map[*record.Namespace]*record.Task
+	// Pipelines lets a node read the links between jobs.
+	Pipelines PipelineQueries
 
-	// Work that can take several log entries, see budget.go.
-	entry   record.WorkBudgetUse
-	pending active.PendingChanges
-
-	// Jobs.
-	jobs       active.Jobs
-	pipelines  active.Pipelines
-	Pipelines  PipelineQueries
-	unfinished active.UnfinishedTasks
-	removals   active.Removals
-	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
+	// Steps and loops.
 
 	steps            loops.Store
-	homeWorkers      loops.WorkingCopyHomes
-	slotReservations loops.SlotReservations
-	cutter           loops.RoundCutter
-	deferredTasks    loops.DeferredTasks
-	gate             loops.GroupGate
-	workers          workers.List
-	health           workers.Health
-	queues           active.Queues
-	schedules        active.Schedules
-	deployments      active.Deployments
-	uniqueKeys       active.UniqueKeys
-	checkpoints      blobs.Checkpoints
+	deferredTasks    loops.DeferredTasks    // tasks that wait for buffered messages or a store
+	homeWorkers      loops.WorkingCopyHomes // workers that have uncommitted state
+	slotReservations loops.SlotReservations // slots that loops keep between their tasks
+	cutter           loops.RoundCutter      // rounds that stopping loops give up
+	gate             loops.GroupGate        // other work in the namespaces of running loops
 
-	fullBackoffs bool // see KeepFullBackoffs
+	// The other components.
+
+	workers     workers.List
+	health      workers.Health
+	access      access.Control
+	blobs       blobs.Store
+	checkpoints blobs.Checkpoints
+	namespaces  namespaces.Store
+	retention   retention.Store
+	receipts    receipts.Book
+
+	// Work that assignReady does before the command ends.
+
+	workerless []*record.Namespace // namespaces whose first task needs no worker
+	commits    []*record.Task      // tasks of the kind Commit that are first in their queues
+	heldBack   []*record.Task      // transactions that are first, but that a limit holds back
+	extensible []*record.Namespace // namespaces whose series may get more transactions
+	cancelled  []*record.Task      // tasks that were revoked while they were being cancelled
+	stopping   []*record.Job       // jobs that may have to cancel tasks
+
+	// Work that can take several log entries.
+
+	entry   record.WorkBudgetUse  // what the current entry has done
+	pending active.PendingChanges // what later entries must do
+	folding map[string]bool       // jobs that must create fold tasks or cancel tasks then
+
+	// What the caller collects with Effects and Settle.
+
+	effects      []record.Effect
+	effectsTaken int            // number of effects that the last call of Effects has returned
+	dirtyTasks   []*record.Task // tasks that have changed since the last Settle
+	encoder      taskEncoder
+
+	fullBackoffs bool // set by KeepFullBackoffs, for tests
 
 	// DueTask is the ID of the task whose start time or deadline the clock is applying. It is empty
 	// between commands, unless a panic has interrupted that work.
 	DueTask string
-
-	effects      []record.Effect
-	effectsTaken int // number of effects that the last call of Effects has returned
-	encoder      taskEncoder
-
-	dirtyTasks []*record.Task
 }
 
 // counters lets State embed the counters without exporting them as a whole.
@@ -193,27 +207,6 @@ func Load(rec record.Records) (*State, error) {
 	return s, nil
 }
 
-// loadLive puts the decoded live tasks into their places.
-func (s *State) loadLive(live []*record.Task) error {
-	slices.SortFunc(live, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
-	for _, t := range live {
-		if err := s.loadTask(t.In(s.rec)); err != nil {
-			return fmt.Errorf("record %q: %w", "q/"+t.ID, err)
-		}
-	}
-	s.loadCandidates(live)
-	s.loadTurns()
-	s.slotReservations.Loaded()
-	s.namespaces.Loaded(s.Level)
-	s.placement.Loaded()
-	if s.Level >= since.ExactPlacement {
-		s.placement.SetExact()
-	}
-	s.loadFolding()
-	s.memory.LoadTasks(live, s.Level)
-	return nil
-}
-
 // emptyState returns a state that has loaded none of its records.
 func emptyState(rec record.Records) *State {
 	p := placement.New(active.QueueRecords(rec))
@@ -261,18 +254,28 @@ func emptyState(rec record.Records) *State {
 	return s
 }
 
-// loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the
-// first entries of the retention classes.
-func (s *State) loadTotals() error {
-	if err := s.retention.Loaded(); err != nil {
-		return err
+// loadLive puts the decoded live tasks into their lists and queues.
+func (s *State) loadLive(live []*record.Task) error {
+	slices.SortFunc(live, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
+	for _, t := range live {
+		if err := s.loadTask(t.In(s.rec)); err != nil {
+			return fmt.Errorf("record %q: %w", "q/"+t.ID, err)
+		}
 	}
-	if err := s.uniqueKeys.Load(); err != nil {
-		return fmt.Errorf("record \"U\": %w", err)
+	s.loadCandidates(live)
+	s.loadTurns()
+	s.slotReservations.Loaded()
+	s.namespaces.Loaded(s.Level)
+	s.placement.Loaded()
+	if s.Level >= since.ExactPlacement {
+		s.placement.SetExact()
 	}
-	return s.blobs.Files.LoadTotals()
+	s.loadFolding()
+	s.memory.LoadTasks(live, s.Level)
+	return nil
 }
 
+// loadTask puts a live task where its record says that it waits or runs.
 func (s *State) loadTask(t *record.Task) error {
 	if s.steps.StepOf(t) != nil {
 		s.steps.CountLive(t, 1)
@@ -374,6 +377,101 @@ func (s *State) loadCandidates(live []*record.Task) {
 	}
 }
 
+// loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the
+// first entries of the retention classes.
+func (s *State) loadTotals() error {
+	if err := s.retention.Loaded(); err != nil {
+		return err
+	}
+	if err := s.uniqueKeys.Load(); err != nil {
+		return fmt.Errorf("record \"U\": %w", err)
+	}
+	return s.blobs.Files.LoadTotals()
+}
+
+// touch marks a live task that the current command changes.
+func (s *State) touch(t *record.Task) {
+	s.memory.Touch(t)
+	if !t.Dirty {
+		t.Dirty = true
+		s.dirtyTasks = append(s.dirtyTasks, t)
+	}
+}
+
+// Settle writes all changed objects to the records. The final content of the records does not
+// depend on how often Settle is called.
+func (s *State) Settle() {
+	for _, t := range s.dirtyTasks {
+		t.Dirty = false
+		if !t.State.Final() {
+			s.rec.Put("q/"+t.ID, s.encoder.record(t))
+			t.Stored = true
+		}
+	}
+	s.namespaces.Settle()
+	s.workers.Settle()
+	s.steps.Settle()
+	s.receipts.Settle()
+	s.jobs.Settle()
+	s.placement.Settle()
+	s.retention.Settle()
+	s.pending.Settle()
+	s.dirtyTasks = active.Emptied(s.dirtyTasks)
+	s.rec.Put("m", s.encodeCounters())
+}
+
+// Unsettled returns the number of objects that the next Settle writes.
+func (s *State) Unsettled() int {
+	return len(s.dirtyTasks) + s.steps.Unsettled() + s.namespaces.Unsettled() + s.jobs.Unsettled() + s.workers.Unsettled() +
+		s.retention.Unsettled() + s.placement.Unsettled() + s.receipts.Unsettled()
+}
+
+// UnsettledTasks helps a node to estimate the memory of its next flush. The record of a live task
+// is written only by Settle, so an estimate from the written records would miss a burst of
+// submissions.
+//
+// UnsettledTasks calls fn for each live task that has changed since the last Settle, with the
+// prefix and ID that form its key, and with its memory in bytes. changed is the number of all
+// changed tasks, including the finished ones. Pass it as skip to the next call before a Settle: if
+// one call returns 100 and five further tasks change, the next call visits only these five.
+//
+// A task that fn has counted can end before the flush. So the caller should cap its sum at limit,
+// the memory of all live tasks.
+func (s *State) UnsettledTasks(skip int, fn func(prefix, id string, bytes int)) (changed, limit int) {
+	for _, t := range s.dirtyTasks[skip:] {
+		if !t.State.Final() {
+			fn("q/", t.ID, int(t.Counted))
+		}
+	}
+	return len(s.dirtyTasks), int(s.memory.TaskBytes())
+}
+
+// taskEncoder encodes tasks. Several records share one allocation, to save time.
+type taskEncoder struct{ buffer []byte }
+
+const (
+	taskBufferBytes  = 64 << 10
+	usualRecordBytes = 1 << 10 // usual greatest size of a record without body and outcome, in bytes
+)
+
+// record encodes a task. The result has no spare capacity.
+func (e *taskEncoder) record(t *record.Task) []byte {
+	need := len(t.Body) + len(t.Outcome) + usualRecordBytes
+	switch {
+	case need > taskBufferBytes/8:
+		return t.Append(make([]byte, 0, need))
+	case cap(e.buffer)-len(e.buffer) < need:
+		e.buffer = make([]byte, 0, taskBufferBytes)
+	}
+	at, capacity := len(e.buffer), cap(e.buffer)
+	b := t.Append(e.buffer)
+	if cap(b) != capacity { // the record did not fit, and append allocated a new array
+		return bytes.Clone(b[at:])
+	}
+	e.buffer = b
+	return b[at:len(b):len(b)]
+}
+
 // numbers returns the numbers in the record "m", in their order.
 func (s *State) numbers() []*uint64 {
 	c := &s.counters
@@ -416,100 +514,4 @@ func (s *State) decodeCounters(b []byte) error {
 		return record.LevelError(c.Level)
 	}
 	return r.Done()
-}
-
-// Settle writes all changed objects to the records. The final content of the records does not
-// depend on how often Settle is called.
-func (s *State) Settle() {
-	for _, t := range s.dirtyTasks {
-		t.Dirty = false
-		if !t.State.Final() {
-			s.rec.Put("q/"+t.ID, s.encoder.record(t))
-			t.Stored = true
-		}
-	}
-	s.namespaces.Settle()
-	s.workers.Settle()
-	s.steps.Settle()
-	s.receipts.Settle()
-	s.jobs.Settle()
-	s.placement.Settle()
-	s.retention.Settle()
-	s.pending.Settle()
-	s.dirtyTasks = active.Emptied(s.dirtyTasks)
-	s.rec.Put("m", s.encodeCounters())
-}
-
-// Unsettled returns the number of objects that the next Settle writes.
-func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + s.steps.Unsettled() + s.namespaces.Unsettled() + s.jobs.Unsettled() + s.workers.Unsettled() +
-		s.retention.Unsettled() + s.placement.Unsettled() + s.receipts.Unsettled()
-}
-
-// touch marks a live task that the current command changes.
-func (s *State) touch(t *record.Task) {
-	s.memory.Touch(t)
-	if !t.Dirty {
-		t.Dirty = true
-		s.dirtyTasks = append(s.dirtyTasks, t)
-	}
-}
-
-func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
-	if c.Level <= s.Level {
-		return record.Result{Code: record.Duplicate}
-	}
-	before := s.Level
-	s.Level = c.Level
-	s.endEarlyCancellations()
-	if before < since.FairTokens && s.Level >= since.FairTokens {
-		s.beginTurns()
-	}
-	reaches := func(level uint64) bool { return before < level && s.Level >= level }
-	if reaches(since.ServedCallers) || reaches(since.RevisedShares) || reaches(since.CommonTurns) {
-		s.beginSides()
-	}
-	if before < since.OwnLongLivedMemory && s.Level >= since.OwnLongLivedMemory {
-		s.memory.Backlogs.SplitByDeployment(s.live.Where((*record.Task).CallsMethod))
-	}
-	if before < since.RetentionByOutcome && s.Level >= since.RetentionByOutcome {
-		s.retention.BeginOutcomes()
-	}
-	if before < since.SkippedSupersteps && s.Level >= since.SkippedSupersteps {
-		for _, x := range s.steps.OpenLoops() { // one may stand still before an empty superstep
-			s.steps.Changed(x, x.Active)
-		}
-	}
-	if reaches(since.GenuineParts) {
-		s.steps.WakeBuffering(s.Clock)
-	}
-	for _, w := range s.workers.All() {
-		w.FindSuspect(s.Level)
-	}
-	if s.Level >= since.ExactPlacement {
-		s.placement.SetExact()
-	}
-	s.workers.MarkHomesChanged()
-	s.namespaces.AdaptLarge(s.Level)
-	if s.Level >= since.ClientFolders {
-		s.workers.SeekFolders(s.Level)
-	}
-	if before < since.OwnAllocations && s.Level >= since.OwnAllocations {
-		s.placement.ShareAllocations()
-		s.placement.UpdateServed()
-	}
-	s.health.MarkMachines()
-	return record.Result{Code: record.OK}
-}
-
-// pagesMark is the key of the record that marks a farm whose list is in pages.
-const pagesMark = "F"
-
-// parkedMark is the key of the record that marks a farm that counts parked tasks.
-const parkedMark = "P"
-
-// ExpiredFailures returns the failed tasks that would still be there without their Keep. now is the
-// log time.
-func (s *State) ExpiredFailures(now int64) []record.ExpiredFailures {
-	return s.retention.ExpiredFailures(max(now, s.Clock))
 }

@@ -1,76 +1,37 @@
 package scheduler
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 
 	"farm/internal/work/kinds"
-	"farm/internal/work/source"
+	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
-// withProgram returns a submission with all that follows from its program. A program that parent
-// submits inherits the attachments of parent that its job lacks too. A program for only one
-// architecture needs that one. A call of a deployed method has no program. parent can be nil.
-func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
-	if s.deployments.For(c) != nil {
-		return s.deployments.WithoutCode(c)
-	}
-	if c.Options == nil || c.Options.Work == "" || !c.Options.WorkKind().Has(kinds.Executables) {
-		return c
-	}
-	x, o := *c, *c.Options
-	x.Options = &o
-	if parent != nil && parent.Options.WorkKind() == o.WorkKind() {
-		from := parent.Options.Attached
-		if c.Job != parent.Job || parent.Deployment() != nil {
-			from = s.AttachmentsOf(parent)
-		}
-		o.Attached = o.Attached.Inherit(from, o.WorkKind())
-	}
-	if a := x.AttachmentsIn(s.jobs.FindOpen(c.Job)); a != nil && len(a.Program) == 1 {
-		need := kinds.ArchCapability(a.Program[0].Arch)
-		if i, found := slices.BinarySearch(o.Needs, need); !found {
-			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
-		}
-	}
-	return &x
-}
+// A submission takes this way from the client's command to a task that waits:
+//
+//	submit          answers a repeated submission, and otherwise calls the functions below
+//	withProgram     completes the options with what follows from the task's program
+//	submitAllowed   checks the fields, the limits, the job, the options and the code
+//	uniqueAllowed   checks that no other task holds the unique key
+//	createTask      builds the task, and counts it in its job and its step
+//	addTask         stores its body, and holds its files
+//	makeLive        gives it its Order, and lets it wait for the tasks on which it depends
+//	enqueueWhenDue  lets it wait for its step and its start time
+//	arrive          lets it wait behind the buffered messages of steps, or queues it
+//
+// The way continues at [State.enqueue]. A task that must wait leaves the way, and the end of its
+// wait calls the next function. The subtasks of a report pass submitAllowed and createTask too.
+//
+// All checks come before createTask. So a refused submission leaves no task and holds no file.
 
-// attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of
-// the same report, and can be nil.
-func attachmentsAllowed(b *blobs.Store, c *record.Submit, earlier *batch, level uint64) record.Result {
-	o := c.Options
-	if o.AttachedOrNil() == nil {
-		return record.Result{Code: record.OK}
-	}
-	added := &blobs.NewFiles{}
-	if earlier != nil {
-		added = &earlier.files
-	}
-	return b.AdmitAttachments(o.Attached, o.WorkKind(), added, level)
-}
-
-// arrive queues a task that enters its namespace queues for the first time, or makes it a deferred
-// task. A fold task follows only a store and other fold tasks, because divideFold puts them into
-// their order.
-func (s *State) arrive(t *record.Task) {
-	place := s.steps.PlaceOf(t)
-	follows := s.deferredTasks.HasFoldFor(t)
-	if t.FoldOf == "" {
-		follows = s.deferredTasks.MustFollow(t, place, s.Level)
-	}
-	if !follows {
-		s.enqueue(t)
-		return
-	}
-	s.deferTask(t, place)
-}
-
-// submit creates a task for the token by.
+// submit applies a Submit. by is the ID of the client's token, or "". The client chooses the ID of
+// the task, so a repeated submission finds its task and gets the code Duplicate.
 func (s *State) submit(c *record.Submit, by string) record.Result {
 	if c.Kind == record.Commit && s.tasks.Continues(c, by, s.Level) {
 		return s.continueReservation(s.tasks.Live(c.ID), c.Body)
@@ -80,7 +41,7 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 	if isAnswered {
 		return answer
 	}
-	if t := existing; t != nil {
+	if t := existing; t != nil { // the ID is taken, usually by an earlier try of this submission
 		if c.Step != "" && t.IsOfOtherStep(c.Step) {
 			return loops.TakenByStep(t)
 		}
@@ -141,11 +102,54 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 	return record.Result{Code: record.OK, Order: t.Order}
 }
 
+// comesTooEarly reports whether a submission follows a task that does not exist.
+//
+// Nodes and clients repeat each unanswered call on its own, so submissions can reach the log in any
+// order. A client that sends many at once, and needs their order, lets each name the task before
+// it, and sends those again that have come too early. A submission whose unique key is held creates
+// no task, and so needs no turn.
+func (s *State) comesTooEarly(c *record.Submit) bool {
+	if c.Follows == "" || s.Level < since.FollowingTasks || s.Task(c.Follows) != nil {
+		return false
+	}
+	u := c.Options.UniqueOrNil()
+	return u == nil || s.UniqueHolder(u.Key) == ""
+}
+
+// withProgram returns a submission with all that follows from its program. A program that parent
+// submits inherits the attachments of parent that its job lacks too. A program for only one
+// architecture needs that one. A call of a deployed method has no program. parent can be nil.
+func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
+	if s.deployments.For(c) != nil {
+		return s.deployments.WithoutCode(c)
+	}
+	if c.Options == nil || c.Options.Work == "" || !c.Options.WorkKind().Has(kinds.Executables) {
+		return c
+	}
+	x, o := *c, *c.Options
+	x.Options = &o
+	if parent != nil && parent.Options.WorkKind() == o.WorkKind() {
+		from := parent.Options.Attached
+		if c.Job != parent.Job || parent.Deployment() != nil {
+			from = s.AttachmentsOf(parent)
+		}
+		o.Attached = o.Attached.Inherit(from, o.WorkKind())
+	}
+	if a := x.AttachmentsIn(s.jobs.FindOpen(c.Job)); a != nil && len(a.Program) == 1 {
+		need := kinds.ArchCapability(a.Program[0].Arch)
+		if i, found := slices.BinarySearch(o.Needs, need); !found {
+			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
+		}
+	}
+	return &x
+}
+
 // submitAllowed checks a submission. For a submission by a task, parent is that task, and b has
 // the earlier submissions of the same report.
 func (s *State) submitAllowed(c *record.Submit, parent *record.Task, b *batch) record.Result {
 	switch {
-	case !record.ValidID(c.ID, s.Level) && !record.DerivedFrom(parent, c.ID) || (c.Namespace != "" && !record.ValidName(c.Namespace)):
+	case !record.ValidID(c.ID, s.Level) && !record.DerivedFrom(parent, c.ID),
+		c.Namespace != "" && !record.ValidName(c.Namespace):
 		return record.Refuse(record.Invalid, "a task id or namespace is not a name: %q, %q", c.ID, c.Namespace)
 	case c.Kind < record.Run || c.Kind > record.Commit || c.Timeout < 0 || c.Delay < 0 || c.Delay > s.moment().Horizon() || c.Retries > record.MaxRetries:
 		return record.Refuse(record.Invalid, "a field of the task is out of range")
@@ -186,44 +190,6 @@ func (s *State) submitAllowed(c *record.Submit, parent *record.Task, b *batch) r
 	return s.codeAllowed(c, j, b)
 }
 
-// codeAllowed checks the attachments of a submission, and that it has code to run. j is its open
-// job, and b is as for submitAllowed.
-func (s *State) codeAllowed(c *record.Submit, j *record.Job, b *batch) record.Result {
-	if c.CallsMethod() {
-		if r := s.deployments.CallAllowed(c.Namespace, c.Options, c.Body, s.Level); r.Code != record.OK {
-			return r
-		}
-	}
-	if r := attachmentsAllowed(&s.blobs, c, b, s.Level); r.Code != record.OK || s.deployments.For(c) != nil {
-		return r
-	}
-	return c.ProgramAllowed(j)
-}
-
-// uniqueAllowed checks that no task holds a unique key. Otherwise the result has the code
-// Duplicate and names the owner.
-func (s *State) uniqueAllowed(u *record.UniqueKey) record.Result {
-	if id := s.UniqueHolder(u.Key); id != "" {
-		r := record.Result{Code: record.Duplicate, Detail: id}
-		if t := s.Task(id); t != nil {
-			r.Order = t.Order
-		}
-		return r
-	}
-	if s.uniqueKeys.Len() >= maxUniques(s.Level) {
-		return record.Crowded("%d unique keys are held, which is the limit", s.uniqueKeys.Len())
-	}
-	return record.Result{Code: record.OK}
-}
-
-// maxLive returns the greatest number of tasks that are not final.
-func maxLive(level uint64) int {
-	if level < since.QueueLimits {
-		return record.MaxLive
-	}
-	return record.MaxLiveTotal
-}
-
 // roomFor checks that one more task fits into the state and into a namespace. An empty name
 // means no namespace.
 func (s *State) roomFor(space string) record.Result {
@@ -243,6 +209,14 @@ func (s *State) roomFor(space string) record.Result {
 	return record.Result{Code: record.OK}
 }
 
+// maxLive returns the greatest number of tasks that are not final.
+func maxLive(level uint64) int {
+	if level < since.QueueLimits {
+		return record.MaxLive
+	}
+	return record.MaxLiveTotal
+}
+
 // fullNamespaceQueue returns the reason why a namespace takes no more tasks.
 func fullNamespaceQueue(name string, tasks int, level uint64) string {
 	text := fmt.Sprintf("%d tasks wait in namespace %s, which is the limit", tasks, name)
@@ -252,80 +226,278 @@ func fullNamespaceQueue(name string, tasks int, level uint64) string {
 	return text
 }
 
-// Room returns how many more tasks fit into a queue and a namespace. An empty name means no
-// namespace.
-func (s *State) Room(queue, namespace string) int {
-	if s.memoryIsFull() {
-		return 0
+// optionsAllowed checks the options of a submission, also against the state.
+func (s *State) optionsAllowed(c *record.Submit) record.Result {
+	o := c.Options
+	if r := record.FirstRefusal(o.Allowed(s.moment().Horizon()), s.access.KindAllowed(o, s.Level)); r.Code != record.OK || o == nil {
+		return r
 	}
-	return s.roomByNumber(queue, namespace)
+	if c.Kind != record.Run && (o.Queue != "" || o.Key != "" || len(o.Needs) > 0 || o.Work != "" || o.Requires != nil) {
+		return record.Refuse(record.Invalid, "no worker carries this kind of task out: it has no queue, key or needs")
+	}
+	if c.Job != "" && o.Unique != nil {
+		return record.Refuse(record.Invalid, "a task of a job cannot have a unique key")
+	}
+	if r := record.FirstRefusal(o.LossLimitAllowed(s.Level), c.FingerprintAllowed(s.Level)); r.Code != record.OK {
+		return r
+	}
+	if r := o.Attached.PlainAllowed(s.Level); r.Code != record.OK {
+		return r
+	}
+	return record.FirstRefusal(s.queues.RequirementsAllowed(o, s.Level), s.queues.TaskAllowed(o, s.Level))
 }
 
-// RoomFor is like Room, but also knows the room that a full memory budget has for tasks like this
-// one. It reads no body.
-func (s *State) RoomFor(c *record.Submit) int {
-	free := s.roomByNumber(c.Options.QueueName(), c.Namespace)
+// timesAllowed checks the times and dependencies of a submission against the state.
+func (s *State) timesAllowed(c *record.Submit, b *batch) record.Result {
+	if c.Options == nil {
+		return record.Result{Code: record.OK}
+	}
+	o := &c.Options.Timing
+	horizon := s.moment().Horizon()
+	switch most := s.Today() + horizon; {
+	case o.Deadline > most:
+		return record.Refuse(record.Invalid, "the deadline of the task is more than %d days ahead", horizon/record.Second/24/3600)
+	case o.At > most:
+		return record.Refuse(record.Invalid, "the time at which the task is to start is more than %d days ahead", horizon/record.Second/24/3600)
+	}
+	return s.afterAllowed(c.ID, o, b)
+}
+
+// codeAllowed checks the attachments of a submission, and that it has code to run. j is its open
+// job, and b is as for submitAllowed.
+func (s *State) codeAllowed(c *record.Submit, j *record.Job, b *batch) record.Result {
+	if c.CallsMethod() {
+		if r := s.deployments.CallAllowed(c.Namespace, c.Options, c.Body, s.Level); r.Code != record.OK {
+			return r
+		}
+	}
+	if r := attachmentsAllowed(&s.blobs, c, b, s.Level); r.Code != record.OK || s.deployments.For(c) != nil {
+		return r
+	}
+	return c.ProgramAllowed(j)
+}
+
+// attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of
+// the same report, and can be nil.
+func attachmentsAllowed(b *blobs.Store, c *record.Submit, earlier *batch, level uint64) record.Result {
+	o := c.Options
+	if o.AttachedOrNil() == nil {
+		return record.Result{Code: record.OK}
+	}
+	added := &blobs.NewFiles{}
+	if earlier != nil {
+		added = &earlier.files
+	}
+	return b.AdmitAttachments(o.Attached, o.WorkKind(), added, level)
+}
+
+// uniqueAllowed checks that no task holds a unique key. Otherwise the result has the code
+// Duplicate and names the owner.
+func (s *State) uniqueAllowed(u *record.UniqueKey) record.Result {
+	if id := s.UniqueHolder(u.Key); id != "" {
+		r := record.Result{Code: record.Duplicate, Detail: id}
+		if t := s.Task(id); t != nil {
+			r.Order = t.Order
+		}
+		return r
+	}
+	if s.uniqueKeys.Len() >= maxUniques(s.Level) {
+		return record.Crowded("%d unique keys are held, which is the limit", s.uniqueKeys.Len())
+	}
+	return record.Result{Code: record.OK}
+}
+
+// maxUniques returns the greatest number of held unique keys. From the level QueueLimits on, the
+// tasks of one full queue cannot hold them all.
+func maxUniques(level uint64) int {
+	if level < since.QueueLimits {
+		return record.MaxUniques
+	}
+	return record.MaxLiveTotal
+}
+
+// createTask creates the task of a submission that is allowed. parent is the task that submitted
+// it, or nil for a client's submission.
+func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *record.Task {
+	t := &record.Task{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: c.Body, Timeout: c.Timeout,
+		Retries: c.Retries, Priority: c.Priority, By: by, Attempt: c.Attempts}
+	if !c.Options.None() {
+		t.Options = c.Options.Clone()
+		t.Options.Binding = c.Binding
+	}
+	if c.Delay > 0 {
+		t.NotBefore = s.Clock + c.Delay
+	}
+	if parent != nil {
+		t.Parent, t.Depth = parent.ID, c.DepthOf(parent, s.moment())
+	}
+	setTimes(t, s.tasks, s.moment())
+	t.RecordSource(c, parent, s.moment())
+	if parent != nil {
+		s.access.InheritOutsiders(t, parent, s.Level)
+		t.RecordSentFrom(parent, s.Level)
+		s.namespaces.MarkOwnMessage(t, parent, s.Level)
+		t.SetOrigin(c, parent, s.moment())
+	}
+	t.MarkUnrelatedID(parent, s.Level)
+	t.MarkLateStart(s.Clock)
+	s.access.MarkCaller(t)
+	s.linkToStep(t, c, parent)
+	if c.Naming != (record.Naming{}) && parent == nil {
+		t.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Naming: c.Naming})
+	}
+	if s.steps.StepOf(t).ContinuesFailure(t) {
+		t.Attempt = max(t.Attempt, 1)
+	}
+	if parent != nil {
+		s.deferredTasks.RecordRoute(t, parent)
+		t.RecordSender(parent, s.Level)
+		s.receipts.FollowSubtask(t, parent)
+	}
+	if c.Kind == record.PatchChunks {
+		s.blobs.Chunks.PinBody(t.Body)
+	}
+	if c.Job != "" {
+		j := s.jobs.FindOpen(c.Job)
+		j.Total++
+		j.Receive(c, s.Level)
+		j.Inputs += c.Inputs
+		if parent != nil {
+			j.Spawned++
+		}
+		if j.CutsOff(t) {
+			s.beginSweep(j, s.Order+1)
+		}
+		s.jobs.Touch(j)
+	}
+	if t.Options.UniqueOrNil() != nil {
+		s.uniqueKeys.Hold(t, s.Clock, s.Level)
+	}
+	s.addTask(t)
+	return t
+}
+
+// setTimes computes the log times of a submitted task.
+func setTimes(t *record.Task, tasks active.Tasks, at record.Moment) {
+	o := t.Options
+	if o == nil {
+		return
+	}
+	if start := o.At; start > 0 {
+		o.At = 0
+		start = at.LogTime(start)
+		if start > at.Now && start > t.NotBefore {
+			t.NotBefore = start
+			if at.Level >= since.Calendar {
+				o.At = start
+			}
+		}
+	}
+	if o.Deadline > 0 {
+		o.Deadline = at.LogTime(o.Deadline)
+	}
+	t.SetDeadline(at.Now)
+	recordEndStates(t, tasks)
+}
+
+// addTask makes a new task live, with a copy of its body.
+func (s *State) addTask(t *record.Task) {
+	s.setBody(t, t.Body)
+	t.Submitted = s.Clock
+	s.blobs.Hold(t.Options.AttachedOrNil())
+	s.makeLive(t)
+}
+
+// setBody stores a copy of the body of a task. A task that is new must become live next.
+func (s *State) setBody(t *record.Task, body []byte) {
+	x := record.SeparateBody{Number: s.Order + 1, Size: uint64(len(body)), Rec: s.rec}
+	isNew := t.Order == 0
 	switch {
-	case !s.memoryIsFull():
-		return free
-	case s.addsToBacklog(c):
-		return 0
+	case t.Separate != nil:
+		x.Number = t.Separate.Number
+	case !isNew || len(body) < record.SeparateBodyBytes || t.Kind != record.Run || s.Level < since.SeparateBodies:
+		t.Body = bytes.Clone(body)
+		return
 	}
-	return min(free, shortQueue)
+	t.Body, t.Separate = nil, new(x)
+	s.rec.Put(x.Key(), append([]byte{record.RecordVersion}, body...))
+	t.KeepMethod()
 }
 
-func (s *State) roomByNumber(queue, namespace string) int {
-	free := maxLive(s.Level) - s.tasks.Len()
-	if q := s.placement.Queue(queue); q != nil {
-		free = min(free, record.MaxLive-q.Tasks())
-	}
-	if n := s.namespaces.Get(namespace); n != nil {
-		free = min(free, record.MaxNamespaceQueue-len(n.Tasks))
-	}
-	return max(free, 0)
-}
-
-// Nodes and clients repeat each unanswered call on its own, so submissions can reach the log in any
-// order. A client that sends many at once, and needs their order, lets each name the task before
-// it. It sends those again that have come too early.
-
-// comesTooEarly reports whether a submission follows a task that does not exist. If its unique key
-// is held, it creates no task, and so needs no turn.
-func (s *State) comesTooEarly(c *record.Submit) bool {
-	if c.Follows == "" || s.Level < since.FollowingTasks || s.Task(c.Follows) != nil {
-		return false
-	}
-	u := c.Options.UniqueOrNil()
-	return u == nil || s.UniqueHolder(u.Key) == ""
-}
-
-func (s *State) detach(c *record.Detach) record.Result {
-	t := s.tasks.Live(c.ID)
-	if s.Level < since.FinalAnswers || t == nil || t.Source() != source.Call {
-		return record.Result{Code: record.Duplicate}
-	}
-	t.Options.Caller |= record.CallerDetached
-	s.updateSide(t)
+// makeLive makes a new or finished task Queued behind all others, and begins its first wait.
+func (s *State) makeLive(t *record.Task) {
+	s.Order++
+	t.Order = s.Order
+	t.State = record.Queued
+	s.tasks.Add(t)
+	s.live.Add(t)
+	s.dependencies.Add(t, 1)
+	s.otherTimers.Add(t)
+	s.beginCall(t)
+	s.steps.EnterStep(t, s.Clock)
+	s.joinPlacement(t)
 	s.touch(t)
-	return record.Result{Code: record.OK, Order: t.Order}
+	if t.Home() != "" {
+		s.namespaces.Open(t.Namespace, s.Clock)
+	}
+	s.deadlines.Add(t)
+	switch {
+	case s.isOverdue(t):
+		s.failAtDeadline(t)
+	case s.awaitsEarlier(t):
+	case !s.mustWait(t):
+		s.enqueueWhenDue(t)
+	}
 }
 
-// machinePause is the least backoff of an input that fails in an allocation before its job has a
-// result. All allocations can be on one broken machine, and the client needs this time to take them
-// out of use.
-const machinePause = 5 * record.Second
+// joinPlacement tells the placement what a live task needs of a worker, and which limits apply to
+// it. The task cannot start before addCandidate.
+func (s *State) joinPlacement(t *record.Task) {
+	if t.Kind != record.Run {
+		return
+	}
+	d := s.jobs.LimitsOf(t, s.Level)
+	d.Needs, d.Avoid = s.access.Tokens.NeedsOf(t), s.health.Avoided(t)
+	d.Pool = t.DeployedPool()
+	if side := t.OwnSide(s.Level); side != 0 || s.Level >= since.CommonTurns {
+		d.Turns = loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level)
+	}
+	t.Placing.Owner = t
+	s.placement.Join(&t.Placing, d)
+}
 
-// pauseForAnotherMachine returns the least backoff of a task whose attempt has just failed.
-func (s *State) pauseForAnotherMachine(t *record.Task) int64 {
-	if s.Level < since.ThriftyAllocations {
-		return 0
+// enqueueWhenDue queues a task at once, or when its time comes and its step releases it.
+func (s *State) enqueueWhenDue(t *record.Task) {
+	if s.buffersMessage(t) {
+		return
 	}
-	inAllocations := t.Options != nil && slices.ContainsFunc(t.Options.Needs, func(need string) bool { return record.IsAllocationLabel(need, s.Level) })
-	if w := s.workers.Get(t.Worker); s.Level >= since.PausesInAllAllocations && w != nil && w.IsAllocation() {
-		inAllocations = true
+	if t.NotBefore > s.due() {
+		s.delay(t)
+		return
 	}
-	if j := s.jobs.TalliedJob(t, s.Level); inAllocations && j != nil && j.Tallies.Sum().Done == 0 {
-		return machinePause
+	s.arrive(t)
+}
+
+// delay lets a task wait until its NotBefore. startDelayed ends the wait.
+func (s *State) delay(t *record.Task) {
+	s.delayed.Add(t)
+	if t.Home() != "" {
+		s.namespaces.Get(t.Namespace).Delayed++
 	}
-	return 0
+}
+
+// arrive queues a task that enters its namespace queues for the first time, or makes it a deferred
+// task. A fold task follows only a store and other fold tasks, because divideFold puts them into
+// their order.
+func (s *State) arrive(t *record.Task) {
+	place := s.steps.PlaceOf(t)
+	follows := s.deferredTasks.HasFoldFor(t)
+	if t.FoldOf == "" {
+		follows = s.deferredTasks.MustFollow(t, place, s.Level)
+	}
+	if !follows {
+		s.enqueue(t)
+		return
+	}
+	s.deferTask(t, place)
 }

@@ -78,7 +78,7 @@ func (h *history) checkDependents(s *State) error {
 		if a := h.after[id]; a != nil && len(a.endStates) > 0 {
 			now, ever = a.evaluate()
 		}
-		if t.State == record.Queued && t.Awaiting == now || t.State == record.Running && !now || !ever && !now {
+		if (t.State == record.Queued && t.Awaiting == now) || (t.State == record.Running && !now) || (!ever && !now) {
 			return fmt.Errorf("%s task %s is held: %v, may go: %v, ever: %v", t.State, id, t.Awaiting, now, ever)
 		}
 		for _, x := range t.Awaits() {
@@ -142,7 +142,7 @@ func TestDependencies(t *testing.T) {
 			s.wantState("x", c.after[i])
 		}
 		if x := s.state.Task("x"); x.State == record.Failed {
-			if kind, why := x.Verdict(); kind != "dependency" || c.when == record.AllSucceeded && !strings.Contains(why, "task ") {
+			if kind, why := x.Verdict(); kind != "dependency" || (c.when == record.AllSucceeded && !strings.Contains(why, "task ")) {
 				t.Errorf("%v: %q %q", c, kind, why)
 			}
 		}

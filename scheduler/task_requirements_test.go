@@ -32,7 +32,7 @@ func (f fields) requirements() *record.Requirements {
 
 func largeEnough(s *State, w *record.Worker, t *record.Task) bool {
 	r := t.Requirements()
-	return r == nil || w.Offer.Covers(r.Amounts) && (r.Duration == 0 || w.Offer.Ends == 0 || w.Offer.Ends-s.Clock-record.Second >= r.TotalDuration())
+	return r == nil || (w.Offer.Covers(r.Amounts) && (r.Duration == 0 || w.Offer.Ends == 0 || w.Offer.Ends-s.Clock-record.Second >= r.TotalDuration()))
 }
 
 // busyFarm is a state whose attempts end one at a time, in the order of their start.

@@ -2,14 +2,17 @@ package scheduler
 
 import (
 	"farm/internal/work/source"
+	"farm/internal/work/warning/caution"
 	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
-// A failed or cancelled task keeps everything that it needs to run again. Clients can retry it,
-// or remove it before its retention period ends.
+// A failed or cancelled task keeps everything that it needs to run again, so a client can retry it
+// for as long as the farm keeps it.
 
+// retry applies a Retry. It makes a failed or cancelled task live again, or ends the wait of a live
+// task for its next attempt.
 func (s *State) retry(c *record.Retry) record.Result {
 	t := s.Task(c.ID)
 	switch {
@@ -47,6 +50,13 @@ func (s *State) retry(c *record.Retry) record.Result {
 	return record.Result{Code: record.OK, Order: t.Order}
 }
 
+// endWait lets a blocked task run again although nothing has changed.
+func (s *State) endWait(t *record.Task) {
+	s.blocked.Remove(t)
+	s.touch(t)
+	s.enqueue(t)
+}
+
 // selectionAllowsRetry checks that a filter may choose a finished task for a retry.
 func (s *State) selectionAllowsRetry(t *record.Task) record.Result {
 	const byID = `: only "farm task retry %[1]s" repeats it`
@@ -58,40 +68,6 @@ func (s *State) selectionAllowsRetry(t *record.Task) record.Result {
 		return record.Refuse(record.Conflict, "namespace %[2]s was removed after it had sent task %[1]s to itself"+byID, t.ID, t.Namespace)
 	}
 	return record.Result{Code: record.OK}
-}
-
-// revive makes a finished task live again, after retryAllowed and RemoveRetained.
-func (s *State) revive(t *record.Task, retryID string) {
-	s.steps.RejoinStep(t, s.Clock)
-	s.reopenJobOf(t)
-	s.adoptIfOrphaned(t)
-	t.LeaveRecord()
-	t.KeepOutcome(t.Outcome, s.Level)
-	t.InheritFailedAttempt(t, s.Level)
-	s.access.RecordStarter(t, s.Level)
-	s.access.WidenConfinement(t, s.Clock)
-	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0
-	t.NotBefore = t.StartOfRetry(s.moment())
-	t.LargeResult, t.Handling = nil, record.Unhandled
-	if t.Options != nil {
-		t.Options.CutShort, t.Options.Needed = record.CutShort{}, 0
-		s.blobs.Files.Release(t.Options.Files, 0)
-		t.Options.Files = nil
-	}
-	t.RenewDeadline(s.moment())
-	if t.Kind == record.PatchChunks {
-		s.blobs.Chunks.PinBody(t.Body)
-	}
-	t.SetRetryID(retryID)
-	s.uniqueKeys.HoldAgain(t, s.Clock, s.Level)
-	s.makeLive(t)
-}
-
-// endWait lets a blocked task run again although nothing has changed.
-func (s *State) endWait(t *record.Task) {
-	s.blocked.Remove(t)
-	s.touch(t)
-	s.enqueue(t)
 }
 
 // retryAllowed checks whether a finished task can become live again. It updates the stored
@@ -167,6 +143,34 @@ func (s *State) uniqueKeyAvailable(t *record.Task) record.Result {
 	return record.Refuse(record.Conflict, "task %s has the unique key of task %s", r.Detail, t.ID)
 }
 
+// revive makes a finished task live again. The caller has checked it with retryAllowed, and has
+// taken it from the finished tasks.
+func (s *State) revive(t *record.Task, retryID string) {
+	s.steps.RejoinStep(t, s.Clock)
+	s.reopenJobOf(t)
+	s.adoptIfOrphaned(t)
+	t.LeaveRecord()
+	t.KeepOutcome(t.Outcome, s.Level)
+	t.InheritFailedAttempt(t, s.Level)
+	s.access.RecordStarter(t, s.Level)
+	s.access.WidenConfinement(t, s.Clock)
+	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0
+	t.NotBefore = t.StartOfRetry(s.moment())
+	t.LargeResult, t.Handling = nil, record.Unhandled
+	if t.Options != nil {
+		t.Options.CutShort, t.Options.Needed = record.CutShort{}, 0
+		s.blobs.Files.Release(t.Options.Files, 0)
+		t.Options.Files = nil
+	}
+	t.RenewDeadline(s.moment())
+	if t.Kind == record.PatchChunks {
+		s.blobs.Chunks.PinBody(t.Body)
+	}
+	t.SetRetryID(retryID)
+	s.uniqueKeys.HoldAgain(t, s.Clock, s.Level)
+	s.makeLive(t)
+}
+
 // reopenJobOf opens the job of a finished task again, and no longer counts the task as failed.
 func (s *State) reopenJobOf(t *record.Task) {
 	if t.Job == "" {
@@ -194,117 +198,46 @@ func (s *State) reopenJobOf(t *record.Task) {
 	s.jobs.Touch(j)
 }
 
-func (s *State) removeTask(c *record.RemoveTask) record.Result {
-	t := s.Task(c.ID)
-	switch {
-	case t == nil:
-		return record.Refuse(record.NotFound, "there is no task %s", c.ID)
-	case t.OutputFiles() != nil && (s.jobs.FindOpen(t.Job) != nil || s.retention.Needed(t.ID, s.moment())):
-		return stillNeeded(t)
-	case t.State != record.Failed && t.State != record.Cancelled && t.OutputFiles() == nil:
-		return record.Refuse(record.Conflict, "task %s is %s: only failed and cancelled tasks can be dropped", c.ID, t.State)
-	case s.retention.KeptForReply(t):
-		return neededByReply(t)
-	case t.StallsLoop() && !s.retention.IsReplyToRemoved(t):
-		return s.steps.NeededByLoop(t, s.Level)
-	case s.awaitsFold(t):
-		return record.Refuse(record.Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
+// farm knows the history of a task, but not whether its work is still wanted. So it advises no
+// retry, and shows the facts that speak against one: the cautions. They depend on the time and on
+// other records, so they are derived for each read, and no rule of the state machine depends on
+// them. [record.LaterEventList] keeps the events that they need.
+
+// Cautions returns the codes of package caution for a failed or cancelled task, and the reason why
+// a retry would be refused, or "". now is the log time, which can be later than the last entry.
+func (s *State) Cautions(t *record.Task, now int64) (codes []string, refusal string) {
+	now = max(now, s.Clock)
+	refusal = s.refusalOfRetry(t)
+	followed := record.LaterEventList{Rec: s.rec}.Of(t)
+	add := func(code string, applies bool) {
+		if applies {
+			codes = append(codes, code)
+		}
 	}
-	return s.removeFinished(t)
+	add(caution.Seen, t.MayBeSeen())
+	add(caution.Unique, t.Options.UniqueOrNil() != nil)
+	add(caution.Early, t.Attempt == 0 && t.NotBefore > now && t.StartOfRetry(s.moment()) == 0)
+	hasPassedDeadline := t.Deadline() > 0 && t.Deadline() <= now
+	add(caution.Late, followed&record.DeadlineRemoval != 0 || hasPassedDeadline)
+	add(caution.Once, t.LossLimit() == 1 || t.Failure().Kind == source.Interrupted)
+	add(caution.NoNamespace, followed&record.NamespaceRemoval != 0 || s.namespaces.RetryCreatesNamespace(t))
+	add(caution.Overtaken, followed&record.LaterMessage != 0)
+	add(caution.Refused, refusal != "")
+	return codes, refusal
 }
 
-// removeFinished removes a finished task that has passed the checks.
-func (s *State) removeFinished(t *record.Task) record.Result {
-	if s.jobs.NeedsRecordOf(t, s.Level) {
-		s.retention.DismissFailure(t)
-		return record.Result{Code: record.OK, Order: t.Order}
+// refusalOfRetry returns the reason why a retry in bulk would leave a task as it is, or "".
+func (s *State) refusalOfRetry(t *record.Task) string {
+	trial := *t // retryAllowed notes the states of the dependencies in the options
+	if t.Options != nil {
+		trial.Options = new(*t.Options)
 	}
-	s.steps.UncountFailure(t, s.Clock)
-	s.retention.ForgetFinished(t, s.moment())
-	if t.Source() == source.Request { // its reply has waited for a repair
-		s.dependencies.End(t)
-	}
-	return record.Result{Code: record.OK, Order: t.Order}
+	return record.FirstRefusal(s.retryAllowed(&trial), s.selectionAllowsRetry(t)).Detail
 }
 
-func (s *State) purge(c *record.PurgeTask) record.Result {
-	t := s.Task(c.ID)
-	switch {
-	case s.Level < since.RetentionByOutcome:
-		return record.Refuse(record.Invalid, "succeeded tasks can be removed only from feature level %d on", since.RetentionByOutcome)
-	case t == nil:
-		return record.Refuse(record.NotFound, "there is no task %s", c.ID)
-	case !t.State.Final():
-		return record.Refuse(record.Conflict, "task %s is %s: only finished tasks can be removed", c.ID, t.State)
-	case t.State != record.Succeeded:
-		return s.removeTask(&record.RemoveTask{ID: c.ID})
-	case s.retention.KeptForReply(t):
-		return neededByReply(t)
-	case s.jobs.FindOpen(t.Job) != nil || s.retention.Needed(t.ID, s.moment()):
-		return stillNeeded(t)
-	}
-	s.retention.ForgetFinished(t, s.moment())
-	return record.Result{Code: record.OK, Order: t.Order}
-}
-
-func stillNeeded(t *record.Task) record.Result {
-	return record.Refuse(record.Conflict, "task %s is still needed by its job or by a task that depends on it: wait for their end, or cancel them", t.ID)
-}
-
-// A failed task waits before its next attempt. The wait doubles with each failure, up to a
-// maximum. It is shortened by up to a quarter, so that tasks that failed together do not run
-// again together. The reduction is a hash of the task ID and the attempt, so all replicas
-// compute the same wait. A task whose worker was lost, or that a worker returned, does not
-// wait.
-//
-// In a namespace, the tasks behind a waiting task also wait, because their order is guaranteed. A
-// private task keeps its position in its queue. A transaction leaves its namespace queues
-// meanwhile.
-
-// KeepFullBackoffs stops the shortening of waits, so that a test knows when a retry starts. The
-// setting is not stored, so a state that has replicas must not get it.
-func (s *State) KeepFullBackoffs() { s.fullBackoffs = true }
-
-// retryAfterBackoff queues a failed task again, after its backoff.
-func (s *State) retryAfterBackoff(t *record.Task) {
-	wait := t.Backoff()
-	if s.fullBackoffs {
-		wait = t.FullBackoff()
-	}
-	wait = max(wait, s.pauseForAnotherMachine(t))
-	if wait > 0 {
-		t.NotBefore = s.Clock + wait
-	}
-	t.Ready = s.Clock
-	s.requeueWithSuccessors(t)
-}
-
-// endBackoff lets a task in its backoff or delay continue as if its time had come.
-func (s *State) endBackoff(t *record.Task) {
-	delayed := t.IsDelayed()
-	s.delayed.Remove(t)
-	t.NotBefore = s.due()
-	s.touch(t)
-	if delayed {
-		s.endDelay(t)
-	}
-}
-
-// delayNamespace delays a namespace if its first task waits for its next attempt. It returns
-// false otherwise.
-func (s *State) delayNamespace(n *record.Namespace) bool {
-	t := n.Tasks[0]
-	if !t.InBackoff(s.due()) {
-		return false
-	}
-	if !t.IsDelayed() {
-		s.delayed.Add(t)
-	}
-	return true
-}
-
-// fail ends a task with a Verdict.
-func (s *State) fail(t *record.Task, kind source.Failure, detail string) {
-	t.AddFailure(record.LastFailure{Kind: kind}, record.FailureWords[kind]+record.KindMark+detail)
-	s.finish(t, record.Failed, nil)
+// KeyHasSucceeded reports whether a task with the unique key of a failed or cancelled task has
+// succeeded since that failure. isKnown is false if the task has no key, or has ended at an earlier
+// level.
+func (s *State) KeyHasSucceeded(t *record.Task) (hasSucceeded, isKnown bool) {
+	return record.LaterEventList{Rec: s.rec}.Of(t)&record.KeySuccess != 0, t.LaterEvents().Watched&record.KeySuccess != 0
 }

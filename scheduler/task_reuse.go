@@ -12,6 +12,11 @@ import (
 	"farm/scheduler/since"
 )
 
+// Two rules keep the farm from doing the same work twice. A submission with a
+// [record.WorkFingerprint] can get the result of a finished task with the same work, and then
+// succeeds at once. A submission with a [record.UniqueKey] creates no task while another task holds
+// that key.
+
 // reusableFor returns the finished task whose result a submission gets, or nil.
 func (s *State) reusableFor(c *record.Submit) *record.Task {
 	f := c.Options.Fingerprint
@@ -28,6 +33,25 @@ func (s *State) reusableFor(c *record.Submit) *record.Task {
 		}
 	}
 	return nil
+}
+
+// submitReusing creates a task with the result of an earlier one. The farm need not have its input
+// files.
+func (s *State) submitReusing(c *record.Submit, earlier, replaced *record.Task, by string) record.Result {
+	x, o := *c, *c.Options
+	x.Options, o.Attached = &o, c.Options.Attached.WithoutInput()
+	if r := s.submitAllowed(&x, nil, nil); r.Code != record.OK {
+		return r
+	}
+	s.retention.FreeID(replaced, s.moment())
+	t := s.createTask(&x, nil, by)
+	byDefault := s.Level >= since.DefaultFiles && !c.Options.Fingerprint.KeepsFiles
+	s.blobs.KeepOutputFiles(t, earlier.OutputFiles(), byDefault, s.Clock)
+	t.Options.Attached, t.Options.Released = c.Options.Attached, c.Options.Attached != nil // for a repeated client call
+	s.blobs.DropRepeatedInput(t, c)
+	s.jobs.PassResult(earlier, t, s.Level)
+	s.finish(t, record.Succeeded, bytes.Clone(earlier.Outcome))
+	return record.Result{Code: record.OK, Order: t.Order}
 }
 
 // WouldReuse returns the finished task whose result a submission with the given token would get
@@ -52,25 +76,6 @@ func (s *State) Superseded(t *record.Task) bool {
 	return len(ids) == 0 || s.Task(ids[0]).ReusedFrom() != cmp.Or(t.ReusedFrom(), t.ID)
 }
 
-// submitReusing creates a task with the result of an earlier one. The farm need not have its input
-// files.
-func (s *State) submitReusing(c *record.Submit, earlier, replaced *record.Task, by string) record.Result {
-	x, o := *c, *c.Options
-	x.Options, o.Attached = &o, c.Options.Attached.WithoutInput()
-	if r := s.submitAllowed(&x, nil, nil); r.Code != record.OK {
-		return r
-	}
-	s.retention.FreeID(replaced, s.moment())
-	t := s.createTask(&x, nil, by)
-	byDefault := s.Level >= since.DefaultFiles && !c.Options.Fingerprint.KeepsFiles
-	s.blobs.KeepOutputFiles(t, earlier.OutputFiles(), byDefault, s.Clock)
-	t.Options.Attached, t.Options.Released = c.Options.Attached, c.Options.Attached != nil // for a repeated client call
-	s.blobs.DropRepeatedInput(t, c)
-	s.jobs.PassResult(earlier, t, s.Level)
-	s.finish(t, record.Succeeded, bytes.Clone(earlier.Outcome))
-	return record.Result{Code: record.OK, Order: t.Order}
-}
-
 // passesKey reports whether a task that is about to succeed gives its unique key to a subtask.
 func (s *State) passesKey(t *record.Task, c *record.Submit) bool {
 	own, key := t.Options.UniqueOrNil(), c.Options.Unique.Key
@@ -81,24 +86,6 @@ func (s *State) passesKey(t *record.Task, c *record.Submit) bool {
 	// a page to itself for ever.
 	repeats := active.StartsInPeriod(t, c, s.moment()) && s.deployments.HasWorkOf(t, c)
 	return !repeats
-}
-
-// heldByOtherHandler reports whether the task that holds the unique key of a subtask has another
-// handler, so that nobody does the work of the subtask. sibling is the submission of the same
-// report that gets the key, or nil.
-func (s *State) heldByOtherHandler(c, sibling *record.Submit) bool {
-	var needs []string
-	switch h, _ := s.uniqueKeys.Owner(c.Options.Unique.Key); {
-	case sibling != nil:
-		needs = sibling.Options.Needs
-	case h.Scope != nil:
-		needs = h.Scope.Needs
-	case s.Task(h.Task) != nil:
-		needs = s.Task(h.Task).Scope().Needs
-	default:
-		return false
-	}
-	return kinds.HandlerIn(needs) != kinds.HandlerIn(c.Options.Needs)
 }
 
 // recordDuplicates records which submissions of a successful report create no task, because another
@@ -127,4 +114,22 @@ func (s *State) recordDuplicates(t *record.Task, submits, children []*record.Sub
 			t.AddCause(fmt.Sprintf("dropped: subtask %s does not run, because it repeats this task within the period of its unique key", c.ID))
 		}
 	}
+}
+
+// heldByOtherHandler reports whether the task that holds the unique key of a subtask has another
+// handler, so that nobody does the work of the subtask. sibling is the submission of the same
+// report that gets the key, or nil.
+func (s *State) heldByOtherHandler(c, sibling *record.Submit) bool {
+	var needs []string
+	switch h, _ := s.uniqueKeys.Owner(c.Options.Unique.Key); {
+	case sibling != nil:
+		needs = sibling.Options.Needs
+	case h.Scope != nil:
+		needs = h.Scope.Needs
+	case s.Task(h.Task) != nil:
+		needs = s.Task(h.Task).Scope().Needs
+	default:
+		return false
+	}
+	return kinds.HandlerIn(needs) != kinds.HandlerIn(c.Options.Needs)
 }

@@ -5,8 +5,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has the command specs of the commands about tasks and queues. rules.go explains the
-// columns.
+// This file has the command specs of the commands about tasks and queues. The type [rules] explains
+// the columns.
 
 var submitRules = rules[*record.Submit]{
 	right:     mayRun[*record.Submit], // see permitsCall for the role call

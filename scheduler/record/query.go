@@ -8,35 +8,7 @@ import (
 	"farm/scheduler/internal/placement"
 )
 
-// MustTask decodes the record of a finished task. It panics on an error, because the cause is a
-// bug or a damaged disk and the node must not continue.
-func MustTask(rec []byte) *Task {
-	t, err := DecodeTask(rec)
-	if err != nil {
-		panic("scheduler: finished task: " + err.Error())
-	}
-	return t
-}
-
-// AssignedTasks returns the tasks of the worker in the order of their assignment.
-func (w *Worker) AssignedTasks() []*Task {
-	out := slices.Clone(w.Tasks)
-	slices.SortFunc(out, func(a, b *Task) int { return cmp.Compare(a.Seq, b.Seq) })
-	return out
-}
-
-// WaitingSince returns the log time at which a task began to wait for its next or current attempt.
-// The records do not contain that time. So after Load it can be too early, for example by the time
-// for which the task has waited for its dependencies.
-func (t *Task) WaitingSince() int64 { return max(t.Ready, t.Submitted, t.NotBefore) }
-
-// LostAttempt is an attempt that had begun when its worker was lost.
-type LostAttempt struct {
-	Task           *Task
-	Number         uint32
-	Worker         string
-	Started, Ended int64 // log time
-}
+// The types in this file are answers to queries. No rule of the state machine depends on them.
 
 // LimitUsage is the usage of a limit that fills up over time. For a limit of each queue or
 // namespace, it is the usage of the fullest one.
@@ -59,9 +31,6 @@ func (l *LimitUsage) Add(object string, used uint64) {
 	}
 }
 
-// ServesHandlers reports whether the worker runs handlers instead of cells.
-func (w *Worker) ServesHandlers() bool { return w.Place.HasHandlers() }
-
 // RealRetention tells how long finished tasks without their own retention period really stay. Each
 // time is in nanoseconds and at most Retention. No limit has displaced a task of the class that has
 // ended within that time.
@@ -79,6 +48,42 @@ type QueueRetention struct {
 	Failed int64
 }
 
+// LostAttempt is an attempt that had begun when its worker was lost.
+type LostAttempt struct {
+	Task           *Task
+	Number         uint32
+	Worker         string
+	Started, Ended int64 // log time
+}
+
+// AssignedTasks returns the tasks of the worker in the order of their assignment.
+func (w *Worker) AssignedTasks() []*Task {
+	out := slices.Clone(w.Tasks)
+	slices.SortFunc(out, func(a, b *Task) int { return cmp.Compare(a.Seq, b.Seq) })
+	return out
+}
+
+// ServesHandlers reports whether the worker runs handlers instead of cells.
+func (w *Worker) ServesHandlers() bool { return w.Place.HasHandlers() }
+
+// WaitReason is the reason why a task waits. Unlike the result of WaitsFor it has no details that
+// differ from task to task, so it can name a group.
+type WaitReason struct {
+	Text   string // empty if the task is not queued
+	Code   waiting.Cause
+	Remedy string
+	Stuck  bool // the task does not start until somebody acts
+	// Delayed and Limited report whether the task counts in the field of QueueInfo with that name.
+	Delayed, Limited bool
+	Blocked          bool // the task waits for the condition of farm.Wait
+}
+
+// WaitingSince returns the log time at which a task began to wait for its next or current attempt.
+// The records do not contain that time. So after Load it can be too early, for example by the time
+// for which the task has waited for its dependencies.
+func (t *Task) WaitingSince() int64 { return max(t.Ready, t.Submitted, t.NotBefore) }
+
+// DescribeBackoff tells people what a task waits for between two attempts.
 func (t *Task) DescribeBackoff() string {
 	switch {
 	case t.MemoryWait.AwaitsRepairs():
@@ -104,21 +109,6 @@ func (n *Namespace) DescribePause(t *Task, p *placement.Placement) string {
 	return ""
 }
 
-// WaitReason is the reason why a task waits. Unlike the result of WaitsFor it has no details that
-// differ from task to task, so it can name a group.
-type WaitReason struct {
-	Text   string // empty if the task is not queued
-	Code   waiting.Cause
-	Remedy string
-	Stuck  bool // the task does not start until somebody acts
-	// Delayed and Limited report whether the task counts in the field of QueueInfo with that name.
-	Delayed, Limited bool
-	Blocked          bool // the task waits for the condition of farm.Wait
-}
-
-func (t *Task) hasTurnsOfLoop() bool { return t.Placing.Turns().Role == placement.OfLoop }
-func (t *Task) IsSingle() bool       { return t.Job == "" && !t.hasTurnsOfLoop() }
-
 // EarlierJobOfItsToken returns the first of the given tasks that belongs to another job of the
 // task's token, and that the task must follow. It returns nil if there is none.
 func (t *Task) EarlierJobOfItsToken(earlier []*Task) *Task {
@@ -132,3 +122,8 @@ func (t *Task) EarlierJobOfItsToken(earlier []*Task) *Task {
 	}
 	return nil
 }
+
+// IsSingle reports whether the task takes its turn as part of neither a job nor a loop.
+func (t *Task) IsSingle() bool { return t.Job == "" && !t.hasTurnsOfLoop() }
+
+func (t *Task) hasTurnsOfLoop() bool { return t.Placing.Turns().Role == placement.OfLoop }

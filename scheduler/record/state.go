@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"farm/internal/base/wire"
+	"farm/internal/work/names"
+	"farm/scheduler/since"
 )
 
 // Records is the durable part of the state: an ordered map. Neither side changes a value after
@@ -31,28 +33,6 @@ func (e *VersionError) Error() string {
 	return fmt.Sprintf("%s has format %d, this farm knows up to %d: it was written by a newer farm", e.What, e.Got, e.Want)
 }
 
-// Limits of the state. Step refuses a command that exceeds one with the code Limit. It never
-// removes accepted work because of a limit.
-const (
-	MaxLive           = 1_000_000 // tasks of one queue that are not final
-	MaxLiveTotal      = 1_250_000 // tasks and changes of namespaces that are not final; see maxLive
-	MaxNamespaceQueue = 100_000   // tasks of one namespace that are not final
-	MaxNamespaces     = 1_000_000 // namespaces; see NamespaceLimit
-	MaxItems          = 100_000   // items of one namespace
-	MaxItemKey        = 512       // bytes of an item's key
-	MaxChangeBytes    = 1 << 20   // bytes of the keys and values that one task puts, without values in chunks
-	MaxNamespaceBytes = 1 << 30   // bytes of the keys and values of a namespace, without its history
-	MaxWholeBytes     = 32 << 20  // bytes of the keys and values of a namespace that are not in chunks
-	MaxWorkers        = 6_000     // workers at the same time, from the level ManyWorkers on
-	MaxSlots          = 4_096     // slots of one worker
-	MaxJobs           = 10_000    // open jobs
-	MaxFinished       = 1_000_000 // finished tasks and jobs of one class, see retention/finished.go
-	MaxFinishedBytes  = 4 << 30   // bytes of their records and large results
-	Retention         = 7 * 24 * 3600 * Second
-	MaxDelay          = 366 * 24 * 3600 * Second // longest wait of a snoozed or blocked task
-	Second            = int64(1e9)
-)
-
 // Counters has the numbers of the whole farm that components and nodes read. They are part of the
 // record "m".
 type Counters struct {
@@ -70,7 +50,52 @@ type Moment struct {
 	Now     int64 // log time
 	Today   int64 // calendar time
 	Cluster string
-	Paused  bool // nothing expires, see scheduler/farm.go
+	Paused  bool // the farm is paused after a restore, and nothing expires
+}
+
+// Limits of the state. Step refuses a command that exceeds one with the code Limit. It never
+// removes accepted work because of a limit.
+const (
+	MaxLive           = 1_000_000 // tasks of one queue that are not final
+	MaxLiveTotal      = 1_250_000 // tasks and changes of namespaces that are not final; see maxLive
+	MaxNamespaceQueue = 100_000   // tasks of one namespace that are not final
+	MaxNamespaces     = 1_000_000 // namespaces; see NamespaceLimit
+	MaxItems          = 100_000   // items of one namespace
+	MaxItemKey        = 512       // bytes of an item's key
+	MaxChangeBytes    = 1 << 20   // bytes of the keys and values that one task puts, without values in chunks
+	MaxNamespaceBytes = 1 << 30   // bytes of the keys and values of a namespace, without its history
+	MaxWholeBytes     = 32 << 20  // bytes of the keys and values of a namespace that are not in chunks
+	MaxWorkers        = 6_000     // workers at the same time, from the level ManyWorkers on
+	MaxSlots          = 4_096     // slots of one worker
+	MaxJobs           = 10_000    // open jobs
+	MaxFinished       = 1_000_000 // finished tasks and jobs of one retention class
+	MaxFinishedBytes  = 4 << 30   // bytes of their records and large results
+	Retention         = 7 * 24 * 3600 * Second
+	MaxDelay          = 366 * 24 * 3600 * Second // longest wait of a snoozed or blocked task
+	Second            = int64(1e9)
+)
+
+// FirstMaxNamespaces is the limit of namespaces in a farm that does not count their memory.
+const FirstMaxNamespaces = 100_000
+
+// NamespaceLimit returns the greatest number of namespaces at a feature level.
+func NamespaceLimit(level uint64) int {
+	if level < since.CountedMemory {
+		return FirstMaxNamespaces
+	}
+	return MaxNamespaces
+}
+
+// ValidName reports whether s is a valid name of a namespace, queue or worker: 1 to
+// MaxIDBytes letters, digits, '.', '_' and '-', beginning with a letter, digit or '_'.
+func ValidName(s string) bool { return names.Name.Valid(s) }
+
+// ValidID reports whether a user can give a task or job this ID.
+func ValidID(id string, level uint64) bool {
+	if level < since.WideIDs {
+		return ValidName(id)
+	}
+	return names.ID.Valid(id)
 }
 
 // The range of feature levels. Package since explains them, and lists the rules of each level.

@@ -2,22 +2,86 @@ package record
 
 import (
 	"slices"
-	"strings"
 
 	"farm/internal/base/wire"
-	"farm/internal/work/kinds"
-	"farm/internal/work/source"
-	"farm/scheduler/since"
 )
 
-// FirstMaxNamespaces is the limit of namespaces in a farm that does not count their memory.
-const FirstMaxNamespaces = 100_000
+// Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
+// has the code Duplicate and describes the existing task.
+type Submit struct {
+	ID, Namespace, Job string
+	Kind               Kind
+	Body               []byte
+	Timeout            int64 // nanoseconds; 0: the worker's default
+	Retries            uint32
+	Priority           int32
+	Delay              int64        // nanoseconds of log time before the first attempt
+	Options            *TaskOptions // nil: no options
+	// Inputs is the number of the job's inputs that the task has. It is 0 if the job does not
+	// count its inputs. Either all tasks of a job have it or none.
+	Inputs uint64
+	// Follows is the ID of a task that must exist before this one, or the code is NotFound. It
+	// needs feature level 8, unless it is empty.
+	Follows string
+	// Awaited means that the client waits for the outcome. It needs feature level 9.
+	Awaited bool
+	// Unreported means that the client may wait without saying so. Awaited overrides it. It needs
+	// feature level 9.
+	Unreported bool
+	// Step is the ID of the plain step whose part the task is. It needs feature level 9, unless it
+	// is empty.
+	Step string
+	// Timers begin together with the namespace that a Patch creates. They need the level
+	// RestoredTimers.
+	Timers []RestoredTimer
+	// Naming needs the level NamespaceReceipts, unless it is zero.
+	Naming Naming
 
-func NamespaceLimit(level uint64) int {
-	if level < since.CountedMemory {
-		return FirstMaxNamespaces
+	Binding   *Binding // not encoded: makes the subtask a named timer, a request or a reply
+	Scheduled bool     // not encoded: a schedule submits the task
+	Attempts  uint32   // not encoded: attempts of the failed part that the task replaces
+}
+
+// SetTrace adds the trace of the submitter to a command that has not been proposed yet.
+func (c *Submit) SetTrace(traceparent string) {
+	if traceparent == "" || len(traceparent) > MaxTraceBytes {
+		return
 	}
-	return MaxNamespaces
+	if c.Options == nil {
+		c.Options = &TaskOptions{}
+	}
+	c.Options.Trace = traceparent
+}
+
+// MaxTraceBytes limits TaskOptions.Trace. It is the size of a W3C traceparent.
+const MaxTraceBytes = 55
+
+// AppendTo implements Command.
+func (c *Submit) AppendTo(b []byte) []byte {
+	b = c.appendExtension(b)
+	if c.Follows != "" {
+		b = wire.AppendString(append(b, cmdFollowing), c.Follows)
+	}
+	b = appendCount(b, c.Inputs)
+	with := !c.Options.None()
+	if with {
+		b = append(b, cmdSubmitWith)
+	} else {
+		b = append(b, cmdSubmit)
+	}
+	b = wire.AppendString(b, c.ID)
+	b = wire.AppendString(b, c.Namespace)
+	b = wire.AppendString(b, c.Job)
+	b = append(b, byte(c.Kind))
+	b = wire.AppendBytes(b, c.Body)
+	b = wire.AppendInt(b, c.Timeout)
+	b = wire.AppendUint(b, uint64(c.Retries))
+	b = wire.AppendInt(b, int64(c.Priority))
+	b = wire.AppendInt(b, c.Delay)
+	if with {
+		b = c.Options.Append(b)
+	}
+	return b
 }
 
 // decodeFollowing reads a Submit after the type byte cmdFollowing.
@@ -51,11 +115,21 @@ func decodeSubmitOf(r *wire.Reader, types ...byte) (*Submit, error) {
 	return submit, nil
 }
 
+// Cancel stops a task. A queued task is cancelled at once, a running task when its worker has
+// stopped it.
+type Cancel struct{ ID string }
+
+// AppendTo implements Command.
+func (c *Cancel) AppendTo(b []byte) []byte { return wire.AppendString(append(b, cmdCancel), c.ID) }
+
 // A submission says whether its client waits. Two commands correct that later.
 
 // Detach records that the client of a deployed method has stopped waiting, so that an operator sees
 // a later error. It changes no other task, and no finished call. It needs the level FinalAnswers.
 type Detach struct{ ID string }
+
+// AppendTo implements Command.
+func (c *Detach) AppendTo(b []byte) []byte { return wire.AppendString(append(b, cmdDetach), c.ID) }
 
 // Hear records that a client has waited for an unheard task after all, and has got its failure. It
 // needs the level RecordedSources.
@@ -65,76 +139,46 @@ type Hear struct {
 }
 
 // AppendTo implements Command.
-func (c *Detach) AppendTo(b []byte) []byte { return wire.AppendString(append(b, cmdDetach), c.ID) }
-
-// AppendTo implements Command.
 func (c *Hear) AppendTo(b []byte) []byte {
 	return wire.AppendUint(wire.AppendString(append(b, cmdHear), c.ID), c.Order)
 }
 
-// Unreported reports whether a failure is unheard although a client may have waited for it. Earlier
-// levels record no waits, and earlier clients do not report all of them.
-func (t *Task) Unreported() bool {
-	return t.Hearing() == source.Unheard && t.mayLackWait()
+// RemoveTask removes a failed or cancelled task, or one with output files. A job keeps the records
+// of its failed and cancelled tasks.
+type RemoveTask struct{ ID string }
+
+// AppendTo implements Command.
+func (c *RemoveTask) AppendTo(b []byte) []byte { return wire.AppendString(append(b, cmdDiscard), c.ID) }
+
+// PurgeTask is like RemoveTask, but also removes a task that has succeeded. It needs the level
+// RetentionByOutcome.
+type PurgeTask struct{ ID string }
+
+// AppendTo implements Command.
+func (c *PurgeTask) AppendTo(b []byte) []byte {
+	return wire.AppendString(append(b, cmdPurgeTask), c.ID)
 }
 
-// mayLackWait reports whether a client may have waited for a task although its record shows no
-// wait.
-func (t *Task) mayLackWait() bool {
-	isUnknown := t.Facts.Source == 0 || t.Facts.unreported
-	return isUnknown && t.Source().NeedsHearing()
+// KeepReceipt stores a receipt. If the token already has one with this key, the code is Duplicate.
+// KeepReceipt needs the level Receipts.
+type KeepReceipt struct{ Key, Note string }
+
+// AppendTo implements Command.
+func (c *KeepReceipt) AppendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendString(append(b, cmdKeepReceipt), c.Key), c.Note)
 }
 
-// A job of "farm run --slurm" requires a label that only the workers in its allocations have. The
-// user has not chosen this label, so two rules differ from other labels: the subtasks in the job
-// inherit it, and the reuse of results ignores it.
-const AllocationNeed = NeedLabel + "slurm-options="
+// TargetTask returns the ID of the task that the command changes.
+func (c *Cancel) TargetTask() string { return c.ID }
 
-// OwnAllocationNeed is the label of --own-allocation. Each of its workers runs one attempt, and
-// drains from the start of it.
-const OwnAllocationNeed = NeedLabel + "slurm-allocation=own"
+// TargetTask returns the ID of the task that the command changes.
+func (c *Detach) TargetTask() string { return c.ID }
 
-// RunsOneAttempt reports whether a worker would return each attempt that it gets in advance.
-func (w *Worker) RunsOneAttempt(level uint64) bool {
-	return level >= since.SingleAttempts && w.Slots == 1 && slices.Contains(w.Has, OwnAllocationNeed)
-}
+// TargetTask returns the ID of the task that the command changes.
+func (c *Hear) TargetTask() string { return c.ID }
 
-// NeedsOwnAllocation reports whether the task is an input of a job with --own-allocation.
-func (t *Task) NeedsOwnAllocation() bool {
-	return t.Namespace == "" && t.Options != nil && slices.Contains(t.Options.Needs, OwnAllocationNeed)
-}
+// TargetTask returns the ID of the task that the command changes.
+func (c *PurgeTask) TargetTask() string { return c.ID }
 
-func isLabel(need string) bool { return strings.HasPrefix(need, NeedLabel) }
-
-func IsAllocationLabel(need string, level uint64) bool {
-	return level >= since.AllocationLabels && strings.HasPrefix(need, AllocationNeed)
-}
-
-// IsAllocation reports whether --slurm has started the worker, and so starts another one for a task
-// that waits.
-func (w *Worker) IsAllocation() bool {
-	return slices.ContainsFunc(w.Has, func(has string) bool { return strings.HasPrefix(has, AllocationNeed) })
-}
-
-// WithAllocationLabel keeps a subtask of a job in the allocations of its parent, unless it asks for
-// labels or a handler itself.
-func (c *Submit) WithAllocationLabel(parent *Task, level uint64) *Submit {
-	if c.Job == "" || parent.Options == nil {
-		return c
-	}
-	i := slices.IndexFunc(parent.Options.Needs, func(need string) bool { return IsAllocationLabel(need, level) })
-	if i < 0 {
-		return c
-	}
-	x, o := *c, TaskOptions{}
-	if c.Options != nil {
-		o = *c.Options
-	}
-	if kinds.Hosted(o.Needs) || slices.ContainsFunc(o.Needs, isLabel) {
-		return c
-	}
-	o.Needs = append(slices.Clone(o.Needs), parent.Options.Needs[i])
-	slices.Sort(o.Needs)
-	x.Options = &o
-	return &x
-}
+// TargetTask returns the ID of the task that the command changes.
+func (c *RemoveTask) TargetTask() string { return c.ID }

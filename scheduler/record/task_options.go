@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"farm/internal/base/wire"
-	"farm/internal/chunk"
 	"farm/internal/work/kinds"
 )
 
@@ -38,21 +37,101 @@ type TaskOptions struct {
 	Work string
 	// Requires is nil unless the task asks for resources or states a duration.
 	Requires *Requirements
-	// Attached is nil unless the task has attachments of its own, see scheduler/blob.go.
+	// Attached is nil unless the task has attachments of its own: a program, shared files or input
+	// files.
 	Attached *Attachments
-	// Fingerprint is nil unless the task can reuse a result, or give its own to others. See
-	// active/task_reuse.go.
+	// Fingerprint is nil unless the task can reuse a result, or give its own to others.
 	Fingerprint *WorkFingerprint
-	// FailAfterLosses is the number of lost workers that fails the task, see task_fault.go. 0 means
-	// MaxLosses + 1, and -1 that no number does.
+	// FailAfterLosses is the number of lost workers that fails the task. 0 means MaxLosses + 1, and
+	// -1 that no number does.
 	FailAfterLosses int32
 
 	RunState
 }
 
+// Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
+const (
+	NeedLabel   = "label:"
+	NeedHandler = kinds.HandlerPrefix
+)
+
+// Limits of labels and handlers: of a task, of a worker, and the bytes of one.
+const (
+	MaxNeeds      = 16
+	MaxHas        = 1_024
+	MaxNeedsBytes = MaxIDBytes * 3
+)
+
+// Allowed checks the options of a client without the state.
+func (o *TaskOptions) Allowed(horizon int64) Result {
+	if o == nil {
+		return Result{Code: OK}
+	}
+	switch {
+	case o.Queue != "" && !ValidName(o.Queue):
+		return Refuse(Invalid, "a queue's name is not a name: %q", o.Queue)
+	case o.Span.First > MaxPosition || o.Span.Count > MaxPosition:
+		return Refuse(Invalid, "the task has inputs %d to %d of its job, which cannot be", o.Span.First, o.Span.First+o.Span.Count)
+	case len(o.Key) > MaxKeyBytes:
+		return Refuse(Limit, "the task's key has %d bytes, the limit is %d", len(o.Key), MaxKeyBytes)
+	case len(o.Trace) > MaxTraceBytes:
+		return Refuse(Limit, "the task's trace has %d bytes, the limit is %d", len(o.Trace), MaxTraceBytes)
+	case o.Unique != nil:
+		if r := o.Unique.allowed(); r.Code != OK {
+			return r
+		}
+	}
+	if r := o.Timing.allowed(horizon); r.Code != OK {
+		return r
+	}
+	return PropertiesAllowed("the task needs", o.Needs, MaxNeeds)
+}
+
+// PropertiesAllowed checks a list of labels and handlers. what begins the messages.
+func PropertiesAllowed(what string, things []string, most int) Result {
+	if len(things) > most {
+		return Refuse(Limit, "%s %d things, the limit is %d", what, len(things), most)
+	}
+	for i, t := range things {
+		if t == "" || len(t) > MaxNeedsBytes || (i > 0 && things[i-1] >= t) {
+			return Refuse(Invalid, "%s %q: names are of 1 to %d bytes, sorted, each once", what, t, MaxNeedsBytes)
+		}
+	}
+	return Result{Code: OK}
+}
+
+// Clone copies the options of a command. The bytes of a command belong to the log.
+func (o *TaskOptions) Clone() *TaskOptions {
+	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
+		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses, Fingerprint: o.Fingerprint}
+	c.Outsiders, c.Confined = o.Outsiders, o.Confined
+	c.Caller = o.Caller
+	if o.Unique != nil {
+		u := *o.Unique
+		c.Unique = &u
+	}
+	if list := o.Imports(); len(list) > 0 {
+		c.Sharing = &Sharing{Imports: slices.Clone(list)}
+	}
+	return c
+}
+
+// None reports whether no option is set.
+func (o *TaskOptions) None() bool {
+	switch {
+	case o == nil:
+		return true
+	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
+		return false
+	case o.FailAfterLosses != 0, o.Attached != nil, o.Fingerprint != nil, !o.RunState.none():
+		return false
+	}
+	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none()
+}
+
 // Tags of options. A tag is never used again for another option.
 const (
-	OptNeeds          = 1
+	optNeeds          = 1
 	optQueue          = 2
 	optKey            = 3
 	optUnique         = 4
@@ -96,18 +175,13 @@ const (
 	optNewest         = optStage
 )
 
-// Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
-const (
-	NeedLabel   = "label:"
-	NeedHandler = kinds.HandlerPrefix
-)
-
-// Limits of labels and handlers: of a task, of a worker, and the bytes of one.
-const (
-	MaxNeeds      = 16
-	MaxHas        = 1_024
-	MaxNeedsBytes = MaxIDBytes * 3
-)
+// Append appends the number of the options that are set, and then each with its tag.
+func (o *TaskOptions) Append(b []byte) []byte {
+	w := optionWriter{out: append(b, 0)}
+	o.write(&w)
+	w.out[len(b)] = byte(w.n) // there are fewer than 128 options, so the number takes one byte
+	return w.out
+}
 
 // optionWriter encodes options. n is their number.
 type optionWriter struct {
@@ -124,7 +198,7 @@ func (w *optionWriter) put(tag uint64, value []byte) {
 // write writes the options that are set, by tag.
 func (o *TaskOptions) write(w *optionWriter) {
 	if len(o.Needs) > 0 {
-		w.put(OptNeeds, AppendStrings(w.scratch[:0], o.Needs))
+		w.put(optNeeds, AppendStrings(w.scratch[:0], o.Needs))
 	}
 	if o.Queue != "" {
 		w.put(optQueue, wire.AppendString(w.scratch[:0], o.Queue))
@@ -227,10 +301,29 @@ func (o *TaskOptions) writeOfReuse(w *optionWriter) {
 	}
 }
 
+// ReadOptions decodes the result of [TaskOptions.Append]. Errors: wire.ErrCorrupt, *VersionError.
+func ReadOptions(r *wire.Reader) (*TaskOptions, error) {
+	o, last := &TaskOptions{}, uint64(0)
+	for range r.Count() {
+		tag, value := r.Uint(), r.Bytes()
+		if r.Err() != nil {
+			break
+		}
+		if tag <= last {
+			return nil, wire.ErrCorrupt
+		}
+		if err := o.set(tag, wire.NewReader(value)); err != nil {
+			return nil, err
+		}
+		last = tag
+	}
+	return o, r.Err()
+}
+
 // set decodes the option with a tag.
 func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 	switch tag {
-	case OptNeeds:
+	case optNeeds:
 		o.Needs = ReadStrings(r)
 	case optQueue:
 		o.Queue = r.String()
@@ -270,321 +363,4 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		}
 	}
 	return r.Done()
-}
-
-// None reports whether no option is set.
-func (o *TaskOptions) None() bool {
-	switch {
-	case o == nil:
-		return true
-	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
-		return false
-	case o.FailAfterLosses != 0, o.Attached != nil, o.Fingerprint != nil, !o.RunState.none():
-		return false
-	}
-	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none()
-}
-
-func (o *TaskOptions) Append(b []byte) []byte {
-	w := optionWriter{out: append(b, 0)}
-	o.write(&w)
-	w.out[len(b)] = byte(w.n) // there are fewer than 128 options, so the number takes one byte
-	return w.out
-}
-
-// ReadOptions decodes the result of append. Errors: wire.ErrCorrupt, *VersionError.
-func ReadOptions(r *wire.Reader) (*TaskOptions, error) {
-	o, last := &TaskOptions{}, uint64(0)
-	for range r.Count() {
-		tag, value := r.Uint(), r.Bytes()
-		if r.Err() != nil {
-			break
-		}
-		if tag <= last {
-			return nil, wire.ErrCorrupt
-		}
-		if err := o.set(tag, wire.NewReader(value)); err != nil {
-			return nil, err
-		}
-		last = tag
-	}
-	return o, r.Err()
-}
-
-// Allowed checks the options of a client without the state.
-func (o *TaskOptions) Allowed(horizon int64) Result {
-	if o == nil {
-		return Result{Code: OK}
-	}
-	switch {
-	case o.Queue != "" && !ValidName(o.Queue):
-		return Refuse(Invalid, "a queue's name is not a name: %q", o.Queue)
-	case o.Span.First > MaxPosition || o.Span.Count > MaxPosition:
-		return Refuse(Invalid, "the task has inputs %d to %d of its job, which cannot be", o.Span.First, o.Span.First+o.Span.Count)
-	case len(o.Key) > MaxKeyBytes:
-		return Refuse(Limit, "the task's key has %d bytes, the limit is %d", len(o.Key), MaxKeyBytes)
-	case len(o.Trace) > MaxTraceBytes:
-		return Refuse(Limit, "the task's trace has %d bytes, the limit is %d", len(o.Trace), MaxTraceBytes)
-	case o.Unique != nil:
-		if r := o.Unique.allowed(); r.Code != OK {
-			return r
-		}
-	}
-	if r := o.Timing.allowed(horizon); r.Code != OK {
-		return r
-	}
-	return PropertiesAllowed("the task needs", o.Needs, MaxNeeds)
-}
-
-// PropertiesAllowed checks a list of labels and handlers. what begins the messages.
-func PropertiesAllowed(what string, things []string, most int) Result {
-	if len(things) > most {
-		return Refuse(Limit, "%s %d things, the limit is %d", what, len(things), most)
-	}
-	for i, t := range things {
-		if t == "" || len(t) > MaxNeedsBytes || (i > 0 && things[i-1] >= t) {
-			return Refuse(Invalid, "%s %q: names are of 1 to %d bytes, sorted, each once", what, t, MaxNeedsBytes)
-		}
-	}
-	return Result{Code: OK}
-}
-
-// Clone copies the options of a command. The bytes of a command belong to the log.
-func (o *TaskOptions) Clone() *TaskOptions {
-	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
-		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses, Fingerprint: o.Fingerprint}
-	c.Outsiders, c.Confined = o.Outsiders, o.Confined
-	c.Caller = o.Caller
-	if o.Unique != nil {
-		u := *o.Unique
-		c.Unique = &u
-	}
-	if list := o.Imports(); len(list) > 0 {
-		c.Sharing = &Sharing{Imports: slices.Clone(list)}
-	}
-	return c
-}
-
-// UniqueOrNil returns the unique key in the options, or nil.
-func (o *TaskOptions) UniqueOrNil() *UniqueKey {
-	if o == nil {
-		return nil
-	}
-	return o.Unique
-}
-
-func AppendStrings(b []byte, list []string) []byte {
-	b = wire.AppendUint(b, uint64(len(list)))
-	for _, s := range list {
-		b = wire.AppendString(b, s)
-	}
-	return b
-}
-
-func ReadStrings(r *wire.Reader) (list []string) {
-	for range r.Count() {
-		list = append(list, r.String())
-	}
-	return list
-}
-
-// RunState is what the scheduler has learnt about a task, as opposed to what its client has asked
-// for. Most tasks have neither, so it shares the allocation and the tagged encoding of TaskOptions.
-type RunState struct {
-	SingledOut     bool            // the task runs alone until it loses a worker again, see SettleLoss
-	Released       bool            // the task no longer holds Attached
-	Outsiders      Outsiders       // see access/handover.go
-	Caller         callerTraits    // see report.go
-	Standing       Standing        // see scheduler/transaction_wait.go
-	OwnMessage     bool            // its parent has run in the same namespace, see scheduler/subtask.go
-	StartsLate     bool            // the task has had a delay or a start time, see Task.StartsLate
-	ExpiredMessage bool            // a failed message of the task has expired, see active/subtask.go
-	SentUnordered  bool            // see Task.SentUnordered
-	Postponed      bool            // the worker must repeat its report, see postponeReport
-	unrelatedID    bool            // see job.go
-	MessageIndex   int32           // index in State.messages; not stored
-	Origin         string          // see active/subtask.go
-	Files          *chunk.Manifest // see OutputFiles
-	ranVersion     uint64          // see RanVersion
-	SentFrom       string          // see SentFrom
-	Remarks        *Remarks
-	failedAttempts *FailedAttempts  // nil unless attempts of the live task have failed
-	Resumable      *Resumable       // see scheduler/worker_loss.go
-	Speculation    *TaskSpeculation // see scheduler/speculation.go
-	Binding        *Binding         // see retention/subtask_binding.go
-	Step           *StepLink        // see scheduler/step.go
-	Place          *KeptPlace       // see job_batch.go
-	Sending        *Sending         // see subtask.go
-	laterEvents    *LaterEvents     // see task_source.go
-	Confined       *Confinement     // see access_handover.go
-	Deployment     *Deployment      // of a live call; not stored, see scheduler/deployment_calls.go
-}
-
-// Remarks are rare facts about a task. They share a pointer, so that the options of all
-// other tasks take less memory. They are replaced, and never changed.
-type Remarks struct {
-	timers     *string      // see TimerRemark
-	Duplicates []string     // pairs of IDs, see DuplicateSubtasks
-	ledger     *LedgerFacts // see receipts/ledger.go
-	stage      *StageFacts  // see active/pipeline_inputs.go
-}
-
-// Get returns a copy of the remarks, which can be nil.
-func (r *Remarks) Get() Remarks {
-	if r == nil {
-		return Remarks{}
-	}
-	return *r
-}
-
-func (r *Remarks) withTimers(text string) *Remarks {
-	c := r.Get()
-	c.timers = &text
-	return &c
-}
-
-func (r *Remarks) withDuplicates(pairs []string) *Remarks {
-	c := r.Get()
-	c.Duplicates = pairs
-	return &c
-}
-
-func (o *RunState) SetLedgerFacts(f *LedgerFacts) {
-	c := o.Remarks.Get()
-	c.ledger = f
-	o.Remarks = &c
-}
-
-func (o *RunState) setStageFacts(f StageFacts) {
-	c := o.Remarks.Get()
-	c.stage = &f
-	o.Remarks = &c
-}
-
-// OnlyStage returns the remarks for a task that takes over inputs, which are nil unless it belongs
-// to a stage.
-func (r *Remarks) OnlyStage() *Remarks {
-	if r.Get().stage == nil {
-		return nil
-	}
-	return &Remarks{stage: r.stage}
-}
-
-// writeOfMessage writes the options that describe a message or a timer.
-func (o *RunState) writeOfMessage(w *optionWriter) {
-	if o.OwnMessage {
-		w.put(optOwnMessage, nil)
-	}
-	if o.StartsLate {
-		w.put(optStartsLate, nil)
-	}
-	if o.Origin != "" {
-		w.put(optOrigin, wire.AppendString(w.scratch[:0], o.Origin))
-	}
-	if o.ExpiredMessage {
-		w.put(optExpired, nil)
-	}
-	if o.Binding != nil {
-		w.put(optBinding, o.Binding.append(w.scratch[:0]))
-	}
-	if o.Step != nil {
-		w.put(optStep, o.Step.append(w.scratch[:0]))
-	}
-	if o.SentUnordered {
-		w.put(optUnordered, nil)
-	}
-	if o.Sending != nil {
-		w.put(optSending, o.Sending.append(w.scratch[:0]))
-	}
-	if o.laterEvents != nil {
-		w.put(optLaterEvents, o.laterEvents.append(w.scratch[:0]))
-	}
-}
-
-// writeForPeople writes the options that only explain a task.
-func (o *RunState) writeForPeople(w *optionWriter) {
-	if o.ranVersion != 0 {
-		w.put(optRanVersion, wire.AppendUint(w.scratch[:0], o.ranVersion))
-	}
-	if o.SentFrom != "" {
-		w.put(optSentFrom, wire.AppendString(w.scratch[:0], o.SentFrom))
-	}
-	if text := o.Remarks.Get().timers; text != nil {
-		w.put(optTimerRemark, wire.AppendString(w.scratch[:0], *text))
-	}
-}
-
-// set decodes the field with a tag, and reports whether it knows the tag.
-func (o *RunState) set(tag uint64, r *wire.Reader) bool {
-	switch tag {
-	case optStanding:
-		o.Standing = Standing(r.Byte())
-	case optCaller:
-		o.Caller = callerTraits(r.Byte())
-	case optOutsiders:
-		o.Outsiders = Outsiders(r.Byte())
-	case optConfined:
-		o.Confined = readConfinement(r)
-	case optDuplicates:
-		o.Remarks = o.Remarks.withDuplicates(ReadStrings(r))
-	case optSpeculation:
-		o.Speculation = readTaskSpeculation(r)
-	case optSingledOut:
-		o.SingledOut = true
-	case optPostponed:
-		o.Postponed = true
-	case optReleased:
-		o.Released = true
-	case optFiles:
-		o.Files = new(chunk.ReadManifest(r))
-	case optFailedAttempts:
-		o.failedAttempts = readFailedAttempts(r)
-	case optResumable:
-		o.Resumable = readResumable(r)
-	case optOwnMessage:
-		o.OwnMessage = true
-	case optStartsLate:
-		o.StartsLate = true
-	case optOrigin:
-		o.Origin = r.String()
-	case optExpired:
-		o.ExpiredMessage = true
-	case optUnordered:
-		o.SentUnordered = true
-	case optStep:
-		o.Step = readStepLink(r)
-	case optPlace:
-		o.Place = readKeptPlace(r)
-	case optSending:
-		o.Sending = readSending(r)
-	case optLaterEvents:
-		o.laterEvents = readLaterEvents(r)
-	case optLedger:
-		o.SetLedgerFacts(readLedgerFacts(r))
-	case optStage:
-		o.setStageFacts(readStageFacts(r))
-	case optNamesake:
-		o.unrelatedID = true
-	case optBinding:
-		o.Binding = readBinding(r)
-	case optRanVersion:
-		o.ranVersion = r.Uint()
-	case optSentFrom:
-		o.SentFrom = r.String()
-	case optTimerRemark:
-		o.Remarks = o.Remarks.withTimers(r.String())
-	default:
-		return false
-	}
-	return true
-}
-
-// none reports whether the record needs no field. Those that it omits occur only beside an option.
-func (o *RunState) none() bool {
-	explains := o.ranVersion != 0 || o.SentFrom != "" || o.Remarks != nil || o.laterEvents != nil
-	ofMessage := o.OwnMessage || o.StartsLate || o.Origin != "" || o.ExpiredMessage || o.Step != nil || o.SentUnordered
-	ofAttempts := o.Speculation != nil || o.failedAttempts != nil || o.Resumable != nil || o.Postponed || o.Place != nil
-	ofFiles := o.Released || o.Files != nil
-	ofDescent := o.Confined != nil || o.Sending != nil || o.unrelatedID
-	return !explains && !ofMessage && !ofAttempts && !ofFiles && !ofDescent
 }

@@ -34,7 +34,8 @@ type WorkFingerprint struct {
 	// Terms need the level NamedFiles, unless they are zero.
 	Terms ReuseTerms
 	// Input is equal for the tasks of one token that differ at most in their files and resources.
-	// It is zero below the level RepairedInputs. See retention/retention.go.
+	// It is zero below the level RepairedInputs. By it, the success of an input dismisses its
+	// failures in earlier jobs.
 	Input [inputHashBytes]byte
 }
 
@@ -50,16 +51,6 @@ type ReuseTerms struct {
 	Job string
 }
 
-func (r *ReuseTerms) append(b []byte) []byte {
-	return wire.AppendString(wire.AppendUint(wire.AppendBytes(b, r.Named[:]), r.Repeat), r.Job)
-}
-
-func readReuseTerms(r *wire.Reader) (terms ReuseTerms) {
-	copy(terms.Named[:], r.Bytes())
-	terms.Repeat, terms.Job = r.Uint(), r.String()
-	return terms
-}
-
 // Key returns the hash under which ReusableTasks lists the task.
 func (f *WorkFingerprint) Key() chunk.Hash {
 	if f.Terms.Repeat == 0 {
@@ -68,43 +59,12 @@ func (f *WorkFingerprint) Key() chunk.Hash {
 	return chunk.HashOf(wire.AppendUint(slices.Clone(f.Sum[:]), f.Terms.Repeat))
 }
 
-func (f *WorkFingerprint) append(b []byte) []byte {
-	b = wire.AppendBytes(wire.AppendBytes(b, f.Sum[:]), f.Declared[:])
-	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.KeepsFiles), f.ForFold), f.Reuse)
-	b = wire.AppendBool(wire.AppendUint(wire.AppendString(b, f.From), f.Discarded.Count), f.Discarded.More)
-	if f.HasInput() {
-		b = wire.AppendBytes(b, f.Input[:])
-	}
-	return b
-}
-
-func readWorkFingerprint(r *wire.Reader) *WorkFingerprint {
-	f := &WorkFingerprint{}
-	copy(f.Sum[:], r.Bytes())
-	copy(f.Declared[:], r.Bytes())
-	f.KeepsFiles, f.ForFold, f.Reuse, f.From = r.Bool(), r.Bool(), r.Bool(), r.String()
-	f.Discarded = ReadDiscarded(r)
-	if len(r.Rest()) > 0 {
-		copy(f.Input[:], r.Bytes())
-	}
-	return f
-}
-
 // FingerprintOrNil returns the fingerprint in the options, or nil.
 func (o *TaskOptions) FingerprintOrNil() *WorkFingerprint {
 	if o == nil {
 		return nil
 	}
 	return o.Fingerprint
-}
-
-// ReusedFrom returns the ID of the task that has computed the result of t, or "" if t has not
-// reused one.
-func (t *Task) ReusedFrom() string {
-	if f := t.Options.FingerprintOrNil(); f != nil {
-		return f.From
-	}
-	return ""
 }
 
 // FingerprintAllowed checks the fingerprint of a submission with options.
@@ -146,12 +106,12 @@ func (c *Submit) WithWholeFingerprint(j *Job, by string, level uint64) *Submit {
 	return &x
 }
 
-// visible returns the requirements that can change a result: the CPUs and the counted resources. q
+// visible returns the requirements that can change a result: the CPUs and the counted resources. r
 // can be nil.
-func (q *Requirements) visible() *Requirements {
+func (r *Requirements) visible() *Requirements {
 	var v Requirements
-	if q != nil {
-		v.Amounts = q.Amounts
+	if r != nil {
+		v.Amounts = r.Amounts
 	}
 	v.CPUs, v.Memory = max(v.CPUs, 1), 0
 	return &v
@@ -166,6 +126,9 @@ func (o *TaskOptions) SetRequirements(q *Requirements) {
 	o.Requires = q
 }
 
+// Reusable reports whether a finished task can give its result to others.
+func (t *Task) Reusable() bool { return t.State == Succeeded && t.Options.FingerprintOrNil() != nil }
+
 // Satisfies reports whether the result of t has all that a task with the same sum needs. The leader
 // can adapt a small result to a fold, but not a large one.
 func (t *Task) Satisfies(wanted *WorkFingerprint, level uint64) bool {
@@ -176,6 +139,15 @@ func (t *Task) Satisfies(wanted *WorkFingerprint, level uint64) bool {
 	keepsEnough := has.KeepsFiles || !wanted.KeepsFiles || (lacksNoFiles && level >= since.DefaultFiles)
 	suitsFold := has.ForFold || !wanted.ForFold || t.LargeResult == nil
 	return sameFiles && rightJob && keepsEnough && suitsFold
+}
+
+// ReusedFrom returns the ID of the task that has computed the result of t, or "" if t has not
+// reused one.
+func (t *Task) ReusedFrom() string {
+	if f := t.Options.FingerprintOrNil(); f != nil {
+		return f.From
+	}
+	return ""
 }
 
 // RecordNamedFiles stores the state in which a successful run has left its named files. Zero
@@ -211,75 +183,34 @@ type JobReuse struct {
 // ReusingVersion is the mark before the format of a job's record with JobReuse.Asked.
 const ReusingVersion = 41
 
-// Reusable reports whether a finished task can give its result to others.
-func (t *Task) Reusable() bool { return t.State == Succeeded && t.Options.FingerprintOrNil() != nil }
-
-// Limits of unique keys.
-const (
-	MaxUniques   = 1_000_000                // unique keys that tasks hold; MaxLiveTotal from the level QueueLimits on
-	MaxUniqueFor = 366 * 24 * 3600 * Second // longest period for which a task can hold a key
-	// MaxExpiredKeys is the number of expired keys that one log entry removes.
-	MaxExpiredKeys = 64
-)
-
-// While is the time for which a task holds its unique key.
-type While uint8
-
-// The times for which a task can hold its unique key.
-const (
-	WhileQueued  While = iota + 1 // until the first attempt is assigned or the task is final
-	WhileRunning                  // until the task is final
-	WhilePeriod                   // for a period from its submission, even if it ends earlier
-)
-
-// UniqueKey is the unique key of a task. If another task holds the key, a Submit gets the code
-// Duplicate, and Detail is the ID of that task.
-type UniqueKey struct {
-	Key    string
-	While  While
-	Period int64 // nanoseconds; only with WhilePeriod
-}
-
-func (u *UniqueKey) allowed() Result {
-	switch {
-	case len(u.Key) == 0 || len(u.Key) > MaxKeyBytes:
-		return Refuse(Invalid, "a unique key has 1 to %d bytes", MaxKeyBytes)
-	case u.While < WhileQueued || u.While > WhilePeriod || (u.While == WhilePeriod) != (u.Period > 0) || u.Period > MaxUniqueFor:
-		return Refuse(Invalid, "a unique key is held while the task is queued, while it is queued or running, or for up to 366 days")
+func (f *WorkFingerprint) append(b []byte) []byte {
+	b = wire.AppendBytes(wire.AppendBytes(b, f.Sum[:]), f.Declared[:])
+	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.KeepsFiles), f.ForFold), f.Reuse)
+	b = wire.AppendBool(wire.AppendUint(wire.AppendString(b, f.From), f.Discarded.Count), f.Discarded.More)
+	if f.HasInput() {
+		b = wire.AppendBytes(b, f.Input[:])
 	}
-	return Result{Code: OK}
+	return b
 }
 
-func (u *UniqueKey) append(b []byte) []byte {
-	b = append(wire.AppendString(b, u.Key), byte(u.While))
-	return wire.AppendInt(b, u.Period)
-}
-
-func readUnique(r *wire.Reader) *UniqueKey {
-	return &UniqueKey{Key: r.String(), While: While(r.Byte()), Period: r.Int()}
-}
-
-// ExplainSnooze keeps the cause with which a worker reports that a snooze has discarded subtasks or
-// writes.
-func (t *Task) ExplainSnooze(cause string, level uint64) {
-	if level >= since.RecordedDrops && cause != "" && t.Options.WorkKind().Name == kinds.Handler {
-		t.AddCause(cause)
+func readWorkFingerprint(r *wire.Reader) *WorkFingerprint {
+	f := &WorkFingerprint{}
+	copy(f.Sum[:], r.Bytes())
+	copy(f.Declared[:], r.Bytes())
+	f.KeepsFiles, f.ForFold, f.Reuse, f.From = r.Bool(), r.Bool(), r.Bool(), r.String()
+	f.Discarded = ReadDiscarded(r)
+	if len(r.Rest()) > 0 {
+		copy(f.Input[:], r.Bytes())
 	}
+	return f
 }
 
-func (o *TaskOptions) AddDuplicate(subtask, owner string) {
-	o.Remarks = o.Remarks.withDuplicates(append(o.Remarks.Get().Duplicates, subtask, owner))
+func (r *ReuseTerms) append(b []byte) []byte {
+	return wire.AppendString(wire.AppendUint(wire.AppendBytes(b, r.Named[:]), r.Repeat), r.Job)
 }
 
-// DuplicateSubtasks returns the task's submissions that created no task because of their unique
-// key. It maps the ID of each to the ID of the task that held the key.
-func (t *Task) DuplicateSubtasks() map[string]string {
-	if t.Options == nil || t.Options.Remarks.Get().Duplicates == nil {
-		return nil
-	}
-	list, owners := t.Options.Remarks.Duplicates, map[string]string{}
-	for i := 1; i < len(list); i += 2 {
-		owners[list[i-1]] = list[i]
-	}
-	return owners
+func readReuseTerms(r *wire.Reader) (terms ReuseTerms) {
+	copy(terms.Named[:], r.Bytes())
+	terms.Repeat, terms.Job = r.Uint(), r.String()
+	return terms
 }

@@ -1,7 +1,6 @@
 package record
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -21,8 +20,8 @@ import (
 type TaskFacts struct {
 	Source     source.Source
 	Awaited    bool // a client has waited; calls and requests have their own marks, see isAwaited
-	unreported bool // see Submit.Unreported
-	HasReceipt bool // its success has left one, see receipts/ledger.go
+	unreported bool // a client may have waited without saying so
+	HasReceipt bool // its success has left a receipt in its namespace
 	failure    LastFailure
 }
 
@@ -30,58 +29,6 @@ type TaskFacts struct {
 type LastFailure struct {
 	Kind source.Failure
 	Code Code // of the kind Refused
-}
-
-// factsVersion is the mark before the rest of the record of a task with TaskFacts.
-const factsVersion = 100
-
-// The values of the byte that says whether a client has waited.
-const (
-	notWaited byte = iota
-	surelyWaited
-	mayHaveWaited
-
-	receiptBit byte = 0x80 // joins them for TaskFacts.HasReceipt
-)
-
-func (f TaskFacts) append(b []byte) []byte {
-	if f.Source == 0 {
-		return b
-	}
-	waited := notWaited
-	if f.Awaited {
-		waited = surelyWaited
-	} else if f.unreported {
-		waited = mayHaveWaited
-	}
-	if f.HasReceipt {
-		waited |= receiptBit
-	}
-	b = append(b, factsVersion, byte(f.Source), waited, byte(f.failure.Kind))
-	if f.failure.Kind == source.Refused {
-		b = append(b, byte(f.failure.Code))
-	}
-	return b
-}
-
-// readTaskFacts returns the zero value if the record of a task does not continue with the mark.
-func readTaskFacts(r *wire.Reader) (f TaskFacts, err error) {
-	if rest := r.Rest(); len(rest) == 0 || rest[0] != factsVersion {
-		return f, nil
-	}
-	r.Byte()
-	f.Source = source.Source(r.Byte())
-	waited := r.Byte()
-	f.HasReceipt, waited = waited&receiptBit != 0, waited&^receiptBit
-	f.Awaited, f.unreported = waited == surelyWaited, waited == mayHaveWaited
-	f.failure.Kind = source.Failure(r.Byte())
-	if f.failure.Kind == source.Refused {
-		f.failure.Code = Code(r.Byte())
-	}
-	if !f.Source.Known() || waited > mayHaveWaited || f.failure.Kind > source.Skipped {
-		return f, wire.ErrCorrupt
-	}
-	return f, nil
 }
 
 // Source returns the reason why the task exists.
@@ -92,6 +39,7 @@ func (t *Task) Source() source.Source {
 	return t.Facts.Source
 }
 
+// Failure returns the kind of the task's newest cause.
 func (t *Task) Failure() LastFailure {
 	if t.Facts.Source == 0 {
 		return t.InferredFacts().failure
@@ -176,271 +124,54 @@ func DecodeFailure(cause string) LastFailure {
 	return LastFailure{}
 }
 
-// MayBeSeen reports whether a client may know that a task has failed or is cancelled. That includes
-// the tasks for which farm cannot tell: nothing records who reads the results of a job, and earlier
-// levels and clients do not report each wait.
-func (t *Task) MayBeSeen() bool {
-	kind := t.Failure().Kind
-	if t.State == Cancelled {
-		kind = source.Other
-	}
-	isAnswered := t.CallerIs(CallerOnlyCalls) || t.Binding().Replied
-	if isAnswered || t.hearingOf(kind) != source.Unheard {
-		return true
-	}
-	return t.Source() == source.Job || t.mayLackWait()
-}
+// factsVersion is the mark before the rest of the record of a task with TaskFacts.
+const factsVersion = 100
 
-// Some cautions depend on what has happened after a failure. A rental tells its bike "taken", and
-// that message fails. It then says "parked", which succeeds. A retry of the first message would
-// leave the bike taken for ever, but the history of the bike forgets the second one after ten
-// versions.
-//
-// So from the level RecordedLaterEvents on, a task that fails or is cancelled watches a few
-// subjects. Each subject has a record for as long as it is watched, with the newest event:
-//
-//	gl/m <receiver> <sender>   a message has succeeded
-//	gl/k <unique key>          a task with the key has succeeded
-//	gl/n <namespace>           the namespace was removed
-//
-// A retry copies these facts into the task, so that they are still there if it fails again. No rule
-// of the state machine depends on them.
-const LaterEventPrefix = "gl/"
-
-// LaterEventSet is a set of things that can follow the failure of a task.
-type LaterEventSet uint8
-
+// The values of the byte that says whether a client has waited.
 const (
-	LaterMessage LaterEventSet = 1 << iota
-	KeySuccess
-	NamespaceRemoval
-	DeadlineRemoval // by a retry; it needs no record
+	notWaited byte = iota
+	surelyWaited
+	mayHaveWaited
+
+	receiptBit byte = 0x80 // joins them for TaskFacts.HasReceipt
 )
 
-// watchedLaterEvents are those with a record.
-var watchedLaterEvents = []LaterEventSet{LaterMessage, KeySuccess, NamespaceRemoval}
-
-// LaterEvents is the option of a task that has failed or was cancelled, or needs its sender for
-// that case. It is replaced, and never changed.
-type LaterEvents struct {
-	sender  string        // see RecordSender
-	Watched LaterEventSet // the records count the task
-	known   LaterEventSet // these had happened before a retry
+func (f TaskFacts) append(b []byte) []byte {
+	if f.Source == 0 {
+		return b
+	}
+	waited := notWaited
+	if f.Awaited {
+		waited = surelyWaited
+	} else if f.unreported {
+		waited = mayHaveWaited
+	}
+	if f.HasReceipt {
+		waited |= receiptBit
+	}
+	b = append(b, factsVersion, byte(f.Source), waited, byte(f.failure.Kind))
+	if f.failure.Kind == source.Refused {
+		b = append(b, byte(f.failure.Code))
+	}
+	return b
 }
 
-func (x *LaterEvents) append(b []byte) []byte {
-	return append(wire.AppendString(b, x.sender), byte(x.Watched), byte(x.known))
-}
-
-func readLaterEvents(r *wire.Reader) *LaterEvents {
-	return &LaterEvents{sender: r.String(), Watched: LaterEventSet(r.Byte()), known: LaterEventSet(r.Byte())}
-}
-
-// LaterEvents returns a copy of that option, or the zero value.
-func (t *Task) LaterEvents() LaterEvents {
-	if t.Options == nil || t.Options.laterEvents == nil {
-		return LaterEvents{}
+// readTaskFacts returns the zero value if the record of a task does not continue with the mark.
+func readTaskFacts(r *wire.Reader) (f TaskFacts, err error) {
+	if rest := r.Rest(); len(rest) == 0 || rest[0] != factsVersion {
+		return f, nil
 	}
-	return *t.Options.laterEvents
-}
-
-// subjectOf returns the key of the record for one of the watchedLaterEvents.
-func (t *Task) subjectOf(x LaterEventSet) string {
-	switch x {
-	case LaterMessage:
-		return LaterEventPrefix + "m " + t.Namespace + " " + t.sender()
-	case KeySuccess:
-		return LaterEventPrefix + "k " + t.Options.Unique.Key
+	r.Byte()
+	f.Source = source.Source(r.Byte())
+	waited := r.Byte()
+	f.HasReceipt, waited = waited&receiptBit != 0, waited&^receiptBit
+	f.Awaited, f.unreported = waited == surelyWaited, waited == mayHaveWaited
+	f.failure.Kind = source.Failure(r.Byte())
+	if f.failure.Kind == source.Refused {
+		f.failure.Code = Code(r.Byte())
 	}
-	return removalSubject(t.Namespace)
-}
-
-func removalSubject(namespace string) string { return LaterEventPrefix + "n " + namespace }
-
-// sender returns the namespace that has sent a message, or "" for any other task. A sender without
-// a namespace is known by its task.
-func (t *Task) sender() string {
-	if t.Source() != source.Message && t.Source() != source.Request {
-		return ""
+	if !f.Source.Known() || waited > mayHaveWaited || f.failure.Kind > source.Skipped {
+		return f, wire.ErrCorrupt
 	}
-	if from := t.SendingNamespace(); from != "" {
-		return from
-	}
-	return "/" + t.Parent
-}
-
-func (t *Task) SendingNamespace() string {
-	if t.IsOwnMessage() {
-		return t.Namespace
-	}
-	return cmp.Or(t.SentFrom(), t.Sending().From, t.LaterEvents().sender)
-}
-
-// RecordSender marks a new message of a cell outside all steps. Other messages know their sender
-// already.
-func (t *Task) RecordSender(parent *Task, level uint64) {
-	lacksSender := level >= since.RecordedLaterEvents && t.Source() == source.Message && t.SendingNamespace() == ""
-	if lacksSender && parent.Namespace != "" {
-		t.EnsureOptions().laterEvents = &LaterEvents{sender: parent.Namespace}
-	}
-}
-
-// LaterEventRecord is the record of a subject. Its newest event has a log time, and an order that
-// decides between equal times. For a message, they are those of its submission.
-type LaterEventRecord struct {
-	watchers uint64
-	time     int64
-	order    uint64
-}
-
-func (x LaterEventRecord) isAfter(time int64, order uint64) bool {
-	return cmp.Or(cmp.Compare(x.time, time), cmp.Compare(x.order, order)) > 0
-}
-
-func DecodeLaterEvent(b []byte) (x LaterEventRecord, err error) {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != RecordVersion {
-		return x, &VersionError{"record of the events after a failure", v, RecordVersion}
-	}
-	x = LaterEventRecord{watchers: r.Uint(), time: r.Int(), order: r.Uint()}
-	return x, r.Done()
-}
-
-// LaterEventList reads and writes the records of all subjects.
-type LaterEventList struct{ Rec Records }
-
-// get returns the zero value for a subject that nobody watches. It panics if the record is damaged.
-func (l LaterEventList) get(subject string) LaterEventRecord {
-	b := l.Rec.Get(subject)
-	if b == nil {
-		return LaterEventRecord{}
-	}
-	x, err := DecodeLaterEvent(b)
-	if err != nil {
-		panic("scheduler: events after a failure: " + err.Error())
-	}
-	return x
-}
-
-func (l LaterEventList) put(subject string, x LaterEventRecord) {
-	if x.watchers == 0 {
-		l.Rec.Delete(subject)
-		return
-	}
-	b := wire.AppendUint([]byte{RecordVersion}, x.watchers)
-	l.Rec.Put(subject, wire.AppendUint(wire.AppendInt(b, x.time), x.order))
-}
-
-// note records an event if its subject is watched.
-func (l LaterEventList) note(subject string, time int64, order uint64) {
-	if x := l.get(subject); x.watchers > 0 && !x.isAfter(time, order) {
-		l.put(subject, LaterEventRecord{watchers: x.watchers, time: time, order: order})
-	}
-}
-
-// NoteRemoval records that a namespace is removed.
-func (l LaterEventList) NoteRemoval(namespace string, at Moment) {
-	if at.Level >= since.RecordedLaterEvents {
-		l.note(removalSubject(namespace), at.Now, 0)
-	}
-}
-
-// NoteSuccess records that a task has succeeded. A message counts even if it has changed no
-// variable: the bike above was still parked when the second message said so.
-func (l LaterEventList) NoteSuccess(t *Task, level uint64) {
-	if level < since.RecordedLaterEvents {
-		return
-	}
-	if t.sender() != "" {
-		l.note(t.subjectOf(LaterMessage), t.Submitted, t.Order)
-	}
-	if t.Options.UniqueOrNil() != nil {
-		l.note(t.subjectOf(KeySuccess), t.Finished, 0)
-	}
-}
-
-// Watch lets a task that has just failed or was cancelled watch its subjects. n is its namespace,
-// which need not exist.
-func (l LaterEventList) Watch(t *Task, n *Namespace) {
-	if t.Job != "" { // it always has a caution
-		return
-	}
-	x := t.LaterEvents()
-	if t.sender() != "" {
-		x.Watched |= LaterMessage
-	}
-	if t.Options.UniqueOrNil() != nil {
-		x.Watched |= KeySuccess
-	}
-	// Two kinds of tasks do not watch for the removal of their namespace. Answers and replaced
-	// timers are frequent, and have another caution that lasts. A message to an object that does
-	// not exist yet needs its caution only until that object exists.
-	hasLastingCaution := t.MayBeSeen() || t.Source().Bound()
-	if n.Exists() && t.Kind != Drop && !hasLastingCaution {
-		x.Watched |= NamespaceRemoval
-	}
-	if x.Watched == 0 {
-		return
-	}
-	t.EnsureOptions().laterEvents = &x
-	for _, laterEvent := range watchedLaterEvents {
-		if x.Watched&laterEvent != 0 {
-			record := l.get(t.subjectOf(laterEvent))
-			record.watchers++
-			l.put(t.subjectOf(laterEvent), record)
-		}
-	}
-}
-
-// Unwatch is the opposite of watch. The task keeps what has happened so far, in case it runs again.
-func (l LaterEventList) Unwatch(t *Task) {
-	x := t.LaterEvents()
-	if x.Watched == 0 {
-		return
-	}
-	known := l.Of(t)
-	for _, laterEvent := range watchedLaterEvents {
-		if x.Watched&laterEvent != 0 {
-			record := l.get(t.subjectOf(laterEvent))
-			record.watchers--
-			l.put(t.subjectOf(laterEvent), record)
-		}
-	}
-	t.EndWatch(known)
-}
-
-// EndWatch follows the removal of a task from the records of its subjects.
-func (t *Task) EndWatch(known LaterEventSet) {
-	if t.LaterEvents().Watched != 0 {
-		t.keepLaterEvents(known)
-	}
-}
-
-// keepLaterEvents adds facts that a task keeps through its retries. The task watches nothing
-// afterwards.
-func (t *Task) keepLaterEvents(known LaterEventSet) {
-	x := LaterEvents{sender: t.LaterEvents().sender, known: t.LaterEvents().known | known}
-	t.EnsureOptions().laterEvents = nil
-	if x != (LaterEvents{}) {
-		t.Options.laterEvents = &x
-	}
-}
-
-// Of returns what has followed the failures of a task.
-func (l LaterEventList) Of(t *Task) LaterEventSet {
-	x := t.LaterEvents()
-	for _, laterEvent := range watchedLaterEvents {
-		if x.Watched&laterEvent == 0 {
-			continue
-		}
-		record := l.get(t.subjectOf(laterEvent))
-		hasFollowed := record.time >= t.Finished
-		if laterEvent == LaterMessage {
-			hasFollowed = record.isAfter(t.Submitted, t.Order)
-		}
-		if hasFollowed {
-			x.known |= laterEvent
-		}
-	}
-	return x.known
+	return f, nil
 }

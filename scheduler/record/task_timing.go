@@ -1,7 +1,6 @@
 package record
 
 import (
-	"fmt"
 	"math"
 	"slices"
 
@@ -14,11 +13,9 @@ import (
 // calendar times; in the state they are log times.
 type Timing struct {
 	// Backoff is the wait before the first retry. It doubles with each retry, up to BackoffMax.
-	// See scheduler/task_retry.go.
 	Backoff, BackoffMax int64
 	// Deadline is the time at which the task fails unless it is final. Within is a relative
-	// deadline. It counts from the submission or from a retry, and sets Deadline. See
-	// scheduler/task_timing.go.
+	// deadline. It counts from the submission or from a retry, and sets Deadline.
 	Deadline, Within int64
 	// At is the time before which the task does not start. The state keeps it only while a
 	// correction of the calendar can move it, and NotBefore is then equal to it.
@@ -32,9 +29,9 @@ type Timing struct {
 
 	// The fields below are part of the state. Commands do not have them.
 
-	CutShort  CutShort // beside AfterWhen, so that the options take less memory
-	Needed    uint32   // seconds, see scheduler/assign.go
-	EndStates string   // a byte with the state of each task in After when it ended, see scheduler/task_timing.go
+	CutShort  CutShort // attempts that stopping workers have returned
+	Needed    uint32   // seconds that a worker should have left, after an attempt was cut short
+	EndStates string   // a byte with the state of each task in After when it ended
 	RetryID   *string  // ID of the last client call that retried the task, or nil; a pointer takes less memory
 	Resent    int64    // time from Task.Started until the worker received the attempt, if it was sent again
 }
@@ -75,6 +72,31 @@ func (at Moment) Horizon() int64 {
 
 // RetriedBy reports whether a client call is the last one that has retried the task.
 func (o *Timing) RetriedBy(retryID string) bool { return o.RetryID != nil && *o.RetryID == retryID }
+
+// allowed checks the options of a client without the state.
+func (o *Timing) allowed(horizon int64) Result {
+	switch {
+	case o.Backoff < 0 || o.BackoffMax < o.Backoff || o.BackoffMax > MaxBackoff:
+		return Refuse(Invalid, "the backoff of a task is out of range: at most %d hours, the longest wait no shorter than the first", MaxBackoff/Second/3600)
+	case o.Deadline < 0 || o.Within < 0 || o.Within > horizon:
+		return Refuse(Invalid, "the deadline of a task is out of range: at most %d days ahead", horizon/Second/24/3600)
+	case o.At < 0:
+		return Refuse(Invalid, "the time at which a task is to start is out of range")
+	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
+		return Refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/Second, MaxKeep/Second/24/3600)
+	case o.EndStates != "" || o.RetryID != nil || o.Resent != 0, o.CutShort != CutShort{} || o.Needed != 0:
+		return Refuse(Invalid, "the task comes with options that are not its client's")
+	}
+	return o.checkAfter()
+}
+
+// clone copies the options of a command.
+func (o *Timing) clone() Timing {
+	c := *o
+	c.After, c.CutShort, c.Resent = slices.Clone(o.After), CutShort{}, 0
+	c.Needed = 0
+	return c
+}
 
 // none reports whether no option is set.
 func (o *Timing) none() bool {
@@ -144,31 +166,6 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 	return true
 }
 
-// clone copies the options of a command.
-func (o *Timing) clone() Timing {
-	c := *o
-	c.After, c.CutShort, c.Resent = slices.Clone(o.After), CutShort{}, 0
-	c.Needed = 0
-	return c
-}
-
-// allowed checks the options of a client without the state.
-func (o *Timing) allowed(horizon int64) Result {
-	switch {
-	case o.Backoff < 0 || o.BackoffMax < o.Backoff || o.BackoffMax > MaxBackoff:
-		return Refuse(Invalid, "the backoff of a task is out of range: at most %d hours, the longest wait no shorter than the first", MaxBackoff/Second/3600)
-	case o.Deadline < 0 || o.Within < 0 || o.Within > horizon:
-		return Refuse(Invalid, "the deadline of a task is out of range: at most %d days ahead", horizon/Second/24/3600)
-	case o.At < 0:
-		return Refuse(Invalid, "the time at which a task is to start is out of range")
-	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
-		return Refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/Second, MaxKeep/Second/24/3600)
-	case o.EndStates != "" || o.RetryID != nil || o.Resent != 0, o.CutShort != CutShort{} || o.Needed != 0:
-		return Refuse(Invalid, "the task comes with options that are not its client's")
-	}
-	return o.checkAfter()
-}
-
 // Timing returns the Timing of a task. The caller must not change it, because tasks without
 // options share one.
 func (t *Task) Timing() *Timing {
@@ -189,6 +186,7 @@ func (t *Task) AskedStart() int64 {
 	return t.NotBefore
 }
 
+// IsDelayed reports whether the task is in the heap of the tasks that wait for a time.
 func (t *Task) IsDelayed() bool { return t.DelayIndex.InHeap() }
 
 // Deadline returns the log time at which the task fails unless it is final; 0 means never.
@@ -212,122 +210,4 @@ func (t *Task) RenewDeadline(at Moment) {
 	if at.Level >= since.RecordedLaterEvents {
 		t.keepLaterEvents(DeadlineRemoval)
 	}
-}
-
-// When is the condition on the tasks on which a task depends.
-type When uint8
-
-// The conditions of a dependent task.
-const (
-	AllSucceeded When = iota + 1 // all succeeded
-	AnySucceeded                 // at least one succeeded
-	AllFinished                  // all are final
-)
-
-// Limits of dependencies.
-const (
-	MaxAfter      = 100    // tasks on which one task depends
-	MaxDependents = 10_000 // tasks that wait for the same task
-)
-
-// States of a task on which another one depends.
-const (
-	StillLive    = 0
-	HasSucceeded = 1
-	HasFailed    = 2
-	WasCancelled = 3
-	IsGone       = 4 // removed; its final state is unknown
-)
-
-func (o *Timing) checkAfter() Result {
-	if len(o.After) == 0 {
-		if o.AfterWhen != 0 {
-			return Refuse(Invalid, "the task waits for no other, and says when")
-		}
-		return Result{Code: OK}
-	}
-	if o.AfterWhen < AllSucceeded || o.AfterWhen > AllFinished {
-		return Refuse(Invalid, "the task does not say what must have become of those it waits for")
-	}
-	if len(o.After) > MaxAfter {
-		return Refuse(Limit, "the task waits for %d others, the limit is %d", len(o.After), MaxAfter)
-	}
-	for i, id := range o.After {
-		if slices.Contains(o.After[:i], id) {
-			return Refuse(Invalid, "the task waits for %s twice", id)
-		}
-	}
-	return Result{Code: OK}
-}
-
-// Awaits returns the IDs of the tasks for which t still waits.
-func (t *Task) Awaits() (ids []string) {
-	o := t.Timing()
-	if t.State != Queued || o.Evaluate() != ConditionOpen {
-		return nil
-	}
-	for i, id := range o.After {
-		if o.EndStates[i] == StillLive {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// ConditionState is the state of a task's condition.
-type ConditionState uint8
-
-const (
-	ConditionHolds ConditionState = iota
-	ConditionOpen
-	ConditionFailed
-)
-
-// Evaluate evaluates the condition.
-func (o *Timing) Evaluate() ConditionState {
-	live, succeeded := 0, 0
-	for _, e := range []byte(o.EndStates) {
-		switch e {
-		case StillLive:
-			live++
-		case HasSucceeded:
-			succeeded++
-		}
-	}
-	all := len(o.EndStates)
-	switch {
-	case all == 0, o.AfterWhen == AnySucceeded && succeeded > 0, o.AfterWhen == AllFinished && live == 0, succeeded == all:
-		return ConditionHolds
-	case o.AfterWhen == AllSucceeded && live+succeeded < all, live == 0:
-		return ConditionFailed
-	}
-	return ConditionOpen
-}
-
-// SeeFailedDependency returns the clause of a refusal that leads to the task whose retry must come
-// first, or "" if no retry can help.
-func (o *Timing) SeeFailedDependency() string {
-	i := slices.IndexFunc([]byte(o.EndStates), func(e byte) bool { return e != HasSucceeded && e != StillLive })
-	if i < 0 || o.EndStates[i] == IsGone {
-		return ""
-	}
-	return fmt.Sprintf(`: "farm task retry %s" must come first`, o.After[i])
-}
-
-// FailureReason describes why the condition can no longer hold.
-func (o *Timing) FailureReason() string {
-	if o.AfterWhen == AnySucceeded {
-		return fmt.Sprintf("none of the %d tasks it was to run after succeeded", len(o.After))
-	}
-	for i, e := range []byte(o.EndStates) {
-		switch e {
-		case HasFailed:
-			return fmt.Sprintf("task %s, which it was to run after, failed", o.After[i])
-		case WasCancelled:
-			return fmt.Sprintf("task %s, which it was to run after, was cancelled", o.After[i])
-		case IsGone:
-			return fmt.Sprintf("task %s, which it was to run after, is no longer kept", o.After[i])
-		}
-	}
-	return ""
 }

@@ -3,107 +3,14 @@ package record
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
 	"farm/internal/work/resources"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/since"
 )
-
-// Dequeue is the opposite of State.enqueueNamespace. Call it before the first task of a namespace
-// queue changes.
-func (n *Namespace) Dequeue(p *placement.Placement) {
-	if len(n.Tasks) > 0 && !n.Tasks[0].IsTransaction() {
-		p.Dequeue(&n.Tasks[0].Placing)
-	}
-}
-
-// HoldsPlaces reports whether no task can pass t in its namespace queues.
-func (t *Task) HoldsPlaces() bool {
-	return t.State == Running || t.Granted() || t.Standing() == Unpassable
-}
-
-// CompareInNamespaceQueue orders the tasks of a namespace queue.
-func CompareInNamespaceQueue(a, b *Task) int {
-	switch {
-	case a.HoldsPlaces() == b.HoldsPlaces():
-		return cmp.Compare(a.Order, b.Order)
-	case a.HoldsPlaces():
-		return -1
-	}
-	return 1
-}
-
-// Position returns the index that a task has or would get in the namespace queue.
-func (n *Namespace) Position(t *Task) int {
-	at := len(n.Tasks)
-	if at > 0 && CompareInNamespaceQueue(t, n.Tasks[at-1]) <= 0 {
-		at, _ = slices.BinarySearchFunc(n.Tasks, t, CompareInNamespaceQueue)
-	}
-	return at
-}
-
-// Has reports whether a task stands in the namespace queue.
-func (n *Namespace) Has(t *Task) bool {
-	at := n.Position(t)
-	return at < len(n.Tasks) && n.Tasks[at] == t
-}
-
-// Insert adds a task to the namespace queue, and returns its index.
-func (n *Namespace) Insert(t *Task) int {
-	at := n.Position(t)
-	n.Tasks = slices.Insert(n.Tasks, at, t)
-	n.CountAwaited(t, 1)
-	return at
-}
-
-// Remove removes a task from the namespace queue, if it is there.
-func (n *Namespace) Remove(t *Task) {
-	if i := slices.Index(n.Tasks, t); i >= 0 {
-		copy(n.Tasks[1:], n.Tasks[:i]) // most tasks leave near the front
-		n.Tasks[0] = nil
-		n.Tasks = n.Tasks[1:]
-		n.CountAwaited(t, -1)
-	}
-}
-
-// PlaceNames returns the namespaces in whose queues a transaction stands.
-func (t *Task) PlaceNames() (names []string) {
-	if t.Namespace != "" {
-		names = append(names, t.Namespace)
-	}
-	for _, im := range t.Options.Imports() {
-		if t.wantsPlace(im) && (t.Standing() != Aside || t.isOrderedIn(im)) {
-			names = append(names, im.Name)
-		}
-	}
-	return names
-}
-
-// QueuedIn returns the namespaces in whose queues a transaction stands now. It is empty for other
-// tasks.
-func (t *Task) QueuedIn() (names []string) {
-	for _, n := range t.Places {
-		names = append(names, n.Name)
-	}
-	return names
-}
-
-// wantsPlace reports whether a transaction stands in the queue of an import while it is neither
-// stranded nor aside.
-func (t *Task) wantsPlace(im Import) bool {
-	return (im.Written || t.Options.Sharing.Conflicts >= MaxConflicts) && !im.Absent
-}
-
-// BehindIn returns a namespace in whose queue a transaction is not first, or nil.
-func (t *Task) BehindIn() *Namespace {
-	for _, n := range t.Places {
-		if n.Tasks[0] != t {
-			return n
-		}
-	}
-	return nil
-}
 
 // Requirements are what each attempt of a task needs of its worker. They need the level Resources.
 // Tasks share them, so they never change.
@@ -161,6 +68,15 @@ func (r *Requirements) atLeast(other *Requirements) *Requirements {
 	return &Requirements{Amounts: resources.Max(r.Amounts, other.Amounts), Duration: max(r.TotalDuration(), other.Duration)}
 }
 
+// Requirement returns what the task asks of its worker.
+func (t *Task) Requirement() placement.Requirement {
+	r := t.Requirements().ForPlacement()
+	if o := t.Timing(); o.CutShort.Insists {
+		r.Duration = max(r.Duration, int64(o.Needed)*Second)
+	}
+	return r
+}
+
 // SetInputs adapts the requirements of a task that is not running to a new number of inputs.
 func (t *Task) SetInputs(n uint64, p *placement.Placement) {
 	if r := t.Requirements().ForInputs(n); r != t.Requirements() {
@@ -193,6 +109,7 @@ func readRequirements(r *wire.Reader) *Requirements {
 	return &Requirements{ReadAmounts(r), r.Int(), r.Uint()}
 }
 
+// AppendAmounts appends the encoding of CPUs, memory and counted resources.
 func AppendAmounts(b []byte, a resources.Amounts) []byte {
 	b = wire.AppendInt(wire.AppendUint(b, uint64(a.CPUs)), a.Memory)
 	b = wire.AppendUint(b, uint64(len(a.Counted)))
@@ -202,6 +119,7 @@ func AppendAmounts(b []byte, a resources.Amounts) []byte {
 	return b
 }
 
+// ReadAmounts reads the result of AppendAmounts.
 func ReadAmounts(r *wire.Reader) resources.Amounts {
 	a := resources.Amounts{CPUs: uint32(r.Uint()), Memory: r.Int()}
 	for range r.Count() {
@@ -214,15 +132,8 @@ func ReadAmounts(r *wire.Reader) resources.Amounts {
 	return a
 }
 
-const (
-	// neededBits is the precision of the needed time. Each different time costs the placement a
-	// requirement.
-	neededBits = 5
-	// FreshTime is the longest time after its start in which a worker counts as new.
-	FreshTime = 30 * Second
-)
-
-// RecordNeededTime follows the return of a task whose attempt was counted as cut short.
+// RecordNeededTime follows the return of an attempt that a stopping worker has cut short. The task
+// remembers that it needs more time than the attempt had, and prefers workers that have it.
 func (t *Task) RecordNeededTime(w *Worker, p *placement.Placement, at Moment) {
 	if at.Level < since.ThriftyAllocations {
 		return
@@ -239,6 +150,14 @@ func (t *Task) RecordNeededTime(w *Worker, p *placement.Placement, at Moment) {
 	}
 	t.UpdateRequirement(p)
 }
+
+const (
+	// neededBits is the precision of the needed time. Each different time costs the placement a
+	// requirement.
+	neededBits = 5
+	// FreshTime is the longest time after its start in which a worker counts as new.
+	FreshTime = 30 * Second
+)
 
 // secondsAbove returns the first number of seconds with neededBits that exceeds a duration.
 func secondsAbove(d int64) uint32 {
@@ -258,11 +177,57 @@ func (t *Task) NeededUntil(now int64) int64 {
 	return 0
 }
 
-// Requirement returns what the task asks of its worker.
-func (t *Task) Requirement() placement.Requirement {
-	r := t.Requirements().ForPlacement()
-	if o := t.Timing(); o.CutShort.Insists {
-		r.Duration = max(r.Duration, int64(o.Needed)*Second)
+// AllocationNeed begins the label that a job of "farm run --slurm" requires, and that only the
+// workers in its allocations have. The user has not chosen this label, so two rules differ from
+// other labels: the subtasks in the job inherit it, and the reuse of results ignores it.
+const AllocationNeed = NeedLabel + "slurm-options="
+
+// OwnAllocationNeed is the label of --own-allocation. Each of its workers runs one attempt, and
+// drains from the start of it.
+const OwnAllocationNeed = NeedLabel + "slurm-allocation=own"
+
+// RunsOneAttempt reports whether a worker would return each attempt that it gets in advance.
+func (w *Worker) RunsOneAttempt(level uint64) bool {
+	return level >= since.SingleAttempts && w.Slots == 1 && slices.Contains(w.Has, OwnAllocationNeed)
+}
+
+// NeedsOwnAllocation reports whether the task is an input of a job with --own-allocation.
+func (t *Task) NeedsOwnAllocation() bool {
+	return t.Namespace == "" && t.Options != nil && slices.Contains(t.Options.Needs, OwnAllocationNeed)
+}
+
+func isLabel(need string) bool { return strings.HasPrefix(need, NeedLabel) }
+
+// IsAllocationLabel reports whether the rules of AllocationNeed apply to a need of a task.
+func IsAllocationLabel(need string, level uint64) bool {
+	return level >= since.AllocationLabels && strings.HasPrefix(need, AllocationNeed)
+}
+
+// IsAllocation reports whether --slurm has started the worker, and so starts another one for a task
+// that waits.
+func (w *Worker) IsAllocation() bool {
+	return slices.ContainsFunc(w.Has, func(has string) bool { return strings.HasPrefix(has, AllocationNeed) })
+}
+
+// WithAllocationLabel keeps a subtask of a job in the allocations of its parent, unless it asks for
+// labels or a handler itself.
+func (c *Submit) WithAllocationLabel(parent *Task, level uint64) *Submit {
+	if c.Job == "" || parent.Options == nil {
+		return c
 	}
-	return r
+	i := slices.IndexFunc(parent.Options.Needs, func(need string) bool { return IsAllocationLabel(need, level) })
+	if i < 0 {
+		return c
+	}
+	x, o := *c, TaskOptions{}
+	if c.Options != nil {
+		o = *c.Options
+	}
+	if kinds.Hosted(o.Needs) || slices.ContainsFunc(o.Needs, isLabel) {
+		return c
+	}
+	o.Needs = append(slices.Clone(o.Needs), parent.Options.Needs[i])
+	slices.Sort(o.Needs)
+	x.Options = &o
+	return &x
 }

@@ -10,17 +10,16 @@ import (
 
 // One event can concern all live tasks: a common deadline, a cancelled job, a corrected calendar. A
 // node must store all changes of a log entry together, and has no memory for a second copy of its
-// tasks. So from the level work budgets on, an entry does only one portion of each kind of change,
-// and leaves the other changes pending. NextDeadline asks for further entries, and Advance
-// continues.
+// tasks. So from the level WorkBudgets on, an entry has a work budget for each kind of change, and
+// leaves the other changes pending. NextDeadline asks for further entries, and Advance continues.
 //
 // For example, 100,000 mails reach their deadline at noon. The first entry after noon fails 2,000
 // of them, and each later entry fails 2,000 more before it applies its own commands. If a mail
 // worker connects meanwhile, mustHold keeps the other mails from starting.
 //
 // The pending changes follow from the records, so a replica that loads its state in between
-// continues like the others. Changes of running tasks need no work budgets, because
-// record/worker.go limits their number. budget.go applies the same rule to the data of namespaces.
+// continues like the others. Changes of running tasks need no work budgets, because the slots of
+// the workers limit their number.
 
 // mayDo reports whether the current entry can go on with a background operation.
 func (s *State) mayDo(c record.BackgroundOp) bool {
@@ -38,9 +37,9 @@ func (s *State) mustHold(t *record.Task) bool {
 	return isDoomed || s.steps.IsEnding(t) || followsWake || s.steps.ReadsCommitting(t)
 }
 
-// Below the level RevokedCancellations, a task that is being cancelled can return to its queue.
-// mustHold would keep such a task there for ever, and with it the tasks behind it. So
-// endEarlyCancellations ends these tasks when the level rises.
+// endEarlyCancellations ends the queued tasks that are being cancelled, when the level rises. Below
+// the level RevokedCancellations, such a task could return to its queue. mustHold would keep it
+// there for ever, and with it the tasks behind it.
 func (s *State) endEarlyCancellations() {
 	if s.Level >= since.WorkBudgets {
 		waiting := s.live.Where(func(t *record.Task) bool { return t.Cancelling && t.State == record.Queued })
@@ -48,21 +47,14 @@ func (s *State) endEarlyCancellations() {
 	}
 }
 
-// A retry can wait for a better worker than the one that is free, and that decision changes its
-// record. putsOffAvoiding reports whether a later entry must decide for this candidate.
+// putsOffAvoiding reports whether a later entry must decide about a candidate. A retry can wait for
+// a better worker than the one that is free, and that decision changes its record.
 func (s *State) putsOffAvoiding(t *record.Task) bool {
 	if s.mayDo(record.Avoiding) {
 		return false
 	}
 	x := t.FailedAttempts()
 	return len(x.List) > 0 && x.Hold == record.NotHeld
-}
-
-// skip returns a chosen task to the placement. Until the end of assignCandidates, the placement
-// offers neither this task nor those that wait behind it.
-func (s *State) skip(t *record.Task) {
-	s.addCandidate(t)
-	s.placement.Skip(&t.Placing)
 }
 
 // runningWhere returns the selected running tasks, the newest first. A background operation that
@@ -79,9 +71,9 @@ func (s *State) runningWhere(selects func(*record.Task) bool) (list []*record.Ta
 	return list
 }
 
-// The end of one cell can release 100,000 patches that wait behind it. takesTurn reports whether
-// the current entry can still handle a task that is first in its namespace queue and needs no
-// worker to leave it. Otherwise the task stays first, and the next entry asks again.
+// takesTurn reports whether the current entry can still handle a task that is first in its
+// namespace queue and needs no worker to leave it. Otherwise the task stays first, and the next
+// entry asks again. The end of one cell can release 100,000 patches that wait behind it.
 func (s *State) takesTurn(t *record.Task) bool {
 	isNew := t.Order > s.entry.Order // the size of the entry limits their number, but not their bytes
 	mayGo := (isNew || s.mayDo(record.Turning)) && !s.pause.holdsTurn(t, isNew)
@@ -112,8 +104,8 @@ func (s *State) offerTurns() {
 	}
 }
 
-// Load can find tasks that are first in their namespace queue and need no worker. loadTurns queues
-// them, and the next log entry carries them out.
+// loadTurns queues the tasks that Load has found first in their namespace queues and that need no
+// worker. The next log entry carries them out.
 func (s *State) loadTurns() {
 	if s.Level < since.WorkBudgets {
 		return
@@ -129,10 +121,10 @@ func (s *State) loadTurns() {
 // and a cell that empties a variable moves the old value into an undo record. One log entry can
 // hold 256 forks of 5 MB, which would kill every node, and again at each restart.
 //
-// So from the level WeighedChanges on, Store counts the bytes that it writes or deletes, and the
-// entry charges them to a work budget. Beyond the budget, a task without a worker stays first in
-// its namespace queue until a later entry, and a worker must repeat a heavy report. A change is
-// atomic, so an entry exceeds each budget by at most one change.
+// So from the level WeighedChanges on, the store of namespaces counts the bytes that it writes or
+// deletes, and the entry charges them to a work budget. Beyond the budget, a task without a worker
+// stays first in its namespace queue until a later entry, and a worker must repeat a heavy report.
+// A change is atomic, so an entry exceeds each budget by at most one change.
 
 // spendBytes charges a background operation with the changes of namespaces since an earlier value
 // of ChangedBytes.
@@ -169,7 +161,7 @@ func (s *State) exceedsEntry(c *record.Complete, n *record.Namespace) bool {
 
 // postponeReport asks the worker to repeat a report. The worker may have run the next tasks of the
 // namespace already. Their reports would look stale, and all these tasks would run a second time.
-// So the task gets a mark, which postpones the reports behind it too.
+// So the task records the postponement, which then applies to the reports behind it too.
 func (s *State) postponeReport(t *record.Task) record.Result {
 	if t.Home() != "" || len(t.Places) > 0 {
 		t.EnsureOptions().Postponed = true
@@ -178,7 +170,7 @@ func (s *State) postponeReport(t *record.Task) record.Result {
 	return record.Result{Code: record.Missing, Passing: true}
 }
 
-// endPostponement removes the mark of postponeReport, if the task has it.
+// endPostponement undoes postponeReport, if the task was postponed.
 func (s *State) endPostponement(t *record.Task) {
 	if !t.IsPostponed() {
 		return
@@ -190,12 +182,12 @@ func (s *State) endPostponement(t *record.Task) {
 	s.touch(t)
 }
 
-// A transaction can empty 1,024 namespaces, and no portion can divide it. Their undo records could
-// exhaust a node. Such a transaction therefore keeps no replaced values, and cannot be undone, like
-// a change beyond MaxUndoBytes. Keeping a part would not be safe, because reading the other values
-// fills the heap with gaps.
-//
 // historyFits reports whether a transaction keeps its replaced values.
+//
+// A transaction can empty 1,024 namespaces, and no work budget can divide it. Their undo records
+// could exhaust a node. Such a transaction therefore keeps no replaced values, and cannot be
+// undone, like a change beyond MaxUndoBytes. Keeping a part would not be safe, because reading the
+// other values fills the heap with gaps.
 func (s *State) historyFits(t *record.Task, a *record.Access) bool {
 	budget := s.historyBudget()
 	if uint64(len(a.Writes))*2*record.MaxUndoBytes <= budget {

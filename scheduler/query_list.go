@@ -1,0 +1,85 @@
+package scheduler
+
+import (
+	"errors"
+	"math"
+
+	"farm/scheduler/internal/retention"
+	"farm/scheduler/record"
+)
+
+// A farm can have millions of tasks, and a reader must not hold the lock of the state for long. So
+// most lists of tasks come in pages: each call returns a position at which the next one continues.
+
+// Live returns up to limit tasks that are not final, by submission. It filters them by
+// namespace and job unless ns or job is empty.
+func (s *State) Live(ns, job string, limit int) []*record.Task {
+	out := s.live.Where(func(t *record.Task) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
+	return out[:min(limit, len(out))]
+}
+
+// LiveFrom calls fn in ascending order for live tasks whose Order is greater than behind. It
+// stops after look tasks, or if fn returns false. last is the Order of the last task, and more
+// reports whether others follow.
+func (s *State) LiveFrom(behind uint64, look int, fn func(*record.Task) bool) (last uint64, more bool) {
+	return s.live.Page(behind, look, fn)
+}
+
+// LiveAt returns the live task with the given Order, or nil.
+func (s *State) LiveAt(order uint64) *record.Task {
+	return s.live.At(order)
+}
+
+// Finished returns up to limit finished tasks, the newest first. It filters them like Live.
+func (s *State) Finished(ns, job string, limit int) []*record.Task {
+	var out []*record.Task
+	_, _ = s.FinishedFrom("", math.MaxInt, func(t *record.Task) bool { // the empty position is always valid
+		if len(out) < limit && (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) {
+			out = append(out, t)
+		}
+		return len(out) < limit
+	})
+	return out
+}
+
+// FinishedFrom calls fn for finished tasks, the newest first. It stops after look tasks, or if
+// fn returns false. from is a position that an earlier call returned, or "" for the newest
+// task. next is the position after the last task, or "" at the end. Error: ErrPlace.
+func (s *State) FinishedFrom(from string, look int, fn func(*record.Task) bool) (next string, err error) {
+	next, ok := s.retention.FinishedFrom(from, look, s.moment(), fn)
+	if !ok {
+		return "", ErrPlace
+	}
+	return next, nil
+}
+
+// ErrPlace is the error for an invalid position in the list of finished tasks.
+var ErrPlace = errors.New("scheduler: no place in the list of finished tasks")
+
+// Observe sets the only observer. Queries do not use it, so they can run meanwhile.
+func (s *State) Observe(o retention.Observer) {
+	if o == nil {
+		o = retention.NoObserver{}
+	}
+	s.retention.Observer = o
+}
+
+// ListedBefore returns the IDs in one page of the list of finished tasks, the newest first. below
+// is math.MaxUint64 for the newest page, and then the previous value of next, which is 0 at the
+// end.
+func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
+	return s.retention.ListedBefore(below)
+}
+
+// ClassEntriesFrom returns the IDs of some finished tasks in the retention classes that have ended
+// until a log time, the oldest first. from is empty at first, and then the previous value of next,
+// which is empty at the end.
+func (s *State) ClassEntriesFrom(from string, until int64) (ids []string, next string) {
+	return s.retention.ClassEntriesFrom(from, until)
+}
+
+// KeptIDs returns the IDs of the finished tasks that are neither in the list nor in a retention
+// class. A task can move from the list to a class, and from both to these, but not back.
+func (s *State) KeptIDs() []string {
+	return s.retention.KeptIDs()
+}

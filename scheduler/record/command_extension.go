@@ -1,0 +1,253 @@
+package record
+
+import "farm/internal/base/wire"
+
+// The fields of a command have fixed places, so a new field would make earlier entries unreadable.
+// New fields therefore travel in the extension, a list of tagged values before the command:
+//
+//	cmdExtended, 1 field, tag extAwaited, no bytes, cmdSubmit, the fields of the Submit
+//
+// A command whose new fields are all zero has no extension, so earlier releases can read it. To add
+// a field, give it a tag, and handle the tag in the command's appendExtension and setExtension.
+
+// Tags of the extension. All commands share one range, and write their tags in ascending order.
+const (
+	extAwaited      = 1  // Submit.Awaited
+	extUnreported   = 2  // Submit.Unreported
+	extYield        = 9  // Complete.Yield
+	extStep         = 10 // Submit.Step
+	extVote         = 11 // Complete.VotesToStop
+	extWorkingCopy  = 12 // Complete.StoreInterval and Complete.WorkingCopy
+	extStoreEvery   = 13 // OpenStep.StoreEvery
+	extShortage     = 16 // Complete.Shortage
+	extNotes        = 20 // Complete.Notes
+	extOversized    = 21 // Complete.Oversized
+	extUndraftable  = 22 // Complete.Undraftable
+	extDrainTimeout = 25 // WorkerHost.DrainTimeout
+	extMissed       = 28 // FireSchedule.Missed
+	extTimers       = 29 // Submit.Timers
+	extDefaultSpace = 30 // Complete.DefaultSpace
+	extNaming       = 36 // Submit.Naming
+	extEarlier      = 37 // OpenJob.Earlier
+	extNewest       = extEarlier
+)
+
+// decodeExtensible is like DecodeCommandOfType, but allows an extension. Only As can come before
+// that.
+func decodeExtensible(r *wire.Reader, t byte) (Command, error) {
+	if t != cmdExtended {
+		return DecodeCommandOfType(r, t)
+	}
+	fields := r.Rest() // they can be set only when the command exists
+	for range r.Count() {
+		r.Uint()
+		r.Bytes()
+	}
+	t = r.Byte()
+	if t == CmdAs { // would allow endless nesting
+		return nil, wire.ErrCorrupt
+	}
+	c, err := DecodeCommandOfType(r, t)
+	if err != nil {
+		return nil, err
+	}
+	if err := readExtension(wire.NewReader(fields), c); err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// readExtension sets the fields of an extension in its command.
+func readExtension(r *wire.Reader, c Command) error {
+	count := r.Count()
+	if count == 0 {
+		return wire.ErrCorrupt
+	}
+	var last uint64
+	for range count {
+		tag := r.Uint()
+		value := wire.NewReader(r.Bytes())
+		if tag > extNewest {
+			return &VersionError{What: "command field", Got: byte(min(tag, 255)), Want: extNewest}
+		}
+		if tag <= last || !setExtension(c, tag, value) {
+			return wire.ErrCorrupt
+		}
+		if err := value.Done(); err != nil {
+			return err
+		}
+		last = tag
+	}
+	return nil
+}
+
+// setExtension reads the value of a field, and returns false if the command cannot have it.
+// A call through an interface would allocate a reader for each field.
+func setExtension(c Command, tag uint64, value *wire.Reader) bool {
+	switch c := c.(type) {
+	case *Submit:
+		return c.setExtension(tag, value)
+	case *Complete:
+		return c.setExtension(tag, value)
+	case *OpenStep:
+		return c.setExtension(tag, value)
+	case *OpenJob:
+		return c.setExtension(tag, value)
+	case *FireSchedule:
+		return c.setExtension(tag, value)
+	case *WorkerHost:
+		return c.setExtension(tag, value)
+	}
+	return false
+}
+
+// extensionWriter appends an extension to out, or nothing if it gets no field.
+type extensionWriter struct {
+	out     []byte
+	countAt int // index of the number of fields in out; 0 before the first field
+}
+
+func (w *extensionWriter) put(tag uint64, value []byte) {
+	if w.countAt == 0 {
+		w.out = append(w.out, cmdExtended, 0)
+		w.countAt = len(w.out) - 1
+	}
+	w.out[w.countAt]++ // a command has fewer than 128 fields, so their number takes one byte
+	w.out = wire.AppendBytes(wire.AppendUint(w.out, tag), value)
+}
+
+func (c *Submit) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if c.Awaited {
+		w.put(extAwaited, nil)
+	} else if c.Unreported {
+		w.put(extUnreported, nil)
+	}
+	if c.Step != "" {
+		w.put(extStep, wire.AppendString(nil, c.Step))
+	}
+	if len(c.Timers) > 0 {
+		w.put(extTimers, appendRestoredTimers(nil, c.Timers))
+	}
+	if c.Naming != (Naming{}) {
+		w.put(extNaming, c.Naming.append(nil))
+	}
+	return w.out
+}
+
+func (c *Submit) setExtension(tag uint64, value *wire.Reader) bool {
+	switch tag {
+	case extAwaited:
+		c.Awaited = true
+	case extUnreported:
+		c.Unreported = true
+		return !c.Awaited
+	case extStep:
+		c.Step = value.String()
+		return c.Step != ""
+	case extTimers:
+		c.Timers = readRestoredTimers(value)
+		return len(c.Timers) > 0
+	case extNaming:
+		c.Naming = readNaming(value)
+		return c.Naming != Naming{}
+	default:
+		return false
+	}
+	return true
+}
+
+func (c *Complete) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if c.Yield != nil {
+		w.put(extYield, c.Yield.append(nil))
+	}
+	if c.VotesToStop {
+		w.put(extVote, nil)
+	}
+	if c.StoreInterval != 0 {
+		w.put(extWorkingCopy, wire.AppendUint(wire.AppendUint(nil, c.StoreInterval), c.WorkingCopy))
+	}
+	if c.Shortage != "" {
+		w.put(extShortage, wire.AppendString(nil, c.Shortage))
+	}
+	if len(c.Notes) > 0 {
+		value := wire.AppendUint(nil, uint64(len(c.Notes)))
+		for _, note := range c.Notes {
+			value = wire.AppendBytes(value, note)
+		}
+		w.put(extNotes, value)
+	}
+	if c.Oversized {
+		w.put(extOversized, nil)
+	}
+	if c.Undraftable {
+		w.put(extUndraftable, nil)
+	}
+	if c.DefaultSpace != 0 {
+		w.put(extDefaultSpace, wire.AppendUint(nil, c.DefaultSpace))
+	}
+	return w.out
+}
+
+func (c *Complete) setExtension(tag uint64, value *wire.Reader) bool {
+	switch tag {
+	case extYield:
+		c.Yield = readYield(value)
+	case extVote:
+		c.VotesToStop = true
+	case extWorkingCopy:
+		c.StoreInterval, c.WorkingCopy = value.Uint(), value.Uint()
+		return c.StoreInterval != 0
+	case extShortage:
+		c.Shortage = value.String()
+		return c.Shortage != ""
+	case extNotes:
+		for range value.Count() {
+			c.Notes = append(c.Notes, value.Bytes())
+		}
+		return len(c.Notes) > 0
+	case extOversized:
+		c.Oversized = true
+	case extUndraftable:
+		c.Undraftable = true
+	case extDefaultSpace:
+		c.DefaultSpace = value.Uint()
+		return c.DefaultSpace != 0
+	default:
+		return false
+	}
+	return true
+}
+
+func (c *OpenJob) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if len(c.Earlier) > 0 {
+		w.put(extEarlier, appendEarlierJobs(nil, c.Earlier))
+	}
+	return w.out
+}
+
+func (c *OpenJob) setExtension(tag uint64, value *wire.Reader) bool {
+	if tag != extEarlier {
+		return false
+	}
+	c.Earlier = readEarlierJobs(value)
+	return len(c.Earlier) > 0
+}
+
+func (c *OpenStep) appendExtension(b []byte) []byte {
+	w := extensionWriter{out: b}
+	if c.StoreEvery != 0 {
+		w.put(extStoreEvery, wire.AppendInt(nil, c.StoreEvery))
+	}
+	return w.out
+}
+
+func (c *OpenStep) setExtension(tag uint64, value *wire.Reader) bool {
+	if tag != extStoreEvery {
+		return false
+	}
+	c.StoreEvery = value.Int()
+	return c.StoreEvery != 0
+}

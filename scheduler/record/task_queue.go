@@ -1,0 +1,108 @@
+package record
+
+import (
+	"cmp"
+	"slices"
+
+	"farm/scheduler/internal/placement"
+)
+
+// The queue of a namespace is Namespace.Tasks. It has first the tasks that no other can pass, such
+// as the running ones, and then the others by Task.Order. A plain task stands in the queue of its
+// own namespace. A transaction has a place in several queues, which Task.Places lists, and can
+// start when it is first in all of them.
+
+// CompareInNamespaceQueue orders the tasks of a namespace queue.
+func CompareInNamespaceQueue(a, b *Task) int {
+	switch {
+	case a.HoldsPlaces() == b.HoldsPlaces():
+		return cmp.Compare(a.Order, b.Order)
+	case a.HoldsPlaces():
+		return -1
+	}
+	return 1
+}
+
+// HoldsPlaces reports whether no task can pass t in its namespace queues.
+func (t *Task) HoldsPlaces() bool {
+	return t.State == Running || t.Granted() || t.Standing() == Unpassable
+}
+
+// Insert adds a task to the namespace queue, and returns its index.
+func (n *Namespace) Insert(t *Task) int {
+	at := n.Position(t)
+	n.Tasks = slices.Insert(n.Tasks, at, t)
+	n.CountAwaited(t, 1)
+	return at
+}
+
+// Remove removes a task from the namespace queue, if it is there.
+func (n *Namespace) Remove(t *Task) {
+	if i := slices.Index(n.Tasks, t); i >= 0 {
+		copy(n.Tasks[1:], n.Tasks[:i]) // most tasks leave near the front
+		n.Tasks[0] = nil
+		n.Tasks = n.Tasks[1:]
+		n.CountAwaited(t, -1)
+	}
+}
+
+// Position returns the index that a task has or would get in the namespace queue.
+func (n *Namespace) Position(t *Task) int {
+	at := len(n.Tasks)
+	if at > 0 && CompareInNamespaceQueue(t, n.Tasks[at-1]) <= 0 {
+		at, _ = slices.BinarySearchFunc(n.Tasks, t, CompareInNamespaceQueue)
+	}
+	return at
+}
+
+// Has reports whether a task stands in the namespace queue.
+func (n *Namespace) Has(t *Task) bool {
+	at := n.Position(t)
+	return at < len(n.Tasks) && n.Tasks[at] == t
+}
+
+// Dequeue withdraws the first task of the namespace queue from the candidates of the placement.
+// Call it before another task becomes the first.
+func (n *Namespace) Dequeue(p *placement.Placement) {
+	if len(n.Tasks) > 0 && !n.Tasks[0].IsTransaction() {
+		p.Dequeue(&n.Tasks[0].Placing)
+	}
+}
+
+// PlaceNames returns the namespaces in whose queues a transaction belongs.
+func (t *Task) PlaceNames() (names []string) {
+	if t.Namespace != "" {
+		names = append(names, t.Namespace)
+	}
+	for _, im := range t.Options.Imports() {
+		if t.wantsPlace(im) && (t.Standing() != Aside || t.isOrderedIn(im)) {
+			names = append(names, im.Name)
+		}
+	}
+	return names
+}
+
+// wantsPlace reports whether a transaction stands in the queue of an import while it is neither
+// stranded nor aside.
+func (t *Task) wantsPlace(im Import) bool {
+	return (im.Written || t.Options.Sharing.Conflicts >= MaxConflicts) && !im.Absent
+}
+
+// QueuedIn returns the namespaces in whose queues a transaction stands now. It is empty for other
+// tasks.
+func (t *Task) QueuedIn() (names []string) {
+	for _, n := range t.Places {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+// BehindIn returns a namespace in whose queue a transaction is not first, or nil.
+func (t *Task) BehindIn() *Namespace {
+	for _, n := range t.Places {
+		if n.Tasks[0] != t {
+			return n
+		}
+	}
+	return nil
+}
