@@ -46,7 +46,7 @@ func TestStoredText(t *testing.T) {
 func (s *sources) storedTexts(t *testing.T) (texts []string) {
 	t.Helper()
 	info := s.check(t)
-	bodies := s.bodiesOfRows(info)
+	bodies := s.bodiesOfSpecs(info)
 	var next []types.Object
 	for _, f := range s.files {
 		for _, d := range f.Decls {
@@ -86,15 +86,15 @@ func (s *sources) storedTexts(t *testing.T) (texts []string) {
 	return texts
 }
 
-// bodiesOfRows returns the code that a call through a row can reach. A method of the interface row
-// reaches the same method of the type rules. A column reaches its function in each row.
-func (s *sources) bodiesOfRows(info *types.Info) map[types.Object][]ast.Node {
+// bodiesOfSpecs returns the code that a call through a command spec can reach. A method of
+// commandSpec reaches the same method of the type rules. A column reaches its function in each spec.
+func (s *sources) bodiesOfSpecs(info *types.Info) map[types.Object][]ast.Node {
 	bodies := map[types.Object][]ast.Node{}
 	for _, f := range s.files {
 		for node := range ast.Preorder(f) {
 			if fn, ok := node.(*ast.FuncDecl); ok && isMethodOfRules(fn) {
 				own := info.Defs[fn.Name].Pkg()
-				if method, _, _ := types.LookupFieldOrMethod(own.Scope().Lookup("row").Type(), false, own, fn.Name.Name); method != nil {
+				if method, _, _ := types.LookupFieldOrMethod(own.Scope().Lookup("commandSpec").Type(), false, own, fn.Name.Name); method != nil {
 					bodies[method] = []ast.Node{fn}
 				}
 			}
