@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"farm/internal/chunk"
-	"farm/internal/work/kinds"
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/namespaces"
@@ -40,48 +39,6 @@ func (s *State) AttachmentsOf(t *record.Task) *record.Attachments {
 	return t.Options.Attached.Inherit(j.Attached, t.Options.WorkKind())
 }
 
-// withProgram returns a submission with all that follows from its program. A program that parent
-// submits inherits the attachments of parent that its job lacks too. A program for only one
-// architecture needs that one. A call of a deployed method has no program. parent can be nil.
-func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
-	if s.deployments.DeploymentFor(c) != nil {
-		return s.deployments.WithoutCode(c)
-	}
-	if c.Options == nil || c.Options.Work == "" || !c.Options.WorkKind().Has(kinds.Executables) {
-		return c
-	}
-	x, o := *c, *c.Options
-	x.Options = &o
-	if parent != nil && parent.Options.WorkKind() == o.WorkKind() {
-		from := parent.Options.Attached
-		if c.Job != parent.Job || parent.Deployment() != nil {
-			from = s.AttachmentsOf(parent)
-		}
-		o.Attached = o.Attached.Inherit(from, o.WorkKind())
-	}
-	if a := x.AttachmentsIn(s.jobs.Open[c.Job]); a != nil && len(a.Program) == 1 {
-		need := kinds.ArchCapability(a.Program[0].Arch)
-		if i, found := slices.BinarySearch(o.Needs, need); !found {
-			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
-		}
-	}
-	return &x
-}
-
-// attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of
-// the same report, and can be nil.
-func attachmentsAllowed(b *blobs.Store, c *record.Submit, earlier *batch, level uint64) record.Result {
-	o := c.Options
-	if o.AttachedOrNil() == nil {
-		return record.Result{Code: record.OK}
-	}
-	added := &blobs.NewFiles{}
-	if earlier != nil {
-		added = &earlier.files
-	}
-	return b.AdmitAttachments(o.Attached, o.WorkKind(), added, level)
-}
-
 // jobWorkAllowed checks the kind and the attachments of a new job.
 func (s *State) jobWorkAllowed(c *record.OpenJob) record.Result {
 	o := c.Options()
@@ -94,19 +51,11 @@ func (s *State) jobWorkAllowed(c *record.OpenJob) record.Result {
 	return s.blobs.AdmitAttachments(c.Attached, o.WorkKind(), &blobs.NewFiles{}, s.Level)
 }
 
-// keepsFailedFiles reports whether a report has files, and a failure that ends its running task.
-func keepsFailedFiles(t *record.Task, c *record.Complete, level uint64) bool {
-	if c.Files == nil || level < since.AccountedFiles {
-		return false
-	}
-	return t.EndsWith(c.Status)
-}
-
 // userRecordsPerCall is the number of records that one call of ChunkUsers reads.
 const userRecordsPerCall = 256
 
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
-var userPrefixes = []string{loops.LoopHistoryFilesPrefix, record.ShownPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
+var userPrefixes = []string{loops.HistoryFilesPrefix, record.ReaderCopyPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
 // ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as
 // in "job render". A name can occur more than once. Each call reads only some records: from is
@@ -136,7 +85,7 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 		}
 	}
 	for w := range s.lasting(forChunkUsers) {
-		add(w.Label(), w.Held.Manifests())
+		add(w.label(), w.held.Manifests())
 	}
 	return users, ""
 }
@@ -145,14 +94,14 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, values []*chunk.Manifest) {
 	namespace, _, _ := strings.Cut(name, "/")
 	switch prefix {
-	case loops.LoopHistoryFilesPrefix:
+	case loops.HistoryFilesPrefix:
 		bundle := loops.ReadBundleRecord(b)
 		return "loop " + bundle.Loop, []*chunk.Manifest{&bundle.Files}
 	case "i/":
 		it, _ := namespaces.ReadItem(b)
 		return "namespace " + namespace, []*chunk.Manifest{it.Manifest}
-	case record.ShownPrefix:
-		return "the history of namespace " + namespace, []*chunk.Manifest{namespaces.ShownItem(prefix+name, b).Manifest}
+	case record.ReaderCopyPrefix:
+		return "the history of namespace " + namespace, []*chunk.Manifest{namespaces.CopiedItem(prefix+name, b).Manifest}
 	case loops.StagedPrefix:
 		member, c := loops.DecodeStaged(b)
 		for _, it := range c.Put {
@@ -178,7 +127,7 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 }
 
 // keptValues returns the values in chunks that a task keeps. Some can be nil.
-func keptValues(t *record.Task, checkpoints *blobs.CheckpointList) []*chunk.Manifest {
+func keptValues(t *record.Task, checkpoints *blobs.Checkpoints) []*chunk.Manifest {
 	values := append(checkpoints.FilesOf(t.ID), t.LargeResult, t.OutputFiles())
 	if t.Holds() {
 		values = append(values, t.Options.Attached.Manifests()...)
@@ -189,25 +138,18 @@ func keptValues(t *record.Task, checkpoints *blobs.CheckpointList) []*chunk.Mani
 	return values
 }
 
-func maxDeltaAt(level uint64) uint64 {
-	if level < since.LargeVariables {
-		return record.EarlyValueBytes
-	}
-	return record.MaxDeltaBytes
-}
-
 // Renewable reports whether an Upload without bytes would extend the lease of a chunk.
 func (s *State) Renewable(h chunk.Hash) bool {
-	return s.Level >= since.StatedKinds && s.blobs.Chunks.Leases[h] != nil
+	return s.Level >= since.StatedKinds && s.blobs.Chunks.Lease(h) != nil
 }
 
 // ChunkFileSize returns the size of a chunk that is stored in a file, and 0 for any other hash.
 func (s *State) ChunkFileSize(h chunk.Hash) uint64 {
-	return s.blobs.Chunks.Number(blobs.ChunkFileKey(h))
+	return s.blobs.Chunks.FileSize(h)
 }
 
 // UploadLowWaterMark returns the lowest Upload.UploadIndex that the state accepts.
-func (s *State) UploadLowWaterMark() uint64 { return s.blobs.Chunks.Number(record.LowWaterMarkKey) }
+func (s *State) UploadLowWaterMark() uint64 { return s.blobs.Chunks.LowWaterMark() }
 
 // RoomForUpload returns the refusal that an upload gets because of full disks, or the code OK.
 func (s *State) RoomForUpload(u *record.Upload) record.Result {
@@ -215,4 +157,4 @@ func (s *State) RoomForUpload(u *record.Upload) record.Result {
 }
 
 // FileSpace returns the present space for files.
-func (s *State) FileSpace() blobs.FileSpace { return blobs.FileSpace{Files: &s.blobs.Files} }
+func (s *State) FileSpace() blobs.FileSpace { return s.blobs.Files.Space() }

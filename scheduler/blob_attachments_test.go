@@ -196,9 +196,10 @@ func checkFiles(s *State) error {
 			}
 		}
 	}
-	for _, x := range s.blobs.Files.Spares {
-		held.add(&x.Manifest)
-		if held[blobs.HoldKey(x.ID)].references > 1 {
+	spares, _ := s.blobs.Files.Spares()
+	for _, x := range spares {
+		held.add(x)
+		if held[blobs.HoldKey(blobs.ValueID(x))].references > 1 {
 			return fmt.Errorf("a spare is in use")
 		}
 	}
@@ -207,7 +208,7 @@ func checkFiles(s *State) error {
 		want[h.manifest.Chunks[0]]++
 	}
 	s.rec.Scan("c/", "", func(key string, _ []byte) bool {
-		if h := chunk.Hash([]byte(key[2:])); s.blobs.Chunks.Leases[h] == nil {
+		if h := chunk.Hash([]byte(key[2:])); s.blobs.Chunks.Lease(h) == nil {
 			n, _ := s.blobs.Chunks.Count(h)
 			got[h] = n.Refs
 		}
@@ -232,7 +233,7 @@ func endEverything(s *State) {
 		s.Step(&record.Cancel{ID: t.ID})
 	}
 	for _, t := range s.Finished("", "", record.MaxLive) {
-		if s.retention.Lasts(t, s.Level) {
+		if s.retention.IsKeptFailure(t, s.Level) {
 			s.Step(&record.RemoveTask{ID: t.ID})
 		}
 	}
@@ -470,8 +471,8 @@ func TestUploadsDoNotWaitForEachOther(t *testing.T) {
 			}
 		}
 	}
-	if s.Succeeded != workers {
-		t.Errorf("%d tasks have succeeded", s.Succeeded)
+	if s.Counts().Succeeded != workers {
+		t.Errorf("%d tasks have succeeded", s.Counts().Succeeded)
 	}
 }
 
@@ -484,7 +485,7 @@ func TestAbandonedUploadsMakeRoom(t *testing.T) {
 		recent, next := uploadOf("recent"), &record.Upload{Owner: "w", Bytes: make([]byte, chunk.MaxBytes)}
 		recent.Owner = "w"
 		s.Step(recent)
-		s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{1}, Owner: "w", Until: record.Second, Size: record.MaxUploaderBytes - 100})
+		s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{1}, Owner: "w", Until: record.Second, Size: blobs.MaxUploaderBytes - 100})
 		if r := s.Step(next); r.Code != want || s.Needed(recent.Hash) {
 			t.Errorf("level %d: %v; the recent chunk is lost: %v", level, r, s.Needed(recent.Hash))
 		}

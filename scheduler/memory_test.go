@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"strings"
@@ -9,36 +10,20 @@ import (
 
 	"farm/internal/testutil/seeds"
 	"farm/internal/testutil/tier"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 )
 
 // checkMemoryBudget compares the memory budget with a count from the beginning.
 func checkMemoryBudget(s *State) error {
-	var tasks, causes, jobs uint64
-	var stages [active.CountedStages]uint64
-	for _, t := range s.tasks.ByID {
-		tasks += uint64(t.Footprint())
-		causes += uint64(t.CauseFootprint())
-		if t.Depth < active.CountedStages {
-			stages[t.Depth] += uint64(t.Footprint())
-		}
-	}
-	for _, j := range s.jobs.Open {
-		jobs += uint64(len(j.Body))
-	}
-	if causes != s.memory.Causes || stages != s.memory.Stages {
-		return fmt.Errorf("the account has %d bytes of causes and the stages %v, want %d and %v", s.memory.Causes, s.memory.Stages, causes, stages)
+	if err := cmp.Or(s.memory.Check(&s.live), s.jobs.CheckFootprint()); err != nil {
+		return err
 	}
 	names := 0
-	for name := range s.namespaces.ByName {
+	for name := range s.namespaces.TableForTests() {
 		names += len(name)
 	}
-	if names != s.namespaces.NameBytes {
-		return fmt.Errorf("the account has %d bytes of names, want %d", s.namespaces.NameBytes, names)
-	}
-	if tasks != s.memory.Tasks || jobs != s.memory.Jobs {
-		return fmt.Errorf("the account has %d bytes of tasks and %d of jobs, want %d and %d", s.memory.Tasks, s.memory.Jobs, tasks, jobs)
+	if want := uint64(s.namespaces.Count()*record.NamespaceMemory + record.Allocated(names)); s.namespaces.Footprint() != want {
+		return fmt.Errorf("the account has %d bytes of namespaces, want %d", s.namespaces.Footprint(), want)
 	}
 	return nil
 }
@@ -143,8 +128,8 @@ func TestTreesFinishInFullMemory(t *testing.T) {
 		}
 	}
 	want := roots * (1 + 3 + 9 + 27)
-	if reports != want || f.state.Succeeded != uint64(want) {
-		t.Errorf("%d attempts have made %d tasks succeed, want %d of both", reports, f.state.Succeeded, want)
+	if reports != want || f.state.Counts().Succeeded != uint64(want) {
+		t.Errorf("%d attempts have made %d tasks succeed, want %d of both", reports, f.state.Counts().Succeeded, want)
 	}
 }
 
@@ -155,7 +140,7 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 	f := newSmallFarm(t, limit, 1)
 	roots, _ := f.fill()
 	postponed := 0
-	for len(f.state.tasks.ByID) > 0 {
+	for f.state.tasks.Len() > 0 {
 		if len(f.state.Assigned("w")) == 0 {
 			f.state.Advance(f.state.NextDeadline())
 			continue
@@ -172,15 +157,15 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 		if x.State == record.Queued {
 			postponed++
 		}
-		if most := roots + roots/longLivedPart + fanOut; len(f.state.tasks.ByID) > most {
-			t.Fatalf("%d tasks are live, want at most %d", len(f.state.tasks.ByID), most)
+		if most := roots + roots/longLivedPart + fanOut; f.state.tasks.Len() > most {
+			t.Fatalf("%d tasks are live, want at most %d", f.state.tasks.Len(), most)
 		}
 	}
 	if postponed == 0 {
 		t.Error("no task has waited for memory")
 	}
-	if want := uint64(roots * (1 + fanOut)); f.state.Succeeded != want {
-		t.Errorf("%d tasks have succeeded and %d have failed, want %d successes", f.state.Succeeded, f.state.Failed, want)
+	if want := uint64(roots * (1 + fanOut)); f.state.Counts().Succeeded != want {
+		t.Errorf("%d tasks have succeeded and %d have failed, want %d successes", f.state.Counts().Succeeded, f.state.Counts().Failed, want)
 	}
 }
 
@@ -328,9 +313,9 @@ func TestFinishedTasksAreFreed(t *testing.T) {
 func (f smallFarm) work(report func(*record.Task) *record.Complete) (discarded int) {
 	f.t.Helper()
 	const week = 7 * 24 * 3600 * record.Second
-	for len(f.state.tasks.ByID) > 0 {
+	for f.state.tasks.Len() > 0 {
 		if f.state.Clock > week {
-			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", len(f.state.tasks.ByID), f.state.Memory().Used, f.state.Memory().Max)
+			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", f.state.tasks.Len(), f.state.Memory().Used, f.state.Memory().Max)
 		}
 		if len(f.state.Assigned("w")) == 0 {
 			f.state.Advance(f.state.NextDeadline())
@@ -388,8 +373,8 @@ func TestPipelineFinishesBeyondReserve(t *testing.T) {
 		}
 		return c
 	})
-	if want := uint64(roots * (1 + 4 + 8)); f.state.Succeeded != want {
-		t.Errorf("%d tasks have succeeded, want %d", f.state.Succeeded, want)
+	if want := uint64(roots * (1 + 4 + 8)); f.state.Counts().Succeeded != want {
+		t.Errorf("%d tasks have succeeded, want %d", f.state.Counts().Succeeded, want)
 	}
 }
 

@@ -6,8 +6,6 @@ import (
 
 	"farm/internal/work/group"
 	"farm/scheduler/internal/loops"
-	"farm/scheduler/internal/receipts"
-	"farm/scheduler/internal/retention"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -23,10 +21,10 @@ func (s *State) openStep(c *record.OpenStep) record.Result {
 	if r := c.Check(s.Level); r.Code != record.OK {
 		return r
 	}
-	if r := storeEveryAllowed(c, c.Task, s.Level); r.Code != record.OK {
+	if r := loops.StoreEveryAllowed(c, c.Task, s.Level); r.Code != record.OK {
 		return r
 	}
-	replay := s.ledgers.ReplayOf(c)
+	replay := s.receipts.ReplayOf(c)
 	r := replay.Prepare(s.access.Actor, s.moment())
 	switch x := s.steps.Find(c.ID); {
 	case r.Code != record.OK:
@@ -53,13 +51,8 @@ func (s *State) openStep(c *record.OpenStep) record.Result {
 
 // beginStep creates a step. It replaces old, unless that is nil.
 func (s *State) beginStep(c *record.OpenStep, old *loops.Step) record.Result {
-	x := &loops.Step{ID: c.ID, Group: c.Group, Members: make([]loops.MemberFlags, len(c.Group))}
-	x.By, x.Began, x.Rounds = s.access.Actor, s.Clock, c.Rounds
-	x.StoreInterval.Cadence.HasDefault = x.IsLoop() && s.Level >= since.DefaultStoreIntervals
-	if x.IsLoop() {
-		x.StoreInterval.SetStoreEvery(c.StoreEvery, c.Task, s.Level)
-	}
-	if r := record.FirstRefusal(s.claimIDs(c, x), s.steps.SpaceForStep(x)); r.Code != record.OK {
+	x := loops.NewStep(c, s.access.Actor, s.moment())
+	if r := record.FirstRefusal(s.claimIDs(c, x), s.steps.CheckCapacity(x)); r.Code != record.OK {
 		return r
 	}
 	if r := s.stepTaskAllowed(c); r.Code != record.OK {
@@ -147,10 +140,10 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 	case s.Task(x.ID) != nil: // it has come while the loop was closed
 		return record.Refuse(record.Conflict, "a task has taken the ID of loop %s: to continue the loop, remove that task", x.ID)
 	}
-	if r := record.FirstRefusal(s.steps.SpaceForStep(x), s.stepTaskAllowed(c)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.steps.CheckCapacity(x), s.stepTaskAllowed(c)); r.Code != record.OK {
 		return r
 	}
-	if r := storeEveryAllowed(c, x.Task, s.Level); r.Code != record.OK && !isStill { // the loop keeps its options
+	if r := loops.StoreEveryAllowed(c, x.Task, s.Level); r.Code != record.OK && !isStill { // the loop keeps its options
 		return r
 	}
 	s.steps.Reopen(x, s.Clock)
@@ -259,12 +252,12 @@ const maxCheckedFailures = 1000
 // coversOpenTasks reports whether a token applies to all live and failed tasks of a step. It
 // could then cancel or remove each of them. The right to retry one is checked in resumeFailed.
 func (s *State) coversOpenTasks(token *record.Token, x *loops.Step) bool {
-	failed := receipts.FailedInStep(s.tasks, x, 0, maxCheckedFailures+1)
+	failed := loops.FailedInStep(s.tasks, x, 0, maxCheckedFailures+1)
 	return len(failed) <= maxCheckedFailures && token.CoversTasks(failed) && s.coversLiveTasks(token, x)
 }
 
 func (s *State) coversLiveTasks(token *record.Token, x *loops.Step) bool {
-	return x.Live == 0 || token.CoversTasks(s.live.Where(func(t *record.Task) bool { return s.steps.Of(t) == x }))
+	return x.Live == 0 || token.CoversTasks(s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x }))
 }
 
 // repeatStep lets a plain step expect its missing parts again. Its group can grow at the end,
@@ -278,7 +271,7 @@ func (s *State) repeatStep(c *record.OpenStep, x *loops.Step) record.Result {
 	if r := moved.GroupAllowed(names, s.tasks); r.Code != record.OK {
 		return r
 	}
-	if r := record.FirstRefusal(s.steps.SpaceForStep(x), s.stepTaskAllowed(c)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.steps.CheckCapacity(x), s.stepTaskAllowed(c)); r.Code != record.OK {
 		return r
 	}
 	s.steps.Reopen(x, s.Clock)
@@ -323,7 +316,7 @@ func (s *State) removeInterruptedPart(x *loops.Step, position int) {
 		return
 	}
 	if removal := (&record.RemoveTask{ID: t.ID}); s.permitsWork(s.access.Actor, removal).Code == record.OK {
-		s.discard(removal)
+		s.removeTask(removal)
 	}
 }
 
@@ -341,7 +334,7 @@ func (s *State) resumeTasks(x *loops.Step) {
 	s.access.Actor = x.By // any command can continue the resumption
 	defer func() { s.access.Actor = actor }()
 	for x.ResumeFrom != 0 && s.mayDo(record.Stepping) {
-		list := receipts.FailedInStep(s.tasks, x, x.ResumeFrom, failuresPerScan)
+		list := loops.FailedInStep(s.tasks, x, x.ResumeFrom, failuresPerScan)
 		x.ResumeFrom = 0
 		for _, t := range list {
 			if t.Link().Sent > x.Resumed || !s.mayDo(record.Stepping) {
@@ -363,7 +356,7 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 			s.revive(t, "")
 		}
 	case s.steps.IsSpoilt(t):
-		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
+		s.retention.ForgetSpoilt(t, s.moment())
 	case t.IsPart() && !x.ContinuesCheckpoint(t, &s.checkpoints, s.Level):
 		part, r := s.partOf(x, int(t.Link().Sender))
 		if r.Code != record.OK {
@@ -375,7 +368,7 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 		part.Attempts = t.Attempt // a repeated report of the failure must not pass for a new one
 		s.createPart(x, part)
 	case s.retention.IsReplyToRemoved(t) && s.permitsWork(x.By, &record.RemoveTask{ID: t.ID}).Code == record.OK:
-		s.discard(&record.RemoveTask{ID: t.ID})
+		s.removeTask(&record.RemoveTask{ID: t.ID})
 	case s.permitsWork(x.By, &record.Retry{ID: t.ID}).Code == record.OK && s.retryAllowed(t).Code == record.OK:
 		s.retention.RemoveRetained(t)
 		s.reviseMessage(x, t)
@@ -388,8 +381,8 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 func (s *State) skipMessage(t *record.Task) record.Result {
 	switch {
 	case t != nil && s.steps.StandsForMessage(t):
-		s.steps.Of(t).StoreInterval.CatchUp.IsSkipped = true
-		retention.RepairSpoilt(&s.steps, t, &s.retention, s.moment())
+		s.steps.StepOf(t).SkipFailure()
+		s.retention.ForgetSpoilt(t, s.moment())
 		return record.Result{Code: record.OK}
 	case t == nil || !t.StallsLoop() || t.IsPart():
 		return record.Refuse(record.NotFound, "no loop waits for such a message")
@@ -398,7 +391,7 @@ func (s *State) skipMessage(t *record.Task) record.Result {
 	case s.retention.KeptForReply(t):
 		return neededByReply(t)
 	}
-	return s.discardFailed(t)
+	return s.removeFinished(t)
 }
 
 // reviseMessage gives a task the program of its step, and those options that the step states.
@@ -484,11 +477,11 @@ func (*State) workOfOpenStep(c *record.OpenStep) startedWork {
 func (s *State) isNewStep(c *record.OpenStep) bool { return s.steps.Find(c.ID) == nil }
 
 func (s *State) openStepWaits(c *record.OpenStep) bool {
-	return s.isNewStep(c) && s.exceedsShare(s.steps.Memory)
+	return s.isNewStep(c) && s.exceedsShare(s.steps.Footprint())
 }
 
 func (s *State) stepStillResumes(c *record.OpenStep) bool {
-	x := s.steps.Open[c.ID]
+	x := s.steps.Get(c.ID)
 	return x != nil && x.ResumeFrom != 0
 }
 
@@ -517,7 +510,7 @@ func (*State) changeStepInPause(c *record.ChangeStep) pauseRule {
 }
 
 func (s *State) stepStillEnds(c *record.ChangeStep) bool {
-	x := s.steps.Open[c.ID]
+	x := s.steps.Get(c.ID)
 	return x != nil && x.Ending
 }
 

@@ -189,7 +189,7 @@ func TestLargeMembersMoveOnlyForAGain(t *testing.T) {
 			f := newSharedFarm(t, since.FirmAnchors, 3, 3)
 			f.hasRing = x.hasRing
 			f.openLoop("l", simulation{members: 6, every: hour, bytes: 900 << 10}, 0)
-			f.state.steps.Open["l"].Rounds = x.rounds
+			f.state.steps.Get("l").Rounds = x.rounds
 			f.run(80 * millisecond)
 			f.wantLayout(x.want)
 		})
@@ -248,11 +248,12 @@ func TestMachineGetsOnlyGroupsThatItsTokenCovers(t *testing.T) {
 		f := beginRing(t, since.FirmAnchors, simulation{members: 6}, 1, 1)
 		f.join("w2", 1)
 		token := &record.Token{ID: "lab", Grant: record.Grant{Role: record.RoleWorker, Queues: []string{"*"}, Namespaces: []string{pattern}}}
-		f.state.access.Tokens.ByID["lab"], f.state.Worker("w2").By = token, "lab"
+		f.state.access.Tokens.Put(token)
+		f.state.Worker("w2").By = "lab"
 		f.store()
 		f.wantLayout(want)
 		f.state.Worker("w2").By = ""
-		delete(f.state.access.Tokens.ByID, "lab")
+		f.state.Step(&record.RemoveToken{ID: "lab"})
 	}
 }
 

@@ -124,7 +124,7 @@ func (f *sharedFarm) durationOf(t *record.Task) int64 {
 
 // runsPart reports whether a task runs the code of a loop.
 func (f *sharedFarm) runsPart(t *record.Task) bool {
-	x := f.state.steps.Of(t)
+	x := f.state.steps.StepOf(t)
 	return t.IsPart() && !f.state.WorkingCopyOf(t).Stores && !x.OpensFastPath(t) && !x.ReportsFastPath(t)
 }
 
@@ -217,7 +217,7 @@ func (f *sharedFarm) start(w *record.Worker) (running, waiting []*record.Task) {
 	}
 	for _, e := range queue {
 		t := e.task
-		if t == nil || f.state.WorkingCopyOf(t).Count > 0 || f.state.steps.Of(t).OpensFastPath(t) {
+		if t == nil || f.state.WorkingCopyOf(t).Count > 0 || f.state.steps.StepOf(t).OpensFastPath(t) {
 			continue
 		}
 		if isOwed := f.state.steps.StoreIntervalOf(t) == nil && f.allowances[refOf(t)].storeIntervalSlots > 0 && room(t) > 0; isOwed {
@@ -237,7 +237,7 @@ func (f *sharedFarm) success(t *record.Task) *record.Complete {
 	if n := f.state.namespaces.Get(t.Home()); n != nil {
 		c.Epoch, c.BaseVersion = n.Epoch, n.Version
 	}
-	if x := f.state.steps.Of(t); f.hasRing && f.runsPart(t) {
+	if x := f.state.steps.StepOf(t); f.hasRing && f.runsPart(t) {
 		next := x.Group[(x.Positions[t.Namespace]+1)%len(x.Group)]
 		c.Submits = []*record.Submit{{ID: t.ID + "/0", Namespace: next, Kind: record.Run, Body: []byte("halo")}}
 	}
@@ -254,7 +254,7 @@ func (f *sharedFarm) run(duration int64) {
 			next = min(next, max(at, f.now))
 		}
 		var running, waiting []*record.Task
-		for _, w := range f.state.workers.List {
+		for _, w := range f.state.workers.All() {
 			if w.Silent() {
 				continue
 			}
@@ -311,12 +311,12 @@ func (f *sharedFarm) report(running, waiting []*record.Task) {
 func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) {
 	f.t.Helper()
 	rounds, slots = map[string]float64{}, map[string]float64{}
-	for _, x := range f.state.steps.Loops {
+	for _, x := range f.state.steps.OpenLoops() {
 		rounds[x.ID] = -float64(f.roundOf(x))
 	}
 	clear(f.busy)
 	f.run(duration)
-	for _, x := range f.state.steps.Loops {
+	for _, x := range f.state.steps.OpenLoops() {
 		rounds[x.ID] += float64(f.roundOf(x))
 	}
 	for work, busy := range f.busy {
@@ -328,7 +328,7 @@ func (f *sharedFarm) measure(duration int64) (rounds, slots map[string]float64) 
 // layout returns the last character of the home worker of each member of the loop "l".
 func (f *sharedFarm) layout() string {
 	var b strings.Builder
-	for _, name := range f.state.steps.Open["l"].Group {
+	for _, name := range f.state.steps.Get("l").Group {
 		homeWorker := f.state.Namespace(name).Worker
 		b.WriteString(homeWorker[len(homeWorker)-1:])
 	}
@@ -360,7 +360,7 @@ func (f *sharedFarm) wantRunning(work string, want int) {
 
 func (f *sharedFarm) wantNoLoss() {
 	f.t.Helper()
-	for _, x := range f.state.steps.Loops {
+	for _, x := range f.state.steps.OpenLoops() {
 		if x.StoreInterval.Count > 0 {
 			f.t.Errorf("loop %s has lost a stretch: %s", x.ID, x.StoreInterval.LastLoss)
 		}

@@ -71,7 +71,7 @@ func (g *traffic) others(own string) []string {
 }
 
 func (g *traffic) sharingCommand() record.Command {
-	for _, t := range g.s.tasks.ByID {
+	for _, t := range liveTasks(g.s) {
 		if a := (record.AttemptRef{Task: t.ID, Number: t.Attempt}); t.State == record.Running && t.IsTransaction() && g.reads[a] == nil {
 			g.reads[a] = g.s.contentVersions(t.Namespaces())
 		}
@@ -85,7 +85,7 @@ func (g *traffic) sharingCommand() record.Command {
 		return &record.RaiseLevel{Level: record.NewestLevel}
 	case g.s.Level >= since.Reservations && g.one(15):
 		return g.reservation()
-	case g.s.workers.Running > 0 && g.one(2):
+	case g.s.workers.Running() > 0 && g.one(2):
 		c = g.complete()
 	default:
 		c = g.plainCommand()
@@ -169,7 +169,7 @@ func (g *traffic) write(name string) record.Write {
 }
 
 func (g *traffic) addAccess(c *record.Complete) {
-	t := g.s.tasks.ByID[c.Task]
+	t := g.s.tasks.Live(c.Task)
 	reads := g.reads[record.AttemptRef{Task: t.ID, Number: t.Attempt}]
 	if t.InAdvance() && !g.one(10) {
 		reads, c.BaseVersion = contentVersionsInSeries(g.s, t), sumOfVersions(g.s, t)
@@ -233,13 +233,13 @@ func (h *history) followTransaction(t *record.Task, c record.Command) {
 
 // checkLines checks that transactions stand in the right namespace queues, and only in those.
 func checkLines(s *State) error {
-	for id, t := range s.tasks.ByID {
+	for id, t := range liveTasks(s) {
 		var is, want []string
 		if t.IsTransaction() && !t.Blocked() && !t.Awaiting && t.NotBefore <= s.due() {
 			want = t.PlaceNames()
 		}
 		// checkMachinesAreUsed knows which tasks the token of a worker keeps from it.
-		isBarred := t.Stranded && slices.ContainsFunc(s.workers.List, func(w *record.Worker) bool { return w.By != "" })
+		isBarred := t.Stranded && slices.ContainsFunc(s.workers.All(), func(w *record.Worker) bool { return w.By != "" })
 		if s.Level >= since.StrandedTransactions && t.State == record.Queued && t.Kind == record.Run && (isBarred || !hasLivingWorker(s, t)) {
 			want = nil
 		}
@@ -269,7 +269,7 @@ func checkLines(s *State) error {
 }
 
 func hasLivingWorker(s *State, t *record.Task) bool {
-	return slices.ContainsFunc(s.workers.List, func(w *record.Worker) bool {
+	return slices.ContainsFunc(s.workers.All(), func(w *record.Worker) bool {
 		return !w.Drain && !w.Silent() && w.Slots > 0 && fitting(w, t) && largeEnough(s, w, t) && (t.IsTransaction() || !avoids(s, w, t))
 	})
 }
@@ -287,7 +287,7 @@ func checkSeries(t, before *record.Task) error {
 }
 
 func checkTasksInNamespaceQueues(s *State) error {
-	for name, n := range s.namespaces.ByName {
+	for name, n := range s.namespaces.TableForTests() {
 		for i, t := range n.Tasks {
 			if t.InAdvance() && t.State != record.Running {
 				return fmt.Errorf("task %s is %s, but counts as assigned in advance", t.ID, t.State)
@@ -297,7 +297,7 @@ func checkTasksInNamespaceQueues(s *State) error {
 					return err
 				}
 			}
-			if s.tasks.ByID[t.ID] != t || (t.Home() != name && !slices.Contains(t.Places, n)) {
+			if s.tasks.Live(t.ID) != t || (t.Home() != name && !slices.Contains(t.Places, n)) {
 				return fmt.Errorf("task %s does not belong in the line of %s", t.ID, name)
 			}
 		}
@@ -317,11 +317,11 @@ func checkBlocked(s *State) error {
 		}
 	}
 	for name, list := range want {
-		if !slices.Equal(list, s.blocked.ByNamespace[name]) {
-			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), name, len(s.blocked.ByNamespace[name]))
+		if !slices.Equal(list, s.blocked.In(name)) {
+			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), name, len(s.blocked.In(name)))
 		}
 	}
-	if len(want) != len(s.blocked.ByNamespace) || len(s.blocked.Changed)+len(s.blocked.HandOvers)+len(s.commits)+len(s.extensible) > 0 {
+	if len(want) != len(s.blocked.Namespaces()) || s.blocked.HasChanged() || s.blocked.HasHandOver() || len(s.commits)+len(s.extensible) > 0 {
 		return fmt.Errorf("blocked tasks, changes or commits are left over")
 	}
 	return nil

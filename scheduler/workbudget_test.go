@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/testutil/tier"
 	"farm/scheduler/internal/active"
+	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -31,8 +32,8 @@ func (s *State) useUpWorkBudgets() {
 
 // checkDoomed checks that no worker has a task whose end only waits for its work budget.
 func checkDoomed(s *State) error {
-	for id, t := range s.tasks.ByID {
-		j := s.jobs.Open[t.Job]
+	for id, t := range liveTasks(s) {
+		j := s.jobs.FindOpen(t.Job)
 		missedCancel := j != nil && j.Cancelled && !t.Cancelling
 		isDoomed := s.isOverdue(t) || s.pending.CancellationOf(t) != nil || missedCancel
 		if s.Level >= since.WorkBudgets && t.State == record.Running && isDoomed {
@@ -218,8 +219,8 @@ func (e crowdEvent) play(t *testing.T, level uint64) (fates []string, mostChange
 		f.report(record.Success)
 	}
 	recordTurns()
-	if len(f.state.tasks.ByID)+len(f.state.jobs.Open) > 0 || f.state.hasPendingChanges() {
-		t.Fatalf("%d tasks and %d jobs are left", len(f.state.tasks.ByID), len(f.state.jobs.Open))
+	if f.state.tasks.Len()+f.state.jobs.CountOpen() > 0 || f.state.hasPendingChanges() {
+		t.Fatalf("%d tasks and %d jobs are left", f.state.tasks.Len(), f.state.jobs.CountOpen())
 	}
 	for i := range crowdSize {
 		x := f.state.Task(fmt.Sprint("t", i))
@@ -331,10 +332,10 @@ func TestWorkInAdvanceIsBounded(t *testing.T) {
 		namespace            string
 		want                 int
 	}{
-		"small tasks":   {workers: 1, tasks: 9000, want: record.MaxWorkerBytes / record.AttemptOverhead},
+		"small tasks":   {workers: 1, tasks: 9000, want: workers.MaxWorkerBytes / record.AttemptOverhead},
 		"large inputs":  {workers: 1, tasks: 400, body: 62 << 10, want: 256},
 		"one namespace": {workers: 1, tasks: 40, body: 510 << 10, namespace: "n", want: 32},
-		"many workers":  {workers: 4, tasks: 18_000, want: record.ManyAttempts},
+		"many workers":  {workers: 4, tasks: 18_000, want: workers.ManyAttempts},
 	} {
 		f := newSmallFarm(t, 1<<30, 200)
 		for i := 1; i < x.workers; i++ {
@@ -343,8 +344,8 @@ func TestWorkInAdvanceIsBounded(t *testing.T) {
 		for i := range x.tasks {
 			f.must(&record.Submit{ID: fmt.Sprint("t", i), Kind: record.Run, Namespace: x.namespace, Body: make([]byte, x.body)})
 		}
-		if f.state.workers.Running != x.want {
-			t.Errorf("%s: %d tasks are assigned, want %d", name, f.state.workers.Running, x.want)
+		if f.state.workers.Running() != x.want {
+			t.Errorf("%s: %d tasks are assigned, want %d", name, f.state.workers.Running(), x.want)
 		}
 	}
 }
@@ -382,7 +383,7 @@ func TestRetriesAvoidTheirWorkerInPortions(t *testing.T) {
 func TestCancelledTaskOfEarlyLevelHoldsNoQueue(t *testing.T) {
 	f := smallFarm{mustLoad(plainRecords{}), t}
 	f.must(&record.Submit{ID: "old", Kind: record.Run})
-	f.state.tasks.ByID["old"].Cancelling = true
+	f.state.tasks.Live("old").Cancelling = true
 	f.must(&record.RaiseLevel{Level: record.NewestLevel}, &record.Submit{ID: "next", Kind: record.Run}, &record.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
 	if old, next := f.state.Task("old").State, f.state.Task("next").State; old != record.Cancelled || next != record.Running {
 		t.Errorf("the tasks are %s and %s, want cancelled and running", old, next)

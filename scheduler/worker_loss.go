@@ -38,12 +38,12 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 	kept := map[*record.Task]bool{}
 	w.Awaited = nil
 	for _, a := range c.Awaited {
-		if t := s.tasks.AttemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.namespaces.Follows(t) {
+		if t := s.tasks.AttemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.namespaces.FollowsInSlot(t) {
 			kept[t] = true
 			w.Awaited = append(w.Awaited, a)
 		} else if s.homeWorkers.NamesStoreIntervalOn(a, w, s.Level) {
 			w.Awaited = append(w.Awaited, a)
-			s.workers.MayBind = true
+			s.workers.MarkHomesChanged()
 		}
 	}
 	for _, t := range w.Tasks {
@@ -83,7 +83,9 @@ func (s *State) workerHeard(c *record.WorkerHeard) record.Result {
 		return record.Refuse(record.Invalid, "the patience of a worker is at most %d hours", record.MaxPatience/record.Second/3600)
 	}
 	w.Patience, w.Awaited = c.Patience, nil
-	s.workers.MayBind = s.workers.MayBind || w.Drain
+	if w.Drain {
+		s.workers.MarkHomesChanged()
+	}
 	s.workers.Changed(w)
 	for _, a := range c.Resent {
 		// Started stays, because priorities, limits, pauses and unique keys were checked at that
@@ -106,7 +108,7 @@ func (s *State) restartAge(t *record.Task) {
 }
 
 func (s *State) ageChanged(t *record.Task) {
-	s.touch(s.tasks.ByID[t.ID]) // t can be a second attempt
+	s.touch(s.tasks.Live(t.ID)) // t can be a second attempt
 	if w := s.workers.Get(t.Worker); t.State == record.Running {
 		w.AddBusy(t)
 		s.placement.SetCapacity(&w.Place, w.Capacity())
@@ -160,7 +162,7 @@ func (s *State) loseResumably(worker string, lose func() record.Result) record.R
 	r := lose()
 	for i, t := range tasks {
 		if t.State == record.Queued {
-			t.EnsureOptions().Resumable = &record.Resumable{Seq: s.Seq, ContentVersions: s.namespaces.ContentVersionsOf(t), Blamed: t.Losses > losses[i], InAdvance: inAdvance[i]}
+			t.EnsureOptions().Resumable = &record.Resumable{Seq: s.assignments, ContentVersions: s.namespaces.ContentVersionsOf(t), Blamed: t.Losses > losses[i], InAdvance: inAdvance[i]}
 			s.touch(t)
 		}
 	}
@@ -172,7 +174,7 @@ func (s *State) loseResumably(worker string, lose func() record.Result) record.R
 func (s *State) resumeHeld(c *record.WorkerUp) bool {
 	var tasks []*record.Task
 	for _, a := range c.Held {
-		if t := s.tasks.ByID[a.Task]; t.Resumable(c.Worker, c.Incarnation, a.Number) {
+		if t := s.tasks.Live(a.Task); t.Resumable(c.Worker, c.Incarnation, a.Number) {
 			tasks = append(tasks, t)
 		}
 	}
@@ -201,7 +203,9 @@ func (s *State) resumeHeld(c *record.WorkerUp) bool {
 		}
 	}
 	w.Drain = drain
-	s.workers.MayBind = s.workers.MayBind || drain
+	if drain {
+		s.workers.MarkHomesChanged()
+	}
 	s.workers.Changed(w)
 	return true
 }

@@ -75,13 +75,6 @@ func (t *Token) CoversFold(namespace string) Result {
 	return t.coversNames(ScopeOf(t.ID, Run, namespace, nil))
 }
 
-func FirstRefusal(a, b Result) Result {
-	if a.Code != OK {
-		return a
-	}
-	return b
-}
-
 // Role is a set of rights.
 type Role string
 
@@ -397,7 +390,7 @@ func IsScheduledID(id string) bool {
 			return true
 		}
 	}
-	return strings.Contains(id, RunMark)
+	return strings.Contains(id, RunInfix)
 }
 
 func withoutDigit(r rune) rune {

@@ -77,7 +77,7 @@ type StepLink struct {
 
 	createdFiles bool // see MarkCreatedFiles
 
-	HeldIndex heap.Position
+	GateIndex heap.Position
 	Dismissed bool // see dismissMessage; the link ends in the same entry, so this is not stored
 	Void      bool // the task has stored a working copy, or its store interval was dropped; it ends without a record
 }
@@ -88,7 +88,7 @@ type linkPhase byte
 const (
 	Arriving linkPhase = iota // it is new, or waits for its dependencies
 	Buffered                  // it is in Step.Held
-	Admitted                  // its step does not keep it from running
+	Released                  // its step does not keep it from running
 )
 
 func (k *StepLink) append(b []byte) []byte {
@@ -149,13 +149,6 @@ func StepFailureKey(serial, sent uint64) string {
 // another namespace. If the task is a part of a step without a record, that message can overtake a
 // part.
 func (t *Task) SentUnordered() bool { return t.Options != nil && t.Options.SentUnordered }
-
-func AddToCount[K comparable](counts map[K]int, key K, by int) {
-	counts[key] += by
-	if counts[key] == 0 {
-		delete(counts, key)
-	}
-}
 
 // IsSpentMessage reports whether a finished task is a message of a loop that no user will ask for.
 // A chosen ID must stay taken.
@@ -335,7 +328,7 @@ type Route struct{ From, To string }
 func (t *Task) IsDeferredTask() bool { return t.Sending().Place != 0 }
 
 // OrderedLines returns the namespaces in which a task has its turn by the order of submission.
-func (t *Task) OrderedLines() (names []string) {
+func (t *Task) OrderedNamespaces() (names []string) {
 	if t.Namespace != "" {
 		names = append(names, t.Namespace)
 	}
@@ -390,17 +383,6 @@ type StepDetails struct {
 type LoopCounts struct {
 	Rounds, Messages                 uint64 // as tasks
 	FastPathRounds, FastPathMessages uint64
-}
-
-// CountRound follows the success of all tasks of a round.
-func (n *LoopCounts) CountRound(h *StoreIntervals) {
-	switch {
-	case h.IsIn(OpeningFastPath):
-	case h.IsIn(ReportingFastPath):
-		n.FastPathRounds++
-	default:
-		n.Rounds++
-	}
 }
 
 // Hides reports whether a task is beyond the patterns of a token, which can be nil.

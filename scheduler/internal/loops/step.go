@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"iter"
 	"slices"
 	"strconv"
 
@@ -15,7 +14,6 @@ import (
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/ledger"
-	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -23,79 +21,16 @@ import (
 
 // FirstEnding returns the oldest step whose tasks are being removed, or nil.
 func (l *Store) FirstEnding() (first *Step) {
-	for _, w := range l.ByWake {
-		if x := w.Step; x.Ending && (first == nil || x.Serial < first.Serial) {
+	for _, w := range l.byWake {
+		if x := w.step; x.Ending && (first == nil || x.Serial < first.Serial) {
 			first = x
 		}
 	}
 	return first
 }
 
-// LastingWork is an element of the list.
-type LastingWork struct {
-	Kind record.LastingKind
-	Name string
-	By   string              // token that has requested it; see TokenList.OwnerOf
-	Held *record.Attachments // nil if it holds none
-
-	// A schedule, loop or step creates the task next in each of the namespaces. next can be nil.
-	Next       *record.Submit
-	Namespaces []string
-
-	// At most one of these records is set, for the checks that need more.
-	Step       *Step
-	Deployment *record.Deployment
-	Job        *record.Job
-	Task       *record.Task
-}
-
-// Label returns the kind and the name, as in "job render".
-func (w *LastingWork) Label() string { return record.LastingNouns[w.Kind] + " " + w.Name }
-
-func (x *Step) AsLasting() LastingWork {
-	w := LastingWork{Kind: record.LastingStep, Name: x.ID, By: x.By, Next: x.Task, Namespaces: x.Group, Step: x}
-	if x.IsLoop() {
-		w.Kind = record.LastingLoop
-	}
-	if x.Holds {
-		w.Held = x.Task.Options.AttachedOrNil()
-	}
-	return w
-}
-
-func LastingDeployment(d *record.Deployment) LastingWork {
-	return LastingWork{Kind: record.LastingDeployment, Name: d.Pattern, By: d.By, Held: d.Attached, Deployment: d}
-}
-
-func AsEarlierVersion(d *record.Deployment) LastingWork {
-	w := LastingDeployment(d)
-	w.Kind = record.LastingVersion
-	return w
-}
-
-func LastingSchedule(x *record.Schedule) LastingWork {
-	return LastingWork{Kind: record.LastingSchedule, Name: x.Name, By: x.By, Held: x.Task.Options.AttachedOrNil(),
-		Next: x.Task, Namespaces: []string{x.Task.Namespace}}
-}
-
-func LastingJob(j *record.Job) LastingWork {
-	w := LastingWork{Kind: record.LastingJob, Name: j.ID, By: j.By, Job: j}
-	if !j.Released {
-		w.Held = j.Attached
-	}
-	return w
-}
-
-func LastingTask(t *record.Task) LastingWork {
-	w := LastingWork{Kind: record.LastingTask, Name: t.ID, By: t.By, Task: t}
-	if t.Holds() {
-		w.Held = t.Options.Attached
-	}
-	return w
-}
-
-// createsParts reports whether a loop will create further parts without another command.
-func (x *Step) createsParts() bool {
+// CreatesParts reports whether a loop will create further parts without another command.
+func (x *Step) CreatesParts() bool {
 	switch {
 	case x.Undone || x.Ending || x.HasSucceeded():
 		return false
@@ -111,46 +46,8 @@ func (x *Step) NeedsItsToken() bool {
 	return !x.Undone && !x.Ending && !x.HasSucceeded() && !x.IsStopped()
 }
 
-// HowToStop returns the advice for a loop that stands in the way of a command, or "" for other
-// work.
-func (w *LastingWork) HowToStop() string {
-	switch {
-	case w.Kind != record.LastingLoop:
-		return ""
-	case w.Step.NeedsRepair():
-		return fmt.Sprintf(`; to stop the failed loop, resume it, and then use "farm task cancel %s"`, w.Name)
-	}
-	return fmt.Sprintf(`; "farm task cancel %s" stops the loop at the end of its round`, w.Name)
-}
-
 // Plain returns the open steps that are no loops, the oldest first.
 func (l *Store) Plain() []*Step { return slices.DeleteFunc(l.all(), (*Step).IsLoop) }
-
-// ObjectionOfOwnCode names a running loop whose next part a version would refuse because of its
-// program, files or grants, or returns "". The tasks of a schedule drop these instead.
-func ObjectionOfOwnCode(d *record.Deployment, callers iter.Seq[LastingWork]) string {
-	for w := range callers {
-		if w.Kind != record.LastingLoop || !w.CallsIn(d.Pattern) {
-			continue
-		}
-		if other := d.DifferenceTo(w.Next.Options); other != "" {
-			return fmt.Sprintf("%s brings %s, which the new version would refuse: stop the loop first, and after the switch "+
-				"resume it with only the name of its method; --force lets it fail%s", w.Label(), other, w.HowToStop())
-		}
-	}
-	return ""
-}
-
-// CallsIn reports whether some work will call a method in a namespace of a pattern. A failed or
-// stopped loop does not count: its user may deploy a repair, and then resumes it with any method.
-func (w *LastingWork) CallsIn(pattern string) bool {
-	if w.Step != nil && !w.Step.createsParts() {
-		return false
-	}
-	return slices.ContainsFunc(w.Namespaces, func(name string) bool {
-		return record.CallsMethod(name, "", w.Next.Options) && record.Matches(pattern, name)
-	})
-}
 
 // Owners that are no tokens. No token has a space in its ID.
 const (
@@ -195,31 +92,6 @@ func readStepTrace(r *wire.Reader) record.StepTrace {
 // Owns reports whether the receipt of a loop stands for the rounds in its record.
 func (x *Step) Owns(r *ledger.Receipt) bool {
 	return r.Order == x.Serial || (r.Rounds.Done == x.Done && x.Round == x.Done && !r.Rounds.IsTorn)
-}
-
-// PlanFork returns the change that copies another namespace, as its readers see it, to a namespace
-// that does not exist yet.
-func PlanFork(d *namespaces.Store, n *record.Namespace, t *record.Task, gate *GroupGate) (record.Delta, record.Result) {
-	r := wire.NewReader(t.Body)
-	name := r.String()
-	source := cmp.Or(d.Shown([]string{name}, gate.Exposes), d)
-	from := source.ByName[name]
-	switch {
-	case r.Done() != nil || !record.ValidName(name):
-		return record.Delta{}, record.Refuse(record.Invalid, "this is no namespace to fork")
-	case n.Exists():
-		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s exists", n.Name)
-	case from == nil || !from.Exists():
-		return record.Delta{}, record.Refuse(record.NotFound, "there is no namespace %s", name)
-	case from.Bytes-from.ChunkedBytes > record.MaxForkBytes:
-		return record.Delta{}, record.Refuse(record.Limit, "namespace %s holds %d bytes besides its large values, the limit of a fork is %d", name, from.Bytes-from.ChunkedBytes, record.MaxForkBytes)
-	}
-	c := record.Delta{Put: make([]record.Item, 0, from.Items)}
-	source.EachItem(name, 0, func(it record.Item, _ uint64) { c.Put = append(c.Put, it) })
-	if c.Empty() {
-		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s is empty", name)
-	}
-	return c, record.Result{Code: record.OK}
 }
 
 // A step runs one task in each namespace of a group. That task is the step's part in the namespace:
@@ -277,13 +149,13 @@ type Step struct {
 	Task  *record.Submit // the part of a loop, or the code and options of a resumption; can be nil
 	Loan  loan           // of a plain step
 
-	StepProgress
+	Progress
 	Members         []MemberFlags // by position
-	StoreInterval   record.StoreIntervals
+	StoreInterval   storeIntervals
 	SlotReservation slotReservation
 	exit            exitPlan
-	Cut             cut
-	Steering        steering
+	cut             cut
+	steering        steering
 	Trace           record.StepTrace
 
 	// The other fields exist only in an open step, and follow from the records.
@@ -291,28 +163,28 @@ type Step struct {
 	expected      int            // members with partExpected
 	Live, Parts   int            // live tasks, and the parts among them
 	lateParts     int            // parts that are deferred tasks
-	Admitted      int            // live tasks in the phase admitted
-	InSuperstep   map[uint64]int // live tasks of a loop by their superstep
-	Held          map[int]*heap.Heap[HeldMessage]
-	Counted       uint64 // its bytes in the memory budget
+	Released      int            // live tasks in the phase admitted
+	inSuperstep   map[uint64]int // live tasks of a loop by their superstep
+	buffered      map[int]*heap.Heap[bufferedMessage]
+	counted       uint64 // its bytes in the memory budget
 	fastPathShows bool   // in Worker.FastPathMembers
 	wakeIndex     heap.Position
 	dirty         bool
 
 	// Work for advanceStep.
-	Pending bool     // it is in Store.Pending
+	pending bool     // it is in Store.Pending
 	Gates   []int    // positions whose parts may admit messages now
 	Stalled []string // namespaces in which a message of the loop has just failed
 }
 
 // StepProgress has the stored numbers of a step.
-type StepProgress struct {
+type Progress struct {
 	Serial     uint64 // distinguishes steps that have had the same ID
 	By         string // token that has opened or resumed it
 	Began      int64  // log times, like wake
 	Active     int64  // of the last event
 	Wake       int64  // open: when advanceStep must look again, or 0; closed: when it expires
-	LastChange uint64 // Counters.Order when it last set MemberChanged
+	lastChange uint64 // Counters.Order when it last set MemberChanged
 
 	Alone   bool   // the step has begun in one namespace, whose part has the ID of the step itself
 	AloneAt uint64 // the position of that part, see WithMovedPart
@@ -363,7 +235,7 @@ func (x *Step) IsUndoneForGood() bool { return x.Undone && (x.TookBack || x.Endi
 func (x *Step) PartID(round uint64, position int) string {
 	switch {
 	case x.IsLoop():
-		return x.ID + "/r" + strconv.FormatUint(round, 10) + "-" + strconv.Itoa(position) + "-" + strconv.FormatUint(x.SuffixOf(round), 36)
+		return x.ID + "/r" + strconv.FormatUint(round, 10) + "-" + strconv.Itoa(position) + "-" + strconv.FormatUint(x.suffixOf(round), 36)
 	case x.Alone && position == int(x.AloneAt):
 		return x.ID
 	}
@@ -413,8 +285,8 @@ func (x *Step) NextTimeout(now int64) int64 {
 		return x.Active + record.ClientGracePeriod
 	case x.IsStopped():
 		return x.Active + record.Retention
-	case x.Cut.at > now:
-		return x.Cut.at
+	case x.cut.at > now:
+		return x.cut.at
 	case x.Refusal != "" && !x.Refused:
 		return now + record.Second
 	}
@@ -430,16 +302,16 @@ func (x *Step) ReleaseCode(blobs *blobs.Store, now int64) {
 }
 
 // Of returns the step of a live task, or nil.
-func (l *Store) Of(t *record.Task) *Step {
+func (l *Store) StepOf(t *record.Task) *Step {
 	if t.Link() == nil {
 		return nil
 	}
-	return l.Open[t.Link().ID]
+	return l.open[t.Link().ID]
 }
 
 // FailedIDs is like FailedInStep, but returns only the IDs.
-func FailedIDs(l active.TaskTable, x *Step, from uint64, limit int) (ids []string) {
-	l.Rec.Scan(record.FailuresOfStep(x.Serial), record.StepFailureKey(x.Serial, from), func(_ string, b []byte) bool {
+func FailedIDs(l active.Tasks, x *Step, from uint64, limit int) (ids []string) {
+	l.Records().Scan(record.FailuresOfStep(x.Serial), record.StepFailureKey(x.Serial, from), func(_ string, b []byte) bool {
 		ids = append(ids, string(b[1:]))
 		return len(ids) < limit
 	})
@@ -486,26 +358,26 @@ func (x *Step) LinkFrom(parent *record.Task, sent uint64) *record.StepLink {
 }
 
 // Count adds a live task to the numbers of its step (by is 1), or subtracts it (-1).
-func (l *Store) Count(t *record.Task, by int) {
-	x, k := l.Of(t), t.Link()
+func (l *Store) CountLive(t *record.Task, by int) {
+	x, k := l.StepOf(t), t.Link()
 	x.Live += by
 	if k.Superstep == 0 {
 		x.Parts += by
 	}
-	if k.Phase == record.Admitted {
-		x.Admitted += by
+	if k.Phase == record.Released {
+		x.Released += by
 	}
 	switch {
 	case k.InLoop:
-		record.AddToCount(x.InSuperstep, k.Superstep, by)
+		record.AddToCount(x.inSuperstep, k.Superstep, by)
 	case k.Superstep == 0:
-		record.AddToCount(l.PartsIn, t.Namespace, by)
+		record.AddToCount(l.partsIn, t.Namespace, by)
 	}
 }
 
 // AllowsRetry checks that the step of a finished task still wants it.
 func (l *Store) AllowsRetry(t *record.Task) record.Result {
-	if x := l.Of(t); x != nil && x.Ending {
+	if x := l.StepOf(t); x != nil && x.Ending {
 		return record.Refuse(record.Conflict, "step %s was undone or removed, so task %s must not run", x.ID, t.ID)
 	}
 	return record.Result{Code: record.OK}
@@ -531,11 +403,11 @@ func (l *Store) RejoinStep(t *record.Task, now int64) {
 
 // EnterStep counts a task that becomes live.
 func (l *Store) EnterStep(t *record.Task, now int64) {
-	x := l.Of(t)
+	x := l.StepOf(t)
 	if x == nil {
 		return
 	}
-	l.Count(t, 1)
+	l.CountLive(t, 1)
 	x.Shared = x.Shared || t.By != x.By
 	if t.IsPart() {
 		x.Expect(x.Positions[t.Namespace], false)
@@ -545,22 +417,22 @@ func (l *Store) EnterStep(t *record.Task, now int64) {
 
 // StepEvent lets the step of a task look at it again, if there is a step.
 func (l *Store) StepEvent(t *record.Task, now int64) {
-	x := l.Of(t)
+	x := l.StepOf(t)
 	if x == nil {
 		return
 	}
-	if len(x.Held) > 0 && t.IsPart() && !x.IsLoop() {
+	if len(x.buffered) > 0 && t.IsPart() && !x.IsLoop() {
 		x.Gates = append(x.Gates, x.Positions[t.Namespace])
 	}
 	l.Changed(x, now)
 }
 
 // MarkIfOvertaken follows the success of a plain step's message in the namespace at a position.
-func (x *Step) MarkIfOvertaken(position int, message *record.Task, tasks active.TaskTable) {
+func (x *Step) MarkIfOvertaken(position int, message *record.Task, tasks active.Tasks) {
 	if x.Members[position]&PartSucceeded != 0 {
 		return
 	}
-	if part := tasks.ByID[x.PartID(0, position)]; part == nil || part.Order > message.Order { // an older part has waited for it
+	if part := tasks.Live(x.PartID(0, position)); part == nil || part.Order > message.Order { // an older part has waited for it
 		x.Members[position] |= PartOvertaken
 	}
 }
@@ -643,7 +515,7 @@ func (l *loan) Follow(task *record.Submit, level uint64) {
 }
 
 // RecordLoan follows the submission of a part, before the step counts it.
-func (l *Store) RecordLoan(x *Step, part *record.Submit, level uint64) {
+func (l *Store) recordLoan(x *Step, part *record.Submit, level uint64) {
 	if level < since.LentToMessages || x.IsLoop() || x.Loan.varies {
 		return
 	}
@@ -659,7 +531,7 @@ func (l *Store) RecordLoan(x *Step, part *record.Submit, level uint64) {
 }
 
 // LentTo returns WorkingCopy.Lent for a task of the step in its group.
-func (x *Step) LentTo(t *record.Task, tasks active.TaskTable, level uint64) []byte {
+func (x *Step) lentTo(t *record.Task, tasks active.Tasks, level uint64) []byte {
 	switch {
 	case t.IsPart():
 		return nil
@@ -690,19 +562,19 @@ func (x *Step) MayLoseDirectMessageFiles(workers []*record.Worker, level uint64)
 
 // DescribeSuperstepBlock returns a text if all tasks of a superstep are in farm.Wait while the loop
 // buffers messages, and otherwise "". Only a task outside the loop could end that wait.
-func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn map[string][]*record.Task) string {
-	if !x.IsLoop() || len(x.Held) == 0 {
+func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn *active.BlockedTasks) string {
+	if !x.IsLoop() || len(x.buffered) == 0 {
 		return ""
 	}
 	var blocked []*record.Task
 	for _, name := range x.Group {
-		for _, t := range blockedIn[name] {
-			if l.Of(t) == x && t.Namespace == name && !t.IsDelayed() {
+		for _, t := range blockedIn.In(name) {
+			if l.StepOf(t) == x && t.Namespace == name && !t.IsDelayed() {
 				blocked = append(blocked, t)
 			}
 		}
 	}
-	if len(blocked) == 0 || len(blocked) < x.Admitted {
+	if len(blocked) == 0 || len(blocked) < x.Released {
 		return ""
 	}
 	return fmt.Sprintf("task %s waits in farm.Wait, and the later messages of the round wait for it; "+
@@ -711,10 +583,10 @@ func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn map[string][]*record.T
 
 // AwaitsWorkOutside reports whether a task depends on a live task outside its step, whose end can
 // let it start.
-func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.TaskTable) bool {
+func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.Tasks) bool {
 	return slices.ContainsFunc(t.Options.After, func(id string) bool {
-		other := tasks.ByID[id]
-		return other != nil && l.Of(other) != l.Of(t)
+		other := tasks.Live(id)
+		return other != nil && l.StepOf(other) != l.StepOf(t)
 	})
 }
 
@@ -722,11 +594,11 @@ func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.TaskTable) bool {
 func (d *WorkingCopyHomes) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
 	homeWorkers, areAll := d.homeWorkersOf(x)
 	if !areAll {
-		name := x.Group[slices.IndexFunc(x.Group, func(name string) bool { return d.Of(name) == nil })]
+		name := x.Group[slices.IndexFunc(x.Group, func(name string) bool { return d.HomeOf(name) == nil })]
 		v.Lost = DescribeLostHomeWorker(name)
 		return
 	}
-	if x.StoreInterval.Wanted == record.BySlowRound || slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
+	if x.StoreInterval.Wanted == bySlowRound || slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
 		v.EndsWithRound = true
 	}
 }
@@ -734,18 +606,18 @@ func (d *WorkingCopyHomes) JudgeFastPath(x *Step, v *record.FastPathInfo, at rec
 // CountFastPathMembers follows each change of a step. A fast-path run has no tasks, so Worker.Busy
 // needs the number of its members on each worker. No rule reads these numbers.
 func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
-	if x.fastPathShows == x.StoreInterval.IsIn(record.OnFastPath) {
+	if x.fastPathShows == x.StoreInterval.IsIn(OnFastPath) {
 		return
 	}
 	x.fastPathShows = !x.fastPathShows
 	if !x.fastPathShows {
-		for _, w := range d.Workers.List {
+		for _, w := range d.workers.All() {
 			w.FastPathMembers = slices.DeleteFunc(w.FastPathMembers, func(id string) bool { return id == x.ID })
 		}
 		return
 	}
 	for _, name := range x.Group {
-		if w := d.Of(name); w != nil {
+		if w := d.HomeOf(name); w != nil {
 			w.FastPathMembers = append(w.FastPathMembers, x.ID)
 		}
 	}
@@ -754,12 +626,12 @@ func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
 // CountReturnedFastPathMembers follows the registration of a worker. A lost worker that returns
 // before the leader has given up its fast-path runs still holds their members.
 func (d *WorkingCopyHomes) CountReturnedFastPathMembers(w *record.Worker) {
-	for _, x := range d.Steps.Loops {
+	for _, x := range d.steps.loops {
 		if !x.fastPathShows {
 			continue
 		}
 		for _, name := range x.Group {
-			if d.Of(name) == w {
+			if d.HomeOf(name) == w {
 				w.FastPathMembers = append(w.FastPathMembers, x.ID)
 			}
 		}
@@ -770,8 +642,16 @@ func (d *WorkingCopyHomes) CountReturnedFastPathMembers(w *record.Worker) {
 // sender.
 func (f *DeferredTasks) RecordRoute(t, parent *record.Task) {
 	r := record.Route{From: parent.Namespace, To: t.Namespace}
-	hasBuffered := len(f.OfSteps[r])+len(f.OfLoops[r]) > 0
+	hasBuffered := len(f.ofSteps[r])+len(f.ofLoops[r]) > 0
 	if hasBuffered && t.Link() == nil && !t.StartsLate() && !t.Source().Bound() {
 		t.EnsureOptions().Sending = &record.Sending{From: r.From}
 	}
+}
+
+// FailedInStep returns at most limit failed tasks of a step, in the order of StepLink.Sent.
+func FailedInStep(l active.Tasks, x *Step, from uint64, limit int) (list []*record.Task) {
+	for _, id := range FailedIDs(l, x, from, limit) {
+		list = append(list, l.Find(id))
+	}
+	return list
 }

@@ -12,7 +12,7 @@ import (
 
 // HasLeftNothing reports whether all parts of a plain step have expired or were removed. Its ID is
 // then free, like the ID of a task.
-func (x *Step) HasLeftNothing(tasks active.TaskTable) bool {
+func (x *Step) HasLeftNothing(tasks active.Tasks) bool {
 	if x.IsLoop() || x.IsUndoneForGood() || x.Live > 0 || x.Holds {
 		return false
 	}
@@ -25,12 +25,12 @@ func (x *Step) HasLeftNothing(tasks active.TaskTable) bool {
 }
 
 // SpaceForStep checks that a step is open or can be opened.
-func (l *Store) SpaceForStep(x *Step) record.Result {
+func (l *Store) CheckCapacity(x *Step) record.Result {
 	switch {
-	case l.Open[x.ID] != nil:
-	case len(l.Open) >= record.MaxOpenSteps:
+	case l.open[x.ID] != nil:
+	case len(l.open) >= record.MaxOpenSteps:
 		return record.Crowded("%d steps are unfinished, which is the limit", record.MaxOpenSteps)
-	case x.IsLoop() && len(l.Loops) >= record.MaxOpenLoops:
+	case x.IsLoop() && len(l.loops) >= record.MaxOpenLoops:
 		return record.Crowded(`%d loops run, have failed or are stopped, which is the limit: see "farm status"`, record.MaxOpenLoops)
 	}
 	return record.Result{Code: record.OK}
@@ -43,7 +43,7 @@ func TakenByStep(t *record.Task) record.Result {
 // HasOpenLoop reports whether a running, failed or stopped loop has an ID. No task can take that
 // ID, because "farm task wait" and "farm task cancel" would find the task, and miss the loop.
 func (l *Store) HasOpenLoop(id string) bool {
-	x := l.Open[id]
+	x := l.open[id]
 	return x != nil && x.IsLoop()
 }
 
@@ -64,7 +64,7 @@ func (x *Step) WithMovedPart(names []string) *Step {
 	if !x.Alone || to < len(x.Group) {
 		return x
 	}
-	moved := &Step{ID: x.ID, StepProgress: x.StepProgress, Live: x.Live}
+	moved := &Step{ID: x.ID, Progress: x.Progress, Live: x.Live}
 	moved.Group = slices.Concat(x.Group, names[len(x.Group):])
 	moved.Group[x.AloneAt] = names[x.AloneAt]
 	moved.Members = make([]MemberFlags, len(names))
@@ -78,14 +78,14 @@ func (x *Step) MovePart(to int) {
 	from := int(x.AloneAt)
 	x.AloneAt = uint64(to)
 	x.Members[from], x.Members[to] = x.Members[to], x.Members[from]
-	if messages := x.Held[from]; messages != nil {
-		delete(x.Held, from)
-		x.Held[to] = messages
+	if messages := x.buffered[from]; messages != nil {
+		delete(x.buffered, from)
+		x.buffered[to] = messages
 	}
 }
 
 // GroupAllowed checks that a repeated step gives no namespace a second part, and adopts no task.
-func (x *Step) GroupAllowed(names []string, tasks active.TaskTable) record.Result {
+func (x *Step) GroupAllowed(names []string, tasks active.Tasks) record.Result {
 	isShorter := len(names) < len(x.Group)
 	for i, name := range names[:min(len(names), len(x.Group))] {
 		if name != x.Group[i] && (isShorter || !x.isVacant(i, tasks)) {
@@ -105,12 +105,12 @@ func (x *Step) GroupAllowed(names []string, tasks active.TaskTable) record.Resul
 }
 
 // isVacant reports whether nothing of a plain step refers to a position.
-func (x *Step) isVacant(position int, tasks active.TaskTable) bool {
+func (x *Step) isVacant(position int, tasks active.Tasks) bool {
 	return x.Live == 0 && x.Members[position]&^partExpected == 0 && tasks.Find(x.PartID(0, position)) == nil
 }
 
 // ExpectAgain records whether the client of a repeated step will submit the part for a position.
-func (x *Step) ExpectAgain(position int, isResumed bool, tasks active.TaskTable) {
+func (x *Step) ExpectAgain(position int, isResumed bool, tasks active.Tasks) {
 	t := tasks.Find(x.PartID(0, position))
 	if t == nil && !isResumed { // a part that has expired or was removed runs again
 		x.Members[position] &^= PartSucceeded
@@ -130,7 +130,7 @@ func (x *Step) BeginResume(order uint64) {
 // ContinuesCheckpoint reports whether the failed part of a loop runs again with its checkpoint.
 // Such a part keeps its body. So corrected code or other arguments need a new part, which starts
 // from the beginning.
-func (x *Step) ContinuesCheckpoint(t *record.Task, checkpoints *blobs.CheckpointList, level uint64) bool {
+func (x *Step) ContinuesCheckpoint(t *record.Task, checkpoints *blobs.Checkpoints, level uint64) bool {
 	return checkpoints.Has(t.ID) && (level < since.CorrectedParts || bytes.Equal(t.ReadBody(), x.Task.Body))
 }
 
@@ -150,7 +150,7 @@ func (l *Store) NeededByLoop(t *record.Task, level uint64) record.Result {
 // UncountFailure lets a loop continue without a finished task that is being removed.
 func (l *Store) UncountFailure(t *record.Task, now int64) {
 	if t.StallsLoop() {
-		l.Of(t).Failed--
+		l.StepOf(t).Failed--
 		l.StepEvent(t, now)
 	}
 }
