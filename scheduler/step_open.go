@@ -10,72 +10,9 @@ import (
 	"farm/scheduler/since"
 )
 
-func noSteps() record.Result {
-	return record.Refuse(record.Invalid, "the farm records steps only from feature level %d on", since.RecordedSteps)
-}
-
-func (s *State) openStep(c *record.OpenStep) record.Result {
-	if s.Level < since.RecordedSteps {
-		return noSteps()
-	}
-	if r := c.Check(s.Level); r.Code != record.OK {
-		return r
-	}
-	if r := loops.StoreEveryAllowed(c, c.Task, s.Level); r.Code != record.OK {
-		return r
-	}
-	replay := s.receipts.ReplayOf(c)
-	r := replay.Prepare(s.access.Actor, s.moment())
-	switch x := s.steps.Find(c.ID); {
-	case r.Code != record.OK:
-	case x == nil || (!c.Resume && !replay.HasLeftReceipts() && x.HasLeftNothing(s.tasks)):
-		r = s.beginStep(c, x)
-	case x.IsUndoneForGood():
-		r = record.Refuse(record.Conflict, "step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", c.ID)
-	case x.Ending:
-		r = record.Refuse(record.Conflict, "loop %s is being removed: try again", c.ID)
-	case x.IsLoop() && c.Rounds == 0:
-		r = record.Refuse(record.Conflict, "step %s is a loop of %d rounds: add --rounds (Rounds), or use another ID for other work", c.ID, x.Rounds)
-	case x.IsLoop():
-		r = s.repeatLoop(c, x)
-	case c.Rounds > 0:
-		r = record.Refuse(record.Conflict, "step %s exists without rounds: use another ID for the loop", c.ID)
-	default:
-		r = s.repeatStep(c, x)
-	}
-	if r.Code == record.OK || r.Code == record.Duplicate {
-		replay.Follow(s.Token(s.access.Actor), s.moment())
-	}
-	return r
-}
-
-// beginStep creates a step. It replaces old, unless that is nil.
-func (s *State) beginStep(c *record.OpenStep, old *loops.Step) record.Result {
-	x := loops.NewStep(c, s.access.Actor, s.moment())
-	if r := record.FirstRefusal(s.claimIDs(c, x), s.steps.CheckCapacity(x)); r.Code != record.OK {
-		return r
-	}
-	if r := s.stepTaskAllowed(c); r.Code != record.OK {
-		return r
-	}
-	if old != nil {
-		s.steps.Reopen(old, s.Clock)
-		s.steps.Remove(old)
-	}
-	s.Order++
-	x.Serial = s.Order
-	s.steps.Add(x)
-	s.steps.Changed(x, s.Clock)
-	if x.IsLoop() {
-		s.setStepTask(x, c.Task)
-		return record.Result{Code: record.OK}
-	}
-	for i := range x.Group {
-		x.Expect(i, true)
-	}
-	s.steps.Define(x)
-	return record.Result{Code: record.OK}
-}
+// A client repeats its OpenStep after any interruption, so the ID of the command often names a step
+// that exists. State.openStep tells the cases apart. This file has the checks for a new ID, the
+// repetition of a loop and of a plain step, and the resumption of their failed tasks.
 
 // claimIDs chooses the IDs of a new step's parts, and checks that they are free.
 //
@@ -115,6 +52,29 @@ func (s *State) claimIDs(c *record.OpenStep, x *loops.Step) record.Result {
 
 func takenByLoop(id string) record.Result {
 	return record.Refuse(record.Conflict, "%s is the ID of a loop: repeat the loop's command with --rounds (Rounds), or use another ID for other work", id)
+}
+
+func noSteps() record.Result {
+	return record.Refuse(record.Invalid, "the farm records steps only from feature level %d on", since.RecordedSteps)
+}
+
+// stepTaskAllowed checks the task of the command as a part of the first namespace.
+func (s *State) stepTaskAllowed(c *record.OpenStep) record.Result {
+	if c.Task == nil {
+		return record.Result{Code: record.OK}
+	}
+	part := c.Task.AsStepTask().In(c.ID, c.Group[0])
+	return record.FirstRefusal(s.deployments.OwnCodeAllowed(part), s.submitAllowed(part, nil, nil))
+}
+
+// setStepTask gives an open step the task and the token of the current command. They always change
+// together, so no token lends its rights to the code of another.
+func (s *State) setStepTask(x *loops.Step, task *record.Submit) {
+	s.blobs.Hold(task.Options.AttachedOrNil())
+	x.ReleaseCode(&s.blobs, s.Clock)
+	x.Shared = x.Shared || x.By != s.access.Actor
+	x.Task, x.Holds, x.By = task.AsStepTask(), true, s.access.Actor
+	s.steps.Define(x)
 }
 
 // repeatLoop continues a stopped loop, resumes a failed one, or adds rounds.
@@ -167,97 +127,28 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// stepTaskAllowed checks the task of the command as a part of the first namespace.
-func (s *State) stepTaskAllowed(c *record.OpenStep) record.Result {
-	if c.Task == nil {
-		return record.Result{Code: record.OK}
-	}
-	part := c.Task.AsStepTask().In(c.ID, c.Group[0])
-	return record.FirstRefusal(s.deployments.OwnCodeAllowed(part), s.submitAllowed(part, nil, nil))
-}
-
-// setStepTask gives an open step the task and the token of the current command. They always change
-// together, so no token lends its rights to the code of another.
-func (s *State) setStepTask(x *loops.Step, task *record.Submit) {
-	s.blobs.Hold(task.Options.AttachedOrNil())
-	x.ReleaseCode(&s.blobs, s.Clock)
-	x.Shared = x.Shared || x.By != s.access.Actor
-	x.Task, x.Holds, x.By = task.AsStepTask(), true, s.access.Actor
-	s.steps.Define(x)
-}
-
-// coversOpenStep checks the patterns of a token against the command.
-func (s *State) coversOpenStep(t *record.Token, c *record.OpenStep) record.Result {
-	r := record.FirstRefusal(t.CoversGroup(c.Group), s.coversStep(t, c.ID))
-	if c.Task == nil || len(c.Group) == 0 {
-		return r
-	}
-	return record.FirstRefusal(r, t.CoversWork(record.Run, c.Group[0], c.Task.Options))
-}
-
-// coversStep checks that a token with patterns may change a step. Messages can leave the group, so
-// the step must also be its own, have lost its token, or be a plain one that passes
-// coversOpenTasks.
-func (s *State) coversStep(t *record.Token, id string) record.Result {
+// RetryOfLoop returns the command that continues a stopped or failed loop with its own code and
+// options. by is the token of the client. That command gives the loop its token, so only the loop's
+// owner may use it: the code of a user must not get the rights of an administrator who retries it.
+func (s *State) RetryOfLoop(id, by string) (*record.OpenStep, record.Result) {
 	x := s.steps.Find(id)
-	if x == nil {
-		return record.Result{Code: record.OK}
+	if x == nil || !x.IsLoop() || !loops.SeesStep(s.Token(by), x) {
+		return nil, record.Refuse(record.NotFound, "there is no loop %.200s", id)
 	}
-	_, owner := s.access.ValidToken(s.access.Tokens.OwnerOf(x.By), s.Clock)
-	isOrphan := x.By != "" && owner.Code != record.OK
-	isOwn := t.SeesJob(x.By) || isOrphan
+	isOwner := x.By == "" || s.access.Tokens.OwnerOf(x.By) == by
 	switch {
-	case !loops.SeesStep(t, x):
-	case isOwn, !x.IsLoop() && s.coversOpenTasks(t, x):
-		return record.Result{Code: record.OK}
+	case x.IsUndoneForGood():
+		return nil, record.Refuse(record.Conflict, "loop %s was undone, so it cannot continue", id)
+	case x.HasSucceeded():
+		return nil, record.Refuse(record.Conflict, "loop %s has succeeded: only failed and stopped loops can be retried", id)
+	case !isOwner:
+		return nil, record.Refuse(record.Denied, "loop %s belongs to another token: use that token, or repeat the loop's command with --id %[1]s", id)
+	case !x.Holds && x.Task.Options.AttachedOrNil() != nil:
+		return nil, record.Refuse(record.Conflict, "loop %s has been stopped for so long that farm has released its program and files: "+
+			"repeat its command with --id %[1]s", id)
 	}
-	return t.Outside("step", id)
-}
-
-// coversChangeStep also checks the tasks that an undo or a removal would end. Even a token's own
-// step can have messages beyond its patterns: a colleague's part or a deployed method can send
-// them. The undo of a plain step leaves such a message alone if it has failed, see removeFailed.
-func (s *State) coversChangeStep(t *record.Token, c *record.ChangeStep) record.Result {
-	if c.Change == record.SkipMessage && s.Level >= since.SkippedMessages {
-		return s.coversSkip(t, s.Task(c.ID))
-	}
-	x := s.steps.Find(c.ID)
-	endsTasks := c.Change == record.UndoStep || c.Change == record.RemoveStep || (c.Change == record.CutRound && s.Level >= since.CutRounds)
-	if x == nil || !endsTasks || !loops.SeesStep(t, x) {
-		return s.coversStep(t, c.ID)
-	}
-	switch ownsAllTasks := t.SeesJob(x.By) && !x.Shared; {
-	case ownsAllTasks, !x.IsLoop() && s.coversLiveTasks(t, x):
-		return record.Result{Code: record.OK}
-	case !x.IsLoop():
-		return t.Outside("all unfinished tasks of step", c.ID)
-	case !s.coversOpenTasks(t, x):
-		return t.Outside("all unfinished and failed tasks of step", c.ID)
-	}
-	return s.coversStep(t, c.ID)
-}
-
-// coversSkip checks that a token with patterns applies to a message, which can be nil, and to its
-// loop.
-func (s *State) coversSkip(t *record.Token, message *record.Task) record.Result {
-	if message.Link() == nil {
-		return record.Result{Code: record.OK} // the command finds no message
-	}
-	return record.FirstRefusal(t.CoversTask(message), s.coversStep(t, message.Link().ID))
-}
-
-// maxCheckedFailures limits the records that coversOpenTasks reads.
-const maxCheckedFailures = 1000
-
-// coversOpenTasks reports whether a token applies to all live and failed tasks of a step. It
-// could then cancel or remove each of them. The right to retry one is checked in resumeFailed.
-func (s *State) coversOpenTasks(token *record.Token, x *loops.Step) bool {
-	failed := loops.FailedInStep(s.tasks, x, 0, maxCheckedFailures+1)
-	return len(failed) <= maxCheckedFailures && token.CoversTasks(failed) && s.coversLiveTasks(token, x)
-}
-
-func (s *State) coversLiveTasks(token *record.Token, x *loops.Step) bool {
-	return x.Live == 0 || token.CoversTasks(s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x }))
+	c := &record.OpenStep{ID: id, Group: x.Group, Resume: true, Rounds: x.Rounds, Task: x.Task.AsStepTask(), StoreEvery: x.StoreInterval.StatedStoreEvery()}
+	return c, record.Result{Code: record.OK}
 }
 
 // repeatStep lets a plain step expect its missing parts again. Its group can grow at the end,
@@ -347,6 +238,7 @@ func (s *State) resumeTasks(x *loops.Step) {
 	}
 }
 
+// resumeFailed lets one failed task of a resumed step run again, in the way that suits it.
 func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 	switch {
 	case t.IsPart() && !x.IsLoop(): // the client replaces it
@@ -374,24 +266,6 @@ func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 		s.reviseMessage(x, t)
 		s.revive(t, "")
 	}
-}
-
-// skipMessage removes a message that can never succeed, such as one to a misspelt name. t can be
-// nil.
-func (s *State) skipMessage(t *record.Task) record.Result {
-	switch {
-	case t != nil && s.steps.StandsForMessage(t):
-		s.steps.StepOf(t).SkipFailure()
-		s.retention.ForgetSpoilt(t, s.moment())
-		return record.Result{Code: record.OK}
-	case t == nil || !t.StallsLoop() || t.IsPart():
-		return record.Refuse(record.NotFound, "no loop waits for such a message")
-	case s.steps.IsSpoilt(t): // the repeated rounds would send it again
-		return s.steps.NeededByLoop(t, s.Level)
-	case s.retention.KeptForReply(t):
-		return neededByReply(t)
-	}
-	return s.removeFinished(t)
 }
 
 // reviseMessage gives a task the program of its step, and those options that the step states.
@@ -426,105 +300,20 @@ func (s *State) reviseMessage(x *loops.Step, t *record.Task) {
 	}
 }
 
-// RetryOfLoop returns the command that continues a stopped or failed loop with its own code and
-// options. by is the token of the client. That command gives the loop its token, so only the loop's
-// owner may use it: the code of a user must not get the rights of an administrator who retries it.
-func (s *State) RetryOfLoop(id, by string) (*record.OpenStep, record.Result) {
-	x := s.steps.Find(id)
-	if x == nil || !x.IsLoop() || !loops.SeesStep(s.Token(by), x) {
-		return nil, record.Refuse(record.NotFound, "there is no loop %.200s", id)
-	}
-	isOwner := x.By == "" || s.access.Tokens.OwnerOf(x.By) == by
+// skipMessage removes a message that can never succeed, such as one to a misspelt name. t can be
+// nil.
+func (s *State) skipMessage(t *record.Task) record.Result {
 	switch {
-	case x.IsUndoneForGood():
-		return nil, record.Refuse(record.Conflict, "loop %s was undone, so it cannot continue", id)
-	case x.HasSucceeded():
-		return nil, record.Refuse(record.Conflict, "loop %s has succeeded: only failed and stopped loops can be retried", id)
-	case !isOwner:
-		return nil, record.Refuse(record.Denied, "loop %s belongs to another token: use that token, or repeat the loop's command with --id %[1]s", id)
-	case !x.Holds && x.Task.Options.AttachedOrNil() != nil:
-		return nil, record.Refuse(record.Conflict, "loop %s has been stopped for so long that farm has released its program and files: "+
-			"repeat its command with --id %[1]s", id)
+	case t != nil && s.steps.StandsForMessage(t):
+		s.steps.StepOf(t).SkipFailure()
+		s.retention.ForgetSpoilt(t, s.moment())
+		return record.Result{Code: record.OK}
+	case t == nil || !t.StallsLoop() || t.IsPart():
+		return record.Refuse(record.NotFound, "no loop waits for such a message")
+	case s.steps.IsSpoilt(t): // the repeated rounds would send it again
+		return s.steps.NeededByLoop(t, s.Level)
+	case s.retention.KeptForReply(t):
+		return neededByReply(t)
 	}
-	c := &record.OpenStep{ID: id, Group: x.Group, Resume: true, Rounds: x.Rounds, Task: x.Task.AsStepTask(), StoreEvery: x.StoreInterval.StatedStoreEvery()}
-	return c, record.Result{Code: record.OK}
-}
-
-// This file has the rows of the commands about steps and loops. rules.go explains the columns.
-
-var openStepRules = rules[*record.OpenStep]{
-	right:     mayRun[*record.OpenStep],
-	covers:    (*State).coversOpenStep,
-	starts:    (*State).workOfOpenStep,
-	lends:     no, // the task and the token of a step change together
-	adds:      (*State).isNewStep,
-	backlog:   (*State).openStepWaits,
-	holds:     admitsItsValues[*record.OpenStep],
-	audit:     nothing[*record.OpenStep],
-	review:    nothing[*record.OpenStep],
-	continues: (*State).stepStillResumes,
-	paused:    pauseRefuses[*record.OpenStep],
-}
-
-// workOfOpenStep exempts a task without a program, because each part is checked too.
-func (*State) workOfOpenStep(c *record.OpenStep) startedWork {
-	if c.Task == nil {
-		return startedWork{}
-	}
-	return startedWork{options: c.Task.Options, exempt: !c.Task.Options.HasProgram()}
-}
-
-func (s *State) isNewStep(c *record.OpenStep) bool { return s.steps.Find(c.ID) == nil }
-
-func (s *State) openStepWaits(c *record.OpenStep) bool {
-	return s.isNewStep(c) && s.exceedsShare(s.steps.Footprint())
-}
-
-func (s *State) stepStillResumes(c *record.OpenStep) bool {
-	x := s.steps.Get(c.ID)
-	return x != nil && x.ResumeFrom != 0
-}
-
-var changeStepRules = rules[*record.ChangeStep]{
-	right:     mayRun[*record.ChangeStep],
-	covers:    (*State).coversChangeStep,
-	starts:    startsNothing[*record.ChangeStep],
-	lends:     no,
-	adds:      never[*record.ChangeStep],
-	backlog:   never[*record.ChangeStep],
-	holds:     holdsNothing[*record.ChangeStep],
-	audit:     nothing[*record.ChangeStep],
-	review:    nothing[*record.ChangeStep],
-	continues: (*State).stepStillEnds,
-	paused:    (*State).changeStepInPause,
-}
-
-func (*State) changeStepInPause(c *record.ChangeStep) pauseRule {
-	if c.Change == record.UndoStep { // its client could not restore the namespaces
-		return refusedInPause
-	}
-	if c.Change == record.RemoveStep || c.Change == record.SkipMessage {
-		return removesInPause
-	}
-	return acceptedInPause
-}
-
-func (s *State) stepStillEnds(c *record.ChangeStep) bool {
-	x := s.steps.Get(c.ID)
-	return x != nil && x.Ending
-}
-
-// A token that could not remove a loop must not expose its files to FreeFiles either.
-var receiveFilesRules = rules[*record.ReceiveFiles]{
-	right:     mayRun[*record.ReceiveFiles],
-	covers:    func(s *State, t *record.Token, c *record.ReceiveFiles) record.Result { return s.coversStep(t, c.Loop) },
-	starts:    startsNothing[*record.ReceiveFiles],
-	lends:     no,
-	adds:      never[*record.ReceiveFiles],
-	backlog:   never[*record.ReceiveFiles],
-	holds:     holdsNothing[*record.ReceiveFiles],
-	audit:     nothing[*record.ReceiveFiles],
-	review:    nothing[*record.ReceiveFiles],
-	continues: never[*record.ReceiveFiles],
-	paused:    pauseAccepts[*record.ReceiveFiles],
+	return s.removeFinished(t)
 }

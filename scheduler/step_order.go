@@ -28,11 +28,7 @@ import (
 // A task outside the group sends with the position of the group's last namespace on its way. If c0
 // asks two such tasks, either can answer first. So their answers get the order of the questions.
 //
-// loops/step_order.go keeps later tasks behind the buffered messages.
-
-// maxReleased is the number of a loop's messages that are in namespace queues. It limits the work
-// after a failure.
-const maxReleased = 4096
+// [loops.DeferredTasks] keeps later tasks behind the buffered messages.
 
 // buffersMessage decides about a task that could enter its namespace queues, and reports whether it
 // must wait.
@@ -58,15 +54,13 @@ func (s *State) bufferMessage(x *loops.Step, t *record.Task) {
 	s.deferredTasks.EnterGate(x, t)
 }
 
-// roomInSuperstep checks that the receiver of a message has room for it, if the sender belongs to a
-// loop. b has the earlier submissions of the report.
-//
-// Messages that multiply in each superstep would otherwise fill the queue of all users. Other
-// senders count only the namespace queue. So the buffered messages of a failed loop refuse neither
-// a repair nor the work of others.
-func superstepAllows(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
+// superstepAllows checks that the receiver's queue can take a further message, if the sender
+// belongs to a loop. b has the earlier submissions of the report. Messages that multiply in each
+// superstep would otherwise fill the queue of all users. Other senders count only the namespace
+// queue. So the buffered messages of a failed loop refuse neither a repair nor the work of others.
+func superstepAllows(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, queue []*record.Task, level uint64) record.Result {
 	isInLoop := sender.Link() != nil && sender.Link().InLoop
-	waiting := len(line) + l.BufferedFor(c.Namespace) + b.queued[c.Namespace]
+	waiting := len(queue) + l.BufferedFor(c.Namespace) + b.queued[c.Namespace]
 	if level < since.CountedSupersteps || !isInLoop || waiting < record.MaxNamespaceQueue {
 		return record.Result{Code: record.OK}
 	}
@@ -74,10 +68,26 @@ func superstepAllows(l *loops.Store, sender *record.Task, c *record.Submit, b *b
 		"spread them over more receivers or rounds, or join them", record.MaxNamespaceQueue, c.Namespace)
 }
 
-// releaseMessage queues a buffered message behind all other tasks, or makes it a deferred task. In
-// a plain step, its place is then its Order. That differs from StepLink.Sent after a retry or a
-// dependency, and only the Order puts it behind the parts of all messages that it must follow. A
-// loop admits its messages in their order, so each gets the last place.
+// releaseBehindParts releases a portion of the messages of a plain step.
+func (s *State) releaseBehindParts(x *loops.Step) {
+	for _, position := range x.Gates {
+		for x.FirstBuffered(position) != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
+			t := x.FirstBuffered(position)
+			if !s.steps.MissesPart(x, t, s.tasks) {
+				s.releaseMessage(t)
+				continue
+			}
+			s.entry.Spend(record.Stepping, t)
+			s.fail(t, source.Dependency, fmt.Sprintf("step %s has not succeeded in %s, so its messages wait for the command that completes it", x.ID, t.Namespace))
+		}
+	}
+}
+
+// releaseMessage queues a buffered message behind all other tasks, or defers it. Its place is its
+// rank among the deferred tasks. In a plain step, that is its Order, which differs from
+// StepLink.Sent after a retry or a dependency. Only the Order puts it behind the parts of all
+// messages that it must follow. A loop releases its messages in their order, so each gets the last
+// place.
 func (s *State) releaseMessage(t *record.Task) {
 	s.entry.Spend(record.Stepping, t)
 	place := t.Order
@@ -108,32 +118,10 @@ func (s *State) endBuffering(t *record.Task) {
 	s.enqueue(t)
 }
 
-// releaseBehindParts releases a portion of the messages of a plain step.
-func (s *State) releaseBehindParts(x *loops.Step) {
-	for _, position := range x.Gates {
-		for x.FirstBuffered(position) != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
-			t := x.FirstBuffered(position)
-			if !s.steps.MissesPart(x, t, s.tasks) {
-				s.releaseMessage(t)
-				continue
-			}
-			s.entry.Spend(record.Stepping, t)
-			s.fail(t, source.Dependency, fmt.Sprintf("step %s has not succeeded in %s, so its messages wait for the command that completes it", x.ID, t.Namespace))
-		}
-	}
-}
-
-// releaseSuperstep releases a portion of the messages in the current superstep of a loop.
-func (s *State) releaseSuperstep(x *loops.Step) {
-	for x.Released < maxReleased && s.mayDo(record.Stepping) {
-		t := x.NextOfLoop()
-		if t == nil || t.Link().Superstep > x.Superstep {
-			return
-		}
-		if x.Resumed != 0 { // the message or its sender can be older than the resumption
-			s.changeDemand(t, func() { s.reviseMessage(x, t) })
-		}
-		s.releaseMessage(t)
+// bufferStalled buffers the messages behind those that have just failed.
+func (s *State) bufferStalled(x *loops.Step) {
+	for len(x.Stalled) > 0 {
+		s.bufferAgain(x, active.TakeFirst(&x.Stalled))
 	}
 }
 
@@ -178,6 +166,35 @@ func (s *State) bufferAgain(x *loops.Step, name string) {
 	s.removeIfUnused(n)
 }
 
+// linkReply makes a waiting reply a message of its request's open step. reply can be nil.
+func (s *State) linkReply(reply, request *record.Task) {
+	x := s.steps.StepOf(request)
+	if x == nil || reply == nil || reply.Link() != nil {
+		return
+	}
+	s.Order++
+	reply.Options.Step = x.LinkFrom(request, s.Order)
+	reply.RecordSending(request.Namespace, x.SenderStays(request, s.tasks), s.Level) // the asking object wants it
+	s.steps.CountLive(reply, 1)
+	if x.IsLoop() {
+		s.changeDemand(reply, func() { x.LendOptions(reply, s.Level) })
+	}
+	s.touch(reply)
+}
+
+// changeDemand lets a function change the needs and resources of a task that waits for others.
+func (s *State) changeDemand(t *record.Task, change func()) {
+	s.namespaces.CountAwaiting(t, -1)
+	s.placement.SetAvoided(&t.Placing, nil) // see placement.SetRequirement
+	change()
+	t.UpdateRequirement(s.placement)
+	s.updateBars(t)
+	if s.Level >= since.RevisedShares { // a replica that loads the task derives its share from the new demand
+		s.updateSide(t)
+	}
+	s.namespaces.CountAwaiting(t, 1)
+}
+
 // deferTask makes a deferred task of a queued task that waits nowhere else.
 func (s *State) deferTask(t *record.Task, place uint64) {
 	t.Awaiting = true
@@ -185,7 +202,7 @@ func (s *State) deferTask(t *record.Task, place uint64) {
 	s.follow(t, place)
 }
 
-// follow makes a deferred task of a task that is counted as awaiting.
+// follow defers a task that is already counted as awaiting.
 func (s *State) follow(t *record.Task, place uint64) {
 	if t.EnsureOptions().Sending == nil {
 		t.Options.Sending = &record.Sending{}

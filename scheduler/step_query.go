@@ -10,9 +10,6 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxListedFailures is the greatest length of StepDetails.Failed.
-const maxListedFailures = 100
-
 // StepInfo returns a step, or nil if there is none that the token sees. A nil token sees all.
 func (s *State) StepInfo(id string, token *record.Token) *record.StepInfo {
 	x := s.steps.Find(id)
@@ -55,6 +52,27 @@ func (s *State) loopState(x *loops.Step) record.TaskState {
 	return record.Failed
 }
 
+// describeStandstill describes a round that can never go on, or returns "". Such a round has no
+// task in a namespace queue, and no event or timeout will give it one. The check looks only at that
+// symptom, so it also notices a fault in the rules of loops.
+func (s *State) describeStandstill(x *loops.Step) string {
+	isGivenUp := x.Ending || x.Undone
+	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp
+	hasOtherReason := x.NeedsRepair() || x.Refusal != "" || s.pause.on
+	if !isInRound || hasOtherReason || x.MayAdvance() {
+		return ""
+	}
+	waiting := s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x })
+	if len(waiting) == 0 {
+		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, x.Round, x.ID)
+	}
+	if slices.ContainsFunc(waiting, func(t *record.Task) bool { return s.steps.AwaitsWorkOutside(t, s.tasks) }) {
+		return ""
+	}
+	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
+		x.Round, waiting[0].ID)
+}
+
 // StepDetails is like StepInfo, but reads records for each namespace.
 func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails {
 	x := s.steps.Find(id)
@@ -82,15 +100,8 @@ func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails 
 	return v
 }
 
-// Loops returns the running, failed and recently stopped loops that a token sees, the oldest first.
-func (s *State) Loops(token *record.Token) (list []*record.StepInfo) {
-	for _, x := range s.steps.OpenLoops() {
-		if !x.Undone && loops.SeesStep(token, x) {
-			list = append(list, s.describeStep(x))
-		}
-	}
-	return list
-}
+// maxListedFailures is the greatest length of StepDetails.Failed.
+const maxListedFailures = 100
 
 // StepsIn reports whether a namespace has a live part of a plain step, and returns the loops
 // with this namespace that are in the middle of a round.
@@ -117,10 +128,6 @@ func (s *State) RoundOf(t *record.Task) (round uint64, position int, group []str
 	}
 	return max(x.Round, 1), position, x.Group
 }
-
-// TakeLoopCounts returns the counts since its last call, or since Load. They are not part of the
-// replicated state.
-func (s *State) TakeLoopCounts() record.LoopCounts { return s.steps.TakeCounts() }
 
 // MessageQueries answers the questions of a step's client about its messages. It reads the state,
 // and needs the same lock.
@@ -188,95 +195,4 @@ func (q MessageQueries) withFiles(prefix, cursor string, limit int) (list []*rec
 		list = append(list, q.tasks.Find(id))
 	}
 	return list, next
-}
-
-// A loop can stand still without a failure, and its user would see only a round that never ends.
-// Clients ask several times a second, so these queries look at the group and not at all live tasks.
-
-// describeStandstill describes a round that can never go on, or returns "". Such a round has no
-// task in a namespace queue, and no event or timeout will give it one. The check looks only at that
-// symptom, so it also notices a fault in the rules of loops.
-func (s *State) describeStandstill(x *loops.Step) string {
-	isGivenUp := x.Ending || x.Undone
-	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp
-	hasOtherReason := x.NeedsRepair() || x.Refusal != "" || s.pause.on
-	if !isInRound || hasOtherReason || x.MayAdvance() {
-		return ""
-	}
-	waiting := s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x })
-	if len(waiting) == 0 {
-		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, x.Round, x.ID)
-	}
-	if slices.ContainsFunc(waiting, func(t *record.Task) bool { return s.steps.AwaitsWorkOutside(t, s.tasks) }) {
-		return ""
-	}
-	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
-		x.Round, waiting[0].ID)
-}
-
-// LoopWaitsFor describes a task of a loop that does not start until somebody acts, or returns "".
-// The token can be nil.
-func (s *State) LoopWaitsFor(id string, token *record.Token) string {
-	x := s.steps.Get(id)
-	if x == nil || !x.IsLoop() {
-		return ""
-	}
-	reasons := s.WaitReasons()
-	for _, t := range s.nextTasksOf(x) {
-		switch reason := reasons.Of(t); {
-		case !reason.Stuck:
-		case token.Hides(t):
-			return "a task to which the token does not apply cannot start; ask an administrator"
-		default:
-			return fmt.Sprintf("task %s waits for %s; %s", t.ID, reason.Text, reason.Remedy)
-		}
-	}
-	return ""
-}
-
-// examinedOfRound is the number of live tasks behind a round's first part that nextTasksOf
-// examines.
-const examinedOfRound = 1000
-
-// nextTasksOf returns tasks for which a loop waits now: the heads of its group, and some tasks
-// elsewhere, such as the subtask for a handler that no worker has.
-func (s *State) nextTasksOf(x *loops.Step) (list []*record.Task) {
-	for _, name := range x.Group {
-		if t := s.Head(name); s.steps.StepOf(t) == x || (t != nil && x.IsPausing()) {
-			list = append(list, t)
-		}
-	}
-	first := s.Task(x.PartID(x.Round, 0))
-	if first == nil {
-		return list
-	}
-	s.LiveFrom(first.Order, examinedOfRound, func(t *record.Task) bool {
-		_, inGroup := x.Positions[t.Namespace]
-		if !inGroup && s.steps.StepOf(t) == x && !t.IsBuffered() {
-			list = append(list, t)
-		}
-		return true
-	})
-	return list
-}
-
-// FastPaths returns the fast-path runs that the leader runs or has ended. A fast-path run writes
-// few entries, so the clock of the state is behind. The caller therefore passes the present log
-// time.
-func (s *State) FastPaths(now int64) (list []record.FastPathInfo) {
-	at := s.moment()
-	at.Now = max(at.Now, now)
-	for _, x := range s.steps.OpenLoops() {
-		v, exists := x.DescribeFastPath()
-		if !exists {
-			continue
-		}
-		if !v.Ended {
-			v.EndsWithRound = v.Stops || s.obstacleToStoreInterval(x) != loops.NoCause
-			v.EndsWithSuperstep = !s.callsPassFreely(x)
-			s.homeWorkers.JudgeFastPath(x, &v, at)
-		}
-		list = append(list, v)
-	}
-	return list
 }

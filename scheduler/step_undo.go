@@ -12,6 +12,12 @@ import (
 	"farm/scheduler/since"
 )
 
+// ChangeStep seals, stops, undoes or removes a step. An undo has two halves. The command checks
+// that each member can go back, and advanceStep then removes the step's waiting and failed tasks, a
+// portion in each log entry. Afterwards the client restores each changed member with a task of its
+// own, whose delta planChange computes from the [record.UndoLog] of that namespace.
+
+// changeStep seals, stops, undoes or removes a step, or skips a failed message of a loop.
 func (s *State) changeStep(c *record.ChangeStep) record.Result {
 	if s.Level < since.RecordedSteps {
 		return noSteps()
@@ -49,6 +55,10 @@ func (s *State) changeStep(c *record.ChangeStep) record.Result {
 	}
 	return record.Result{Code: record.OK}
 }
+
+// cutGrace is the time in which a round can still end by itself after CutRound. So a double click
+// on "Stop" does not cancel a short round.
+const cutGrace = record.Second
 
 // stepChangeAllowed checks a command against its step, which can be nil.
 func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Result {
@@ -164,26 +174,6 @@ func (s *State) endTasksOf(x *loops.Step) {
 	}
 }
 
-// removeFailed removes a failed task of a step that ends. A message beyond the patterns of the
-// undo's token stays, like the step's other changes outside its group.
-func (s *State) removeFailed(x *loops.Step, t *record.Task) {
-	if x.UndoKeeps(t, s.tasks, s.Level) {
-		x.KeepFailed(t, s.rec)
-		return
-	}
-	if s.permitsWork(x.UndoneBy, &record.RemoveTask{ID: t.ID}).Code != record.OK {
-		return
-	}
-	if t.Source() == source.Request {
-		s.linkReply(s.tasks.Live(t.Binding().Reply), t)
-	}
-	x.TookBack = x.TookBack || !t.IsPart()
-	if s.Level >= since.KeptMessages && x.Undone && !t.IsPart() {
-		x.Removed++
-	}
-	s.retention.ForgetFinished(t, s.moment())
-}
-
 // cancelTasksOf cancels a portion of the live tasks of a step that ends, or of a round that is cut,
 // the newest first. When only the messages are left that outlast an undo, it lets these go.
 func (s *State) cancelTasksOf(x *loops.Step) {
@@ -209,6 +199,47 @@ func (s *State) cancelTasksOf(x *loops.Step) {
 	}
 }
 
+// releaseMessagesOf takes a portion of the live messages out of an undone step. Those of a loop
+// first enter their namespace queues, in the order of their supersteps.
+func (s *State) releaseMessagesOf(x *loops.Step) {
+	for x.NextOfLoop() != nil && s.mayDo(record.Stepping) {
+		s.releaseMessage(x.NextOfLoop())
+	}
+	for _, t := range s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x }) {
+		if !s.mayDo(record.Stepping) {
+			return
+		}
+		s.entry.Spend(record.Stepping, t)
+		s.steps.CountLive(t, -1)
+		t.Options.Step = nil
+		if s.Level >= since.CommonTurns { // it no longer takes the turns of a loop
+			s.updateSide(t)
+		}
+		s.touch(t)
+		x.Kept++
+	}
+}
+
+// removeFailed removes a failed task of a step that ends. A message beyond the patterns of the
+// undo's token stays, like the step's other changes outside its group.
+func (s *State) removeFailed(x *loops.Step, t *record.Task) {
+	if x.UndoKeeps(t, s.tasks, s.Level) {
+		x.KeepFailed(t, s.rec)
+		return
+	}
+	if s.permitsWork(x.UndoneBy, &record.RemoveTask{ID: t.ID}).Code != record.OK {
+		return
+	}
+	if t.Source() == source.Request {
+		s.linkReply(s.tasks.Live(t.Binding().Reply), t)
+	}
+	x.TookBack = x.TookBack || !t.IsPart()
+	if s.Level >= since.KeptMessages && x.Undone && !t.IsPart() {
+		x.Removed++
+	}
+	s.retention.ForgetFinished(t, s.moment())
+}
+
 // followOwnRemoval updates the step of a method that is about to remove its namespace. The undo log
 // goes with the namespace, and WasReset must not take that for the work of somebody else.
 func (s *State) followOwnRemoval(t *record.Task) {
@@ -226,6 +257,11 @@ func (s *State) followOwnRemoval(t *record.Task) {
 	}
 	x.Members[position] &^= loops.MemberChanged
 	x.Members[position] |= loops.MemberRemoved
+}
+
+// updateMarkers updates the markers of a namespace before a task changes it.
+func (s *State) updateMarkers(n *record.Namespace, t *record.Task, c *record.Delta) {
+	s.steps.UpdateMarkers(&s.namespaces, n, t, c, s.tasks, &s.counters)
 }
 
 // planChange is Store.Plan, also for a task that undoes a step.
@@ -249,27 +285,6 @@ func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, r
 	}
 	l := d.UndoLogOf(n)
 	return d.Difference(n, d.ContentBefore(l, loops.EntryToUndo(l, x))), record.Result{Code: record.OK}
-}
-
-// releaseMessagesOf takes a portion of the live messages out of an undone step. Those of a loop
-// first enter their namespace queues, in the order of their supersteps.
-func (s *State) releaseMessagesOf(x *loops.Step) {
-	for x.NextOfLoop() != nil && s.mayDo(record.Stepping) {
-		s.releaseMessage(x.NextOfLoop())
-	}
-	for _, t := range s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x }) {
-		if !s.mayDo(record.Stepping) {
-			return
-		}
-		s.entry.Spend(record.Stepping, t)
-		s.steps.CountLive(t, -1)
-		t.Options.Step = nil
-		if s.Level >= since.CommonTurns { // it no longer takes the turns of a loop
-			s.updateSide(t)
-		}
-		s.touch(t)
-		x.Kept++
-	}
 }
 
 // planFork returns the change that copies another namespace, as its readers see it, to a namespace

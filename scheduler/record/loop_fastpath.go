@@ -8,10 +8,25 @@ import (
 	"farm/scheduler/since"
 )
 
-// KnowsFastPaths reports whether the release of a worker can take part in a fast-path run, if the
-// farm's level can.
-func (w *Worker) KnowsFastPaths() bool {
-	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FastPathRounds))
+// FastPathInfo tells the leader how a fast-path run must go on.
+type FastPathInfo struct {
+	Loop   string
+	Number uint64
+	Group  []string // do not change it
+	Round  uint64   // as far as the log knows it
+	Told   uint64   // AdvanceFastPath.Serial of the last accepted command
+	Ended  bool     // its parts report; Last and the fields after it are then zero
+
+	Attached *Attachments // of its calls; can be nil
+
+	// No round begins after Last, or from the log time Until on.
+	Last  uint64
+	Until int64
+
+	Stops             bool // a user has stopped the loop, and waits for the end of the round
+	EndsWithRound     bool
+	EndsWithSuperstep bool   // the farm would refuse or hold back the next calls
+	Lost              string // the cause for which the store interval is lost, or empty
 }
 
 // AdvanceFastPath records the progress, the end or the loss of a fast-path run. It needs feature
@@ -43,7 +58,7 @@ type FastPathOutput struct {
 // FastPathEnd describes the last superstep of a fast-path run.
 type FastPathEnd struct {
 	Superstep uint64   // 0 for the parts
-	Unheard   []string // workers whose notes of this superstep come with their reports, in Complete.Notes
+	Unheard   []string // workers whose call outputs of this superstep come with their reports, in Complete.Notes
 	Elapsed   int64    // since the beginning of the round
 	IsFull    bool     // the messages of the superstep exceed a limit of the leader or of a worker
 }
@@ -75,4 +90,10 @@ func readAdvanceFastPath(r *wire.Reader) *AdvanceFastPath {
 		c.End = &FastPathEnd{Superstep: r.Uint(), Unheard: ReadStrings(r), Elapsed: r.Int(), IsFull: r.Bool()}
 	}
 	return c
+}
+
+// KnowsFastPaths reports whether the release of a worker can take part in a fast-path run, if the
+// farm's level can.
+func (w *Worker) KnowsFastPaths() bool {
+	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FastPathRounds))
 }

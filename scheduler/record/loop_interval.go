@@ -7,9 +7,6 @@ import (
 	"farm/scheduler/since"
 )
 
-// MaxStoreEvery is the greatest length of a store interval.
-const MaxStoreEvery = 24 * 3600 * Second
-
 // WorkingCopy tells a worker on which variables a task of a loop runs, or how another task shares
 // it with loops.
 type WorkingCopy struct {
@@ -32,20 +29,62 @@ type WorkingCopy struct {
 	NonLoopSlots, StoreIntervalSlots int
 }
 
-// StoreIntervalInfo describes the stores of a loop.
-type StoreIntervalInfo struct {
-	StoreEvery   int64  // the interval; 0 if all rounds are ordinary
-	IsDefault    bool   // no command has set it
-	StoredAt     int64  // log time at which Done has last grown; only with StoreEvery
-	RunningRound uint64 // the newest that has begun; it falls after a loss
-	Storing      bool
+// MaxStoreEvery is the greatest length of a store interval.
+const MaxStoreEvery = 24 * 3600 * Second
 
-	Losses, LossesInRow uint64 // the second counts from the last store
-	LastLoss            string
-	FailedRound         uint64 // a task has failed in this round of a store interval, which was dropped; or 0
-	CatchesUp           bool   // the loop repeats the rounds before FailedRound, and will fail afterwards
-	StoresBecause       string // the reason why the last rounds were all stored, or empty
+// ActsOutside reports whether needs include a grant to change something outside the farm.
+func ActsOutside(needs []string) bool {
+	return kinds.MayWrite(needs) || slices.Contains(needs, kinds.Grant{Access: kinds.Network}.Capability())
 }
+
+// StoreLoops asks loops for a store. It needs the level RequestedStores.
+type StoreLoops struct{ Loops []string }
+
+// AppendTo implements Command.
+func (c *StoreLoops) AppendTo(b []byte) []byte {
+	return AppendStrings(append(b, cmdStoreLoops), c.Loops)
+}
+
+// StoreHold is the time for which a StoreLoops keeps the rounds of its loops ordinary. A longer
+// wait needs further commands.
+const StoreHold = 3 * Second
+
+// NeededStores describes the stores that must precede a command.
+type NeededStores struct {
+	Loops []string // for StoreLoops; empty if the command concerns no loop with store intervals
+
+	// Awaited names one of them that has working copies which it can still store, or is empty.
+	Awaited   string
+	HasRounds bool // these working copies include a finished round
+	Storing   bool // their store has begun
+}
+
+// TakesOver reports whether one of the command's patterns matches a namespace.
+func (c *Deploy) TakesOver(name string) bool {
+	matchesName := func(part Deploy) bool { return Matches(part.Deployment.Pattern, name) }
+	return matchesName(*c) || slices.ContainsFunc(c.Others, matchesName)
+}
+
+// Restricts reports whether the command pauses its queue, or changes a limit.
+func (c *SetQueue) Restricts() bool {
+	changesLimit := c.Concurrency != nil || c.Rate != nil || c.KeyConcurrency != nil || c.KeyRate != nil
+	return changesLimit || (c.Paused != nil && *c.Paused)
+}
+
+// DefaultDrainTimeout is the time that a stopping node waits for stores, and a worker unless it
+// names another.
+const DefaultDrainTimeout = 10 * Second
+
+// DrainingVersion is the byte before the rest of the record of a worker with a DrainTimeout.
+const DrainingVersion = 120
+
+// WaitsForStores reports whether a worker that stops keeps running the tasks of its working copies.
+func (w *Worker) WaitsForStores(level uint64) bool {
+	return level >= since.PlannedEnds && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.PlannedEnds)))
+}
+
+// EndsBefore reports whether the known lifetime of a worker is over before a log time.
+func (w *Worker) EndsBefore(at int64) bool { return w.Offer.Ends != 0 && w.Offer.Ends < at }
 
 // KnowsFallbacks reports whether the release of a worker sets Complete.Undraftable, if the farm's
 // level does.
@@ -53,7 +92,8 @@ func (w *Worker) KnowsFallbacks() bool {
 	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.DefaultStoreIntervals))
 }
 
-// ActsOutside reports whether needs include a grant to change something outside the farm.
-func ActsOutside(needs []string) bool {
-	return kinds.MayWrite(needs) || slices.Contains(needs, kinds.Grant{Access: kinds.Network}.Capability())
+// dividesSlots reports whether the release of a worker follows WorkingCopy.NonLoopSlots, if the
+// farm's level does.
+func (w *Worker) dividesSlots() bool {
+	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FirmAnchors))
 }

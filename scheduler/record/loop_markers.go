@@ -9,25 +9,27 @@ import (
 	"farm/internal/work/group"
 )
 
-// From the level RestartedScripts until AdoptWork, a loop leaves a mark in each namespace of its
+// From the level RestartedScripts until AdoptWork, a loop leaves a marker in each namespace of its
 // group. So these rules serve only the replay of logs, and farms with a node of release 0.11. The
-// mark is for a script that starts again:
+// marker is for a script that starts again:
 //
-//	scheduler/loop.go   it shows whether other work has overwritten the loop's variables
-//	namespaces/loop_markers.go      it tells a repeated setup from other work
-//	namespaces/loop_markers.go     it lists the other variables that have changed
-//	retention/retention.go   it keeps the named tasks from before the loop, so that they do not run again
+//   - It shows whether other work has overwritten the loop's variables.
+//   - It tells a repeated setup from other work.
+//   - It lists the other variables that have changed.
+//   - It keeps the named tasks from before the loop, so that they do not run again.
 //
-// A mark lasts until the loop is forgotten, removed or undone. It outlasts its namespace, because
+// A marker lasts until the loop is forgotten, removed or undone. It outlasts its namespace, because
 // many scripts begin with a removal.
+
+// The records of loop markers, and their limits.
 const (
-	MarkersPrefix = "Sm/" // + namespace: its marks, the oldest first
+	MarkersPrefix = "Sm/" // + namespace: its markers, the oldest first
 
 	MaxMarks           = 8   // of a namespace
-	MaxMarkedVariables = 256 // of a mark
+	MaxMarkedVariables = 256 // of a marker
 )
 
-// LoopMark is the mark of one loop in one namespace.
+// LoopMarker is the marker of one loop in one namespace.
 type LoopMarker struct {
 	ID        string
 	Serial    uint64
@@ -37,11 +39,11 @@ type LoopMarker struct {
 
 	// From the level RecordedSetups on.
 	KnowsSetups bool            // the loop has first changed the namespace at that level
-	Setups      []ContentSum    // see SetupSum
+	Setups      []ContentSum    // the SetupSum of each task that has prepared the variables
 	Others      []OtherVariable // sorted by key, like variables
 }
 
-// FindVariable returns the position of a key in the variables of a mark, and whether it is there.
+// FindVariable returns the position of a key in the variables of a marker, and whether it is there.
 func (m *LoopMarker) FindVariable(key string) (at int, isKnown bool) {
 	return slices.BinarySearchFunc(m.Variables, key, func(v MarkedVariable, key string) int { return strings.Compare(v.Key, key) })
 }
@@ -78,6 +80,7 @@ func (m *LoopMarker) AppendSetups(b []byte) []byte {
 	return b
 }
 
+// ReadSetups is the opposite of AppendSetups.
 func (m *LoopMarker) ReadSetups(r *wire.Reader) {
 	m.KnowsSetups = r.Bool()
 	for range r.Count() {
@@ -103,7 +106,7 @@ func (c *Delta) OutcomeOf(key string) (it *Item, changes bool) {
 }
 
 // IsSteeredBy reports whether a change in a running or failed loop is meant for its later rounds.
-// The loop history has such a change, and the mark does not. The setup of a script that starts
+// The loop history has such a change, and the marker does not. The setup of a script that starts
 // again is no steering. After a failure that setup has often been edited, so each change of the
 // loop's own variables counts then.
 func (m *LoopMarker) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
@@ -114,6 +117,7 @@ func (m *LoopMarker) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
 	return !slices.ContainsFunc(m.Variables, repeatsSetup)
 }
 
+// ForgetOverwriter records that no change of other work is left in the variable.
 func (v *MarkedVariable) ForgetOverwriter() { v.Overwriter, v.Version, v.Left = "", 0, 0 }
 
 // Culprit returns the task that has overwritten the variable, or "".

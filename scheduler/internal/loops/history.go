@@ -11,64 +11,15 @@ import (
 	"farm/scheduler/since"
 )
 
-// The tasks of a loop vanish with their round (see scheduler/loop.go). From the level LoopHistories
-// on, the history of the loop keeps their output, warnings, values and files, each within a limit:
+// The tasks of a loop vanish with their round. From the level LoopHistories on, the history of the
+// loop keeps what its user wants to see, each within a limit: the end of the output, the first
+// warnings, the values of the first member's parts, and the created files.
 //
-//	history_entries.go   the end of the output, and the first warnings
-//	history_entries.go   the values of the first namespace's parts
-//	history_entries.go    the created files
-//	record/history_entries.go  how all of these come out of a report
-//	retention/history.go    received files give way when the disks are full
-//	history.go   the end of a loop history
-//	history_entries.go    what clients read
-//	history_entries.go   what a token with patterns sees of that
-//
-// A loop history follows three events: LoopHistoryReport, LoopHistoryStored and LoopHistoryDropped.
-// No rule of tasks reads it. It stays on disk, so it needs no memory, and a replica that restarts
-// has nothing to load.
+// A history follows three events: AddToHistory for each report, CommitHistory when rounds are
+// stored, and RollBackHistory when a store interval is dropped. No rule of tasks reads it. It stays
+// on disk, so it needs no memory, and a replica that restarts loads only the expiries.
 
-// The records of loop histories. A key continues with the loopHistoryID, unless the comment names
-// another end.
-const (
-	historyHeadPrefix    = "Jh/" // + serial of the loop
-	historyOutputPrefix  = "Jo/" // + number of the entry
-	historyWarningPrefix = "Jw/"
-	historyValuePrefix   = "Jv/" // + round
-	HistoryFilesPrefix   = "Jf/" // + number of the bundle
-	historyNamesPrefix   = "Jn/" // + hash of names, namespace: the number of the newest such bundle
-	historyExpiryPrefix  = "Jx/"
-)
-
-// loopHistoryID identifies a loop history. A loop that continues after its history has expired
-// begins another one, while the records of the first may still wait for their removal.
-type historyID struct {
-	Serial     uint64 // of the loop
-	firstRound uint64
-}
-
-func (id historyID) key(prefix string) string {
-	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(prefix), id.Serial), id.firstRound))
-}
-
-func (id historyID) numberedKey(prefix string, n uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte(id.key(prefix)), n))
-}
-
-// numberInKey is the opposite of numberedKey.
-func numberInKey(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }
-
-func historyHeadKey(serial uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte(historyHeadPrefix), serial))
-}
-
-// LoopHistoryStore holds the loop histories of all loops.
-type Histories struct {
-	rec      record.Records
-	files    *blobs.FileStore
-	expiring []historyExpiry // in the order of compareExpiries
-}
-
-// LoopHistory is a copy of a loop history's head. Whoever changes it must call save.
+// History is a copy of the head record of a loop's history. Whoever changes it must call Save.
 type History struct {
 	rec   record.Records
 	Files *blobs.FileStore
@@ -94,88 +45,33 @@ type History struct {
 	gaveWayRound uint64 // the round of that bundle
 }
 
-// numbers returns the numeric fields in the order of the record.
-func (j *History) numbers() []*uint64 {
-	return []*uint64{&j.firstRound, &j.firstEntry, &j.nextEntry, &j.outputBytes, &j.Value.round, &j.storedValue.round, &j.stride,
-		&j.firstPending, &j.nextBundle, &j.bundles, &j.FileBytes, &j.lostBundles, &j.lostRound}
+// Histories holds the histories of all loops.
+type Histories struct {
+	rec      record.Records
+	files    *blobs.FileStore
+	expiring []historyExpiry // in the order of compareExpiries
 }
 
-func (j *History) Save() {
-	b := wire.AppendInt(append(make([]byte, 0, 64), record.RecordVersion), j.until)
-	for _, n := range j.numbers() {
-		b = wire.AppendUint(b, *n)
-	}
-	b = wire.AppendString(wire.AppendString(b, j.Value.text), j.storedValue.text)
-	if j.Loop != "" { // only from level 11 on
-		b = wire.AppendString(wire.AppendString(wire.AppendString(b, j.Value.Scope), j.storedValue.Scope), j.Loop)
-		b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, j.received), j.gaveWay), j.gaveWayRound)
-	}
-	j.rec.Put(historyHeadKey(j.Serial), b)
+// historyID identifies a loop history. A loop that continues after its history has expired
+// begins another one, while the records of the first may still wait for their removal.
+type historyID struct {
+	Serial     uint64 // of the loop
+	firstRound uint64
 }
 
-// Find returns the history of a loop, or nil.
-func (l *Histories) Find(serial uint64) *History {
-	b := l.rec.Get(historyHeadKey(serial))
-	if b == nil {
-		return nil
-	}
-	return l.decode(serial, b)
-}
+// The records of loop histories. A key continues with the historyID, unless the comment names
+// another end.
+const (
+	historyHeadPrefix    = "Jh/" // + serial of the loop
+	historyOutputPrefix  = "Jo/" // + number of the entry
+	historyWarningPrefix = "Jw/"
+	historyValuePrefix   = "Jv/" // + round
+	HistoryFilesPrefix   = "Jf/" // + number of the bundle
+	historyNamesPrefix   = "Jn/" // + hash of names, namespace: the number of the newest such bundle
+	historyExpiryPrefix  = "Jx/"
+)
 
-// All returns the loop histories of all loops. MaxOpenLoops and maxClosedLoopHistories limit their
-// number.
-func (l *Histories) All() (list []*History) {
-	l.rec.Scan(historyHeadPrefix, "", func(key string, b []byte) bool {
-		list = append(list, l.decode(numberInKey(key), b))
-		return true
-	})
-	return list
-}
-
-func (l *Histories) decode(serial uint64, b []byte) *History {
-	j := &History{rec: l.rec, Files: l.files, historyID: historyID{Serial: serial}}
-	readHistoryRecord(b, func(r *wire.Reader) {
-		j.until = r.Int()
-		for _, n := range j.numbers() {
-			*n = r.Uint()
-		}
-		j.Value.text, j.storedValue.text = r.String(), r.String()
-		if len(r.Rest()) > 0 {
-			j.Value.Scope, j.storedValue.Scope, j.Loop = r.String(), r.String(), r.String()
-			j.received, j.gaveWay, j.gaveWayRound = r.Uint(), r.Uint(), r.Uint()
-		}
-	})
-	return j
-}
-
-// readLoopHistoryRecord lets a function read the fields of a record. It panics if the record is
-// damaged.
-func readHistoryRecord(b []byte, read func(*wire.Reader)) {
-	r := wire.NewReader(b)
-	if r.Byte() != record.RecordVersion {
-		panic("scheduler: a record of a loop's journal has an unknown format")
-	}
-	read(r)
-	if err := r.Done(); err != nil {
-		panic("scheduler: record of a loop's journal: " + err.Error())
-	}
-}
-
-// Of returns the loop history of an open loop, which begins with the current round if there is
-// none.
-func (l *Histories) Ensure(x *Step, level uint64) *History {
-	j := l.Find(x.Serial)
-	if j == nil {
-		first := max(x.Round, 1)
-		j = &History{rec: l.rec, Files: l.files, historyID: historyID{x.Serial, first}, stride: strideFor(first), lostRound: first - 1}
-	}
-	if level >= since.YieldingFiles {
-		j.Loop = x.ID
-	}
-	return j
-}
-
-// LoopHistoryReport records the accepted report of a task, if the task belongs to a loop. An
+// AddToHistory records the accepted report of a task, if the task belongs to a loop. An
 // attempt that the worker has given back leaves nothing.
 func (l *Store) AddToHistory(t *record.Task, c *record.Complete, at record.Moment) {
 	x := l.StepOf(t)
@@ -184,7 +80,7 @@ func (l *Store) AddToHistory(t *record.Task, c *record.Complete, at record.Momen
 		return
 	}
 	o := record.ReadOutcome(c.Outcome)
-	if x.ReportsFastPath(t) { // the texts of the round come in notes
+	if x.ReportsFastPath(t) { // the texts of the round come as call outputs
 		l.addCallOutputs(x, x.unheardCallOutputs(t, c), at.Level)
 		o = record.OutcomeParts{Value: o.Value, FileNames: o.FileNames}
 	}
@@ -214,7 +110,53 @@ func (l *Store) AddToHistory(t *record.Task, c *record.Complete, at record.Momen
 	j.Save()
 }
 
-// LoopHistoryStored records that the rounds of a loop up to the given one are stored. Their files
+// addCallOutputs is like AddToHistory for the calls of a fast-path run.
+func (l *Store) addCallOutputs(x *Step, outputs []record.FastPathOutput, level uint64) {
+	if len(outputs) == 0 {
+		return
+	}
+	j := l.Histories.Ensure(x, level)
+	valueScope := string(x.scopeOfCall(0, true).AppendKey(nil))
+	for _, n := range outputs {
+		o := record.ReadOutcome(n.Outcome)
+		if o.HasText() {
+			from := record.LoopHistoryEntry{Round: n.Round, Scope: x.scopeOfCall(n.Position, n.IsPart)}
+			j.addOutput(from, &o)
+			j.addWarnings(o.Warnings(from, n.IsPart))
+		}
+		if n.IsPart && n.Position == 0 && len(o.Value) > 0 {
+			j.AddValue(n.Round, o.Value, valueScope)
+		}
+	}
+	j.Save()
+}
+
+// scopeOfCall returns the scope that a call of a fast-path run would have as a task.
+func (x *Step) scopeOfCall(position uint64, isPart bool) record.Scope {
+	return record.ScopeOf(x.By, record.Run, x.Group[position], x.CallOptions(isPart))
+}
+
+// unheardCallOutputs returns the call outputs in the report of a fast-path run, unless the leader
+// has told them already.
+func (x *Step) unheardCallOutputs(t *record.Task, c *record.Complete) (outputs []record.FastPathOutput) {
+	p := &x.StoreInterval.FastPath
+	if !slices.Contains(p.unheard, t.Worker) {
+		return nil
+	}
+	for _, outcome := range c.Notes {
+		outputs = append(outputs, record.FastPathOutput{Round: x.Round, Position: t.Link().Sender, IsPart: p.superstep == 0, Outcome: outcome})
+	}
+	return outputs
+}
+
+// addNotice gives the user of a loop a warning of farm.
+func (l *Store) addNotice(x *Step, text string, level uint64) {
+	j := l.Histories.Ensure(x, level)
+	j.addWarnings([]record.LoopHistoryEntry{{Round: x.Round, Kind: record.EntryNotice, Text: text, Scope: x.scopeOfCall(0, true)}})
+	j.Save()
+}
+
+// CommitHistory records that the rounds of a loop up to the given one are stored. Their files
 // count from now on.
 func (l *Store) CommitHistory(x *Step, round, level uint64) {
 	if level < since.LoopHistories {
@@ -228,8 +170,9 @@ func (l *Store) CommitHistory(x *Step, round, level uint64) {
 	j.Save()
 }
 
-// LoopHistoryDropped records that the rounds after the stored one were dropped, and will repeat. It
-// forgets their values, files and warnings. Their output stays, and is followed by a note.
+// RollBackHistory records that the rounds after the stored one were dropped, and will repeat. It
+// forgets their values, files and warnings. Their output stays, and is followed by an entry that
+// says so.
 func (l *Store) RollBackHistory(x *Step, stored, level uint64) {
 	if level < since.LoopHistories {
 		return
@@ -242,51 +185,27 @@ func (l *Store) RollBackHistory(x *Step, stored, level uint64) {
 	j.Save()
 }
 
-// The record of a closed loop stays for a year or more. Its history can hold gigabytes, and so
-// stays only as long as the loop's last parts. Its records are then removed in portions.
-
-const (
-	maxClosedLoopHistories = 4096 // beyond it, the loop history with the earliest expiry is removed at once
-	SweptRecords           = 1024 // in one log entry
-)
-
-// loopHistoryParts begin the keys of the records that are swept.
-var sweptPrefixes = []string{HistoryFilesPrefix, historyNamesPrefix, historyOutputPrefix, historyValuePrefix, historyWarningPrefix}
-
-// loopHistoryExpiry is the loop history of a closed or removed loop.
-type historyExpiry struct {
-	until int64 // log time
-	historyID
-}
-
-func compareExpiries(a, b historyExpiry) int {
-	return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.Serial, b.Serial), cmp.Compare(a.firstRound, b.firstRound))
-}
-
-func (l *Histories) insertExpiry(e historyExpiry) {
-	at, _ := slices.BinarySearchFunc(l.expiring, e, compareExpiries)
-	l.expiring = slices.Insert(l.expiring, at, e)
-}
-
-func (l *Histories) addExpiry(e historyExpiry) {
-	l.insertExpiry(e)
-	b := wire.AppendInt([]byte{record.RecordVersion}, e.until)
-	l.rec.Put(e.key(historyExpiryPrefix), wire.AppendUint(wire.AppendUint(b, e.Serial), e.firstRound))
-}
-
-func (l *Histories) removeExpiry(e historyExpiry) {
-	at, _ := slices.BinarySearchFunc(l.expiring, e, compareExpiries)
-	l.expiring = slices.Delete(l.expiring, at, at+1)
-	l.rec.Delete(e.key(historyExpiryPrefix))
-}
-
-func (l *Histories) loadExpiry(b []byte) error {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "record of a journal", Got: v, Want: record.RecordVersion}
+// Ensure returns the loop history of an open loop, which begins with the current round if there is
+// none.
+func (l *Histories) Ensure(x *Step, level uint64) *History {
+	j := l.Find(x.Serial)
+	if j == nil {
+		first := max(x.Round, 1)
+		j = &History{rec: l.rec, Files: l.files, historyID: historyID{x.Serial, first}, stride: strideFor(first), lostRound: first - 1}
 	}
-	l.insertExpiry(historyExpiry{r.Int(), historyID{r.Uint(), r.Uint()}})
-	return r.Done()
+	if level >= since.YieldingFiles {
+		j.Loop = x.ID
+	}
+	return j
+}
+
+// Find returns the history of a loop, or nil.
+func (l *Histories) Find(serial uint64) *History {
+	b := l.rec.Get(historyHeadKey(serial))
+	if b == nil {
+		return nil
+	}
+	return l.decode(serial, b)
 }
 
 // OfStep returns the loop history of any step, or nil.
@@ -296,6 +215,94 @@ func (l *Histories) OfStep(x *Step) *History {
 	}
 	return l.Find(x.Serial)
 }
+
+// All returns the loop histories of all loops. MaxOpenLoops and maxClosedLoopHistories limit their
+// number.
+func (l *Histories) All() (list []*History) {
+	l.rec.Scan(historyHeadPrefix, "", func(key string, b []byte) bool {
+		list = append(list, l.decode(numberInKey(key), b))
+		return true
+	})
+	return list
+}
+
+// Save writes the head record.
+func (j *History) Save() {
+	b := wire.AppendInt(append(make([]byte, 0, 64), record.RecordVersion), j.until)
+	for _, n := range j.numbers() {
+		b = wire.AppendUint(b, *n)
+	}
+	b = wire.AppendString(wire.AppendString(b, j.Value.text), j.storedValue.text)
+	if j.Loop != "" { // only from level 11 on
+		b = wire.AppendString(wire.AppendString(wire.AppendString(b, j.Value.Scope), j.storedValue.Scope), j.Loop)
+		b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, j.received), j.gaveWay), j.gaveWayRound)
+	}
+	j.rec.Put(historyHeadKey(j.Serial), b)
+}
+
+// numbers returns the numeric fields in the order of the record.
+func (j *History) numbers() []*uint64 {
+	return []*uint64{&j.firstRound, &j.firstEntry, &j.nextEntry, &j.outputBytes, &j.Value.round, &j.storedValue.round, &j.stride,
+		&j.firstPending, &j.nextBundle, &j.bundles, &j.FileBytes, &j.lostBundles, &j.lostRound}
+}
+
+func (l *Histories) decode(serial uint64, b []byte) *History {
+	j := &History{rec: l.rec, Files: l.files, historyID: historyID{Serial: serial}}
+	readHistoryRecord(b, func(r *wire.Reader) {
+		j.until = r.Int()
+		for _, n := range j.numbers() {
+			*n = r.Uint()
+		}
+		j.Value.text, j.storedValue.text = r.String(), r.String()
+		if len(r.Rest()) > 0 {
+			j.Value.Scope, j.storedValue.Scope, j.Loop = r.String(), r.String(), r.String()
+			j.received, j.gaveWay, j.gaveWayRound = r.Uint(), r.Uint(), r.Uint()
+		}
+	})
+	return j
+}
+
+// readHistoryRecord lets a function read the fields of a record. It panics if the record is
+// damaged.
+func readHistoryRecord(b []byte, read func(*wire.Reader)) {
+	r := wire.NewReader(b)
+	if r.Byte() != record.RecordVersion {
+		panic("scheduler: a record of a loop's journal has an unknown format")
+	}
+	read(r)
+	if err := r.Done(); err != nil {
+		panic("scheduler: record of a loop's journal: " + err.Error())
+	}
+}
+
+func (id historyID) key(prefix string) string {
+	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(prefix), id.Serial), id.firstRound))
+}
+
+func (id historyID) numberedKey(prefix string, n uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte(id.key(prefix)), n))
+}
+
+// numberInKey is the opposite of numberedKey.
+func numberInKey(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }
+
+func historyHeadKey(serial uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte(historyHeadPrefix), serial))
+}
+
+// The record of a closed loop stays for a year or more. Its history can hold gigabytes, and so
+// stays only as long as the loop's last parts. Its records are then removed in portions.
+
+// historyExpiry is the loop history of a closed or removed loop.
+type historyExpiry struct {
+	until int64 // log time
+	historyID
+}
+
+const (
+	maxClosedLoopHistories = 4096 // beyond it, the loop history with the earliest expiry is removed at once
+	SweptRecords           = 1024 // in one log entry
+)
 
 // close lets the loop history of a step expire, if the step has one.
 func (l *Histories) close(x *Step, now int64) {
@@ -350,6 +357,9 @@ func (l *Histories) Sweep(now int64) {
 	}
 }
 
+// sweptPrefixes begin the keys of the records that are swept.
+var sweptPrefixes = []string{HistoryFilesPrefix, historyNamesPrefix, historyOutputPrefix, historyValuePrefix, historyWarningPrefix}
+
 // sweepPart removes at most limit records, and returns their number.
 func (l *Histories) sweepPart(id historyID, prefix string, limit int) int {
 	var keys []string
@@ -367,48 +377,32 @@ func (l *Histories) sweepPart(id historyID, prefix string, limit int) int {
 	return len(keys)
 }
 
-func (l *Store) ReceiveFiles(c *record.ReceiveFiles, level uint64) record.Result {
-	if level < since.YieldingFiles {
-		return record.Refuse(record.Invalid, "the farm records received files only from feature level %d on", since.YieldingFiles)
-	}
-	var j *History
-	if x := l.Find(c.Loop); x != nil {
-		j = l.Histories.OfStep(x)
-	}
-	switch {
-	case j == nil || j.key("") != c.LoopHistory:
-		return record.Refuse(record.NotFound, "there is no loop %.200s with these files", c.Loop)
-	case c.NextBundle > j.firstPending:
-		return record.Refuse(record.Invalid, "loop %s has stored only %d bundles of files", c.Loop, j.firstPending)
-	case c.NextBundle <= j.received:
-		return record.Result{Code: record.Duplicate}
-	}
-	j.Loop, j.received = c.Loop, c.NextBundle
-	j.Save()
-	return record.Result{Code: record.OK}
+func (l *Histories) addExpiry(e historyExpiry) {
+	l.insertExpiry(e)
+	b := wire.AppendInt([]byte{record.RecordVersion}, e.until)
+	l.rec.Put(e.key(historyExpiryPrefix), wire.AppendUint(wire.AppendUint(b, e.Serial), e.firstRound))
 }
 
-func (j *History) space(q record.LoopHistoryQuery, level uint64) record.LoopHistorySpace {
-	v := record.LoopHistorySpace{Received: j.received, GaveWayRound: j.gaveWayRound, OutputBytes: j.outputBytes}
-	v.GaveWay = q.Files && q.FromBundle < j.gaveWay
-	if level >= since.YieldingFiles {
-		v.ID = j.key("")
-	}
-	return v
+func (l *Histories) insertExpiry(e historyExpiry) {
+	at, _ := slices.BinarySearchFunc(l.expiring, e, compareExpiries)
+	l.expiring = slices.Insert(l.expiring, at, e)
 }
 
-// OutputBytes returns the size of the output of all loops.
-func (l *Histories) OutputBytes() (bytes uint64) {
-	for _, j := range l.All() {
-		bytes += j.outputBytes
-	}
-	return bytes
+func (l *Histories) removeExpiry(e historyExpiry) {
+	at, _ := slices.BinarySearchFunc(l.expiring, e, compareExpiries)
+	l.expiring = slices.Delete(l.expiring, at, at+1)
+	l.rec.Delete(e.key(historyExpiryPrefix))
 }
 
-// LoopID returns the ID of the loop, or "" if no record has it.
-func (j *History) loopID() string {
-	if j.Loop == "" && j.bundles > 0 {
-		return j.bundle(j.oldestBundle()).Loop
+func (l *Histories) loadExpiry(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
+		return &record.VersionError{What: "record of a journal", Got: v, Want: record.RecordVersion}
 	}
-	return j.Loop
+	l.insertExpiry(historyExpiry{r.Int(), historyID{r.Uint(), r.Uint()}})
+	return r.Done()
+}
+
+func compareExpiries(a, b historyExpiry) int {
+	return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.Serial, b.Serial), cmp.Compare(a.firstRound, b.firstRound))
 }

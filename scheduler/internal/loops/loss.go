@@ -2,9 +2,7 @@ package loops
 
 import (
 	"fmt"
-	"slices"
 
-	"farm/internal/base/wire"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -14,22 +12,29 @@ import (
 // loop continues after its stored round. Each loss halves the interval, and each store doubles it
 // again.
 //
-// A task that fails drops the store interval too, see loss.go.
+// A task that fails drops the store interval too, and the loop then catches up (see recovery).
+
+// losses has the facts about a loop's dropped store intervals.
+type losses struct {
+	Count    uint64 // all losses of the loop
+	inRow    uint64 // since the last store
+	halvings uint64 // of the interval
+	LastLoss string // the cause of the newest one
+
+	failedRound  uint64 // the failed tasks of the loop belong to this dropped round; otherwise 0
+	retriedRound uint64 // below the level DefaultStoreIntervals: the round of the last failure that has used a retry
+	retries      uint64 // used in that round
+
+	// A repeated round has new task IDs. The parts after renamedAfter have suffix in place of the
+	// step's serial, and the parts of that round have keptSuffix. Both are 0 before the first loss.
+	renamedAfter, suffix, keptSuffix uint64
+}
+
+// maxHalvings limits how often losses halve the length of a store interval.
+const maxHalvings = 30
 
 // maxLossCause is the greatest length of losses.LastLoss in characters.
 const maxLossCause = 300
-
-// SuffixOf returns the number at the end of the IDs of a round's parts.
-func (x *Step) suffixOf(round uint64) uint64 {
-	switch h := &x.StoreInterval; {
-	case h.suffix == 0:
-		return x.Serial
-	case round <= h.renamedAfter:
-		return h.keptSuffix
-	default:
-		return h.suffix
-	}
-}
 
 // LoseStoreInterval lets a loop repeat the rounds of its store interval.
 func (l *Store) LoseStoreInterval(x *Step, cause string, now int64) {
@@ -53,11 +58,36 @@ func (l *Store) AbandonStoreInterval(x *Step, now int64) {
 	}
 }
 
+// BeginDiscard follows the loss of a store interval. It ends the interval's fast-path run, and
+// returns the number of that run if there was one.
+func (x *Step) BeginDiscard() (fastPath uint64, hadFastPath bool) {
+	h := &x.StoreInterval
+	h.Enter(Discarding)
+	if h.FastPath.phase == noFastPath {
+		return 0, false
+	}
+	fastPath, h.FastPath = h.FastPath.Number, fastPathRun{}
+	return fastPath, true
+}
+
 // IsDropped reports whether a live task belongs to a lost store interval. It must not run on the
 // committed items.
 func (l *Store) IsDropped(t *record.Task) bool {
 	x := l.StepOf(t)
 	return x != nil && (x.StoreInterval.Phase == Lost || x.StoreInterval.Phase == Discarding)
+}
+
+// EndDiscard returns a loop to the end of its stored round, when nothing is left of the lost store
+// interval. The IDs of later parts end in the suffix, which the farm has never used.
+func (l *Store) EndDiscard(x *Step, suffix, level uint64) {
+	h := &x.StoreInterval
+	h.renamedAfter, h.keptSuffix, h.suffix = x.Done, x.suffixOf(x.Done), suffix
+	h.proven = x.isCatchingUp() && h.inRow == 0 // an ordinary round could fail halfway
+	h.Pace.Since = 0
+	h.Enter(Closed)
+	l.RollBackHistory(x, x.Done, level)
+	x.Round, x.Created = x.Done, uint64(len(x.Group))
+	x.Refusal, x.Refused, x.Stalled = "", false, nil
 }
 
 // DropSpoilt gives up a store interval that cannot take the report of one of its tasks, and reports
@@ -119,7 +149,7 @@ func (x *Step) usesRetry(t *record.Task) bool {
 	return true
 }
 
-// LeaveStoreInterval follows the end of a task in a loop, before leaveStep counts it.
+// leaveStoreInterval follows the end of a task in a loop, before leaveStep counts it.
 func (l *Store) leaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 	h := &x.StoreInterval
 	switch {
@@ -150,6 +180,21 @@ func (l *Store) leaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 // Each miss halves the rounds up to the next store, and the loop gives up when a single round keeps
 // failing.
 
+// recovery has the facts about the last store interval that a task has spoilt. It is zero below the
+// level DefaultStoreIntervals.
+type recovery struct {
+	last           uint64 // the loop catches up until it has stored this round
+	failedAttempts uint64 // each store takes one back
+	ordinaryUntil  uint64 // no later round up to this one is in a store interval
+
+	// The repeated round has new tasks. These fields let one of them continue the task that has
+	// failed.
+	round, position uint64
+	inPart          bool // otherwise a message has failed
+	usesRetry       bool // the next failure there counts twice
+	isSkipped       bool // the next failure there does not stall the loop, see SkipMessage
+}
+
 const (
 	// RoundsAfterFailure is the number of ordinary rounds after a failed attempt. In these, a retry
 	// costs one task and no store interval.
@@ -158,75 +203,6 @@ const (
 	// interval of one round.
 	triesOfRound = 1 << 3
 )
-
-func readCatchUp(r *wire.Reader) recovery {
-	return recovery{last: r.Uint(), failedAttempts: r.Uint(), ordinaryUntil: r.Uint(), round: r.Uint(), position: r.Uint(),
-		inPart: r.Bool(), usesRetry: r.Bool(), isSkipped: r.Bool()}
-}
-
-func (x *Step) isCatchingUp() bool { return x.StoreInterval.catchUp.last > x.Done }
-
-// ReachedRound returns the newest round that a loop has begun, even if it has gone back to catch
-// up.
-func (x *Step) ReachedRound(level uint64) uint64 {
-	if level >= since.DefaultStoreIntervals && x.Failed > 0 {
-		return max(x.Round, x.StoreInterval.failedRound)
-	}
-	return max(x.Round, x.StoreInterval.catchUp.last)
-}
-
-// defersFailure reports whether a loop catches up before its failure counts.
-func (x *Step) defersFailure() bool {
-	return x.isCatchingUp() && x.StoreInterval.failedRound != 0 && x.Failed == 1
-}
-
-// LastOfStoreInterval returns the round with which the open store interval ends at the latest.
-func (x *Step) lastOfStoreInterval() uint64 {
-	if !x.isCatchingUp() {
-		return x.Rounds
-	}
-	c := &x.StoreInterval.catchUp
-	return min(x.Rounds, x.Done+max((c.last-x.Done)>>c.failedAttempts, 1))
-}
-
-// catchUpToRound plans the rounds after the end of a store interval whose present round is spoilt.
-// That round and those up to ordinaryUntil will be ordinary ones.
-func (x *Step) catchUpToRound(ordinaryUntil uint64) {
-	c := &x.StoreInterval.catchUp
-	if x.StoreInterval.failedRound == 0 {
-		c.last, c.failedAttempts = x.Round-1, 0
-		c.stayOrdinary(ordinaryUntil)
-		return
-	}
-	c.failedAttempts++
-	if !x.isCatchingUp() || (c.last-x.Done)*triesOfRound>>c.failedAttempts == 0 {
-		c.last = x.Done
-	}
-}
-
-// RepeatRound drops a store interval whose present round must run as an ordinary one. That is no
-// loss.
-func (l *Store) RepeatRound(x *Step, ordinaryUntil uint64, now int64) {
-	x.catchUpToRound(ordinaryUntil)
-	l.AbandonStoreInterval(x, now)
-}
-
-// rememberFailure records the task that has spoilt a store interval.
-func (x *Step) rememberFailure(t *record.Task, usesRetry bool) {
-	c := &x.StoreInterval.catchUp
-	standsForMessage := x.ReportsFastPath(t) && x.StoreInterval.FastPath.superstep > 0
-	c.round, c.position, c.inPart = x.Round, uint64(x.Positions[t.Namespace]), t.IsPart() && !standsForMessage
-	c.usesRetry, c.isSkipped = usesRetry, false
-}
-
-// retryInStoreInterval follows the failure of a task that has a retry left. An attempt with a
-// checkpoint repeats without using that retry, because the checkpoint goes with its task.
-func (l *Store) retryInStoreInterval(x *Step, t *record.Task, c *record.Complete, now int64) {
-	if x.StoreInterval.failedRound == 0 && !c.Undraftable {
-		x.rememberFailure(t, true)
-	}
-	l.RepeatRound(x, x.Round+RoundsAfterFailure, now)
-}
 
 // failInStoreInterval follows the end of a task in a store interval that has failed for good, or
 // was cancelled.
@@ -247,6 +223,73 @@ func (l *Store) failInStoreInterval(x *Step, t *record.Task, at record.Moment) {
 		x.catchUpToRound(x.Round)
 	}
 	l.AbandonStoreInterval(x, at.Now)
+}
+
+// retryInStoreInterval follows the failure of a task that has a retry left. An attempt with a
+// checkpoint repeats without using that retry, because the checkpoint goes with its task.
+func (l *Store) retryInStoreInterval(x *Step, t *record.Task, c *record.Complete, now int64) {
+	if x.StoreInterval.failedRound == 0 && !c.Undraftable {
+		x.rememberFailure(t, true)
+	}
+	l.RepeatRound(x, x.Round+RoundsAfterFailure, now)
+}
+
+// RepeatRound drops a store interval whose present round must run as an ordinary one. That is no
+// loss.
+func (l *Store) RepeatRound(x *Step, ordinaryUntil uint64, now int64) {
+	x.catchUpToRound(ordinaryUntil)
+	l.AbandonStoreInterval(x, now)
+}
+
+// rememberFailure records the task that has spoilt a store interval.
+func (x *Step) rememberFailure(t *record.Task, usesRetry bool) {
+	c := &x.StoreInterval.catchUp
+	standsForMessage := x.ReportsFastPath(t) && x.StoreInterval.FastPath.superstep > 0
+	c.round, c.position, c.inPart = x.Round, uint64(x.Positions[t.Namespace]), t.IsPart() && !standsForMessage
+	c.usesRetry, c.isSkipped = usesRetry, false
+}
+
+// catchUpToRound plans the rounds after the end of a store interval whose present round is spoilt.
+// That round and those up to ordinaryUntil will be ordinary ones.
+func (x *Step) catchUpToRound(ordinaryUntil uint64) {
+	c := &x.StoreInterval.catchUp
+	if x.StoreInterval.failedRound == 0 {
+		c.last, c.failedAttempts = x.Round-1, 0
+		c.stayOrdinary(ordinaryUntil)
+		return
+	}
+	c.failedAttempts++
+	if !x.isCatchingUp() || (c.last-x.Done)*triesOfRound>>c.failedAttempts == 0 {
+		c.last = x.Done
+	}
+}
+
+// stayOrdinary keeps the rounds up to the given one out of store intervals.
+func (c *recovery) stayOrdinary(round uint64) { c.ordinaryUntil = max(c.ordinaryUntil, round) }
+
+func (x *Step) isCatchingUp() bool { return x.StoreInterval.catchUp.last > x.Done }
+
+// defersFailure reports whether a loop catches up before its failure counts.
+func (x *Step) defersFailure() bool {
+	return x.isCatchingUp() && x.StoreInterval.failedRound != 0 && x.Failed == 1
+}
+
+// ReachedRound returns the newest round that a loop has begun, even if it has gone back to catch
+// up.
+func (x *Step) ReachedRound(level uint64) uint64 {
+	if level >= since.DefaultStoreIntervals && x.Failed > 0 {
+		return max(x.Round, x.StoreInterval.failedRound)
+	}
+	return max(x.Round, x.StoreInterval.catchUp.last)
+}
+
+// lastOfStoreInterval returns the round with which the open store interval ends at the latest.
+func (x *Step) lastOfStoreInterval() uint64 {
+	if !x.isCatchingUp() {
+		return x.Rounds
+	}
+	c := &x.StoreInterval.catchUp
+	return min(x.Rounds, x.Done+max((c.last-x.Done)>>c.failedAttempts, 1))
 }
 
 // ContinuesFailure reports whether a task of a loop, which can be nil, may take the place of the
@@ -290,32 +333,10 @@ func (l *Store) StandsForMessage(t *record.Task) bool {
 	return t.State == record.Failed && h.catchUp.round == h.failedRound && !h.catchUp.inPart
 }
 
-// RecordShortage follows the report of any task.
-func (l *Store) RecordShortage(t *record.Task, c *record.Complete, at record.Moment) {
-	if c.Shortage == "" || at.Level < since.HeededShortages {
-		return
-	}
-	x := l.StepOf(t)
-	if x == nil || x.StoreInterval.every == 0 {
-		return
-	}
-	x.StoreInterval.beginShortage(fmt.Sprintf("worker %s lacks memory: %.*s", t.Worker, maxLossCause, c.Shortage))
-	l.Changed(x, at.Now)
-}
+// SkipFailure lets the repeated round go on when the message that has spoilt the store interval
+// fails again.
+func (x *Step) SkipFailure() { x.StoreInterval.catchUp.isSkipped = true }
 
-// NamesStoreIntervalOn reports whether an awaited attempt stands for a store interval that needs
-// the worker.
-func (d *WorkingCopyHomes) NamesStoreIntervalOn(a record.AwaitedAttempt, w *record.Worker, level uint64) bool {
-	x := d.steps.open[a.Task]
-	return level >= since.AwaitedStoreIntervals && a.Number == 0 && x != nil && d.workingCopiesOn(x, w) > 0
-}
-
-// WaitForStoreInterval returns the wait for the store interval of a loop on a silent worker, or
-// nil. x can be nil.
-func WaitForStoreInterval(w *record.Worker, x *Step) *record.AwaitedAttempt {
-	i := slices.IndexFunc(w.Awaited, func(a record.AwaitedAttempt) bool { return x != nil && a.AttemptRef == record.AttemptRef{Task: x.ID} })
-	if i < 0 {
-		return nil
-	}
-	return &w.Awaited[i]
-}
+// ForgetFailedRound follows the repair of the last task that has failed in a dropped store
+// interval.
+func (x *Step) ForgetFailedRound() { x.StoreInterval.failedRound = 0 }

@@ -6,9 +6,13 @@ import (
 
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/blobs"
+	"farm/scheduler/internal/ledger"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
+
+// A client repeats the command of a step after an interruption, or resumes it after a failure. The
+// step must then run each missing part once, and no part twice.
 
 // HasLeftNothing reports whether all parts of a plain step have expired or were removed. Its ID is
 // then free, like the ID of a task.
@@ -24,36 +28,9 @@ func (x *Step) HasLeftNothing(tasks active.Tasks) bool {
 	return true
 }
 
-// SpaceForStep checks that a step is open or can be opened.
-func (l *Store) CheckCapacity(x *Step) record.Result {
-	switch {
-	case l.open[x.ID] != nil:
-	case len(l.open) >= record.MaxOpenSteps:
-		return record.Crowded("%d steps are unfinished, which is the limit", record.MaxOpenSteps)
-	case x.IsLoop() && len(l.loops) >= record.MaxOpenLoops:
-		return record.Crowded(`%d loops run, have failed or are stopped, which is the limit: see "farm status"`, record.MaxOpenLoops)
-	}
-	return record.Result{Code: record.OK}
-}
-
+// TakenByStep refuses a command because a task of another step has an ID that it needs.
 func TakenByStep(t *record.Task) record.Result {
 	return record.Refuse(record.Conflict, "task %s belongs to another step: use another ID for this step", t.ID)
-}
-
-// HasOpenLoop reports whether a running, failed or stopped loop has an ID. No task can take that
-// ID, because "farm task wait" and "farm task cancel" would find the task, and miss the loop.
-func (l *Store) HasOpenLoop(id string) bool {
-	x := l.open[id]
-	return x != nil && x.IsLoop()
-}
-
-// SeesStep reports whether a token applies to all parts of a step. nil sees all steps.
-func SeesStep(t *record.Token, x *Step) bool {
-	if t == nil || t.Unrestricted() {
-		return true
-	}
-	seesTask := x.Task == nil || t.Sees(record.ScopeOf(x.By, record.Run, x.Group[0], x.Task.Options))
-	return seesTask && t.CoversGroup(x.Group).Code == record.OK
 }
 
 // WithMovedPart returns x, or for GroupAllowed a copy in which the part with the step's own ID has
@@ -123,8 +100,27 @@ func (x *Step) ExpectAgain(position int, isResumed bool, tasks active.Tasks) {
 	x.Expect(position, t == nil || isReplaced)
 }
 
+// BeginResume lets State.resumeTasks run the tasks again that have failed up to an order.
 func (x *Step) BeginResume(order uint64) {
 	x.Resumed, x.ResumeFrom, x.Trace.RevivesOnly = order, 1, false
+}
+
+// FailedIDs returns the IDs of at most limit failed and cancelled tasks of a step, beginning with
+// the one whose StepLink.Sent is from.
+func FailedIDs(l active.Tasks, x *Step, from uint64, limit int) (ids []string) {
+	l.Records().Scan(record.FailuresOfStep(x.Serial), record.StepFailureKey(x.Serial, from), func(_ string, b []byte) bool {
+		ids = append(ids, string(b[1:]))
+		return len(ids) < limit
+	})
+	return ids
+}
+
+// FailedInStep returns at most limit failed tasks of a step, in the order of StepLink.Sent.
+func FailedInStep(l active.Tasks, x *Step, from uint64, limit int) (list []*record.Task) {
+	for _, id := range FailedIDs(l, x, from, limit) {
+		list = append(list, l.Find(id))
+	}
+	return list
 }
 
 // ContinuesCheckpoint reports whether the failed part of a loop runs again with its checkpoint.
@@ -153,4 +149,15 @@ func (l *Store) UncountFailure(t *record.Task, now int64) {
 		l.StepOf(t).Failed--
 		l.StepEvent(t, now)
 	}
+}
+
+// RoundsAt returns the counters of a loop for the receipt at a position.
+func (x *Step) RoundsAt(position int) ledger.Rounds {
+	return ledger.Rounds{Done: x.Done, Place: uint64(position), Members: uint64(len(x.Group)), Agreed: x.Agreed,
+		IsTorn: x.Round > x.Done && !x.StoreInterval.CanBeLost()}
+}
+
+// Owns reports whether the receipt of a loop stands for the rounds in its record.
+func (x *Step) Owns(r *ledger.Receipt) bool {
+	return r.Order == x.Serial || (r.Rounds.Done == x.Done && x.Round == x.Done && !r.Rounds.IsTorn)
 }

@@ -19,7 +19,7 @@ import (
 // loop one by one.
 //
 // These tests are about the tasks of a store interval, so they keep its rounds in the log. The
-// files steps_sprint*_test.go have the rounds that leave it.
+// tests of the fast path have the rounds that leave it.
 
 // storeIntervalScene is a scene whose worker keeps working copies. Each part of the loop "l"
 // appends its round to the log of its namespace, and sends that round to the next namespace. Any

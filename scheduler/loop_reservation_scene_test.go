@@ -17,7 +17,7 @@ const returnAfter = 100 * millisecond
 
 // sharedFarm is a scene with simulated time, whose workers behave like real ones. They divide their
 // slots between lanes, and return those that wait for too long, unless these have a working copy.
-// It also plays the leader of the fast path, see steps_reservation_fastpath_test.go.
+// It also plays the leader of the fast path.
 type sharedFarm struct {
 	*scene
 	arrived, ends map[record.AttemptRef]int64
