@@ -41,7 +41,7 @@ import (
 //	state            condition                      next event
 //	between rounds   Round == Done                  the next round begins at once
 //	creating parts   Round > Done, LacksParts       each log entry creates a portion of the parts
-//	in a round       Round > Done, Live > 0         the supersteps of messages run one after the other
+//	in a round       Round > Done, Live > 0         its supersteps run one after the other
 //	failed           NeedsRepair, nothing can run   the user resumes, retries or removes the failures
 //	stopped          IsStopped                      the user continues it, or it expires
 //	succeeded        HasSucceeded                   its record moves to the disk

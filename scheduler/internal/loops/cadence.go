@@ -14,7 +14,8 @@ import (
 // ordinary rounds. Before each interval, the loop therefore falls back to an ordinary round if:
 //
 //   - a round that repeats could repeat an effect outside the farm;
-//   - the last round has needed a store of its own, because a store interval of one round only adds the tasks of that store;
+//   - the last round has needed a store of its own, because a store interval of one round only
+//     adds the tasks of that store;
 //   - the last round was longer than the interval, because a loss would then cost that round of all
 //     members.
 

@@ -10,9 +10,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// A step buffers messages outside all namespace queues, so later tasks
-// could pass them. From the level OrderedMessages on, such a task is deferred: it also waits
-// outside the namespace queues, until the messages that it must not pass have entered theirs.
+// A step buffers messages outside all namespace queues, so later tasks could pass them. From the
+// level OrderedMessages on, such a task is deferred: it also waits outside the namespace queues,
+// until the messages that it must not pass have entered theirs.
 //
 // Suppose that a sends the price 100 to b, and the step buffers it until b's part has come. Then a
 // sends 200, in another step or in none. That message follows, or b would end with the older price.
@@ -24,16 +24,14 @@ import (
 //     part, keeps it out of that namespace queue;
 //   - an earlier deferred task for that namespace queue.
 //
-// A part inherits the place of the first message that waits for it. So it is ahead of all deferred
-// tasks of that message, and no cycle can form.
+// Each deferred task has a place, which is its rank among them: a value of Counters.Order, usually
+// its own Order. A part inherits the place of the first message that waits for it. So it is ahead
+// of all deferred tasks of that message, and no cycle can form.
 //
 // Other work in the group of a running loop waits here too, until the GroupGate lets it in.
 //
 // A loop can buffer a message for hours, and after a failure until its repair, which may need the
 // receiver. So the later messages on that route wait aside, where they delay no other task.
-//
-// A deferred task has a place, which is its rank among the deferred tasks: a value of
-// Counters.Order, stored in Sending.Place. Usually that is the task's own Order.
 
 // DeferredTasks has the deferred tasks and the messages that they can wait for. All of it follows
 // from the records of the tasks.

@@ -17,7 +17,7 @@
 // runs in one of three ways, each built on the one before:
 //
 //	ordinary round    each task commits its changes through the log
-//	store interval    the changes stay on the workers as working copies; one store commits many rounds
+//	store interval    the workers keep the changes as working copies, until a store commits them
 //	fast path         the rounds of a store interval run without tasks, and without the log
 //
 // # The types

@@ -13,9 +13,9 @@ import (
 // rounds of tasks, and neither runs code:
 //
 //	opening           one task for each member places and loads it, and is the pattern of its calls
-//	on the fast path  the loop has no task; AdvanceFastPath brings output, values and the number of the round
-//	reporting         the parts of the last round report what their members have done in that round: a value,
-//	                  files, a vote, a failure, and the messages that are not delivered yet
+//	on the fast path  the loop has no task; AdvanceFastPath brings output, values and the round
+//	reporting         the parts of the last round report what their members have done in it: a
+//	                  value, files, a vote, a failure, and the messages that are not delivered yet
 //
 // So a fast-path run has a single way out, and the rules of the log deal with everything unusual.
 // Suppose that c3 sends a message with a priority in the second superstep of round 40. The leader
@@ -31,9 +31,9 @@ type fastPathRun struct {
 	first  uint64 // its first round
 	told   uint64 // accepted commands of the leader
 
-	// These fields are as in FastPathEnd.
-	superstep uint64
-	unheard   []string
+	// These fields describe the end of the run.
+	superstep uint64   // the last one that has run outside the log
+	unheard   []string // workers whose call outputs of that superstep come with their reports
 }
 
 // fastPathPhase is the stage of a fast-path run: opening, on the fast path, or reporting.

@@ -12,12 +12,13 @@ import (
 	"farm/scheduler/since"
 )
 
+// A working copy exists only on the home worker of its namespace, so each later task of the store
+// interval must run there. The placement cannot always arrange that, because it gives nothing to a
+// draining or silent worker, to a paused queue, or while the disks are full. A task that must start
+// in spite of these is bound. FollowCandidate lists the bound tasks, and State.assignBound serves
+// them before the placement chooses. Those that run code still wait for the limits of their queues.
+
 // WorkingCopyHomes knows which workers have the working copies of the loops. It has no records.
-//
-// The placement gives a draining worker nothing, and may have no other worker at all. But the next
-// task of a working copy is bound to its home worker. So such candidates are also listed here, and
-// State.assignBound serves them first. They still wait for the limits of their queues. The same
-// list has the tasks that pass their queue or full disks.
 type WorkingCopyHomes struct {
 	steps      *Store
 	workers    *workers.List

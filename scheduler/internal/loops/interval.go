@@ -14,11 +14,11 @@ import (
 // worker, as a working copy, until a store commits all working copies together. No namespace ever
 // rolls back.
 //
-//	         OpenInterval           beginStore              the last report          the last delta
-//	closed ───────────────▶ computing ────────────▶ storing ─────────────────▶ committing ──────────▶ closed
-//	                           │                      │
-//	                           └──────▶ lost ◀────────┘  LoseStoreInterval
-//	                                     └──▶ discarding ──▶ closed, and the loop is back at its stored round
+//	     OpenInterval       beginStore       last report          last delta
+//	Closed ─────────▶ Computing ────────▶ Storing ────────▶ Committing ────────▶ Closed
+//	                      │                  │
+//	                      └─────▶ Lost ◀─────┘  LoseStoreInterval
+//	                               └──▶ Discarding ──▶ Closed, and back at the stored round
 //
 // Many events can end a worker's process, and no rule depends on noticing them. Instead, the state
 // counts the accepted tasks of each member. An assignment names the store interval and that count,
@@ -30,7 +30,7 @@ import (
 // storeIntervals has the stored facts about the store intervals of one loop. It is zero for a loop
 // that never had any.
 type storeIntervals struct {
-	every    int64 // the interval; 0 if all rounds are ordinary
+	every    int64 // the length of an interval; 0 if all rounds are ordinary
 	storedAt int64 // log time at which Done has last grown
 	proven   bool  // a round has succeeded since the start, the last loss and the last resumption
 

@@ -21,7 +21,7 @@ import (
 //	against              the loop keeps
 //	a lower priority     one slot for each member, as far as the workers have slots
 //	the same priority    its share of the slots
-//	any priority         an anchor: one slot on each worker with its working copies, until it has stored them
+//	any priority         an anchor: one slot on each worker with its working copies, until the store
 //
 // The slot reservation belongs to the loop, and not to its tasks. It is stored, and changes only in
 // a review: a few times a second, and before each store interval.

@@ -16,10 +16,10 @@ import (
 // are the workers that suit the loop, and needs no live task for that. divide then shares out their
 // slots.
 //
-// A review divides the slots of the workers that suit a loop. The contenders are the loops with its
-// priority, and the tokens whose tasks wait with that priority. Each has an equal share. A loop
-// alone still counts one other contender, so that a new task gets the next free slot without a
-// review. The loop uses the slots beyond its share for as long as nobody else wants them.
+// The contenders for the slots are the loops with the priority of the reviewed one, and the tokens
+// whose tasks wait with that priority. Each has an equal share. A loop alone still counts one other
+// contender, so that a new task gets the next free slot without a review. The loop uses the slots
+// beyond its share for as long as nobody else wants them.
 //
 // Suppose that a loop has working copies on four workers with one slot each, and a map arrives. The
 // loop's share is the first two workers. The other two are anchored: the map must wait for them,

@@ -13,8 +13,8 @@ import (
 )
 
 // A task belongs to a step through its [record.StepLink]. The step counts its live tasks, and
-// learns from each that enters or leaves. Only the counters in Progress are stored. The numbers of
-// live tasks are counted again when the state is loaded.
+// learns from each that enters or leaves. The numbers of live tasks are not stored, but counted
+// again when the state is loaded.
 
 // Step is a plain step or a loop.
 type Step struct {
