@@ -6,7 +6,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// Limits of the receipts of one namespace, see package internal/ledger.
+// Limits of the receipts of one namespace. Lasting receipts stay until their effect goes, and the
+// oldest passing ones give way to new ones.
 const (
 	MaxLastingReceipts = ledger.MaxLasting
 	MaxPassingReceipts = ledger.MaxPassing
@@ -45,11 +46,6 @@ func (v Ledgers) Governs(t *record.Task) bool {
 
 // Export returns the receipts of a namespace for its copy, or nil if it has none.
 func (v Ledgers) Export(namespace string) []byte { return v.book.Export(namespace) }
-
-// The receipts of an export can be much larger than a log entry. So an import names their chunks,
-// as those of one more item. That item never enters the namespace. The chunks must be short enough
-// to be in the log, because a node can lack the files of longer ones. They have a chunk.Salt,
-// because the import keeps none of them.
 
 // ExportPage returns about size bytes of the result of Export, and the name of the next page unless
 // this is the last. page is nil for the first one. ok is false if the namespace was removed since

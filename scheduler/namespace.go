@@ -1,20 +1,14 @@
 package scheduler
 
 import (
-	"farm/internal/base/wire"
-	"farm/internal/work/kinds"
-	"farm/internal/work/source"
 	"farm/scheduler/internal/blobs"
-	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
-// namespaceUsages returns the usages of the limits of each namespace. t is as in Fullest.Usage.
-func (s *State) namespaceUsages(t *record.Token) []record.LimitUsage {
-	return s.namespaces.Usages(s.blocked.Usage(t), t)
-}
+// The queries here read the content of namespaces. A reader of a loop must not see the middle of a
+// round, so it asks the view that AfterRounds returns. A reader of an earlier log index begins with
+// LoadNamespaces.
 
 // Namespace returns a namespace, or nil. It also returns one that does not exist yet but has
 // waiting tasks.
@@ -82,88 +76,10 @@ func (s *State) ChangedItems(ns string, limit int) []namespaces.VersionItems {
 	return s.namespaces.ChangedItems(ns, limit)
 }
 
-// A request is open until its reply has succeeded. The fields of its sender usually record that it
-// waits, as in State == "charging", but the reply is no item. A copy of these fields would wait for
-// ever. So each task that separates the fields from the replies names the requests in its remark.
-
-// OpenRequests returns the number of requests whose replies a namespace still wants, and the titles
-// of the first ones. It names a request only if isVisible accepts its reply.
-func (s *State) OpenRequests(namespace string, isVisible func(reply *record.Task) bool) (count int, titles []string) {
-	var first []string
-	s.rec.Scan(record.BindingKey(namespace, record.ReplyName("")), "", func(_ string, b []byte) bool {
-		count++
-		if count <= kinds.NamedTimers {
-			first = append(first, string(b[1:]))
-		}
-		return true
-	})
-	for _, id := range first {
-		if reply := s.Task(id); reply != nil && isVisible(reply) {
-			titles = append(titles, kinds.RequestTitle(reply.Binding().Request, reply.Method()))
-		}
-	}
-	return count, titles
-}
-
-// requestList describes the open requests of a namespace for the remark of a task, or returns "".
-func (s *State) requestList(t *record.Task, namespace string) string {
-	if s.Level < since.ReportedRequests || s.retention.Bindings().Count(namespace) == 0 {
-		return ""
-	}
-	return kinds.RequestList(s.OpenRequests(namespace, func(reply *record.Task) bool { return s.access.Reaches(t, reply, s.moment()) }))
-}
-
-// remarkOnEndedRequests names the open requests of a namespace that a task is about to remove.
-func (s *State) remarkOnEndedRequests(t *record.Task, namespace string) {
-	if list := s.requestList(t, namespace); list != "" {
-		t.AddRemark("the removal of %s ends only the replies to its %s", namespace, list)
-	}
-}
-
-// remarkOnRequests names the requests that do not fit the content which a Restore or a Fork is
-// about to write.
-func (s *State) remarkOnRequests(t *record.Task) {
-	switch t.Kind {
-	case record.Fork:
-		original := wire.NewReader(t.Body).String()
-		if list := s.requestList(t, original); list != "" {
-			t.AddRemark("the copy %s gets no replies, but %s has %s", t.Namespace, original, list)
-		}
-	case record.Restore:
-		s.remarkOnUndoneReplies(t)
-	default:
-		return
-	}
-	if list := s.requestList(t, t.Namespace); list != "" {
-		t.AddRemark("the new content of %s still gets the replies to %s", t.Namespace, list)
-	}
-}
-
-// remarkOnUndoneReplies names the replies whose changes a Restore takes back.
-func (s *State) remarkOnUndoneReplies(t *record.Task) {
-	if s.Level < since.ReportedRequests {
-		return
-	}
-	restored, inDoubt := wire.NewReader(t.Body).Uint(), false
-	n := s.namespaces.Get(t.Namespace)
-	if id := t.UndoneStep(s.Level); id != "" {
-		l := s.namespaces.UndoLogOf(n)
-		restored = l.Steps[loops.EntryToUndo(l, s.steps.Find(id))].Base
-	}
-	if n.Version-restored > record.HistoryVersions {
-		restored, inDoubt = n.Version-record.HistoryVersions, true
-	}
-	for v := n.Version; v > restored; v-- {
-		switch maker := s.Task(s.namespaces.UndoOf(t.Namespace, v).Task); {
-		case maker == nil || !s.access.Reaches(t, maker, s.moment()):
-			inDoubt = true
-		case maker.Source() == source.Reply:
-			t.AddRemark("the restore undoes the reply to request %s, which does not come again", kinds.RequestTitle(maker.Binding().Request, maker.Method()))
-		}
-	}
-	if inDoubt && s.DeploymentOf(t.Namespace) != nil {
-		t.AddRemark("if the restored content of %s waits for the reply to a request, that reply does not come again", t.Namespace)
-	}
+// namespaceUsages returns the usages of the limits of each namespace. t is as in
+// [record.Fullest.Usage].
+func (s *State) namespaceUsages(t *record.Token) []record.LimitUsage {
+	return s.namespaces.Usages(s.blocked.Usage(t), t)
 }
 
 // LoadNamespaces returns a state that answers only queries about the content of the named
@@ -176,28 +92,6 @@ func LoadNamespaces(rec record.Records, names []string) (*State, error) {
 		return nil, err
 	}
 	return s, nil
-}
-
-// Moment returns the present Moment. Its time grows with the groups of the running loops.
-func (s *State) Moment() *record.ScanMoment {
-	m := &record.ScanMoment{Clock: s.Clock, Exposed: map[string]bool{}}
-	s.gate.DescribeGroups(m)
-	return m
-}
-
-// recordsOfMoment are the Records of an earlier log index. Moment returns nil unless a scan holds
-// that index.
-type recordsOfMoment interface {
-	Moment() *record.ScanMoment
-}
-
-// exposure returns the function that tells which members of loops show the middle of a round. The
-// answers of a scan must not change between its pages, so they come from its Moment.
-func exposure(rec record.Records, membership func(string) Membership) func(name string) bool {
-	if past, ok := rec.(recordsOfMoment); ok && past.Moment() != nil {
-		return func(name string) bool { return past.Moment().Exposed[name] }
-	}
-	return func(name string) bool { return membership(name).isExposed }
 }
 
 // AfterRounds returns a view in which each named member of a running loop has its content after the
@@ -217,4 +111,27 @@ func (s *State) AfterRounds(names []string, membership func(string) Membership) 
 		return s
 	}
 	return &State{rec: view.Records(), blobs: s.blobs, namespaces: *view}
+}
+
+// exposure returns the function that tells which members of loops show the middle of a round. The
+// answers of a scan must not change between its pages, so they come from its Moment.
+func exposure(rec record.Records, membership func(string) Membership) func(name string) bool {
+	if past, ok := rec.(recordsOfMoment); ok && past.Moment() != nil {
+		return func(name string) bool { return past.Moment().Exposed[name] }
+	}
+	return func(name string) bool { return membership(name).isExposed }
+}
+
+// recordsOfMoment are the Records of an earlier log index. Moment returns nil unless a scan holds
+// that index.
+type recordsOfMoment interface {
+	Moment() *record.ScanMoment
+}
+
+// Moment describes the present log index for a scan of namespaces. Its cost grows with the groups
+// of the running loops.
+func (s *State) Moment() *record.ScanMoment {
+	m := &record.ScanMoment{Clock: s.Clock, Exposed: map[string]bool{}}
+	s.gate.DescribeGroups(m)
+	return m
 }

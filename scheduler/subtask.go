@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"farm/internal/work/kinds"
-	"farm/internal/work/source"
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/loops"
@@ -21,28 +20,32 @@ import (
 // none of the tasks. If Step must refuse one submission, the reporting task fails, and Step
 // creates none of them.
 
-// SubtaskBase returns the text from which an attempt must derive the IDs of its subtasks, or "" for
-// the ID of its task. That ID does not serve while the farm has descendants of an earlier task with
-// the same ID.
-func (s *State) SubtaskBase(t *record.Task) string {
-	if strings.Contains(t.ID, "/") { // the first ancestor has made the ID unique
-		return ""
-	}
-	taken := s.live.HasDescendants(t.ID)
-	if !taken {
-		s.rec.Scan("t/"+t.ID+"/", "", func(key string, _ []byte) bool {
-			taken = key != "t/"+record.FoldID(t.ID)
-			return !taken
-		})
-	}
-	if !taken {
-		return ""
-	}
-	return fmt.Sprintf("%s/r%d", t.ID, t.Order)
+// batch contains the submissions of one report that were accepted so far, and counts them for
+// the limits.
+type batch struct {
+	s                *State
+	maxBytes         int // of the submissions of one report
+	live, namespaces int
+	uniques          int                       // number of unique keys that tasks hold
+	queued           map[string]int            // number of new tasks by namespace
+	taken            map[string]*record.Submit // new tasks by ID
+	needs            map[string]bool           // new sets of needs
+	requirements     active.NewRequirements
+	files            blobs.NewFiles
+	queues, keys     map[string]bool   // new queues and new keys
+	owners           map[string]string // new tasks by their unique key
+	dependents       map[string]int    // number of new tasks that depend on a task, by the ID of that task
+	duplicates       map[string]string // task that holds the unique key of a submission, by the ID of the submission
 }
 
-// submitsAllowed checks all submissions of a report. take contains those that create a task. It
-// leaves out submissions whose ID or unique key belongs to an existing task.
+func (s *State) newBatch() *batch {
+	return &batch{s: s, maxBytes: loops.MaxUndeliveredBytes, live: s.tasks.Len(), namespaces: s.namespaces.Count(), uniques: s.uniqueKeys.Len(),
+		queued: map[string]int{}, taken: map[string]*record.Submit{}, needs: map[string]bool{},
+		queues: map[string]bool{}, keys: map[string]bool{}, owners: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
+}
+
+// submitsAllowed checks all submissions of a report. take has those that create a task. It leaves
+// out submissions whose ID or unique key belongs to an existing task.
 func (s *State) submitsAllowed(t *record.Task, submits []*record.Submit) (take []*record.Submit, r record.Result) {
 	if len(submits) == 0 {
 		return nil, record.Result{Code: record.OK}
@@ -99,13 +102,22 @@ func (b *batch) admit(t *record.Task, submits []*record.Submit) (take []*record.
 	return take, record.Result{Code: record.OK}
 }
 
-// nameSubmission names a submission in messages. Messages are part of the state, so a
-// submission without options must keep the name that release 0.1 gives it.
-func nameSubmission(i int, c *record.Submit) string {
-	if c.Options.None() {
-		return fmt.Sprintf("submission %d", i+1)
+// resolveAfter returns a submission with valid dependencies. A dependency on a submission that
+// created no task becomes a dependency on the task that holds its unique key.
+func (b *batch) resolveAfter(c *record.Submit) *record.Submit {
+	if c.Options == nil || !slices.ContainsFunc(c.Options.After, func(id string) bool { return b.duplicates[id] != "" }) {
+		return c
 	}
-	return fmt.Sprintf("submission %d, task %s", i+1, c.ID)
+	x := *c
+	x.Options = c.Options.Clone()
+	x.Options.After = nil
+	for _, id := range c.Options.After {
+		id = cmp.Or(b.duplicates[id], id)
+		if !slices.Contains(x.Options.After, id) {
+			x.Options.After = append(x.Options.After, id)
+		}
+	}
+	return &x
 }
 
 // childAllowed checks one submission after the earlier ones of the batch. If the
@@ -192,58 +204,6 @@ func refuseUsedID(id string, t *record.Task, level uint64) record.Result {
 	}
 }
 
-// batch contains the submissions of one report that were accepted so far, and counts them for
-// the limits.
-type batch struct {
-	s                *State
-	maxBytes         int // of the submissions of one report
-	live, namespaces int
-	uniques          int                       // number of unique keys that tasks hold
-	queued           map[string]int            // number of new tasks by namespace
-	taken            map[string]*record.Submit // new tasks by ID
-	needs            map[string]bool           // new sets of needs
-	requirements     active.NewRequirements
-	files            blobs.NewFiles
-	queues, keys     map[string]bool   // new queues and new keys
-	owners           map[string]string // new tasks by their unique key
-	dependents       map[string]int    // number of new tasks that depend on a task, by the ID of that task
-	duplicates       map[string]string // task that holds the unique key of a submission, by the ID of the submission
-}
-
-func (s *State) newBatch() *batch {
-	return &batch{s: s, maxBytes: loops.MaxUndeliveredBytes, live: s.tasks.Len(), namespaces: s.namespaces.Count(), uniques: s.uniqueKeys.Len(),
-		queued: map[string]int{}, taken: map[string]*record.Submit{}, needs: map[string]bool{},
-		queues: map[string]bool{}, keys: map[string]bool{}, owners: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
-}
-
-// has reports whether the batch contains a task. b can be nil.
-func (b *batch) has(id string) bool { return b != nil && b.taken[id] != nil }
-
-func (b *batch) waitingFor(id string) int {
-	if b == nil {
-		return 0
-	}
-	return b.dependents[id]
-}
-
-// resolveAfter returns a submission with valid dependencies. A dependency on a submission that
-// created no task becomes a dependency on the task that holds its unique key.
-func (b *batch) resolveAfter(c *record.Submit) *record.Submit {
-	if c.Options == nil || !slices.ContainsFunc(c.Options.After, func(id string) bool { return b.duplicates[id] != "" }) {
-		return c
-	}
-	x := *c
-	x.Options = c.Options.Clone()
-	x.Options.After = nil
-	for _, id := range c.Options.After {
-		id = cmp.Or(b.duplicates[id], id)
-		if !slices.Contains(x.Options.After, id) {
-			x.Options.After = append(x.Options.After, id)
-		}
-	}
-	return &x
-}
-
 // add adds an accepted submission.
 func (b *batch) add(c *record.Submit) record.Result {
 	b.live++
@@ -314,6 +274,45 @@ func (b *batch) addOptions(c *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
+// has reports whether the batch contains a task. b can be nil.
+func (b *batch) has(id string) bool { return b != nil && b.taken[id] != nil }
+
+func (b *batch) waitingFor(id string) int {
+	if b == nil {
+		return 0
+	}
+	return b.dependents[id]
+}
+
+// nameSubmission names a submission in messages. Messages are part of the state, so a
+// submission without options must keep the name that release 0.1 gives it.
+func nameSubmission(i int, c *record.Submit) string {
+	if c.Options.None() {
+		return fmt.Sprintf("submission %d", i+1)
+	}
+	return fmt.Sprintf("submission %d, task %s", i+1, c.ID)
+}
+
+// SubtaskBase returns the text from which an attempt must derive the IDs of its subtasks, or "" for
+// the ID of its task. That ID does not serve while the farm has descendants of an earlier task with
+// the same ID.
+func (s *State) SubtaskBase(t *record.Task) string {
+	if strings.Contains(t.ID, "/") { // the first ancestor has made the ID unique
+		return ""
+	}
+	taken := s.live.HasDescendants(t.ID)
+	if !taken {
+		s.rec.Scan("t/"+t.ID+"/", "", func(key string, _ []byte) bool {
+			taken = key != "t/"+record.FoldID(t.ID)
+			return !taken
+		})
+	}
+	if !taken {
+		return ""
+	}
+	return fmt.Sprintf("%s/r%d", t.ID, t.Order)
+}
+
 // MessagesFrom returns the number of live messages with an origin, and at most limit failed or
 // cancelled ones. expired is true if a further message has failed, and the farm has since removed
 // it.
@@ -326,9 +325,9 @@ func (s *State) MessagesFrom(origin string, limit int) (live int, failed []*reco
 	return s.live.MessagesFrom(origin), failed, expired
 }
 
-// examinedLine is the number of tasks at the front of a namespace queue among which MessagesTo
+// examinedTasks is the number of tasks at the front of a namespace queue among which MessagesTo
 // looks for a message.
-const examinedLine = 1000
+const examinedTasks = 1000
 
 // MessagesTo reports whether a message is due in a namespace, and returns at most limit failed or
 // cancelled ones. Timers and the calls of deployed methods never count as due, because an object
@@ -342,30 +341,9 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*rec
 		return t.Parent != "" && t.Namespace == namespace && !t.StartsLate() && t.Deployment() == nil
 	}
 	for _, list := range [][]*record.Task{n.Tasks, s.deferredTasks.In(namespace)} {
-		due = due || slices.ContainsFunc(list[:min(len(list), examinedLine)], isMessage)
+		due = due || slices.ContainsFunc(list[:min(len(list), examinedTasks)], isMessage)
 	}
 	return due, s.tasks.FailedMessages(record.FailuresIn(namespace), limit, func(t *record.Task) bool { return t.Finished <= n.Created })
-}
-
-// removeOwnNamespace removes the namespace of a method that has just succeeded, with the messages
-// that the namespace has sent to itself. The other tasks continue in an empty namespace, as after a
-// task of the kind Drop.
-func (s *State) removeOwnNamespace(t *record.Task) {
-	s.retention.Bindings().Clear(t.Namespace) // their live tasks are among its own messages
-	n := s.namespaces.Get(t.Namespace)
-	if n == nil { // it has never had an item, and no task waits there
-		return
-	}
-	for n.Running > 0 { // they build on the home worker's copy
-		s.revoke(n.Tasks[n.Running-1])
-	}
-	s.clearNamespace(n, t)
-	n.Created = s.Clock // of the next namespace with this name, if the record stays
-	removal := active.PendingEvent{Name: n.Name, Remover: t.ID}
-	s.cancelCalls(removal, removal.TasksIn(s.messages, s.otherTimers))
-	s.enqueueNamespace(n)
-	s.removeIfUnused(n)
-	s.access.AuditDrop(t, n.Name, s.moment())
 }
 
 // comparedMessages is the number of messages that OtherCode examines.
@@ -384,66 +362,4 @@ func (s *State) OtherCode(t *record.Task) string {
 		}
 	}
 	return ""
-}
-
-// Owes reports whether a task is a cancelled reply for which its object still waits.
-func (s *State) Owes(t *record.Task) bool { return t.IsOwed() && s.retention.Bindings().Holds(t) }
-
-// cancelReplaced cancels the timers that a running method has replaced. No worker has them, see
-// canFollow.
-func (s *State) cancelReplaced(by *record.Task, replaced []string) {
-	for _, id := range replaced {
-		if timer := s.tasks.Live(id); timer != nil {
-			timer.AddCause("task " + by.ID + " has replaced or cancelled the timer")
-			s.cancelTask(timer)
-		}
-	}
-}
-
-// A method submits a request together with its reply: a message to its own namespace that depends
-// on the request. So the reply has its room from the start, and the end of the request cannot fail.
-// Deployments and removals see it like any waiting message.
-//
-//	the request                             its reply                      a retry of the request
-//	succeeds                                gets the result
-//	returns an error, expires, is cancelled gets that error                is refused
-//	fails because of a dependency           gets that error                is refused
-//	fails in another way, and is parked     keeps waiting                  is its repair
-//	is removed while it is parked           gets an error
-//
-// If the reply has been cancelled, nobody would hear an error. The request then ends like any other
-// message.
-
-// markReplied decides whether the end of a request is the outcome for its reply.
-func (s *State) markReplied(t *record.Task) {
-	if !s.retention.Bindings().AwaitsReply(t) || t.NeedsRepair() {
-		return
-	}
-	reply := s.Task(t.Binding().Reply) // nil if the request expires in the report that creates both
-	if reply != nil && reply.State.Final() {
-		return
-	}
-	t.Options.Binding.Replied = true
-	// Only now does the reply become a message of a step. That step would otherwise wait for a
-	// delay, or for a repair.
-	if reply != nil && reply.Origin() == "" {
-		reply.Options.Origin = t.Origin()
-		s.live.CountMessage(reply, 1)
-		s.touch(reply)
-		s.linkReply(reply, t)
-	}
-}
-
-// cancelFinished answers the cancellation of a finished task. An operator must not believe that it
-// has ended the wait of a sender.
-func (s *State) cancelFinished(id string) record.Result {
-	awaitsRepair := func(t *record.Task) bool { return t.Source() == source.Reply && !s.tasks.HasOutcomeFor(t) }
-	if slices.ContainsFunc(s.dependencies.WaitingFor(id), awaitsRepair) {
-		return record.Refuse(record.Conflict, `task %s has failed, and its sender waits for a reply: use "farm task retry" or "farm task remove"`, id)
-	}
-	return record.Result{Code: record.Duplicate, Detail: "the task is finished"}
-}
-
-func neededByReply(t *record.Task) record.Result {
-	return record.Refuse(record.Conflict, "the reply %s still needs the outcome of task %s: let that reply run, or cancel and remove it", t.Binding().Reply, t.ID)
 }

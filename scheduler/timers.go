@@ -38,6 +38,78 @@ func (s *State) pendingIn(namespace string, isWanted func(*record.Task) bool) []
 	return list
 }
 
+// removalAllowed refuses a new Drop that would leave timers.
+func (b *batch) removalAllowed(c *record.Submit, by string) record.Result {
+	s := b.s
+	if len(c.Body) > 0 || s.Level < since.EndedTimers {
+		return record.Result{Code: record.OK}
+	}
+	left := s.pendingIn(c.Namespace, func(t *record.Task) bool { return t.IsTimerOfNamespace() && !t.IsOwnMessage() })
+	if len(left) == 0 {
+		return record.Result{Code: record.OK}
+	}
+	return record.Refuse(record.Conflict, `namespace %s would return because of %s; to cancel its timers too, run "farm ns remove --cancel %[1]s", or use DropWithTimers in Go`,
+		c.Namespace, s.access.TimerList(&record.Task{By: by}, left, s.moment()))
+}
+
+// drop carries out a task of the kind Drop.
+func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
+	if s.Level < since.ReportedTimers || len(t.Body) == 0 {
+		s.endOwnWork(n.Name, t)
+		s.clearNamespace(n, t)
+		s.remarkOnRemoval(t, n.Name)
+		return record.Result{Code: record.OK}
+	}
+	ending := s.pendingIn(n.Name, (*record.Task).EndsWithTimers)
+	if slices.ContainsFunc(ending, func(x *record.Task) bool { return !s.access.Reaches(t, x, s.moment()) }) {
+		return record.Refuse(record.Denied, "token %s does not apply to all timers of %s: use a token for their queues", t.By, n.Name)
+	}
+	if timers := s.Timers(n.Name); len(timers) > 0 {
+		t.AddRemark("the removal of %s has cancelled %s", n.Name, s.access.TimerList(t, timers, s.moment()))
+	}
+	s.remarkOnEndedRequests(t, n.Name)
+	s.retention.Bindings().Clear(n.Name)                                                              // their live tasks are among its own messages
+	s.cancelCalls(active.PendingEvent{Name: n.Name, Remover: t.ID, State: active.WithTimers}, ending) // the Drop is first in the namespace queue, so none of them starts
+	s.clearNamespace(n, t)
+	return record.Result{Code: record.OK}
+}
+
+// endOwnWork ends the messages that a namespace has sent to itself, because another task removes
+// the namespace.
+func (s *State) endOwnWork(namespace string, remover *record.Task) {
+	s.remarkOnEndedRequests(remover, namespace)
+	hadBindings := s.retention.Bindings().Clear(namespace)
+	removal := active.PendingEvent{Name: namespace, Remover: remover.ID, State: active.OnlyOwn}
+	if s.Level < since.EndedTimers {
+		if !hadBindings {
+			return
+		}
+		removal.State = active.OnlyBound
+	}
+	s.cancelCalls(removal, removal.TasksIn(s.messages, s.otherTimers))
+}
+
+// removeOwnNamespace removes the namespace of a method that has just succeeded, with the messages
+// that the namespace has sent to itself. The other tasks continue in an empty namespace, as after a
+// task of the kind Drop.
+func (s *State) removeOwnNamespace(t *record.Task) {
+	s.retention.Bindings().Clear(t.Namespace) // their live tasks are among its own messages
+	n := s.namespaces.Get(t.Namespace)
+	if n == nil { // it has never had an item, and no task waits there
+		return
+	}
+	for n.Running > 0 { // they build on the home worker's copy
+		s.revoke(n.Tasks[n.Running-1])
+	}
+	s.clearNamespace(n, t)
+	n.Created = s.Clock // of the next namespace with this name, if the record stays
+	removal := active.PendingEvent{Name: n.Name, Remover: t.ID}
+	s.cancelCalls(removal, removal.TasksIn(s.messages, s.otherTimers))
+	s.enqueueNamespace(n)
+	s.removeIfUnused(n)
+	s.access.AuditDrop(t, n.Name, s.moment())
+}
+
 // remarkOnRemoval names the timers that outlast a namespace which a task removes. The task is about
 // to succeed.
 func (s *State) remarkOnRemoval(t *record.Task, namespace string) {
@@ -45,7 +117,7 @@ func (s *State) remarkOnRemoval(t *record.Task, namespace string) {
 		return
 	}
 	left := s.pendingIn(namespace, func(x *record.Task) bool {
-		isCancelledNext := t.CallsMethod() && x.IsOwnMessage() // see removeOwnNamespace
+		isCancelledNext := t.CallsMethod() && x.IsOwnMessage() // by removeOwnNamespace
 		return x != t && x.IsTimerOfNamespace() && !isCancelledNext
 	})
 	if len(left) > 0 {
@@ -72,57 +144,6 @@ func (s *State) remarkOnContent(t *record.Task) {
 	case t.Kind == record.Restore && s.DeploymentOf(t.Namespace) != nil:
 		t.AddRemark("%s has no timer, and a restore brings none back", t.Namespace)
 	}
-}
-
-// removalAllowed refuses a new Drop that would leave timers.
-func (b *batch) removalAllowed(c *record.Submit, by string) record.Result {
-	s := b.s
-	if len(c.Body) > 0 || s.Level < since.EndedTimers {
-		return record.Result{Code: record.OK}
-	}
-	left := s.pendingIn(c.Namespace, func(t *record.Task) bool { return t.IsTimerOfNamespace() && !t.IsOwnMessage() })
-	if len(left) == 0 {
-		return record.Result{Code: record.OK}
-	}
-	return record.Refuse(record.Conflict, `namespace %s would return because of %s; to cancel its timers too, run "farm ns remove --cancel %[1]s", or use DropWithTimers in Go`,
-		c.Namespace, s.access.TimerList(&record.Task{By: by}, left, s.moment()))
-}
-
-// endOwnWork ends the messages that a namespace has sent to itself, because another task removes
-// the namespace.
-func (s *State) endOwnWork(namespace string, remover *record.Task) {
-	s.remarkOnEndedRequests(remover, namespace)
-	hadBindings := s.retention.Bindings().Clear(namespace)
-	removal := active.PendingEvent{Name: namespace, Remover: remover.ID, State: active.OnlyOwn}
-	if s.Level < since.EndedTimers {
-		if !hadBindings {
-			return
-		}
-		removal.State = active.OnlyBound
-	}
-	s.cancelCalls(removal, removal.TasksIn(s.messages, s.otherTimers))
-}
-
-// drop carries out a task of the kind Drop.
-func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
-	if s.Level < since.ReportedTimers || len(t.Body) == 0 {
-		s.endOwnWork(n.Name, t)
-		s.clearNamespace(n, t)
-		s.remarkOnRemoval(t, n.Name)
-		return record.Result{Code: record.OK}
-	}
-	ending := s.pendingIn(n.Name, (*record.Task).EndsWithTimers)
-	if slices.ContainsFunc(ending, func(x *record.Task) bool { return !s.access.Reaches(t, x, s.moment()) }) {
-		return record.Refuse(record.Denied, "token %s does not apply to all timers of %s: use a token for their queues", t.By, n.Name)
-	}
-	if timers := s.Timers(n.Name); len(timers) > 0 {
-		t.AddRemark("the removal of %s has cancelled %s", n.Name, s.access.TimerList(t, timers, s.moment()))
-	}
-	s.remarkOnEndedRequests(t, n.Name)
-	s.retention.Bindings().Clear(n.Name)                                                              // their live tasks are among its own messages
-	s.cancelCalls(active.PendingEvent{Name: n.Name, Remover: t.ID, State: active.WithTimers}, ending) // the Drop is first in the namespace queue, so none of them starts
-	s.clearNamespace(n, t)
-	return record.Result{Code: record.OK}
 }
 
 // A namespace from a backup gets its timers in the command that submits its items, so no crash

@@ -10,12 +10,12 @@ import (
 )
 
 // A transaction is a task that imports namespaces. It has a place in the queue of its own namespace
-// and of each one that it writes, and it starts when it is first in all of them (assign.go). For
+// and of each one that it writes, and it starts when it is first in all of them. For
 // the placement it is a private task: its worker gets a copy of each namespace and keeps none.
-// Further transactions with the same namespaces can follow it there (transaction.go).
+// Further transactions with the same namespaces can follow it there, as a series.
 //
 // A transaction has no place in a namespace that it only reads. Its report names the versions that
-// it has read, and it runs again if one of them is no longer current (transaction.go). After
+// it has read, and it runs again if one of them is no longer current. After
 // MaxConflicts it takes a place in those namespaces too, so that the next attempt commits.
 //
 // The submission can omit imports, or wrongly claim that the task only reads one. The report of the
@@ -57,22 +57,24 @@ func tooManyImports(n int) record.Result {
 	return record.Refuse(record.Limit, "the task uses %d namespaces, the limit is %d", n, record.MaxImports)
 }
 
-// foldOptions returns the options of the task that folds the results of t into a namespace. Both
-// run the same program, so they have the same imports. A fold must have no backoff, during which
-// later results would overtake it. It does no harm to repeat a fold, so it has only a raised loss
-// limit.
-func foldOptions(t *record.Task, namespace string) *record.TaskOptions {
-	var o record.TaskOptions
-	if t.IsTransaction() && !t.Uses(namespace) {
-		o.Sharing = &record.Sharing{Imports: slices.Clone(t.Options.Imports())}
+// commit carries out a task of the kind Commit.
+func (s *State) commit(t *record.Task) record.Result {
+	r := wire.NewReader(t.Body)
+	a := record.ReadAccess(r)
+	if r.Done() != nil {
+		return malformedTransaction()
 	}
-	if t.ToleratesLosses() {
-		o.FailAfterLosses = t.Options.FailAfterLosses
+	if r := s.accessAllowed(t, a); r.Code != record.OK {
+		return r
 	}
-	if o.None() {
-		return nil
+	if name := s.conflict(t, a); name != "" {
+		return record.Refuse(record.Conflict, "namespace %s was changed meanwhile", name)
 	}
-	return new(o)
+	if r := s.namespaces.WritesFit(a, s.Level); r.Code != record.OK {
+		return r
+	}
+	s.applyWrites(t, a)
+	return record.Result{Code: record.OK}
 }
 
 // accessAllowed checks that a task may use the namespaces of an access, and that the writes are
@@ -131,8 +133,8 @@ func (s *State) applyWrites(t *record.Task, a *record.Access) {
 	t.AddImports(a)
 }
 
-// dropInCommit removes a namespace for a transaction. conflict has checked that no other task is
-// first in its namespace queue, so none runs there. The tasks that wait in the namespace queue
+// dropInCommit removes a namespace for a transaction. State.conflict has checked that no other task
+// is first in its namespace queue, so none runs there. The tasks that wait in the namespace queue
 // continue in an empty namespace, as after a task of the kind Drop.
 func (s *State) dropInCommit(t *record.Task, name string) {
 	s.endOwnWork(name, t)
@@ -156,24 +158,22 @@ func commitGrows(body []byte, level uint64) bool {
 	return slices.ContainsFunc(a.Writes, func(w record.Write) bool { return !w.OnlyDrops() })
 }
 
-// commit carries out a task of the kind Commit.
-func (s *State) commit(t *record.Task) record.Result {
-	r := wire.NewReader(t.Body)
-	a := record.ReadAccess(r)
-	if r.Done() != nil {
-		return malformedTransaction()
+// foldOptions returns the options of the task that folds the results of t into a namespace. Both
+// run the same program, so they have the same imports. A fold must have no backoff, during which
+// later results would overtake it. It does no harm to repeat a fold, so it has only a raised loss
+// limit.
+func foldOptions(t *record.Task, namespace string) *record.TaskOptions {
+	var o record.TaskOptions
+	if t.IsTransaction() && !t.Uses(namespace) {
+		o.Sharing = &record.Sharing{Imports: slices.Clone(t.Options.Imports())}
 	}
-	if r := s.accessAllowed(t, a); r.Code != record.OK {
-		return r
+	if t.ToleratesLosses() {
+		o.FailAfterLosses = t.Options.FailAfterLosses
 	}
-	if name := s.conflict(t, a); name != "" {
-		return record.Refuse(record.Conflict, "namespace %s was changed meanwhile", name)
+	if o.None() {
+		return nil
 	}
-	if r := s.namespaces.WritesFit(a, s.Level); r.Code != record.OK {
-		return r
-	}
-	s.applyWrites(t, a)
-	return record.Result{Code: record.OK}
+	return new(o)
 }
 
 // A reservation is a task of the kind Commit that has no Body yet. With it, a client whose

@@ -9,155 +9,12 @@ import (
 	"farm/scheduler/since"
 )
 
-// A task is blocked if its code has found a condition to be false. It is then in no namespace queue
-// and has no worker. The next change of one of its namespaces queues it again.
-//
-// A handler names its namespaces only in its report, and can add a time at which its wait ends in
-// any case. Such a task is both blocked and delayed. The first of the two events ends both waits.
-
-// limitWait lets a task that has just been blocked run again at a calendar time. 0 means never.
-func (s *State) limitWait(t *record.Task, until int64) {
-	if until <= 0 || s.Level < since.WaitingHandlers || !t.IsTransaction() {
-		return
-	}
-	t.NotBefore = max(s.moment().LogTime(min(until, s.Today()+record.MaxDelay)), s.Clock+1)
-	t.Options.At = t.NotBefore          // it follows corrections of the calendar
-	if s.pending.Redating.Contains(t) { // but this one is in its time already
-		t.Options.At = 0
-	}
-	s.delayed.Add(t)
-}
-
-// Numbers of tasks and namespaces that the search for a cycle examines.
-const (
-	maxCycleSteps   = 512
-	shortCycleSteps = 32 // if it runs for every waiting task
-)
-
-// Cycle returns the IDs of blocked tasks that wait for each other, beginning with t, or nil. Each
-// of them imports a namespace that the next one would change, and in which no task is queued. A new
-// task can still end the cycle.
-func (s *State) Cycle(t *record.Task) []string { return s.findCycle(t, maxCycleSteps) }
-
-func (s *State) findCycle(t *record.Task, maxSteps int) []string {
-	if !t.Blocked() || t.IsDelayed() {
-		return nil
-	}
-	steps, seen := 0, map[*record.Task]bool{}
-	var search func(from *record.Task) []string
-	search = func(from *record.Task) []string {
-		seen[from] = true
-		for _, im := range from.Options.Imports() {
-			steps++
-			if steps > maxSteps || s.Head(im.Name) != nil {
-				return nil
-			}
-			for _, next := range s.blocked.In(im.Name) {
-				steps++
-				switch {
-				case steps > maxSteps:
-					return nil
-				case !next.Supplies(im), next.IsDelayed():
-				case next == t:
-					return []string{from.ID}
-				case !seen[next]:
-					if rest := search(next); rest != nil {
-						return slices.Insert(rest, 0, from.ID)
-					}
-				}
-			}
-		}
-		return nil
-	}
-	return search(t)
-}
-
-// describeBlocked describes for people why a blocked task waits.
-func (s *State) describeBlocked(t *record.Task) string {
-	text := "a change of namespace " + record.SomeOf(t.Namespaces(), " or ")
-	switch c := t.Condition(); {
-	case t.IsDelayed():
-		return text + ", or the end of its waiting time"
-	case c.Closes:
-		return "earlier messages of its sender, which wait for room in a channel"
-	case c.Sent:
-		text += "; the task sends a message before it waits, but nobody gets that message until the task has ended, so no answer can come: wait for it in a second task"
-	}
-	if ids := s.Cycle(t); ids != nil {
-		slices.Sort(ids)
-		text += "; tasks " + record.SomeOf(ids, " and ") + " wait for each other"
-	}
-	return text
-}
-
-// A worker describes the condition for which an attempt waits. Step uses the description for two
-// rules.
-//
-// Tasks with the same guard wait for the same thing, such as a value in one mailbox: if one of them
-// has to wait, the others would too. So a change wakes only the oldest of them. When that task no
-// longer waits for the guard, the next ones follow. All of them have a place in one namespace
-// queue, so they could not run at the same time anyway.
-//
-// Later messages pass one that waits, because they may wake it. But a message that sends to a
-// channel, or closes it, must not pass one that waits for space there.
-
-// handOverTasks is the number of tasks with the same guard that follow one that has left. It is
-// more than one, so that a guard that stays open soon fills the namespace queue.
-const handOverTasks = 2
-
-// wakeNext queues the tasks that a hand-over names.
-func (s *State) wakeNext(h active.HandOver) {
-	left := handOverTasks
-	s.wakeIf(h.Namespace, func(t *record.Task) bool {
-		if h.Guard == 0 {
-			return t.Condition().Closes
-		}
-		if t.GuardIn(h.Namespace) != h.Guard {
-			return false
-		}
-		left--
-		return left >= 0
-	})
-}
-
-// keepChannelOrder checks a successful attempt. It returns the same as checkSharing: a message runs
-// again if it would pass a woken task on its way into a channel, and it is blocked if it would
-// close a channel before the values of its sender.
-func (s *State) keepChannelOrder(t *record.Task, c record.Condition) (rerun bool, by string, r record.Result) {
-	if s.Level >= since.Conditions && c.Channel && t.IsMessage() {
-		for _, name := range t.Namespaces() {
-			if n := s.namespaces.Get(name); n != nil && t.PassesWoken(n) {
-				return true, name, record.Result{Code: record.OK}
-			}
-		}
-		if c.Closes && s.passesBlocked(t) {
-			return true, "", s.blocked.Allows(t)
-		}
-	}
-	return false, "", record.Result{Code: record.OK}
-}
-
-// passesBlocked reports whether an earlier message of the same sender waits for space in a channel.
-func (s *State) passesBlocked(t *record.Task) bool {
-	sender := s.Task(t.Parent)
-	return slices.ContainsFunc(s.blocked.In(t.Namespace), func(o *record.Task) bool {
-		if o.Order > t.Order || o.Namespace != t.Namespace || !o.IsMessage() || !o.Condition().Room {
-			return false
-		}
-		if o.Parent == t.Parent || sender == nil { // a sender that is no longer kept can be the same
-			return true
-		}
-		other := s.Task(o.Parent)
-		return other == nil || other.Namespace != "" && other.Namespace == sender.Namespace
-	})
-}
-
 // A rerun follows an attempt that had no effect and did not fail: it lacked a namespace, its reads
 // were outdated, or its condition was false. A rerun uses no retry and has no backoff.
 
 // checkSharing checks the parts of a report that concern other namespaces and waiting. rerun
-// reports whether the attempt has no effect, and by names the namespace that is the reason, if
-// there is one.
+// reports that the attempt has no effect, and by then names the namespace that is the reason. If by
+// is empty, the task becomes blocked.
 func (s *State) checkSharing(t *record.Task, c *record.Complete) (rerun bool, by string, r record.Result) {
 	a := c.Access
 	switch {
@@ -247,6 +104,25 @@ func (s *State) rerun(t *record.Task, c *record.Complete, by string) {
 	s.enqueue(t)
 }
 
+// A task is blocked if its code has found a condition to be false. It is then in no namespace queue
+// and has no worker. The next change of one of its namespaces queues it again.
+//
+// A handler names its namespaces only in its report, and can add a time at which its wait ends in
+// any case. Such a task is both blocked and delayed. The first of the two events ends both waits.
+
+// limitWait lets a task that has just been blocked run again at a calendar time. 0 means never.
+func (s *State) limitWait(t *record.Task, until int64) {
+	if until <= 0 || s.Level < since.WaitingHandlers || !t.IsTransaction() {
+		return
+	}
+	t.NotBefore = max(s.moment().LogTime(min(until, s.Today()+record.MaxDelay)), s.Clock+1)
+	t.Options.At = t.NotBefore          // it follows corrections of the calendar
+	if s.pending.Redating.Contains(t) { // but this one is in its time already
+		t.Options.At = 0
+	}
+	s.delayed.Add(t)
+}
+
 // wake queues the blocked tasks of a namespace that has changed. Of those with the same guard it
 // queues only the oldest. Beyond the work budget, it leaves that to a later entry.
 func (s *State) wake(name string) {
@@ -279,145 +155,127 @@ func (s *State) wakeIf(name string, selects func(*record.Task) bool) {
 	}
 }
 
-// After a conflict or a wait, a transaction reserves places in namespace queues. A pause or a limit
-// of its queue, key or job must not stop these namespaces. So a transaction that is held back
-// stands aside: it keeps only the places that give cells their order, and waits as an ordinary
-// candidate. When the placement chooses it, it returns to its namespace queues with its old Order.
+// A worker describes the condition for which an attempt waits. Step uses the description for two
+// rules.
 //
-// Another task may run there by then, and the limit could be reached again before that task ends.
-// So the transaction takes a claim within its limits (placement/claim.go), and keeps it until it
-// starts. Only running tasks and tasks with claims stand ahead of a task with a claim. Therefore it
-// waits for no task that needs a place within the same limits.
+// Tasks with the same guard wait for the same thing, such as a value in one mailbox: if one of them
+// has to wait, the others would too. So a change wakes only the oldest of them. When that task no
+// longer waits for the guard, the next ones follow. All of them have a place in one namespace
+// queue, so they could not run at the same time anyway.
 //
-// Below the level HeldTransactions, all tasks have the standing InNamespaceQueues.
+// Later messages pass one that waits, because they may wake it. But a message that sends to a
+// channel, or closes it, must not pass one that waits for space there.
 
-// setStanding changes the standing of a transaction, and takes or ends its claim.
-func (s *State) setStanding(t *record.Task, to record.Standing) {
-	t.Options.Standing = to
-	s.touch(t)
-	switch {
-	case !to.Claims():
-		s.placement.Unclaim(&t.Placing)
-	case !t.Placing.HasClaim():
-		s.placement.Claim(&t.Placing)
-	}
-}
+// handOverTasks is the number of tasks with the same guard that follow one that has left. It is
+// more than one, so that a guard that stays open soon fills the namespace queue.
+const handOverTasks = 2
 
-// secureTurn follows the moment at which a transaction that is below its limits becomes first in
-// all its namespace queues.
-func (s *State) secureTurn(t *record.Task) {
-	switch {
-	case t.NeedsClaim(s.Level):
-		s.setStanding(t, record.Claiming)
-	case t.Standing() == record.Returned: // or an older task that each change wakes would end its claim each time
-		s.setStanding(t, record.Unpassable)
-	}
-}
-
-// stepAsideIfHeld decides on a task of State.heldBack, whose namespace queues and limits may have
-// changed meanwhile.
-func (s *State) stepAsideIfHeld(t *record.Task) {
-	switch {
-	case t.State != record.Queued || len(t.Places) == 0 || t.BehindIn() != nil:
-	case t.NeedsClaim(s.Level) && !t.Placing.BelowLimits(s.Clock):
-		if s.takesTurn(t) {
-			s.stepAside(t)
+// wakeNext queues the tasks that follow one which no longer waits for its guard. Without a guard,
+// it queues those that wait to close a channel.
+func (s *State) wakeNext(h active.HandOver) {
+	left := handOverTasks
+	s.wakeIf(h.Namespace, func(t *record.Task) bool {
+		if h.Guard == 0 {
+			return t.Condition().Closes
 		}
-	default:
-		s.enqueueIfFirst(t)
-	}
-}
-
-// stepAside takes a queued transaction out of the namespace queues in which it has reserved a
-// place.
-func (s *State) stepAside(t *record.Task) {
-	s.placement.Dequeue(&t.Placing)
-	s.setStanding(t, record.Aside)
-	var kept, left []*record.Namespace
-	names := t.PlaceNames()
-	for _, n := range t.Places {
-		if slices.Contains(names, n.Name) {
-			kept = append(kept, n)
-			s.endClaimsBehind(n, n.Position(t))
-		} else {
-			left = append(left, n)
-		}
-	}
-	t.Places = kept
-	s.leaveNamespaceQueues(t, left)
-	s.enqueueIfFirst(t)
-}
-
-// returnToNamespaceQueues gives all places to a transaction that stands aside, and that the
-// placement has just chosen.
-func (s *State) returnToNamespaceQueues(t *record.Task) {
-	s.setStanding(t, record.InNamespaceQueues)
-	s.recordAbsent(t)
-	s.joinNamespaceQueues(t)
-	switch {
-	case t.IsDeferredTask(), !t.NeedsClaim(s.Level), !t.MayClaim():
-	case t.IsHandler():
-		s.setStanding(t, record.Returned)
-	default: // a cell must not pass older ones
-		s.setStanding(t, record.Claiming)
-	}
-}
-
-// endClaimsBehind ends the claims that follow a queued task without a claim. at is the index of
-// that task in the namespace queue.
-func (s *State) endClaimsBehind(n *record.Namespace, at int) {
-	if at+1 == len(n.Tasks) || !n.Tasks[at+1].Placing.HasClaim() {
-		return
-	}
-	t := n.Tasks[at+1]
-	s.setStanding(t, record.InNamespaceQueues)
-	for _, other := range t.Places {
-		s.endClaimsBehind(other, other.Position(t))
-	}
-}
-
-// reviewClaims follows a change of the limits of the tasks that it selects. All those with reserved
-// places step aside, and return as far as their new limits allow. Beyond the work budget, a task
-// without a claim steps aside only at its turn.
-func (s *State) reviewClaims(selects func(*record.Task) bool) {
-	affected := func(t *record.Task) bool {
-		waitsInNamespaceQueue := len(t.Places) > 0 && t.State == record.Queued
-		if !waitsInNamespaceQueue || !selects(t) {
+		if t.GuardIn(h.Namespace) != h.Guard {
 			return false
 		}
-		return t.Standing().Claims() || t.NeedsClaim(s.Level)
-	}
-	for _, t := range s.live.Where(affected) {
-		switch {
-		case t.Standing().Claims() || s.mayDo(record.Turning):
-			s.entry.Spend(record.Turning, t)
-			s.stepAside(t)
-		case t.BehindIn() == nil:
-			s.placement.Dequeue(&t.Placing)
-			s.pending.Turns = append(s.pending.Turns, t)
+		left--
+		return left >= 0
+	})
+}
+
+// keepChannelOrder checks a successful attempt. It returns the same as checkSharing: a message runs
+// again if it would pass a woken task on its way into a channel, and it is blocked if it would
+// close a channel before the values of its sender.
+func (s *State) keepChannelOrder(t *record.Task, c record.Condition) (rerun bool, by string, r record.Result) {
+	if s.Level >= since.Conditions && c.Channel && t.IsMessage() {
+		for _, name := range t.Namespaces() {
+			if n := s.namespaces.Get(name); n != nil && t.PassesWoken(n) {
+				return true, name, record.Result{Code: record.OK}
+			}
+		}
+		if c.Closes && s.passesBlocked(t) {
+			return true, "", s.blocked.Allows(t)
 		}
 	}
+	return false, "", record.Result{Code: record.OK}
 }
 
-// A transaction is stranded while no worker could run it. It then stands in no namespace queue,
-// because it would stop its namespaces, and through other transactions further ones. It keeps its
-// Order.
-
-// reviewServed calls reviewPlaces if a change of the workers has made that necessary.
-func (s *State) reviewServed() {
-	if s.placement.UpdateServed() {
-		s.reviewPlaces()
-	}
+// passesBlocked reports whether an earlier message of the same sender waits for space in a channel.
+func (s *State) passesBlocked(t *record.Task) bool {
+	sender := s.Task(t.Parent)
+	return slices.ContainsFunc(s.blocked.In(t.Namespace), func(o *record.Task) bool {
+		if o.Order > t.Order || o.Namespace != t.Namespace || !o.IsMessage() || !o.Condition().Room {
+			return false
+		}
+		if o.Parent == t.Parent || sender == nil { // a sender that is no longer kept can be the same
+			return true
+		}
+		other := s.Task(o.Parent)
+		return other == nil || other.Namespace != "" && other.Namespace == sender.Namespace
+	})
 }
 
-// reviewPlaces returns transactions to their namespace queues if they have a worker again, and
-// takes out those that have lost their last one.
-func (s *State) reviewPlaces() {
-	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Stranded && !t.Strands(s.Level) }) {
-		s.takePlaces(t)
+// describeBlocked describes for people why a blocked task waits.
+func (s *State) describeBlocked(t *record.Task) string {
+	text := "a change of namespace " + record.SomeOf(t.Namespaces(), " or ")
+	switch c := t.Condition(); {
+	case t.IsDelayed():
+		return text + ", or the end of its waiting time"
+	case c.Closes:
+		return "earlier messages of its sender, which wait for room in a channel"
+	case c.Sent:
+		text += "; the task sends a message before it waits, but nobody gets that message until the task has ended, so no answer can come: wait for it in a second task"
 	}
-	for _, t := range s.live.Where(func(t *record.Task) bool { return len(t.Places) > 0 && t.Strands(s.Level) }) {
-		s.dequeue(t)
-		s.takePlaces(t)
+	if ids := s.Cycle(t); ids != nil {
+		slices.Sort(ids)
+		text += "; tasks " + record.SomeOf(ids, " and ") + " wait for each other"
 	}
+	return text
+}
+
+// Numbers of tasks and namespaces that the search for a cycle examines.
+const (
+	maxCycleSteps   = 512
+	shortCycleSteps = 32 // if it runs for every waiting task
+)
+
+// Cycle returns the IDs of blocked tasks that wait for each other, beginning with t, or nil. Each
+// of them imports a namespace that the next one would change, and in which no task is queued. A new
+// task can still end the cycle.
+func (s *State) Cycle(t *record.Task) []string { return s.findCycle(t, maxCycleSteps) }
+
+func (s *State) findCycle(t *record.Task, maxSteps int) []string {
+	if !t.Blocked() || t.IsDelayed() {
+		return nil
+	}
+	steps, seen := 0, map[*record.Task]bool{}
+	var search func(from *record.Task) []string
+	search = func(from *record.Task) []string {
+		seen[from] = true
+		for _, im := range from.Options.Imports() {
+			steps++
+			if steps > maxSteps || s.Head(im.Name) != nil {
+				return nil
+			}
+			for _, next := range s.blocked.In(im.Name) {
+				steps++
+				switch {
+				case steps > maxSteps:
+					return nil
+				case !next.Supplies(im), next.IsDelayed():
+				case next == t:
+					return []string{from.ID}
+				case !seen[next]:
+					if rest := search(next); rest != nil {
+						return slices.Insert(rest, 0, from.ID)
+					}
+				}
+			}
+		}
+		return nil
+	}
+	return search(t)
 }

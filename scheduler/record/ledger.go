@@ -11,21 +11,9 @@ import (
 	"farm/scheduler/internal/ledger"
 )
 
-// Naming tells how the task of a client relates to receipts. The zero value suits all cells and
-// calls.
-type Naming struct {
-	NoReceipt bool   // its ID is only an idempotency key
-	Variable  string // the variable of a set
-	SetID     string // the ID that the user has given a set, whose task has one that is derived from it
-}
-
-func (n *Naming) append(b []byte) []byte {
-	return wire.AppendString(wire.AppendString(wire.AppendBool(b, n.NoReceipt), n.Variable), n.SetID)
-}
-
-func readNaming(r *wire.Reader) Naming {
-	return Naming{NoReceipt: r.Bool(), Variable: r.String(), SetID: r.String()}
-}
+// Work with a chosen ID leaves a receipt in the ledger of its namespace, so that a script that
+// starts again can skip it. Package internal/receipts has these rules. The types here are the facts
+// that tasks, steps and commands carry for them.
 
 // LedgerFacts has the rare facts about a task that concern receipts.
 type LedgerFacts struct {
@@ -35,23 +23,20 @@ type LedgerFacts struct {
 	Revival
 }
 
+// Naming tells how the ID of a client's task relates to receipts. The zero value suits all cells
+// and calls. A set is a task that sets one variable.
+type Naming struct {
+	NoReceipt bool   // its ID is only an idempotency key
+	Variable  string // the variable of a set
+	SetID     string // the ID that the user has given a set, whose task has one that is derived from it
+}
+
 // Revival describes a finished task that stands for a receipt, because the original task has
 // expired.
 type Revival struct {
 	RanAt       int64 // log time at which the original has succeeded; 0 in all other tasks
 	LacksResult bool  // its value and output were too large for the receipt
 	LacksFiles  bool
-}
-
-func (f *LedgerFacts) append(b []byte) []byte {
-	b = wire.AppendBool(wire.AppendString(f.Naming.append(b), f.Author), f.Escaped)
-	return wire.AppendBool(wire.AppendBool(wire.AppendInt(b, f.RanAt), f.LacksResult), f.LacksFiles)
-}
-
-func readLedgerFacts(r *wire.Reader) *LedgerFacts {
-	f := &LedgerFacts{Naming: readNaming(r), Author: r.String(), Escaped: r.Bool()}
-	f.Revival = Revival{RanAt: r.Int(), LacksResult: r.Bool(), LacksFiles: r.Bool()}
-	return f
 }
 
 // LedgerFacts returns a copy of the task's facts.
@@ -65,8 +50,52 @@ func (t *Task) LedgerFacts() LedgerFacts {
 // Revival returns the zero value unless the task stands for a receipt.
 func (t *Task) Revival() Revival { return t.LedgerFacts().Revival }
 
+func (f *LedgerFacts) append(b []byte) []byte {
+	b = wire.AppendBool(wire.AppendString(f.Naming.append(b), f.Author), f.Escaped)
+	return wire.AppendBool(wire.AppendBool(wire.AppendInt(b, f.RanAt), f.LacksResult), f.LacksFiles)
+}
+
+func readLedgerFacts(r *wire.Reader) *LedgerFacts {
+	f := &LedgerFacts{Naming: readNaming(r), Author: r.String(), Escaped: r.Bool()}
+	f.Revival = Revival{RanAt: r.Int(), LacksResult: r.Bool(), LacksFiles: r.Bool()}
+	return f
+}
+
+func (n *Naming) append(b []byte) []byte {
+	return wire.AppendString(wire.AppendString(wire.AppendBool(b, n.NoReceipt), n.Variable), n.SetID)
+}
+
+func readNaming(r *wire.Reader) Naming {
+	return Naming{NoReceipt: r.Bool(), Variable: r.String(), SetID: r.String()}
+}
+
+// StepTrace has the facts about a named step that concern its receipts.
+type StepTrace struct {
+	HasSent bool // its tasks have submitted subtasks
+	Escaped bool // it has had an effect that no namespace shows, such as a mail
+	// RevivesOnly means that the present resumption concerns only the messages that have missed
+	// their parts.
+	RevivesOnly bool
+	IsRestored  bool // the record was made from receipts, so the undo logs of its namespaces lack it
+}
+
+// Append appends the encoded facts.
+func (f *StepTrace) Append(b []byte) []byte {
+	return wire.AppendBool(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.HasSent), f.Escaped), f.RevivesOnly), f.IsRestored)
+}
+
 // IsChosen reports whether a user has chosen the ID of a task or step.
 func IsChosen(id string) bool { return !group.IsGenerated(id) && !group.IsGeneratedStep(id) }
+
+// ResultOf returns the part of a task's result that its receipt keeps.
+func ResultOf(t *Task) ledger.Result {
+	r := ledger.Result{HadFiles: t.OutputFiles() != nil, Imports: len(t.Options.Imports()) > 0}
+	r.IsLarge = t.LargeResult != nil || len(t.Outcome) > ledger.MaxOutcome
+	if !r.IsLarge {
+		r.Outcome = t.Outcome
+	}
+	return r
+}
 
 // NameIn returns the name of a variable or declaration in the key of an item, or "".
 func NameIn(key string) (name string, isDeclaration bool) {
@@ -95,103 +124,10 @@ func SumOf(it *Item) ContentSum {
 	return SumOfBytes(it.Value)
 }
 
+// SumOfBytes returns the sum of a value, which is never 0.
 func SumOfBytes(b []byte) ContentSum {
 	hash := chunk.HashOf(b)
 	return ContentSum(binary.BigEndian.Uint64(hash[:]) | 1)
-}
-
-// ReceiptsItem is the key of that item, and MaxReceiptsBytes is its greatest size.
-const (
-	ReceiptsItem     = "h/receipts"
-	MaxReceiptsBytes = ledger.MaxCopyBytes
-)
-
-// CheckReceipts checks the value of that item.
-func CheckReceipts(exported []byte) Result {
-	_, r := DecodeReceipts(exported)
-	return r
-}
-
-func DecodeReceipts(exported []byte) (*ledger.Copy, Result) {
-	c, err := ledger.DecodeCopy(chunk.Unsalt(exported))
-	if err != nil {
-		return nil, Refuse(Invalid, "the receipts in the export are damaged, or come from a newer farm")
-	}
-	return c, Result{Code: OK}
-}
-
-// CancelsTimers reports whether the removal of the namespaces must cancel timers that others have
-// set there.
-func (a *Anew) CancelsTimers(timersIn func(namespace string) []*Task) bool {
-	return slices.ContainsFunc(a.Remove, func(name string) bool {
-		return slices.ContainsFunc(timersIn(name), func(t *Task) bool { return !t.IsOwnMessage() })
-	})
-}
-
-// AdoptWork lets all new work leave receipts, and gives them to a portion of the named tasks and
-// loops that the farm still has. The leader proposes it from the level NamespaceReceipts on, until
-// all have them.
-//
-// The marks of loops and the retention class of setups serve until then, and go afterwards. Nobody
-// knows which names an earlier task has changed. So other work on any name that its namespace has
-// now concerns its receipt.
-type AdoptWork struct{}
-
-// AppendTo implements Command.
-func (c *AdoptWork) AppendTo(b []byte) []byte { return append(b, cmdAdoptWork) }
-
-// AdoptionPhase is the part of the records that an adoption is reading.
-type AdoptionPhase uint8
-
-const (
-	unadopted AdoptionPhase = iota
-	AdoptingTasks
-	AdoptingLoops
-	AdoptingChanges
-	RemovingMarks
-	Adopted
-)
-
-type Adoption struct {
-	Phase AdoptionPhase
-	Next  string // key of the next record of that phase
-}
-
-func (a *Adoption) HasBegun() bool { return a.Phase != unadopted }
-
-// KeepsMarks reports whether the rules from before the receipts still apply.
-func (a *Adoption) KeepsMarks() bool { return a.Phase < RemovingMarks }
-
-func (a *Adoption) Load(b []byte) error {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != RecordVersion {
-		return &VersionError{"record of the adoption", v, RecordVersion}
-	}
-	*a = Adoption{Phase: AdoptionPhase(r.Byte()), Next: r.String()}
-	return r.Done()
-}
-
-func ResultOf(t *Task) ledger.Result {
-	r := ledger.Result{HadFiles: t.OutputFiles() != nil, Imports: len(t.Options.Imports()) > 0}
-	r.IsLarge = t.LargeResult != nil || len(t.Outcome) > ledger.MaxOutcome
-	if !r.IsLarge {
-		r.Outcome = t.Outcome
-	}
-	return r
-}
-
-// StepTrace has the facts about a named step that concern its receipts.
-type StepTrace struct {
-	HasSent bool
-	Escaped bool // see markEscape
-	// RevivesOnly means that the present resumption concerns only the messages that have missed
-	// their parts.
-	RevivesOnly bool
-	IsRestored  bool // the record was made from receipts, so the undo logs of its namespaces lack it
-}
-
-func (f *StepTrace) Append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.HasSent), f.Escaped), f.RevivesOnly), f.IsRestored)
 }
 
 // Anew tells what a user must do so that a refused script can begin anew.
@@ -205,4 +141,86 @@ type Anew struct {
 	// namespaces can have its IDs.
 	NeedsNewIDs bool
 	Missing     []string // members in which the part of a plain step must still run, if the user goes on instead
+}
+
+// CancelsTimers reports whether the removal of the namespaces must cancel timers that others have
+// set there.
+func (a *Anew) CancelsTimers(timersIn func(namespace string) []*Task) bool {
+	return slices.ContainsFunc(a.Remove, func(name string) bool {
+		return slices.ContainsFunc(timersIn(name), func(t *Task) bool { return !t.IsOwnMessage() })
+	})
+}
+
+// ReceiptsItem is the key under which the delta of an import has the receipts of its export, and
+// MaxReceiptsBytes is their greatest size.
+//
+// Receipts can be much larger than a log entry, so the import names their chunks, as those of one
+// more item. That item never enters the namespace. The chunks must be short enough to be in the
+// log, because a node can lack the files of longer ones. They have a chunk.Salt, because the import
+// keeps none of them.
+const (
+	ReceiptsItem     = "h/receipts"
+	MaxReceiptsBytes = ledger.MaxCopyBytes
+)
+
+// CheckReceipts checks the value of the item ReceiptsItem.
+func CheckReceipts(exported []byte) Result {
+	_, r := DecodeReceipts(exported)
+	return r
+}
+
+// DecodeReceipts decodes the value of the item ReceiptsItem.
+func DecodeReceipts(exported []byte) (*ledger.Copy, Result) {
+	c, err := ledger.DecodeCopy(chunk.Unsalt(exported))
+	if err != nil {
+		return nil, Refuse(Invalid, "the receipts in the export are damaged, or come from a newer farm")
+	}
+	return c, Result{Code: OK}
+}
+
+// AdoptWork lets all new work leave receipts, and gives them to a portion of the named tasks and
+// loops that the farm still has. The leader proposes it from the level NamespaceReceipts on, until
+// all have them.
+//
+// The loop markers and the retention class of setups serve until then, and go afterwards. Nobody
+// knows which names an earlier task has changed. So other work on any name that its namespace has
+// now concerns its receipt.
+type AdoptWork struct{}
+
+// AppendTo implements Command.
+func (c *AdoptWork) AppendTo(b []byte) []byte { return append(b, cmdAdoptWork) }
+
+// AdoptionPhase is the part of the records that an adoption is reading.
+type AdoptionPhase uint8
+
+// The phases of an adoption, in their order. Records have these numbers.
+const (
+	unadopted AdoptionPhase = iota
+	AdoptingTasks
+	AdoptingLoops
+	AdoptingChanges
+	RemovingMarks
+	Adopted
+)
+
+// Adoption is the progress of [AdoptWork].
+type Adoption struct {
+	Phase AdoptionPhase
+	Next  string // key of the next record of that phase
+}
+
+// HasBegun reports whether new work leaves receipts.
+func (a *Adoption) HasBegun() bool { return a.Phase != unadopted }
+
+// KeepsMarks reports whether the loop markers, which receipts replace, still apply.
+func (a *Adoption) KeepsMarks() bool { return a.Phase < RemovingMarks }
+
+// Load decodes the record of the adoption.
+func (a *Adoption) Load(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != RecordVersion {
+		return &VersionError{"record of the adoption", v, RecordVersion}
+	}
+	*a = Adoption{Phase: AdoptionPhase(r.Byte()), Next: r.String()}
+	return r.Done()
 }

@@ -3,6 +3,7 @@ package record
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
@@ -23,16 +24,16 @@ type Namespace struct {
 	Created      int64  // unix nanoseconds, also Changed
 	Changed      int64
 
-	Tasks   []*Task // the namespace queue, see scheduler/assign.go
+	Tasks   []*Task // the namespace queue, in the order of the turns
 	Running int     // tasks that run on the home worker, which excludes transactions
-	Delayed int32   // tasks that wait for their time or for other tasks; they are not in tasks
-	awaited int32   // calls in the namespace queue for which a client waits, see scheduler/deployment_calls.go
+	Delayed int32   // tasks that wait for their time or for other tasks; they are not in Tasks
+	awaited int32   // calls in the namespace queue for which a client waits
 
-	CountedOn    *HomeWorkerKey // its key in Store.LargeOn, or nil
-	CountedTasks int32          // length of the namespace queue in Store.Usage
-	Dirty        bool
-	Gone         bool
-	HasUndoLog   bool // see namespaces/step_undo.go
+	CountedOn    *HomeWorkerKey // the worker on which it counts as large, or nil
+	CountedTasks int32          // length of Tasks that the usage of the limits has counted
+	Dirty        bool           // its record must be written
+	Gone         bool           // the store has removed it
+	HasUndoLog   bool           // a record has its [UndoLog]
 }
 
 // Exists reports whether a task has changed the namespace. Before that, the namespace only
@@ -42,6 +43,7 @@ func (n *Namespace) Exists() bool { return n.Version > 0 }
 // Queue returns the number of tasks of the namespace that wait or run.
 func (n *Namespace) Queue() int { return len(n.Tasks) }
 
+// Append appends the record of the namespace.
 func (n *Namespace) Append(b []byte) []byte {
 	if n.ChunkedBytes > 0 {
 		b = append(b, PartsVersion)
@@ -62,6 +64,12 @@ func (n *Namespace) Append(b []byte) []byte {
 		b = wire.AppendUint(b, n.ChunkedBytes)
 	}
 	return b
+}
+
+// HomeWorkerKey names an incarnation of a worker. The zero value is no worker.
+type HomeWorkerKey struct {
+	Worker      string
+	Incarnation uint64
 }
 
 // Item is one stored entry of a namespace. Only the engine of the namespace reads the bytes of
@@ -108,9 +116,60 @@ type ContentVersion struct {
 	Changed   int64 // Namespace.Changed
 }
 
-// Fullest follows the greatest use that a namespace makes of one limit, so that no query visits all
-// namespaces. It needs no memory for most of them, because it only counts the namespaces with each
-// amount.
+// Limits of the history of a namespace, and of forks.
+const (
+	HistoryVersions = 10       // versions that are kept, including the current one
+	MaxUndoBytes    = 1 << 20  // bytes of the undo record of one version; see also MaxPastBytes for values in chunks
+	MaxForkBytes    = 32 << 20 // bytes of a namespace that can be forked, without values in chunks
+)
+
+// RestoreBody returns the Body of a Restore task that restores a version. From the level
+// GuardedRestores on, a second result can follow, for the version that the namespace must have.
+func RestoreBody(version uint64) []byte { return wire.AppendUint(nil, version) }
+
+// ForkBody returns the Body of a Fork task that copies the namespace from.
+func ForkBody(from string) []byte { return wire.AppendString(nil, from) }
+
+// Version is one version of a namespace.
+type Version struct {
+	Number     uint64
+	Made       int64  // unix nanoseconds
+	Task       string // task that made the version
+	Changed    int    // number of items that it put or removed
+	Restorable bool   // a Restore can return to this version
+}
+
+// ChangedItem is an item that a version of a namespace put or removed.
+type ChangedItem struct {
+	Key            string
+	Added, Removed bool // both are false if the value changed, or if the history does not tell
+}
+
+// IsNamespaceRecord reports whether LoadNamespaces and its state can read the record with this key.
+func IsNamespaceRecord(key string) bool {
+	if strings.HasPrefix(key, ChunkFilePrefix) || strings.HasPrefix(key, ReaderCopyPrefix) {
+		return true
+	}
+	return len(key) > 2 && key[1] == '/' && strings.IndexByte("nip", key[0]) >= 0
+}
+
+// ScanMoment describes the log index at which a scan of namespaces has begun. It has the facts that
+// the records of namespaces do not tell.
+type ScanMoment struct {
+	// Removed has namespaces that the readers of the moment may see, although the state has lost
+	// them. The owner of the Moment adds those of later removals.
+	Removed []string
+
+	Clock   int64
+	Exposed map[string]bool // members of loops whose readers see the middle of a round
+}
+
+// Follows reports whether the last change of a namespace has certainly come before the moment.
+func (m *ScanMoment) Follows(n *Namespace) bool { return n.Changed < m.Clock }
+
+// Fullest follows the greatest use that any namespace makes of one limit, so that no query visits
+// all namespaces. It remembers names only above half of the limit. For the others, it counts how
+// many namespaces have each amount.
 type Fullest struct {
 	Limit   uint64
 	amounts sorted.Map[uint64, int] // number of namespaces by their amount, without 0
@@ -155,16 +214,11 @@ func (f *Fullest) Usage(limitName string, t *Token) LimitUsage {
 	return l
 }
 
-// HomeWorkerKey names an incarnation of a worker. The zero value is no worker.
-type HomeWorkerKey struct {
-	Worker      string
-	Incarnation uint64
-}
-
 // EarlyWorkers is an entry of Sharing.Barred that no token has as its ID. It keeps the task from
 // the workers of releases without the level LargeVariables.
 const EarlyWorkers = "(early workers)"
 
-// ShownPrefix, a namespace and "/" make the key of the copy of its Namespace. The key of an item
-// follows for the copy of that item.
+// ReaderCopyPrefix begins the keys of the copies that readers see while a loop is in the middle of
+// a round. The namespace and "/" follow for the copy of its Namespace, and then the key of an item
+// for the copy of that item.
 const ReaderCopyPrefix = "Sb/"

@@ -18,7 +18,7 @@ const (
 	MaxDerived     = 40      // bytes of a derived ID after the first '/'
 )
 
-// MaxBroadcast replaces MaxSubmits from the level broadcasts on. So many small tasks are about one
+// MaxBroadcast replaces MaxSubmits from the level Broadcasts on. So many small tasks are about one
 // work budget, and MaxSubmitBytes still limits their bodies.
 const MaxBroadcast = 2000
 
@@ -33,10 +33,10 @@ func SubmitLimit(level uint64) int {
 // SpawnedVersion is the record format of a job that has tasks from other tasks.
 const SpawnedVersion = 4
 
-// DerivedFrom reports whether id is a valid ID for a task without a chosen name that parent
-// submits. Such an ID begins with the ID of the first task in the namespace queue of parents. A '/'
-// and up to MaxDerived bytes of names follow, with '/' between them. Clients cannot create such an
-// ID, and it is never the ID of a fold task.
+// DerivedFrom reports whether id is a valid ID for a subtask of parent that has no chosen ID. Such
+// an ID begins with the ID of the first ancestor, as "a/2/1" does for a subtask of "a/2". Up to
+// MaxDerived bytes of names follow the first '/'. Clients cannot create such an ID, and it is never
+// the ID of a fold task.
 func DerivedFrom(parent *Task, id string) bool {
 	if parent == nil {
 		return false
@@ -65,6 +65,7 @@ func AppendSubmits(b []byte, submits []*Submit) []byte {
 	return b
 }
 
+// ReadSubmits reads the result of AppendSubmits.
 func ReadSubmits(r *wire.Reader) ([]*Submit, error) {
 	var out []*Submit
 	for range r.Count() {
@@ -167,7 +168,7 @@ func (t *Task) Origin() string {
 // SetOrigin gives a new subtask the origin of its parent. A task that has neither a parent nor a
 // job becomes the origin itself, if it or the subtask has a namespace.
 func (t *Task) SetOrigin(c *Submit, parent *Task, at Moment) {
-	if t.Source().Bound() { // a reply gets its origin in markReplied
+	if t.Source().Bound() { // a reply gets its origin when its request ends
 		return
 	}
 	origin := parent.Origin()
@@ -187,7 +188,10 @@ func (t *Task) IsFailedMessage() bool {
 	return t.Origin() != "" && hasFailed && !t.Binding().Replied
 }
 
-func FailuresFrom(origin string) string  { return "go/" + origin + " " }
+// FailuresFrom returns the prefix of the records that list the failed messages with an origin.
+func FailuresFrom(origin string) string { return "go/" + origin + " " }
+
+// FailuresIn returns the prefix of the records that list the failed messages to a namespace.
 func FailuresIn(namespace string) string { return "gn/" + namespace + " " }
 
 // ListingKeys returns the keys of the records that list a finished task as a message with files, as
@@ -217,17 +221,17 @@ func (t *Task) StartsInOrder() bool {
 }
 
 // Sending records how a message was sent. From the level OrderedMessages on, the messages of steps
-// have it, and so do the tasks that may have to follow them (loops/step_order.go). It keeps the
+// have it, and so do the tasks that may have to follow them. It keeps the
 // facts that are gone when the sender's task expires, or when a loop lends the message its own
 // options.
 //
 // For example, a loop has the group shop0 and shop1. Its part in shop0 sends "pay" to the namespace
 // bank, which sends "credit" to a supplier and asks for one licence. The sending of "credit" says:
 //
-//   - from is "bank". While the loop buffers "credit", a later message from the bank to that
+//   - From is "bank". While the loop buffers "credit", a later message from the bank to that
 //     supplier waits too.
-//   - stays is true. An undo of the loop does not restore the bank, so it must keep "credit".
-//   - requires has the licence, so "credit" still asks for it after a resumption with other
+//   - Stays is true. An undo of the loop does not restore the bank, so it must keep "credit".
+//   - Requires has the licence, so "credit" still asks for it after a resumption with other
 //     resources.
 type Sending struct {
 	From        string        // namespace of the sender; empty if there is none
@@ -240,7 +244,8 @@ type Sending struct {
 
 var noSending Sending // never changed
 
-// Sending returns noSending for a task without that option.
+// Sending returns how a message was sent. A task without that option gets a shared zero value,
+// which nobody may change.
 func (t *Task) Sending() *Sending {
 	if t.Options == nil || t.Options.Sending == nil {
 		return &noSending
@@ -248,9 +253,12 @@ func (t *Task) Sending() *Sending {
 	return t.Options.Sending
 }
 
-// KnowsSender is false for a message of an earlier level, also if it has had a place since.
+// KnowsSender reports whether the sender is recorded. It is false for a message of an earlier
+// level, also if that has been deferred since.
 func (x *Sending) KnowsSender() bool { return x.From != "" || x.Stays }
 
+// Route returns the namespaces of the sender and the receiver of a message. Messages with the same
+// route keep their order.
 func (t *Task) Route() Route {
 	if t.Namespace == "" {
 		return Route{}

@@ -12,8 +12,8 @@ type TimerChange struct {
 	Task string // ID of a submission of the same report; empty: cancel the timer
 }
 
-// Binding has the part of a message in a timer or in a request. Only one of timer, request and
-// reply is set.
+// Binding has the role of a message that is a named timer, a request or a reply. A request is a
+// message that wants a reply. Only one of Timer, Request and Reply is set.
 type Binding struct {
 	Timer   string // of a named timer: its name
 	Request string // of a reply: the ID of its request
@@ -45,7 +45,8 @@ func readBinding(r *wire.Reader) *Binding {
 
 var noBinding Binding // never changed
 
-// Binding returns noBinding for a task that is no named timer, request or reply.
+// Binding returns the role of a named timer, request or reply. Any other task gets a shared zero
+// value, which nobody may change.
 func (t *Task) Binding() *Binding {
 	if t.Options == nil || t.Options.Binding == nil {
 		return &noBinding
@@ -68,13 +69,16 @@ func (t *Task) BindingName() string {
 	return t.Binding().Timer
 }
 
+// ReplyName returns the name under which a reply is bound. No timer can have such a name.
 func ReplyName(id string) string { return "/" + id }
 
+// BindingKey returns the key of the record that binds a named timer or a reply to its namespace.
 func BindingKey(namespace, name string) string { return "ot/" + namespace + " " + name }
 
 // IsOwed reports whether a task is cancelled, and of a source for which its object keeps waiting.
 func (t *Task) IsOwed() bool { return t.State == Cancelled && t.Source().Owed() }
 
+// HasBindings reports whether a report changes named timers, or submits replies.
 func (c *Complete) HasBindings() bool { return len(c.Timers)+len(c.Replies) > 0 }
 
 func (c *Complete) appendBindings(b []byte) []byte {

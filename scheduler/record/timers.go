@@ -14,6 +14,7 @@ func (t *Task) IsTimerOfNamespace() bool {
 	return t.Namespace != "" && t.Job == "" && t.Kind == Run && t.StartsLate()
 }
 
+// IsOwnMessage reports whether a namespace has sent the task to itself.
 func (t *Task) IsOwnMessage() bool { return t.Options != nil && t.Options.OwnMessage }
 
 // EndsWithTimers reports whether a Drop that cancels the timers of a task's namespace cancels the
@@ -32,6 +33,7 @@ func (t *Task) TimerRemark() string {
 // maxRemarkBytes is the size from which a remark names no further namespace.
 const maxRemarkBytes = 2 << 10
 
+// AddRemark adds a sentence to the result of TimerRemark.
 func (t *Task) AddRemark(format string, args ...any) {
 	before, text := t.TimerRemark(), fmt.Sprintf(format, args...)
 	if len(before) >= maxRemarkBytes {
@@ -120,8 +122,8 @@ func (x *RestoredTimer) IsValid(namespace string, level uint64) bool {
 	return hasValidID && isCode && (x.Name == "" || canHaveName)
 }
 
-// ParentIn returns what createTask needs to know about the sender of a timer, or nil. The import
-// takes the place of that task.
+// ParentIn returns what State.createTask needs to know about the sender of a timer, or nil. The
+// import takes the place of that task.
 func (x *RestoredTimer) ParentIn(imported *Task) *Task {
 	if !x.Subtask {
 		return nil

@@ -10,6 +10,10 @@ import (
 	"farm/scheduler/since"
 )
 
+// A transaction is a task that imports namespaces besides its own. Its [Sharing] lists them, and
+// the [Access] in its report has the versions that it has read and the changes that it wants to
+// commit. State.importsAllowed and its neighbours have the rules.
+
 // Limits of transactions.
 const (
 	MaxImports   = 1_024 // namespaces that a task imports
@@ -27,13 +31,13 @@ type Import struct {
 type Sharing struct {
 	Imports   []Import // sorted by name
 	Conflicts uint32   // attempts since the last wait whose reads were outdated
-	Blocked   bool     // the task waits until one of its namespaces changes, see scheduler/transaction_wait.go
+	Blocked   bool     // the task waits until one of its namespaces changes
 	RerunBy   string   // namespace that caused the newest rerun
 
-	Condition Condition // of the last wait, see scheduler/transaction_wait.go
-	Granted   bool      // see scheduler/transaction.go
-	Barred    []string  // tokens whose workers must not get the task, see scheduler/worker.go
-	InAdvance bool      // see scheduler/transaction.go
+	Condition Condition // of the last wait
+	Granted   bool      // the task is a reservation that holds its namespaces
+	Barred    []string  // tokens whose workers must not get the task
+	InAdvance bool      // it was assigned while an earlier one of its series ran
 }
 
 func (x *Sharing) append(b []byte) []byte {
@@ -107,6 +111,8 @@ func (t *Task) Sharing() *Sharing {
 	return t.Options.Sharing
 }
 
+// FindImport returns the index at which the imports have or would have a namespace, and whether
+// they have it.
 func (t *Task) FindImport(name string) (int, bool) {
 	return slices.BinarySearchFunc(t.Options.Imports(), name, func(im Import, name string) int { return strings.Compare(im.Name, name) })
 }
@@ -180,6 +186,7 @@ func (a *Access) Drops() bool {
 // OnlyDrops reports whether the write removes its namespace and begins no new one.
 func (w *Write) OnlyDrops() bool { return w.Drop && w.Delta.Empty() }
 
+// ReadAccess reads the result of [Access.AppendTo].
 func ReadAccess(r *wire.Reader) *Access {
 	a := &Access{}
 	for range r.Count() {
@@ -280,8 +287,8 @@ func (t *Task) Series() []*Task {
 	if len(t.Places) == 0 || t.State != Running {
 		return nil
 	}
-	line := t.Places[0].Tasks
-	return line[:sort.Search(len(line), func(i int) bool { return line[i].State != Running })]
+	queue := t.Places[0].Tasks
+	return queue[:sort.Search(len(queue), func(i int) bool { return queue[i].State != Running })]
 }
 
 // SuitsSeries reports whether a task is a cell that has a place in all of its namespaces, and asks

@@ -10,6 +10,9 @@ import (
 	"farm/scheduler/since"
 )
 
+// A transaction can wait outside its namespace queues for three reasons: its code waits for a
+// [Condition], a limit holds it back ([Standing]), or no worker could run it ([Task.Strands]).
+
 // Blocked reports whether the task waits for a change of one of its namespaces.
 func (t *Task) Blocked() bool {
 	return t.Options != nil && t.Options.Sharing != nil && t.Options.Sharing.Blocked
@@ -22,7 +25,8 @@ func (t *Task) Supplies(im Import) bool {
 	return t.Namespace == im.Name || found && !im.Written && t.Options.Imports()[i].Written
 }
 
-// SomeOf lists the first names for people. last stands before the last part.
+// SomeOf lists names for people, as in "a, b, c, d and 3 more". last is the conjunction, with its
+// spaces.
 func SomeOf(names []string, last string) string {
 	const named = 4
 	switch n := len(names); {
@@ -97,9 +101,9 @@ func (t *Task) GuardIn(name string) uint64 {
 // IsMessage reports whether another task has submitted the task to a namespace.
 func (t *Task) IsMessage() bool { return t.Parent != "" && t.Namespace != "" }
 
-// PassesWoken reports whether a namespace queue has an older task that has waited for a channel.
-// After MaxConflicts, only a task counts that a namespace of t has woken, because a busy import
-// could wake it during each attempt.
+// PassesWoken reports whether a namespace queue has an older task that has waited for a channel,
+// and has been woken. After MaxConflicts, that task counts only if a namespace of t has woken it. A
+// busy import could otherwise wake it during each attempt of t.
 func (t *Task) PassesWoken(n *Namespace) bool {
 	patient := t.Options == nil || t.Options.Sharing == nil || t.Options.Sharing.Conflicts < MaxConflicts
 	for _, o := range n.Tasks[n.Running:] {
@@ -117,16 +121,20 @@ func (t *Task) PassesWoken(n *Namespace) bool {
 // running one keeps its last standing.
 type Standing uint8
 
+// The standings. A place is reserved if the transaction has taken it after a conflict or a wait,
+// and not to keep the order of cells. Records have these numbers.
 const (
 	InNamespaceQueues Standing = iota // it has all its places and no claim
 	Aside                             // it has no reserved place
 	Claiming                          // it has all its places and a claim
-	Returned                          // like claiming, for a handler that has stood aside
+	Returned                          // like Claiming, for a handler that has stood aside
 	Unpassable                        // it has returned, and is first in all its namespace queues now
 )
 
+// Claims reports whether a transaction with this standing holds a claim within its limits.
 func (x Standing) Claims() bool { return x >= Claiming }
 
+// Standing returns the standing of a transaction, and InNamespaceQueues for other tasks.
 func (t *Task) Standing() Standing {
 	if t.Options == nil {
 		return InNamespaceQueues
@@ -138,6 +146,7 @@ func (t *Task) Standing() Standing {
 // such order.
 func (t *Task) isOrderedIn(im Import) bool { return im.Written && !t.IsHandler() }
 
+// IsHandler reports whether the task calls a handler that a worker has registered.
 func (t *Task) IsHandler() bool { return t.Options.WorkKind().Name == kinds.Handler }
 
 // NeedsClaim reports whether a queued transaction has limits and reserved places, but no claim.
@@ -170,7 +179,8 @@ func (t *Task) MayClaim() bool {
 	return true
 }
 
-// Strands reports whether the transaction must stay out of its namespace queues.
+// Strands reports whether a transaction must stay out of its namespace queues, because no worker
+// could run it.
 func (t *Task) Strands(level uint64) bool {
 	return level >= since.StrandedTransactions && t.State == Queued && t.Placing.Joined() && !t.Placing.Served() && len(t.PlaceNames()) > 0
 }

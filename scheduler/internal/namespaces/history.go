@@ -10,16 +10,21 @@ import (
 	"farm/scheduler/since"
 )
 
+// The history of a namespace has its last record.HistoryVersions versions. Only the newest one is
+// stored whole. Each version has an undo record with the items that it has replaced. So a restore
+// from version 9 to version 7 applies the undo records of 9 and 8, as one change that makes version
+// 10.
+
 // History returns the kept versions of a namespace, the newest first.
-func (d *Store) History(ns string) []record.Version {
-	n := d.byName[ns]
+func (s *Store) History(ns string) []record.Version {
+	n := s.byName[ns]
 	if n == nil {
 		return nil
 	}
 	var out []record.Version
 	restorable := true
 	for v := n.Version; v > 0 && len(out) < record.HistoryVersions; v-- {
-		u := d.UndoOf(ns, v)
+		u := s.UndoOf(ns, v)
 		if u == nil {
 			break
 		}
@@ -32,13 +37,13 @@ func (d *Store) History(ns string) []record.Version {
 // Undo is the record u/<namespace>/<version>. It contains the items that turn this version into
 // the previous one.
 type Undo struct {
-	made             int64
-	Task             string
-	changed          int
-	Complete         bool          // false: the items were too large, and previous is empty
-	skipped          bool          // it is incomplete because of its transaction, see historyFits
+	made             int64         // log time of the version
+	Task             string        // ID of the task that has made it
+	changed          int           // number of items that it has put or removed
+	Complete         bool          // false: the items were too large, and Previous is empty
+	skipped          bool          // it is incomplete because of Store.SkipUndo
 	Previous         []record.Item // previous items; an item without Value and Parts did not exist
-	size             int           // bytes of previous in the record
+	size             int           // bytes of Previous in the record
 	previousInChunks uint64        // bytes of the previous values in chunks
 }
 
@@ -65,6 +70,7 @@ const (
 	wasParts  = 2 // only in records with PartsVersion
 )
 
+// Record returns the encoded undo record.
 func (u *Undo) Record() []byte {
 	b := make([]byte, 0, 64+u.size+4*len(u.Previous))
 	version := byte(record.RecordVersion)
@@ -92,7 +98,7 @@ func (u *Undo) Record() []byte {
 	return b
 }
 
-// decodeUndo decodes the result of record. The values refer to b.
+// decodeUndo decodes the result of [Undo.Record]. The values refer to b.
 func decodeUndo(b []byte) (*Undo, error) {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion && v != record.PartsVersion {
@@ -125,14 +131,15 @@ func decodeUndo(b []byte) (*Undo, error) {
 
 // UndoOf returns the undo record of a version, or nil if it is not kept. It panics if the
 // record is damaged.
-func (d *Store) UndoOf(ns string, version uint64) *Undo {
-	rec := d.rec.Get(UndoKey(ns, version))
+func (s *Store) UndoOf(ns string, version uint64) *Undo {
+	rec := s.rec.Get(UndoKey(ns, version))
 	if rec == nil {
 		return nil
 	}
 	return MustUndo(rec)
 }
 
+// MustUndo decodes an undo record, and panics if it is damaged.
 func MustUndo(rec []byte) *Undo {
 	u, err := decodeUndo(rec)
 	if err != nil {
@@ -141,40 +148,41 @@ func MustUndo(rec []byte) *Undo {
 	return u
 }
 
+// UndoKey returns the key of the undo record of a version.
 func UndoKey(ns string, version uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte("u/"+ns+"/"), version))
 }
 
 // addUndo stores the undo record of the newest version and removes the oldest one.
-func (d *Store) addUndo(n *record.Namespace, u *Undo) {
+func (s *Store) addUndo(n *record.Namespace, u *Undo) {
 	for i := range u.Previous {
-		d.chunks.Pin(u.Previous[i].Manifest)
+		s.chunks.Pin(u.Previous[i].Manifest)
 	}
-	d.rec.Put(UndoKey(n.Name, n.Version), u.Record())
+	s.rec.Put(UndoKey(n.Name, n.Version), u.Record())
 	if n.Version > record.HistoryVersions {
 		oldest := UndoKey(n.Name, n.Version-record.HistoryVersions)
-		if rec := d.rec.Get(oldest); rec != nil && rec[0] == record.PartsVersion {
-			d.unpinPrevious(MustUndo(rec))
+		if rec := s.rec.Get(oldest); rec != nil && rec[0] == record.PartsVersion {
+			s.unpinPrevious(MustUndo(rec))
 		}
-		d.rec.Delete(oldest)
+		s.rec.Delete(oldest)
 	}
 	if u.previousInChunks > 0 {
-		d.trimHistory(n, u.previousInChunks)
+		s.trimHistory(n, u.previousInChunks)
 	}
 }
 
-func (d *Store) unpinPrevious(u *Undo) {
+func (s *Store) unpinPrevious(u *Undo) {
 	for i := range u.Previous {
-		d.chunks.Unpin(u.Previous[i].Manifest)
+		s.chunks.Unpin(u.Previous[i].Manifest)
 	}
 }
 
 // trimHistory removes the oldest previous values in chunks until the history has at most
 // MaxPastBytes of them. size is the size of those in the newest undo record. A version whose
 // undo record loses its values cannot be undone.
-func (d *Store) trimHistory(n *record.Namespace, size uint64) {
+func (s *Store) trimHistory(n *record.Namespace, size uint64) {
 	for v := n.Version - 1; v > 0 && v+record.HistoryVersions > n.Version; v-- {
-		rec := d.rec.Get(UndoKey(n.Name, v))
+		rec := s.rec.Get(UndoKey(n.Name, v))
 		if rec == nil {
 			return
 		}
@@ -186,15 +194,15 @@ func (d *Store) trimHistory(n *record.Namespace, size uint64) {
 		if size <= record.MaxPastBytes {
 			continue
 		}
-		d.unpinPrevious(u)
+		s.unpinPrevious(u)
 		u.Complete, u.Previous, u.previousInChunks, u.size = false, nil, 0, 0
-		d.rec.Put(UndoKey(n.Name, v), u.Record())
+		s.rec.Put(UndoKey(n.Name, v), u.Record())
 	}
 }
 
 // planRestore returns the change that restores the items of an earlier version. It makes a new
 // version, so the history stays as it is.
-func (d *Store) planRestore(n *record.Namespace, t *record.Task, level uint64) (record.Delta, record.Result) {
+func (s *Store) planRestore(n *record.Namespace, t *record.Task, level uint64) (record.Delta, record.Result) {
 	r := wire.NewReader(t.Body)
 	to, expected := r.Uint(), n.Version
 	if level >= since.GuardedRestores && len(r.Rest()) > 0 {
@@ -209,12 +217,12 @@ func (d *Store) planRestore(n *record.Namespace, t *record.Task, level uint64) (
 		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s has changed since version %d", n.Name, expected)
 	case to > n.Version:
 		return record.Delta{}, record.Refuse(record.NotFound, "namespace %s is at version %d, there is no version %d", n.Name, n.Version, to)
-	case d.rec.Get(UndoKey(n.Name, to)) == nil:
+	case s.rec.Get(UndoKey(n.Name, to)) == nil:
 		return record.Delta{}, record.Refuse(record.NotFound, "version %d of namespace %s is no longer kept, only the last %d are", to, n.Name, record.HistoryVersions)
 	}
 	wanted := map[string]record.Item{}
 	for v := n.Version; v > to; v-- {
-		u := d.UndoOf(n.Name, v)
+		u := s.UndoOf(n.Name, v)
 		if u != nil && u.skipped {
 			return record.Delta{}, record.Refuse(record.Limit, "version %d cannot be undone: the nodes had too little memory to keep all values that transaction %s replaced", v, u.Task)
 		}
@@ -226,14 +234,14 @@ func (d *Store) planRestore(n *record.Namespace, t *record.Task, level uint64) (
 			wanted[it.Key] = it
 		}
 	}
-	return d.Difference(n, wanted), record.Result{Code: record.OK}
+	return s.Difference(n, wanted), record.Result{Code: record.OK}
 }
 
 // Difference returns the change that gives items the wanted values. It removes items whose
 // wanted value is nil.
-func (d *Store) Difference(n *record.Namespace, want map[string]record.Item) (c record.Delta) {
+func (s *Store) Difference(n *record.Namespace, want map[string]record.Item) (c record.Delta) {
 	for key, it := range want { // sorted below
-		is, _, there := d.Item(n.Name, key)
+		is, _, there := s.Item(n.Name, key)
 		switch absent := it.Value == nil && it.Manifest == nil; {
 		case absent && there:
 			c.Delete = append(c.Delete, key)
@@ -255,15 +263,15 @@ type VersionItems struct {
 }
 
 // ChangedItems returns up to limit items for each kept version.
-func (d *Store) ChangedItems(ns string, limit int) []VersionItems {
+func (s *Store) ChangedItems(ns string, limit int) []VersionItems {
 	var out []VersionItems
 	var current map[uint64][]record.ChangedItem
 	absent := map[string]bool{} // for items that later versions changed: whether they were absent before
-	for _, version := range d.History(ns) {
-		u, v := d.UndoOf(ns, version.Number), VersionItems{Version: version}
+	for _, version := range s.History(ns) {
+		u, v := s.UndoOf(ns, version.Number), VersionItems{Version: version}
 		if !u.Complete {
 			if current == nil {
-				current = d.itemsByVersion(ns, version.Number-min(version.Number, record.HistoryVersions))
+				current = s.itemsByVersion(ns, version.Number-min(version.Number, record.HistoryVersions))
 			}
 			v.Items = current[version.Number]
 			v.Partial = len(v.Items) < u.changed
@@ -277,7 +285,7 @@ func (d *Store) ChangedItems(ns string, limit int) []VersionItems {
 			removed, known := absent[it.Key]
 			absent[it.Key] = it.Value == nil && it.Manifest == nil
 			if len(v.Items) <= limit {
-				removed = removed || !known && d.rec.Get(ItemKey(ns, it.Key)) == nil
+				removed = removed || !known && s.rec.Get(ItemKey(ns, it.Key)) == nil
 				v.Items = append(v.Items, record.ChangedItem{Key: it.Key, Added: absent[it.Key], Removed: removed && version.Restorable})
 			}
 		}
@@ -290,13 +298,8 @@ func (d *Store) ChangedItems(ns string, limit int) []VersionItems {
 }
 
 // itemsByVersion groups the items that changed after version since by their last change.
-func (d *Store) itemsByVersion(ns string, since uint64) map[uint64][]record.ChangedItem {
+func (s *Store) itemsByVersion(ns string, since uint64) map[uint64][]record.ChangedItem {
 	out := map[uint64][]record.ChangedItem{}
-	d.EachItem(ns, since, func(it record.Item, v uint64) { out[v] = append(out[v], record.ChangedItem{Key: it.Key}) })
+	s.EachItem(ns, since, func(it record.Item, v uint64) { out[v] = append(out[v], record.ChangedItem{Key: it.Key}) })
 	return out
-}
-
-// removalWatcher is implemented by Records that keep moments.
-type removalWatcher interface {
-	NamespaceRemoved(name string)
 }

@@ -14,12 +14,15 @@ import (
 	"farm/scheduler/since"
 )
 
-// AdoptionKey is the key of the record of an adoption, which exists from the first AdoptWork on.
+// adoptionKey is the key of the record of an adoption, which exists from the first AdoptWork on.
 const adoptionKey = "Ia"
 
 // adoptedAtOnce is the number of records that one AdoptWork reads. The group of a loop counts too.
 const adoptedAtOnce = 4096
 
+// AdoptWork carries out a [record.AdoptWork]. It gives receipts to a portion of the earlier work,
+// and stores its progress. The phases read the finished tasks, the loops and the histories of the
+// namespaces, and finally remove the loop markers.
 func (b *Book) AdoptWork(at record.Moment) record.Result {
 	a := &b.steps.Adoption
 	switch {
@@ -72,31 +75,7 @@ func (b *Book) adoptRecord(phase record.AdoptionPhase, id string) (cost int) {
 	return 1
 }
 
-// earlierAuthor returns the key and the home of a finished task of a client. The key is empty if it
-// gets no receipt.
-func (b *Book) earlierAuthor(t *record.Task) (key, home string, x *loops.Step) {
-	k := t.Link()
-	if k == nil {
-		key, home = b.authorOf(t)
-		return key, home, nil
-	}
-	x = b.steps.Find(k.ID)
-	switch {
-	case k.InLoop || !record.IsChosen(k.ID):
-		return "", "", nil
-	case x != nil && x.Serial == k.Serial && x.Undone:
-		return "", "", nil
-	case x != nil && x.Serial == k.Serial:
-		return b.stepKey(x), x.Group[0], x
-	case k.ID == t.ID:
-		return k.ID, t.Namespace, nil
-	}
-	if first := b.tasks.Find(group.TaskID(k.ID, 0)); first != nil {
-		home = first.Namespace
-	}
-	return k.ID + groupSuffix, cmp.Or(home, t.Namespace), nil
-}
-
+// adoptTask gives a finished task its receipt, if its namespace still has its effect.
 func (b *Book) adoptTask(t *record.Task) {
 	if t.State != record.Succeeded || t.Facts.HasReceipt || t.Job != "" {
 		return
@@ -139,6 +118,34 @@ func (b *Book) adoptTask(t *record.Task) {
 	}
 	b.rec.Put("t/"+t.ID, t.Append(nil))
 }
+
+// earlierAuthor returns the key and the home of a finished task of a client. The key is empty if it
+// gets no receipt.
+func (b *Book) earlierAuthor(t *record.Task) (key, home string, x *loops.Step) {
+	k := t.Link()
+	if k == nil {
+		key, home = b.authorOf(t)
+		return key, home, nil
+	}
+	x = b.steps.Find(k.ID)
+	switch {
+	case k.InLoop || !record.IsChosen(k.ID):
+		return "", "", nil
+	case x != nil && x.Serial == k.Serial && x.Undone:
+		return "", "", nil
+	case x != nil && x.Serial == k.Serial:
+		return b.stepKey(x), x.Group[0], x
+	case k.ID == t.ID:
+		return k.ID, t.Namespace, nil
+	}
+	if first := b.tasks.Find(group.TaskID(k.ID, 0)); first != nil {
+		home = first.Namespace
+	}
+	return k.ID + groupSuffix, cmp.Or(home, t.Namespace), nil
+}
+
+// existsSince reports whether a namespace has existed since a log time.
+func existsSince(n *record.Namespace, since int64) bool { return n.Exists() && n.Created <= since }
 
 // adoptSubtask records the effect of a finished subtask outside the group of its command.
 func (b *Book) adoptSubtask(t *record.Task) {
@@ -200,7 +207,8 @@ func (b *Book) adoptLoop(x *loops.Step) {
 	b.rec.Put(loops.ClosedStepPrefix+x.ID, x.Record())
 }
 
-// adoptMark passes on the variables that work without an ID has changed since a loop. m can be nil.
+// adoptMark tells a ledger which variables work without an ID has changed since a loop, according
+// to the marker of that loop. m can be nil.
 func (b *Book) adoptMark(l *ledger.Ledger, n *record.Namespace, m *record.LoopMarker) {
 	if m == nil {
 		return
@@ -222,7 +230,7 @@ func (b *Book) adoptMark(l *ledger.Ledger, n *record.Namespace, m *record.LoopMa
 }
 
 // adoptChanges passes on the names that work without an ID has changed since the newest receipt of
-// a namespace, as far as its history shows them. A loop has its mark for that.
+// a namespace, as far as its history shows them. A loop has its marker for that.
 func (b *Book) adoptChanges(n *record.Namespace) {
 	l := b.ledgers.Of(n.Name)
 	newest := l.Newest()

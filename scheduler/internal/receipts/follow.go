@@ -5,55 +5,56 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/base/wire"
 	"farm/scheduler/internal/ledger"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 )
 
-// ledgerFor returns the ledger of a namespace, and creates it if necessary.
-func (b *Book) ledgerFor(n *record.Namespace) *ledger.Ledger {
-	if l := b.ledgers.Of(n.Name); l != nil {
-		return l
-	}
-	return b.ledgers.Create(n.Name, b.namespaces.NamesOf(n), b.counters.Order)
-}
+// A receipt grows with the commit of its task. FollowChange begins it with the first change,
+// FollowSubtask notes the messages, and FollowSuccess stores it with the result. All three run in
+// the same command of the log, so no crash separates an effect from its receipt.
 
-// Find returns the receipt with a key in a namespace, unless it has expired.
-func (b *Book) find(namespace, key string) *ledger.Receipt {
-	if r := b.ledgers.Of(namespace).Find(key); r != nil && !b.hasExpired(r) {
-		return r
+// FollowChange records in the ledger of a namespace which names a task is about to change, and
+// begins the receipt of its command if necessary. It precedes each change of items.
+// FollowReplacement handles restores and forks.
+func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta) {
+	if !b.isOn() || t.Kind == record.Restore || t.Kind == record.Fork {
+		return
 	}
-	return nil
-}
-
-func (b *Book) hasExpired(r *ledger.Receipt) bool {
-	return r.Until != 0 && r.Until <= b.counters.Clock
-}
-
-// findOrFree is find for work that takes effect. It removes an expired receipt, so that a new one
-// can have its key.
-func (b *Book) findOrFree(namespace, key string) *ledger.Receipt {
-	l := b.ledgers.Of(namespace)
-	r := l.Find(key)
-	if r != nil && b.hasExpired(r) {
-		l.Remove(r)
-		return nil
+	key, home := b.authorOf(t)
+	var r *ledger.Receipt
+	x, version := b.steps.StepOf(t), n.Version+1
+	isOwnTask := t.Parent == "" && t.Namespace == n.Name
+	isNew := false
+	if key != "" {
+		r = b.findOrFree(n.Name, key)
 	}
-	return r
-}
-
-// begin prepares a receipt, after findOrFree has found none. It returns nil if the work is no
-// setup, and the farm has no memory for its ledger.
-func (b *Book) begin(n *record.Namespace, r *ledger.Receipt, w ledger.Work, version uint64) *ledger.Receipt {
-	isSetup := w.Lasts || (len(w.Defines) > 0 && !w.IsSet)
-	if b.ledgers.Of(n.Name) == nil && !isSetup && b.lacksMemory() {
-		return nil
+	switch {
+	case key == "", r != nil:
+	case isOwnTask, x != nil && x.Has(n.Name):
+		r, isNew = b.beginOwn(n, t, key, version), true
+	default:
+		r = b.outsideReceipt(n, t, key, home)
 	}
-	l := b.ledgerFor(n)
-	r.At, w.Names = b.counters.Clock, func() []string { return b.namespaces.NamesOf(n) }
-	l.Begin(r, &w, version)
-	return r
+	l := b.ledgers.Of(n.Name)
+	if l == nil {
+		return
+	}
+	if r == nil {
+		l.ApplyOther(t.ID, b.namespaces.ChangesOf(n, c), version)
+		return
+	}
+	mustPut := l.Apply(r, b.namespaces.ChangesOf(n, c), version) || isNew
+	if !isOwnTask && !r.Received {
+		r.Received, mustPut = true, true
+	}
+	switch {
+	case isOwnTask && r.Kind != ledger.Loop: // FollowSuccess stores it, with its result
+		b.endingOf(t).receipt = r
+	case mustPut:
+		l.Put(r)
+		l.Trim(b.lacksMemory())
+	}
 }
 
 // beginOwn is begin for a namespace in the group of a task's command. The task is a client's, a
@@ -86,6 +87,19 @@ func (b *Book) beginOwn(n *record.Namespace, t *record.Task, key string, version
 		}
 	}
 	return b.begin(n, r, w, version)
+}
+
+// begin prepares a receipt, after findOrFree has found none. It returns nil if the work is no
+// setup, and the farm has no memory for its ledger.
+func (b *Book) begin(n *record.Namespace, r *ledger.Receipt, w ledger.Work, version uint64) *ledger.Receipt {
+	isSetup := w.Lasts || (len(w.Defines) > 0 && !w.IsSet)
+	if b.ledgers.Of(n.Name) == nil && !isSetup && b.lacksMemory() {
+		return nil
+	}
+	l := b.ledgerFor(n)
+	r.At, w.Names = b.counters.Clock, func() []string { return b.namespaces.NamesOf(n) }
+	l.Begin(r, &w, version)
+	return r
 }
 
 // outsideReceipt returns the receipt for the work of a task outside the group of its command, or
@@ -132,44 +146,57 @@ func (b *Book) overlaps(newest, r *ledger.Receipt) bool {
 	return newest.Order > r.Order || stillRuns
 }
 
-// FollowChange precedes each change of a namespace. Restores and forks have rules of their own.
-func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta) {
-	if !b.isOn() || t.Kind == record.Restore || t.Kind == record.Fork {
+// endingTask has the facts about a client's task that succeeds in the current command.
+type endingTask struct {
+	task    *record.Task
+	receipt *ledger.Receipt // the one that its change has begun, or nil
+	hasSent bool            // it has submitted subtasks
+	removes bool            // it removes its own namespace
+}
+
+func (b *Book) endingOf(t *record.Task) *endingTask {
+	if b.ending.task != t {
+		b.ending = endingTask{task: t}
+	}
+	return &b.ending
+}
+
+// FollowSubtask lets a new subtask do the work of its parent's command.
+func (b *Book) FollowSubtask(t, parent *record.Task) {
+	if !b.isOn() {
 		return
 	}
-	key, home := b.authorOf(t)
-	var r *ledger.Receipt
-	x, version := b.steps.StepOf(t), n.Version+1
-	isOwnTask := t.Parent == "" && t.Namespace == n.Name
-	isNew := false
-	if key != "" {
-		r = b.findOrFree(n.Name, key)
-	}
-	switch {
-	case key == "", r != nil:
-	case isOwnTask, x != nil && x.Has(n.Name):
-		r, isNew = b.beginOwn(n, t, key, version), true
-	default:
-		r = b.outsideReceipt(n, t, key, home)
-	}
-	l := b.ledgers.Of(n.Name)
-	if l == nil {
+	key, home := b.authorOf(parent)
+	if key == "" {
 		return
 	}
-	if r == nil {
-		l.ApplyOther(t.ID, b.namespaces.ChangesOf(n, c), version)
+	if x := b.steps.StepOf(parent); x != nil {
+		x.Trace.HasSent = true
+	}
+	if parent.Parent == "" {
+		b.endingOf(parent).hasSent = true
+	}
+	if t.Link() == nil {
+		t.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Author: ledger.Author(key, home)})
+	}
+	if t.Namespace == "" || record.ActsOutside(t.Needs()) {
+		b.markEscapeOf(parent, key)
+	}
+}
+
+// FollowOwnRemoval precedes the success of a method that removes its namespace. That is the work of
+// its command, which must not take the missing receipt for a loss.
+func (b *Book) FollowOwnRemoval(t *record.Task) {
+	if !b.isOn() {
 		return
 	}
-	mustPut := l.Apply(r, b.namespaces.ChangesOf(n, c), version) || isNew
-	if !isOwnTask && !r.Received {
-		r.Received, mustPut = true, true
+	b.endingOf(t).removes = true
+	if x := b.steps.StepOf(t); x != nil && x.Has(t.Namespace) {
+		x.Members[x.Positions[t.Namespace]] &^= loops.MemberReceipt
 	}
-	switch {
-	case isOwnTask && r.Kind != ledger.Loop: // followSuccess stores it, with its result
-		b.endingOf(t).receipt = r
-	case mustPut:
-		l.Put(r)
-		l.Trim(b.lacksMemory())
+	if key, home := b.authorOf(t); key != "" {
+		author := ledger.Author(key, home)
+		b.ledgers.SetReach(author, slices.DeleteFunc(b.ledgers.Reach(author), func(name string) bool { return name == t.Namespace }))
 	}
 }
 
@@ -248,26 +275,33 @@ func (b *Book) followRound(n *record.Namespace, part *record.Task, x *loops.Step
 	}
 }
 
-// FollowSubtask lets a new subtask do the work of its parent's command.
-func (b *Book) FollowSubtask(t, parent *record.Task) {
-	if !b.isOn() {
+// SaveRounds writes the rounds and the last results of a loop to its receipts, before its record
+// leaves the memory.
+func (b *Book) SaveRounds(x *loops.Step) {
+	key := b.stepKey(x)
+	if !x.IsLoop() || key == "" || x.Undone {
 		return
 	}
-	key, home := b.authorOf(parent)
-	if key == "" {
-		return
-	}
-	if x := b.steps.StepOf(parent); x != nil {
-		x.Trace.HasSent = true
-	}
-	if parent.Parent == "" {
-		b.endingOf(parent).hasSent = true
-	}
-	if t.Link() == nil {
-		t.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Author: ledger.Author(key, home)})
-	}
-	if t.Namespace == "" || record.ActsOutside(t.Needs()) {
-		b.markEscapeOf(parent, key)
+	request := requestOf(x.ID, x.Task.Body, x.Task.Options)
+	for position, name := range x.Group {
+		l := b.ledgers.Of(name)
+		r := l.Find(key)
+		if r == nil || r.Order != x.Serial {
+			continue
+		}
+		rounds := x.RoundsAt(position)
+		if rounds.Done == 0 && !rounds.IsTorn { // the loop has had no effect
+			l.Remove(r)
+			continue
+		}
+		if rounds != r.Rounds || !r.HasRun {
+			r.At, r.Result = x.Active, ledger.Result{IsLarge: true} // unless its last part shows otherwise
+			if part := b.tasks.Find(x.PartID(x.Done, position)); part != nil {
+				r.At, r.Result = cmp.Or(part.Revival().RanAt, part.Finished), record.ResultOf(part)
+			}
+		}
+		r.Rounds, r.Request, r.HasRun, r.Sent = rounds, request, x.HasSucceeded(), r.Sent || x.Trace.HasSent
+		l.Put(r)
 	}
 }
 
@@ -301,110 +335,8 @@ func (b *Book) markEscape(key string) {
 	}
 }
 
-// FollowOwnRemoval precedes the success of a method that removes its namespace. That is the work of
-// its command, which must not take the missing receipt for a loss.
-func (b *Book) FollowOwnRemoval(t *record.Task) {
-	if !b.isOn() {
-		return
-	}
-	b.endingOf(t).removes = true
-	if x := b.steps.StepOf(t); x != nil && x.Has(t.Namespace) {
-		x.Members[x.Positions[t.Namespace]] &^= loops.MemberReceipt
-	}
-	if key, home := b.authorOf(t); key != "" {
-		author := ledger.Author(key, home)
-		b.ledgers.SetReach(author, slices.DeleteFunc(b.ledgers.Reach(author), func(name string) bool { return name == t.Namespace }))
-	}
-}
-
-// FollowReplacement precedes the change of a task of the kind Restore or Fork.
-func (b *Book) FollowReplacement(n *record.Namespace, t *record.Task, c *record.Delta, level uint64) {
-	l := b.ledgers.Of(n.Name)
-	switch undone := t.UndoneStep(level); {
-	case t.Kind == record.Fork:
-		if exported := b.Export(wire.NewReader(t.Body).String()); exported != nil {
-			b.mustImport(n.Name, exported)
-		}
-	case t.Kind != record.Restore || l == nil:
-	case undone != "":
-		b.followUndo(n, t, b.steps.Find(undone), c)
-	case !c.Empty():
-		l.Restore(t.ID, wire.NewReader(t.Body).Uint(), b.namespaces.ChangesOf(n, c), n.Version+1)
-	}
-}
-
-// followUndo follows the task that takes back a step in one namespace.
-func (b *Book) followUndo(n *record.Namespace, t *record.Task, x *loops.Step, c *record.Delta) {
-	l, changes := b.ledgers.Of(n.Name), b.namespaces.ChangesOf(n, c)
-	if r := l.Find(b.stepKey(x)); r != nil {
-		l.Undo(r, changes, n.Version+1)
-		return
-	}
-	l.UndoOther(t.ID, changes, n.Version+1)
-}
-
-// BeginUndo removes the receipts of a step from the members that its undo will not restore.
-func (b *Book) BeginUndo(x *loops.Step) {
-	key := b.stepKey(x)
-	for position, name := range x.Group {
-		if r := b.ledgers.Of(name).Find(key); r != nil && x.Members[position]&loops.MemberChanged == 0 {
-			b.ledgers.Of(name).Remove(r)
-		}
-	}
-}
-
-// Export returns the receipts of a namespace for a copy, or nil if it has none.
-func (b *Book) Export(namespace string) []byte {
-	l := b.ledgers.Of(namespace)
-	if l == nil {
-		return nil
-	}
-	return l.Export(b.namespaces.GetOrEmpty(namespace).Version, b.updateRounds)
-}
-
-// UpdateRounds gives the copy of a receipt the figures of its open loop.
-func (b *Book) updateRounds(r *ledger.Receipt) {
-	if x := b.steps.Get(strings.TrimSuffix(r.Key, groupSuffix)); r.Kind == ledger.Loop && x != nil && x.Serial == r.Order {
-		r.Rounds = x.RoundsAt(int(r.Rounds.Place))
-		r.Rounds.IsTorn = r.Rounds.IsTorn && !x.ShowsWholeRounds()
-	}
-}
-
-func (b *Book) mustImport(namespace string, exported []byte) {
-	c, err := ledger.DecodeCopy(exported)
-	if err != nil {
-		panic("scheduler: copy of a ledger: " + err.Error())
-	}
-	b.ledgers.Import(namespace, c, func(string) bool { return false })
-	b.namespaces.CountChangedBytes(len(exported))
-}
-
-// SaveRounds writes the figures and the last results of a loop to its receipts, before its record
-// leaves the memory.
-func (b *Book) SaveRounds(x *loops.Step) {
-	key := b.stepKey(x)
-	if !x.IsLoop() || key == "" || x.Undone {
-		return
-	}
-	request := requestOf(x.ID, x.Task.Body, x.Task.Options)
-	for position, name := range x.Group {
-		l := b.ledgers.Of(name)
-		r := l.Find(key)
-		if r == nil || r.Order != x.Serial {
-			continue
-		}
-		rounds := x.RoundsAt(position)
-		if rounds.Done == 0 && !rounds.IsTorn { // the loop has had no effect
-			l.Remove(r)
-			continue
-		}
-		if rounds != r.Rounds || !r.HasRun {
-			r.At, r.Result = x.Active, ledger.Result{IsLarge: true} // unless its last part shows otherwise
-			if part := b.tasks.Find(x.PartID(x.Done, position)); part != nil {
-				r.At, r.Result = cmp.Or(part.Revival().RanAt, part.Finished), record.ResultOf(part)
-			}
-		}
-		r.Rounds, r.Request, r.HasRun, r.Sent = rounds, request, x.HasSucceeded(), r.Sent || x.Trace.HasSent
-		l.Put(r)
-	}
+func setEscaped(t *record.Task) {
+	facts := t.LedgerFacts()
+	facts.Escaped = true
+	t.EnsureOptions().SetLedgerFacts(&facts)
 }

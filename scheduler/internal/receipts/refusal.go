@@ -5,8 +5,13 @@ import (
 	"slices"
 
 	"farm/scheduler/internal/ledger"
+	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 )
+
+// A repeated script must end as it would in an empty farm, or be refused. The refusal names the
+// first cause that it finds, and carries the advice (record.Anew) with which the script can begin
+// anew.
 
 // replayAllowed refuses a command that would not end as it does in an empty farm. isStuck means
 // that its effect is gone from some members, and that it cannot run again.
@@ -121,8 +126,8 @@ func (p *Replay) describeFinding() string {
 	return fmt.Sprintf("%s has changed %s in %s since %s ran", culprit, first.Name, where, p.title())
 }
 
-// Anew returns the group of the command, and the namespaces that the commands of this group have
-// reached or will reach.
+// advice returns what the user must stop and remove so that the script can begin anew: the group of
+// the command, and the namespaces that the commands of this group have reached or will reach.
 func (p *Replay) advice() *record.Anew {
 	a := &record.Anew{KeepsID: p.step != nil && (p.step.Trace.Escaped || p.step.Kept > 0), NeedsNewIDs: p.isInCopies()}
 	names := slices.Concat(p.command.Group, p.earlierGroup(), p.ledgers.Outliving(p.author()), p.ledgers.Outliving(p.lackedTask()))
@@ -163,4 +168,49 @@ func (b *Book) unfinishedWork(isHome map[string]bool) []*record.Task {
 		_, home := ledger.SplitAuthor(t.LedgerFacts().Author)
 		return isHome[home]
 	})
+}
+
+// missingParts returns the members in which a plain step has not succeeded yet.
+func (p *Replay) missingParts() (names []string) {
+	if p.isLoop() {
+		return nil
+	}
+	hasRun := map[string]bool{}
+	for _, name := range p.lost {
+		hasRun[name] = true
+	}
+	if p.step != nil && !p.isInCopies() {
+		for _, position := range p.step.PositionsWith(loops.PartSucceeded) {
+			hasRun[p.step.Group[position]] = true
+		}
+	}
+	isGone := p.isGone()
+	for position, r := range p.receipts {
+		name := p.command.Group[position]
+		if isDone := isGone || hasRun[name] || (r != nil && r.HasRun); !isDone {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// AnewAfterEdit returns the advice for a command whose ID belongs to other work. It returns nil
+// unless that work has a receipt in one of the namespaces, because only then does their removal
+// free the ID.
+func (b *Book) AnewAfterEdit(id string, namespaces []string) *record.Anew {
+	if !slices.ContainsFunc(namespaces, func(name string) bool { return b.RanAt(name, id) != 0 }) {
+		return nil
+	}
+	p := &Replay{Book: b, command: &record.OpenStep{ID: id, Group: namespaces}, step: b.steps.Find(id), key: id}
+	if p.step != nil {
+		p.key, p.receipts = b.stepKey(p.step), make([]*ledger.Receipt, len(namespaces))
+		p.findReceipts()
+		p.findOriginal()
+		p.command.Group = slices.Concat(p.earlierGroup(), namespaces)
+	}
+	a := p.advice()
+	if t := b.tasks.Find(id); t != nil && t.LedgerFacts().Escaped {
+		a.KeepsID = true
+	}
+	return a
 }

@@ -1,12 +1,97 @@
 package retention
 
 import (
+	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
 	"farm/scheduler/record"
 )
+
+// Check checks that the retention classes agree with their totals, and with the finished tasks and
+// jobs.
+func (r *Store) Check(each eachRecord) {
+	found := map[string]Amount{}
+	each(expiryPrefix, func(key string, b []byte) error {
+		e, err := decodeClassEntry(key, b)
+		switch {
+		case err != nil:
+			return err
+		case key != e.expiryKey() || !bytes.Equal(b, r.rec.Get(e.endKey())):
+			return errors.New("the entry does not match its key, or its record in the order of ends")
+		case r.classes.byName[e.class] == nil:
+			return errors.New("the shelf of the entry has no record")
+		}
+		found[e.class] = found[e.class].plus(Amount{1, e.size})
+		return r.checkEnd(&e.listEntry)
+	})
+	each(endPrefix, func(key string, b []byte) error {
+		e, err := decodeClassEntry(key, b)
+		if err != nil {
+			return err
+		}
+		if key != e.endKey() || !bytes.Equal(b, r.rec.Get(e.expiryKey())) {
+			return errors.New("the entry does not match its key, or its record in the order of expiry")
+		}
+		return nil
+	})
+	each(classPrefix, func(key string, _ []byte) error {
+		name := key[len(classPrefix):]
+		return checkAmount(r.classes.total(name), found[name])
+	})
+	each(jobKeepPrefix, func(key string, b []byte) error {
+		job := key[len(jobKeepPrefix):]
+		if r.live.Jobs.FindOpen(job) == nil && r.rec.Get("h/"+job) == nil {
+			return errors.New("the job does not exist")
+		}
+		_, err := record.ReadNumber(b)
+		return err
+	})
+	each(outcomesKey, func(string, []byte) error {
+		var results Amount
+		list := listReader{from: &r.list}
+		for n := r.list.first; n < r.list.next; n++ {
+			if l := list.at(n); l.isResult() {
+				results.add(l.size, 1)
+			}
+		}
+		return checkAmount(r.list.results, results)
+	})
+}
+
+// eachRecord calls check for the records with a prefix, until a check of this or an earlier call
+// has failed.
+type eachRecord func(prefix string, check func(key string, b []byte) error)
+
+// checkEnd checks that the task or job of an entry exists, and has ended at its time. Their records
+// must be readable.
+func (r *Store) checkEnd(l *listEntry) error {
+	if record.IsFoldID(l.id) { // it may be overwritten, and the backups of earlier releases must stay usable
+		return nil
+	}
+	if r.rec.Get(l.key()) == nil {
+		return fmt.Errorf("record %q is missing", l.key())
+	}
+	var ended int64
+	if l.kind == listedJob {
+		ended = r.job(l.id).Finished
+	} else {
+		ended = r.task(l.id).Finished
+	}
+	if ended != l.at {
+		return fmt.Errorf("record %q has ended at another time", l.key())
+	}
+	return nil
+}
+
+func checkAmount(counted, found Amount) error {
+	if counted != found {
+		return fmt.Errorf("it counts %d entries of %d bytes instead of %d of %d", counted.Count, counted.Bytes, found.Count, found.Bytes)
+	}
+	return nil
+}
 
 // CheckInvariants is a stricter Check, for tests. It checks that each finished task and job has
 // exactly one entry, and compares the sizes and totals with the records. now is the log time.

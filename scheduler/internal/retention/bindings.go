@@ -17,7 +17,7 @@ import (
 //	on/<namespace>             the number of these records
 //
 // The record outlasts a failure of its task. So a retry can tell whether the object has replaced
-// the timer, or has been removed, in the meantime. scheduler/subtask.go has the further rules of
+// the timer, or has been removed, in the meantime. State.markReplied has the further rules of
 // replies.
 
 // maxBindings is the number of named timers and replies of one namespace. Its removal deletes their
@@ -27,10 +27,28 @@ const maxBindings = record.MaxItems
 // Bindings reads and writes the records of the bound tasks.
 type Bindings struct{ store *Store }
 
-func bindingCountKey(namespace string) string { return "on/" + namespace }
-
 // Bindings returns the bindings of all namespaces.
 func (r *Store) Bindings() Bindings { return Bindings{r} }
+
+// Holds reports whether a task is bound, and its object still wants it.
+func (l Bindings) Holds(t *record.Task) bool {
+	return t.Source().Bound() && l.owner(t.Namespace, t.BindingName()) == t.ID
+}
+
+// AwaitsReply reports whether a task is a request whose reply can still run, perhaps after a retry.
+func (l Bindings) AwaitsReply(t *record.Task) bool {
+	x := t.Binding()
+	return t.Source() == source.Request && l.owner(x.Sender, record.ReplyName(x.Reply)) != ""
+}
+
+// Count returns the number of named timers and replies of a namespace.
+func (l Bindings) Count(namespace string) int {
+	n, err := record.ReadNumber(l.store.rec.Get(bindingCountKey(namespace)))
+	if err != nil {
+		panic("scheduler: number of named timers and replies: " + err.Error())
+	}
+	return int(n)
+}
 
 // owner returns the ID of the task with a name, or "".
 func (l Bindings) owner(namespace, name string) string {
@@ -39,19 +57,6 @@ func (l Bindings) owner(namespace, name string) string {
 		return ""
 	}
 	return string(b[1:]) // the first byte is the format
-}
-
-// Holds reports whether a task is bound, and its object still wants it.
-func (l Bindings) Holds(t *record.Task) bool {
-	return t.Source().Bound() && l.owner(t.Namespace, t.BindingName()) == t.ID
-}
-
-func (l Bindings) Count(namespace string) int {
-	n, err := record.ReadNumber(l.store.rec.Get(bindingCountKey(namespace)))
-	if err != nil {
-		panic("scheduler: number of named timers and replies: " + err.Error())
-	}
-	return int(n)
 }
 
 // Set gives a name to a task, or to none if the ID is empty. It returns the earlier owner, or "".
@@ -112,41 +117,7 @@ func (l Bindings) MarkEnded(t *record.Task) {
 	}
 }
 
-// BindingAllowsRetry checks that a retry brings back no timer that its object has ended, and
-// contradicts no reply.
-func (r *Store) BindingAllowsRetry(t *record.Task) record.Result {
-	switch x := t.Binding(); {
-	case x.Replied:
-		return record.Refuse(record.Conflict, "the reply %s has told the sender how task %s has ended: only the sender can ask again", x.Reply, t.ID)
-	case t.Source() == source.NamedTimer && !r.Bindings().Holds(t):
-		return record.Refuse(record.Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove %[3]s"`, x.Timer, t.Namespace, t.ID)
-	case t.Source() == source.Reply && !r.Bindings().Holds(t):
-		return record.Refuse(record.Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove %[2]s"`, t.Namespace, t.ID)
-	case t.Source() == source.Reply && r.live.Tasks.Live(x.Request) == nil && !r.live.Tasks.HasOutcomeFor(t):
-		return record.Refuse(record.Conflict, `task %s is the reply to task %s: retry or remove that task first, see "farm task show %[2]s"`, t.ID, x.Request)
-	}
-	return record.Result{Code: record.OK}
-}
-
-// WantedExtension is the extension of the retention period for keptForObject. A repair can take
-// months, so it is much longer than NeededExtension.
-const WantedExtension = 3600 * record.Second
-
-// keptForObject reports whether a finished task is a failed named timer, or a failed or cancelled
-// reply, that its object still wants, or the request of such a reply. Without the task the object
-// would wait for ever, and unseen.
-func (r *Store) keptForObject(t *record.Task, at record.Moment) bool {
-	if at.Level < since.WantedFailures {
-		return false
-	}
-	if t.StallsLoop() || r.IsKeptFailure(t, at.Level) { // the same holds for a loop, and for an old kept failure without a retention class
-		return true
-	}
-	if r.KeptForReply(t) {
-		t = r.task(t.Binding().Reply)
-	}
-	return t != nil && (t.State == record.Failed || t.IsOwed()) && r.Bindings().Holds(t)
-}
+func bindingCountKey(namespace string) string { return "on/" + namespace }
 
 // Only the report of a method makes a task a named timer, a request or a reply. No encoding of a
 // Submit has these parts, so no client, schedule, cell or handler can forge a reply.
@@ -245,10 +216,26 @@ func (r *Store) RecordBindings(t *record.Task, c *record.Complete) (replaced []s
 	return replaced
 }
 
-// AwaitsReply reports whether a task is a request whose reply can still run, perhaps after a retry.
-func (l Bindings) AwaitsReply(t *record.Task) bool {
-	x := t.Binding()
-	return t.Source() == source.Request && l.owner(x.Sender, record.ReplyName(x.Reply)) != ""
+// BindingAllowsRetry checks that a retry brings back no timer that its object has ended, and
+// contradicts no reply.
+func (r *Store) BindingAllowsRetry(t *record.Task) record.Result {
+	switch x := t.Binding(); {
+	case x.Replied:
+		return record.Refuse(record.Conflict, "the reply %s has told the sender how task %s has ended: only the sender can ask again", x.Reply, t.ID)
+	case t.Source() == source.NamedTimer && !r.Bindings().Holds(t):
+		return record.Refuse(record.Conflict, `the timer %s of namespace %s was replaced or ended, so task %s must not run: use "farm task remove %[3]s"`, x.Timer, t.Namespace, t.ID)
+	case t.Source() == source.Reply && !r.Bindings().Holds(t):
+		return record.Refuse(record.Conflict, `namespace %s was removed, so the reply %s must not run: use "farm task remove %[2]s"`, t.Namespace, t.ID)
+	case t.Source() == source.Reply && r.live.Tasks.Live(x.Request) == nil && !r.live.Tasks.HasOutcomeFor(t):
+		return record.Refuse(record.Conflict, `task %s is the reply to task %s: retry or remove that task first, see "farm task show %[2]s"`, t.ID, x.Request)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// IsReplyToRemoved reports whether a failed task is the reply to an object that has been removed.
+// It must never run, so a step that waited for its retry could never continue.
+func (r *Store) IsReplyToRemoved(t *record.Task) bool {
+	return t.Source() == source.Reply && !r.Bindings().Holds(t)
 }
 
 // KeptForReply reports whether a finished task has an outcome that its reply has yet to read.

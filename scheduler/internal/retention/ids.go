@@ -1,131 +1,18 @@
 package retention
 
 import (
+	"fmt"
 	"strings"
 
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
-// MarkReplaced records that a retry of its job has replaced a finished task.
-func (r *Store) MarkReplaced(t *record.Task, level uint64) {
-	if level >= since.KeptFailures && t.State == record.Failed && t.Handling == record.Unhandled {
-		r.setHandling(t, record.Replaced)
-	}
-}
-
-// DismissFailure removes a task that its job keeps. The created files go, unless they belong to
-// results.
-func (r *Store) DismissFailure(t *record.Task) {
-	if t.OutputFiles() != nil && t.InputsDone == 0 {
-		r.blobs.Files.Release(t.Options.Files, 0)
-		t.Options.Files = nil
-	}
-	r.setHandling(t, record.Dismissed)
-}
-
-// setHandling changes the record of a finished task, which keeps its place and its expiry.
-func (r *Store) setHandling(t *record.Task, x record.Handling) {
-	r.parked.add(t, -1)
-	t.Handling = x
-	r.rec.Put("t/"+t.ID, t.Append(nil))
-	r.announceChange(t)
-}
-
-// bodyBytesPerWork is the part of a large body that counts like a record, because the hash of the
-// state needs its bytes.
-const bodyBytesPerWork = 16 << 10
-
-// RemoveListed searches one page of the list of finished tasks, and returns its work.
-func (r *Store) removeListed(x *active.Removal, at record.Moment) (work int) {
-	f := &r.list
-	x.Entry = max(x.Entry, f.first)
-	if x.Entry >= f.next {
-		leaveList(x, at.Level)
-		return 0
-	}
-	page, freed := x.Entry/PageEntries, false
-	list := f.page(page)
-	for i := x.Entry % PageEntries; i < uint64(len(list)) && work < active.RemovalWork; i++ {
-		l := &list[i]
-		if l.at > x.Began {
-			leaveList(x, at.Level)
-			break
-		}
-		x.Entry++
-		work++
-		if l.isTask() && x.Owns(r.task(l.id), at.Level) {
-			work += r.removeWithJob(l.id, at)
-			f.count(l, -1)
-			*l, freed = listEntry{kind: listedNothing, at: l.at}, true
-		}
-	}
-	if freed {
-		f.replacePage(page, list)
-	}
-	return work
-}
-
-// RemoveClassEntry searches some tasks in the retention classes, and returns its work.
-func (r *Store) removeClassEntry(x *active.Removal, at record.Moment) (work int) {
-	list := r.classes.tasksFrom(x.Key, x.Began, active.KeysPerScan)
-	for _, e := range list {
-		if work >= active.RemovalWork {
-			return work
-		}
-		x.Key = keyAfter(&e.listEntry)
-		work++
-		if x.Owns(r.task(e.id), at.Level) {
-			r.classes.remove(e)
-			work += r.removeWithJob(e.id, at)
-		}
-	}
-	if len(list) < active.KeysPerScan {
-		x.Stage, x.Key = active.RemovingKept, ""
-	}
-	return work
-}
-
-// RemoveKept searches some kept tasks, and returns its work.
-func (r *Store) removeKept(x *active.Removal, at record.Moment) (work int) {
-	keys := active.FirstKeys(r.rec, "k/", x.Key)
-	for _, key := range keys {
-		if work >= active.RemovalWork {
-			return work
-		}
-		x.Key = key + "\x00"
-		work++
-		if k := r.kept.byID[key[len("k/"):]]; k.ended >= x.Created && x.Owns(r.task(k.id), at.Level) {
-			r.kept.remove(k)
-			work += r.removeWithJob(k.id, at)
-		}
-	}
-	if len(keys) < active.KeysPerScan {
-		x.Stage, x.Key = active.RemovingRecords, ""
-	}
-	return work
-}
-
-// removeWithJob removes a finished task and leaves no spare of its attachments. It returns the work
-// for its chunks, history and body.
-func (r *Store) removeWithJob(id string, at record.Moment) (chunks int) {
-	t := r.removeFinished(id)
-	r.ReleaseFinished(t, at)
-	r.blobs.Files.DropSpares(t.Options.AttachedOrNil())
-	for _, m := range append(t.Options.AttachedOrNil().Manifests(), t.OutputFiles(), t.LargeResult) {
-		if m != nil {
-			chunks += len(m.Chunks)
-		}
-	}
-	return chunks + t.History.Outcomes() + int(t.Separate.Bytes())/bodyBytesPerWork
-}
-
-// A job keeps the record of a removed failure (see record/job_end.go), but the user may have
-// removed the task to free its ID. So a new task with that ID replaces the record.
+// A job keeps the record of a removed failure for its retry ([record.Handling]), but the user may
+// have removed the task to free its ID. So a new task with that ID replaces the record.
 //
 // For example, a map submits the subtasks row-1 to row-4, so that a second map imports no row
-// twice. commandSpec-3 fails, and the user removes it. From then on, whatever comes first runs the
+// twice. row-3 fails, and the user removes it. From then on, whatever comes first runs the
 // row: a retry of the job, or the second map. After the second map, the first job still counts a
 // failure, because the new task can do other work, or fail too. Its retry finds that task gone, and
 // repeats nothing.
@@ -136,7 +23,8 @@ func (r *Store) removeWithJob(id string, at record.Moment) (chunks int) {
 // A job cannot do without its batches and folds, or without results. Such a record stays, and other
 // work with its ID is refused. Below the level FreedIDs, each record keeps its ID.
 
-// HoldOf returns answering if t is nil.
+// HoldOf decides what happens to a submission whose ID belongs to the task t. The result is
+// Answering if t is nil.
 func (r *Store) HoldOf(t *record.Task, level uint64) record.IDHold {
 	if level < since.FreedIDs || t == nil || t.Job == "" {
 		return record.Answering
@@ -217,6 +105,7 @@ func (r *Store) YieldsID(t *record.Task, level uint64) bool {
 	return r.HoldOf(t, level) == record.Yielding
 }
 
+// HolderOf returns the task that has an ID, or nil if a new task can take that ID.
 func (r *Store) HolderOf(id string, level uint64) *record.Task {
 	if t := r.task(id); !r.YieldsID(t, level) {
 		return t
@@ -267,30 +156,68 @@ func (r *Store) FreeIDOfSubtask(c *record.Submit, at record.Moment) {
 	}
 }
 
-// leaveList begins the stage after active.RemovingListed.
-func leaveList(x *active.Removal, level uint64) {
-	x.Stage = active.RemovingKept
-	if level >= since.RetentionByOutcome {
-		x.Stage, x.Key = active.RemovingClassEntries, keySince(x.Created)
+// ExplainEndedSubtasks adds a cause to a successful task if it has submitted an ID under which
+// nothing will run: its own, or the ID of a failed or cancelled task.
+func (r *Store) ExplainEndedSubtasks(t *record.Task, submits, children []*record.Submit, level uint64) {
+	if level < since.RecordedDrops || len(submits) == len(children) {
+		return
+	}
+	for _, c := range submits {
+		switch x := r.HolderOf(c.ID, level); {
+		case x == t:
+			t.AddCause("dropped: a subtask has the ID of this task, so it does not run")
+		case x != nil && (x.State == record.Failed || x.State == record.Cancelled):
+			t.AddCause(fmt.Sprintf("dropped: subtask %s does not run, because a %s task has this ID", c.ID, x.State))
+		}
 	}
 }
 
-// RemoveJobEntry takes a finished job out of retention, because it is opened again or removed.
-func (r *Store) RemoveJobEntry(j *record.Job) { r.removeEntry(listedJob, j.ID, j.Finished) }
-
-// FirstEntrySince returns the number of an entry of the list before which all have ended earlier
-// than a log time. The removal of a job begins its search there.
-func (r *Store) FirstEntrySince(at int64) uint64 { return r.list.firstSince(at) }
-
-// RemoveTasksOfJob searches a portion of the finished tasks for those of a removed job, and returns
-// its work. The stage of the removal tells where: in the list, in the classes, or among the kept
-// tasks.
-func (r *Store) RemoveTasksOfJob(x *active.Removal, at record.Moment) (work int) {
-	switch x.Stage {
-	case active.RemovingListed:
-		return r.removeListed(x, at)
-	case active.RemovingClassEntries:
-		return r.removeClassEntry(x, at)
+// ReplacementIDAvailable checks the ID that the retry of a job derives from its task t. It refuses
+// an ID that remains from an earlier task with the ID of t. The retry would take that task for its
+// own, and the job would succeed without the input.
+func (r *Store) ReplacementIDAvailable(id string, t *record.Task, level uint64) record.Result {
+	if level < since.DistinctReplacements {
+		return record.Result{Code: record.OK}
 	}
-	return r.removeKept(x, at)
+	x := r.task(id)
+	if x == nil || x.Replaces(t) || r.YieldsID(x, level) {
+		return record.Result{Code: record.OK}
+	}
+	return record.Refuse(record.Conflict, `the retry of task %s needs the ID %s, which an earlier task has: use "farm task remove --force %[2]s", or remove its job`, t.ID, id)
+}
+
+// YieldsToReceipt reports whether a finished task can give its ID to a task that stands for a
+// receipt in a namespace, such as a fork of its own one. Its own receipt must be able to bring back
+// all of it.
+func (r *Store) YieldsToReceipt(t *record.Task, namespace string, at record.Moment) bool {
+	if !t.State.Final() || t.Job != "" || r.Needed(t.ID, at) {
+		return false
+	}
+	result := record.ResultOf(t)
+	return t.Namespace == namespace || (t.Facts.HasReceipt && !result.IsLarge && !result.HadFiles)
+}
+
+// FreeFoldID removes the fold task of an earlier task that had the ID of t. The fold of the task
+// "a" is always "a/fold", so the new fold would overwrite that record.
+func (r *Store) FreeFoldID(t *record.Task, at record.Moment) {
+	if at.Level < since.DistinctFolds {
+		return
+	}
+	if earlier := r.task(record.FoldID(t.ID)); earlier != nil && earlier.State.Final() {
+		r.ForgetFinished(earlier, at)
+	}
+}
+
+// isOverwritten reports whether an entry belongs to a fold task whose record a later fold with the
+// same ID has overwritten. That happens below the level DistinctFolds. A missing record needs no
+// level, because earlier releases panic when they read it.
+func (r *Store) isOverwritten(id string, ended int64, at record.Moment) bool {
+	if !record.IsFoldID(id) {
+		return false
+	}
+	entry := r.rec.Get("t/" + id)
+	if entry == nil {
+		return true
+	}
+	return at.Level >= since.DistinctFolds && record.MustTask(entry).Finished != ended
 }

@@ -28,14 +28,16 @@ type Replay struct {
 	*Book
 	command  *record.OpenStep
 	step     *loops.Step       // the record with its ID, or nil
-	original *loops.Step       // x, if the receipts are in copies of its namespaces
+	original *loops.Step       // step, if the receipts are in copies of its namespaces
 	key      string            // of its receipts
 	receipts []*ledger.Receipt // by position in the command's group; nil where it has none
 	found    int               // their number
 	lost     []string          // members from which its receipt is gone
 }
 
-// ReplayOf returns nil for a command that has no receipts.
+// ReplayOf finds the receipts and the record for the command of a step or loop. It returns nil if
+// that command leaves no receipts. The caller calls [Replay.Prepare], applies the usual rules of
+// steps, and calls [Replay.Follow] if these accept the command.
 func (b *Book) ReplayOf(c *record.OpenStep) *Replay {
 	asked := &loops.Step{ID: c.ID, Group: c.Group, Progress: loops.Progress{Rounds: c.Rounds}}
 	p := &Replay{Book: b, command: c, step: b.steps.Find(c.ID), key: b.stepKey(asked), receipts: make([]*ledger.Receipt, len(c.Group))}
@@ -62,6 +64,7 @@ func (b *Book) ReplayOf(c *record.OpenStep) *Replay {
 
 func not[T any](f func(T) bool) func(T) bool { return func(x T) bool { return !f(x) } }
 
+// findReceipts looks for the key in each member of the command's group.
 func (p *Replay) findReceipts() {
 	for position, name := range p.command.Group {
 		p.receipts[position] = p.find(name, p.key)
@@ -71,28 +74,8 @@ func (p *Replay) findReceipts() {
 	}
 }
 
-// first returns one of the receipts, or nil.
-func (p *Replay) first() *ledger.Receipt { return cmp.Or(p.receipts...) }
-
-func (p *Replay) isLoop() bool { return p.command.Rounds > 0 }
-
-// isSingle reports whether the command counts as a single task.
-func (p *Replay) isSingle() bool { return len(p.command.Group) == 1 && !p.isLoop() }
-
-// Group returns the namespaces in which the command has run before, as far as the farm knows.
-func (p *Replay) earlierGroup() []string {
-	if p.step != nil && !p.isInCopies() {
-		return p.step.Group
-	}
-	return p.command.Group
-}
-
-func (p *Replay) author() string { return ledger.Author(p.key, p.earlierGroup()[0]) }
-
-// isInCopies reports whether the receipts stem from forks or imports, so that the record does not
-// describe them.
-func (p *Replay) isInCopies() bool { return p.step != nil && p.step == p.original }
-
+// findOriginal sets Replay.original if no receipt belongs to the record. The user has then forked
+// or imported the namespaces, and runs the script on the copies.
 func (p *Replay) findOriginal() {
 	if p.step == nil || p.found == 0 {
 		return
@@ -127,73 +110,6 @@ func (p *Replay) findLosses() {
 			p.lost = append(p.lost, name)
 		}
 	}
-}
-
-// partWithReceipt returns the part of a plain step at a position of Replay.Group, if it has left a
-// receipt.
-func (p *Replay) partWithReceipt(position int) *record.Task {
-	id := group.TaskID(p.command.ID, position)
-	switch {
-	case p.step != nil && p.step.IsLoop(), p.step == nil && p.isLoop():
-		return nil
-	case p.step != nil && !p.isInCopies():
-		id = p.step.PartID(0, position)
-	}
-	t := p.tasks.Find(id)
-	isOwn := t != nil && t.Facts.HasReceipt && t.Namespace == p.earlierGroup()[position] && !t.IsOfOtherStep(p.command.ID)
-	if !isOwn || p.find(t.Namespace, t.ID) != nil { // a step without a record has the receipts of single tasks
-		return nil
-	}
-	return t
-}
-
-// hasMessages reports whether the members may have changed each other, so that none can run again
-// alone.
-func (p *Replay) hasMessages() bool {
-	hasMessage := func(r *ledger.Receipt) bool { return r != nil && (r.Sent || r.Received) }
-	return (p.step != nil && p.step.Trace.HasSent) || slices.ContainsFunc(p.receipts, hasMessage)
-}
-
-// isGone reports whether the command has run before, and no member has its effect any more.
-func (p *Replay) isGone() bool {
-	isUndone := p.step != nil && p.step.Undone
-	return p.staying() == nil && (len(p.lost) > 0 || isUndone || (p.step == nil && len(p.ledgers.Outliving(p.author())) > 0))
-}
-
-// staying returns the members that still have the effect.
-func (p *Replay) staying() []string {
-	lost := map[string]bool{}
-	for _, name := range p.lost {
-		lost[name] = true
-	}
-	var names []string
-	for _, name := range p.earlierGroup() {
-		if !lost[name] && p.find(name, p.key) != nil {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
-// canRunAgain reports whether the command can run again where its effect is gone, without a second
-// effect anywhere.
-func (p *Replay) canRunAgain() bool {
-	record := p.step
-	if p.isInCopies() {
-		record = nil
-	}
-	isWhole := p.staying() == nil || (!p.isLoop() && !p.hasMessages())
-	return isWhole && !p.outlives(p.author(), record) && p.lackedTask() == ""
-}
-
-// lackedTask returns the author of a single task whose effect a member lacks, or "".
-func (p *Replay) lackedTask() string {
-	for _, name := range p.lost {
-		if l := p.ledgers.Of(name); l != nil && l.Lacks != "" && !p.isSingle() {
-			return l.Lacks
-		}
-	}
-	return ""
 }
 
 // Prepare refuses the command, or brings the record into agreement with the receipts. p can be nil.
@@ -236,8 +152,8 @@ func (p *Replay) isWindingUp() bool {
 	return p.step != nil && (p.step.Ending || (p.step.Undone && p.staying() != nil))
 }
 
-// workAllowed compares the command with receipts that have no record, and checks that new ones have
-// room.
+// workAllowed compares the command with receipts that have no record, and checks that new ones fit
+// into their ledgers.
 func (p *Replay) workAllowed() record.Result {
 	for position, r := range p.receipts {
 		name, id := p.command.Group[position], p.command.ID
@@ -260,35 +176,15 @@ func (p *Replay) workAllowed() record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// each calls fn for the receipts of the command, also those outside its group, until fn returns
-// false.
-func (p *Replay) each(fn func(namespace string, l *ledger.Ledger, r *ledger.Receipt) bool) {
-	if p.found == 0 {
-		return
+// canRunAgain reports whether the command can run again where its effect is gone, without a second
+// effect anywhere.
+func (p *Replay) canRunAgain() bool {
+	record := p.step
+	if p.isInCopies() {
+		record = nil
 	}
-	for position, r := range p.receipts {
-		if name := p.command.Group[position]; r != nil && !fn(name, p.ledgers.Of(name), r) {
-			return
-		}
-	}
-	for _, name := range p.ledgers.Reach(p.author()) {
-		if r := p.find(name, p.author()); r != nil && !fn(name, p.ledgers.Of(name), r) {
-			return
-		}
-	}
-}
-
-// gainsRounds reports whether the command asks a loop for rounds that it has not run, and whether
-// it had ended.
-func (p *Replay) gainsRounds() (gains, hadEnded bool) {
-	switch r := p.first(); {
-	case r == nil || r.Kind != ledger.Loop:
-		return false, false
-	case p.step != nil && !p.isInCopies():
-		return !p.step.Agreed && p.command.Rounds > p.step.Done, r.HasRun
-	default:
-		return !r.Rounds.Agreed && p.command.Rounds > r.Rounds.Done, r.HasRun
-	}
+	isWhole := p.staying() == nil || (!p.isLoop() && !p.hasMessages())
+	return isWhole && !p.outlives(p.author(), record) && p.lackedTask() == ""
 }
 
 // recordYields reports whether the record can give its ID to the copies of its namespaces.
@@ -527,5 +423,115 @@ func (p *Replay) followLoop(x *loops.Step, token *record.Token, at record.Moment
 			part := x.Task.In(id, x.Group[position])
 			p.revive(part, r, token, at)
 		}
+	}
+}
+
+// first returns one of the receipts, or nil.
+func (p *Replay) first() *ledger.Receipt { return cmp.Or(p.receipts...) }
+
+func (p *Replay) isLoop() bool { return p.command.Rounds > 0 }
+
+// isSingle reports whether the command counts as a single task.
+func (p *Replay) isSingle() bool { return len(p.command.Group) == 1 && !p.isLoop() }
+
+// earlierGroup returns the namespaces in which the command has run before, as far as the farm
+// knows.
+func (p *Replay) earlierGroup() []string {
+	if p.step != nil && !p.isInCopies() {
+		return p.step.Group
+	}
+	return p.command.Group
+}
+
+func (p *Replay) author() string { return ledger.Author(p.key, p.earlierGroup()[0]) }
+
+// isInCopies reports whether the receipts stem from forks or imports, so that the record does not
+// describe them.
+func (p *Replay) isInCopies() bool { return p.step != nil && p.step == p.original }
+
+// partWithReceipt returns the part of a plain step at a position of Replay.Group, if it has left a
+// receipt.
+func (p *Replay) partWithReceipt(position int) *record.Task {
+	id := group.TaskID(p.command.ID, position)
+	switch {
+	case p.step != nil && p.step.IsLoop(), p.step == nil && p.isLoop():
+		return nil
+	case p.step != nil && !p.isInCopies():
+		id = p.step.PartID(0, position)
+	}
+	t := p.tasks.Find(id)
+	isOwn := t != nil && t.Facts.HasReceipt && t.Namespace == p.earlierGroup()[position] && !t.IsOfOtherStep(p.command.ID)
+	if !isOwn || p.find(t.Namespace, t.ID) != nil { // a step without a record has the receipts of single tasks
+		return nil
+	}
+	return t
+}
+
+// hasMessages reports whether the members may have changed each other, so that none can run again
+// alone.
+func (p *Replay) hasMessages() bool {
+	hasMessage := func(r *ledger.Receipt) bool { return r != nil && (r.Sent || r.Received) }
+	return (p.step != nil && p.step.Trace.HasSent) || slices.ContainsFunc(p.receipts, hasMessage)
+}
+
+// isGone reports whether the command has run before, and no member has its effect any more.
+func (p *Replay) isGone() bool {
+	isUndone := p.step != nil && p.step.Undone
+	return p.staying() == nil && (len(p.lost) > 0 || isUndone || (p.step == nil && len(p.ledgers.Outliving(p.author())) > 0))
+}
+
+// staying returns the members that still have the effect.
+func (p *Replay) staying() []string {
+	lost := map[string]bool{}
+	for _, name := range p.lost {
+		lost[name] = true
+	}
+	var names []string
+	for _, name := range p.earlierGroup() {
+		if !lost[name] && p.find(name, p.key) != nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// lackedTask returns the author of a single task whose effect a member lacks, or "".
+func (p *Replay) lackedTask() string {
+	for _, name := range p.lost {
+		if l := p.ledgers.Of(name); l != nil && l.Lacks != "" && !p.isSingle() {
+			return l.Lacks
+		}
+	}
+	return ""
+}
+
+// each calls fn for the receipts of the command, also those outside its group, until fn returns
+// false.
+func (p *Replay) each(fn func(namespace string, l *ledger.Ledger, r *ledger.Receipt) bool) {
+	if p.found == 0 {
+		return
+	}
+	for position, r := range p.receipts {
+		if name := p.command.Group[position]; r != nil && !fn(name, p.ledgers.Of(name), r) {
+			return
+		}
+	}
+	for _, name := range p.ledgers.Reach(p.author()) {
+		if r := p.find(name, p.author()); r != nil && !fn(name, p.ledgers.Of(name), r) {
+			return
+		}
+	}
+}
+
+// gainsRounds reports whether the command asks a loop for rounds that it has not run, and whether
+// it had ended.
+func (p *Replay) gainsRounds() (gains, hadEnded bool) {
+	switch r := p.first(); {
+	case r == nil || r.Kind != ledger.Loop:
+		return false, false
+	case p.step != nil && !p.isInCopies():
+		return !p.step.Agreed && p.command.Rounds > p.step.Done, r.HasRun
+	default:
+		return !r.Rounds.Agreed && p.command.Rounds > r.Rounds.Done, r.HasRun
 	}
 }
