@@ -186,7 +186,7 @@ func (l bodySizes) check(key string, b []byte) error {
 	return nil
 }
 
-// historyRecords has the keys of the records to which tasks refer.
+// historyRecords has the keys of the records of earlier attempts to which tasks refer.
 type historyRecords map[string]bool
 
 func (l historyRecords) add(t *record.Task) {

@@ -6,8 +6,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// Limits of the receipts of one namespace. Lasting receipts stay until their effect goes, and the
-// oldest passing ones give way to new ones.
+// Limits of the receipts of one namespace. Nothing displaces the lasting receipts, such as those of
+// steps and setups. Of all others, the passing ones, the oldest go first.
 const (
 	MaxLastingReceipts = ledger.MaxLasting
 	MaxPassingReceipts = ledger.MaxPassing

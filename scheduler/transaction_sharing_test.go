@@ -129,7 +129,7 @@ func (g *traffic) addImports(c *record.Submit) {
 	if c.Kind == record.Run && g.one(2) { // long enough to be overtaken meanwhile
 		c.Retries, c.Options.Backoff, c.Options.BackoffMax = 3, 4*record.Second, 8*record.Second
 	}
-	if c.Kind == record.Run && g.one(2) || g.one(30) {
+	if (c.Kind == record.Run && g.one(2)) || g.one(30) {
 		names := g.others(c.Namespace)
 		c.Options.Sharing = importing(names, g.selection(names...))
 	}
@@ -276,7 +276,7 @@ func hasLivingWorker(s *State, t *record.Task) bool {
 
 // checkSeries checks a task of a namespace queue together with the one before it.
 func checkSeries(t, before *record.Task) error {
-	if t.State != record.Running || !t.IsTransaction() && !before.IsTransaction() {
+	if t.State != record.Running || (!t.IsTransaction() && !before.IsTransaction()) {
 		return nil
 	}
 	names := func(t *record.Task) []string { return slices.Sorted(slices.Values(t.Namespaces())) }

@@ -17,10 +17,11 @@ import (
 // is empty, the task becomes blocked.
 func (s *State) checkSharing(t *record.Task, c *record.Complete) (rerun bool, by string, r record.Result) {
 	a := c.Access
+	needsAccess := c.Status == record.Incomplete || (c.Status == record.Blocked && t.IsTransaction())
 	switch {
 	case a != nil && s.Level < since.Transactions:
 		return false, "", noTransactions()
-	case a == nil && (c.Status == record.Incomplete || c.Status == record.Blocked && t.IsTransaction()), a != nil && t.Home() != "" && c.Status != record.Incomplete:
+	case a == nil && needsAccess, a != nil && t.Home() != "" && c.Status != record.Incomplete:
 		return false, "", record.Refuse(record.Invalid, "the report does not fit the imports of the task")
 	case a == nil && c.Status == record.Blocked:
 		return true, "", s.blocked.Allows(t)

@@ -22,7 +22,7 @@ func (t *Task) Blocked() bool {
 // import, such as two readers of a mailbox, compete and do not supply each other.
 func (t *Task) Supplies(im Import) bool {
 	i, found := t.FindImport(im.Name)
-	return t.Namespace == im.Name || found && !im.Written && t.Options.Imports()[i].Written
+	return t.Namespace == im.Name || (found && !im.Written && t.Options.Imports()[i].Written)
 }
 
 // SomeOf lists names for people, as in "a, b, c, d and 3 more". last is the conjunction, with its

@@ -43,7 +43,7 @@ func (s *Store) PlanPatch(n *record.Namespace, t *record.Task, level uint64) (re
 func (s *Store) conditionsHold(n *record.Namespace, c *record.Delta) bool {
 	for _, it := range c.Require {
 		is, _, there := s.Item(n.Name, it.Key)
-		if there != (it.Value != nil) || there && !s.HasPrefix(&is, it.Value) {
+		if there != (it.Value != nil) || (there && !s.HasPrefix(&is, it.Value)) {
 			return false
 		}
 	}

@@ -285,7 +285,7 @@ func (s *Store) ChangedItems(ns string, limit int) []VersionItems {
 			removed, known := absent[it.Key]
 			absent[it.Key] = it.Value == nil && it.Manifest == nil
 			if len(v.Items) <= limit {
-				removed = removed || !known && s.rec.Get(ItemKey(ns, it.Key)) == nil
+				removed = removed || (!known && s.rec.Get(ItemKey(ns, it.Key)) == nil)
 				v.Items = append(v.Items, record.ChangedItem{Key: it.Key, Added: absent[it.Key], Removed: removed && version.Restorable})
 			}
 		}

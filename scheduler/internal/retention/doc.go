@@ -57,6 +57,5 @@
 // Two further subjects are here because they decide which finished tasks must stay: the [Bindings]
 // of named timers and replies, and the files of loops ([Store.FreeFiles]).
 //
-// The package never changes a live task or an open job, except that it adds a cause to a task that
-// is about to succeed. It starts no work, and emits no effect.
+// The package never queues, assigns or ends a task, changes no open job, and emits no effect.
 package retention

@@ -242,7 +242,7 @@ func pageKey(p uint64) string {
 }
 
 // listReader reads entries of the list and caches the last page. The list must not change while a
-// lookup is in use.
+// reader is in use.
 type listReader struct {
 	from    *finishedList
 	page    uint64

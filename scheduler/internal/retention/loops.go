@@ -19,7 +19,7 @@ import (
 // client whose token may change the loop counts as having received its files.
 //
 // A client writes the bundles in their order, so two numbers suffice. For example, in a loop
-// history with GaveWay 3 and received 7, the bundles 0 to 2 are gone, 3 to 6 can go, and the others
+// history with gaveWay 3 and received 7, the bundles 0 to 2 are gone, 3 to 6 can go, and the others
 // stay. A client that asks for the bundles from 0 on learns that its folder will be incomplete.
 //
 // The parts of a loop's last round hold their files too, so these bundles free nothing by
