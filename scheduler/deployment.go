@@ -14,96 +14,13 @@ import (
 	"farm/scheduler/since"
 )
 
-// Deployments returns the present versions of all deployments, sorted by pattern. The caller must
-// not change the list.
-func (s *State) Deployments() []*record.Deployment { return s.deployments.Present() }
+// A deployment gives all namespaces of a pattern one program, so that a call needs to name only a
+// namespace and a method. Deploy adds a version, and switches the live calls to it in the same
+// command. It refuses a version that could not run a waiting call, a loop or a schedule, unless the
+// command has Force.
 
-// Versions returns the kept versions of a deployment, the oldest first.
-func (s *State) Versions(pattern string) []*record.Deployment {
-	if s.deployments.Find(pattern) == nil {
-		return nil
-	}
-	return s.deployments.Versions(pattern + "/")
-}
-
-// DeploymentOf returns the present version for a namespace, or nil.
-func (s *State) DeploymentOf(namespace string) *record.Deployment { return s.deployments.Of(namespace) }
-
-// deploymentAllowed checks the needs and the files of a new version.
-func (s *State) deploymentAllowed(d *record.Deployment) record.Result {
-	options := &record.TaskOptions{Work: string(kinds.Program), Needs: d.Needs, Requires: d.Requires}
-	if r := record.FirstRefusal(options.Allowed(s.moment().Horizon()), s.access.KindAllowed(options, s.Level)); r.Code != record.OK {
-		return r
-	}
-	if r := s.queues.RequirementsAllowed(options, s.Level); r.Code != record.OK {
-		return r
-	}
-	return s.blobs.AdmitAttachments(d.Attached, options.WorkKind(), &blobs.NewFiles{}, s.Level)
-}
-
-// overlap reports whether some text matches both patterns. If both have a star, these stars can
-// take all that the other pattern has in its middle, so only the two ends count.
-func overlap(a, b string) bool {
-	headA, _, openA := strings.Cut(a, "*")
-	headB, _, openB := strings.Cut(b, "*")
-	if !openA {
-		return record.Matches(b, a)
-	}
-	if !openB {
-		return record.Matches(a, b)
-	}
-	tailA, tailB := a[strings.LastIndex(a, "*")+1:], b[strings.LastIndex(b, "*")+1:]
-	headsAgree := strings.HasPrefix(headA, headB) || strings.HasPrefix(headB, headA)
-	tailsAgree := strings.HasSuffix(tailA, tailB) || strings.HasSuffix(tailB, tailA)
-	return headsAgree && tailsAgree
-}
-
-func (s *State) removeDeployment(c *record.RemoveDeployment) record.Result {
-	if s.deployments.Find(c.Pattern) == nil {
-		return record.Refuse(record.NotFound, "there is no deployment %.200s", c.Pattern)
-	}
-	calls := s.live.CallsIn(c.Pattern)
-	if n := s.findCaller(c.Pattern, calls, func(string) bool { return true }); n.caller != "" && !c.Force {
-		return record.Refuse(record.Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them%s", n.caller, n.method, n.advice)
-	}
-	if left := s.cancelCalls(active.PendingEvent{Name: c.Pattern}, calls); len(left) > 0 {
-		s.switchCalls(left, nil) // as Load would find them
-	}
-	s.deployments.RemoveVersions(s.Versions(c.Pattern), &s.blobs, s.Clock)
-	s.deployments.Remove(c.Pattern)
-	s.dropAverages()
-	return record.Result{Code: record.OK}
-}
-
-// This file applies Deploy. It checks all patterns before it changes one, so they switch together
-// or not at all.
-
-// patternSwitch is the change that a Deploy makes to one pattern.
-type patternSwitch struct {
-	next    record.Deployment
-	base    uint64
-	changed []string
-	from    string               // the pattern so far, which differs from the next one if that widens it
-	kept    []*record.Deployment // the versions so far, the oldest first
-	calls   []*record.Task       // the live ones
-}
-
-// present returns the version so far, or a zero version.
-func (p *patternSwitch) present() *record.Deployment {
-	if len(p.kept) == 0 {
-		return &record.Deployment{}
-	}
-	return p.kept[len(p.kept)-1]
-}
-
-// isNew reports whether the next version differs from the present one. Another commit with the same
-// program does not count.
-func (p *patternSwitch) isNew() bool {
-	was, is := p.present(), &p.next
-	servesTheSame := was.Pattern == is.Pattern && was.Type == is.Type && slices.Equal(was.Together, is.Together)
-	return !servesTheSame || was.Slots != is.Slots || !bytes.Equal(was.AppendContent(nil), is.AppendContent(nil))
-}
-
+// deploy checks all patterns of a Deploy before it changes one, so they switch together or not at
+// all.
 func (s *State) deploy(c *record.Deploy) record.Result {
 	switch {
 	case s.Level < since.Deployments:
@@ -146,6 +63,38 @@ func (s *State) deploy(c *record.Deploy) record.Result {
 	s.dropAverages()
 	s.steps.LoseDeployedStoreIntervals(s.DeploymentOf, s.Clock)
 	return record.Result{Code: record.OK}
+}
+
+// patternSwitch is the change that a Deploy makes to one pattern.
+type patternSwitch struct {
+	next    record.Deployment
+	base    uint64
+	changed []string
+	from    string               // the pattern so far, which differs from the next one if that widens it
+	kept    []*record.Deployment // the versions so far, the oldest first
+	calls   []*record.Task       // the live ones
+}
+
+// present returns the version so far, or a zero version.
+func (p *patternSwitch) present() *record.Deployment {
+	if len(p.kept) == 0 {
+		return &record.Deployment{}
+	}
+	return p.kept[len(p.kept)-1]
+}
+
+// isNew reports whether the next version differs from the present one. Another commit with the same
+// program does not count.
+func (p *patternSwitch) isNew() bool {
+	was, is := p.present(), &p.next
+	servesTheSame := was.Pattern == is.Pattern && was.Type == is.Type && slices.Equal(was.Together, is.Together)
+	return !servesTheSame || was.Slots != is.Slots || !bytes.Equal(was.AppendContent(nil), is.AppendContent(nil))
+}
+
+// mayExclude reports whether a pattern can cease to serve some types.
+func (p *patternSwitch) mayExclude() bool {
+	staysTheSame := p.next.Type == p.present().Type && p.next.Pattern == p.from
+	return p.next.Type != "" && !staysTheSame
 }
 
 // planSwitch returns the changes that a command asks for. All patterns get the same number, which
@@ -203,10 +152,33 @@ func (s *State) patternAllowed(p *patternSwitch, earlier []*patternSwitch) recor
 	return s.deploymentAllowed(&p.next)
 }
 
-// mayExclude reports whether a pattern can cease to serve some types.
-func (p *patternSwitch) mayExclude() bool {
-	staysTheSame := p.next.Type == p.present().Type && p.next.Pattern == p.from
-	return p.next.Type != "" && !staysTheSame
+// overlap reports whether some text matches both patterns. If both have a star, these stars can
+// take all that the other pattern has in its middle, so only the two ends count.
+func overlap(a, b string) bool {
+	headA, _, openA := strings.Cut(a, "*")
+	headB, _, openB := strings.Cut(b, "*")
+	if !openA {
+		return record.Matches(b, a)
+	}
+	if !openB {
+		return record.Matches(a, b)
+	}
+	tailA, tailB := a[strings.LastIndex(a, "*")+1:], b[strings.LastIndex(b, "*")+1:]
+	headsAgree := strings.HasPrefix(headA, headB) || strings.HasPrefix(headB, headA)
+	tailsAgree := strings.HasSuffix(tailA, tailB) || strings.HasSuffix(tailB, tailA)
+	return headsAgree && tailsAgree
+}
+
+// deploymentAllowed checks the needs and the files of a new version.
+func (s *State) deploymentAllowed(d *record.Deployment) record.Result {
+	options := &record.TaskOptions{Work: string(kinds.Program), Needs: d.Needs, Requires: d.Requires}
+	if r := record.FirstRefusal(options.Allowed(s.moment().Horizon()), s.access.KindAllowed(options, s.Level)); r.Code != record.OK {
+		return r
+	}
+	if r := s.queues.RequirementsAllowed(options, s.Level); r.Code != record.OK {
+		return r
+	}
+	return s.blobs.AdmitAttachments(d.Attached, options.WorkKind(), &blobs.NewFiles{}, s.Level)
 }
 
 // objectionsTo returns the reasons against a switch that Force overrides.
@@ -247,6 +219,38 @@ func (s *State) switchPattern(p *patternSwitch) {
 	s.access.AuditDeployment(next, s.moment())
 }
 
+func (s *State) removeDeployment(c *record.RemoveDeployment) record.Result {
+	if s.deployments.Find(c.Pattern) == nil {
+		return record.Refuse(record.NotFound, "there is no deployment %.200s", c.Pattern)
+	}
+	calls := s.live.CallsIn(c.Pattern)
+	if n := s.findCaller(c.Pattern, calls, func(string) bool { return true }); n.caller != "" && !c.Force {
+		return record.Refuse(record.Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them%s", n.caller, n.method, n.advice)
+	}
+	if left := s.cancelCalls(active.PendingEvent{Name: c.Pattern}, calls); len(left) > 0 {
+		s.switchCalls(left, nil) // as Load would find them
+	}
+	s.deployments.RemoveVersions(s.Versions(c.Pattern), &s.blobs, s.Clock)
+	s.deployments.Remove(c.Pattern)
+	s.dropAverages()
+	return record.Result{Code: record.OK}
+}
+
+// Deployments returns the present versions of all deployments, sorted by pattern. The caller must
+// not change the list.
+func (s *State) Deployments() []*record.Deployment { return s.deployments.Present() }
+
+// Versions returns the kept versions of a deployment, the oldest first.
+func (s *State) Versions(pattern string) []*record.Deployment {
+	if s.deployments.Find(pattern) == nil {
+		return nil
+	}
+	return s.deployments.Versions(pattern + "/")
+}
+
+// DeploymentOf returns the present version for a namespace, or nil.
+func (s *State) DeploymentOf(namespace string) *record.Deployment { return s.deployments.Of(namespace) }
+
 // ServiceOf returns the sorted patterns that switch together with a present version, including its
 // own. It returns nil if there is no other one. Unlike Deployment.Together, the list lacks the
 // patterns that have left since.
@@ -262,7 +266,8 @@ func (s *State) ServiceOf(d *record.Deployment) (patterns []string) {
 	return patterns
 }
 
-// This file has the rows of the commands about deployments. rules.go explains the columns.
+// These are the command specs of the commands about deployments. The type rules explains the
+// fields.
 
 var deployRules = rules[*record.Deploy]{
 	right:     mayRun[*record.Deploy],

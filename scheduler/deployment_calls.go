@@ -6,10 +6,8 @@ import (
 
 	"farm/internal/work/kinds"
 	"farm/scheduler/internal/active"
-	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // A live call of a method in a deployed namespace points to the present version. That version
@@ -95,7 +93,7 @@ func (s *State) switchCalls(calls []*record.Task, d *record.Deployment) {
 		}
 		t.Options.Deployment = d
 		s.memory.Backlogs.Move(t)
-		s.placement.SetAvoided(&t.Placing, nil) // see placement.SetRequirement
+		s.placement.SetAvoided(&t.Placing, nil) // SetRequirement needs a task that avoids no worker
 		s.placement.SetPool(&t.Placing, t.DeployedPool())
 		t.UpdateRequirement(s.placement)
 		s.updateBars(t)
@@ -147,93 +145,9 @@ func (s *State) dropAverages() {
 	s.workers.DropAverages(pools)
 }
 
-// Deployed calls for which a client waits take turns with all other deployed calls, such as timers
-// and messages. side.go in internal/placement has the rule, and this file gives each task its side.
-//
-// Only the first task of a namespace queue is a candidate, so turns never change the order within
-// an object. A call behind a due timer would therefore wait for the whole backlog in which that
-// timer stands. Instead, the call pulls the first task of its namespace queue out of the backlog,
-// until it is first itself.
-//
-// No record has a side. It follows from the source of the task and from its namespace queue, also
-// while the task runs. So a replica that has just loaded its state counts the same attempts for
-// each side.
-
-// setSide moves a task to a side, unless it has ended.
-func (s *State) setSide(t *record.Task, side placement.Side) {
-	if !t.Placing.Joined() {
-		return
-	}
-	w := s.workers.Get(t.Worker)
-	isBooked := w != nil && w.IsAssigned(t) // a task that is ending is still Running
-	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level), isBooked)
-}
-
-// updatePulled must follow each change of a namespace queue.
-func (s *State) updatePulled(n *record.Namespace) {
-	before, now := s.pulled[n], n.ToPull()
-	if before == now {
-		return
-	}
-	delete(s.pulled, n)
-	if now != nil { // first, because a share without tasks forgets its last turn
-		s.pulled[n] = now
-		s.setSide(now, placement.Pulled)
-	}
-	if before != nil {
-		s.setSide(before, before.OwnSide(s.Level))
-	}
-}
-
-// updateSide derives the shares of a live task again. It must follow the end of a caller's wait,
-// and a change of the task's deployment, demand, token or loop.
-func (s *State) updateSide(t *record.Task) {
-	hasShares := s.Level >= since.CommonTurns || (s.Level >= since.ServedCallers && t.CallsMethod())
-	if !hasShares {
-		return
-	}
-	n := s.namespaces.Get(t.Namespace)
-	if n == nil || !n.Has(t) {
-		s.setSide(t, t.OwnSide(s.Level))
-		return
-	}
-	if s.pulled[n] == t {
-		delete(s.pulled, n)
-	}
-	n.CountAwaited(t, -1)
-	s.setSide(t, t.OwnSide(s.Level))
-	n.CountAwaited(t, 1)
-	s.updatePulled(n)
-}
-
-// beginSides derives the shares of the live tasks again, when the farm has reached a level that
-// changes them.
-func (s *State) beginSides() {
-	mayChange := func(t *record.Task) bool {
-		keepsShares := s.Level < since.CommonTurns || s.jobs.FindOpen(t.Job).HasToken()
-		return t.CallsMethod() || !keepsShares
-	}
-	tasks := s.live.Where(mayChange)
-	// The candidates leave their heaps meanwhile. A heap loses its last items and gains later ones
-	// without sorting.
-	var candidates []*record.Task
-	for _, t := range slices.Backward(tasks) {
-		if t.Placing.IsCandidate() {
-			candidates = append(candidates, t)
-			s.placement.Dequeue(&t.Placing)
-		}
-	}
-	for _, t := range tasks {
-		s.updateSide(t)
-	}
-	for _, t := range slices.Backward(candidates) {
-		s.placement.Requeue(&t.Placing)
-	}
-}
-
 // The removal of a deployment cancels all its calls, and the removal of a namespace cancels the
 // messages that the namespace has sent to itself. A Drop can cancel those and all timers. A pending
-// event describes each of them. It stays in pending.cancelled until the last of its calls has
+// event describes each of them. It stays in pending.Cancelled until the last of its calls has
 // ended.
 
 // fewCalls is the number of calls that a removal cancels even beyond the work budget, so that

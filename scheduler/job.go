@@ -3,10 +3,16 @@ package scheduler
 import (
 	"bytes"
 
-	"farm/internal/work/source"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
+
+// A client opens a job, submits its tasks, and seals it. The end of each task reaches countJob,
+// which updates the counts and hands results to the fold. endJob follows every change, and finishes
+// the job when it is sealed and nothing is left to do.
+//
+// For example, a map of 1,000 inputs has ten tasks and a fold. It ends when the client has sealed
+// it, the ten tasks have ended, and so have their ten fold tasks, in whatever order that happens.
 
 func (s *State) openJob(c *record.OpenJob) record.Result {
 	if s.Job(c.ID) != nil {
@@ -97,7 +103,7 @@ func (s *State) markCancelled(j *record.Job) {
 	s.stopFolding(j)
 }
 
-// countJob updates a job when one of its tasks has ended.
+// countJob updates a job when one of its tasks has ended. j is nil if the job has finished.
 func (s *State) countJob(j *record.Job, t *record.Task) {
 	if j == nil {
 		return // the job is already finished
@@ -145,30 +151,6 @@ func (s *State) countJob(j *record.Job, t *record.Task) {
 	s.endJob(j)
 }
 
-// foldResults creates the fold task for the results of t, at once or in its turn. It returns
-// false if the job is cancelled. A retry of the job then folds the results.
-func (s *State) foldResults(j *record.Job, t *record.Task) bool {
-	switch {
-	case j.Fold == "":
-		return true
-	case j.Cancelled:
-		return false
-	case j.FoldsInTurn():
-		s.jobs.QueueResults(j, t, true, s.Level)
-		return true
-	}
-	j.Folds++
-	s.createFoldTask(j, t)
-	return true
-}
-
-// createFoldTask creates the fold task for the results of t.
-func (s *State) createFoldTask(j *record.Job, t *record.Task) {
-	s.retention.FreeFoldID(t, s.moment())
-	s.addTask(&record.Task{ID: record.FoldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: record.Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
-		Depth: t.Depth, By: j.By, Options: foldOptions(t, j.Fold), Facts: factsInJob(t, s.Level)})
-}
-
 // endJob finishes a job if nothing is left to do. Call it after each change of the job. In an
 // ordered job it also creates the fold tasks that are next.
 func (s *State) endJob(j *record.Job) {
@@ -179,7 +161,8 @@ func (s *State) endJob(j *record.Job) {
 		s.foldNext(j)
 	}
 	s.endStopped(j)
-	if !j.Sealed || j.Begin == record.BeginLive || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
+	hasTasksLeft := j.Begin == record.BeginLive || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds
+	if !j.Sealed || j.Finished != 0 || hasTasksLeft {
 		return
 	}
 	s.unfinished.CountLostResults(j, s.Level)
@@ -202,6 +185,27 @@ func (s *State) endJob(j *record.Job) {
 	if s.pipelines.IsHeld(j.ID) {
 		s.dependencies.Announce(j, s.Order, &s.pending.Ended)
 	}
+}
+
+func (s *State) limitJob(c *record.LimitJob) record.Result {
+	j := s.Job(c.ID)
+	switch {
+	case s.Level < since.JobLimits:
+		return record.Refuse(record.Invalid, "jobs can have a limit only from feature level %d on", since.JobLimits)
+	case c.Concurrency > record.MaxJobConcurrency:
+		return record.Refuse(record.Invalid, "the limit of running attempts is too high: use at most %d", record.MaxJobConcurrency)
+	case j == nil:
+		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
+	case j.Concurrency == c.Concurrency:
+		return record.Result{Code: record.Duplicate}
+	}
+	j.Concurrency = c.Concurrency
+	s.jobs.Update(j)
+	if j.Finished != 0 {
+		return record.Result{Code: record.OK}
+	}
+	s.applyJobLimit(j)
+	return record.Result{Code: record.OK}
 }
 
 // A local farm ends with the command that has started it, so the unfinished job of a killed command
@@ -232,27 +236,6 @@ func (s *State) attendJob(c *record.AttendJob) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-func (s *State) limitJob(c *record.LimitJob) record.Result {
-	j := s.Job(c.ID)
-	switch {
-	case s.Level < since.JobLimits:
-		return record.Refuse(record.Invalid, "jobs can have a limit only from feature level %d on", since.JobLimits)
-	case c.Concurrency > record.MaxJobConcurrency:
-		return record.Refuse(record.Invalid, "the limit of running attempts is too high: use at most %d", record.MaxJobConcurrency)
-	case j == nil:
-		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
-	case j.Concurrency == c.Concurrency:
-		return record.Result{Code: record.Duplicate}
-	}
-	j.Concurrency = c.Concurrency
-	s.jobs.Update(j)
-	if j.Finished != 0 {
-		return record.Result{Code: record.OK}
-	}
-	s.applyJobLimit(j)
-	return record.Result{Code: record.OK}
-}
-
 // applyJobLimit passes a change of LimitOf on to the tasks of an unfinished job.
 func (s *State) applyJobLimit(j *record.Job) {
 	if j.Total == 0 { // a new job need not search all live tasks
@@ -268,41 +251,13 @@ func (s *State) applyJobLimit(j *record.Job) {
 	s.reviewClaims(func(t *record.Task) bool { return t.Job == j.ID })
 }
 
-// awaitsEarlier lets a queued task of a stage look at its earlier jobs. It returns false if the
-// task can go on to a worker, as all other tasks can.
-func (s *State) awaitsEarlier(t *record.Task) bool {
-	j := s.pipelines.StageOf(t)
-	if j == nil {
-		return false
-	}
-	t.ForgetProducts()
-	s.dependencies.Await(t, "")
-	s.touch(t)
-	found := s.pipelines.Look(j, t)
-	s.entry.Spent[record.Informing] += found.Cost
-	if j.WantsDigest() {
-		s.folding[j.ID] = true // Advance continues it
-	}
-	switch {
-	case found.Skip != "":
-		s.fail(t, source.Skipped, found.Skip)
-		return true
-	case found.Awaits != "":
-		s.dependencies.Await(t, found.Awaits)
-		s.startWaiting(t)
-		return true
-	}
-	t.TakeProducts(&found)
-	if t.Options.Fingerprint == nil {
-		return false
-	}
-	earlier := s.reusableFor(&record.Submit{Job: t.Job, Options: t.Options})
-	if earlier == nil {
-		s.jobs.ApplyFingerprint(t, s.Level)
-		return false
-	}
-	s.blobs.KeepOutputFiles(t, earlier.OutputFiles(), !t.Options.Fingerprint.KeepsFiles, s.Clock)
-	s.jobs.PassResult(earlier, t, s.Level)
-	s.finish(t, record.Succeeded, bytes.Clone(earlier.Outcome))
-	return true
+// OpenJobs returns the jobs that are not finished, by ID.
+func (s *State) OpenJobs() []*record.Job {
+	return s.jobs.AllOpen()
+}
+
+// Jobs returns up to limit finished jobs by ID, beginning with from. The caller must not change
+// them.
+func (s *State) Jobs(from string, limit int) []*record.Job {
+	return s.jobs.Finished(from, limit)
 }

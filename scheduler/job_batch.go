@@ -12,7 +12,7 @@ import (
 // A task of a map has many inputs, but the fate of one input must not depend on the others. If an
 // attempt cannot give each input its own outcome, for example because its process ran out of
 // memory, the task is divided. It keeps its first inputs, and new tasks get the others. The attempt
-// has no effect, and uses no retry. record/job_batch.go explains when the parts start.
+// has no effect, and uses no retry. [record.KeptPlace] explains when the parts start.
 //
 // The scheduler cannot read bodies, so the leader adds the parts to each report that may need them.
 
@@ -84,14 +84,22 @@ func (s *State) addParts(t *record.Task, parts []record.Part, priority int32) {
 	}
 }
 
+// inheritPlace lets a part wait for a worker at the position of the whole task, as
+// [record.KeptPlace] explains. The part must not be a candidate.
+func inheritPlace(part, whole *record.Task, position, level uint64) {
+	if level >= since.KeptPlaces {
+		part.EnsureOptions().Place = &record.KeptPlace{Order: whole.Place().Order, Position: position}
+	}
+}
+
 // A client sizes a batch by the inputs that have run before. If its own inputs are far slower, one
 // slot works through them while the others idle. So a slow batch yields: its worker stops between
 // two inputs, and reports the outcome of the started ones. The task keeps only those inputs, and
 // new tasks get the others. The report then counts as if the task had always been that short.
 //
 // For example, j.100 has the inputs 100 to 355, and input 102 takes a minute. After that minute
-// j.100 succeeds with three results, and j.103, j.104 and further tasks begin. A division
-// (job_batch.go) leaves tasks of the same form, so folds and readers need no further rule.
+// j.100 succeeds with three results, and j.103, j.104 and further tasks begin. A division leaves
+// tasks of the same form, so folds and readers need no further rule.
 //
 // A report with too few results must never end a task that still has all its inputs. If the
 // scheduler cannot create the new tasks, it discards the attempt, which uses no retry.
@@ -107,16 +115,6 @@ func (s *State) mayYield(t *record.Task, c *record.Complete) bool {
 		return slices.ContainsFunc(parts[1:], func(p record.Part) bool { return p.ID == child.ID })
 	}
 	return !isCancelled && !slices.ContainsFunc(c.Submits, takesID)
-}
-
-// discardAttempt accepts a report without any of its results, and lets the task run again.
-func (s *State) discardAttempt(t *record.Task, c *record.Complete) {
-	s.emit(s.namespaces.Acceptance(t))
-	s.retention.Observer.Reported(t, &record.Complete{Status: record.Incomplete, Duration: c.Duration})
-	s.blocked.DropCondition(t)
-	if !s.endIfCancelling(t) {
-		s.requeueWithSuccessors(t)
-	}
 }
 
 // yield shortens a running task, and queues the tasks for its other inputs.
@@ -141,34 +139,13 @@ func (s *State) yield(t *record.Task, y *record.Yield) {
 	s.addParts(t, others, priority)
 }
 
-// inheritPlace lets a part, which must not be a candidate, wait in the place of the whole task.
-func inheritPlace(part, whole *record.Task, position, level uint64) {
-	if level >= since.KeptPlaces {
-		part.EnsureOptions().Place = &record.KeptPlace{Order: whole.Place().Order, Position: position}
-	}
-}
-
-// Tokens and loops take turns. owner.go in internal/placement has the rule, and this file gives
-// each task its owner and its role:
-//
-//	task                            owner            role
-//	of a job                        the job's token  OfJob
-//	of a loop that has begun        the loop         OfLoop
-//	all others, and deployed calls  its own token    Single
-//
-// The parts of a loop's first round are single tasks, so a new loop waits for the earlier work of
-// its token. In a farm without tokens, jobs and single tasks have one owner and one order.
-// Below the level CommonTurns, only the jobs of tokens have an owner.
-//
-// No task record has a share, so a replica that loads its state derives the shares again.
-// updateSide must therefore follow each change of a live task that TurnsIn can notice. The record
-// Y/<hash> remembers the last turn of a share.
-
-// beginTurns gives the live tasks of jobs their shares when the farm has reached the level
-// FairTokens.
-func (s *State) beginTurns() {
-	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job != "" && t.Placing.Joined() }) {
-		s.placement.SetTurns(&t.Placing, s.jobs.FindOpen(t.Job).TurnsOf(t, s.Level), t.State == record.Running)
+// discardAttempt accepts a report without any of its results, and lets the task run again.
+func (s *State) discardAttempt(t *record.Task, c *record.Complete) {
+	s.emit(s.namespaces.Acceptance(t))
+	s.retention.Observer.Reported(t, &record.Complete{Status: record.Incomplete, Duration: c.Duration})
+	s.blocked.DropCondition(t)
+	if !s.endIfCancelling(t) {
+		s.requeueWithSuccessors(t)
 	}
 }
 

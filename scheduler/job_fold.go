@@ -9,10 +9,143 @@ import (
 	"farm/scheduler/since"
 )
 
+// A fold combines the results of a job in the variables of one namespace. Each task with results
+// gets a fold task there: the results of j.0 go to j.0/fold. These tasks run one after another,
+// like all tasks of a namespace.
+//
+// An ordered job creates them in the order of its inputs, so sums of floating-point numbers and
+// lists are the same in each run. The results of a task that finishes early wait in [active.Jobs]
+// until their turn. Other jobs create each fold task at once.
+
+// foldResults creates the fold task for the results of t, at once or in its turn. It returns
+// false if the job is cancelled. A retry of the job then folds the results.
+func (s *State) foldResults(j *record.Job, t *record.Task) bool {
+	switch {
+	case j.Fold == "":
+		return true
+	case j.Cancelled:
+		return false
+	case j.FoldsInTurn():
+		s.jobs.QueueResults(j, t, true, s.Level)
+		return true
+	}
+	j.Folds++
+	s.createFoldTask(j, t)
+	return true
+}
+
+// createFoldTask creates the fold task for the results of t.
+func (s *State) createFoldTask(j *record.Job, t *record.Task) {
+	s.retention.FreeFoldID(t, s.moment())
+	s.addTask(&record.Task{ID: record.FoldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: record.Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
+		Depth: t.Depth, By: j.By, Options: foldOptions(t, j.Fold), Facts: factsInJob(t, s.Level)})
+}
+
+// awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
+func (s *State) awaitsFold(t *record.Task) bool {
+	hasLiveFold := s.Level >= since.DistinctFolds && s.retention.HasLiveFold(t.ID, s.Level)
+	return s.jobs.HasWaitingResults(t.ID) || hasLiveFold
+}
+
+// MaxFoldsAhead is the number of fold tasks that an ordered job can have at a time. Other
+// results wait in records, which need less memory than tasks.
+const MaxFoldsAhead = 64
+
+// maxFoldSteps is the number of waiting records that one call of foldNext removes.
+const maxFoldSteps = 256
+
+// foldNext creates fold tasks for the next results of an ordered job, as far as they exist.
+func (s *State) foldNext(j *record.Job) {
+	for step := 0; j.FoldTasks() < MaxFoldsAhead; step++ {
+		next, found := s.jobs.NextResult(j, s.Level)
+		if !found {
+			return
+		}
+		if step == maxFoldSteps {
+			s.folding[j.ID] = true // Advance continues with the next entry
+			return
+		}
+		if task, hasResults := s.jobs.TakeResult(j, next); hasResults {
+			s.createFoldTask(j, s.Task(task))
+		}
+	}
+}
+
+// stopFolding removes the waiting results of a cancelled job, or as many as the work budget allows.
+// A retry of the job folds them.
+func (s *State) stopFolding(j *record.Job) {
+	if !j.FoldsInTurn() {
+		return
+	}
+	dropped := func(task string, inputs uint64) {
+		s.entry.Spent[record.Cancelling] += record.TaskMemory
+		if t := s.Task(task); j.Counted() {
+			t.InputsDone = inputs // the task's record does not contain this number
+			if s.Level >= since.SpanlessFailures {
+				t.InputsDone = max(inputs, 1) // a task without a span has no count, but it has results
+			}
+			if s.Level >= since.WholeJobs && !s.unfinished.Has(j.ID, t) {
+				t.InputsDone = 0 // no failed input is left, so OnlyUnfolded must be true
+			}
+			s.unfinished.Add(j, t, true)
+		}
+	}
+	s.jobs.DropResults(j, dropped, func() bool { return s.mayDo(record.Cancelling) })
+	if s.Level < since.WholeJobs {
+		j.FoldAt = record.LastPosition - 1 // a retry folds results as they come
+	}
+	delete(s.folding, j.ID)
+	if j.DropsResults(s.Level) || j.WantsDigest() {
+		s.folding[j.ID] = true
+	}
+}
+
+// foldMore continues the work of jobs that has exceeded an earlier log entry: creating fold tasks,
+// dropping results, cancelling tasks, and computing the digest of a stage.
+func (s *State) foldMore() {
+	if len(s.folding) == 0 {
+		return
+	}
+	for _, j := range s.OpenJobs() {
+		isPutOff := s.pause.on && !j.CancelsInPortions(s.Level)
+		if s.folding[j.ID] && !isPutOff {
+			delete(s.folding, j.ID)
+			if j.DropsResults(s.Level) {
+				s.stopFolding(j)
+			}
+			if j.WantsDigest() {
+				s.pipelines.ContinueDigest(j)
+				if j.WantsDigest() {
+					s.folding[j.ID] = true
+				} else {
+					s.dependencies.Announce(j, s.Order, &s.pending.Ended)
+				}
+			}
+			s.stopping = append(s.stopping, j)
+			s.endJob(j) // calls foldNext
+		}
+	}
+}
+
+// loadFolding finds the jobs that foldMore had to continue when the state was written.
+func (s *State) loadFolding() {
+	for _, j := range s.OpenJobs() {
+		if j.CancelsInPortions(s.Level) || j.WantsDigest() {
+			s.folding[j.ID] = true
+		}
+		if !j.FoldsInTurn() || j.Resuming || j.FoldTasks() >= MaxFoldsAhead {
+			continue
+		}
+		if _, found := s.jobs.NextResult(j, s.Level); found {
+			s.folding[j.ID] = true
+		}
+	}
+}
+
 // The client of a map with a fold first submits the task JOB.begin, which gives the fold fresh
 // variables. From the level JobRules it need not wait for that task. The job runs its inputs
-// meanwhile, and keeps their results in the records of job_fold.go. If the task does not succeed,
-// the job is cancelled. The retry of the job then runs the task again.
+// meanwhile, and lets their results wait in records, as an ordered job does. If the task does not
+// succeed, the job is cancelled. The retry of the job then runs the task again.
 
 // awaitBegin lets a new job follow the task that begins its fold, if there is one.
 func (s *State) awaitBegin(j *record.Job) {
@@ -74,7 +207,7 @@ func (s *State) repeatBegin(j *record.Job) (t *record.Task, r record.Result) {
 		return nil, record.Result{Code: record.OK}
 	}
 	t = s.tasks.BeginTask(j)
-	if t == nil || t.By != j.By && t.State != record.Succeeded {
+	if t == nil || (t.By != j.By && t.State != record.Succeeded) {
 		return nil, record.Refuse(record.Conflict, "job %s no longer has the task that begins its fold: use another ID", j.ID)
 	}
 	if t.State == record.Failed || t.State == record.Cancelled {
@@ -86,12 +219,6 @@ func (s *State) repeatBegin(j *record.Job) (t *record.Task, r record.Result) {
 		j.FirstError = ""
 	}
 	return s.Task(t.ID), record.Result{Code: record.OK}
-}
-
-// awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
-func (s *State) awaitsFold(t *record.Task) bool {
-	hasLiveFold := s.Level >= since.DistinctFolds && s.retention.HasLiveFold(t.ID, s.Level)
-	return s.jobs.HasWaitingResults(t.ID) || hasLiveFold
 }
 
 // The total of a fold is in variables of a namespace that other jobs can use too. Each variable
@@ -177,131 +304,12 @@ func (s *State) NextDisturbance(j *record.Job) record.Disturbance {
 	return record.Disturbance{Removed: s.namespaces.GetOrEmpty(j.Fold).Version < g.Version}
 }
 
-// An ordered job folds results in the order of its inputs. Sums of floating-point numbers and
-// lists are therefore the same in each run. If a task finishes before its turn, a record keeps
-// its place:
-//
-//	o/<job>/<position of its first input>
-//
-// Job.FoldAt is the position of the next result. Inputs without a result are skipped.
-// record/job_fold.go explains the results of a later retry. Below the level ResumedFolds they have
-// no position, and are folded last.
-
-// MaxFoldsAhead is the number of fold tasks that an ordered job can have at a time. Other
-// results wait in records, which need less memory than tasks.
-const MaxFoldsAhead = 64
-
-// maxFoldSteps is the number of waiting records that one call of foldNext removes.
-const maxFoldSteps = 256
-
-// foldNext creates fold tasks for the next results of an ordered job, as far as they exist.
-func (s *State) foldNext(j *record.Job) {
-	for step := 0; j.FoldTasks() < MaxFoldsAhead; step++ {
-		next, found := s.jobs.NextResult(j, s.Level)
-		if !found {
-			return
-		}
-		if step == maxFoldSteps {
-			s.folding[j.ID] = true // Advance continues with the next entry
-			return
-		}
-		if task, hasResults := s.jobs.TakeResult(j, next); hasResults {
-			s.createFoldTask(j, s.Task(task))
-		}
-	}
-}
-
-// foldMore continues the jobs for which foldNext, stopFolding, sweep or ContinueDigest has left
-// work.
-func (s *State) foldMore() {
-	if len(s.folding) == 0 {
-		return
-	}
-	for _, j := range s.OpenJobs() {
-		isPutOff := s.pause.on && !j.CancelsInPortions(s.Level)
-		if s.folding[j.ID] && !isPutOff {
-			delete(s.folding, j.ID)
-			if j.DropsResults(s.Level) {
-				s.stopFolding(j)
-			}
-			if j.WantsDigest() {
-				s.pipelines.ContinueDigest(j)
-				if j.WantsDigest() {
-					s.folding[j.ID] = true
-				} else {
-					s.dependencies.Announce(j, s.Order, &s.pending.Ended)
-				}
-			}
-			s.stopping = append(s.stopping, j)
-			s.endJob(j) // calls foldNext
-		}
-	}
-}
-
-// loadFolding finds the jobs that foldMore had to continue when the state was written.
-func (s *State) loadFolding() {
-	for _, j := range s.OpenJobs() {
-		if j.CancelsInPortions(s.Level) || j.WantsDigest() {
-			s.folding[j.ID] = true
-		}
-		if !j.FoldsInTurn() || j.Resuming || j.FoldTasks() >= MaxFoldsAhead {
-			continue
-		}
-		if _, found := s.jobs.NextResult(j, s.Level); found {
-			s.folding[j.ID] = true
-		}
-	}
-}
-
-// stopFolding removes the waiting results of a cancelled job, or a portion of them. A retry of the
-// job folds them.
-func (s *State) stopFolding(j *record.Job) {
-	if !j.FoldsInTurn() {
-		return
-	}
-	dropped := func(task string, inputs uint64) {
-		s.entry.Spent[record.Cancelling] += record.TaskMemory
-		if t := s.Task(task); j.Counted() {
-			t.InputsDone = inputs // the task's record does not contain this number
-			if s.Level >= since.SpanlessFailures {
-				t.InputsDone = max(inputs, 1) // a task without a span has no count, but it has results
-			}
-			if s.Level >= since.WholeJobs && !s.unfinished.Has(j.ID, t) {
-				t.InputsDone = 0 // no failed input is left, see OnlyUnfolded
-			}
-			s.unfinished.Add(j, t, true)
-		}
-	}
-	s.jobs.DropResults(j, dropped, func() bool { return s.mayDo(record.Cancelling) })
-	if s.Level < since.WholeJobs {
-		j.FoldAt = record.LastPosition - 1 // a retry folds results as they come
-	}
-	delete(s.folding, j.ID)
-	if j.DropsResults(s.Level) || j.WantsDigest() {
-		s.folding[j.ID] = true
-	}
-}
-
 // A fold task takes the results of a batch in one transaction. If that fails, the task is divided,
 // so that in the end only single results fail. The attempt has no effect, and uses no retry.
 //
 // New tasks get the first results. The task itself keeps the last ones, because the farm keeps the
 // results for as long as it is live. It moves behind the new tasks, and so do the later fold tasks
-// of the job. All of them keep their places in the wait for a worker, see record/job_batch.go.
-
-// FoldIsGivenUp reports whether a task belongs to a broken fold, which would need a task for each
-// result only to fail again. The task then needs no division. It must not succeed either, because
-// the size of batches would decide which results count. A retry of the job tries each result. A
-// retry of the task has its chance too, because the user may have mended the fold.
-func (s *State) FoldIsGivenUp(t *record.Task) bool {
-	if t.FoldOf == "" || s.Level < since.ResumedFolds {
-		return false
-	}
-	j := s.jobs.FindOpen(t.Job)
-	isBroken := j != nil && j.Round == 0 && j.Folded == 0 && j.FoldFailed >= record.MaxVainFolds
-	isRetried := t.Failures == 0 && len(t.Earlier)+t.History.Outcomes() > 0
-	return isBroken && !isRetried
-}
+// of the job. All of them keep their [record.KeptPlace] in the wait for a worker.
 
 // dividesFold reports whether an attempt that ends with the given status divides a fold task.
 func (s *State) dividesFold(t *record.Task, status record.Status, parts []record.Part) bool {
@@ -316,7 +324,7 @@ func (s *State) dividesFold(t *record.Task, status record.Status, parts []record
 	taken := map[string]bool{}
 	for i, p := range parts {
 		named := strings.HasPrefix(p.ID, t.FoldOf+"/") && record.IsFoldID(p.ID)
-		if len(p.Body) > record.MaxBodyBytes || i > 0 && (!named || taken[p.ID] || s.Task(p.ID) != nil) {
+		if len(p.Body) > record.MaxBodyBytes || (i > 0 && (!named || taken[p.ID] || s.Task(p.ID) != nil)) {
 			return false
 		}
 		taken[p.ID] = true
@@ -348,4 +356,18 @@ func (s *State) divideFold(t *record.Task, c *record.Complete, parts []record.Pa
 		s.touch(x)
 		s.arrive(x)
 	}
+}
+
+// FoldIsGivenUp reports whether a task belongs to a broken fold, which would need a task for each
+// result only to fail again. The task then needs no division. It must not succeed either, because
+// the size of batches would decide which results count. A retry of the job tries each result. A
+// retry of the task has its chance too, because the user may have mended the fold.
+func (s *State) FoldIsGivenUp(t *record.Task) bool {
+	if t.FoldOf == "" || s.Level < since.ResumedFolds {
+		return false
+	}
+	j := s.jobs.FindOpen(t.Job)
+	isBroken := j != nil && j.Round == 0 && j.Folded == 0 && j.FoldFailed >= record.MaxVainFolds
+	isRetried := t.Failures == 0 && len(t.Earlier)+t.History.Outcomes() > 0
+	return isBroken && !isRetried
 }

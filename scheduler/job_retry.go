@@ -5,23 +5,19 @@ import (
 	"slices"
 	"strings"
 
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
-// Unfinished returns up to limit tasks that a retry of the job must handle. Their Order is at
-// least from. Only jobs that count their inputs have such tasks.
-func (s *State) Unfinished(job string, from uint64, limit int) []record.Unfinished {
-	return s.unfinished.List(job, from, limit)
-}
+// The retry of a job runs only the inputs that have no result. The scheduler cannot read bodies, so
+// the leader reads the Unfinished tasks of the job, and proposes a Replace for each of them. The
+// first Replace of a retry opens the job again.
+//
+// For example, input 7 has failed in the batch night.6, which has the inputs 6 to 9. The retry
+// creates the task night.6/1/r1 for that input alone. night.6 keeps the other three results, but no
+// longer counts as a failure of the job.
 
-// UnfinishedTask returns the task of u, or nil if it was removed. Another task can have the
-// same ID by then.
-func (s *State) UnfinishedTask(u record.Unfinished) *record.Task { return s.tasks.UnfinishedTask(u) }
-
-// ---- retrying ----
-
+// replace carries out one step in the retry of a job.
 func (s *State) replace(c *record.Replace) record.Result {
 	j, t := s.Job(c.Job), s.Task(c.Task)
 	switch {
@@ -66,6 +62,7 @@ func (s *State) replace(c *record.Replace) record.Result {
 	return r
 }
 
+// replaceAllowed checks the items of a Replace against the old task and the limits of the farm.
 func (s *State) replaceAllowed(c *record.Replace, t *record.Task) record.Result {
 	if len(c.Items) > record.MaxReplacements {
 		return record.Refuse(record.Limit, "%d tasks replace one, the limit is %d", len(c.Items), record.MaxReplacements)
@@ -211,15 +208,12 @@ func (s *State) uncountReplaced(j *record.Job, t *record.Task) {
 	}
 }
 
-// Jobs returns up to limit finished jobs by ID, beginning with from. The caller must not change
-// them.
-func (s *State) Jobs(from string, limit int) []*record.Job {
-	return s.jobs.Finished(from, limit)
-}
-
-// OpenJobs returns the jobs that are not finished, by ID.
-func (s *State) OpenJobs() []*record.Job {
-	return s.jobs.AllOpen()
+// endRetryStep updates a job after a step of its retry.
+func (s *State) endRetryStep(j *record.Job) {
+	j.Resuming = j.Resuming && s.tasks.LeftToRetry(j, s.Level)
+	s.beginSweep(j, 1)
+	s.jobs.Touch(j)
+	s.endJob(j)
 }
 
 // A job succeeds only if each of its inputs has a result. Cancelling seals a job, so the job
@@ -268,13 +262,34 @@ func (s *State) resumeTask(c *record.Replace, j *record.Job, t *record.Task) rec
 	return r
 }
 
-// endRetryStep updates a job after a step of its retry.
-func (s *State) endRetryStep(j *record.Job) {
-	j.Resuming = j.Resuming && s.tasks.LeftToRetry(j, s.Level)
-	s.beginSweep(j, 1)
-	s.jobs.Touch(j)
-	s.endJob(j)
+func (s *State) raiseRetries(c *record.RaiseRetries) record.Result {
+	j := s.Job(c.ID)
+	switch {
+	case s.Level < since.RaisedRetries:
+		return record.Refuse(record.Invalid, "the tasks of a job can get more retries only from feature level %d on", since.RaisedRetries)
+	case c.Retries > record.MaxRetries:
+		return record.Refuse(record.Invalid, "a task can have at most %d retries", record.MaxRetries)
+	case j == nil:
+		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
+	case s.access.IsOutsider(j.By, s.Level): // the retries would run as the work of that token alone
+		return record.Refuse(record.Denied, "only the token that has opened job %s can give it more retries", c.ID)
+	case c.Retries <= j.LeastRetries:
+		return record.Result{Code: record.Duplicate}
+	}
+	j.LeastRetries = c.Retries
+	s.jobs.Update(j)
+	return record.Result{Code: record.OK}
 }
+
+// Unfinished returns up to limit tasks that a retry of the job must handle. Their Order is at
+// least from. Only jobs that count their inputs have such tasks.
+func (s *State) Unfinished(job string, from uint64, limit int) []record.Unfinished {
+	return s.unfinished.List(job, from, limit)
+}
+
+// UnfinishedTask returns the task of u, or nil if it was removed. Another task can have the
+// same ID by then.
+func (s *State) UnfinishedTask(u record.Unfinished) *record.Task { return s.tasks.UnfinishedTask(u) }
 
 // TaskToRetry returns the task of u. It returns nil if farm no longer keeps that task, or the
 // results that the task folds.
@@ -296,8 +311,7 @@ func (s *State) CancelledFolds(j *record.Job) (list []*record.Task) {
 		return nil
 	}
 	position, within := map[*record.Task]uint64{}, map[*record.Task]uint64{}
-	s.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
-		u := active.MustUnfinished(key, value)
+	s.unfinished.Scan(j.ID, func(u record.Unfinished) bool {
 		if !record.IsFoldID(u.Task) {
 			return true
 		}
@@ -313,23 +327,4 @@ func (s *State) CancelledFolds(j *record.Job) (list []*record.Task) {
 		return cmp.Or(cmp.Compare(position[a], position[b]), cmp.Compare(within[a], within[b]))
 	})
 	return list
-}
-
-func (s *State) raiseRetries(c *record.RaiseRetries) record.Result {
-	j := s.Job(c.ID)
-	switch {
-	case s.Level < since.RaisedRetries:
-		return record.Refuse(record.Invalid, "the tasks of a job can get more retries only from feature level %d on", since.RaisedRetries)
-	case c.Retries > record.MaxRetries:
-		return record.Refuse(record.Invalid, "a task can have at most %d retries", record.MaxRetries)
-	case j == nil:
-		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
-	case s.access.IsOutsider(j.By, s.Level): // the retries would run as the work of that token alone, see access/handover.go
-		return record.Refuse(record.Denied, "only the token that has opened job %s can give it more retries", c.ID)
-	case c.Retries <= j.LeastRetries:
-		return record.Result{Code: record.Duplicate}
-	}
-	j.LeastRetries = c.Retries
-	s.jobs.Update(j)
-	return record.Result{Code: record.OK}
 }

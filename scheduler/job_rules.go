@@ -5,7 +5,7 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has the command specs of the commands about jobs. rules.go explains the columns.
+// These are the command specs of the commands about jobs. The type rules explains the fields.
 
 var openJobRules = rules[*record.OpenJob]{
 	right:     mayRun[*record.OpenJob],

@@ -56,7 +56,7 @@ func checkFailures(s *State, j *record.Job, hadOldCancel bool) error {
 			return nil
 		}
 		switch {
-		case !t.State.Final() || t.State == record.Succeeded && !u.Owed:
+		case !t.State.Final() || (t.State == record.Succeeded && !u.Owed):
 			return fmt.Errorf("job %s: %+v is noted as failed, and is %v", j.ID, u, t.State)
 		case t.State == record.Succeeded:
 		case s.OnlyUnfolded(t): // others have replaced it, and a cancellation has left its results unfolded

@@ -1,8 +1,6 @@
 package scheduler
 
 import (
-	"fmt"
-	"math"
 	"slices"
 
 	"farm/scheduler/internal/placement"
@@ -38,12 +36,6 @@ func (s *State) share() uint64 {
 		return 0
 	}
 	return limit / allowancePart / uint64(max(s.memory.Backlogs.Len(), leastShares))
-}
-
-// isFarAboveLimit reports whether the memory budget has passed its reserve by as much again.
-func (s *State) isFarAboveLimit() bool {
-	limit := s.memory.Limit().Bytes
-	return s.memoryOfWork() >= limit+2*(limit/reservePart)
 }
 
 // spareIn returns the bytes that a backlog or pool of long-lived memory can still take in a full
@@ -95,7 +87,7 @@ func (s *State) joinsLargeBacklog(t *record.Task) bool {
 	return isLarge
 }
 
-// sketchOfRetry is sketch for a finished task that would run again.
+// sketchOfRetry is like Deployments.Sketch for a finished task that would run again.
 func (s *State) sketchOfRetry(id string) *record.Task {
 	t := s.Task(id) // a copy
 	t.NotBefore = t.StartOfRetry(s.moment())
@@ -199,150 +191,4 @@ func (s *State) resumesTimer(next record.OwnerKey, parent *record.Task) bool {
 		owner.Deployment = d.Pattern
 	}
 	return owner == next
-}
-
-// LargestBacklog describes the largest part of the memory budget for people.
-func (s *State) LargestBacklog() string { return s.describeLargest(s.memory.Backlogs.Largest()) }
-
-func (s *State) describeLargest(o *record.BacklogOwner) string {
-	sum := o.ByDepth[record.AllDepths]
-	switch max(sum.Bytes, s.namespaces.Footprint(), s.jobs.Footprint(), s.retention.WantedMemory()) {
-	case s.namespaces.Footprint():
-		return fmt.Sprintf("%d namespaces", s.namespaces.Count())
-	case s.jobs.Footprint():
-		return fmt.Sprintf("%d open jobs", s.jobs.CountOpen())
-	case s.retention.WantedMemory():
-		return fmt.Sprintf("%d finished tasks that objects still want", s.retention.WantedTasks())
-	}
-	return o.Key.Describe(sum.Tasks)
-}
-
-// blameBacklog returns the clause of a refusal that names the largest backlog. It is empty if the
-// token may not know its names.
-func (s *State) blameBacklog(token string) string {
-	if s.Level < since.OwnBacklogs {
-		return ""
-	}
-	largest := s.memory.Backlogs.Largest()
-	if token != "" && !s.Token(token).SeesBacklog(largest.Key) {
-		return ""
-	}
-	return ", and the largest backlog has " + s.describeLargest(largest)
-}
-
-// Beyond the reserve, the farm discards an attempt that would enlarge a large backlog. Its task
-// then waits as in a backoff, and so do the tasks behind it in its namespace.
-//
-// Each further attempt repeats what a handler does outside farm, so the task must not poll for
-// memory. It records which backlog has stopped it, and how many bytes it needs. Once a second, the
-// state ends as many waits as the free bytes allow, the oldest first. For example, 1,000 deposits
-// wait with one receipt each. If the mail worker returns and sends ten mails, about ten deposits
-// run again. If an operator cancels the mails, all of them do, one portion each second.
-//
-// The wait also has a time limit, because the next attempt may need less memory, for example after
-// a new deployment. Below the level OwnLongLivedMemory, only that limit ends it.
-
-const (
-	firstMemoryWait = 10 * record.Second // it doubles with each attempt
-	memoryDoublings = 8
-	memoryReview    = record.Second // time between two searches for waits that can end
-)
-
-// waitOfReport returns nil unless a successful report adds too much to take effect now.
-func (s *State) waitOfReport(t *record.Task, c *record.Complete, children []*record.Submit) *record.MemoryWait {
-	if wait := s.retention.WaitForRepairs(t, children); wait != nil || !s.reserveIsUsed() {
-		return wait
-	}
-	namespaces := 0
-	if c.Access != nil {
-		for i := range c.Access.Writes {
-			if w := &c.Access.Writes[i]; !w.OnlyDrops() && s.namespaces.Lacks(w.Namespace) {
-				namespaces++
-			}
-		}
-	}
-	var id record.BacklogID
-	var mustWait bool
-	if s.Level < since.OwnLongLivedMemory {
-		mustWait = s.outgrewMemory(t, children, namespaces)
-	} else {
-		id, mustWait = s.largeBacklogOfReport(t, s.retention.WithoutMovedTimers(t, children), namespaces)
-	}
-	if !mustWait || s.steps.TakesDespiteMemory(t, s.memoryOfWork(), s.memory.Limit().Bytes, s.Level) {
-		return nil
-	}
-	bytes := namespaces * record.NamespaceMemory
-	for _, child := range children {
-		bytes += s.deployments.Sketch(child, t, s.moment()).Footprint() + min(len(child.Body), record.SeparateBodyBytes)
-	}
-	return &record.MemoryWait{Backlog: new(id), Bytes: uint64(bytes)}
-}
-
-// awaitMemory ends an attempt without effect, and lets its task try again later. That uses no
-// retry.
-func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
-	s.blocked.DropCondition(t)
-	s.revokeFollowers(t)
-	if s.endIfCancelling(t) {
-		return
-	}
-	if wait.AwaitsRepairs() {
-		t.AddCause("returned: " + record.LackOfRepairs)
-	} else {
-		cause := fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.Limit().Node)
-		t.AddCause(cause + s.blameBacklog(t.By))
-	}
-	t.NotBefore = s.Clock + firstMemoryWait<<min(t.Attempt-1, memoryDoublings)
-	if s.Level >= since.OwnLongLivedMemory {
-		t.MemoryWait = wait
-		s.memory.Waits.Add(t)
-	}
-	if s.Level >= since.NamedDiscards && s.steps.HasWorkingCopy(t) { // the working copy goes with the home worker's copy
-		s.steps.LoseStoreInterval(s.steps.StoreIntervalOf(t), "the farm's memory was too full for the messages of namespace "+t.Namespace, s.Clock)
-	}
-	t.Ready = s.Clock
-	s.requeueWithSuccessors(t)
-	if n := s.namespaces.Get(t.Home()); n != nil { // the home worker's copy has the change
-		s.revokeNamespace(n)
-	}
-}
-
-// freeFor returns the bytes that reports can now add to a backlog.
-func (s *State) freeFor(id record.BacklogID) uint64 {
-	limit := s.memory.Limit().Bytes
-	if id.LongLived == record.LastingLongLived && s.retention.IsDestinationFull(id.Owner.Work) {
-		return 0
-	}
-	if id.LongLived == record.LastingLongLived || limit == 0 {
-		return math.MaxUint64
-	}
-	return max(bytesBelow(limit+limit/reservePart, s.memoryOfWork()), s.spareIn(id))
-}
-
-// nextMemoryReview returns the time at which endMemoryWaits has work, or 0.
-func (s *State) nextMemoryReview() int64 {
-	if !s.memory.Waits.Any(func(id record.BacklogID) bool { return s.freeFor(id) > 0 }) {
-		return 0
-	}
-	return (s.Clock/memoryReview + 1) * memoryReview
-}
-
-// endMemoryWaits lets tasks run again whose reports would now fit. It acts in the first entry of
-// each second. previous is the time of the entry before.
-func (s *State) endMemoryWaits(previous int64) {
-	if previous/memoryReview == s.Clock/memoryReview {
-		return
-	}
-	for _, l := range s.memory.Waits.ByAge() {
-		for free := s.freeFor(l.Backlog); free > 0 && l.First() != nil && s.mayDo(record.Releasing); {
-			t := l.First()
-			free = bytesBelow(free, t.MemoryWait.Bytes)
-			s.entry.Spend(record.Releasing, t)
-			s.memory.Waits.Remove(t)
-			s.touch(t)
-			if t.InBackoff(s.due()) {
-				s.endBackoff(t)
-			}
-		}
-	}
 }

@@ -309,7 +309,7 @@ func (f *flow) check(s *State) error {
 		q := queue.State()
 		n := of(q.Name)
 		if q.Tasks != n.live || q.Running != n.running || q.Waiting != n.units || q.Deferred != n.deferred ||
-			q.Tasks == 0 && q.Settings == (placement.Settings{By: q.By}) && q.Keys == 0 && q.Name != record.DefaultQueue {
+			(q.Tasks == 0 && q.Settings == (placement.Settings{By: q.By}) && q.Keys == 0 && q.Name != record.DefaultQueue) {
 			return fmt.Errorf("queue %s has %+v, counted %+v", q.Name, *n, q)
 		}
 		byKeys := 0
@@ -363,7 +363,7 @@ func (f *flow) checkUnique(s *State) error {
 	}
 	for _, t := range liveTasks(s) {
 		u := t.Options.UniqueOrNil()
-		if u == nil || u.While == record.WhileQueued && f.first[t.ID] || u.While == record.WhilePeriod && t.Submitted+u.Period <= s.Clock {
+		if u == nil || (u.While == record.WhileQueued && f.first[t.ID]) || (u.While == record.WhilePeriod && t.Submitted+u.Period <= s.Clock) {
 			continue
 		}
 		switch h := f.owners[u.Key]; {
@@ -555,7 +555,7 @@ func TestUniqueKeysExpire(t *testing.T) {
 	}
 	s.Advance(20 * record.Second)
 	for k, rec := range s.settled() {
-		if k[0] == 'V' || strings.HasPrefix(k, "U/") || k == "U" && !bytes.Equal(rec, []byte{record.RecordVersion, 0}) {
+		if k[0] == 'V' || strings.HasPrefix(k, "U/") || (k == "U" && !bytes.Equal(rec, []byte{record.RecordVersion, 0})) {
 			t.Errorf("%q is left: %q", k, rec)
 		}
 	}

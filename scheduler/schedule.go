@@ -17,8 +17,6 @@ import (
 // numbers. Step checks that they continue the schedule, so that each time runs once, even if
 // the leader changes.
 
-// ---- commands ----
-
 func (s *State) putSchedule(c *record.PutSchedule) record.Result {
 	old := s.schedules.Find(c.Name)
 	switch r := s.scheduleAllowed(c, old); {
@@ -100,6 +98,22 @@ func (s *State) changeSchedule(c *record.ChangeSchedule) record.Result {
 	return record.Result{Code: record.OK}
 }
 
+func (s *State) runNow(x *record.Schedule, id string) record.Result {
+	t := *s.access.StartedTask(x, s.Level)
+	t.ID = record.RunID(x.Name, id)
+	if r := s.roomForCommand(&submitRules, &t); r.Code != record.OK {
+		return r
+	}
+	r := s.submitScheduled(x, &t)
+	if r.Code == record.OK {
+		x.Fired++
+		x.LastTask, x.Problem = t.ID, ""
+		s.schedules.Put(x)
+	}
+	return r
+}
+
+// handOver gives the later tasks of a schedule the rights of another token.
 func (s *State) handOver(x *record.Schedule, token string) record.Result {
 	switch {
 	case s.Level < since.LastingRights:
@@ -119,43 +133,7 @@ func (s *State) handOver(x *record.Schedule, token string) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// RunAt returns the calendar time at which a RunNow has submitted a task. It returns 0 for other
-// tasks, and after the removal of the schedule.
-func (s *State) RunAt(t *record.Task) int64 {
-	i := strings.LastIndex(t.ID, record.RunInfix)
-	if i < 0 || t.Source() != source.Schedule || s.Schedule(t.ID[:i]) == nil {
-		return 0
-	}
-	return (t.Submitted + s.Shift) / record.Second * record.Second
-}
-
-func (s *State) runNow(x *record.Schedule, id string) record.Result {
-	t := *s.access.StartedTask(x, s.Level)
-	t.ID = record.RunID(x.Name, id)
-	if r := s.roomForCommand(&submitRules, &t); r.Code != record.OK {
-		return r
-	}
-	r := s.submitScheduled(x, &t)
-	if r.Code == record.OK {
-		x.Fired++
-		x.LastTask, x.Problem = t.ID, ""
-		s.schedules.Put(x)
-	}
-	return r
-}
-
-// submitScheduled submits a task with the rights of a schedule's token.
-func (s *State) submitScheduled(x *record.Schedule, t *record.Submit) record.Result {
-	if r := s.Permits(x.By, t); r.Code != record.OK {
-		return r
-	}
-	if s.reserveIsUsed() && s.addsToBacklog(t) {
-		return s.lackOfMemory(x.By)
-	}
-	t.Scheduled = true
-	return s.submit(s.deployments.WithoutCode(t), x.By) // the schedule can be older than the deployment
-}
-
+// fireSchedule submits the tasks for the times that the leader has computed.
 func (s *State) fireSchedule(c *record.FireSchedule) record.Result {
 	x := s.schedules.Find(c.Name)
 	switch {
@@ -189,7 +167,7 @@ func (s *State) fireSchedule(c *record.FireSchedule) record.Result {
 }
 
 // fireAt submits the task of a schedule for one time. If it returns a refusal, the schedule waits
-// for room, and that time stays due.
+// until the farm takes new work, and that time stays due.
 func (s *State) fireAt(x *record.Schedule, at int64) record.Result {
 	t := *x.Task
 	t.ID = record.TickID(x.Name, at)
@@ -215,7 +193,39 @@ func (s *State) fireAt(x *record.Schedule, at int64) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// ---- queries ----
+// submitScheduled submits a task with the rights of a schedule's token.
+func (s *State) submitScheduled(x *record.Schedule, t *record.Submit) record.Result {
+	if r := s.Permits(x.By, t); r.Code != record.OK {
+		return r
+	}
+	if s.reserveIsUsed() && s.addsToBacklog(t) {
+		return s.lackOfMemory(x.By)
+	}
+	t.Scheduled = true
+	return s.submit(s.deployments.WithoutCode(t), x.By) // the schedule can be older than the deployment
+}
+
+// A task holds its unique key for a period from its submission, and a schedule submits each task a
+// little late. Take an hourly schedule with a key for one hour. If the task for 9:00 was 20 ms late
+// and that for 10:00 only 5 ms, the second would find the key held. So a schedule measures the
+// period between its own times. For all other submissions, the key stays held for the whole period.
+
+// submitForTime is submitScheduled for the task of one calendar time.
+func (s *State) submitForTime(x *record.Schedule, t *record.Submit, at int64) record.Result {
+	u, keys := t.Options.UniqueOrNil(), &s.uniqueKeys
+	if s.Level < since.UniqueSchedules || u == nil || u.While != record.WhilePeriod {
+		return s.submitScheduled(x, t)
+	}
+	old, isOver := keys.EndScheduled(u.Key, x.Name, at)
+	r := s.submitScheduled(x, t)
+	switch {
+	case r.Code == record.OK:
+		keys.SetScheduled(u.Key, x.Name, at+u.Period)
+	case isOver:
+		keys.Restore(u.Key, old)
+	}
+	return r
+}
 
 // NextSchedule returns the calendar time at which the next schedule is due, or 0.
 func (s *State) NextSchedule() int64 {
@@ -233,7 +243,17 @@ func (s *State) Schedules() []*record.Schedule {
 	return s.schedules.All()
 }
 
-// This file has the rows of the commands about schedules. rules.go explains the columns.
+// RunAt returns the calendar time at which a RunNow has submitted a task. It returns 0 for other
+// tasks, and after the removal of the schedule.
+func (s *State) RunAt(t *record.Task) int64 {
+	i := strings.LastIndex(t.ID, record.RunInfix)
+	if i < 0 || t.Source() != source.Schedule || s.Schedule(t.ID[:i]) == nil {
+		return 0
+	}
+	return (t.Submitted + s.Shift) / record.Second * record.Second
+}
+
+// These are the command specs of the commands about schedules. The type rules explains the fields.
 
 var putScheduleRules = rules[*record.PutSchedule]{
 	right:     mayRun[*record.PutSchedule],
@@ -318,26 +338,4 @@ func (s *State) auditChangeSchedule(c *record.ChangeSchedule) {
 	}
 	verb := [...]string{record.Pause: "pause", record.Resume: "resume", record.Remove: "remove", record.RunNow: "run"}[c.Change]
 	s.access.Audit(s.moment(), access.UserEvents, "schedule."+verb, c.Name, "")
-}
-
-// A task holds its unique key for a period from its submission, and a schedule submits each task a
-// little late. Take an hourly schedule with a key for one hour. If the task for 9:00 was 20 ms late
-// and that for 10:00 only 5 ms, the second would find the key held. So a schedule measures the
-// period between its own times. For all other submissions, the key stays held for the whole period.
-
-// submitForTime is submitScheduled for the task of one calendar time.
-func (s *State) submitForTime(x *record.Schedule, t *record.Submit, at int64) record.Result {
-	u, keys := t.Options.UniqueOrNil(), &s.uniqueKeys
-	if s.Level < since.UniqueSchedules || u == nil || u.While != record.WhilePeriod {
-		return s.submitScheduled(x, t)
-	}
-	old, isOver := keys.EndScheduled(u.Key, x.Name, at)
-	r := s.submitScheduled(x, t)
-	switch {
-	case r.Code == record.OK:
-		keys.SetScheduled(u.Key, x.Name, at+u.Period)
-	case isOver:
-		keys.Restore(u.Key, old)
-	}
-	return r
 }

@@ -2,85 +2,24 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/placement"
-	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
 // A straggler is an attempt that runs much longer than the typical task of its job. If a worker has
-// a slot that no other task can use, the straggler gets a second attempt there (speculation.go).
-// That attempt gives way as soon as other work waits.
+// a slot that no other task can use, the straggler gets a second attempt there. That attempt gives
+// way as soon as other work waits.
 //
 // Both happen only in the command Speculate, which the leader proposes when SpeculationDue says so.
 // Other commands never search for stragglers. docs/develop/why/scheduling.md has the reasons for
 // the rules.
 
-func noSpeculation() record.Result {
-	return record.Refuse(record.Invalid, "tasks can have second attempts only from feature level %d on", since.Speculation)
-}
-
-func (s *State) speculateJob(c *record.SpeculateJob) record.Result {
-	j := s.Job(c.ID)
-	switch {
-	case s.Level < since.Speculation:
-		return noSpeculation()
-	case c.Mode > record.SpeculateNever:
-		return record.Refuse(record.Invalid, "the mode of speculation is unknown")
-	case j == nil:
-		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
-	case j.Speculation.Mode == c.Mode:
-		return record.Result{Code: record.Duplicate}
-	case c.Mode == record.SpeculateAlways && s.access.IsOutsider(j.By, s.Level): // the attempts would run as the work of that token alone, see access/handover.go
-		return record.Refuse(record.Denied, "only the token that has opened job %s can allow its second attempts", c.ID)
-	}
-	j.Speculation.Mode = c.Mode
-	s.jobs.Update(j)
-	if j.Finished != 0 {
-		return record.Result{Code: record.OK}
-	}
-	for _, t := range s.withSecondAttempts() {
-		if t.Job == j.ID && !j.Speculation.Covers(t, s.Level) {
-			s.revokeSecond(t, "returned: its job no longer allows second attempts")
-		}
-	}
-	return record.Result{Code: record.OK}
-}
-
-// MaySpeculate reports whether the farm has jobs that could get second attempts now.
-func (s *State) MaySpeculate() bool {
-	return s.Level >= since.Speculation && s.full == "" && s.jobs.CountOpen() > 0
-}
-
-// AwaitsConsent reports whether a running task could get a second attempt at the log time now if
-// its job asked for that.
-func (s *State) AwaitsConsent(t *record.Task, now int64) bool {
-	j := s.jobs.FindOpen(t.Job)
-	if j == nil || j.Speculation.Mode != record.SpeculateCells || j.Speculation.Covers(t, s.Level) || t.WritesGrantedFolder() {
-		return false
-	}
-	return j.Concurrency != 1 && len(s.workers.All()) > 1 && s.tasks.MayHaveSecond(t, now, s.Level)
-}
-
-// SpeculationDue reports whether a Speculate at the log time now would change the state. It changes
-// nothing itself.
-func (s *State) SpeculationDue(now int64) bool {
-	if !s.MaySpeculate() {
-		return false
-	}
-	if slices.ContainsFunc(s.withSecondAttempts(), func(t *record.Task) bool { return s.mustGiveWay(t, now) || s.isMisplaced(t, now) }) {
-		return true
-	}
-	for range s.secondStarts(now) {
-		return true
-	}
-	return false
-}
-
+// speculate first revokes the second attempts that are in the way or useless, and then starts new
+// ones.
 func (s *State) speculate() record.Result {
 	switch {
 	case s.Level < since.Speculation:
@@ -107,6 +46,26 @@ func (s *State) speculate() record.Result {
 		}
 	}
 	return record.Result{Code: record.OK}
+}
+
+// SpeculationDue reports whether a Speculate at the log time now would change the state. It changes
+// nothing itself.
+func (s *State) SpeculationDue(now int64) bool {
+	if !s.MaySpeculate() {
+		return false
+	}
+	if slices.ContainsFunc(s.withSecondAttempts(), func(t *record.Task) bool { return s.mustGiveWay(t, now) || s.isMisplaced(t, now) }) {
+		return true
+	}
+	for range s.secondStarts(now) {
+		return true
+	}
+	return false
+}
+
+// MaySpeculate reports whether the farm has jobs that could get second attempts now.
+func (s *State) MaySpeculate() bool {
+	return s.Level >= since.Speculation && s.full == "" && s.jobs.CountOpen() > 0
 }
 
 // withSecondAttempts returns the tasks that have a second attempt, the newest of these first.
@@ -226,36 +185,6 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 	return stragglers, surveys
 }
 
-// jobSurvey describes the workers of a job with stragglers.
-type jobSurvey struct {
-	job            *record.Job
-	health         *workers.Health
-	suspicions     map[string]int // by worker
-	hostSuspicions map[uint64]int // the strongest reason against each machine
-	trustedAtWork  bool           // a trusted worker runs a task of the job, so it will soon have a slot or a straggler
-	misses         int            // stragglers for which no worker was found
-}
-
-// suspicionOf returns the strongest reason against a worker. Until it has results, the reasons
-// against its machine count too.
-func (v *jobSurvey) suspicionOf(w *record.Worker) int {
-	if v.job.Tallies.HasResults(w.ID) {
-		return v.suspicions[w.ID]
-	}
-	return max(v.suspicions[w.ID], v.hostSuspicions[w.Host])
-}
-
-// suspect records a reason against a worker, which can be nil.
-func (v *jobSurvey) suspect(w *record.Worker, suspicion int) {
-	if w == nil {
-		return
-	}
-	v.suspicions[w.ID] = max(v.suspicions[w.ID], suspicion)
-	if host := v.health.HostOf(w); host != 0 {
-		v.hostSuspicions[host] = max(v.hostSuspicions[host], suspicion)
-	}
-}
-
 func (s *State) newSurvey(j *record.Job) *jobSurvey {
 	v := &jobSurvey{job: j, health: &s.health, suspicions: map[string]int{}, hostSuspicions: map[uint64]int{}}
 	for _, id := range j.Speculation.Overtaken {
@@ -270,7 +199,7 @@ func (s *State) newSurvey(j *record.Job) *jobSurvey {
 }
 
 // workerForSecond chooses the worker for the second attempt of a straggler, or returns nil. It
-// takes a doubtful worker only if it cannot expect a trusted one. Among equals it prefers one on
+// takes a suspected worker only if it cannot expect a trusted one. Among equals it prefers one on
 // another machine, then one that has results of the job, and then the emptiest. After a useless
 // second attempt, it waits for a proven worker of another machine, if the farm has one.
 func (s *State) workerForSecond(t *record.Task, v *jobSurvey, idle []*record.Worker, now int64) (best *record.Worker) {
@@ -304,184 +233,48 @@ func (s *State) workerForSecond(t *record.Task, v *jobSurvey, idle []*record.Wor
 	return best
 }
 
-// A running task without a place in a namespace queue can have a second attempt on another worker.
-// speculation.go decides when. This file keeps the two attempts apart from the rest of the state
-// machine.
-//
-// The task itself always has the older attempt. The second attempt is a copy of its record, which
-// only its worker and the placement know. So it uses a slot and counts for limits like any attempt,
-// and the leader sends and awaits it like any other. Effects always name the task itself.
-//
-// Whatever happens to one of the attempts, the task first returns to a single attempt, and then
-// follows the usual rules:
-//
-//	one succeeds                            it becomes the only attempt, and the other is revoked
-//	one fails, or is lost or returned       the other becomes the only attempt; no retry or loss counts
-//	anything else ends the older attempt    the second attempt is revoked
-//
-// So a failure on a sick machine never ends a task whose first attempt can still succeed. But after
-// the older attempt has failed once, the next failure counts. A bad input would otherwise pass from
-// worker to worker.
-
-// joinSecond tells the placement about a second attempt. It is never a candidate, so it has no
-// needs.
-func (s *State) joinSecond(t, a *record.Task) {
-	t.DescribeSecond(a)
-	a.Placing.Owner = a
-	s.placement.Join(&a.Placing, s.jobs.LimitsOf(t, s.Level))
-	s.secondAttempts++
-}
-
-// startSecond gives a running task a second attempt.
-func (s *State) startSecond(t *record.Task, w *record.Worker) {
-	if o := t.EnsureOptions(); o.Speculation == nil {
-		o.Speculation = &record.TaskSpeculation{}
-	}
-	s.assignments++
-	a := &record.Task{Attempt: t.NextAttempt(), Worker: w.ID, Incarnation: w.Incarnation, Started: s.Clock, Seq: s.assignments}
-	t.Speculation().Second, t.Speculation().Highest = a, a.Attempt
-	s.joinSecond(t, a)
-	s.placement.Book(s.workers.Attach(a, w, false, s.Level))
-	s.touch(t)
-	j := s.jobs.FindOpen(t.Job)
-	j.Speculation.Started++
-	s.jobs.Touch(j)
-	s.emit(record.Effect{Kind: record.Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: a.Attempt})
-}
-
-// loadSecond books the second attempt of a task, if it has one, while the state is loaded.
-func (s *State) loadSecond(t *record.Task) error {
-	a := t.SecondAttempt()
-	if a == nil {
-		return nil
-	}
-	w := s.workers.Get(a.Worker)
-	if w == nil || w.Incarnation != a.Incarnation {
-		return fmt.Errorf("has a second attempt on unknown worker %q", a.Worker)
-	}
-	s.joinSecond(t, a)
-	s.placement.LoadBooking(s.workers.Attach(a, w, false, s.Level))
-	return nil
-}
-
-// endOneOfTwo ends the attempt with this number, and leaves the task running with the other one.
-// The worker learns of it through an effect of the given kind.
-func (s *State) endOneOfTwo(t *record.Task, number uint32, kind record.EffectKind, cause string) {
-	if t.Attempt == number {
-		s.workers.SwapAttempts(t)
-	}
-	x, a := t.Speculation(), t.SecondAttempt()
-	if cause != "" {
-		t.AddCauseOf(number, cause)
-	}
-	a.Causes, a.State = t.Causes, record.Cancelled
-	s.retention.Observer.Unassigned(a)
-	s.placement.Release(s.workers.Detach(a, false, s.Level), 0)
-	s.placement.Leave(&a.Placing)
-	s.secondAttempts--
-	x.Second, x.Ended = nil, s.Clock
-	s.touch(t)
-	j := s.jobs.FindOpen(t.Job)
-	j.Speculation.AddTime(s.Clock - max(t.Started, a.Started))
-	s.jobs.Touch(j)
-	s.emit(record.Effect{Kind: kind, Task: t, Worker: a.Worker, Incarnation: a.Incarnation, Attempt: number})
-}
-
-// revokeSecond revokes the second attempt of a task, if it has one. cause can be empty.
-func (s *State) revokeSecond(t *record.Task, cause string) {
-	if a := t.SecondAttempt(); a != nil {
-		s.endOneOfTwo(t, a.Attempt, record.Revoked, cause)
-	}
-}
-
-// endRace revokes the second attempt of a task that stops running, and keeps only what later
-// attempts need.
-func (s *State) endSpeculation(t *record.Task) {
-	if x := t.Speculation(); x != &record.NoSpeculation {
-		s.revokeSecond(t, "")
-		*x = record.TaskSpeculation{Highest: x.Highest}
-	}
-}
-
-// completeOneOfTwo applies the report of a task with two attempts.
-func (s *State) completeOneOfTwo(t *record.Task, c *record.Complete) record.Result {
-	a := t.LiveAttempt(c.Attempt)
-	switch {
-	case !a.RunsOn(c.Worker, c.Incarnation):
-		return s.completeCurrent(t, c) // which refuses it
-	case !s.decidesTask(t, a, c):
-		s.failOneOfTwo(t, a, c)
-		return record.Result{Code: record.OK, Order: t.Order}
-	case a == t:
-		return s.completeCurrent(t, c)
-	}
-	s.workers.SwapAttempts(t)
-	r := s.completeCurrent(t, c)
-	if r.Code != record.OK {
-		s.workers.SwapAttempts(t)
-	}
-	return r
-}
-
-// decidesRace reports whether the report of one of two attempts counts as that of the task.
-func (s *State) decidesTask(t, a *record.Task, c *record.Complete) bool {
-	switch c.Status {
-	case record.Success:
-		return true
-	case record.Failure, record.Permanent:
-		return t.Speculation().HasFailed
-	case record.Unfit, record.Disturbed:
-		return false
-	}
-	// A second attempt may have to wait only because of the first one. But a trial ends on any
-	// worker.
-	return a == t || (c.Status == record.Snoozed && s.divides(t, c.Status, c.Parts))
-}
-
-// failOneOfTwo accepts a report that only ends its own attempt.
-func (s *State) failOneOfTwo(t, a *record.Task, c *record.Complete) {
-	x := t.Speculation()
-	x.Mishaps++
-	if c.Status != record.Disturbed {
-		x.FailedOn = append(x.FailedOn, a.Worker)
-		s.jobs.TallyFailure(t, a.Worker, c.Status, s.Level)
-	}
-	if a == t && !c.Status.Faulted() {
-		x.HasFailed = true
-	}
-	s.endOneOfTwo(t, c.Attempt, record.ReportAccepted, "returned: it ended on worker "+a.Worker+" while another attempt ran: "+c.Cause)
-}
-
-// revokeLoser revokes the other attempt of a task whose report is accepted, if there is one.
-func (s *State) revokeLoser(t *record.Task, c *record.Complete) {
-	loser := t.SecondAttempt()
-	if loser == nil {
-		return
-	}
-	if c.Status == record.Success {
-		s.jobs.FindOpen(t.Job).Speculation.CountWin(t, loser)
-	}
-	s.revokeSecond(t, fmt.Sprintf("returned: it ran on worker %s, and attempt %d ended first", loser.Worker, t.Attempt))
-}
-
-// hasCompetitor reports whether an attempt of a worker is one of two.
-func (s *State) hasCompetitor(a *record.Task) bool {
-	return s.secondAttempts > 0 && s.tasks.Live(a.ID).SecondAttempt() != nil
-}
-
-// loseCompetitors ends those attempts of a lost or silent worker that are one of two, unless it
-// keeps them.
-func (s *State) loseCompetitors(w *record.Worker, kept map[*record.Task]bool, cause string) {
-	for _, a := range w.AssignedTasks() {
-		if s.hasCompetitor(a) && !kept[a] {
-			t := s.tasks.Live(a.ID)
-			t.Speculation().Mishaps++
-			s.endOneOfTwo(t, a.Attempt, record.Revoked, "returned: worker "+w.ID+" was lost while another attempt ran: "+cause)
-		}
-	}
-}
-
 // mayRunSecond reports whether a worker can start a second attempt of a task at the log time now.
 func (s *State) mayRunSecond(w *record.Worker, t *record.Task, now int64) bool {
 	return w.ID != t.Worker && !t.HasFailedOn(w) && w.Place.CanSpare(&t.Placing, now) && s.mayReceiveInputs(w, t)
+}
+
+func (s *State) speculateJob(c *record.SpeculateJob) record.Result {
+	j := s.Job(c.ID)
+	switch {
+	case s.Level < since.Speculation:
+		return noSpeculation()
+	case c.Mode > record.SpeculateNever:
+		return record.Refuse(record.Invalid, "the mode of speculation is unknown")
+	case j == nil:
+		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
+	case j.Speculation.Mode == c.Mode:
+		return record.Result{Code: record.Duplicate}
+	case c.Mode == record.SpeculateAlways && s.access.IsOutsider(j.By, s.Level): // the attempts would run as the work of that token alone
+		return record.Refuse(record.Denied, "only the token that has opened job %s can allow its second attempts", c.ID)
+	}
+	j.Speculation.Mode = c.Mode
+	s.jobs.Update(j)
+	if j.Finished != 0 {
+		return record.Result{Code: record.OK}
+	}
+	for _, t := range s.withSecondAttempts() {
+		if t.Job == j.ID && !j.Speculation.Covers(t, s.Level) {
+			s.revokeSecond(t, "returned: its job no longer allows second attempts")
+		}
+	}
+	return record.Result{Code: record.OK}
+}
+
+func noSpeculation() record.Result {
+	return record.Refuse(record.Invalid, "tasks can have second attempts only from feature level %d on", since.Speculation)
+}
+
+// AwaitsConsent reports whether a running task could get a second attempt at the log time now if
+// its job asked for that.
+func (s *State) AwaitsConsent(t *record.Task, now int64) bool {
+	j := s.jobs.FindOpen(t.Job)
+	if j == nil || j.Speculation.Mode != record.SpeculateCells || j.Speculation.Covers(t, s.Level) || t.WritesGrantedFolder() {
+		return false
+	}
+	return j.Concurrency != 1 && len(s.workers.All()) > 1 && s.tasks.MayHaveSecond(t, now, s.Level)
 }

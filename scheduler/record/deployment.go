@@ -10,25 +10,11 @@ import (
 	"farm/scheduler/internal/placement"
 )
 
-// A deployment gives the namespaces of a pattern one program. This file has its versions and the
-// commands that change them. scheduler/deployment.go adds versions, and
-// scheduler/deployment_calls.go has the rules for the calls.
+// Deployment is one version of a deployment, which gives the namespaces of a pattern one program.
+// Callers must not change it.
 //
 // No name matches two patterns. So a namespace never passes from one deployment to another, and the
 // version with which a client compares a new one is the only code that has run there.
-
-// Limits of deployments.
-const (
-	MaxDeployments       = 256
-	KeptVersions         = 10 // of one deployment, with the present one
-	MaxDeployedMethods   = 1000
-	maxDescriptionBytes  = 512 << 10
-	maxDeployedBodyBytes = 64 << 10
-	maxSourceBytes       = 512
-	maxCommitBytes       = 128
-)
-
-// Deployment is one version of a deployment. Callers must not change it.
 type Deployment struct {
 	Pattern  string
 	Version  uint64 // from 1
@@ -46,7 +32,7 @@ type Deployment struct {
 	// returns it.
 	Description []byte
 
-	// The following fields need the level services.
+	// The following fields need the level Services.
 	Type     string   // the only receiver in Methods, or empty
 	Together []string // the sorted patterns that have got this version in one command, with its own; empty for a single one
 	Commit   string   // for people
@@ -56,6 +42,17 @@ type Deployment struct {
 	Pool placement.Pool // of a present version, see NewPool
 }
 
+// Limits of deployments.
+const (
+	MaxDeployments       = 256
+	KeptVersions         = 10 // of one deployment, with the present one
+	MaxDeployedMethods   = 1000
+	maxDescriptionBytes  = 512 << 10
+	maxDeployedBodyBytes = 64 << 10
+	maxSourceBytes       = 512
+	maxCommitBytes       = 128
+)
+
 // Deploy makes a new version the present one. Step sets its Version, Created, By and Together. It
 // needs the level Deployments.
 type Deploy struct {
@@ -64,7 +61,7 @@ type Deploy struct {
 	Changed    []string // methods that cannot take all arguments of that version
 	Force      bool     // accept waiting calls, loops and schedules that the new version cannot run, and leave out patterns of a service
 
-	// The following fields need the level services.
+	// The following fields need the level Services.
 	Widens string   // pattern of the deployment whose versions the new pattern takes over, or empty
 	Others []Deploy // further patterns, whose own Force and Others have no meaning
 }
@@ -127,6 +124,7 @@ func (d *Deployment) AppendContent(b []byte) []byte {
 	return wire.AppendBytes(b, d.Description)
 }
 
+// ReadDeployment decodes a version without the fields of the level Services.
 func ReadDeployment(r *wire.Reader) Deployment {
 	d := Deployment{Pattern: r.String(), Version: r.Uint(), Created: r.Int(), Restores: r.Uint(),
 		By: r.String(), Source: r.String(), Needs: ReadStrings(r)}
@@ -140,12 +138,15 @@ func ReadDeployment(r *wire.Reader) Deployment {
 	return d
 }
 
+// DeploymentPrefix begins the keys of the versions of all deployments.
 const DeploymentPrefix = "dp/"
 
+// Key returns the key of the version's record.
 func (d *Deployment) Key() string {
 	return string(binary.BigEndian.AppendUint64([]byte(DeploymentPrefix+d.Pattern+"/"), d.Version))
 }
 
+// Record encodes the version.
 func (d *Deployment) Record() []byte {
 	b := d.append([]byte{RecordVersion})
 	if d.hasServiceFields() {
@@ -154,6 +155,7 @@ func (d *Deployment) Record() []byte {
 	return b
 }
 
+// PartsAllowed checks that a new version has a pattern, a program and methods that fit together.
 func (d *Deployment) PartsAllowed() Result {
 	switch {
 	case !ValidName(strings.ReplaceAll(d.Pattern, "*", "x")):
@@ -174,6 +176,7 @@ func (d *Deployment) PartsAllowed() Result {
 	return Result{Code: OK}
 }
 
+// SizesAllowed checks a new version against the limits of deployments.
 func (d *Deployment) SizesAllowed() Result {
 	switch {
 	case len(d.Methods) > MaxDeployedMethods:
@@ -194,6 +197,7 @@ func (d *Deployment) SizesAllowed() Result {
 	return Result{Code: OK}
 }
 
+// HasMethod reports whether a call can name a method.
 func (d *Deployment) HasMethod(name string) bool {
 	_, found := slices.BinarySearch(d.Methods, name)
 	return found
@@ -206,8 +210,8 @@ func (d *Deployment) Excludes(method string) bool {
 }
 
 // A service is a set of deployments that have got their present versions from one command. Each
-// pattern stays a deployment, with its own methods, description and earlier versions. This file has
-// the encoding of all that the level services adds.
+// pattern stays a deployment, with its own methods, description and earlier versions. Services need
+// the level Services.
 
 // SwitchesWith reports whether two present versions belong to one service. Equal lists come from
 // the same command, because a later command with that list would have replaced both. other can be
@@ -231,6 +235,7 @@ func (t *Token) CoversDeploy(c *Deploy) Result {
 	return t.CoversQueue(DefaultQueue)
 }
 
+// NeedsServices reports whether the command has a field of the level Services.
 func (c *Deploy) NeedsServices() bool {
 	return c.Widens != "" || len(c.Others) > 0 || c.Deployment.hasServiceFields()
 }
@@ -277,6 +282,7 @@ func (d *Deployment) appendServiceFields(b []byte) []byte {
 	return wire.AppendUint(b, uint64(d.Slots))
 }
 
+// ReadServiceFields continues ReadDeployment with the fields of the level Services.
 func (d *Deployment) ReadServiceFields(r *wire.Reader) {
 	d.Type = r.String()
 	d.Together = ReadStrings(r)

@@ -21,8 +21,11 @@ func CallsMethod(namespace, job string, o *TaskOptions) bool {
 	return kinds.CallsMethod(kinds.Target{Kind: kinds.Name(o.Work), InNamespace: namespace != "", InJob: job != ""})
 }
 
+// CallsMethod reports whether the submission runs a program in its namespace.
 func (c *Submit) CallsMethod() bool { return CallsMethod(c.Namespace, c.Job, c.Options) }
-func (t *Task) CallsMethod() bool   { return CallsMethod(t.Namespace, t.Job, t.Options) }
+
+// CallsMethod reports whether the task runs a program in its namespace.
+func (t *Task) CallsMethod() bool { return CallsMethod(t.Namespace, t.Job, t.Options) }
 
 // HasProgram reports whether options bring their own program. o can be nil.
 func (o *TaskOptions) HasProgram() bool { return o.AttachedOrNil().Parts()&kinds.Executables != 0 }
@@ -163,6 +166,7 @@ func (t *Task) OwnSlots() (pool string, slots uint32) {
 	return o.Name, o.Slots
 }
 
+// FindAverage returns the index that a pool has or would get in Averages, and whether it is there.
 func (w *Worker) FindAverage(pool string) (int, bool) {
 	return slices.BinarySearchFunc(w.Averages, pool, func(a PoolAverage, pool string) int { return strings.Compare(a.Pool, pool) })
 }
@@ -249,7 +253,8 @@ func (t *Task) ShareIn(side placement.Side) placement.Share {
 	return share
 }
 
-// CountAwaited adds by to the awaited calls of the namespace queue, if the task is such a call.
+// CountAwaited adds by, which is 1 or -1, to the awaited calls of the namespace queue, if the task
+// is such a call.
 func (n *Namespace) CountAwaited(t *Task, by int32) {
 	if t.Placing.Side() == placement.Awaited && t.Namespace == n.Name {
 		n.awaited += by

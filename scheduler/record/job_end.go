@@ -5,9 +5,6 @@ import (
 	"farm/scheduler/since"
 )
 
-// MaxStopAfter is the greatest limit of failed inputs.
-const MaxStopAfter = 100_000
-
 // Stop is the limit of a job's failed inputs, and its progress towards that limit.
 type Stop struct {
 	After   uint32 // number of failed inputs that stops the job; 0: no number does
@@ -19,9 +16,16 @@ type Stop struct {
 	Retried   uint64 // live tasks that replace failed inputs
 }
 
+// MaxStopAfter is the greatest limit of failed inputs.
+const MaxStopAfter = 100_000
+
 func (p *Stop) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendUint(wire.AppendUint(b, uint64(p.After)), uint64(p.Failed)), p.Reached)
 	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, p.At), p.SweepFrom), p.Retried)
+}
+
+func readStop(r *wire.Reader) Stop {
+	return Stop{After: uint32(r.Uint()), Failed: uint32(r.Uint()), Reached: r.Bool(), At: r.Uint(), SweepFrom: r.Uint(), Retried: r.Uint()}
 }
 
 // LimitFailures sets Stop.After of a job. A job that had no limit counts from now on. One that has
@@ -37,6 +41,8 @@ func (c *LimitFailures) AppendTo(b []byte) []byte {
 	return wire.AppendUint(wire.AppendString(append(b, cmdLimitFailures), c.ID), uint64(c.StopAfter))
 }
 
+// CountsFailureAt reports whether a failure of the input at a position counts towards the job's
+// limit of failed inputs.
 func (j *Job) CountsFailureAt(position uint64) bool {
 	return j.Stop.After > 0 && !j.Cancelled && (!j.Stop.Reached || position < j.Stop.At)
 }
@@ -89,7 +95,7 @@ func readFailedInputs(r *wire.Reader) (indexes []uint32) {
 // creates the task night.6/1/r1, and night.6 is Replaced. A later "farm task remove night.6" makes
 // it Dismissed. The results of the inputs 6, 8 and 9 are readable all the time.
 //
-// A new task can take the ID of some removed tasks, see retention/job_end.go.
+// [IDHold] says whether a new task can take the ID of a removed one.
 //
 // Below the level KeptFailures, a replaced task stays parked, and a removal deletes the record.
 
@@ -103,10 +109,10 @@ const (
 	Dismissed          // a user has removed it, so it is not parked, and only its job lists it
 )
 
-// handlingVersion is the mark before the rest of the record of a task with a Handling.
+// handlingVersion is the prefix of a Handling in the record of its task.
 //
-// Every reader of a task's record must look for each such mark, in a fixed order. So do not add
-// another mark. The next field of a task gets a tag instead, like the fields of RunState.
+// Every reader of a task's record must look for each such prefix, in a fixed order. So do not add
+// another one. The next field of a task gets a tag instead, like the fields of RunState.
 const handlingVersion = 112
 
 func (x Handling) append(b []byte) []byte {
@@ -116,7 +122,7 @@ func (x Handling) append(b []byte) []byte {
 	return append(b, handlingVersion, byte(x))
 }
 
-// readHandling returns Unhandled if the record of a task does not continue with the mark.
+// readHandling returns Unhandled if the record of a task does not continue with the prefix.
 func readHandling(r *wire.Reader) (Handling, error) {
 	if rest := r.Rest(); len(rest) == 0 || rest[0] != handlingVersion {
 		return Unhandled, nil
@@ -146,6 +152,7 @@ func (c *RemoveJob) AppendTo(b []byte) []byte {
 // IDHold is the outcome of a submission whose ID belongs to an earlier task.
 type IDHold uint8
 
+// The values of IDHold.
 const (
 	Answering IDHold = iota // the earlier task answers, and nothing runs again
 	Yielding                // a new task replaces the earlier one

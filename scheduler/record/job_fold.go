@@ -9,6 +9,13 @@ import (
 	"farm/scheduler/since"
 )
 
+// FoldID returns the ID of the fold task for a task. Clients cannot use such an ID, because
+// their names have no '/'.
+func FoldID(id string) string { return id + "/fold" }
+
+// IsFoldID reports whether an ID has the form of a FoldID.
+func IsFoldID(id string) bool { return strings.HasSuffix(id, FoldID("")) }
+
 // BeginState is the state of the task that begins the fold of a job.
 type BeginState uint8
 
@@ -23,121 +30,8 @@ const (
 // LacksBegin reports whether the task that begins the fold has ended without success.
 func (j *Job) LacksBegin() bool { return j.Begin == BeginFailed || j.Begin == BeginCancelled }
 
-// FoldID returns the ID of the fold task for a task. Clients cannot use such an ID, because
-// their names have no '/'.
-func FoldID(id string) string { return id + "/fold" }
-
-func IsFoldID(id string) bool { return strings.HasSuffix(id, FoldID("")) }
-
-// maxLearnedVariables is the number of variables up to which a job adds those that its fold changes
-// to FoldGuard.Variables.
-const maxLearnedVariables = 256
-
-// GuardedVersion is the mark before the rest of the record of a job with a FoldGuard.
-const GuardedVersion = 61
-
-// VariablePrefix begins the key of an item that is a variable.
-const VariablePrefix = "v/"
-
-// Disturbance is the reason why the total of a fold is wrong. The zero value means that there is
-// none.
-type Disturbance struct {
-	Job     string // other job that has changed the variables
-	Removed bool   // the namespace was removed
-}
-
-// FoldGuard is what a job knows about the variables of its fold.
-type FoldGuard struct {
-	Disturbance
-
-	Variables []string // sorted
-	Fresh     bool     // the job has reset them
-	Since     uint64   // seq of its last task in the namespace, or 0
-	Version   uint64   // of the namespace after the last change by its fold, or 0
-}
-
-// Disturbed reports whether the total of the job's fold is known to be wrong.
-func (j *Job) Disturbed() bool { return j.Guard != nil && j.Guard.Disturbance != Disturbance{} }
-
-func (g *FoldGuard) append(b []byte) []byte {
-	if g == nil {
-		return b
-	}
-	b = wire.AppendBool(wire.AppendString(append(b, GuardedVersion), g.Job), g.Removed)
-	b = wire.AppendBool(AppendStrings(b, g.Variables), g.Fresh)
-	return wire.AppendUint(wire.AppendUint(b, g.Since), g.Version)
-}
-
-// decodeGuarded decodes the variables of a fold, and the OpenJob to which they belong.
-func decodeGuarded(r *wire.Reader) (Command, error) {
-	variables, t := ReadStrings(r), r.Byte()
-	if t != cmdOpenJob && t != cmdOpenOrdered && t != cmdJobWork {
-		return nil, wire.ErrCorrupt
-	}
-	cmd, err := DecodeCommandOfType(r, t)
-	if err != nil {
-		return nil, err
-	}
-	c := cmd.(*OpenJob)
-	c.Guarded, c.Variables = true, variables
-	return c, nil
-}
-
-// Begin records the task that has reset the variables. g can be nil.
-func (g *FoldGuard) Begin(t *Task) {
-	if g != nil {
-		g.Fresh, g.Since = true, t.Seq
-	}
-}
-
-// Learn adds variables that the fold has changed.
-func (g *FoldGuard) Learn(variables []string) {
-	for _, name := range variables {
-		i, known := slices.BinarySearch(g.Variables, name)
-		if !known && len(g.Variables) < maxLearnedVariables {
-			g.Variables = slices.Insert(g.Variables, i, name)
-		}
-	}
-}
-
-// JobChange identifies a change of a variable by a job.
-type JobChange struct {
-	Job string
-	Seq uint64
-}
-
-// VariableUse is the record of a variable that jobs have changed.
-type VariableUse struct{ Newest, Reset JobChange }
-
-// OwnDelta returns the change that a report makes to the namespace of its task.
-func (c *Complete) OwnDelta(t *Task) *Delta {
-	if c.Access != nil {
-		for i := range c.Access.Writes {
-			if w := &c.Access.Writes[i]; w.Namespace == t.Namespace {
-				return &w.Delta
-			}
-		}
-	}
-	return &c.Delta
-}
-
-// MaxPosition is the greatest position of an input.
-const MaxPosition = 1 << 62
-
 // LastPosition is the first position for results that are folded last.
 const LastPosition = 1 << 63
-
-// Span is a range of inputs of a job.
-type Span struct{ First, Count uint64 }
-
-// Span returns the inputs of a task in an ordered job, or from the level JobRules in any map. It is
-// empty for other tasks.
-func (t *Task) Span() Span {
-	if t.Options == nil {
-		return Span{}
-	}
-	return t.Options.Span
-}
 
 // FoldsInTurn reports whether results wait in records before they get fold tasks. In a job that is
 // not ordered they wait only for the task that begins the fold.
@@ -151,13 +45,18 @@ func (j *Job) HoldsFold(level uint64) bool {
 	return j.Begin != BeginDone || awaitsRetried || j.DropsResults(level)
 }
 
-// DropsResults reports whether stopFolding has left some waiting results to later entries.
+// DropsResults reports whether a cancelled job still has waiting results, which later log entries
+// remove.
 func (j *Job) DropsResults(level uint64) bool {
 	return level >= since.WorkBudgets && j.Cancelled && j.Waiting > 0
 }
 
 // FoldTasks returns the number of fold tasks that are not final.
 func (j *Job) FoldTasks() uint64 { return j.Folds - j.Waiting - j.Folded - j.FoldFailed }
+
+// MaxVainFolds is the number of results for which a fold can fail before its first success. After
+// that, the job takes the fold for broken.
+const MaxVainFolds = 1000
 
 // After a retry, an ordered job goes on with the first input whose result it has not folded. A task
 // that replaces a failed input stores its result at the position of that input, which can be behind
@@ -166,9 +65,6 @@ func (j *Job) FoldTasks() uint64 { return j.Folds - j.Waiting - j.Folded - j.Fol
 //
 // So a job that has stopped at a failure folds in the order of its inputs. If the fold had already
 // taken results beyond a failed input, that order is lost, and the job records the fact.
-
-// FoldProgressVersion is the mark before the rest of the record of a job with a FoldProgress.
-const FoldProgressVersion = 62
 
 // FoldProgress is what an ordered job knows about the order of its fold, besides Job.FoldAt.
 type FoldProgress struct {
@@ -179,15 +75,19 @@ type FoldProgress struct {
 	RetriedEnd uint64 // position behind the waiting records of retried inputs; 0 if there are none
 	// The furthest fold task that has succeeded belongs to the batch that begins at this position.
 	// part is its LastFolded.
-	Batch, Part uint64
+	batch, part uint64
 }
 
 func (p FoldProgress) append(b []byte) []byte {
 	if p == (FoldProgress{}) {
 		return b
 	}
-	b = wire.AppendUint(wire.AppendBool(append(b, FoldProgressVersion), p.OutOfOrder), p.RetriedEnd)
-	return wire.AppendUint(wire.AppendUint(b, p.Batch), p.Part)
+	b = wire.AppendUint(wire.AppendBool(append(b, foldProgressVersion), p.OutOfOrder), p.RetriedEnd)
+	return wire.AppendUint(wire.AppendUint(b, p.batch), p.part)
+}
+
+func readFoldProgress(r *wire.Reader) FoldProgress {
+	return FoldProgress{OutOfOrder: r.Bool(), RetriedEnd: r.Uint(), batch: r.Uint(), part: r.Uint()}
 }
 
 // KeepsPositions reports whether the retried inputs of the job keep their turn in its fold.
@@ -212,11 +112,24 @@ func (j *Job) RecordFolded(t *Task, level uint64) {
 		return
 	}
 	p, part := &j.Progress, LastFolded(t)
-	if batch < p.Batch || (batch == p.Batch && part < p.Part) {
+	if batch < p.batch || (batch == p.batch && part < p.part) {
 		p.OutOfOrder = true
 		return
 	}
-	p.Batch, p.Part = batch, part
+	p.batch, p.part = batch, part
+}
+
+// LastFolded orders the fold tasks of one batch. The ID of a part ends with "/FIRST-LAST/fold",
+// which are indexes in the batch, and LAST stays true if the part is divided again. The original
+// task comes after all parts.
+func LastFolded(t *Task) uint64 {
+	_, last, _ := strings.Cut(strings.TrimPrefix(t.ID, t.FoldOf), "-")
+	last, _, _ = strings.Cut(last, "/")
+	index, err := strconv.ParseUint(last, 10, 64)
+	if err != nil {
+		return LastPosition
+	}
+	return index
 }
 
 // RecordFailedInputs records a batch of n inputs that ends with results and failures. A fold takes
@@ -230,18 +143,95 @@ func (j *Job) RecordFailedInputs(indexes []uint32, n, level uint64) {
 	}
 }
 
-// MaxVainFolds is the number of results for which a fold can fail before its first success.
-const MaxVainFolds = 1000
+// FoldGuard is what a job knows about the variables of its fold.
+type FoldGuard struct {
+	Disturbance
 
-// LastFolded orders the fold tasks of one batch. The ID of a part ends with "/FIRST-LAST/fold",
-// which are indexes in the batch, and LAST stays true if the part is divided again. The original
-// task comes after all parts.
-func LastFolded(t *Task) uint64 {
-	_, last, _ := strings.Cut(strings.TrimPrefix(t.ID, t.FoldOf), "-")
-	last, _, _ = strings.Cut(last, "/")
-	index, err := strconv.ParseUint(last, 10, 64)
-	if err != nil {
-		return LastPosition
+	Variables []string // sorted
+	Fresh     bool     // the job has reset them
+	Since     uint64   // Task.Seq of its last task in the namespace, or 0
+	Version   uint64   // of the namespace after the last change by its fold, or 0
+}
+
+// Disturbance is the reason why the total of a fold is wrong. The zero value means that there is
+// none.
+type Disturbance struct {
+	Job     string // other job that has changed the variables
+	Removed bool   // the namespace was removed
+}
+
+// maxLearnedVariables is the number of variables up to which a job adds those that its fold changes
+// to FoldGuard.Variables.
+const maxLearnedVariables = 256
+
+// Disturbed reports whether the total of the job's fold is known to be wrong.
+func (j *Job) Disturbed() bool { return j.Guard != nil && j.Guard.Disturbance != Disturbance{} }
+
+// Begin records the task that has reset the variables. g can be nil.
+func (g *FoldGuard) Begin(t *Task) {
+	if g != nil {
+		g.Fresh, g.Since = true, t.Seq
 	}
-	return index
+}
+
+// Learn adds variables that the fold has changed.
+func (g *FoldGuard) Learn(variables []string) {
+	for _, name := range variables {
+		i, known := slices.BinarySearch(g.Variables, name)
+		if !known && len(g.Variables) < maxLearnedVariables {
+			g.Variables = slices.Insert(g.Variables, i, name)
+		}
+	}
+}
+
+func (g *FoldGuard) append(b []byte) []byte {
+	if g == nil {
+		return b
+	}
+	b = wire.AppendBool(wire.AppendString(append(b, guardedVersion), g.Job), g.Removed)
+	b = wire.AppendBool(AppendStrings(b, g.Variables), g.Fresh)
+	return wire.AppendUint(wire.AppendUint(b, g.Since), g.Version)
+}
+
+func readFoldGuard(r *wire.Reader) *FoldGuard {
+	return &FoldGuard{Disturbance: Disturbance{Job: r.String(), Removed: r.Bool()}, Variables: ReadStrings(r), Fresh: r.Bool(), Since: r.Uint(), Version: r.Uint()}
+}
+
+// VariablePrefix begins the key of an item that is a variable.
+const VariablePrefix = "v/"
+
+// decodeGuarded decodes the variables of a fold, and the OpenJob to which they belong.
+func decodeGuarded(r *wire.Reader) (Command, error) {
+	variables, t := ReadStrings(r), r.Byte()
+	if t != cmdOpenJob && t != cmdOpenOrdered && t != cmdJobWork {
+		return nil, wire.ErrCorrupt
+	}
+	cmd, err := DecodeCommandOfType(r, t)
+	if err != nil {
+		return nil, err
+	}
+	c := cmd.(*OpenJob)
+	c.Guarded, c.Variables = true, variables
+	return c, nil
+}
+
+// JobChange identifies a change of a variable by a job.
+type JobChange struct {
+	Job string
+	Seq uint64
+}
+
+// VariableUse is the record of a variable that jobs have changed.
+type VariableUse struct{ Newest, Reset JobChange }
+
+// OwnDelta returns the change that a report makes to the namespace of its task.
+func (c *Complete) OwnDelta(t *Task) *Delta {
+	if c.Access != nil {
+		for i := range c.Access.Writes {
+			if w := &c.Access.Writes[i]; w.Namespace == t.Namespace {
+				return &w.Delta
+			}
+		}
+	}
+	return &c.Delta
 }

@@ -16,7 +16,8 @@ import (
 // tasks that it can replace: those that had failed by then. A repeated client call therefore
 // continues the same retry.
 //
-// The retry of a cancelled job has two further steps, see scheduler/job_retry.go.
+// The retry of a cancelled job has two further steps: a Replace without a Task begins it, and one
+// without Items lets a cancelled task run again as it is.
 type Replace struct {
 	Job   string
 	Round uint64
@@ -69,8 +70,6 @@ func readReplace(r *wire.Reader) *Replace {
 	return c
 }
 
-// ---- unfinished tasks of a job ----
-
 // Unfinished is a task of a job that a retry must replace, or whose results are not folded yet.
 type Unfinished struct {
 	Order uint64 // Task.Order
@@ -79,6 +78,7 @@ type Unfinished struct {
 	Part  bool // it failed, but some of its inputs have results
 }
 
+// HasResults reports whether some inputs of the task have results.
 func (u Unfinished) HasResults() bool { return u.Part || u.Owed }
 
 // Replaces reports whether a task with the ID of a replacement comes from a retry of old, so that
@@ -98,8 +98,8 @@ const (
 // LacksEnd reports whether the job may have further inputs that it has not received.
 func (j *Job) LacksEnd() bool { return !j.Sealed || j.Cancelled && j.AtCancel != EndReceived }
 
-// BeginRound begins a retry of the job. mark is the Order of the newest task.
-func (j *Job) BeginRound(round, mark, level uint64) {
+// BeginRound begins a retry of the job. upTo is the Order of the newest task.
+func (j *Job) BeginRound(round, upTo, level uint64) {
 	if j.Cancelled && level >= since.WholeJobs {
 		j.Sealed, j.Resuming = !j.LacksEnd(), true
 		if j.FoldAt == LastPosition-1 { // the position is lost, so the job folds in order when all tasks have ended
@@ -109,7 +109,7 @@ func (j *Job) BeginRound(round, mark, level uint64) {
 	if j.Finished != 0 && j.KeepsPositions(level) { // the fold must know all retried inputs before it takes the first
 		j.Resuming = true
 	}
-	j.Round, j.Mark, j.Cancelled, j.AtCancel = round, mark, false, EndUnknown
+	j.Round, j.Mark, j.Cancelled, j.AtCancel = round, upTo, false, EndUnknown
 }
 
 // The retry of a job can give its tasks another timeout, and lets them continue from the
@@ -138,7 +138,7 @@ func decodeContinued(r *wire.Reader) (Command, error) {
 		checkpoints = append(checkpoints, uint32(r.Uint()))
 	}
 	t := r.Byte()
-	if timeout == 0 && checkpoints == nil || t != CmdReplace && t != cmdResized {
+	if (timeout == 0 && checkpoints == nil) || (t != CmdReplace && t != cmdResized) {
 		return nil, wire.ErrCorrupt
 	}
 	cmd, err := DecodeCommandOfType(r, t)
@@ -163,9 +163,6 @@ func (c *Replace) ContinuedAllowed(level uint64) Result {
 	return Result{Code: OK}
 }
 
-// RaisedVersion is the mark before the rest of the record of a job with LeastRetries.
-const RaisedVersion = 70
-
 // RaiseRetries raises Job.LeastRetries. A retry goes to another worker, so a job that a broken
 // machine has spoiled can then be finished. A finished job keeps the number for RetryJob.
 // RaiseRetries needs the level RaisedRetries.
@@ -179,12 +176,13 @@ func (c *RaiseRetries) AppendTo(b []byte) []byte {
 	return wire.AppendUint(wire.AppendString(append(b, cmdRaiseRetries), c.ID), uint64(c.Retries))
 }
 
+// Resizes reports whether the command asks for other CPUs or memory.
 func (c *Replace) Resizes() bool { return c.CPUs != 0 || c.Memory != 0 }
 
 // decodeResized decodes the amounts of a Replace, and the Replace.
 func decodeResized(r *wire.Reader) (Command, error) {
 	cpus, memory := uint32(r.Uint()), r.Int()
-	if cpus == 0 && memory == 0 || r.Byte() != CmdReplace {
+	if (cpus == 0 && memory == 0) || r.Byte() != CmdReplace {
 		return nil, wire.ErrCorrupt
 	}
 	c := readReplace(r)
@@ -195,9 +193,6 @@ func decodeResized(r *wire.Reader) (Command, error) {
 // A retry can give the inputs of a job more time, also those whose cancelled task runs again as it
 // is. The job records the limits that its retries have changed, because its first tasks still have
 // the old ones.
-
-// ChangedLimitsVersion is the mark before the rest of the record of a job with ChangedLimits.
-const ChangedLimitsVersion = 63
 
 // ChangedLimits has the newest values that retries have given to the inputs of a job. A field is 0
 // if none has changed it.
@@ -211,7 +206,7 @@ func (l ChangedLimits) append(b []byte) []byte {
 	if l == (ChangedLimits{}) {
 		return b
 	}
-	b = wire.AppendInt(append(b, ChangedLimitsVersion), l.Timeout)
+	b = wire.AppendInt(append(b, changedLimitsVersion), l.Timeout)
 	return wire.AppendInt(wire.AppendUint(b, uint64(l.CPUs)), l.Memory)
 }
 
@@ -223,4 +218,8 @@ func (j *Job) ApplyLimits(c *Replace, t *Task, level uint64) {
 		l := j.Changed
 		j.Changed = ChangedLimits{cmp.Or(c.Timeout, l.Timeout), cmp.Or(c.CPUs, l.CPUs), cmp.Or(c.Memory, l.Memory)}
 	}
+}
+
+func readChangedLimits(r *wire.Reader) ChangedLimits {
+	return ChangedLimits{Timeout: r.Int(), CPUs: uint32(r.Uint()), Memory: r.Int()}
 }

@@ -19,30 +19,6 @@ func (c *SetMemory) AppendTo(b []byte) []byte {
 	return wire.AppendString(wire.AppendUint(append(b, cmdSetMemory), c.Bytes), c.Node)
 }
 
-// MustKeepOrder reports whether a task cannot wait for memory, because later tasks would overtake
-// it: a transaction leaves its namespace queues during a backoff.
-func (t *Task) MustKeepOrder() bool {
-	if !t.IsTransaction() {
-		return false
-	}
-	return t.Namespace != "" || slices.ContainsFunc(t.Options.Imports(), t.isOrderedIn)
-}
-
-// HurrySubtasks returns the subtasks of a report with the priority that they get. While the memory
-// is full, several subtasks start before the siblings of their parent. Otherwise a backlog of such
-// parents would multiply before any subtask ends.
-func (t *Task) HurrySubtasks(children []*Submit, isMemoryFull bool) []*Submit {
-	if len(children) < 2 || !isMemoryFull || t.Priority == math.MaxInt32 {
-		return children
-	}
-	hurried := make([]*Submit, len(children))
-	for i, child := range children {
-		hurried[i] = new(*child)
-		hurried[i].Priority = max(child.Priority, t.Priority+1)
-	}
-	return hurried
-}
-
 // The bytes that objects count in the memory budget, without their texts and lists. They include
 // the entries in the maps, heaps and indexes of a node. The figures are rules of the level
 // CountedMemory, so they cannot follow the size of a struct. TestMemoryBudgetFollowsTheHeap
@@ -81,8 +57,8 @@ func (t *Task) Footprint() int {
 	return n
 }
 
-// CauseFootprint returns the part of the footprint that explains earlier attempts, see
-// memoryOfWork.
+// CauseFootprint returns the part of the footprint that explains earlier attempts. It does not
+// count against the reserve, or an outage would use that up with the causes of its tasks.
 func (t *Task) CauseFootprint() int {
 	if t.HasMemoryWait() {
 		return ListMemory(t.Causes) + ElementMemory
@@ -90,6 +66,7 @@ func (t *Task) CauseFootprint() int {
 	return ListMemory(t.Causes)
 }
 
+// Footprint returns the part of [Task.Footprint] for the options.
 func (o *TaskOptions) Footprint() int {
 	n := optionsMemory + TextMemory(o.Queue, o.Key, o.Trace, o.Work, o.Origin, o.SentFrom) + ListMemory(o.Needs)
 	n += 3 * ListMemory(o.After) // State.dependencies has two entries for each
@@ -108,7 +85,7 @@ func (o *TaskOptions) Footprint() int {
 	if x := o.Binding; x != nil {
 		n += partMemory + TextMemory(x.Timer, x.Request, x.Reply, x.Sender)
 	}
-	if o.Step != nil { // the other figures leave room for o.sending, and a superstep that has fitted must still fit
+	if o.Step != nil { // the other figures cover o.Sending, and a superstep that has fitted must still fit
 		n += partMemory + TextMemory(o.Step.ID)
 	}
 	if f := o.Remarks.Get().ledger; f != nil {
@@ -143,6 +120,7 @@ func (o *TaskOptions) Footprint() int {
 // eighth.
 func Allocated(bytes int) int { return bytes + bytes/8 }
 
+// TextMemory returns the memory for the bytes of strings.
 func TextMemory(texts ...string) (n int) {
 	for _, text := range texts {
 		n += len(text)
@@ -150,9 +128,29 @@ func TextMemory(texts ...string) (n int) {
 	return Allocated(n)
 }
 
+// ListMemory returns the memory for a list of strings.
 func ListMemory(list []string) int { return len(list)*ElementMemory + TextMemory(list...) }
 
-func (id BacklogID) Undelayed() BacklogID {
-	id.Owner.Delayed = false
-	return id
+// MustKeepOrder reports whether a task cannot wait for memory, because later tasks would overtake
+// it: a transaction leaves its namespace queues during a backoff.
+func (t *Task) MustKeepOrder() bool {
+	if !t.IsTransaction() {
+		return false
+	}
+	return t.Namespace != "" || slices.ContainsFunc(t.Options.Imports(), t.isOrderedIn)
+}
+
+// HurrySubtasks returns the subtasks of a report with the priority that they get. While the memory
+// is full, several subtasks start before the siblings of their parent. Otherwise a backlog of such
+// parents would multiply before any subtask ends.
+func (t *Task) HurrySubtasks(children []*Submit, isMemoryFull bool) []*Submit {
+	if len(children) < 2 || !isMemoryFull || t.Priority == math.MaxInt32 {
+		return children
+	}
+	hurried := make([]*Submit, len(children))
+	for i, child := range children {
+		hurried[i] = new(*child)
+		hurried[i].Priority = max(child.Priority, t.Priority+1)
+	}
+	return hurried
 }

@@ -11,7 +11,12 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// OwnerKey is equal for the live tasks that tend to pile up together.
+// The memory budget divides the live tasks into backlogs, so that a full farm can refuse only the
+// work that has filled it. For example, the waiting tasks of the handler "mail" in the queue
+// "default" are one backlog, and their subtasks are another one.
+
+// OwnerKey is equal for the live tasks that tend to pile up together, such as all tasks of one
+// handler in one queue. These tasks have one owner in the memory budget.
 type OwnerKey struct {
 	Queue, Work, Handler string
 	Deployment           string // its pattern
@@ -30,6 +35,13 @@ type BacklogID struct {
 	Depth uint32
 }
 
+// Undelayed returns the ID that the same tasks would have without a delay.
+func (id BacklogID) Undelayed() BacklogID {
+	id.Owner.Delayed = false
+	return id
+}
+
+// The special values of BacklogID.Depth.
 const (
 	DeepestBacklog = 7 // deeper subtasks share one backlog, so that a runaway recursion stops
 	AllDepths      = DeepestBacklog + 1
@@ -38,6 +50,7 @@ const (
 // longLivedKind is 0 for live tasks. Records have these numbers.
 type longLivedKind uint8
 
+// The pools of long-lived memory.
 const (
 	NamespaceLongLived longLivedKind = iota + 1
 	FailureLongLived                 // old failed timers and replies that their objects still want
@@ -56,7 +69,7 @@ func (t *Task) StartsLate() bool {
 type Backlog struct {
 	Tasks    int
 	Bytes    uint64
-	Returned uint64 // the part of bytes for tasks that wait for a further attempt
+	Returned uint64 // the part of Bytes for tasks that wait for a further attempt
 	Blocked  uint64 // the part for those that wait for a change of a namespace instead
 	Sleeping uint64 // the part for those that wait for their start time
 }
@@ -71,6 +84,7 @@ const (
 	sleepingPart
 )
 
+// BacklogPart returns the further field of its backlog for which a live task counts now.
 func (t *Task) BacklogPart() BacklogPart {
 	switch {
 	case t.Blocked():
@@ -83,6 +97,7 @@ func (t *Task) BacklogPart() BacklogPart {
 	return noPart
 }
 
+// Add adds tasks and their bytes. To subtract, the caller negates both numbers.
 func (b *Backlog) Add(tasks int, bytes uint64, part BacklogPart) {
 	b.Tasks += tasks
 	b.Bytes += bytes
@@ -153,12 +168,12 @@ func (t *Token) SeesBacklog(k OwnerKey) bool {
 
 // MemoryWait describes the discarded attempt of a task, until the state wakes or assigns the task.
 type MemoryWait struct {
-	Backlog  *BacklogID    // the tasks of a MemoryWaiters share it
+	Backlog  *BacklogID    // the one that has stopped the attempt; the tasks that wait for it share the pointer
 	Bytes    uint64        // of its subtasks and namespaces
-	Position heap.Position // in its MemoryWaiters; not stored
+	Position heap.Position // among these tasks; not stored
 }
 
-// memoryWaitVersion is the mark before a MemoryWait in the record of its task.
+// memoryWaitVersion is the prefix of a MemoryWait in the record of its task.
 const memoryWaitVersion = 102
 
 func (w *MemoryWait) append(b []byte) []byte {
@@ -177,7 +192,7 @@ func (w *MemoryWait) append(b []byte) []byte {
 	return b
 }
 
-// readMemoryWait returns nil if the record of a task does not continue with the mark.
+// readMemoryWait returns nil if the record of a task does not continue with the prefix.
 func readMemoryWait(r *wire.Reader) *MemoryWait {
 	if next := r.Rest(); len(next) == 0 || next[0] != memoryWaitVersion {
 		return nil
@@ -190,6 +205,7 @@ func readMemoryWait(r *wire.Reader) *MemoryWait {
 	return w
 }
 
+// HasMemoryWait reports whether the task waits for memory after a discarded attempt.
 func (t *Task) HasMemoryWait() bool { return t.MemoryWait != nil }
 
 // AwaitedMemory continues the words "waits for".

@@ -7,6 +7,9 @@ import (
 	"farm/internal/chunk"
 )
 
+// A stage is a job that names earlier jobs, and jobs that are joined in this way form a pipeline.
+// The result and the created files of an input are its product.
+
 // MaxEarlierJobs is the number of jobs that a stage can name.
 const MaxEarlierJobs = 16
 
@@ -77,14 +80,6 @@ func (j *Job) EarlierJobs() []EarlierJob {
 	return j.Stage.Earlier
 }
 
-// IsMap reports whether the tasks that clients have submitted to the job have inputs.
-func (j *Job) IsMap() bool { return j.Counted() || j.Total == 0 }
-
-// HasSucceeded reports whether a job has ended, and has all its results and a right total.
-func (j *Job) HasSucceeded() bool {
-	return j.Finished != 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && !j.Disturbed()
-}
-
 // FirstCause returns the job that is to blame if this one has not succeeded.
 func (j *Job) FirstCause() string {
 	if j.Stage == nil {
@@ -98,7 +93,7 @@ func (j *Job) FirstCause() string {
 // and a task needs it. That can take several log entries.
 type digest struct {
 	State    digestState
-	Job      int    // index in Stage.Earlier of the job that comes next
+	Job      int    // index in JobStage.Earlier of the job that comes next
 	Position uint64 // of the next input there
 	Sum      chunk.Hash
 }
@@ -126,5 +121,3 @@ func (d *digest) EndJob(e EarlierJob, earlier *Job) {
 	}
 	d.Sum = chunk.HashOf(b)
 }
-
-func (j *Job) NeedsRetry() bool { return j.Cancelled || j.Failed+j.FoldFailed > 0 }

@@ -10,6 +10,10 @@ import (
 	"farm/scheduler/internal/outcome"
 )
 
+// A task of a stage needs the products of earlier jobs: the results and created files of their
+// inputs. It looks for them each time that it is queued, and keeps what it has found in StageFacts.
+// An input without a product is skipped, which fails it without an attempt.
+
 // StageFacts is what a task of a stage has found. It is replaced, and never changed.
 type StageFacts struct {
 	entered uint64 // Order of the task with which its first input has entered the pipeline, or 0
@@ -32,7 +36,7 @@ func (f *StageFacts) append(b []byte) []byte {
 }
 
 func readStageFacts(r *wire.Reader) StageFacts {
-	f := StageFacts{entered: r.Uint(), Batches: ReadSpans(r), covers: r.Bool()}
+	f := StageFacts{entered: r.Uint(), Batches: readSpans(r), covers: r.Bool()}
 	if f.covers {
 		f.plain = readHash(r)
 	}
@@ -40,6 +44,7 @@ func readStageFacts(r *wire.Reader) StageFacts {
 	return f
 }
 
+// BatchIn returns the element of Batches for an earlier job, or an empty span.
 func (f StageFacts) BatchIn(index int) Span {
 	if index >= len(f.Batches) {
 		return Span{}
@@ -47,6 +52,8 @@ func (f StageFacts) BatchIn(index int) Span {
 	return f.Batches[index]
 }
 
+// StageFacts returns what the task has found in its earlier jobs. It is zero unless the task has
+// inputs of a stage.
 func (t *Task) StageFacts() StageFacts {
 	if t.Options == nil || t.Options.Remarks.Get().stage == nil {
 		return StageFacts{}
@@ -67,13 +74,13 @@ func (t *Task) OnlySkipped() bool { return t.State == Failed && t.StageFacts().o
 // earlier jobs lack results.
 func (t *Task) WasSkipped() bool { return t.verdict() == source.Skipped }
 
-// Finding is the result of a look at the earlier jobs. If skip and awaits are empty, the task has
-// all that it can get.
+// StageLookup is what a task of a stage has found in its earlier jobs. If Skip and Awaits are
+// empty, the task has all that it can get.
 type StageLookup struct {
-	Skip, Awaits string
+	Skip, Awaits string     // the reason to skip the task, and the event for which it must wait
 	Sum          chunk.Hash // of the products, if the task has a fingerprint
-	Facts        StageFacts
-	Cost         uint64 // for the work budget of the log entry
+	Facts        StageFacts // for the task, once it has its products
+	Cost         uint64     // for the work budget of the log entry
 }
 
 // EnterWith lets the first input of a task keep its place in the queue from stage to stage. So it

@@ -39,7 +39,7 @@ type QueueInfo struct {
 	Running   int
 	Delayed   int // tasks that wait for their time or for other tasks
 	Limited   int // waiting tasks that a limit or the pause holds back, included in Waiting
-	Parked    int // parked tasks, see retention/kept.go
+	Parked    int // failed tasks that stay until a user retries or removes them
 	Keys      int // known keys
 	Busiest   []KeyInfo
 }
@@ -139,6 +139,7 @@ type Rate struct {
 
 func (r *Rate) interval() int64 { return (*placement.Rate)(r).Interval() }
 
+// Allowed checks that a rate is zero, or within the limits of rates.
 func (r *Rate) Allowed() Result {
 	switch {
 	case r.Count == 0 && r.Period == 0 && r.Burst == 0:
@@ -160,12 +161,14 @@ type LimiterSettings struct {
 	Rate        Rate
 }
 
+// Append encodes the rate.
 func (r *Rate) Append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(r.Count))
 	b = wire.AppendInt(b, r.Period)
 	return wire.AppendUint(b, uint64(r.Burst))
 }
 
+// ReadRate is the opposite of [Rate.Append].
 func ReadRate(r *wire.Reader) Rate {
 	return Rate{Count: uint32(r.Uint()), Period: r.Int(), Burst: uint32(r.Uint())}
 }

@@ -8,24 +8,6 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// CatchUp is the treatment of times at which no leader could run a schedule.
-type CatchUp uint8
-
-// The treatments of missed times. The leader applies them.
-const (
-	CatchUpNone CatchUp = iota + 1 // skip them
-	CatchUpOne                     // run the newest one
-	CatchUpAll                     // run each of them
-)
-
-// Limits of schedules.
-const (
-	MaxSchedules    = 1_000
-	MaxScheduleName = 64
-	MaxSpec         = 256 // bytes of the specification, and of the time zone's name
-	MaxTicks        = 100 // times in one FireSchedule
-)
-
 // Schedule is a rule that submits a task at times of a calendar. Callers must not change it.
 // Its times are calendar times in unix nanoseconds, except for Created.
 type Schedule struct {
@@ -46,8 +28,26 @@ type Schedule struct {
 	Skipped  uint64 // number of times without a task, outside its own pauses; below CountedMisses only because of the unique key
 	LastSkip string // reason for the newest of these times
 
-	HeapIndex heap.Position // position in Schedules.Due; a paused schedule has none
+	HeapIndex heap.Position // position among the schedules by Next; a paused schedule has none
 }
+
+// CatchUp is the treatment of times at which no leader could run a schedule.
+type CatchUp uint8
+
+// The treatments of missed times. The leader applies them.
+const (
+	CatchUpNone CatchUp = iota + 1 // skip them
+	CatchUpOne                     // run the newest one
+	CatchUpAll                     // run each of them
+)
+
+// Limits of schedules.
+const (
+	MaxSchedules    = 1_000
+	MaxScheduleName = 64
+	MaxSpec         = 256 // bytes of the specification, and of the time zone's name
+	MaxTicks        = 100 // times in one FireSchedule
+)
 
 // PutSchedule creates a schedule. With Replace, it changes an existing one.
 type PutSchedule struct {
@@ -176,11 +176,10 @@ func ReadTemplate(r *wire.Reader) (*Submit, error) {
 	return x, nil
 }
 
-// ---- records ----
-
 // SkippedVersion is the record format of a schedule that has counted skipped times.
 const SkippedVersion = 2
 
+// Record encodes the schedule.
 func (x *Schedule) Record() []byte {
 	version := byte(RecordVersion)
 	if x.Skipped > 0 {
@@ -216,6 +215,7 @@ func (x *Schedule) Same(c *PutSchedule) bool {
 // RunID returns the ID of the task that a RunNow submits. id comes from the client.
 func RunID(schedule, id string) string { return schedule + RunInfix + id }
 
+// RunInfix separates the two parts of a RunID.
 const RunInfix = ".run-"
 
 // RecordSkip records the present Problem as a skip. The next run clears only the Problem.
@@ -267,6 +267,7 @@ func Civil(days int64) (year, month, day int64) {
 	return year, month, day
 }
 
+// Right returns the right that the change needs.
 func (c *ChangeSchedule) Right() Right {
 	if c.Change == HandOver {
 		return MayManage
@@ -274,4 +275,5 @@ func (c *ChangeSchedule) Right() Right {
 	return MayRun
 }
 
+// StartsTasks reports whether the change lets the schedule submit tasks.
 func (c *ChangeSchedule) StartsTasks() bool { return c.Change == RunNow || c.Change == Resume }

@@ -9,34 +9,6 @@ import (
 	"farm/scheduler/since"
 )
 
-const (
-	// MinStraggler is the age in nanoseconds below which no attempt is a straggler.
-	MinStraggler = Second
-	// An attempt is a straggler from stragglerHalves/2 times the typical duration on.
-	stragglerHalves = 3
-	// That age grows by its first value with each needlessPerStep needless attempts for one that
-	// has won, at most maxPatienceSteps times.
-	needlessPerStep  = 4
-	maxPatienceSteps = 15
-
-	maxOvertaken    = 32  // workers that a job remembers as slow
-	MaxSecondStarts = 256 // second attempts that one command starts
-	MaxMisses       = 64  // stragglers of a job for which one command searches a worker in vain
-)
-
-// SpeculatingVersion is the mark before the rest of the record of a job with a JobSpeculation.
-const SpeculatingVersion = 73
-
-// SpeculationMode says which tasks of a job can get second attempts.
-type SpeculationMode uint8
-
-// The modes of a job.
-const (
-	SpeculateCells  SpeculationMode = iota // the job has not asked: none, but at level 5 cells on another machine
-	SpeculateAlways                        // all kinds of work
-	SpeculateNever
-)
-
 // JobSpeculation describes the second attempts of a job.
 type JobSpeculation struct {
 	Mode     SpeculationMode
@@ -48,6 +20,16 @@ type JobSpeculation struct {
 	Overtaken []string // workers whose attempts have lost against second ones, the newest last
 }
 
+// SpeculationMode says which tasks of a job can get second attempts.
+type SpeculationMode uint8
+
+// The modes of a job.
+const (
+	SpeculateCells  SpeculationMode = iota // the job has not asked: none, but at level 5 cells on another machine
+	SpeculateAlways                        // all kinds of work
+	SpeculateNever
+)
+
 func (x *JobSpeculation) none() bool { return x.Mode == SpeculateCells && x.Started == 0 }
 
 func (x *JobSpeculation) append(b []byte) []byte {
@@ -56,6 +38,11 @@ func (x *JobSpeculation) append(b []byte) []byte {
 	return AppendStrings(wire.AppendInt(b, x.Time), x.Overtaken)
 }
 
+func readJobSpeculation(r *wire.Reader) JobSpeculation {
+	return JobSpeculation{Mode: SpeculationMode(r.Byte()), Started: r.Uint(), Won: r.Uint(), Needless: r.Uint(), Time: r.Int(), Overtaken: ReadStrings(r)}
+}
+
+// AddTime adds nanoseconds to Time, without an overflow.
 func (x *JobSpeculation) AddTime(d int64) { x.Time += min(d, math.MaxInt64-x.Time) }
 
 // CountWin counts the success of one of two attempts.
@@ -83,6 +70,22 @@ func (t *Task) WritesGrantedFolder() bool {
 	return t.Options != nil && kinds.MayWrite(t.Options.Needs)
 }
 
+// Limits of second attempts.
+const (
+	// MinStraggler is the age in nanoseconds below which no attempt is a straggler.
+	MinStraggler = Second
+	// An attempt is a straggler from stragglerHalves/2 times the typical duration on.
+	stragglerHalves = 3
+	// That age grows by its first value with each needlessPerStep needless attempts for one that
+	// has won, at most maxPatienceSteps times.
+	needlessPerStep  = 4
+	maxPatienceSteps = 15
+
+	maxOvertaken    = 32  // workers that a job remembers as slow
+	MaxSecondStarts = 256 // second attempts that one command starts
+	MaxMisses       = 64  // stragglers of a job for which one command searches a worker in vain
+)
+
 // Straggles reports whether an attempt of the job is a straggler that may deserve a second attempt
 // at the log time now. j can be nil.
 func (j *Job) Straggles(t *Task, now int64, level uint64) bool {
@@ -90,7 +93,7 @@ func (j *Job) Straggles(t *Task, now int64, level uint64) bool {
 		return false
 	}
 	x := &j.Speculation
-	typical := j.TypicalTask(t)
+	typical := j.typicalTask(t)
 	patience := 1 + int64(min(x.Needless/(x.Won+1)/needlessPerStep, maxPatienceSteps))
 	return typical > 0 && now-t.Began() >= max(typical*stragglerHalves/2, MinStraggler)*patience
 }
@@ -114,14 +117,14 @@ func (c *SpeculateJob) AppendTo(b []byte) []byte {
 // AppendTo implements Command.
 func (c *Speculate) AppendTo(b []byte) []byte { return append(b, cmdSpeculate) }
 
-// Race is the part of TaskOptions for a task that has or has had a second attempt.
+// TaskSpeculation is the state of a task that has or has had a second attempt.
 type TaskSpeculation struct {
 	Second  *Task  // nil while the task has at most one attempt
 	Highest uint32 // number of the newest second attempt; Task.Attempt can be lower
 
 	// These fields last while the task is running.
 	FailedOn  []string // workers on which an attempt has failed beside another one
-	Mishaps   uint8    // see MaxMishaps
+	Mishaps   uint8    // attempts that have failed, been lost or been useless beside another one
 	HasFailed bool     // an older attempt has failed, so the next failure counts
 	Ended     int64    // log time at which one of two attempts last ended
 }
@@ -138,7 +141,8 @@ func (x *TaskSpeculation) append(b []byte) []byte {
 	return b
 }
 
-// readRace decodes a race. loadSecond completes the record of the second attempt.
+// readTaskSpeculation leaves the record of the second attempt incomplete. [Task.DescribeSecond]
+// completes it.
 func readTaskSpeculation(r *wire.Reader) *TaskSpeculation {
 	x := &TaskSpeculation{Highest: uint32(r.Uint()), FailedOn: ReadStrings(r), Mishaps: r.Byte(), HasFailed: r.Bool(), Ended: r.Int()}
 	if len(r.Rest()) > 0 {
@@ -148,10 +152,11 @@ func readTaskSpeculation(r *wire.Reader) *TaskSpeculation {
 	return x
 }
 
+// NoSpeculation stands for the TaskSpeculation of each task that has none. Nothing changes it.
 var NoSpeculation TaskSpeculation // never changed
 
-// Race returns the race of a task, which can be nil. The caller must not change it unless the task
-// has had a second attempt.
+// Speculation returns the state of the second attempts of t, which can be nil. The caller must not
+// change that state unless the task has had a second attempt.
 func (t *Task) Speculation() *TaskSpeculation {
 	if t == nil || t.Options == nil || t.Options.Speculation == nil {
 		return &NoSpeculation

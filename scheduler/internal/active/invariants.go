@@ -9,24 +9,24 @@ import (
 	"farm/scheduler/record"
 )
 
-// The methods of this file compare a table with a count from the beginning. The scheduler's
-// generated tests call them after each command.
+// The Check methods compare a table with a count from the beginning. The scheduler's generated
+// tests call them after each command.
 
 // Check returns an error unless the list has exactly the live tasks, in order.
 func (l *OrderedTasks) Check(tasks Tasks) error {
 	n, last := 0, uint64(0)
 	folded := map[string]bool{}
 	for i, e := range l.entries {
-		if e.Order <= last && i > 0 {
+		if e.order <= last && i > 0 {
 			return fmt.Errorf("entry %d of the live tasks is out of order", i)
 		}
-		last = e.Order
-		t := e.Task
+		last = e.order
+		t := e.task
 		if t == nil {
 			continue
 		}
 		n++
-		if tasks.Live(t.ID) != t || int(t.LiveIndex) != i || t.Order != e.Order {
+		if tasks.Live(t.ID) != t || int(t.LiveIndex) != i || t.Order != e.order {
 			return fmt.Errorf("task %s is in the list of live tasks at %d", t.ID, i)
 		}
 		if t.FoldOf != "" {
@@ -38,6 +38,30 @@ func (l *OrderedTasks) Check(tasks Tasks) error {
 	}
 	if len(folded) != len(l.folds) {
 		return fmt.Errorf("live tasks fold the results of %d tasks, %d are noted", len(folded), len(l.folds))
+	}
+	return nil
+}
+
+// Check returns an error unless the lists have exactly the live messages.
+func (l Messages) Check(live *OrderedTasks) error {
+	seen := map[string]bool{}
+	extra := 0
+	for t := range live.All() {
+		if !t.CallsMethod() || t.Parent == "" {
+			continue
+		}
+		list := l.In(t.Namespace)
+		if i := int(t.Options.MessageIndex); i >= len(list) || list[i] != t {
+			return fmt.Errorf("message %s is not in its list", t.ID)
+		}
+		if !seen[t.Namespace] {
+			seen[t.Namespace] = true
+			extra += len(list)
+		}
+		extra--
+	}
+	if extra != 0 || len(seen) != len(l.byNamespace) {
+		return fmt.Errorf("the lists have %d messages and %d namespaces too many", extra, len(l.byNamespace)-len(seen))
 	}
 	return nil
 }
@@ -60,7 +84,7 @@ func (d *Dependencies) Check(live *OrderedTasks) error {
 // Check returns an error unless the tasks are in order, and all wait beyond the log time due.
 func (d *DelayedTasks) Check(due int64) error {
 	for i, x := range d.byTime {
-		if !inOrder(d.byTime, i) || x.Task.NotBefore <= due {
+		if !inOrder(d.byTime, i) || x.task.NotBefore <= due {
 			return fmt.Errorf("the delayed heap is out of order at %d", i)
 		}
 	}
@@ -70,7 +94,7 @@ func (d *DelayedTasks) Check(due int64) error {
 // Check returns an error unless the table has the wanted number of live tasks, in order.
 func (l *Deadlines) Check(tasks Tasks, want int) error {
 	for i, d := range l.byTime {
-		if !inOrder(l.byTime, i) || tasks.Live(d.Task.ID) != d.Task {
+		if !inOrder(l.byTime, i) || tasks.Live(d.task.ID) != d.task {
 			return fmt.Errorf("the heap of deadlines is wrong at %d", i)
 		}
 	}
@@ -125,20 +149,51 @@ func (l *Jobs) CheckFootprint() error {
 	return nil
 }
 
+// CheckWaitingResults returns an error unless the jobs and this table agree with the records of the
+// results that wait for their turn in a fold.
+func (l *Jobs) CheckWaitingResults(tasks Tasks) (err error) {
+	waiting := map[string]uint64{}
+	kept := map[string]bool{}
+	l.rec.Scan("o/", "", func(key string, value []byte) bool {
+		job := strings.SplitN(key, "/", 3)[1]
+		f := mustFinishedSpan(value)
+		if f.results {
+			waiting[job]++
+			kept[f.task] = true
+			if !l.unfolded[f.task] || tasks.Find(f.task) == nil {
+				err = fmt.Errorf("task %s waits to be folded and is not kept for it", f.task)
+			}
+		}
+		if j := l.open[job]; j == nil || j.Cancelled {
+			err = fmt.Errorf("task %s waits to be folded by job %s, which is not open", f.task, job)
+		}
+		return true
+	})
+	if len(kept) != len(l.unfolded) {
+		return fmt.Errorf("%d tasks are kept for their fold, %d wait", len(l.unfolded), len(kept))
+	}
+	for _, j := range l.AllOpen() {
+		if j.Waiting != waiting[j.ID] {
+			return fmt.Errorf("job %s counts %d results that wait, there are %d", j.ID, j.Waiting, waiting[j.ID])
+		}
+	}
+	return err
+}
+
 // Check returns an error unless the sums are those of the live tasks.
 func (m *MemoryBudget) Check(live *OrderedTasks) error {
 	var tasks, causes uint64
-	var stages [CountedStages]uint64
+	var stages [countedDepths]uint64
 	for t := range live.All() {
 		tasks += uint64(t.Footprint())
 		causes += uint64(t.CauseFootprint())
-		if t.Depth < CountedStages {
+		if t.Depth < countedDepths {
 			stages[t.Depth] += uint64(t.Footprint())
 		}
 	}
-	if tasks != m.tasks || causes != m.causes || stages != m.stages {
+	if tasks != m.tasks || causes != m.causes || stages != m.byDepth {
 		return fmt.Errorf("the memory budget has %d bytes of tasks, %d of causes and the depths %v, want %d, %d and %v",
-			m.tasks, m.causes, m.stages, tasks, causes, stages)
+			m.tasks, m.causes, m.byDepth, tasks, causes, stages)
 	}
 	return nil
 }
@@ -181,59 +236,4 @@ func (m *MemoryBudget) CheckBacklogs(live *OrderedTasks) error {
 		return fmt.Errorf("the waits for memory lack %d tasks", waits)
 	}
 	return nil
-}
-
-// Check returns an error unless the lists have exactly the live messages.
-func (l Messages) Check(live *OrderedTasks) error {
-	seen := map[string]bool{}
-	extra := 0
-	for t := range live.All() {
-		if !t.CallsMethod() || t.Parent == "" {
-			continue
-		}
-		list := l.In(t.Namespace)
-		if i := int(t.Options.MessageIndex); i >= len(list) || list[i] != t {
-			return fmt.Errorf("message %s is not in its list", t.ID)
-		}
-		if !seen[t.Namespace] {
-			seen[t.Namespace] = true
-			extra += len(list)
-		}
-		extra--
-	}
-	if extra != 0 || len(seen) != len(l.byNamespace) {
-		return fmt.Errorf("the lists have %d messages and %d namespaces too many", extra, len(l.byNamespace)-len(seen))
-	}
-	return nil
-}
-
-// CheckWaitingResults returns an error unless the jobs and this table agree with the records of the
-// results that wait for their turn in a fold.
-func (l *Jobs) CheckWaitingResults(tasks Tasks) (err error) {
-	waiting := map[string]uint64{}
-	kept := map[string]bool{}
-	l.rec.Scan("o/", "", func(key string, value []byte) bool {
-		job := strings.SplitN(key, "/", 3)[1]
-		f := mustFinishedSpan(value)
-		if f.results {
-			waiting[job]++
-			kept[f.task] = true
-			if !l.unfolded[f.task] || tasks.Find(f.task) == nil {
-				err = fmt.Errorf("task %s waits to be folded and is not kept for it", f.task)
-			}
-		}
-		if j := l.open[job]; j == nil || j.Cancelled {
-			err = fmt.Errorf("task %s waits to be folded by job %s, which is not open", f.task, job)
-		}
-		return true
-	})
-	if len(kept) != len(l.unfolded) {
-		return fmt.Errorf("%d tasks are kept for their fold, %d wait", len(l.unfolded), len(kept))
-	}
-	for _, j := range l.AllOpen() {
-		if j.Waiting != waiting[j.ID] {
-			return fmt.Errorf("job %s counts %d results that wait, there are %d", j.ID, j.Waiting, waiting[j.ID])
-		}
-	}
-	return err
 }

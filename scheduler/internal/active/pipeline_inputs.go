@@ -24,116 +24,8 @@ import (
 //     content.
 //   - It is queued. If some inputs lack a product, its worker reports these as skipped.
 
-// jobEndPrefix begins the name of the event that a job has ended, or has completed its digest. No
-// task has a space in its ID.
-const jobEndPrefix = "job "
-
-// jobEndWaiters is the number of tasks that learn of such an event in one step. MaxDependents does
-// not limit their number.
-const jobEndWaiters = 256
-
-// InputsAllowed checks that a client's submission to a stage has positions that the earlier jobs
-// have too. j can be nil.
-func (p *Pipelines) InputsAllowed(j *record.Job, c *record.Submit) record.Result {
-	if j == nil || j.Stage == nil || j.Finished != 0 {
-		return record.Result{Code: record.OK}
-	}
-	span := c.MapSpan()
-	if span.Count == 0 || span.Count > maxBatch || c.Kind != record.Run || len(c.Options.After) > 0 {
-		return record.Refuse(record.Invalid, "job %s has earlier jobs, so it takes only the tasks of a map", j.ID)
-	}
-	if paired := p.pairedJob(j); paired != nil && span.End() > paired.Inputs {
-		return record.Refuse(record.Conflict, "job %s takes its inputs from job %s, which has only %d", j.ID, paired.ID, paired.Inputs)
-	}
-	return record.Result{Code: record.OK}
-}
-
-// SealAllowed checks that a stage has all inputs of its earlier jobs.
-func (p *Pipelines) SealAllowed(j *record.Job) record.Result {
-	if paired := p.pairedJob(j); paired != nil && j.Inputs != paired.Inputs {
-		return record.Refuse(record.Conflict, "job %s has %d inputs, but it takes them from job %s, which has %d", j.ID, j.Inputs, paired.ID, paired.Inputs)
-	}
-	return record.Result{Code: record.OK}
-}
-
-// pairedJob returns the first job of an open one's FromEach, or nil.
-func (p *Pipelines) pairedJob(j *record.Job) *record.Job {
-	for _, e := range j.EarlierJobs() {
-		if e.Use == record.FromEach {
-			return p.earlierJob(e)
-		}
-	}
-	return nil
-}
-
-// Await makes one event the only dependency of a live task that does not wait. An empty name leaves
-// none.
-func (d *Dependencies) Await(t *record.Task, name string) {
-	d.Add(t, -1)
-	o := t.EnsureOptions()
-	o.After, o.AfterWhen, o.EndStates = nil, 0, ""
-	if name != "" {
-		o.After, o.AfterWhen, o.EndStates = []string{name}, record.AllFinished, string([]byte{record.StillLive})
-	}
-	d.Add(t, 1)
-}
-
-// AwaitedJob returns the job for which a task of a stage waits, and the task there, unless it waits
-// for the whole job. The job is its own while that computes its digest. Both are empty for other
-// tasks.
-func (p *Pipelines) AwaitedJob(t *record.Task) (job, task string) {
-	awaited := t.Awaits()
-	if len(awaited) == 0 || p.StageOf(t) == nil {
-		return "", ""
-	}
-	if job, isWhole := strings.CutPrefix(awaited[0], jobEndPrefix); isWhole {
-		return job, ""
-	}
-	return jobOfInput(awaited[0]), awaited[0]
-}
-
-func (p *Pipelines) DescribeWait(t *record.Task) string {
-	if _, task := p.AwaitedJob(t); task != "" {
-		return p.DescribeJobWait(t) + ", where task " + task + " has not ended"
-	}
-	return p.DescribeJobWait(t)
-}
-
-// DescribeJobWait is DescribeWait without the task, so that the tasks of a stage share the text.
-func (p *Pipelines) DescribeJobWait(t *record.Task) string {
-	job, _ := p.AwaitedJob(t)
-	if job == t.Job {
-		return "a comparison of the results of its earlier jobs"
-	}
-	return "job " + job
-}
-
-// Announce tells the tasks that wait for a job that they must look again. order is that of the
-// newest task.
-func (d *Dependencies) Announce(j *record.Job, order uint64, events *EventQueue) {
-	if name := jobEndPrefix + j.ID; len(d.waiting[name]) > 0 {
-		events.Push(PendingEvent{Name: name, UpTo: order, State: record.HasSucceeded})
-	}
-}
-
-// takeSome is like take for the end of a job, but takes at most jobEndWaiters tasks. more reports
-// whether that leaves some.
-func (d *Dependencies) takeSome(end PendingEvent) (some []*record.Task, more bool) {
-	list := d.waiting[end.Name]
-	concerns := func(i int) bool { return i < len(list) && list[i].Order <= end.UpTo }
-	n := 0
-	for n < jobEndWaiters && concerns(n) {
-		n++
-	}
-	some, more = slices.Clone(list[:n]), concerns(n)
-	clear(list[:n])
-	d.waiting[end.Name] = list[n:]
-	if n == len(list) {
-		delete(d.waiting, end.Name)
-	}
-	return some, more
-}
-
+// Look examines the earlier jobs for a task of the stage j. The result says whether the task is
+// skipped, must wait, or has its products.
 func (p *Pipelines) Look(j *record.Job, t *record.Task) (found record.StageLookup) {
 	found.Skip, found.Awaits = p.lookAtWholeJobs(j)
 	if found.Skip != "" || found.Awaits != "" {
@@ -166,6 +58,39 @@ func (p *Pipelines) lookAtWholeJobs(j *record.Job) (skip, awaits string) {
 		}
 	}
 	return "", awaits
+}
+
+// digestPortion is the number of bytes that one log entry hashes for a stage. Each product counts
+// as TaskMemory besides its result.
+const digestPortion = 4 << 20
+
+// ContinueDigest hashes the next digestPortion of the products that all inputs of a stage share.
+func (p *Pipelines) ContinueDigest(j *record.Job) {
+	p.jobs.Touch(j)
+	d := &j.Stage.Digest
+	d.State = record.DigestWanted
+	spent := 0
+	for ; d.Job < len(j.Stage.Earlier); d.Job, d.Position = d.Job+1, 0 {
+		e := j.Stage.Earlier[d.Job]
+		if e.Use == record.FromEach {
+			continue
+		}
+		earlier := p.earlierJob(e)
+		for x := range p.productsOf(earlier, record.Span{First: d.Position, Count: earlier.Inputs - d.Position}, record.Span{}) {
+			if spent >= digestPortion && x.Position == x.Batch.First {
+				return
+			}
+			if e.Use == record.FromAll {
+				d.Sum = x.HashAfter(d.Sum)
+			} else { // farm does not know what the job has changed, so each new run counts
+				d.Sum = x.Task.HashRunAfter(d.Sum)
+			}
+			d.Position++
+			spent += record.TaskMemory + len(x.Task.Outcome)/int(x.Batch.Count)
+		}
+		d.EndJob(e, earlier)
+	}
+	d.State = record.DigestComplete
 }
 
 // lookAtPositions looks at the jobs of FromEach.
@@ -208,11 +133,36 @@ func (p *Pipelines) lookAtPositions(j *record.Job, t *record.Task, found *record
 	}
 }
 
-// EarlierOf returns the earlier jobs of a live task. It returns nil unless the task has inputs of a
-// stage.
-func (p *Pipelines) EarlierOf(t *record.Task) []record.EarlierJob {
-	if j := p.StageOf(t); j != nil {
-		return j.Stage.Earlier
+// InputsAllowed checks that a client's submission to a stage has positions that the earlier jobs
+// have too. j can be nil.
+func (p *Pipelines) InputsAllowed(j *record.Job, c *record.Submit) record.Result {
+	if j == nil || j.Stage == nil || j.Finished != 0 {
+		return record.Result{Code: record.OK}
+	}
+	span := c.MapSpan()
+	if span.Count == 0 || span.Count > maxBatch || c.Kind != record.Run || len(c.Options.After) > 0 {
+		return record.Refuse(record.Invalid, "job %s has earlier jobs, so it takes only the tasks of a map", j.ID)
+	}
+	if paired := p.pairedJob(j); paired != nil && span.End() > paired.Inputs {
+		return record.Refuse(record.Conflict, "job %s takes its inputs from job %s, which has only %d", j.ID, paired.ID, paired.Inputs)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// SealAllowed checks that a stage has all inputs of its earlier jobs.
+func (p *Pipelines) SealAllowed(j *record.Job) record.Result {
+	if paired := p.pairedJob(j); paired != nil && j.Inputs != paired.Inputs {
+		return record.Refuse(record.Conflict, "job %s has %d inputs, but it takes them from job %s, which has %d", j.ID, j.Inputs, paired.ID, paired.Inputs)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// pairedJob returns the first job of an open one's FromEach, or nil.
+func (p *Pipelines) pairedJob(j *record.Job) *record.Job {
+	for _, e := range j.EarlierJobs() {
+		if e.Use == record.FromEach {
+			return p.earlierJob(e)
+		}
 	}
 	return nil
 }
@@ -232,6 +182,46 @@ func (p *Pipelines) IsOpenStage(job string) bool {
 	}
 	j := p.jobs.open[job]
 	return j != nil && j.Stage != nil
+}
+
+// EarlierOf returns the earlier jobs of a live task. It returns nil unless the task has inputs of a
+// stage.
+func (p *Pipelines) EarlierOf(t *record.Task) []record.EarlierJob {
+	if j := p.StageOf(t); j != nil {
+		return j.Stage.Earlier
+	}
+	return nil
+}
+
+// DescribeWait continues the words "waits for", for a task of a stage.
+func (p *Pipelines) DescribeWait(t *record.Task) string {
+	if _, task := p.awaitedJob(t); task != "" {
+		return p.DescribeJobWait(t) + ", where task " + task + " has not ended"
+	}
+	return p.DescribeJobWait(t)
+}
+
+// DescribeJobWait is DescribeWait without the task, so that the tasks of a stage share the text.
+func (p *Pipelines) DescribeJobWait(t *record.Task) string {
+	job, _ := p.awaitedJob(t)
+	if job == t.Job {
+		return "a comparison of the results of its earlier jobs"
+	}
+	return "job " + job
+}
+
+// awaitedJob returns the job for which a task of a stage waits, and the task there, unless it waits
+// for the whole job. The job is its own while that computes its digest. Both are empty for other
+// tasks.
+func (p *Pipelines) awaitedJob(t *record.Task) (job, task string) {
+	awaited := t.Awaits()
+	if len(awaited) == 0 || p.StageOf(t) == nil {
+		return "", ""
+	}
+	if job, isWhole := strings.CutPrefix(awaited[0], jobEndPrefix); isWhole {
+		return job, ""
+	}
+	return jobOfInput(awaited[0]), awaited[0]
 }
 
 // Products returns the products that a task gets from the job with an index in EarlierOf, from a
@@ -280,6 +270,35 @@ func (p *Pipelines) productsOf(j *record.Job, wanted, hint record.Span) iter.Seq
 	}
 }
 
+// maxBatch is the greatest number of inputs that clients put into one task.
+const maxBatch = 4096
+
+// batchAt returns the task of a map that has a position, or nil. Its ID names its first position,
+// so the search goes backwards.
+func (p *Pipelines) batchAt(j *record.Job, position uint64, hint record.Span) *record.Task {
+	beginningAt := func(first uint64) *record.Task {
+		t := p.tasks.Find(j.ID + "." + strconv.FormatUint(first, 10))
+		if t == nil || t.Job != j.ID || t.Submitted < j.Created { // an earlier job can have had the same ID
+			return nil
+		}
+		return t
+	}
+	if hint.First <= position && position < hint.End() {
+		if t := beginningAt(hint.First); t != nil && position < t.InputSpan().End() { // it may have been divided since
+			return t
+		}
+	}
+	for back := range min(position+1, maxBatch) {
+		if t := beginningAt(position - back); t != nil {
+			if position >= t.InputSpan().End() {
+				return nil
+			}
+			return t
+		}
+	}
+	return nil
+}
+
 // productAt returns the product of an input in its batch, or after a failure that of its newest
 // retry.
 func (p *Pipelines) productAt(j *record.Job, batch *record.StoredOutcome, has record.Span, position uint64) record.Product {
@@ -309,33 +328,4 @@ func (p *Pipelines) productAt(j *record.Job, batch *record.StoredOutcome, has re
 		x.Skip = "this input has failed in job " + j.ID
 	}
 	return x
-}
-
-// maxBatch is the greatest number of inputs that clients put into one task.
-const maxBatch = 4096
-
-// batchAt returns the task of a map that has a position, or nil. Its ID names its first position,
-// so the search goes backwards.
-func (p *Pipelines) batchAt(j *record.Job, position uint64, hint record.Span) *record.Task {
-	beginningAt := func(first uint64) *record.Task {
-		t := p.tasks.Find(j.ID + "." + strconv.FormatUint(first, 10))
-		if t == nil || t.Job != j.ID || t.Submitted < j.Created { // an earlier job can have had the same ID
-			return nil
-		}
-		return t
-	}
-	if hint.First <= position && position < hint.End() {
-		if t := beginningAt(hint.First); t != nil && position < t.InputSpan().End() { // it may have been divided since
-			return t
-		}
-	}
-	for back := range min(position+1, maxBatch) {
-		if t := beginningAt(position - back); t != nil {
-			if position >= t.InputSpan().End() {
-				return nil
-			}
-			return t
-		}
-	}
-	return nil
 }

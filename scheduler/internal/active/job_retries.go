@@ -9,15 +9,16 @@ import (
 	"farm/scheduler/since"
 )
 
-// UnfinishedTasks has a record e/<job>/<order> for each Unfinished.
+// UnfinishedTasks has the finished tasks that a retry of their job must handle: those that have not
+// succeeded, and those whose results are not folded. Each has a record e/<job>/<order>, and none is
+// in memory.
 type UnfinishedTasks struct{ rec record.Records }
 
-func unfinishedKey(job string, order uint64) string {
-	return "e/" + job + "/" + string(binary.BigEndian.AppendUint64(nil, order))
-}
+// NewUnfinishedTasks returns the table in the given records.
+func NewUnfinishedTasks(rec record.Records) UnfinishedTasks { return UnfinishedTasks{rec} }
 
-// CountInputs updates a job that counts its inputs after the end of a task. It records the task
-// if a retry must handle it.
+// CountInputs updates a job that counts its inputs after the end of a task. It records the task if
+// a retry must handle it. owed tells that the task has results which are not folded.
 func (l UnfinishedTasks) CountInputs(j *record.Job, t *record.Task, owed bool) {
 	if t.FoldOf == "" && t.Parent == "" { // tasks from other tasks have no inputs of the job
 		j.Done += t.InputsDone
@@ -47,39 +48,36 @@ func (l UnfinishedTasks) Get(job string, t *record.Task) (u record.Unfinished, t
 	if b == nil {
 		return u, false
 	}
-	return MustUnfinished(key, b), true
+	return mustUnfinished(key, b), true
 }
-
-func (l UnfinishedTasks) Remove(job string, order uint64) { l.rec.Delete(unfinishedKey(job, order)) }
 
 // List returns up to limit tasks of a job whose Order is at least from.
 func (l UnfinishedTasks) List(job string, from uint64, limit int) []record.Unfinished {
 	var out []record.Unfinished
 	l.rec.Scan("e/"+job+"/", unfinishedKey(job, from), func(key string, value []byte) bool {
 		if len(out) < limit {
-			out = append(out, MustUnfinished(key, value))
+			out = append(out, mustUnfinished(key, value))
 		}
 		return len(out) < limit
 	})
 	return out
 }
 
-func (l Tasks) UnfinishedTask(u record.Unfinished) *record.Task {
-	if t := l.Find(u.Task); t != nil && t.Order == u.Order {
-		return t
-	}
-	return nil
-}
+// Remove forgets the task of a job with the given Order.
+func (l UnfinishedTasks) Remove(job string, order uint64) { l.rec.Delete(unfinishedKey(job, order)) }
 
-func MustUnfinished(key string, value []byte) record.Unfinished {
-	r := wire.NewReader(value)
-	r.Byte()
-	u := record.Unfinished{Owed: r.Bool(), Part: r.Bool(), Task: r.String()}
-	if r.Done() != nil || len(key) < 8 {
-		panic("scheduler: a failed task of a job: " + r.Done().Error())
+// maxRemovedUnfinished is the number of unfinished tasks that one call of RemoveExpired
+// removes, to limit the work for a log entry.
+const maxRemovedUnfinished = 64
+
+// RemoveExpired removes the records of unfinished tasks of an expired job. It returns false if
+// more are left.
+func (l UnfinishedTasks) RemoveExpired(job string) bool {
+	list := l.List(job, 0, maxRemovedUnfinished)
+	for _, u := range list {
+		l.Remove(job, u.Order)
 	}
-	u.Order = binary.BigEndian.Uint64([]byte(key[len(key)-8:]))
-	return u
+	return len(list) < maxRemovedUnfinished
 }
 
 // RetryAloneAllowed checks whether a failed task of a job can be retried on its own. This is
@@ -99,18 +97,33 @@ func (l UnfinishedTasks) RetryAloneAllowed(j *record.Job, t *record.Task) record
 	return record.Result{Code: record.OK}
 }
 
-// maxRemovedUnfinished is the number of unfinished tasks that one call of RemoveExpired
-// removes, to limit the work for a log entry.
-const maxRemovedUnfinished = 64
-
-// RemoveExpired removes the records of unfinished tasks of an expired job. It returns false if
-// more are left.
-func (l UnfinishedTasks) RemoveExpired(job string) bool {
-	list := l.List(job, 0, maxRemovedUnfinished)
-	for _, u := range list {
-		l.Remove(job, u.Order)
+// CountLostResults counts a failed fold for a job that ends although some results have expired
+// before a retry could fold them.
+func (l UnfinishedTasks) CountLostResults(j *record.Job, level uint64) {
+	if level >= since.WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(l.List(j.ID, 0, 1)) > 0 {
+		j.Folds++
+		j.FoldFailed++
 	}
-	return len(list) < maxRemovedUnfinished
+}
+
+// Scan calls visit with the tasks of a job by their Order, until it returns false.
+func (l UnfinishedTasks) Scan(job string, visit func(record.Unfinished) bool) {
+	l.rec.Scan("e/"+job+"/", "", func(key string, value []byte) bool { return visit(mustUnfinished(key, value)) })
+}
+
+func unfinishedKey(job string, order uint64) string {
+	return "e/" + job + "/" + string(binary.BigEndian.AppendUint64(nil, order))
+}
+
+func mustUnfinished(key string, value []byte) record.Unfinished {
+	r := wire.NewReader(value)
+	r.Byte()
+	u := record.Unfinished{Owed: r.Bool(), Part: r.Bool(), Task: r.String()}
+	if r.Done() != nil || len(key) < 8 {
+		panic("scheduler: a failed task of a job: " + r.Done().Error())
+	}
+	u.Order = binary.BigEndian.Uint64([]byte(key[len(key)-8:]))
+	return u
 }
 
 // RoundAllowed checks whether a retry of a job can begin or continue with task t.
@@ -148,13 +161,15 @@ func (l *Jobs) NextRoundAllowed(j *record.Job) record.Result {
 // LeftToRetry reports whether the current retry of a job has not handled all tasks yet.
 func (l Tasks) LeftToRetry(j *record.Job, level uint64) (left bool) {
 	l.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
-		u := MustUnfinished(key, value)
+		u := mustUnfinished(key, value)
 		left = u.Order <= j.Mark && l.TaskToRetry(u, level) != nil
 		return !left && u.Order <= j.Mark
 	})
 	return left
 }
 
+// TaskToRetry is like UnfinishedTask, but also returns nil for a fold task whose results are no
+// longer kept.
 func (l Tasks) TaskToRetry(u record.Unfinished, level uint64) *record.Task {
 	t := l.UnfinishedTask(u)
 	if t == nil || l.LacksResultsToFold(t, level) {
@@ -163,28 +178,18 @@ func (l Tasks) TaskToRetry(u record.Unfinished, level uint64) *record.Task {
 	return t
 }
 
-// CountLostResults counts a failed fold for a job that ends although some results have expired
-// before a retry could fold them.
-func (l UnfinishedTasks) CountLostResults(j *record.Job, level uint64) {
-	if level >= since.WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(l.List(j.ID, 0, 1)) > 0 {
-		j.Folds++
-		j.FoldFailed++
+// UnfinishedTask returns the task of u, or nil if it was removed. Another task can have the same ID
+// by then.
+func (l Tasks) UnfinishedTask(u record.Unfinished) *record.Task {
+	if t := l.Find(u.Task); t != nil && t.Order == u.Order {
+		return t
 	}
+	return nil
 }
 
-// StartInJob applies the job of a task to an attempt that has just been assigned.
-func (l *Jobs) StartInJob(t *record.Task, level uint64) {
-	if j := l.TalliedJob(t, level); j != nil {
-		t.Retries = max(t.Retries, j.LeastRetries)
-		l.openTally(j, t.Worker)
-	}
-}
-
-// The retry of a job can ask for other CPUs and memory, so that inputs which ran out of memory get
-// more.
-
-// Resized returns the requirements of the tasks that replace t, or nil if they keep those of t. A
-// fold asks for nothing.
+// Resized returns the requirements of the tasks that replace t, or nil if they keep those of t. The
+// retry of a job can ask for other CPUs and memory, so that inputs which ran out of memory get
+// more. A fold asks for nothing.
 func (l Queues) Resized(c *record.Replace, t *record.Task, level uint64) (*record.Requirements, record.Result) {
 	if !c.Resizes() || len(c.Items) == 0 || t.FoldOf != "" {
 		return nil, record.Result{Code: record.OK}

@@ -11,14 +11,12 @@ import (
 )
 
 // A stage is a job that names earlier jobs, and jobs that are joined in this way form a pipeline.
-// The result and the created files of an input are its product. This file has the links between the
-// jobs:
+// The result and the created files of an input are its product. Each pair of jobs has a link:
 //
 //	jl/<earlier>/<later>   a link, for as long as the later job is kept
 //
 // A link holds the earlier job and its tasks until the later one has succeeded, because a retry can
-// need them again. pipeline_inputs.go has the rules for the tasks of a stage, and
-// pipeline_inputs.go finds the products.
+// need them again. [Pipelines.Look] has the rules for the tasks of a stage.
 
 // Pipelines has the links between jobs, and answers the leader's questions about them.
 type Pipelines struct {
@@ -28,38 +26,13 @@ type Pipelines struct {
 	holds map[string]int // number of the links that hold each job
 }
 
-const LinkPrefix = "jl/"
-
-// jobLink is the record of a link.
-type jobLink struct {
-	earlier, later string
-	created        int64 // of the earlier job
-	holds          bool
+// NewPipelines returns a table without links.
+func NewPipelines(rec record.Records, tasks Tasks, jobs *Jobs) Pipelines {
+	return Pipelines{rec: rec, tasks: tasks, jobs: jobs, holds: map[string]int{}}
 }
 
-func (l *jobLink) key() string { return LinkPrefix + l.earlier + "/" + l.later }
-
-func (l *jobLink) record() []byte {
-	b := wire.AppendString(wire.AppendString([]byte{record.RecordVersion}, l.earlier), l.later)
-	return wire.AppendBool(wire.AppendInt(b, l.created), l.holds)
-}
-
-func decodeJobLink(b []byte) (jobLink, error) {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return jobLink{}, &record.VersionError{What: "link between jobs", Got: v, Want: record.RecordVersion}
-	}
-	l := jobLink{earlier: r.String(), later: r.String(), created: r.Int(), holds: r.Bool()}
-	return l, r.Done()
-}
-
-func mustJobLink(b []byte) jobLink {
-	l, err := decodeJobLink(b)
-	if err != nil {
-		panic("scheduler: link between jobs: " + err.Error())
-	}
-	return l
-}
+// Load counts the links that hold each job.
+func (p *Pipelines) Load() error { return record.LoadEach(p.rec, linkPrefix, p.load) }
 
 func (p *Pipelines) load(b []byte) error {
 	l, err := decodeJobLink(b)
@@ -119,6 +92,25 @@ func (p *Pipelines) Link(j *record.Job, earlier []record.EarlierJob) {
 	}
 }
 
+// RecordCause sets JobStage.Cause of a job that ends.
+func (p *Pipelines) RecordCause(j *record.Job) {
+	if j.Stage == nil {
+		return
+	}
+	j.Stage.Cause = ""
+	hasOwnFailure := j.Failed-j.CancelledTasks > j.Stage.SkippedTasks
+	if j.Stage.Skipped == 0 || hasOwnFailure {
+		return
+	}
+	for _, e := range j.Stage.Earlier {
+		earlier := p.earlierJob(e)
+		if earlier.NeedsRetry() || earlier.Disturbed() {
+			j.Stage.Cause = earlier.FirstCause()
+			return
+		}
+	}
+}
+
 // Release ends the holds of a job that no retry can open again.
 func (p *Pipelines) Release(j *record.Job) {
 	for _, e := range j.EarlierJobs() {
@@ -142,6 +134,7 @@ func (p *Pipelines) Unlink(j *record.Job) {
 	}
 }
 
+// IsHeld reports whether a later job may still need a job and its tasks.
 func (p *Pipelines) IsHeld(job string) bool { return p.holds[job] > 0 }
 
 // HoldsTask reports whether an ID is that of a task in a job that is held. It reads no record.
@@ -170,7 +163,7 @@ func (p *Pipelines) RemovalAllowed(j *record.Job) record.Result {
 
 // linksFrom returns the links to the stages that name a job.
 func (p *Pipelines) linksFrom(j *record.Job) (links []jobLink) {
-	p.rec.Scan(LinkPrefix+j.ID+"/", "", func(_ string, b []byte) bool {
+	p.rec.Scan(linkPrefix+j.ID+"/", "", func(_ string, b []byte) bool {
 		if l := mustJobLink(b); l.created == j.Created {
 			links = append(links, l)
 		}
@@ -188,56 +181,37 @@ func (p *Pipelines) earlierJob(e record.EarlierJob) *record.Job {
 	return nil
 }
 
-// RecordCause sets Stage.cause of a job that ends.
-func (p *Pipelines) RecordCause(j *record.Job) {
-	if j.Stage == nil {
-		return
-	}
-	j.Stage.Cause = ""
-	hasOwnFailure := j.Failed-j.CancelledTasks > j.Stage.SkippedTasks
-	if j.Stage.Skipped == 0 || hasOwnFailure {
-		return
-	}
-	for _, e := range j.Stage.Earlier {
-		earlier := p.earlierJob(e)
-		if earlier.NeedsRetry() || earlier.Disturbed() {
-			j.Stage.Cause = earlier.FirstCause()
-			return
-		}
-	}
+const linkPrefix = "jl/"
+
+// jobLink is the record of a link.
+type jobLink struct {
+	earlier, later string
+	created        int64 // of the earlier job
+	holds          bool
 }
 
-// digestPortion is the number of bytes that one log entry hashes for a stage. Each product counts
-// as TaskMemory besides its result.
-const digestPortion = 4 << 20
+func (l *jobLink) key() string { return linkPrefix + l.earlier + "/" + l.later }
 
-// ContinueDigest hashes a portion of the products.
-func (p *Pipelines) ContinueDigest(j *record.Job) {
-	p.jobs.Touch(j)
-	d := &j.Stage.Digest
-	d.State = record.DigestWanted
-	spent := 0
-	for ; d.Job < len(j.Stage.Earlier); d.Job, d.Position = d.Job+1, 0 {
-		e := j.Stage.Earlier[d.Job]
-		if e.Use == record.FromEach {
-			continue
-		}
-		earlier := p.earlierJob(e)
-		for x := range p.productsOf(earlier, record.Span{First: d.Position, Count: earlier.Inputs - d.Position}, record.Span{}) {
-			if spent >= digestPortion && x.Position == x.Batch.First {
-				return
-			}
-			if e.Use == record.FromAll {
-				d.Sum = x.HashAfter(d.Sum)
-			} else { // farm does not know what the job has changed, so each new run counts
-				d.Sum = x.Task.HashRunAfter(d.Sum)
-			}
-			d.Position++
-			spent += record.TaskMemory + len(x.Task.Outcome)/int(x.Batch.Count)
-		}
-		d.EndJob(e, earlier)
+func (l *jobLink) record() []byte {
+	b := wire.AppendString(wire.AppendString([]byte{record.RecordVersion}, l.earlier), l.later)
+	return wire.AppendBool(wire.AppendInt(b, l.created), l.holds)
+}
+
+func decodeJobLink(b []byte) (jobLink, error) {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
+		return jobLink{}, &record.VersionError{What: "link between jobs", Got: v, Want: record.RecordVersion}
 	}
-	d.State = record.DigestComplete
+	l := jobLink{earlier: r.String(), later: r.String(), created: r.Int(), holds: r.Bool()}
+	return l, r.Done()
+}
+
+func mustJobLink(b []byte) jobLink {
+	l, err := decodeJobLink(b)
+	if err != nil {
+		panic("scheduler: link between jobs: " + err.Error())
+	}
+	return l
 }
 
 // PipelineJob is a job in the pipeline of another one.

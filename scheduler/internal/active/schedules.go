@@ -9,24 +9,20 @@ import (
 	"farm/scheduler/record"
 )
 
-// dueSchedule is a schedule in Schedules.Due.
-type dueSchedule struct{ *record.Schedule }
-
-func (x dueSchedule) Before(o dueSchedule) bool {
-	if x.Next != o.Next {
-		return x.Next < o.Next
-	}
-	return x.Name < o.Name
-}
-
-func (x dueSchedule) Position() *heap.Position { return &x.HeapIndex }
-
-// Schedules contains the schedules. It writes each change to the record s/<name>.
+// Schedules has all schedules in memory, and writes each change to the record s/<name>.
 type Schedules struct {
 	rec    record.Records
 	byName map[string]*record.Schedule
 	due    heap.Heap[dueSchedule] // schedules that are not paused
 }
+
+// NewSchedules returns a table without schedules.
+func NewSchedules(rec record.Records) Schedules {
+	return Schedules{rec: rec, byName: map[string]*record.Schedule{}}
+}
+
+// Load reads all schedules.
+func (l *Schedules) Load() error { return record.LoadEach(l.rec, "s/", l.load) }
 
 func (l *Schedules) load(b []byte) error {
 	r := wire.NewReader(b)
@@ -51,13 +47,6 @@ func (l *Schedules) load(b []byte) error {
 	return nil
 }
 
-func (l *Schedules) add(x *record.Schedule) {
-	l.byName[x.Name] = x
-	if !x.Paused {
-		heap.Push(&l.due, dueSchedule{x})
-	}
-}
-
 // Put adds a schedule or updates a changed one. x can be a copy of the existing schedule.
 func (l *Schedules) Put(x *record.Schedule) {
 	if old := l.byName[x.Name]; old != nil {
@@ -68,34 +57,19 @@ func (l *Schedules) Put(x *record.Schedule) {
 	l.rec.Put("s/"+x.Name, x.Record())
 }
 
+func (l *Schedules) add(x *record.Schedule) {
+	l.byName[x.Name] = x
+	if !x.Paused {
+		heap.Push(&l.due, dueSchedule{x})
+	}
+}
+
+// Remove deletes a schedule.
 func (l *Schedules) Remove(x *record.Schedule) {
 	heap.Remove(&l.due, dueSchedule{x})
 	delete(l.byName, x.Name)
 	l.rec.Delete("s/" + x.Name)
 }
-
-// scheduledPeriod is the period of a unique key for the schedule whose task has begun it.
-type scheduledPeriod struct {
-	Schedule string // empty if no schedule has begun the period
-	Until    int64  // calendar time
-}
-
-// SetScheduled records that the task of a schedule has just taken a key.
-func (k *UniqueKeys) SetScheduled(key, schedule string, until int64) {
-	if h, held := k.Owner(key); held {
-		k.Remove(key, &h)
-		h.Scheduled = scheduledPeriod{Schedule: schedule, Until: until}
-		k.Put(key, &h)
-	}
-}
-
-// NewSchedules returns a table without schedules.
-func NewSchedules(rec record.Records) Schedules {
-	return Schedules{rec: rec, byName: map[string]*record.Schedule{}}
-}
-
-// Load reads all schedules.
-func (l *Schedules) Load() error { return record.LoadEach(l.rec, "s/", l.load) }
 
 // Find returns a schedule, or nil.
 func (l *Schedules) Find(name string) *record.Schedule { return l.byName[name] }
@@ -121,22 +95,14 @@ func (l *Schedules) Next() int64 {
 	return l.due[0].Next
 }
 
-// NewUniqueKeys returns the table in the given records. Load must follow.
-func NewUniqueKeys(rec record.Records) UniqueKeys { return UniqueKeys{rec: rec} }
+// dueSchedule is a schedule in Schedules.Due.
+type dueSchedule struct{ *record.Schedule }
 
-// Len returns the number of keys that tasks hold.
-func (k *UniqueKeys) Len() int { return k.held }
-
-// EndScheduled frees a key if a task of the schedule holds it for a period that is over at the
-// given calendar time. It returns the former owner for Restore.
-func (k *UniqueKeys) EndScheduled(key, schedule string, at int64) (old KeyOwner, ended bool) {
-	old, _ = k.Owner(key)
-	ended = old.While == record.WhilePeriod && old.Scheduled.Schedule == schedule && old.Scheduled.Until <= at
-	if ended {
-		k.Remove(key, &old)
+func (x dueSchedule) Before(o dueSchedule) bool {
+	if x.Next != o.Next {
+		return x.Next < o.Next
 	}
-	return old, ended
+	return x.Name < o.Name
 }
 
-// Restore undoes EndScheduled, if the next task of the schedule is refused.
-func (k *UniqueKeys) Restore(key string, old KeyOwner) { k.Put(key, &old) }
+func (x dueSchedule) Position() *heap.Position { return &x.HeapIndex }

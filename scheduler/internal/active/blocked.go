@@ -8,32 +8,27 @@ import (
 	"farm/scheduler/since"
 )
 
-// MaxBlocked is the number of tasks that can wait for changes of one namespace.
-const MaxBlocked = 10_000
-
-// BlockedTasks knows which tasks wait for which namespaces.
+// BlockedTasks has the tasks that wait in farm.Wait until one of their namespaces changes. A task
+// is in the list of each namespace that it uses.
+//
+// A rule that changes a namespace only calls MarkChanged. Before the command ends, the scheduler
+// gets each such namespace from TakeChanged, and wakes its tasks with Take.
 type BlockedTasks struct {
 	byNamespace map[string][]*record.Task // each list by Task.Order
 	changed     []string                  // changed namespaces whose tasks are still blocked
-	handOvers   []HandOver                // likewise, see scheduler/transaction_wait.go
-	longest     record.Fullest            // lengths of the lists in ByNamespace
+	handOvers   []HandOver                // blocked tasks that may go on, because another one has dropped its condition
+	longest     record.Fullest            // the longest lists in byNamespace
 }
 
+// MaxBlocked is the number of tasks that can wait for changes of one namespace.
+const MaxBlocked = 10_000
+
+// NewBlockedTasks returns an empty table.
 func NewBlockedTasks() BlockedTasks {
 	return BlockedTasks{byNamespace: map[string][]*record.Task{}, longest: record.Fullest{Limit: MaxBlocked}}
 }
 
-// setList replaces the tasks that wait for a namespace.
-func (b *BlockedTasks) setList(name string, list []*record.Task) {
-	b.longest.Move(name, uint64(len(b.byNamespace[name])), uint64(len(list)))
-	if len(list) == 0 {
-		delete(b.byNamespace, name)
-		return
-	}
-	b.byNamespace[name] = list
-}
-
-// Allows checks that a task can be blocked. NewNames has the namespaces that it is about to import.
+// Allows checks that a task can be blocked. newNames has the namespaces that it is about to import.
 func (b *BlockedTasks) Allows(t *record.Task, newNames ...string) record.Result {
 	names := append(t.Namespaces(), newNames...)
 	switch {
@@ -50,6 +45,7 @@ func (b *BlockedTasks) Allows(t *record.Task, newNames ...string) record.Result 
 	return record.Result{Code: record.OK}
 }
 
+// Add blocks a task.
 func (b *BlockedTasks) Add(t *record.Task) {
 	t.Sharing().Blocked = true
 	if !t.IsDelayed() {
@@ -61,6 +57,7 @@ func (b *BlockedTasks) Add(t *record.Task) {
 	}
 }
 
+// Remove ends the blocking of a task. The caller queues or ends it.
 func (b *BlockedTasks) Remove(t *record.Task) {
 	t.Sharing().Blocked = false
 	if !t.IsDelayed() {
@@ -74,12 +71,14 @@ func (b *BlockedTasks) Remove(t *record.Task) {
 	}
 }
 
-// DropWaitLimit is the opposite of limitWait, for a wait that ends before its time.
-func (d *DelayedTasks) DropWaitLimit(t *record.Task) {
-	if t.IsDelayed() {
-		d.Remove(t)
-		t.NotBefore, t.Options.At = 0, 0
+// setList replaces the tasks that wait for a namespace.
+func (b *BlockedTasks) setList(name string, list []*record.Task) {
+	b.longest.Move(name, uint64(len(b.byNamespace[name])), uint64(len(list)))
+	if len(list) == 0 {
+		delete(b.byNamespace, name)
+		return
 	}
+	b.byNamespace[name] = list
 }
 
 // MarkChanged records that a namespace has changed.
@@ -89,7 +88,13 @@ func (b *BlockedTasks) MarkChanged(name string) {
 	}
 }
 
-// Take removes and returns the tasks of a namespace that it selects.
+// HasChanged reports whether a changed namespace has yet to wake its tasks.
+func (b *BlockedTasks) HasChanged() bool { return len(b.changed) > 0 }
+
+// TakeChanged removes and returns the first such namespace.
+func (b *BlockedTasks) TakeChanged() string { return TakeFirst(&b.changed) }
+
+// Take removes and returns those blocked tasks of a namespace for which selects returns true.
 func (b *BlockedTasks) Take(name string, selects func(*record.Task) bool) (taken []*record.Task) {
 	left := slices.DeleteFunc(b.byNamespace[name], func(t *record.Task) bool {
 		selected := selects(t)
@@ -114,20 +119,14 @@ func (b *BlockedTasks) SetCondition(t *record.Task, c record.Condition, level ui
 	if i, imported := t.FindImport(c.GuardIn); imported && c.Guard != 0 {
 		t.Options.Sharing.Imports[i].Written = true
 	}
-	hasLine := t.Namespace != "" || slices.ContainsFunc(t.Options.Imports(), func(im record.Import) bool { return im.Written })
-	if !hasLine || c.Guard == 0 || c.GuardIn != "" && !t.Uses(c.GuardIn) {
+	hasQueue := t.Namespace != "" || slices.ContainsFunc(t.Options.Imports(), func(im record.Import) bool { return im.Written })
+	if !hasQueue || c.Guard == 0 || (c.GuardIn != "" && !t.Uses(c.GuardIn)) {
 		c.Guard, c.GuardIn = 0, ""
 	}
 	if old := t.Condition(); old.Guard != c.Guard || old.GuardIn != c.GuardIn || old.Room != c.Room {
 		b.DropCondition(t)
 	}
 	t.Sharing().Condition = c
-}
-
-// HandOver names blocked tasks that may have waited only for the sake of another task.
-type HandOver struct {
-	Namespace string
-	Guard     uint64 // 0: the tasks that close a channel
 }
 
 // DropCondition forgets the condition of a task, and lets the tasks go on that have relied on it.
@@ -144,6 +143,25 @@ func (b *BlockedTasks) DropCondition(t *record.Task) {
 		b.handOvers = append(b.handOvers, HandOver{Namespace: t.Namespace})
 	}
 	t.Options.Sharing.Condition = record.Condition{}
+}
+
+// HandOver names blocked tasks that may have waited only for the sake of another task.
+type HandOver struct {
+	Namespace string
+	Guard     uint64 // 0: the tasks that close a channel
+}
+
+// HasHandOver reports whether DropCondition has left a HandOver.
+func (b *BlockedTasks) HasHandOver() bool { return len(b.handOvers) > 0 }
+
+// TakeHandOver removes and returns the first HandOver.
+func (b *BlockedTasks) TakeHandOver() HandOver { return TakeFirst(&b.handOvers) }
+
+// PreventsSeries reports whether no transaction may be assigned in advance in a namespace. A
+// blocked task must get its turn right after the change that wakes it, because a later one can make
+// its condition false again.
+func (b *BlockedTasks) PreventsSeries(n *record.Namespace) bool {
+	return !n.Exists() || len(b.byNamespace[n.Name]) > 0
 }
 
 // In returns the tasks that wait for a change of a namespace, in the order of its queue. The caller
@@ -166,15 +184,3 @@ func (b *BlockedTasks) Namespaces() (names []string) {
 func (b *BlockedTasks) Usage(t *record.Token) record.LimitUsage {
 	return b.longest.Usage("namespace_blocked_tasks", t)
 }
-
-// HasChanged reports whether a changed namespace has yet to wake its tasks.
-func (b *BlockedTasks) HasChanged() bool { return len(b.changed) > 0 }
-
-// TakeChanged removes and returns the first such namespace.
-func (b *BlockedTasks) TakeChanged() string { return TakeFirst(&b.changed) }
-
-// HasHandOver reports whether DropCondition has left a HandOver.
-func (b *BlockedTasks) HasHandOver() bool { return len(b.handOvers) > 0 }
-
-// TakeHandOver removes and returns the first HandOver.
-func (b *BlockedTasks) TakeHandOver() HandOver { return TakeFirst(&b.handOvers) }

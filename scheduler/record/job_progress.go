@@ -1,0 +1,205 @@
+package record
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"farm/internal/base/wire"
+)
+
+// A job keeps figures about its finished attempts. Users see them as progress and as an estimate of
+// the remaining time. The scheduler finds broken workers and stragglers with them.
+
+// Tally is what one worker has done for a job, in all its retries. Folds and the tasks that other
+// tasks have submitted do not count.
+type Tally struct {
+	Worker   string
+	Done     uint64 // inputs that have got their results there
+	Attempts uint64 // attempts that have given these results
+	Micros   uint64 // their durations together, in microseconds
+	Failures uint64 // attempts that have failed, or could not start
+}
+
+// MaxTallies is the number of workers for which a job has a Tally. Later workers have none.
+const MaxTallies = 256
+
+// Mean returns the mean time for one input in nanoseconds, or 0.
+func (x Tally) Mean() int64 {
+	const exact = math.MaxInt64 / 1000 // microseconds that fit into nanoseconds
+	return int64(min(x.Micros, exact) * 1000 / max(x.Done, 1))
+}
+
+// Tallies has a Tally for each worker that has got a task of a job from the level RestingWorkers
+// on, by name.
+type Tallies []Tally
+
+// Index returns the index that a worker has or would get, and whether it has a Tally.
+func (l Tallies) Index(worker string) (int, bool) {
+	return slices.BinarySearchFunc(l, worker, func(x Tally, worker string) int { return strings.Compare(x.Worker, worker) })
+}
+
+// Sum returns the Tally of all workers together.
+func (l Tallies) Sum() (sum Tally) {
+	for _, x := range l {
+		sum.Done += x.Done
+		sum.Attempts += x.Attempts
+		sum.Micros = min(sum.Micros+x.Micros, math.MaxInt64)
+		sum.Failures += x.Failures
+	}
+	return sum
+}
+
+// HasResults reports whether a worker is known to have results.
+func (l Tallies) HasResults(worker string) bool {
+	i, found := l.Index(worker)
+	return found && l[i].Done > 0
+}
+
+// LacksResults reports whether a worker is known to have no results.
+func (l Tallies) LacksResults(worker string) bool {
+	i, found := l.Index(worker)
+	if !found {
+		return len(l) < MaxTallies
+	}
+	return l[i].Done == 0
+}
+
+func (l Tallies) append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(len(l)))
+	for _, x := range l {
+		b = wire.AppendString(b, x.Worker)
+		for _, n := range [...]uint64{x.Done, x.Attempts, x.Micros, x.Failures} {
+			b = wire.AppendUint(b, n)
+		}
+	}
+	return b
+}
+
+func readTallies(r *wire.Reader) (l Tallies) {
+	for range r.Count() {
+		l = append(l, Tally{Worker: r.String(), Done: r.Uint(), Attempts: r.Uint(), Micros: r.Uint(), Failures: r.Uint()})
+	}
+	return l
+}
+
+// EndsWith reports whether a running task fails for good if its attempt ends with a status.
+func (t *Task) EndsWith(status Status) bool {
+	isLast := t.Failures >= t.Retries || t.Cancelling
+	return status == Permanent || (status == Failure && isLast)
+}
+
+// Pace is the recent speed of a job. It counts only the time in which an attempt of the job ran, so
+// a wait for workers does not lower it. The zero value means that the speed is not known.
+type Pace struct {
+	Inputs uint64 // that have ended within Time
+	Time   int64  // nanoseconds
+	Until  int64  // log time up to which Time has been counted
+}
+
+// A Pace forgets half of its past when it has exceeded all of these. Long tasks that run side by
+// side and end together thus count as a whole.
+const (
+	paceTime     = 300 * Second
+	paceInputs   = 64
+	paceAttempts = 8 // times the duration of the last attempt
+)
+
+// Add counts a task that has just ended.
+func (p *Pace) Add(t *Task) {
+	if t.State == Cancelled || t.Attempt == 0 || t.FoldOf != "" {
+		return
+	}
+	if p.Time > paceTime && p.Inputs > paceInputs && p.Time/paceAttempts > t.Finished-t.Started {
+		p.Time, p.Inputs = p.Time/2, p.Inputs/2
+	}
+	p.Time += max(t.Finished-max(t.Started, p.Until), 0)
+	p.Until = t.Finished
+	if t.Parent == "" { // tasks from other tasks have no inputs of the job
+		p.Inputs += max(t.InputsDone, 1)
+	}
+}
+
+func (p *Pace) append(b []byte) []byte {
+	return wire.AppendInt(wire.AppendInt(wire.AppendUint(b, p.Inputs), p.Time), p.Until)
+}
+
+func readPace(r *wire.Reader) Pace {
+	return Pace{Inputs: r.Uint(), Time: r.Int(), Until: r.Int()}
+}
+
+// RecentDurations has the time for one input in each of the last successful tasks of a job, in
+// nanoseconds.
+type RecentDurations struct {
+	list  [timedTasks]int64 // the oldest first
+	count int
+}
+
+// timedTasks is the number of successful tasks from which a job takes its typical duration.
+const timedTasks = 15
+
+// Add counts a task of the job that has just ended.
+func (d *RecentDurations) Add(t *Task) {
+	if t.State != Succeeded || t.Attempt == 0 || !t.HasInputsOfJob() {
+		return
+	}
+	if d.count == timedTasks {
+		d.count = copy(d.list[:], d.list[1:])
+	}
+	d.list[d.count] = max((t.Finished-t.Began())/t.inputCount(), 1)
+	d.count++
+}
+
+func (d *RecentDurations) append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(d.count))
+	for _, took := range d.list[:d.count] {
+		b = wire.AppendInt(b, took)
+	}
+	return b
+}
+
+func readRecentDurations(r *wire.Reader) (d RecentDurations) {
+	d.count = min(r.Count(), timedTasks)
+	for i := range d.count {
+		d.list[i] = r.Int()
+	}
+	return d
+}
+
+// TypicalInput returns the median time for one input in the job's last successful tasks, in
+// nanoseconds. It returns 0 until a task has succeeded at the level Speculation.
+func (j *Job) TypicalInput() int64 {
+	if j.Durations.count == 0 {
+		return 0
+	}
+	list := j.Durations.list
+	slices.Sort(list[:j.Durations.count])
+	return list[(j.Durations.count-1)/2]
+}
+
+// typicalTask returns the time that TypicalInput predicts for all inputs of a task, up to MaxAhead.
+// It returns 0 if that is unknown, as for folds and subtasks.
+func (j *Job) typicalTask(t *Task) int64 {
+	if !t.HasInputsOfJob() {
+		return 0
+	}
+	inputs := t.inputCount()
+	return min(j.TypicalInput(), MaxAhead/inputs) * inputs
+}
+
+// DiscardedFiles counts created files that the farm has not kept.
+type DiscardedFiles struct {
+	Count uint64
+	More  bool // there are files whose number is unknown, such as those on a worker of an earlier release
+}
+
+// append encodes the files after a prefix. It appends nothing if there are none.
+func (d DiscardedFiles) append(b []byte, prefix byte) []byte {
+	if d == (DiscardedFiles{}) {
+		return b
+	}
+	return wire.AppendBool(wire.AppendUint(append(b, prefix), d.Count), d.More)
+}
+
+// ReadDiscarded decodes the files without their prefix.
+func ReadDiscarded(r *wire.Reader) DiscardedFiles { return DiscardedFiles{r.Uint(), r.Bool()} }
