@@ -76,7 +76,7 @@ func DecodeCopy(b []byte) (*Copy, error) {
 	if err != nil {
 		return nil, err
 	}
-	const greatest = 1 << 60 // leaves room to count on
+	const greatest = 1 << 60 // so that further counting cannot overflow
 	isBeyond := func(index uint64) bool { return index >= uint64(len(l.names)) }
 	usesUnknownName := func(n name) bool { return slices.ContainsFunc(n.uses, isBeyond) }
 	isTooLarge := len(b) > MaxCopyBytes || len(l.Lacks) > maxKeyBytes

@@ -28,15 +28,12 @@
 // A script can begin at any receipt, because a script with new IDs can follow an older one in the
 // same namespaces. So a replayed writer that lies after a command is no finding by itself.
 //
-// # Files
+// # Use
 //
-//	store.go    the ledgers of all namespaces, and their records
-//	ledger.go   one ledger, and the bounds of its receipts
-//	receipt.go  the entries of a ledger
-//	record.go   new entries, and the changes of names
-//	replay.go   skipped commands, and their checks
-//	restore.go  receipts leave and return with the content of their namespace
-//	copy.go     forks, exports and imports
-//	reach.go    the namespaces that a command has changed outside its group
-//	cell.go     the names that Go source defines and uses
+// A [Store] has the ledgers of all namespaces. When a command runs, the scheduler calls
+// [Ledger.Begin] and [Ledger.Apply], with the names that [ReadCell] has found in its source. When a
+// script asks for the command again, the scheduler calls [Ledger.Check] and [Ledger.Skip]. Receipts
+// leave and return with the content of their namespace ([Ledger.Restore]), and accompany it into
+// forks, exports and imports ([Copy]). The reach of a command ([Store.Reach]) lists the namespaces
+// outside its group that it has changed.
 package ledger

@@ -11,8 +11,8 @@ import (
 // Limits of a ledger.
 const (
 	// MaxLasting and MaxLastingBytes limit the receipts that nothing displaces. Setups can take
-	// half of that, and sets an eighth, so that steps always find room. Beyond their share, they
-	// count as passing ones.
+	// half of that, and sets an eighth, so that steps always fit. Beyond their share, they count as
+	// passing ones.
 	MaxLasting      = 250_000
 	MaxLastingBytes = 64 << 20
 	// MaxPassing and MaxPassingBytes limit all other receipts, of which the oldest go.
@@ -55,7 +55,7 @@ type Ledger struct {
 	oldestPassing    uint64 // no passing entry has a lower position
 	displaced        uint64 // the greatest Receipt.Order among the displaced ones
 	recent           []versionStart
-	hasRetired       bool // see retire
+	hasRetired       bool // a restore has taken receipts away, which a later one can bring back
 
 	// The receipts below the position copiedBelow stem from a namespace with another name, whose
 	// tasks and steps can still have their IDs. hasSkippedCopy means that a script has asked for
@@ -99,7 +99,7 @@ type name struct {
 	nameState
 	first uint64 // the commands from this one on have met it
 
-	replayed uint64 // see the package documentation
+	replayed uint64 // the writer that it would have if the skipped commands had run
 	early    uint64 // this later receipt has come before its turn in the present replay
 	accepted uint64 // the user has accepted its value for the receipts up to this one
 
@@ -202,7 +202,7 @@ func (l *Ledger) Put(r *Receipt) {
 	l.touch()
 }
 
-// Remove removes a stored entry. The names keep the traces of its changes.
+// Remove removes a stored entry. The names still record its changes.
 func (l *Ledger) Remove(r *Receipt) {
 	total := l.amountOf(r)
 	total.count--
@@ -219,8 +219,7 @@ func (l *Ledger) Remove(r *Receipt) {
 	l.store.tidyReachOf(r, l.namespace)
 }
 
-// IsFull reports whether the ledger has no room for the receipt of another step or loop. It can be
-// nil.
+// IsFull reports whether the ledger cannot take the receipt of another step or loop. It can be nil.
 func (l *Ledger) IsFull() bool {
 	return l != nil && (!l.lasting.isBelow(MaxLasting, MaxLastingBytes) || len(l.names) >= MaxNames)
 }

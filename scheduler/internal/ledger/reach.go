@@ -45,7 +45,8 @@ func (s *Store) SetReach(author string, namespaces []string) {
 	s.rec.Put(reachKey(author), appendStrings([]byte{format}, namespaces))
 }
 
-// Extend adds a namespace to the reach of an author, and reports whether the list had room.
+// Extend adds a namespace to the reach of an author, and reports whether the list was below its
+// limit.
 func (s *Store) Extend(author, namespace string) bool {
 	reach := s.Reach(author)
 	if slices.Contains(reach, namespace) {

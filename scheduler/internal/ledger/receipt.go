@@ -40,7 +40,7 @@ type Receipt struct {
 
 	lasts       bool // no limit displaces it
 	isEarly     bool // it has come in the middle of a replay
-	isUnordered bool // its place among the entries is chance, so it writes no name
+	isUnordered bool // its position among the entries is chance, so it writes no name
 	isFirstCall bool // it calls the method that has created the variables
 
 	// isOverdue means that an earlier start has submitted the command, which runs only now, during
@@ -73,7 +73,7 @@ type Result struct {
 	Imports  bool // the task has read other namespaces
 }
 
-// Rounds describes a loop. The record of an unfinished loop has newer figures.
+// Rounds describes a loop. The record of an unfinished loop has newer numbers.
 type Rounds struct {
 	Done           uint64
 	Place, Members uint64 // the position of the namespace in the group, and the size of the group

@@ -198,7 +198,7 @@ func (l *Ledger) define(r *Receipt, index int) {
 // Apply records changes of a receipt's command. It reports whether the caller must Put the receipt.
 //
 // Messages, timers and further rounds can come after the commands that follow in the script. Their
-// place among these is chance, and no replay could repeat it. So they make nobody the writer of a
+// order among these is chance, and no replay could repeat it. So they make nobody the writer of a
 // name.
 func (l *Ledger) Apply(r *Receipt, changes []Change, version uint64) (hasChanged bool) {
 	isLate := r.isUnordered || r.position != l.newest || l.others != 0

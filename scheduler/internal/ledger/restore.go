@@ -53,8 +53,8 @@ func (l *Ledger) Undo(r *Receipt, changes []Change, version uint64) {
 	l.noteChanges(changes, version)
 }
 
-// UndoOther is Undo for a step without a receipt. Only looks can have followed that step, so their
-// receipts stay.
+// UndoOther is Undo for a step without a receipt. Only commands that change nothing can have
+// followed that step, so their receipts stay.
 func (l *Ledger) UndoOther(task string, changes []Change, version uint64) {
 	for _, c := range changes {
 		index, isListed := l.indexOf[c.Name]

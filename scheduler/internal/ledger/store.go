@@ -160,7 +160,7 @@ func (s *Store) Clear(namespace string) {
 // NeedsSweep reports whether entries of removed ledgers remain.
 func (s *Store) NeedsSweep() bool { return len(s.removed) > 0 }
 
-// Sweep deletes a portion of the entries of removed ledgers.
+// Sweep deletes some of the entries of removed ledgers.
 func (s *Store) Sweep() {
 	const costOfScan = 16 // in records
 	for budget := sweptAtOnce; budget > 0 && len(s.removed) > 0; budget -= costOfScan {

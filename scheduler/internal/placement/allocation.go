@@ -19,7 +19,7 @@ func (p *Placement) ShareAllocations() {
 }
 
 // servesAllocation reports whether a need is that for the allocations of a job, and the worker can
-// take their place.
+// replace them.
 func (w *Worker) servesAllocation(need string) bool {
 	if w.in == nil || !w.in.sharesAllocations || !strings.HasPrefix(need, allocationPrefix) {
 		return false

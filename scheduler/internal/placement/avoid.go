@@ -17,7 +17,8 @@ import (
 // workers. So such a task waits for a busy worker beside an idle one that it avoids, and costs
 // other tasks nothing.
 
-// Mark is a property that a worker has for some time. 0 is no mark.
+// Mark is a property that a worker has for some time, such as a quarantine for one job. The caller
+// chooses the numbers, and 0 is no mark.
 type Mark uint64
 
 // Avoid is a rule that excludes the workers with a mark.

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// A bar keeps a task from the workers of one owner. It is a need like any other: the task has it,
-// and so has every worker except those of that owner.
+// A bar keeps a task away from the workers of one token, which owns them. It is a need like any
+// other: the task has it, and so has every worker except those of that owner.
 
 const barPrefix = "not-of:"
 

@@ -9,7 +9,7 @@ type Booking struct {
 	Shared bool
 
 	Loop Loop   // to which the task belongs
-	Line string // equal for the attempts of a loop that share a slot; can be empty
+	Line string // namespace, whose attempts share a slot; can be empty
 }
 
 // Book counts an attempt for its worker and for the limits of its queue, key and job. Take or

@@ -2,7 +2,7 @@ package placement
 
 import "slices"
 
-// A claim keeps one start within the limits of a queue, key and job for a task that waits for
+// A claim holds one start within the limits of a queue, key and job for a task that waits for
 // something else. For the other tasks it counts like an attempt that begins just now.
 //
 // No limit holds back the task itself, because it moves to a bucket of Placement.claimants. It

@@ -12,7 +12,7 @@ import (
 type Unseen struct {
 	Need  string // see kinds.FolderNeed
 	Cause string // for people; it names the worker and the folder
-	Until int64  // for the owner
+	Until int64  // log time at which the caller lets the worker look again
 }
 
 func (w *Worker) unseen(need string) int {
@@ -37,7 +37,7 @@ func whyUnseen(need string, workers []*Worker) (text string) {
 		switch i := w.unseen(need); {
 		case i < 0:
 		case text == "":
-			text = strings.ToValidUTF8(w.Unseen[i].Cause, "") // the owner may have cut a character
+			text = strings.ToValidUTF8(w.Unseen[i].Cause, "") // the caller may have cut a character
 		default:
 			others = append(others, w.ID)
 		}

@@ -12,7 +12,7 @@ type needsSet struct {
 	needs     []string
 	avoids    *avoidance // nil unless its tasks avoid workers
 	pool      Pool
-	key       string      // see needsKey
+	key       string      // identifies the pool, the needs and the rules
 	subqueues []*subqueue // one for each queue, requirement and job with such tasks; none in a spare set
 	group     *workerGroup
 	served    bool // a worker of the group takes work, see UpdateServed
@@ -27,7 +27,7 @@ const maxSpareSets = 16
 type workerGroup struct {
 	pool      Pool                   // of all its sets
 	workers   []*Worker              // by ID
-	open      heap.Heap[*membership] // see membership.go
+	open      heap.Heap[*membership] // those of them with capacity, the freest first
 	takers    int                    // workers that accept tasks, now or when they have a free slot
 	reserved  [classes]int           // reserved workers
 	index     *index                 // can be nil

@@ -12,13 +12,13 @@ import (
 // loop is booked on it.
 //
 // Idle slots count as load for the tasks from which they are kept. These tasks also get nothing in
-// advance on a worker that would start them in the next free slot. keep_anchor.go has the other
-// workers.
+// advance on a worker that would start them in the next free slot. A worker with Capacity.Divides
+// can hold such tasks back itself.
 //
 // The heaps know nothing of this, so a farm without such loops pays nothing. Take looks for a
-// worker on which the candidate leaves the kept slots free (keep_choice.go). If there is none, Next
-// skips the candidate's subqueue for the rest of the round. keep_room.go has the figures from which
-// the caller divides the slots.
+// worker on which the candidate leaves the kept slots free. If there is none, Next skips the
+// candidate's subqueue for the rest of the round. [Worker.RoomFor] has the numbers from which the
+// caller divides the slots.
 
 // Loop names a loop. The zero value stands for the tasks outside loops.
 type Loop uint64
@@ -52,7 +52,7 @@ func (k *Keep) from(priority int32) int {
 	return k.Share
 }
 
-// tenant is a loop that keeps or uses slots of one worker.
+// tenant is a loop that keeps or uses slots of one worker, with these slots.
 type tenant struct {
 	Keep
 	loop   Loop
@@ -65,15 +65,15 @@ func (k *tenant) bookings() occupancy { return occupancy{k.used, k.booked} }
 
 // tenancy has the tenants of all workers.
 type tenancy struct {
-	// byWorker has the IDs of workers as keys. So a keep outlasts its worker, like the caller's
+	// byWorker has the IDs of workers as keys. So a Keep outlasts its worker, like the caller's
 	// record of it.
 	byWorker map[string][]*tenant
 	keeps    int          // tenants that keep slots
 	used     map[Loop]int // booked slots on all workers
 	shares   map[Loop]int // slots that a loop keeps for itself from its own priority, on all workers
-	awaited  []*Worker    // see await
+	awaited  []*Worker    // those with isAwaitedByLarger
 
-	holdsAnchors bool // see HoldAnchors
+	holdsAnchors bool // HoldAnchors has been called
 }
 
 func (w *Worker) tenants() []*tenant { return w.in.tenancy.byWorker[w.ID] }

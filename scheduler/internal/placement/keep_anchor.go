@@ -2,27 +2,28 @@ package placement
 
 import "slices"
 
-// This file decides whether a candidate fits beside kept slots once HoldAnchors has been called.
+// These rules decide whether a candidate fits beside kept slots, once HoldAnchors has been called.
 //
-// A loop with unsaved work on a worker has an anchor there: room for one of its tasks, which no
-// other candidate gets, whatever its priority. The caller ends the anchor when that work is saved.
+// A loop with working copies on a worker has an anchor there: a slot and the resources for one of
+// its tasks, which no other candidate gets, whatever its priority. The caller ends the anchor when
+// the loop has stored these copies.
 //
 // A worker with Capacity.Divides enforces these decisions itself, because each attempt tells it how
-// many slots the tasks outside loops may use (Allowance). They are the non-loop tasks. Suppose that
-// a loop keeps two of six slots. The worker can then get hundreds of short non-loop tasks in
-// advance, and still runs only four at once. It can also get all tasks of an anchored loop, and
-// still gives the next free slot to a non-loop task. So the tasks that merely wait on such a worker
-// do not count as load.
+// many slots the tasks outside loops, the non-loop tasks, may use ([Allowance]). Suppose that a
+// loop keeps two of six slots. The worker can then get hundreds of short non-loop tasks in advance,
+// and still runs only four at once. It can also get all tasks of an anchored loop, and still gives
+// the next free slot to a non-loop task. So the tasks that merely wait on such a worker do not
+// count as load.
 //
 // If loops outnumber their slots, a slot of its own would favour one loop over the others. They
 // then form a crowd, which keeps its slots in common, and whose members take turns in them like any
 // other owners.
 
-// NonLoopPool is the name under which SetAheadIn sets the non-loop tasks that a worker with kept
-// slots gets in advance. No pool has a space in its name.
+// NonLoopPool is the name under which SetAheadIn sets the number of non-loop tasks that a worker
+// with kept slots gets in advance. No pool has a space in its name.
 const NonLoopPool = "beside loops"
 
-// HoldAnchors makes all further decisions follow the rules of this file. No loop may keep a slot
+// HoldAnchors makes all further decisions follow the rules for anchors. No loop may keep a slot
 // yet.
 func (p *Placement) HoldAnchors() { p.tenancy.holdsAnchors = true }
 

@@ -2,7 +2,9 @@ package placement
 
 import "farm/scheduler/internal/heap"
 
-// This file chooses the worker of a candidate while loops keep slots, see keep.go.
+// While any loop keeps slots, these functions choose the worker of a candidate. They prefer a slot
+// that no loop keeps. A kept slot is open only to its own loop, and to the priorities from which
+// the loop does not keep it.
 
 // takeBesideKeeps is Take for a candidate that wants an ordinary slot.
 func (p *Placement) takeBesideKeeps(t *Task, prefer Preference) *Worker {
@@ -162,7 +164,7 @@ func (p *Placement) await(t *Task, loop Loop) {
 	}
 }
 
-// endAwaiting undoes the marks of await.
+// endAwaiting undoes the effects of await on the workers.
 func (y *tenancy) endAwaiting() {
 	for _, w := range y.awaited {
 		w.isAwaitedByLarger = false

@@ -8,8 +8,8 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// This file counts the tasks that fit on a worker beside bookings and kept slots. Nothing in it
-// changes the Placement, so queries can use it.
+// These functions count the tasks that fit on a worker beside its bookings and kept slots. That
+// number is the room on the worker. They do not change the Placement, so queries can use them.
 
 // occupancy is a real or an assumed load of one worker.
 type occupancy struct {
@@ -174,8 +174,8 @@ func (t *Task) IsShutOut(loop Loop) bool {
 // IsExcludedBy reports whether tasks with these rules avoid the worker while they have another one.
 func (w *Worker) IsExcludedBy(rules []Avoid) bool { return w.excludedBy(rules) }
 
-// Competitor stands for the candidates of one subqueue, which lack only an ordinary slot or
-// resources.
+// Competitor stands for the candidates of one subqueue that compete with a loop: they lack only an
+// ordinary slot or resources.
 type Competitor struct {
 	First *Task
 	Count int

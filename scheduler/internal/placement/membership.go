@@ -12,7 +12,7 @@ import (
 // worker does not depend on their number. It may also contain workers that have lost their capacity
 // through Exclusive or StopAhead. They leave it when they reach its top.
 
-// membership is the place of a worker in one group.
+// membership records that a worker belongs to one group.
 type membership struct {
 	*Worker
 	group       *workerGroup
@@ -67,7 +67,7 @@ func (w *Worker) updateMemberships() {
 	}
 }
 
-// membershipIn returns the place of the worker in a group, or nil.
+// membershipIn returns the membership of the worker in a group, or nil.
 func (w *Worker) membershipIn(g *workerGroup) *membership {
 	for _, m := range w.memberships {
 		if m.group == g {

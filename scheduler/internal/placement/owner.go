@@ -7,8 +7,8 @@ import (
 
 // Different owners take turns. An owner is a token, or a loop that has begun. Next asks each owner
 // for the candidate that would be next if that owner were alone, at the highest priority that can
-// start. It returns the candidate whose share has the turn (share.go). The turn also decides who
-// may reserve a worker. Candidates without an owner start as if there were no turns.
+// start. It returns the candidate whose [Share] has the turn. The turn also decides who may reserve
+// a worker. Candidates without an owner start as if there were no turns.
 //
 // Users rely on two further orders, so an owner misses a turn that would break either:
 //

@@ -7,39 +7,39 @@ import "farm/scheduler/internal/heap"
 type Placement struct {
 	store Store
 	now   int64 // log time
-	exact bool  // see SetExact
+	exact bool  // SetExact has been called
 
-	sharesAllocations bool // see ShareAllocations
+	sharesAllocations bool // ShareAllocations has been called
 
 	workers     []*Worker // by ID
 	groups      []*workerGroup
 	readyGroups heap.Heap[*workerGroup]
-	turns       heap.Heap[byTurn[*workerGroup]] // see turn.go
-	skipped     []*subqueue                     // see Skip
-	tenancy     tenancy                         // see keep.go
+	turns       heap.Heap[byTurn[*workerGroup]] // the ready groups that have keys, by the turns of these
+	skipped     []*subqueue // those that Next passes over until EndSkips
+	tenancy     tenancy                         // the slots that loops keep and use
 
 	requirements      map[RequirementKey]*requirement
-	keyedRequirements int                  // see Requirements
+	keyedRequirements int // requirements that tasks with a key have
 	asking            heap.Heap[*subqueue] // subqueues with a requirement and a ready bucket that no job holds, also while their queue is blocked
 	expiries          heap.Heap[byEnd]     // subqueues with a duration whose server has an end
-	changedOffers     []*Worker            // see markOfferChanged
+	changedOffers     []*Worker            // workers that UpdateServed must examine for requirements
 	gains             gains
-	reservations      []reservation // of this round, see reserve.go
+	reservations      []reservation // workers that large candidates have reserved in this round
 	reserved          [classes]int  // their number
 
 	queues []*Queue // by name
 	keys   int      // number of keys in all queues
 	jobs   map[JobLimit]*job
 	shares map[Share]*share
-	owners map[string]*owner // those with live tasks, see owner.go
-	sides  [sides]side       // see side.go
+	owners map[string]*owner // tokens and loops with live tasks
+	sides  [sides]side       // by Side
 	idle   heap.Heap[*key]
 	timers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
 
 	singles        owner // the subqueues with the role Single, of all owners
 	ofJobsAndLoops int   // number of the other subqueues with an owner
 
-	claimants *Queue            // has no name and no limits, and is not in queues; see claim.go
+	claimants *Queue            // has no name and no limits, and is not in queues
 	claims    map[*Task]*bucket // leads to the limiters of each task with a claim
 
 	subqueues      map[subqueueKey]*subqueue
@@ -50,7 +50,7 @@ type Placement struct {
 	needsList      []*needsSet          // the same in the order of creation
 	spareSets      []*needsSet          // sets without tasks, the oldest first; see maxSpareSets
 	avoiding       []*needsSet          // those of needsList whose tasks avoid workers
-	changedWorkers []*Worker            // see markAvoidanceChanged
+	changedWorkers []*Worker            // workers that UpdateServed must examine for these sets
 
 	dirtyQueues []*Queue
 	dirtyKeys   []*key

@@ -15,7 +15,7 @@ type Queue struct {
 	settings  Settings
 	limiter   limiter
 	tasks     int // live tasks
-	deferred  int // see QueueState
+	deferred  int // tasks that wait for a time or for other tasks
 	keyHeld   int // candidates whose key is at a limit
 	subqueues []*subqueue
 	keys      map[string]*key

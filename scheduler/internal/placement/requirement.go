@@ -42,7 +42,7 @@ type requirement struct {
 	Requirement
 	key       RequirementKey
 	class     class
-	least     extent // see needs; without the end
+	least     extent // what a worker must have at least, without the end
 	subqueues int
 	keyed     int // buckets with a key
 }

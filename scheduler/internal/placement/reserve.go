@@ -111,9 +111,9 @@ func (p *Placement) toReserveAmong(sub *subqueue, selects func(*Worker) bool) *W
 
 // reserve reserves a worker for a candidate that can act, but cannot start.
 //
-// The candidate also keeps a place within the limits of its queue, key and job, because a round in
-// which a limit holds it back would give its worker away. And its key takes the last turn, so that
-// the turn is this candidate's when the worker is empty.
+// The candidate also counts for the limits of its queue, key and job as if it had started, because
+// a round in which a limit holds it back would give its worker away. And its key takes the last
+// turn, so that the turn is this candidate's when the worker is empty.
 func (p *Placement) reserve(t *Task, w *Worker) {
 	sub, k := t.bucket.subqueue, t.bucket.key
 	p.reservations = append(p.reservations, reservation{w, sub, k})

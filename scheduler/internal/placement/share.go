@@ -1,11 +1,10 @@
 package placement
 
-// Owners (owner.go) and sides (side.go) take turns by the same rule. The next turn belongs to the
-// share with the fewest running attempts, and among equals to the share that has waited longest.
+// Owners and sides take turns by the same rule. The next turn belongs to the share with the fewest
+// running attempts, and among equals to the share that has waited longest.
 //
 // Only present attempts count, so nobody collects credit or debt. They count separately for each
-// share, because work on some workers or in one queue must not cost an owner its turn in another
-// place.
+// share, because work on some workers or in one queue must not cost an owner its turn elsewhere.
 
 // Share names the tasks of an owner or a side that compete for the same workers and limits. The
 // zero value takes no turns.
@@ -15,7 +14,7 @@ type Share struct {
 	Needs   string // the same for equal needs
 	Counted bool   // the tasks ask for counted resources
 
-	Side Side   // instead of Owner, see side.go
+	Side Side   // instead of Owner
 	Pool string // name of the slots of its tasks
 }
 
@@ -29,7 +28,7 @@ type Turns struct {
 // ShareRecord is the durable part of a share. A share has none while Served is 0.
 type ShareRecord struct {
 	Share
-	Served uint64 // see Release
+	Served uint64 // order that Release gave when its last attempt ended
 }
 
 // share has the live tasks with the same Share.

@@ -6,10 +6,10 @@ import (
 )
 
 // Work for which a client waits takes turns with work for which nobody waits. Each of them is a
-// side, and the tasks of a side have shares as the tasks of an owner do (share.go). If the next
-// candidate has a side, Next compares it with the next candidates of the other sides at its
-// priority. It returns the one whose share has the fewest running attempts, and among equals the
-// one whose share has waited longest.
+// side, and the tasks of a side have shares as the tasks of an owner do. If the next candidate has
+// a side, Next compares it with the next candidates of the other sides at its priority. It returns
+// the one whose share has the fewest running attempts, and among equals the one whose share has
+// waited longest.
 //
 // Suppose that ten slots run slow timers, and thousands more wait. A call gets the next free slot,
 // because no call runs. While calls keep coming, they get up to five slots, however short they are.

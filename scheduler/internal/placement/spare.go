@@ -45,7 +45,7 @@ func (w *Worker) obstructs(booked *bucket, now int64) bool {
 	return false
 }
 
-// isAwaited reports whether the candidates of a bucket could use the worker or a place within a
+// isAwaited reports whether the candidates of a bucket could use the worker or start within a
 // limit, if a booking on that worker ended. booked can be nil.
 func (w *Worker) isAwaited(b, booked *bucket, now int64) bool {
 	limited := false

@@ -21,7 +21,7 @@ type QueueRecord struct {
 type KeyRecord struct {
 	Queue, Name string
 	Next        int64  // the memory of its rate, see limiter.next
-	Served      uint64 // see Release
+	Served      uint64 // order that Release gave when its last attempt ended
 }
 
 func (q *Queue) record() QueueRecord { return QueueRecord{q.name, q.settings, q.limiter.next} }

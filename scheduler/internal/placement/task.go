@@ -2,7 +2,7 @@ package placement
 
 import "farm/scheduler/internal/heap"
 
-// Task is the part of a task that a Placement keeps. The owner embeds it, so it needs no
+// Task is the part of a task that a Placement keeps. The caller embeds it, so it needs no
 // allocation. The zero value has not joined, like a task that needs no worker.
 type Task struct {
 	Owner any // for the caller, which gets the Task back from Next
@@ -46,8 +46,8 @@ type Demand struct {
 	JobLimit    JobLimit
 	Turns       Turns
 	Requirement Requirement
-	Avoid       []Avoid // see avoid.go
-	Pool        Pool    // see pool.go
+	Avoid       []Avoid // workers that get it only if no other one is left
+	Pool        Pool    // slots that it uses
 }
 
 // Join counts a live task in its queue and key, and creates these if necessary.

@@ -7,8 +7,8 @@ import "farm/scheduler/internal/heap"
 // key that has waited longest is next. A key with many waiting tasks therefore does not delay
 // the others, and tasks without keys start as if there were no keys.
 //
-// These turns have heaps of their own beside those in bucket.go. They contain only buckets with
-// keys:
+// These turns have heaps of their own beside those that order the candidates. They contain only
+// buckets with keys:
 //
 //	Placement.turns        worker groups
 //	  workerGroup.turns    subqueues

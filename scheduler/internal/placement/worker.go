@@ -7,7 +7,7 @@ import (
 	"farm/internal/work/resources"
 )
 
-// Worker is the part of a worker that a Placement keeps. The owner embeds it.
+// Worker is the part of a worker that a Placement keeps. The caller embeds it.
 type Worker struct {
 	Owner any // for the caller, which gets the Worker back from Take
 	ID    string
@@ -28,15 +28,15 @@ type Worker struct {
 	offer        Offer
 	sum          resources.Sum // of the booked slots, and of reserved
 	requirements int           // booked attempts with a requirement
-	reserved     *requirement  // see reserve.go
+	reserved     *requirement  // of the candidate that has reserved it in this round, or nil
 	load         int           // booked slots, including those in advance
 	memberships  []*membership // one for each group to which it belongs
-	marks        []Mark        // see avoid.go
+	marks        []Mark        // as given to SetMarks
 	hasHandlers  bool          // offers handlers, so it runs no cells
 
-	isAwaitedByLarger bool // see Placement.await
+	isAwaitedByLarger bool // a candidate with a requirement waits for it in this round
 
-	pools map[string]poolUse // by name, see pool.go
+	pools map[string]poolUse // by name
 }
 
 // Capacity is the amount of work that a worker takes.
@@ -46,7 +46,7 @@ type Capacity struct {
 	Drain bool   // it gets no new tasks
 	Away  bool   // it has Drain only because it is silent, and is expected back
 
-	Divides bool // it follows the Allowance of each attempt, see keep_anchor.go
+	Divides bool // it follows the Allowance of each attempt
 }
 
 // Load returns the number of booked slots. It exceeds Capacity.Slots if the worker has work in
