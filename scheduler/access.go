@@ -12,6 +12,14 @@ import (
 	"farm/scheduler/since"
 )
 
+// Step checks the rights of a token when it applies the token's command. So no command takes effect
+// after the log entry that revokes its token. Commands without a token come from the nodes
+// themselves, or from the clients of an open farm, and have all rights.
+//
+// A token needs the role for a command, and its patterns must cover every object that the command
+// touches or could receive data from. Functions such as coversSubmit find these objects, and ask
+// the [record.Token] about each.
+
 // stepAccess applies a command about tokens or trust.
 func (s *State) stepAccess(c record.Command) (r record.Result) {
 	a, at := &s.access, s.moment()
@@ -231,9 +239,7 @@ func (s *State) mayPassKind(t *record.Task, c *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// This file has the rows of the commands of administrators. rules.go explains the columns.
-
-// adminRules is the row of the commands that need the role admin for the whole farm.
+// adminRules is the spec of the commands that need the role admin for the whole farm.
 var adminRules = rules[record.Command]{
 	right:     mayManage[record.Command],
 	covers:    noPatterns[record.Command],

@@ -10,18 +10,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// Work passes from one token to another in three ways. In each, the new token must be able to
-// submit that work itself.
-//
-//   - An administrator hands over one schedule, or all work of a token.
-//   - A token repeats the client call for a schedule whose token has ended, or whose token it
-//     replaces.
-//   - A token retries a task whose token was revoked.
-//
-// A token can have millions of tasks, so the hand-over of a token changes no task and no job. These
-// keep the ID of the revoked token, and handOvers leads from that ID to the successor, whose rights
-// they have from then on.
-
+// handOverToken gives all work of one token to another. The successor must be able to submit that
+// work itself, so that a hand-over never lets it run anything beyond its rights. Tasks and jobs
+// keep the ID of the old token, which [access.TokenList.OwnerOf] maps to the successor. Only
+// schedules are rewritten.
 func (s *State) handOverToken(c *record.HandOverToken) record.Result {
 	if r := s.access.HandOverAllowed(c, s.moment()); r.Code != record.OK {
 		return r
@@ -41,7 +33,8 @@ func (s *State) handOverToken(c *record.HandOverToken) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// couldSubmitWorkOf checks that a token has the rights for the lasting work of the token from.
+// couldSubmitWorkOf checks that a token has the rights for the lasting work of the token that it
+// replaces.
 func (s *State) couldSubmitWorkOf(successor *record.Token, from string) record.Result {
 	for w := range s.lasting(forSuccessor) {
 		if s.access.Tokens.OwnerOf(w.by) != from {

@@ -7,22 +7,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// A checkpoint is the progress that an attempt saves for the later attempts of its task. A task has
-// one for each of its inputs, so that the fate of an input does not depend on the others.
-//
-// A checkpoint outlives the attempt, but the changes of that attempt do not. It therefore has a
-// basis, which identifies everything that the attempt has read from the farm. Attempts with another
-// basis do not get it.
-//
-// Two attempts of a task share its checkpoint. The state cannot read their progress, so it counts
-// their saves. An attempt that has saved less often than the other replaces the checkpoint only
-// when it has overtaken it, also after the other has ended.
-//
-// The checkpoint of a program can hold a bundle of files, which counts for MaxFileBytes.
-//
-// The checkpoints of a task are removed when it succeeds, is divided, is replaced by a retry of its
-// job, is removed or expires. A Retry keeps them, and a Replace can first hand them over to its
-// tasks.
+// A checkpoint is the progress that an attempt saves for the later attempts of its task.
+// [blobs.Checkpoints] stores them and applies their limits. The rules here decide whether an
+// attempt may use checkpoints, and compute its basis: a hash of everything that the attempt has
+// read from the farm. An attempt gets only a checkpoint with its own basis.
 
 // HasCheckpoint reports whether a task has a checkpoint.
 func (s *State) HasCheckpoint(task string) bool { return s.checkpoints.Has(task) }

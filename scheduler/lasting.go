@@ -12,9 +12,10 @@ import (
 )
 
 // Lasting work is everything in memory that can still run or create tasks after its command. It
-// keeps a token, code and files for that. So whoever takes one of these away must look at all of
-// it: a deployment that drops a method, a hand-over that replaces a token, a restore that ends a
-// key. These checks read one list, and the table lastingChecks says which kinds each of them gets.
+// keeps a token, code and files for that. So a command that takes one of these away must look at
+// all of it: a deployment that drops a method, a hand-over that replaces a token, a restore that
+// ends a key. These checks read one list, and the table lastingChecks says which kinds each of them
+// gets.
 
 // lastingKind is a kind of lasting work. A refusal names the first match in this order.
 type lastingKind uint8
@@ -32,7 +33,25 @@ const (
 
 var lastingNouns = [lastingKinds]string{"loop", "step", "deployment", "deployment", "schedule", "job", "task"}
 
-// lastingCheck is a function that reads the list.
+// lastingWork is one piece of lasting work, with all that the checks need to know about it.
+type lastingWork struct {
+	kind lastingKind
+	name string
+	by   string              // token that has requested it, which may have been handed over since
+	held *record.Attachments // nil if it holds none
+
+	// A schedule, loop or step creates this task in each of these namespaces. The task can be nil.
+	next       *record.Submit
+	namespaces []string
+
+	// At most one of these records is set, for the checks that need more.
+	step       *loops.Step
+	deployment *record.Deployment
+	job        *record.Job
+	task       *record.Task
+}
+
+// lastingCheck names a check that reads the list of lasting work.
 type lastingCheck uint8
 
 const (
@@ -50,8 +69,8 @@ const (
 const exempt = math.MaxUint64
 
 // lastingChecks has the feature level from which each check gets each kind. A check that is no rule
-// of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for an empty
-// column.
+// of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for a missing
+// entry.
 var lastingChecks = [lastingCheckCount][lastingKinds]uint64{
 	forCallers: {
 		lastingLoop:       since.LoopsAsCallers,
@@ -171,25 +190,7 @@ func (s *State) requesters(check lastingCheck) map[string]bool {
 	return tokens
 }
 
-// lastingWork is an element of the list.
-type lastingWork struct {
-	kind lastingKind
-	name string
-	by   string              // token that has requested it; see TokenList.OwnerOf
-	held *record.Attachments // nil if it holds none
-
-	// A schedule, loop or step creates the task next in each of the namespaces. next can be nil.
-	next       *record.Submit
-	namespaces []string
-
-	// At most one of these records is set, for the checks that need more.
-	step       *loops.Step
-	deployment *record.Deployment
-	job        *record.Job
-	task       *record.Task
-}
-
-// Label returns the kind and the name, as in "job render".
+// label returns the kind and the name, as in "job render".
 func (w *lastingWork) label() string { return lastingNouns[w.kind] + " " + w.name }
 
 func stepAsLasting(x *loops.Step) lastingWork {
@@ -234,7 +235,7 @@ func taskAsLasting(t *record.Task) lastingWork {
 	return w
 }
 
-// HowToStop returns the advice for a loop that stands in the way of a command, or "" for other
+// howToStop returns the advice for a loop that stands in the way of a command, or "" for other
 // work.
 func (w *lastingWork) howToStop() string {
 	switch {
@@ -246,7 +247,7 @@ func (w *lastingWork) howToStop() string {
 	return fmt.Sprintf(`; "farm task cancel %s" stops the loop at the end of its round`, w.name)
 }
 
-// CallsIn reports whether some work will call a method in a namespace of a pattern. A failed or
+// callsIn reports whether some work will call a method in a namespace of a pattern. A failed or
 // stopped loop does not count: its user may deploy a repair, and then resumes it with any method.
 func (w *lastingWork) callsIn(pattern string) bool {
 	if w.step != nil && !w.step.CreatesParts() {

@@ -13,7 +13,7 @@ import (
 	"farm/scheduler/since"
 )
 
-// avoids reports whether a task keeps away from a worker, as placement/avoid.go describes it.
+// avoids reports whether a task keeps away from a worker, by the rules of placement.Avoid.
 func avoids(s *State, w *record.Worker, t *record.Task) bool {
 	left := slices.DeleteFunc(slices.Clone(s.workers.All()), func(o *record.Worker) bool {
 		lacks := slices.ContainsFunc(s.access.Tokens.NeedsOf(t), func(need string) bool { return !slices.Contains(o.Place.Has, need) })
@@ -229,7 +229,7 @@ func TestOutageQuarantinesNobody(t *testing.T) {
 	}
 }
 
-// The failure records and the works with workers that are quarantined have limits.
+// The track records and the works for which workers pause have limits.
 func TestHealthIsBounded(t *testing.T) {
 	f := newSickFarm(t, record.NewestLevel)
 	f.addWorker("sick0", 1, record.Unfit)

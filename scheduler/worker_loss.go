@@ -10,13 +10,99 @@ import (
 	"farm/scheduler/since"
 )
 
+// A lost worker takes its attempts with it. Their tasks are queued again, and the loss counts
+// against those that had begun, because one of them may have caused it. Two further rules save the
+// work of a worker that is only unreachable: the farm waits for a silent worker, and lets the
+// attempts of a returning worker continue.
+
+func (s *State) workerLost(c *record.WorkerLost) record.Result {
+	w, r := s.workers.Current(c.Worker, c.Incarnation)
+	if w == nil {
+		return r
+	}
+	s.loseWorker(w, c.Began, c.Guess, c.Cause)
+	s.workers.Remove(w)
+	return record.Result{Code: record.OK}
+}
+
+// loseWorker takes all tasks from a lost worker.
+func (s *State) loseWorker(w *record.Worker, began []record.AttemptRef, guess bool, cause string) {
+	w.FastPathMembers = nil
+	s.health.Forget(w)
+	s.workers.ForgetUnseen(w)
+	s.loseCompetitors(w, nil, cause)
+	tasks := w.AssignedTasks()
+	s.blame(w, w.Begun(tasks, began, guess), func(*record.Task) bool { return false }, cause)
+	for _, n := range s.namespaces.LostWith(w, tasks, s.Level) {
+		s.revokeNamespace(n)
+	}
+	s.requeueLost(tasks)
+}
+
+// blame counts the loss of a worker against the tasks that may have caused it, unless they are
+// spared.
+func (s *State) blame(w *record.Worker, begun []*record.Task, spared func(*record.Task) bool, cause string) {
+	s.workers.RecordLost(slices.DeleteFunc(slices.Clone(begun), spared), s.Clock)
+	for _, t := range slices.DeleteFunc(blamed(begun, s.Level), spared) {
+		t.Losses++
+		t.AddCause("worker " + w.ID + " was lost: " + cause)
+		s.touch(t)
+	}
+}
+
+// blamed returns the tasks against which the loss of a worker counts: the suspects among those that
+// had started or, if there are none, all of them. A task that has lost as many workers as makes a
+// suspect, and is none only because of its higher loss limit, is blamed instead of the suspects.
+func blamed(begun []*record.Task, level uint64) []*record.Task {
+	var suspects, tolerant []*record.Task
+	enough := uint32(record.SuspectLosses)
+	for _, t := range begun {
+		if t.Suspect(level) {
+			suspects = append(suspects, t)
+			enough = min(enough, t.Losses)
+		}
+	}
+	if len(suspects) == 0 {
+		return begun
+	}
+	for _, t := range begun {
+		if !t.Suspect(level) && t.Losses >= enough {
+			tolerant = append(tolerant, t)
+		}
+	}
+	if len(tolerant) > 0 {
+		return tolerant
+	}
+	return suspects
+}
+
+// requeueLost queues or ends the tasks that a worker has lost. Those in namespaces must have been
+// revoked.
+func (s *State) requeueLost(tasks []*record.Task) {
+	for _, t := range tasks {
+		if t.State.Final() { // it was being cancelled, and an earlier transaction of its series has revoked it
+			continue
+		}
+		if t.Home() == "" {
+			s.requeueWithSuccessors(t)
+		}
+		if s.endIfCancelling(t) {
+			continue
+		}
+		if t.SettleLoss(tasks) {
+			s.finish(t, record.Failed, nil)
+		}
+	}
+}
+
 // A worker that has fallen silent may still compute. The farm therefore waits for its long
-// attempts, and takes back all others. The leader decides for which attempts it waits and for how
-// long, see package leases. It repeats WorkerSilent while the time passes, so the state has the
-// time that is left, and a period without a leader uses none of it.
+// attempts, and takes back all others. The leader decides for which attempts it waits, and for how
+// long. It repeats WorkerSilent while the time passes, so the state has the time that is left, and
+// a period without a leader uses none of it.
 //
 // A silent worker gets no tasks. It keeps the namespace of an awaited attempt, and an awaited
-// transaction keeps its places. loop_interval.go extends the wait to the store intervals of loops.
+// transaction keeps its places in its namespace queues. The farm also waits for the store intervals
+// that have working copies on the worker.
 
 // Awaited returns the attempts of a silent worker that have not ended, and likewise its store
 // intervals.
@@ -27,6 +113,7 @@ func (s *State) Awaited(w *record.Worker) []record.AwaitedAttempt {
 	return slices.DeleteFunc(slices.Clone(w.Awaited), hasEnded)
 }
 
+// workerSilent takes all attempts from a silent worker, except those for which the farm waits.
 func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 	w, r := s.workers.Patient(c.Worker, c.Incarnation, s.Level)
 	if w == nil {
@@ -74,6 +161,7 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 	return r
 }
 
+// workerHeard ends the silence of a worker that has connected again.
 func (s *State) workerHeard(c *record.WorkerHeard) record.Result {
 	w, r := s.workers.Patient(c.Worker, c.Incarnation, s.Level)
 	if w == nil {
@@ -118,8 +206,8 @@ func (s *State) ageChanged(t *record.Task) {
 // describeAwaitedAttempt describes the wait for a task of the worker, or returns "" if it is not
 // silent. loop is the loop in whose store interval the task runs, or nil.
 func describeAwaitedAttempt(w *record.Worker, t *record.Task, loop *loops.Step) string {
-	describe := func(laterEvent string, left int64) string {
-		return "its worker " + w.ID + ", which is silent; " + laterEvent + " within " + strconv.FormatInt((left+record.Second-1)/record.Second, 10) + " s"
+	describe := func(then string, left int64) string {
+		return "its worker " + w.ID + ", which is silent; " + then + " within " + strconv.FormatInt((left+record.Second-1)/record.Second, 10) + " s"
 	}
 	if a := loops.WaitForStoreInterval(w, loop); a != nil {
 		return describe("the loop repeats its rounds", a.Left)
@@ -132,10 +220,11 @@ func describeAwaitedAttempt(w *record.Worker, t *record.Task, loop *loops.Step) 
 	return ""
 }
 
-// The loss of a worker only permits other attempts. A worker that returns names the attempts that
-// it has begun, and those that nothing has replaced continue under their old numbers. That happens
-// in the command that registers the worker, so either another attempt has started before and the
-// old one stays void, or the old one is current and no other starts.
+// The loss of a worker only permits other attempts. A worker that returns, even after its grace
+// period, names the attempts that it has begun, and those that nothing has replaced continue under
+// their old numbers. That happens in the command that registers the worker, so either another
+// attempt has started before and the old one stays void, or the old one is current and no other
+// starts.
 //
 // A resumed attempt is no new start. So it ignores rates, paused queues, full disks, drains and the
 // lifetime of its worker, and its loss no longer counts. It stays void in these cases:
@@ -249,30 +338,4 @@ func (s *State) resume(t *record.Task, w *record.Worker, lost *record.Resumable)
 	s.health.Release(t)
 	s.placement.Resume(s.workers.Attach(t, w, shared, s.Level))
 	s.emit(record.Effect{Kind: record.Resumed, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
-}
-
-// blamed returns the tasks against which the loss of a worker counts: the suspects among those that
-// had started or, if there are none, all of them. A task that has lost as many workers as makes a
-// suspect, and is none only because of its higher loss limit, is blamed instead of the suspects.
-func blamed(begun []*record.Task, level uint64) []*record.Task {
-	var suspects, competitors []*record.Task
-	enough := uint32(record.SuspectLosses)
-	for _, t := range begun {
-		if t.Suspect(level) {
-			suspects = append(suspects, t)
-			enough = min(enough, t.Losses)
-		}
-	}
-	if len(suspects) == 0 {
-		return begun
-	}
-	for _, t := range begun {
-		if !t.Suspect(level) && t.Losses >= enough {
-			competitors = append(competitors, t)
-		}
-	}
-	if len(competitors) > 0 {
-		return competitors
-	}
-	return suspects
 }

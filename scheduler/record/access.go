@@ -48,8 +48,8 @@ func readAs(r *wire.Reader) (Command, error) {
 	return &As{token, c}, nil
 }
 
-// Owns checks that a token has created a task or schedule. Only then may a token with patterns
-// start it, because it runs with the rights of the token by.
+// Owns checks that the token has created a task or schedule, whose token is by. Only then may a
+// token with patterns start that work, because the work runs with the rights of its creator.
 func (t *Token) Owns(kind, name, by string) Result {
 	if by != t.ID {
 		return Refuse(Denied, "token %s is limited by patterns, so it cannot start %s %s of another token", t.ID, kind, name)
@@ -87,7 +87,7 @@ const (
 	RoleNode  Role = "node"
 	// RoleWorker needs the level WorkerMachines.
 	RoleWorker Role = "worker"
-	// RoleCall needs the level FinalAnswers. See access.go.
+	// RoleCall can only call deployed methods. It needs the level FinalAnswers.
 	RoleCall Role = "call"
 )
 
@@ -149,8 +149,10 @@ func (g *Grant) Unrestricted() bool {
 	return g.Role != RoleCall && MatchesAll(g.Namespaces) && MatchesAll(g.Queues) && MatchesAll(g.Handlers)
 }
 
+// MatchesAll reports whether one of the patterns is "*".
 func MatchesAll(patterns []string) bool { return slices.Contains(patterns, "*") }
 
+// MatchesAny reports whether a name matches one of the patterns.
 func MatchesAny(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return Matches(p, name) })
 }
@@ -180,6 +182,7 @@ func (t *Token) covers(kind string, patterns []string, name string) Result {
 	return t.Outside(kind, name)
 }
 
+// Outside returns the refusal for an object to which the token does not apply.
 func (t *Token) Outside(kind, name string) Result {
 	return Refuse(Denied, "token %s does not apply to %s %s", t.ID, kind, name)
 }
@@ -236,6 +239,7 @@ type Scope struct {
 	Imports   []string
 }
 
+// ScopeOf returns the scope of a task or schedule with these properties. o can be nil.
 func ScopeOf(by string, kind Kind, namespace string, o *TaskOptions) Scope {
 	x := Scope{By: by, Namespace: namespace}
 	if o != nil {
@@ -287,7 +291,7 @@ func (t *Token) Sees(x Scope) bool {
 	return MatchesAll(t.Namespaces) && t.coversNames(x).Code == OK
 }
 
-// SeesJob reports whether the token applies to a job that the token by has opened.
+// SeesJob reports whether the token applies to a job that was opened with the given token.
 func (t *Token) SeesJob(by string) bool { return by == t.ID || t.Unrestricted() || t.Inherits(by) }
 
 // CoversTask checks that the token applies to a task. The task can be nil.
@@ -324,11 +328,13 @@ func (t *Token) CoversSchedule(x *Schedule) Result {
 //
 // Most options would give it more power than that. A unique key can suppress a timer. A label, a
 // resource or a backoff can stop the queue of an object. A delay or a dependency lets a call start
-// after the revocation of the token. So this file lists the harmless options, and a new option is
-// refused until it is listed.
+// after the revocation of the token. So HasOnlyOptionsOfCallers lists the harmless options, and a
+// new option is refused until it is listed.
 
+// ProgramNeed is the need of the tasks that run compiled programs.
 var ProgramNeed = kinds.Of(string(kinds.Program), "").Capability("")
 
+// OnlyCalls returns the refusal for a token with the role call that requests anything else.
 func (t *Token) OnlyCalls() Result {
 	return Refuse(Denied, "token %s has the role call, so it can only call deployed methods", t.ID)
 }
@@ -420,8 +426,8 @@ func (t *Token) MayStart(k *kinds.Kind) Result {
 	return Result{Code: OK}
 }
 
-// LackedGrant returns the first grant among the needs asked that the needs had do not include, or
-// "".
+// LackedGrant returns the first grant that a subtask asks for and its parent lacks, or "". had and
+// asked are the needs of the parent and of the subtask.
 func LackedGrant(had, asked []string) string {
 	for _, need := range kinds.GrantsIn(asked) {
 		includes := func(has string) bool {
@@ -436,7 +442,7 @@ func LackedGrant(had, asked []string) string {
 }
 
 // MayReadEnvironment reports whether the token may read the values of the environment variables of
-// a task or schedule that belongs to the token by. These values are often secrets, so only
+// a task or schedule that belongs to the given token. These values are often secrets, so only
 // administrators and the token that has chosen them may. A token that has adopted the work by a
 // retry, or has received it by a hand-over, has not chosen them. No rule of Step depends on the
 // answer.

@@ -16,7 +16,7 @@ func (c *HandOverToken) AppendTo(b []byte) []byte {
 	return wire.AppendString(wire.AppendString(append(b, cmdHandOverToken), c.From), c.To)
 }
 
-// Inherits reports whether the token has received the work of the token by.
+// Inherits reports whether t has taken over the work of the given token.
 func (t *Token) Inherits(by string) bool { return slices.Contains(t.Predecessors, by) }
 
 // Replaces reports whether the token is newer than another one, has the same rights and lasts at
@@ -151,9 +151,11 @@ func (c *Submit) WithConfinement(k *Confinement) *Submit {
 // optOutsiders is the tag of TaskOptions.outsiders.
 const optOutsiders = 190
 
-// Outsiders is the set of the parts that other tokens have had in a task.
+// Outsiders is a set of flags that say how other tokens than its own were involved in a task. A
+// worker that runs the work of one token without the sandbox does not do so for such a task.
 type Outsiders uint8
 
+// The flags of Outsiders.
 const (
 	// OutsiderStarted means that another token has retried the task, or has run or resumed its
 	// schedule. It ends when the token of the task does so itself.
@@ -162,6 +164,7 @@ const (
 	OutsiderChose
 )
 
+// OutsiderParts returns the outsider flags in the options. o can be nil.
 func (o *TaskOptions) OutsiderParts() Outsiders {
 	if o == nil {
 		return 0
@@ -169,8 +172,8 @@ func (o *TaskOptions) OutsiderParts() Outsiders {
 	return o.Outsiders
 }
 
-// Requester returns the token by which a worker decides about the sandbox. If another token has had
-// a part in the task, the result is the ID of no token. A deployment offers its methods to all
+// Requester returns the token by which a worker decides about the sandbox. If another token was
+// involved in the task, the result is the ID of no token. A deployment offers its methods to all
 // callers, so they are no outsiders.
 func (t *Task) Requester() string {
 	if d := t.Deployment(); d != nil {
@@ -186,7 +189,7 @@ func (t *Task) Requester() string {
 // cannot.
 func LeadsToMachineCode(o *TaskOptions) bool { return o.WorkKind().Name != kinds.Cell }
 
-// WithOutsiders returns the task of a schedule with other parts of outsiders.
+// WithOutsiders returns the task of a schedule with other outsider flags.
 func (c *Submit) WithOutsiders(parts Outsiders) *Submit {
 	if c.Options.OutsiderParts() == parts || !LeadsToMachineCode(c.Options) {
 		return c

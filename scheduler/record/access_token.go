@@ -30,15 +30,15 @@ func readFingerprint(r *wire.Reader) Fingerprint { return Fingerprint(r.Fixed(le
 // Token contains the rights of the client that has a certain key. The state never changes a Token,
 // so callers may keep it.
 type Token struct {
-	ID string // see TokenID
+	ID string // the name, and the beginning of the key
 	Grant
 	Created    int64  // log time
 	Expires    int64  // log time; 0: never
 	By         string // token that created this one
-	Generation uint64 // generation of the authority that the bearer trusts, see Trust
+	Generation uint64 // generation of the authority that the bearer trusts
 	Used       bool   // a node has joined with it
 
-	Predecessors []string // revoked tokens whose work it has inherited, see handOvers
+	Predecessors []string // revoked tokens whose work it has inherited, the oldest first
 }
 
 // Grant contains the settings of a token.
@@ -80,6 +80,7 @@ func (c *RemoveToken) AppendTo(b []byte) []byte {
 	return wire.AppendString(append(b, cmdRemoveToken), c.ID)
 }
 
+// Append appends the encoding of the settings, without Allow.
 func (g *Grant) Append(b []byte) []byte {
 	b = append(wire.AppendString(b, g.Name), g.Key[:]...)
 	b = wire.AppendString(b, string(g.Role))
@@ -87,6 +88,7 @@ func (g *Grant) Append(b []byte) []byte {
 	return wire.AppendBool(b, g.Once)
 }
 
+// ReadGrant reads the result of Grant.Append.
 func ReadGrant(r *wire.Reader) Grant {
 	return Grant{r.String(), readFingerprint(r), Role(r.String()), ReadStrings(r), ReadStrings(r), ReadStrings(r), r.Bool(), nil}
 }
@@ -201,4 +203,35 @@ func (c *SetQueue) Describe() string {
 	limits("", c.Concurrency, c.Rate)
 	limits("key-", c.KeyConcurrency, c.KeyRate)
 	return strings.Join(words, " ")
+}
+
+// LimitsWorkers reports whether the workers of the token get only some of the tasks.
+func (g *Grant) LimitsWorkers() bool { return g.Role == RoleWorker && !g.Unrestricted() }
+
+// Admits reports whether the workers of a limited token may receive the data of a task. A cell
+// without any namespace has only its queue, so the token needs a pattern for that, or must apply to
+// all namespaces. Unlike coversNames, it formats no refusal, because it runs for each task and
+// token.
+func (t *Token) Admits(x *Task) bool {
+	if x.Kind == Run && !MatchesAny(t.Queues, x.Options.QueueName()) || x.Namespace != "" && !MatchesAny(t.Namespaces, x.Namespace) {
+		return false
+	}
+	for _, im := range x.Options.Imports() {
+		if !MatchesAny(t.Namespaces, im.Name) {
+			return false
+		}
+	}
+	if x.Options != nil && kinds.Hosted(x.Options.Needs) {
+		return t.CoversHandlers(x.Options.Needs).Code == OK
+	}
+	return x.Namespace != "" || x.IsTransaction() || MatchesAll(t.Namespaces) || !MatchesAll(t.Queues)
+}
+
+// Barred returns the tokens whose workers must not get the task because of the results that it
+// receives. The list can also have EarlyWorkers.
+func (t *Task) Barred() []string {
+	if t.Options == nil || t.Options.Sharing == nil {
+		return nil
+	}
+	return t.Options.Sharing.Barred
 }

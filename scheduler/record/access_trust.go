@@ -102,6 +102,7 @@ func (t *Trust) HasNode(node string) bool {
 	return slices.ContainsFunc(t.Members, func(m Member) bool { return m.Node == node })
 }
 
+// AddAuthority makes an authority the newest generation.
 func (t *Trust) AddAuthority(a Authority) {
 	t.Generation++
 	t.Chain = append([][]byte{bytes.Clone(a.Certificate)}, t.Chain[:min(len(t.Chain), MaxAuthorities-1)]...)

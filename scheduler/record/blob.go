@@ -17,7 +17,8 @@ type Attachments struct {
 	Program []Executable    // sorted by architecture
 	Shared  *chunk.Manifest // bundle that all inputs of a job can read
 	Input   *chunk.Manifest // bundle of one input
-	// PlainShared and PlainInput are the plain twins of these bundles, or nil. See blob.go.
+	// PlainShared and PlainInput are these bundles without the attributes of their files. Only old
+	// logs and records have them.
 	PlainShared, PlainInput *chunk.Manifest
 }
 
@@ -27,7 +28,7 @@ type Executable struct {
 	Content chunk.Manifest
 }
 
-// AttachedVersion is the mark before the format of a job's record that has attachments.
+// AttachedVersion is the format byte before the attachments in the record of a job.
 const AttachedVersion = 34
 
 // append encodes the attachments. a can be nil.
@@ -42,7 +43,7 @@ func (a *Attachments) append(b []byte) []byte {
 	return appendBundle(appendBundle(b, a.Shared, a.PlainShared), a.Input, a.PlainInput)
 }
 
-// ReadAttachments returns nil if there are none.
+// ReadAttachments decodes attachments. It returns nil if there are none.
 func ReadAttachments(r *wire.Reader) *Attachments {
 	a := &Attachments{}
 	for range r.Count() {
@@ -75,12 +76,14 @@ func (a *Attachments) Manifests() (list []*chunk.Manifest) {
 	return slices.DeleteFunc(append(list, a.Shared, a.Input, a.PlainShared, a.PlainInput), func(m *chunk.Manifest) bool { return m == nil })
 }
 
+// SameAttachments reports whether two attachments have the same values, apart from plain twins.
+// Both can be nil.
 func SameAttachments(a, b *Attachments) bool {
 	return a == b || bytes.Equal(a.withoutPlain().append(nil), b.withoutPlain().append(nil))
 }
 
-// Inherit returns the attachments with the program and the shared bundle of others, as far as they
-// lack these and their kind of work can have them. a and from can be nil.
+// Inherit returns the attachments, completed with the program and the shared bundle of a job,
+// deployment or parent, as far as the kind of work can have these. a and from can be nil.
 func (a *Attachments) Inherit(from *Attachments, k *kinds.Kind) *Attachments {
 	if from == nil || !k.Has(kinds.Bundles) {
 		return a
@@ -183,8 +186,6 @@ func (t *Task) StoredBytes() uint64 {
 	return bytes
 }
 
-// ---- output files ----
-
 // OutputFiles returns the bundle of the files that a task has created, or nil.
 func (t *Task) OutputFiles() *chunk.Manifest {
 	if t.Options == nil {
@@ -209,7 +210,7 @@ func decodeJobWork(r *wire.Reader) (Command, error) {
 // attributes, and shares most chunks with it. Clients up to release 0.11 have sent twins for
 // workers of release 0.3. No worker reads them, but logs and records have them.
 
-// ErrPlainBundles is the error for a plain twin below the level PlainBundles.
+// errPlainBundles is the error for a plain twin below the level PlainBundles.
 var errPlainBundles = errors.New("files for workers of several releases need feature level 5: upgrade all nodes")
 
 // The numbers of manifests that a bundle can have. The first two are encoded like a bool.
@@ -219,7 +220,7 @@ const (
 	twinBundles
 )
 
-// HasPlain reports whether a bundle has a plain twin. a can be nil.
+// hasPlain reports whether a bundle has a plain twin. a can be nil.
 func (a *Attachments) hasPlain() bool {
 	return a != nil && (a.PlainShared != nil || a.PlainInput != nil)
 }
@@ -270,203 +271,4 @@ func readBundle(r *wire.Reader) (bundle, plain *chunk.Manifest) {
 		bundle = new(chunk.ReadManifest(r))
 	}
 	return bundle, nil
-}
-
-// The result of a task that is too large for its outcome is stored in chunks, like a large
-// variable. The task refers to them from its end until it expires, is removed or is retried.
-// The limits of retention count the size of the result.
-
-// MaxResultBytes is the greatest size of a task's result.
-const MaxResultBytes = 256 << 20
-
-// appendLargeResult appends the manifest of a large result before the Complete to which it
-// belongs.
-func appendLargeResult(b []byte, m *chunk.Manifest) []byte {
-	if m == nil {
-		return b
-	}
-	return m.AppendTo(append(b, cmdLargeResult))
-}
-
-// decodeLargeResult decodes a manifest and the Complete to which it belongs.
-func decodeLargeResult(r *wire.Reader) (Command, error) {
-	m, t := chunk.ReadManifest(r), r.Byte()
-	if t == cmdLargeResult || t == CmdCounted || t == cmdParts || t == cmdConditioned {
-		return nil, wire.ErrCorrupt
-	}
-	c, err := DecodeCommandOfType(r, t)
-	if err != nil {
-		return nil, err
-	}
-	x, ok := c.(*Complete)
-	if !ok {
-		return nil, wire.ErrCorrupt
-	}
-	x.LargeResult = &m
-	return x, nil
-}
-
-// RetainedBytes returns the size that a finished task has for the limits of retention.
-// record is the size of its record.
-func (t *Task) RetainedBytes(record int) uint64 {
-	n := uint64(record) + t.Separate.Bytes() + t.History.Bytes()
-	if t.LargeResult != nil {
-		n += t.LargeResult.Size
-	}
-	return n
-}
-
-// Limits of large values. A change with more than MaxChangeBytes must have values in chunks,
-// which are uploaded before it.
-const (
-	MaxValueBytes  = 514 << 20 // bytes of one value: the largest variable with the header of its item
-	MaxDeltaBytes  = 1 << 30   // bytes that one task puts, including values in chunks
-	MaxImportBytes = 1 << 30   // the same for a patch, which can import a whole namespace
-	MaxPastBytes   = 256 << 20 // bytes of previous values in chunks that the undo records of a namespace keep
-	// UploadLease is the time for which a chunk without references is kept after its last
-	// upload, in nanoseconds of log time.
-	UploadLease = 600 * Second
-)
-
-const (
-	// MaxTransactionBytes is MaxDeltaBytes for all changes of a transaction.
-	MaxTransactionBytes = 256 << 20
-	// EarlyValueBytes replaces MaxValueBytes and MaxDeltaBytes below the level LargeVariables.
-	EarlyValueBytes = 256 << 20
-	// EarlyVariableBytes is the size of the largest variable that a worker without that level
-	// decodes.
-	EarlyVariableBytes = 64 << 20
-)
-
-func maxValueAt(level uint64) uint64 {
-	if level < since.LargeVariables {
-		return EarlyValueBytes
-	}
-	return MaxValueBytes
-}
-
-// From the level ChunkFiles on, the bytes of a large chunk are in a file on each node, and the
-// state has only its size. References and leases are the same as for other chunks. Step never reads
-// such a file, because a node can lack it.
-//
-//	pf/<hash>   the size of a chunk in a file; it replaces the record p/<hash>
-//	pf          the low-water mark
-//
-// The nodes store the file before the leader proposes its Upload. The upload has an upload index,
-// and the state refuses upload indexes below the low-water mark. So a node knows when a file that
-// it has stored can no longer become part of the state.
-const (
-	ChunkFilePrefix = "pf/"
-	LowWaterMarkKey = "pf"
-)
-
-// FenceUploads raises the low-water mark: from now on, the state refuses chunks in files whose
-// Upload.UploadIndex is less than Below. It needs the level ChunkFiles.
-type FenceUploads struct{ Below uint64 }
-
-// AppendTo implements Command.
-func (c *FenceUploads) AppendTo(b []byte) []byte {
-	return wire.AppendUint(append(b, cmdFenceUploads), c.Below)
-}
-
-func (c *Upload) InFile() bool { return c.FileBytes > 0 }
-
-// Size returns the bytes of the chunk.
-func (c *Upload) Size() uint64 {
-	if c.InFile() {
-		return c.FileBytes
-	}
-	return uint64(len(c.Bytes))
-}
-
-func (c *Upload) appendFile(b []byte) []byte {
-	b = wire.AppendString(append(b, cmdUploadFile), c.Owner)
-	b = append(b, c.Hash[:]...)
-	return wire.AppendUint(wire.AppendUint(b, c.FileBytes), c.UploadIndex)
-}
-
-func readUploadFile(r *wire.Reader) *Upload {
-	return &Upload{Owner: r.String(), Hash: chunk.Hash(r.Fixed(chunk.HashBytes)), FileBytes: r.Uint(), UploadIndex: r.Uint()}
-}
-
-// EndUploads removes all chunks without references. It needs the level EndedUploads.
-type EndUploads struct{}
-
-// AppendTo implements Command.
-func (*EndUploads) AppendTo(b []byte) []byte { return append(b, cmdEndUploads) }
-
-// Limits of programs, attached files and output files. The limits of finished tasks do not count
-// them, and the farm never removes them early to make space.
-const (
-	MaxFileBytes     = 64 << 30       // bytes of all values, each counted once
-	MaxAttachedBytes = 1<<30 + 32<<20 // bytes of one value: an executable, or a bundle with its index
-	// MaxLargeBundle replaces MaxAttachedBytes from the level LargeFiles on, for the bundles of
-	// tasks and jobs.
-	MaxLargeBundle = 16<<30 + 32<<20
-
-	// A program or shared bundle that nothing needs any longer becomes a spare, so that a client
-	// need not send it again. Beyond these limits the oldest spares are removed.
-	MaxSpares     = 256
-	MaxSpareBytes = 2 << 30
-	SpareTime     = 24 * 3600 * Second
-)
-
-// MaxDefaultFileBytes is the space for default files on large disks.
-const MaxDefaultFileBytes = MaxFileBytes / 2
-
-// HasDefaultFiles reports whether the files of a report are kept only by default.
-func (c *Complete) HasDefaultFiles(level uint64) bool {
-	return c.DefaultSpace != 0 && level >= since.DefaultFiles
-}
-
-// CheckpointAccess names a checkpoint, and the attempt that saves or loads it. The fields up to
-// BaseVersion must match as in a Complete.
-type CheckpointAccess struct {
-	Task        string
-	Attempt     uint32
-	Worker      string
-	Incarnation uint64
-	Epoch       uint64
-	BaseVersion uint64
-	Input       uint32 // index of the input in the task
-	Basis       []byte // empty, or a hash of what the attempt has received besides its body and its own namespace
-}
-
-// SaveCheckpoint replaces a checkpoint. It needs the level Checkpoints. The code is Stale if the
-// attempt is not the current one, and Conflict while earlier tasks of its namespace have not ended.
-type SaveCheckpoint struct {
-	CheckpointAccess
-	// Number orders the commands of an attempt. If the attempt has saved the checkpoint with this
-	// number or a higher one, the code is Duplicate.
-	Number uint64
-	Data   []byte
-	// Files is the bundle that a program saves with Data, or nil. It needs the level
-	// CheckpointFiles. The code is Missing if the state lacks one of its chunks.
-	Files *chunk.Manifest
-}
-
-// AppendTo implements Command.
-func (c *SaveCheckpoint) AppendTo(b []byte) []byte {
-	t := byte(cmdSaveCheckpoint)
-	if c.Files != nil {
-		t = cmdSaveWithFiles
-	}
-	b = wire.AppendUint(wire.AppendString(append(b, t), c.Task), uint64(c.Attempt))
-	b = wire.AppendUint(wire.AppendString(b, c.Worker), c.Incarnation)
-	b = wire.AppendUint(wire.AppendUint(b, c.Epoch), c.BaseVersion)
-	b = wire.AppendBytes(wire.AppendUint(b, uint64(c.Input)), c.Basis)
-	b = wire.AppendBytes(wire.AppendUint(b, c.Number), c.Data)
-	if c.Files != nil {
-		b = c.Files.AppendTo(b)
-	}
-	return b
-}
-
-func readSaveCheckpoint(r *wire.Reader, t byte) *SaveCheckpoint {
-	a := CheckpointAccess{r.String(), uint32(r.Uint()), r.String(), r.Uint(), r.Uint(), r.Uint(), uint32(r.Uint()), r.Bytes()}
-	c := &SaveCheckpoint{CheckpointAccess: a, Number: r.Uint(), Data: r.Bytes()}
-	if t == cmdSaveWithFiles {
-		c.Files = new(chunk.ReadManifest(r))
-	}
-	return c
 }

@@ -29,8 +29,8 @@ type Worker struct {
 	// DefaultDrainTimeout.
 	DrainTimeout int64
 
-	Awaited []AwaitedAttempt // see Silent; can have attempts that have ended
-	Order   StandingOrder    // as in List.Orders
+	Awaited []AwaitedAttempt // not empty while it is silent; can have attempts that have ended
+	Order   StandingOrder    // copy of the standing order for its name
 
 	Averages []PoolAverage // sorted by pool
 
@@ -38,8 +38,8 @@ type Worker struct {
 
 	Tasks []*Task          // assigned tasks in no particular order
 	Bytes int              // sum of their AttemptBytes
-	Place placement.Worker // see equip and List.Changed
-	Dirty bool
+	Place placement.Worker // the part that the placement keeps
+	Dirty bool             // the record must be written
 
 	divides bool // the result of dividesSlots
 }
@@ -51,12 +51,14 @@ func (w *Worker) Busy() int { return min(w.Place.Load()+len(w.FastPathMembers), 
 // Assigned returns the number of attempts that are assigned to the worker.
 func (w *Worker) Assigned() int { return len(w.Tasks) }
 
+// AddTask adds a task to those that are assigned to the worker.
 func (w *Worker) AddTask(t *Task) {
 	t.WorkerIndex = int32(len(w.Tasks))
 	w.Tasks = append(w.Tasks, t)
 	w.Bytes += t.AttemptBytes()
 }
 
+// RemoveTask is the opposite of AddTask.
 func (w *Worker) RemoveTask(t *Task) {
 	last := len(w.Tasks) - 1
 	moved := w.Tasks[last]
@@ -71,36 +73,54 @@ func (w *Worker) IsAssigned(t *Task) bool {
 	return int(t.WorkerIndex) < len(w.Tasks) && w.Tasks[t.WorkerIndex] == t
 }
 
-// Equip sets the labels and handlers of a worker. placement.AddWorkers applies them.
+// Equip sets the labels and handlers of a worker. Placement.AddWorkers applies them.
 func (w *Worker) Equip(has []string) {
 	w.Has = slices.Clone(has)
 	w.Place.Owner, w.Place.ID, w.Place.Has = w, w.ID, w.Has
 	w.divides = w.dividesSlots()
 }
 
+// Capacity returns the amount of work that the worker takes. A silent worker takes none.
 func (w *Worker) Capacity() placement.Capacity {
 	return placement.Capacity{Slots: w.Slots, Ahead: w.Ahead(), Drain: w.Drain || w.Silent(), Away: w.Silent() && !w.Drain, Divides: w.divides}
 }
 
-// Begun returns the tasks of a worker that had started: those in began or, if guess is set, the
-// first assigned ones that fill its slots. Only they can be the cause of its loss.
-func (w *Worker) Begun(tasks []*Task, began []AttemptRef, guess bool) (begun []*Task) {
-	named := make(map[AttemptRef]bool, len(began)) // a map, because both lists can have tens of thousands of entries
-	for _, a := range began {
-		named[a] = true
+// Booked returns what the attempts of the worker have asked for together.
+func (w *Worker) Booked() resources.Amounts { return w.Place.Booked().Clone() }
+
+// AddBusy counts a running task for the time at which the worker is expected to be empty. The
+// placement reserves the worker with the earliest such time for a large task.
+func (w *Worker) AddBusy(t *Task) {
+	if !t.Placing.Pool().IsOrdinary() { // no requirement waits for it
+		return
 	}
-	taken := map[placement.Pool]int{}
-	for _, t := range tasks {
-		o := t.Placing.Pool()
-		taken[o]++
-		mayHaveSlot := guess && taken[o] <= w.Place.SlotsIn(o)
-		if named[AttemptRef{t.ID, t.Attempt}] || mayHaveSlot {
-			begun = append(begun, t)
-		}
+	busy, end := &w.Place.Busy, t.expectedEnd()
+	busy.All = max(busy.All, end)
+	if t.hasCounted() {
+		busy.Counted = max(busy.Counted, end)
 	}
-	return begun
 }
 
+func (t *Task) hasCounted() bool {
+	return t.Requirements() != nil && len(t.Requirements().Counted) > 0
+}
+
+// RemoveBusy follows the removal of a task. That is rarely the one which was expected to end last.
+func (w *Worker) RemoveBusy(t *Task) {
+	if !t.Placing.Pool().IsOrdinary() {
+		return
+	}
+	before, end := w.Place.Busy, t.expectedEnd()
+	if end < before.All && (end < before.Counted || !t.hasCounted()) {
+		return
+	}
+	w.Place.Busy = placement.Busy{}
+	for i := len(w.Tasks) - 1; i >= 0 && w.Place.Busy != before; i-- {
+		w.AddBusy(w.Tasks[i])
+	}
+}
+
+// Append appends the record of the worker. Each optional part begins with a format byte of its own.
 func (w *Worker) Append(b []byte) []byte {
 	b = w.appendAverages(AppendOwner(b, w.By))
 	if w.Host != 0 {
@@ -128,6 +148,49 @@ func (w *Worker) Append(b []byte) []byte {
 		b = w.Offer.append(b)
 	}
 	return b
+}
+
+// hostedVersion is the format byte before the host in the record of a worker.
+const hostedVersion = 74
+
+// DecodeWorker reads the result of Worker.Append.
+func DecodeWorker(b []byte) (*Worker, error) {
+	r := wire.NewReader(b)
+	by, v := ReadOwner(r)
+	var averages []PoolAverage
+	if v == PooledVersion {
+		averages, v = readAverages(r), r.Byte()
+	}
+	var host uint64
+	if v == hostedVersion {
+		host, v = r.Uint(), r.Byte()
+	}
+	var drainTimeout int64
+	if v == DrainingVersion {
+		drainTimeout, v = r.Int(), r.Byte()
+	}
+	if v != RecordVersion && v != OptionsVersion {
+		return nil, &VersionError{What: "worker record", Got: v, Want: OptionsVersion}
+	}
+	w := &Worker{ID: r.String(), Incarnation: r.Uint(), Node: r.String(), Slots: uint32(r.Uint()), Drain: r.Bool(), Average: r.Int()}
+	var has []string
+	if v == OptionsVersion {
+		has = ReadStrings(r)
+	}
+	w.By, w.Host, w.DrainTimeout, w.Averages = by, host, drainTimeout, averages
+	w.Equip(has)
+	w.readPatience(r)
+	if len(r.Rest()) > 0 {
+		w.Offer = readOffer(r)
+	}
+	return w, r.Done()
+}
+
+func readAverages(r *wire.Reader) (list []PoolAverage) {
+	for range r.Count() {
+		list = append(list, PoolAverage{Pool: r.String(), Average: r.Int()})
+	}
+	return list
 }
 
 // Offer is what a worker has for tasks with Requirements.
@@ -168,6 +231,7 @@ func decodeOffering(r *wire.Reader) (Command, error) {
 	return c, err
 }
 
+// Allowed checks an offer at a feature level.
 func (o *Offer) Allowed(level uint64) Result {
 	switch {
 	case o.none():
@@ -177,142 +241,6 @@ func (o *Offer) Allowed(level uint64) Result {
 		return Refuse(Invalid, "the resources or the lifetime of the worker are out of range")
 	}
 	return Result{Code: OK}
-}
-
-// Booked returns what the attempts of the worker have asked for together.
-func (w *Worker) Booked() resources.Amounts { return w.Place.Booked().Clone() }
-
-// ---- when a worker is expected to be empty ----
-
-// AddBusy adds a running task to placement.Worker.Busy.
-func (w *Worker) AddBusy(t *Task) {
-	if !t.Placing.Pool().IsOrdinary() { // no requirement waits for it
-		return
-	}
-	busy, end := &w.Place.Busy, t.expectedEnd()
-	busy.All = max(busy.All, end)
-	if t.hasCounted() {
-		busy.Counted = max(busy.Counted, end)
-	}
-}
-
-func (t *Task) hasCounted() bool {
-	return t.Requirements() != nil && len(t.Requirements().Counted) > 0
-}
-
-// RemoveBusy follows the removal of a task. That is rarely the one which was expected to end last.
-func (w *Worker) RemoveBusy(t *Task) {
-	if !t.Placing.Pool().IsOrdinary() {
-		return
-	}
-	before, end := w.Place.Busy, t.expectedEnd()
-	if end < before.All && (end < before.Counted || !t.hasCounted()) {
-		return
-	}
-	w.Place.Busy = placement.Busy{}
-	for i := len(w.Tasks) - 1; i >= 0 && w.Place.Busy != before; i-- {
-		w.AddBusy(w.Tasks[i])
-	}
-}
-
-// The load of a worker is the number of its private tasks and of namespaces with running tasks.
-// Each takes a slot. If attempts are short, a worker also gets tasks in advance, so that it
-// does not wait for a round trip between them: up to lookahead nanoseconds of work for each
-// slot. Long tasks are not assigned in advance, because another worker may be free earlier.
-const (
-	Lookahead      = int64(50e6) // nanoseconds of work that a worker gets in advance for each slot
-	MaxPrefetch    = 512         // attempts that a worker gets in advance for each slot, or for each namespace
-	InitialAverage = int64(1e6)  // assumed duration of an attempt on a new worker, in nanoseconds
-)
-
-// commandLookahead replaces lookahead for commands. Even the shortest take milliseconds, so that
-// lookahead would leave only two or three reports for each log entry.
-const commandLookahead = int64(80e6)
-
-// WeightOf returns the duration with which an attempt counts in the average of its worker.
-func (t *Task) WeightOf(took int64, level uint64) int64 {
-	isCommand := t.Options != nil && t.Options.Work == string(kinds.Command)
-	isShort := 0 < took && took < commandLookahead
-	if level >= since.EarlierCommands && isCommand && isShort {
-		return took * Lookahead / commandLookahead
-	}
-	return took
-}
-
-// Ahead returns the number of attempts that the worker gets in advance for each slot.
-func (w *Worker) Ahead() int { return AheadAt(w.Average) }
-
-// AheadAt is Worker.Ahead for an average duration.
-func AheadAt(average int64) int {
-	return int(min(max(Lookahead/max(average, 1)-1, 0), MaxPrefetch))
-}
-
-// Beside the slots that loops keep, the other tasks have an average of their own, which is stored
-// like that of a pool. Otherwise each long part of a loop would end their advance, and short parts
-// would begin one for tasks that take hours.
-
-// NonLoopPool stands for that average.
-var NonLoopPool = placement.Pool{Name: placement.NonLoopPool, Slots: 1}
-
-// IsNonLoopTaskOn reports whether a task runs beside the slots that loops keep on a worker.
-func (t *Task) IsNonLoopTaskOn(w *Worker) bool {
-	return w.Place.DividesSlots() && t.Tenant() == 0 && t.Placing.Pool().IsOrdinary()
-}
-
-// aheadAsNonLoopTask is Worker.Ahead for that average. It returns 0 for other tasks.
-func (w *Worker) aheadAsNonLoopTask(t *Task) int {
-	if !t.IsNonLoopTaskOn(w) {
-		return 0
-	}
-	return AheadAt(w.AverageIn(NonLoopPool))
-}
-
-// AttemptOverhead is the number of bytes that an attempt counts without its body.
-const AttemptOverhead = 2 << 10
-
-// AttemptBytes returns the size of an attempt. Only a yield changes it while the task runs.
-func (t *Task) AttemptBytes() int { return AttemptOverhead + t.BodyBytes() }
-
-// CanActOutside reports whether an attempt on the worker could reach the network, or change files
-// that outlast it.
-func (t *Task) CanActOutside(w *Worker) bool {
-	if t.Options.WorkKind().Name == kinds.Cell { // cells are isolated on each worker
-		return false
-	}
-	_, lacksSandbox := kinds.NoSandboxIn(w.Has)
-	return lacksSandbox || slices.ContainsFunc(t.Needs(), func(need string) bool {
-		g, isGrant := kinds.GrantOf(need)
-		return isGrant && g.Access != kinds.Read
-	})
-}
-
-// LimitsWorkers reports whether the workers of the token get only some of the tasks.
-func (g *Grant) LimitsWorkers() bool { return g.Role == RoleWorker && !g.Unrestricted() }
-
-// Admits reports whether the workers of a limited token may receive the data of a task. A cell
-// without any namespace has only its queue, so the token needs a pattern for that, or must apply to
-// all namespaces. Unlike coversNames, it formats no refusal, because it runs for each task and
-// token.
-func (t *Token) Admits(x *Task) bool {
-	if x.Kind == Run && !MatchesAny(t.Queues, x.Options.QueueName()) || x.Namespace != "" && !MatchesAny(t.Namespaces, x.Namespace) {
-		return false
-	}
-	for _, im := range x.Options.Imports() {
-		if !MatchesAny(t.Namespaces, im.Name) {
-			return false
-		}
-	}
-	if x.Options != nil && kinds.Hosted(x.Options.Needs) {
-		return t.CoversHandlers(x.Options.Needs).Code == OK
-	}
-	return x.Namespace != "" || x.IsTransaction() || MatchesAll(t.Namespaces) || !MatchesAll(t.Queues)
-}
-
-func (t *Task) Barred() []string {
-	if t.Options == nil || t.Options.Sharing == nil {
-		return nil
-	}
-	return t.Options.Sharing.Barred
 }
 
 // WorkerOrder is what an operator demands of a worker.
@@ -359,29 +287,6 @@ func (w *Worker) EndsWait() bool {
 	return w.Drain && (isAboutToEnd || (w.Silent() && w.Order.EndsWait))
 }
 
-// The grades of marks.
-const (
-	FailedMark = iota + 1
-	PendingMark
-	SuspectMark
-	UnfitMark
-	QuarantineMark
-	CooldownMark // see workers/cooldown.go
-	NearMark     // a worker of the same machine has the mark pending, see workers/cooldown.go
-	markGrades   = 8
-)
-
-// WorkID is a hash that is equal for tasks that are expected to fail on the same workers, see
-// Task.Work.
-type WorkID uint64
-
-func (id WorkID) Mark(grade uint64) placement.Mark {
-	return placement.Mark(uint64(id)*markGrades + grade)
-}
-
-// HostedVersion is the mark before the rest of the record of a worker with a Host.
-const hostedVersion = 74
-
 // WorkerHost sets the Host and the DrainTimeout of a worker. It needs the level Speculation.
 type WorkerHost struct {
 	Worker      string
@@ -425,11 +330,6 @@ func decodeOnHost(r *wire.Reader) (Command, error) {
 // SharesHost reports whether two workers are known to run on the same machine.
 func (w *Worker) SharesHost(o *Worker) bool { return w.Host != 0 && w.Host == o.Host }
 
-// HostMark returns the mark that all workers of a host have while one of them has the mark failed.
-func (id WorkID) HostMark(host uint64) placement.Mark {
-	return WorkID((uint64(id) ^ host) * hashPrime).Mark(FailedMark)
-}
-
 // Folder returns the need for the folder of a client, or "". o can be nil.
 func (o *TaskOptions) Folder() string {
 	if o == nil {
@@ -442,44 +342,4 @@ func (o *TaskOptions) Folder() string {
 // private folder instead.
 func (w *Worker) CanSeekFolders(level uint64) bool {
 	return level >= since.ClientFolders && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.ClientFolders)))
-}
-
-// DecodeWorker reads the result of Worker.Append.
-func DecodeWorker(b []byte) (*Worker, error) {
-	r := wire.NewReader(b)
-	by, v := ReadOwner(r)
-	var averages []PoolAverage
-	if v == PooledVersion {
-		averages, v = readAverages(r), r.Byte()
-	}
-	var host uint64
-	if v == hostedVersion {
-		host, v = r.Uint(), r.Byte()
-	}
-	var drainTimeout int64
-	if v == DrainingVersion {
-		drainTimeout, v = r.Int(), r.Byte()
-	}
-	if v != RecordVersion && v != OptionsVersion {
-		return nil, &VersionError{What: "worker record", Got: v, Want: OptionsVersion}
-	}
-	w := &Worker{ID: r.String(), Incarnation: r.Uint(), Node: r.String(), Slots: uint32(r.Uint()), Drain: r.Bool(), Average: r.Int()}
-	var has []string
-	if v == OptionsVersion {
-		has = ReadStrings(r)
-	}
-	w.By, w.Host, w.DrainTimeout, w.Averages = by, host, drainTimeout, averages
-	w.Equip(has)
-	w.readPatience(r)
-	if len(r.Rest()) > 0 {
-		w.Offer = readOffer(r)
-	}
-	return w, r.Done()
-}
-
-func readAverages(r *wire.Reader) (list []PoolAverage) {
-	for range r.Count() {
-		list = append(list, PoolAverage{Pool: r.String(), Average: r.Int()})
-	}
-	return list
 }

@@ -1,11 +1,144 @@
 package record
 
 import (
+	"math"
 	"slices"
 
 	"farm/internal/base/wire"
+	"farm/scheduler/internal/placement"
 	"farm/scheduler/since"
 )
+
+// Begun returns those of the given tasks that had started when the worker was lost. Only they can
+// be the cause of the loss. began names the attempts that are known to have started. If guess is
+// set, the first tasks that fill the slots count too.
+func (w *Worker) Begun(tasks []*Task, began []AttemptRef, guess bool) (begun []*Task) {
+	named := make(map[AttemptRef]bool, len(began)) // a map, because both lists can have tens of thousands of entries
+	for _, a := range began {
+		named[a] = true
+	}
+	taken := map[placement.Pool]int{}
+	for _, t := range tasks {
+		o := t.Placing.Pool()
+		taken[o]++
+		mayHaveSlot := guess && taken[o] <= w.Place.SlotsIn(o)
+		if named[AttemptRef{t.ID, t.Attempt}] || mayHaveSlot {
+			begun = append(begun, t)
+		}
+	}
+	return begun
+}
+
+// Limits of lost workers.
+const (
+	DefaultLossLimit = MaxLosses + 1
+	MaxLossLimit     = 1_000_000
+	NoLossLimit      = -1 // in TaskOptions.FailAfterLosses
+)
+
+// LossLimitAllowed checks the option FailAfterLosses of a submission.
+func (o *TaskOptions) LossLimitAllowed(level uint64) Result {
+	switch n := o.FailAfterLosses; {
+	case n != 0 && level < since.LossLimits:
+		return Refuse(Invalid, "tasks can have a loss limit only from feature level %d on", since.LossLimits)
+	case n < NoLossLimit || n > MaxLossLimit:
+		return Refuse(Invalid, "the loss limit of the task is out of range")
+	}
+	return Result{Code: OK}
+}
+
+// LossLimit returns the number of lost workers that fails the task.
+func (t *Task) LossLimit() uint32 {
+	switch {
+	case t.Options == nil || t.Options.FailAfterLosses == 0:
+		return DefaultLossLimit
+	case t.Options.FailAfterLosses == NoLossLimit:
+		return math.MaxUint32
+	}
+	return uint32(t.Options.FailAfterLosses)
+}
+
+// MustNotRepeat reports whether the task has the loss limit 1, and a worker may have begun it.
+func (t *Task) MustNotRepeat() bool { return t.LossLimit() == 1 && t.Attempt > 0 }
+
+// ToleratesLosses reports whether the task has a loss limit above the default.
+func (t *Task) ToleratesLosses() bool { return t.LossLimit() > DefaultLossLimit }
+
+// LostTooOften reports whether the task has lost so many workers that it fails.
+func (t *Task) LostTooOften() bool { return t.Losses >= t.LossLimit() }
+
+// SettleLoss applies the loss limit to a task that has been taken from a lost worker, together with
+// the tasks in lost. It reports whether the task fails.
+//
+// The limit 1 promises that a loss never repeats the task. A worker can begin a task without a
+// report, so the loss counts against such a task even if it was not blamed.
+func (t *Task) SettleLoss(lost []*Task) (fails bool) {
+	switch {
+	case t.LossLimit() == 1 && t.Losses == 0:
+		t.Losses++
+		t.AddCause("worker " + t.Worker + " was lost: it may have begun the task")
+	case t.ToleratesLosses():
+		t.Options.SingledOut = t.Losses >= SuspectLosses && slices.ContainsFunc(lost, (*Task).endangered)
+	}
+	return t.LostTooOften()
+}
+
+// SuspectLosses is the number of lost workers after which a task is a suspect: it may be the
+// cause of the losses. At first, farm cannot know which task ended a worker, so the loss counts
+// against every task that was running there. A suspect runs alone. If it loses another worker,
+// only the suspect is blamed, and it fails at its loss limit. Its former neighbours succeed.
+//
+// A suspect gets the worker with the lowest load. Tasks that run there continue, and the worker
+// gets no others until the suspect has ended.
+const SuspectLosses = 3
+
+// A task with a raised loss limit expects losses, so it becomes a suspect only SuspectLosses before
+// that limit. Until then it could make a neighbour with a lower limit fail. Two rules prevent that:
+//
+//   - If it has lost SuspectLosses workers and runs beside a suspect, it is blamed instead.
+//   - If it is lost together with an endangered task, it runs alone until its next loss.
+//     It can then finish if that task is the cause.
+
+// Suspect reports whether the task may be the cause of the losses of its workers, and so must run
+// alone.
+func (t *Task) Suspect(level uint64) bool {
+	return level >= since.LoneSuspects && t.Losses > 0 && (t.Losses >= t.aloneFrom() || t.Options != nil && t.Options.SingledOut)
+}
+
+// aloneFrom returns the number of losses from which the task is a suspect. Under a low limit, at
+// least its last attempt runs alone.
+func (t *Task) aloneFrom() uint32 {
+	if t.ToleratesLosses() {
+		return t.LossLimit() - SuspectLosses
+	}
+	return min(t.LossLimit()-1, SuspectLosses)
+}
+
+// endangered reports whether the task is a suspect because it is close to its loss limit.
+func (t *Task) endangered() bool {
+	return t.Losses > 0 && t.Losses >= t.aloneFrom() && !t.LostTooOften()
+}
+
+// RunsAlone reports whether the task is unfinished and a suspect at a feature level.
+func (t *Task) RunsAlone(level uint64) bool { return !t.State.Final() && t.Suspect(level) }
+
+// LoneTask returns the ID of the suspect because of which the worker gets no other tasks, or "".
+func (w *Worker) LoneTask() (id string) {
+	if !w.Place.Exclusive {
+		return ""
+	}
+	for _, t := range w.Tasks {
+		if t.Suspect(since.LoneSuspects) && (id == "" || t.ID < id) { // the tasks have no particular order
+			id = t.ID
+		}
+	}
+	return id
+}
+
+// FindSuspect updates whether a worker has a suspect.
+func (w *Worker) FindSuspect(level uint64) {
+	w.Place.Exclusive = slices.ContainsFunc(w.Tasks, func(t *Task) bool { return t.Suspect(level) })
+}
 
 // Limits of the wait for one attempt of a silent worker, in nanoseconds.
 const (
@@ -104,7 +237,7 @@ type Resumable struct {
 	Seq             uint64 // Counters.Seq at the loss
 	ContentVersions string // hash of the content versions of the task's namespaces at the loss; empty if it has none
 	Blamed          bool   // the loss has counted against the task
-	InAdvance       bool   // see Task.InAdvance
+	InAdvance       bool   // the attempt was a transaction that was assigned in advance
 }
 
 func (x *Resumable) append(b []byte) []byte {
@@ -145,58 +278,23 @@ func (t *Task) DropResumable() {
 	}
 }
 
-// SuspectLosses is the number of lost workers after which a task is a suspect: it may be the
-// cause of the losses. At first, farm cannot know which task ended a worker, so the loss counts
-// against every task that was running there. A suspect runs alone. If it loses another worker,
-// only the suspect is blamed, and it fails at its loss limit. Its former neighbours succeed.
-//
-// A suspect gets the worker with the lowest load. Tasks that run there continue, and the worker
-// gets no others until the suspect has ended.
-const SuspectLosses = 3
+// Numbers of attempts that stopping workers must have cut short before a task is circling.
+const (
+	CirclingInVain = 3   // in a row, if none of them has saved a checkpoint
+	CirclingAtAll  = 100 // in all, because a checkpoint is no proof of progress
+)
 
-// A task with a raised loss limit expects losses, so it becomes a suspect only SuspectLosses before
-// that limit. Until then it could make a neighbour with a lower limit fail. Two rules prevent that:
-//
-//   - If it has lost SuspectLosses workers and runs beside a suspect, it is blamed instead (see
-//     blamed).
-//   - If it is lost together with an endangered task, it runs alone until its next loss (see
-//     SettleLoss). It can then finish if that task is the cause.
-
-func (t *Task) Suspect(level uint64) bool {
-	return level >= since.LoneSuspects && t.Losses > 0 && (t.Losses >= t.aloneFrom() || t.Options != nil && t.Options.SingledOut)
+// CutShort counts the attempts of a task that stopping workers have returned, or that ended as
+// Disturbed. Both numbers end at CirclingAtAll.
+type CutShort struct {
+	All     uint8
+	InVain  uint8 // those since the last one that saved a checkpoint
+	Insists bool  // the task waits for a worker with the time in Timing.Needed
 }
 
-// aloneFrom returns the number of losses from which the task is a suspect. Under a low limit, at
-// least its last attempt runs alone.
-func (t *Task) aloneFrom() uint32 {
-	if t.ToleratesLosses() {
-		return t.LossLimit() - SuspectLosses
-	}
-	return min(t.LossLimit()-1, SuspectLosses)
-}
-
-// endangered reports whether the task is a suspect because it is close to its loss limit.
-func (t *Task) endangered() bool {
-	return t.Losses > 0 && t.Losses >= t.aloneFrom() && !t.LostTooOften()
-}
-
-// RunsAlone reports whether the task is unfinished and a suspect at a feature level.
-func (t *Task) RunsAlone(level uint64) bool { return !t.State.Final() && t.Suspect(level) }
-
-// LoneTask returns the ID of the suspect because of which the worker gets no other tasks, or "".
-func (w *Worker) LoneTask() (id string) {
-	if !w.Place.Exclusive {
-		return ""
-	}
-	for _, t := range w.Tasks {
-		if t.Suspect(since.LoneSuspects) && (id == "" || t.ID < id) { // the tasks have no particular order
-			id = t.ID
-		}
-	}
-	return id
-}
-
-// FindSuspect updates whether a worker has a suspect.
-func (w *Worker) FindSuspect(level uint64) {
-	w.Place.Exclusive = slices.ContainsFunc(w.Tasks, func(t *Task) bool { return t.Suspect(level) })
+// Circling reports whether so many workers have stopped during the attempts of the task that it may
+// never finish.
+func (t *Task) Circling() bool {
+	c := t.Timing().CutShort
+	return c.InVain >= CirclingInVain || c.All >= CirclingAtAll
 }

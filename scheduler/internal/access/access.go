@@ -3,74 +3,27 @@ package access
 import (
 	"fmt"
 	"slices"
-	"strings"
 
-	"farm/internal/chunk"
 	"farm/internal/work/kinds"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
-// RestoreFarm makes the new node the only member, and replaces the authority if c has one.
-func (a *Control) RestoreFarm(c *record.FarmRestore, at record.Moment) record.Result {
-	if c.Authority == nil && a.trust.Stage < record.StageTokens { // at StageNodes no further node could join
-		a.trust = &record.Trust{}
-		a.rec.Delete(trustKey)
-		return record.Result{Code: record.OK}
-	}
-	a.Audit(at, AdminEvents, "farm.restore", c.Cluster, "from a backup of "+at.Cluster)
-	m := c.Member
-	m.Enrolled, m.Joined = at.Now, true
-	a.changeTrust(func(t *record.Trust) { t.Members = []record.Member{m} })
-	a.Audit(at, AdminEvents, "node.enroll", m.Node, describeKey(m.Key))
-	if c.Authority == nil {
-		return record.Result{Code: record.OK}
-	}
-	a.changeTrust(func(t *record.Trust) {
-		t.Stage, t.Chain = record.StageSecured, nil
-		t.AddAuthority(*c.Authority)
-	})
-	earlier := a.Tokens.All()
-	for _, t := range earlier {
-		a.Tokens.remove(t)
-	}
-	// The new token comes first, because the earlier ones can fill MaxTokens.
-	r := a.createFirstToken(c.Admin, at)
-	for _, t := range earlier {
-		if t.May(record.MayRun|record.MayCall).Code == record.OK { // other tokens own no work
-			a.retire(*t)
-		}
-	}
-	a.Tokens.findNextExpiry(at.Now)
-	return r
-}
-
-// retire stores a token with which nobody can connect. Its tasks and schedules keep its rights, and
-// its name becomes free for a new token.
-func (a *Control) retire(t record.Token) {
-	const prefix = "restored-"
-	name := prefix + strings.TrimPrefix(t.Name, prefix)
-	t.Name, t.By, t.Generation = name[:min(len(name), record.MaxTokenName)], record.RestoredBy, a.trust.Generation
-	t.Key = chunk.HashOf([]byte("this text is longer than a public key: " + t.ID))
-	a.Tokens.Put(&t)
-}
-
-// Control knows who may use the farm. It has the keys of the nodes (Trust), the tokens with their
-// roles and patterns, and the audit log, and it carries out the commands that change them.
-//
-// It knows no tasks, jobs or schedules. So State.Permits finds the objects that a command would
-// touch, and asks the token about each. And after a change of the tokens, State.followTokens
-// updates the workers and tasks that depend on them.
+// Control has the trust, the tokens and the audit log, and applies the commands that change them.
 type Control struct {
 	rec      record.Records
 	trust    *record.Trust
 	Tokens   TokenList
 	auditLog auditLog
 
-	Actor         string // token of the command that Step is applying, or empty
-	tokensChanged bool   // the command has created or removed a token, and State.followTokens has not run yet
+	tokensChanged bool // the next result of TakeTokensChanged
+
+	// Actor is the token of the command that the scheduler is applying. It is empty for the
+	// commands of nodes, and for the clients of an open farm.
+	Actor string
 }
 
+// New returns a Control that has loaded no record.
 func New(rec record.Records) Control {
 	successors := handOvers{rec: rec, predecessors: map[string][]string{}, successors: map[string]string{}}
 	return Control{
@@ -80,7 +33,7 @@ func New(rec record.Records) Control {
 	}
 }
 
-// Load loads the trust and the counters of the audit log.
+// Load reads the trust and the counters of the audit log. TokenList.Load reads the tokens.
 func (a *Control) Load() (err error) {
 	if a.trust, err = record.DecodeTrust(a.rec.Get(trustKey)); err != nil {
 		return fmt.Errorf("record %q: %w", trustKey, err)
@@ -89,6 +42,15 @@ func (a *Control) Load() (err error) {
 		return fmt.Errorf("record %q: %w", auditKey, err)
 	}
 	return nil
+}
+
+// Usages returns the usage of the limits of tokens, keys of nodes and audit events.
+func (a *Control) Usages() []record.LimitUsage {
+	return []record.LimitUsage{
+		record.Usage("tokens", len(a.Tokens.byID), record.MaxTokens),
+		record.Usage("node_keys", len(a.trust.Members), record.MaxMembers),
+		{Name: "audit_events", Used: min(slices.Max(a.auditLog.count[:]), MaxAuditEvents), Max: MaxAuditEvents, Expires: true},
+	}
 }
 
 // TokenOfWork returns the token whose rights an accepted task has. Only a revocation ends these
@@ -101,25 +63,13 @@ func (a *Control) TokenOfWork(id string, now int64, level uint64) (*record.Token
 	return a.ValidToken(id, now)
 }
 
-// CoversWorker checks that a worker serves only work of the token, and that it does not take
-// the name of another kind of worker. old is the worker that has this name, or nil.
-func (a *Control) CoversWorker(t *record.Token, c *record.WorkerUp, old *record.Worker, level uint64) record.Result {
-	switch hosted := kinds.Hosted(c.Has); {
-	case c.Node != "" || !hosted && level < since.WorkerMachines:
-		return record.Refuse(record.Denied, "only nodes can run cells: a worker with a token needs handlers")
-	case !hosted:
-		return a.coversMachine(t, c, old)
+// Reaches reports whether the token of a task applies to another task.
+func (a *Control) Reaches(t, other *record.Task, at record.Moment) bool {
+	if t.By == "" {
+		return true
 	}
-	if r := t.May(record.MayWork); r.Code != record.OK {
-		return r
-	}
-	if !record.MatchesAll(t.Queues) {
-		return record.Refuse(record.Denied, "token %s is limited to some queues, but a worker serves its handlers in all queues", t.ID)
-	}
-	if a.trust.HasNode(c.Worker) || old != nil && (old.By != "" || t.CoversHandlers(old.Has).Code != record.OK) {
-		return t.Outside("worker", c.Worker)
-	}
-	return t.CoversHandlers(c.Has)
+	token, r := a.TokenOfWork(t.By, at.Now, at.Level)
+	return r.Code == record.OK && token.CoversTask(other).Code == record.OK
 }
 
 // KindAllowed checks that the farm's level accepts the kind of work that options state. Its text is
@@ -152,28 +102,18 @@ func (a *Control) MayStartKind(t *record.Token, o *record.TaskOptions, level uin
 	return t.MayStart(o.WorkKind())
 }
 
-// AuditDeployment adds the event for a new version.
-func (a *Control) AuditDeployment(d *record.Deployment, at record.Moment) {
-	if a.trust.Stage == record.StageOpen {
+// MarkCaller records in a new call of a method that its token has the role call, if it has.
+func (a *Control) MarkCaller(t *record.Task) {
+	if !t.CallsMethod() {
 		return
 	}
-	action, detail := "deployment.deploy", fmt.Sprintf("version %d of %s", d.Version, d.Source)
-	if d.Restores != 0 {
-		action, detail = "deployment.rollback", fmt.Sprintf("%s, like version %d", detail, d.Restores)
+	if token := a.Tokens.Get(t.By); token != nil && token.Role == record.RoleCall {
+		t.Options.Caller |= record.CallerOnlyCalls
 	}
-	a.Audit(at, UserEvents, action, d.Pattern, strings.Join(append([]string{detail}, kinds.GrantsIn(d.Needs)...), ", "))
 }
 
-// Reaches reports whether the token of a task applies to another task.
-func (a *Control) Reaches(t, other *record.Task, at record.Moment) bool {
-	if t.By == "" {
-		return true
-	}
-	token, r := a.TokenOfWork(t.By, at.Now, at.Level)
-	return r.Code == record.OK && token.CoversTask(other).Code == record.OK
-}
-
-// TimerList counts timers, and names the first ones to which the token of a task applies.
+// TimerList describes timers for a message to the client of a task. It counts all, but names only
+// the first ones, as far as the token of that task applies to them.
 func (a *Control) TimerList(t *record.Task, timers []*record.Task, at record.Moment) string {
 	var titles []string
 	for _, x := range timers[:min(len(timers), kinds.NamedTimers)] {
@@ -184,8 +124,9 @@ func (a *Control) TimerList(t *record.Task, timers []*record.Task, at record.Mom
 	return kinds.TimerList(len(timers), titles)
 }
 
-// OwnerOfRestored returns the token of a timer that the token by restores. The timer of a tenant
-// must not get the rights of an administrator, so it keeps its token while the farm has that.
+// OwnerOfRestored returns the token of a timer that a client restores. earlier is the token that
+// the timer had, and by is that of the client. The timer of a tenant must not get the rights of an
+// administrator, so it keeps its token while the farm has that.
 func (a *Control) OwnerOfRestored(earlier, by string, at record.Moment) string {
 	client := a.Tokens.Get(by)
 	isAdmin := client != nil && client.Unrestricted() && client.May(record.MayManage).Code == record.OK
@@ -193,44 +134,4 @@ func (a *Control) OwnerOfRestored(earlier, by string, at record.Moment) string {
 		return earlier
 	}
 	return by
-}
-
-// MarkCaller marks a new call if its token has the role call.
-func (a *Control) MarkCaller(t *record.Task) {
-	if !t.CallsMethod() {
-		return
-	}
-	if token := a.Tokens.Get(t.By); token != nil && token.Role == record.RoleCall {
-		t.Options.Caller |= record.CallerOnlyCalls
-	}
-}
-
-// AuditDrop adds the event for a namespace that a transaction has removed. The command can have
-// another token than the task.
-func (a *Control) AuditDrop(t *record.Task, name string, at record.Moment) {
-	if a.trust.Stage != record.StageOpen {
-		a.auditLog.add(UserEvents, AuditEvent{Time: at.Today, By: t.By, Action: "namespace." + record.AuditedKinds[record.Drop], Object: name, Detail: "task " + t.ID})
-	}
-}
-
-// Trust returns the keys of the farm, and its stage of security.
-func (a *Control) Trust() *record.Trust { return a.trust }
-
-// KeepRightsOfNodes adds a token for each member whose key has requested unfinished work, which
-// would lose its rights together with the member. hasWork has the tokens of all such work.
-func (a *Control) KeepRightsOfNodes(hasWork map[string]bool) {
-	for _, m := range a.trust.Members {
-		if id := record.NodePrefix + m.Node; hasWork[id] {
-			a.retire(record.Token{ID: id, Grant: AdminGrant(m.Node, m.Key), Created: m.Enrolled})
-		}
-	}
-}
-
-// Usages returns the usage of the limits of tokens, keys of nodes and audit events.
-func (a *Control) Usages() []record.LimitUsage {
-	return []record.LimitUsage{
-		record.Usage("tokens", len(a.Tokens.byID), record.MaxTokens),
-		record.Usage("node_keys", len(a.trust.Members), record.MaxMembers),
-		{Name: "audit_events", Used: min(slices.Max(a.auditLog.count[:]), MaxAuditEvents), Max: MaxAuditEvents, Expires: true},
-	}
 }

@@ -1,22 +1,13 @@
 package access
 
 import (
-	"cmp"
-	"encoding/binary"
 	"slices"
-	"sort"
 	"strings"
 
 	"farm/internal/base/wire"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
-
-// AdminGrant returns the settings of a token that has all rights.
-func AdminGrant(name string, key record.Fingerprint) record.Grant {
-	all := []string{"*"}
-	return record.Grant{Name: name, Key: key, Role: record.RoleAdmin, Namespaces: all, Queues: all, Handlers: all}
-}
 
 // TokenList contains the tokens. It writes each change to the record T/<id>.
 type TokenList struct {
@@ -26,74 +17,17 @@ type TokenList struct {
 	handOvers  handOvers
 	nextExpiry int64 // log time at which the next token expires, or 0
 
-	limited        []*record.Token // those that limit their workers, by ID; see scheduler/worker.go
-	limitedChanged bool            // workers and tasks do not have the bars of limited yet
+	limited        []*record.Token // worker tokens with patterns, sorted by ID
+	limitedChanged bool            // UpdateBars has not followed the last change of limited
 	lastSet        tokenSet        // argument of the last call of bars
 	lastBars       []string        // its result
 }
 
-// index makes a token available in memory.
-func (l *TokenList) index(t *record.Token) {
-	t.Predecessors = l.handOvers.predecessors[t.ID]
-	l.byID[t.ID], l.byKey[t.Key] = t, t
-	l.findLimited(t)
-}
+// Get returns the token with an ID, even if it has expired, or nil.
+func (l *TokenList) Get(id string) *record.Token { return l.byID[id] }
 
-// findLimited updates limited after a token was added or removed.
-func (l *TokenList) findLimited(changed *record.Token) {
-	if changed.LimitsWorkers() {
-		l.limited, l.limitedChanged = l.Where(func(t *record.Token) bool { return t.LimitsWorkers() }), true
-		l.lastSet, l.lastBars = 0, nil
-	}
-}
-
-// findNextExpiry updates nextExpiry. The leader advances the clock at that time, so that all nodes
-// see the token expire, whatever their own clocks show.
-func (l *TokenList) findNextExpiry(now int64) {
-	l.nextExpiry = 0
-	for _, t := range l.Where(func(t *record.Token) bool { return t.Expires > now }) {
-		if l.nextExpiry == 0 || t.Expires < l.nextExpiry {
-			l.nextExpiry = t.Expires
-		}
-	}
-}
-
-// allowedVersion is the format of the record of a token with Grant.Allow.
-const allowedVersion = 2
-
-func (l *TokenList) load(b []byte) error {
-	r := wire.NewReader(b)
-	v := r.Byte()
-	if v != record.RecordVersion && v != allowedVersion {
-		return &record.VersionError{What: "token record", Got: v, Want: allowedVersion}
-	}
-	t := &record.Token{ID: r.String(), Grant: record.ReadGrant(r), Created: r.Int(), Expires: r.Int(), By: r.String(), Generation: r.Uint(), Used: r.Bool()}
-	if v == allowedVersion {
-		t.Allow = record.ReadStrings(r)
-	}
-	l.index(t)
-	return r.Done()
-}
-
-func (l *TokenList) Put(t *record.Token) {
-	l.index(t)
-	b := t.Grant.Append(wire.AppendString([]byte{record.RecordVersion}, t.ID))
-	b = wire.AppendInt(wire.AppendInt(b, t.Created), t.Expires)
-	b = wire.AppendUint(wire.AppendString(b, t.By), t.Generation)
-	b = wire.AppendBool(b, t.Used)
-	if len(t.Allow) > 0 {
-		b = record.AppendStrings(b, t.Allow)
-		b[0] = allowedVersion
-	}
-	l.rec.Put(tokenPrefix+t.ID, b)
-}
-
-func (l *TokenList) remove(t *record.Token) {
-	delete(l.byID, t.ID)
-	delete(l.byKey, t.Key)
-	l.rec.Delete(tokenPrefix + t.ID)
-	l.findLimited(t)
-}
+// WithKey returns the token that has a key, or nil.
+func (l *TokenList) WithKey(key record.Fingerprint) *record.Token { return l.byKey[key] }
 
 // All returns the tokens, sorted by ID.
 func (l *TokenList) All() []*record.Token { return l.Where(func(*record.Token) bool { return true }) }
@@ -107,6 +41,28 @@ func (l *TokenList) Where(keep func(*record.Token) bool) (out []*record.Token) {
 	}
 	slices.SortFunc(out, func(a, b *record.Token) int { return strings.Compare(a.ID, b.ID) })
 	return out
+}
+
+// ValidToken returns the token with an ID. The code is Denied if the token was revoked or has
+// expired. The key of a node counts as a token with all rights.
+func (a *Control) ValidToken(id string, now int64) (*record.Token, record.Result) {
+	t := a.Tokens.byID[id]
+	if node, ok := strings.CutPrefix(id, record.NodePrefix); ok && a.trust.HasNode(node) {
+		t = &record.Token{ID: id, Grant: AdminGrant(node, record.Fingerprint{})}
+	}
+	switch {
+	case t == nil:
+		return nil, record.Refuse(record.Denied, "token %s was revoked", id)
+	case t.Expired(now):
+		return nil, record.Refuse(record.Denied, "token %s has expired", id)
+	}
+	return t, record.Result{Code: record.OK}
+}
+
+// AdminGrant returns the settings of a token that has all rights.
+func AdminGrant(name string, key record.Fingerprint) record.Grant {
+	all := []string{"*"}
+	return record.Grant{Name: name, Key: key, Role: record.RoleAdmin, Namespaces: all, Queues: all, Handlers: all}
 }
 
 // CreateToken creates a token, and removes the outdated ones.
@@ -152,6 +108,7 @@ func (a *Control) CreateToken(c *record.CreateToken, outdated []*record.Token, a
 	return record.Result{Code: record.OK}
 }
 
+// RemoveToken revokes a token.
 func (a *Control) RemoveToken(c *record.RemoveToken, at record.Moment) record.Result {
 	t := a.Tokens.byID[c.ID]
 	switch {
@@ -165,20 +122,6 @@ func (a *Control) RemoveToken(c *record.RemoveToken, at record.Moment) record.Re
 	a.tokensChanged = true
 	a.Audit(at, AdminEvents, "token.remove", t.ID, "")
 	return record.Result{Code: record.OK}
-}
-
-func (a *Control) ValidToken(id string, now int64) (*record.Token, record.Result) {
-	t := a.Tokens.byID[id]
-	if node, ok := strings.CutPrefix(id, record.NodePrefix); ok && a.trust.HasNode(node) {
-		t = &record.Token{ID: id, Grant: AdminGrant(node, record.Fingerprint{})}
-	}
-	switch {
-	case t == nil:
-		return nil, record.Refuse(record.Denied, "token %s was revoked", id)
-	case t.Expired(now):
-		return nil, record.Refuse(record.Denied, "token %s has expired", id)
-	}
-	return t, record.Result{Code: record.OK}
 }
 
 // A worker machine belongs to its token, so it cannot change to a newer one without losing its
@@ -210,122 +153,11 @@ func (a *Control) RenewToken(c *record.RenewToken, at record.Moment) record.Resu
 	return record.Result{Code: record.OK}
 }
 
-// AuditEvent is an entry of the audit log. Its texts are part of the state.
-type AuditEvent struct {
-	Number uint64 // position in the audit log, from 1
-	Time   int64  // calendar time
-	By     string // token of the client call; empty for the farm itself and for clients without a token
-	Action string // such as "token.create"
-	Object string
-	Detail string
+// TakeTokensChanged reports whether a token was created, renewed or removed since the last call.
+func (a *Control) TakeTokensChanged() (changed bool) {
+	changed, a.tokensChanged = a.tokensChanged, false
+	return changed
 }
-
-// eventClass is a part of the audit log with its own limit. Tokens with patterns or without the
-// role admin can cause only UserEvents, so they cannot push AdminEvents out of the log.
-type eventClass byte
-
-const (
-	AdminEvents eventClass = iota
-	UserEvents
-	eventClasses
-)
-
-// Limits of the audit log.
-const (
-	MaxAuditEvents = 100_000 // kept events of each class
-	maxAuditDetail = 1 << 10 // bytes
-)
-
-// auditLog keeps the newest events of each class in the records A/<class><position>. The record "A"
-// has the counters.
-type auditLog struct {
-	rec   record.Records
-	count [eventClasses]uint64 // events so far, including the expired ones
-}
-
-const auditKey = "A"
-
-func eventKey(class eventClass, position uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte{'A', '/', byte(class)}, position))
-}
-
-func (l *auditLog) load() error {
-	b := l.rec.Get(auditKey)
-	if b == nil {
-		return nil
-	}
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "audit record", Got: v, Want: record.RecordVersion}
-	}
-	l.count[AdminEvents], l.count[UserEvents] = r.Uint(), r.Uint()
-	return r.Done()
-}
-
-// add gives an event the next number and stores it.
-func (l *auditLog) add(class eventClass, e AuditEvent) {
-	position := l.count[class]
-	l.count[class]++
-	b := wire.AppendUint([]byte{record.RecordVersion}, l.count[AdminEvents]+l.count[UserEvents])
-	b = wire.AppendInt(b, e.Time)
-	for _, text := range []string{e.By, e.Action, e.Object, e.Detail} {
-		b = wire.AppendString(b, text)
-	}
-	l.rec.Put(eventKey(class, position), b)
-	if position >= MaxAuditEvents {
-		l.rec.Delete(eventKey(class, position-MaxAuditEvents))
-	}
-	l.rec.Put(auditKey, wire.AppendUint(wire.AppendUint([]byte{record.RecordVersion}, l.count[AdminEvents]), l.count[UserEvents]))
-}
-
-func (l *auditLog) event(class eventClass, position uint64) AuditEvent {
-	r := wire.NewReader(l.rec.Get(eventKey(class, position)))
-	if v := r.Byte(); v != record.RecordVersion {
-		panic(&record.VersionError{What: "audit event", Got: v, Want: record.RecordVersion})
-	}
-	return AuditEvent{r.Uint(), r.Int(), r.String(), r.String(), r.String(), r.String()}
-}
-
-// after returns up to limit events that follow the event with a number.
-func (l *auditLog) after(number uint64, limit int) (out []AuditEvent) {
-	for class := range eventClasses {
-		end := l.count[class]
-		first := end - min(end, MaxAuditEvents)
-		from := first + uint64(sort.Search(int(end-first), func(i int) bool { return l.event(class, first+uint64(i)).Number > number }))
-		for position := from; position < min(end, from+uint64(limit)); position++ {
-			out = append(out, l.event(class, position))
-		}
-	}
-	slices.SortFunc(out, func(a, b AuditEvent) int { return cmp.Compare(a.Number, b.Number) })
-	return out[:min(len(out), limit)]
-}
-
-// Audit adds an event for the current command.
-func (a *Control) Audit(at record.Moment, class eventClass, action, object, detail string) {
-	if len(detail) > maxAuditDetail {
-		detail = detail[:maxAuditDetail] + "…"
-	}
-	a.auditLog.add(class, AuditEvent{Time: at.Today, By: a.Actor, Action: action, Object: object, Detail: detail})
-}
-
-// tokenPrefix begins the key of the record of a token.
-const tokenPrefix = "T/"
-
-// Load reads the hand-overs and the tokens.
-func (l *TokenList) Load(now int64) error {
-	if err := record.LoadEach(l.rec, SuccessorPrefix, l.handOvers.load); err != nil {
-		return err
-	}
-	err := record.LoadEach(l.rec, tokenPrefix, l.load)
-	l.findNextExpiry(now)
-	return err
-}
-
-// Get returns the token with an ID, even if it has expired, or nil.
-func (l *TokenList) Get(id string) *record.Token { return l.byID[id] }
-
-// WithKey returns the token that has a key, or nil.
-func (l *TokenList) WithKey(key record.Fingerprint) *record.Token { return l.byKey[key] }
 
 // NextExpiry returns the log time at which the next token expires, or 0. The leader advances the
 // clock at that time, so that all nodes see the token expire, whatever their own clocks show.
@@ -340,13 +172,77 @@ func (l *TokenList) Advance(now int64) (hasExpired bool) {
 	return true
 }
 
-// TakeTokensChanged reports whether a token was created, renewed or removed since the last call.
-func (a *Control) TakeTokensChanged() (changed bool) {
-	changed, a.tokensChanged = a.tokensChanged, false
-	return changed
+func (l *TokenList) findNextExpiry(now int64) {
+	l.nextExpiry = 0
+	for _, t := range l.Where(func(t *record.Token) bool { return t.Expires > now }) {
+		if l.nextExpiry == 0 || t.Expires < l.nextExpiry {
+			l.nextExpiry = t.Expires
+		}
+	}
 }
 
-// AuditEvents returns the first kept events whose numbers are greater than after, at most limit.
-func (a *Control) AuditEvents(after uint64, limit int) []AuditEvent {
-	return a.auditLog.after(after, limit)
+// tokenPrefix begins the key of the record of a token.
+const tokenPrefix = "T/"
+
+// allowedVersion is the format of the record of a token with Grant.Allow.
+const allowedVersion = 2
+
+// Put adds or replaces a token, and stores it.
+func (l *TokenList) Put(t *record.Token) {
+	l.index(t)
+	b := t.Grant.Append(wire.AppendString([]byte{record.RecordVersion}, t.ID))
+	b = wire.AppendInt(wire.AppendInt(b, t.Created), t.Expires)
+	b = wire.AppendUint(wire.AppendString(b, t.By), t.Generation)
+	b = wire.AppendBool(b, t.Used)
+	if len(t.Allow) > 0 {
+		b = record.AppendStrings(b, t.Allow)
+		b[0] = allowedVersion
+	}
+	l.rec.Put(tokenPrefix+t.ID, b)
+}
+
+func (l *TokenList) remove(t *record.Token) {
+	delete(l.byID, t.ID)
+	delete(l.byKey, t.Key)
+	l.rec.Delete(tokenPrefix + t.ID)
+	l.findLimited(t)
+}
+
+// index makes a token available in memory.
+func (l *TokenList) index(t *record.Token) {
+	t.Predecessors = l.handOvers.predecessors[t.ID]
+	l.byID[t.ID], l.byKey[t.Key] = t, t
+	l.findLimited(t)
+}
+
+// findLimited updates limited after a token was added or removed.
+func (l *TokenList) findLimited(changed *record.Token) {
+	if changed.LimitsWorkers() {
+		l.limited, l.limitedChanged = l.Where(func(t *record.Token) bool { return t.LimitsWorkers() }), true
+		l.lastSet, l.lastBars = 0, nil
+	}
+}
+
+// Load reads the hand-overs and the tokens.
+func (l *TokenList) Load(now int64) error {
+	if err := record.LoadEach(l.rec, SuccessorPrefix, l.handOvers.load); err != nil {
+		return err
+	}
+	err := record.LoadEach(l.rec, tokenPrefix, l.load)
+	l.findNextExpiry(now)
+	return err
+}
+
+func (l *TokenList) load(b []byte) error {
+	r := wire.NewReader(b)
+	v := r.Byte()
+	if v != record.RecordVersion && v != allowedVersion {
+		return &record.VersionError{What: "token record", Got: v, Want: allowedVersion}
+	}
+	t := &record.Token{ID: r.String(), Grant: record.ReadGrant(r), Created: r.Int(), Expires: r.Int(), By: r.String(), Generation: r.Uint(), Used: r.Bool()}
+	if v == allowedVersion {
+		t.Allow = record.ReadStrings(r)
+	}
+	l.index(t)
+	return r.Done()
 }

@@ -3,25 +3,20 @@ package access
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"farm/internal/chunk"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
-// changeTrust replaces the trust by a changed copy.
-func (a *Control) changeTrust(change func(*record.Trust)) {
-	t := *a.trust
-	t.Version++
-	t.Members = slices.Clone(t.Members)
-	change(&t)
-	a.trust = &t
-	a.rec.Put(trustKey, t.Encode())
-}
+// trustKey is the key of the record of the trust.
+const trustKey = "S"
 
-func refuseOpen() record.Result {
-	return record.Refuse(record.Conflict, "the farm is open: secure it first, with \"farm secure\"")
-}
+// Trust returns the keys of the farm, and its stage of security.
+func (a *Control) Trust() *record.Trust { return a.trust }
 
+// Secure raises the stage of security, and does the work of each stage that it passes.
 func (a *Control) Secure(c *record.Secure, at record.Moment) record.Result {
 	from := a.trust.Stage
 	passes := func(stage record.Stage) bool { return from < stage && stage <= c.Stage }
@@ -60,8 +55,8 @@ func (a *Control) createFirstToken(key record.Fingerprint, at record.Moment) rec
 	return a.CreateToken(&record.CreateToken{Grant: AdminGrant(record.FirstToken, key)}, nil, at)
 }
 
-func describeKey(key record.Fingerprint) string { return fmt.Sprintf("key %x", key[:8]) }
-
+// Rotate replaces the certificate authority, unless a valid token would then trust no certificate
+// of the chain.
 func (a *Control) Rotate(c *record.Rotate, at record.Moment) record.Result {
 	stranded := a.Tokens.Where(func(t *record.Token) bool {
 		return t.Generation+record.MaxAuthorities <= c.Generation && !t.Expired(at.Now)
@@ -81,6 +76,7 @@ func (a *Control) Rotate(c *record.Rotate, at record.Moment) record.Result {
 	return record.Result{Code: record.OK}
 }
 
+// Enroll adds the key of a node that wants to join.
 func (a *Control) Enroll(c *record.Enroll, at record.Moment) record.Result {
 	token := a.Tokens.byID[a.Actor]
 	switch {
@@ -107,6 +103,7 @@ func (a *Control) Enroll(c *record.Enroll, at record.Moment) record.Result {
 	return record.Result{Code: record.OK}
 }
 
+// ChangeMember follows a change in the configuration of Raft.
 func (a *Control) ChangeMember(c *record.ChangeMember, at record.Moment) record.Result {
 	m := a.trust.Member(c.Key)
 	if m == nil || c.Change == record.MemberJoined && m.Joined {
@@ -132,6 +129,72 @@ func (a *Control) ChangeMember(c *record.ChangeMember, at record.Moment) record.
 	return record.Result{Code: record.OK}
 }
 
-// ---- encoding ----
+// KeepRightsOfNodes adds a token for each member whose key has requested unfinished work, which
+// would lose its rights together with the member. hasWork has the tokens of all such work.
+func (a *Control) KeepRightsOfNodes(hasWork map[string]bool) {
+	for _, m := range a.trust.Members {
+		if id := record.NodePrefix + m.Node; hasWork[id] {
+			a.retire(record.Token{ID: id, Grant: AdminGrant(m.Node, m.Key), Created: m.Enrolled})
+		}
+	}
+}
 
-const trustKey = "S"
+// RestoreFarm makes the new node the only member, and replaces the authority if c has one.
+func (a *Control) RestoreFarm(c *record.FarmRestore, at record.Moment) record.Result {
+	if c.Authority == nil && a.trust.Stage < record.StageTokens { // at StageNodes no further node could join
+		a.trust = &record.Trust{}
+		a.rec.Delete(trustKey)
+		return record.Result{Code: record.OK}
+	}
+	a.Audit(at, AdminEvents, "farm.restore", c.Cluster, "from a backup of "+at.Cluster)
+	m := c.Member
+	m.Enrolled, m.Joined = at.Now, true
+	a.changeTrust(func(t *record.Trust) { t.Members = []record.Member{m} })
+	a.Audit(at, AdminEvents, "node.enroll", m.Node, describeKey(m.Key))
+	if c.Authority == nil {
+		return record.Result{Code: record.OK}
+	}
+	a.changeTrust(func(t *record.Trust) {
+		t.Stage, t.Chain = record.StageSecured, nil
+		t.AddAuthority(*c.Authority)
+	})
+	earlier := a.Tokens.All()
+	for _, t := range earlier {
+		a.Tokens.remove(t)
+	}
+	// The new token comes first, because the earlier ones can fill MaxTokens.
+	r := a.createFirstToken(c.Admin, at)
+	for _, t := range earlier {
+		if t.May(record.MayRun|record.MayCall).Code == record.OK { // other tokens own no work
+			a.retire(*t)
+		}
+	}
+	a.Tokens.findNextExpiry(at.Now)
+	return r
+}
+
+// retire stores a token with which nobody can connect. Its tasks and schedules keep its rights, and
+// its name becomes free for a new token.
+func (a *Control) retire(t record.Token) {
+	const prefix = "restored-"
+	name := prefix + strings.TrimPrefix(t.Name, prefix)
+	t.Name, t.By, t.Generation = name[:min(len(name), record.MaxTokenName)], record.RestoredBy, a.trust.Generation
+	t.Key = chunk.HashOf([]byte("this text is longer than a public key: " + t.ID))
+	a.Tokens.Put(&t)
+}
+
+// changeTrust replaces the trust by a changed copy.
+func (a *Control) changeTrust(change func(*record.Trust)) {
+	t := *a.trust
+	t.Version++
+	t.Members = slices.Clone(t.Members)
+	change(&t)
+	a.trust = &t
+	a.rec.Put(trustKey, t.Encode())
+}
+
+func refuseOpen() record.Result {
+	return record.Refuse(record.Conflict, "the farm is open: secure it first, with \"farm secure\"")
+}
+
+func describeKey(key record.Fingerprint) string { return fmt.Sprintf("key %x", key[:8]) }

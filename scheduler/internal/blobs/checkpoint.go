@@ -13,188 +13,22 @@ import (
 	"farm/scheduler/since"
 )
 
-func (l *Checkpoints) Has(task string) bool { return len(l.byTask[task]) > 0 }
-
-func (l *Checkpoints) FilesOf(task string) (list []*chunk.Manifest) {
-	for _, x := range l.byTask[task] {
-		if x.files != nil {
-			list = append(list, x.files)
-		}
-	}
-	return list
-}
-
-// The data of a checkpoint has a record of its own, so that Load need not read it.
-const (
-	CheckpointPrefix     = "C/"
-	CheckpointDataPrefix = "d/"
-)
-
-// contestedCheckpointVersion is the format of the record of a checkpoint with a competitor.
-const contestedCheckpointVersion = 86
-
-// checkpoint describes a stored checkpoint.
-type checkpoint struct {
-	task     string
-	input    uint32
-	lastSave       // the command that has stored it
-	saved    int64 // log time
-	size     uint64
-	basis    chunk.Hash
-	files    *chunk.Manifest // can be nil
-
-	competitor lastSave // of the attempt that ran beside that command; zero if there was none
-	lead       uint64   // number of saves that the competitor needs to catch up
-}
-
-// lastSave is the newest accepted SaveCheckpoint of an attempt for one input.
-type lastSave struct {
-	attempt   uint32
-	number    uint64 // SaveCheckpoint.Number
-	paidUntil int64  // log time from which the attempt has its whole CheckpointBurst again
-}
-
-// LastSaveOf returns what the checkpoint, which can be nil, knows about an attempt.
-func (x *checkpoint) lastSaveOf(attempt uint32) (last lastSave, known bool) {
-	switch {
-	case x == nil:
-	case x.attempt == attempt:
-		return x.lastSave, true
-	case x.competitor.attempt == attempt:
-		return x.competitor, x.competitor.paidUntil != 0
-	}
-	return lastSave{attempt: attempt}, false
-}
-
-// LeadOver returns the number of saves by which the checkpoint, which can be nil, is ahead of an
-// attempt.
-func (x *checkpoint) leadOver(attempt uint32) uint64 {
-	if x == nil || x.competitor.attempt != attempt {
-		return 0
-	}
-	return x.lead
-}
-
-// Key returns the key of one of its records. The input has a fixed length, so no two checkpoints
-// share a key.
-func (x *checkpoint) key(prefix string) string {
-	return prefix + x.task + "/" + string(binary.BigEndian.AppendUint64(nil, uint64(x.input)))
-}
-
-// Checkpoints has the checkpoints of all tasks.
-type Checkpoints struct {
-	rec    record.Records
-	files  *FileStore
-	byTask map[string][]*checkpoint // sorted by input
-	count  int
-	bytes  uint64
-}
-
-func (l *Checkpoints) find(task string, input uint32) (int, bool) {
-	return slices.BinarySearchFunc(l.byTask[task], input, func(x *checkpoint, input uint32) int { return cmp.Compare(x.input, input) })
-}
-
-// Get returns a checkpoint, or nil.
-func (l *Checkpoints) get(task string, input uint32) *checkpoint {
-	if i, found := l.find(task, input); found {
-		return l.byTask[task][i]
-	}
-	return nil
-}
-
-// add adds or replaces a checkpoint in memory.
-func (l *Checkpoints) add(x *checkpoint) {
-	l.bytes += x.size
-	list := l.byTask[x.task]
-	i, found := l.find(x.task, x.input)
-	if found {
-		l.bytes -= list[i].size
-		list[i] = x
-		return
-	}
-	l.byTask[x.task] = slices.Insert(list, i, x)
-	l.count++
-}
-
-// Put stores a checkpoint.
-func (l *Checkpoints) put(x *checkpoint, data []byte) {
-	l.files.hold(x.files)
-	if old := l.get(x.task, x.input); old != nil {
-		l.files.Release(old.files, 0)
-	}
-	l.add(x)
-	l.describe(x)
-	l.rec.Put(x.key(CheckpointDataPrefix), slices.Concat([]byte{record.RecordVersion}, data))
-}
-
-// Describe writes the record that describes a checkpoint.
-func (l *Checkpoints) describe(x *checkpoint) {
-	version := byte(record.RecordVersion)
-	if x.competitor.attempt != 0 {
-		version = contestedCheckpointVersion
-	}
-	b := wire.AppendUint(wire.AppendString([]byte{version}, x.task), uint64(x.input))
-	b = wire.AppendUint(wire.AppendUint(b, uint64(x.attempt)), x.number)
-	b = wire.AppendUint(wire.AppendInt(wire.AppendInt(b, x.saved), x.paidUntil), x.size)
-	b = append(b, x.basis[:]...)
-	if version == contestedCheckpointVersion {
-		b = wire.AppendUint(wire.AppendUint(b, uint64(x.competitor.attempt)), x.competitor.number)
-		b = wire.AppendUint(wire.AppendInt(b, x.competitor.paidUntil), x.lead)
-	}
-	if x.files != nil {
-		b = x.files.AppendTo(b)
-	}
-	l.rec.Put(x.key(CheckpointPrefix), b)
-}
-
-func (l *Checkpoints) load(b []byte) error {
-	r := wire.NewReader(b)
-	version := r.Byte()
-	if version != record.RecordVersion && version != contestedCheckpointVersion {
-		return &record.VersionError{What: "checkpoint record", Got: version, Want: record.RecordVersion}
-	}
-	x := &checkpoint{task: r.String(), input: uint32(r.Uint())}
-	x.attempt, x.number, x.saved, x.paidUntil, x.size = uint32(r.Uint()), r.Uint(), r.Int(), r.Int(), r.Uint()
-	copy(x.basis[:], r.Fixed(chunk.HashBytes))
-	if version == contestedCheckpointVersion {
-		x.competitor, x.lead = lastSave{uint32(r.Uint()), r.Uint(), r.Int()}, r.Uint()
-	}
-	if len(r.Rest()) > 0 {
-		x.files = new(chunk.ReadManifest(r))
-	}
-	l.add(x)
-	return r.Done()
-}
-
-// CheckData returns an error unless the data that a record describes is complete.
-func (l *Checkpoints) CheckData(key string, b []byte) error {
-	r := wire.NewReader(b)
-	r.Byte()
-	x := l.get(r.String(), uint32(r.Uint()))
-	if x == nil || key != x.key(CheckpointPrefix) || uint64(len(l.rec.Get(x.key(CheckpointDataPrefix)))) != 1+x.size {
-		return errors.New("the data of the checkpoint is incomplete")
-	}
-	return nil
-}
-
-// Remove removes the checkpoints of a task.
-func (l *Checkpoints) Remove(task string) {
-	if l.count == 0 {
-		return
-	}
-	for _, x := range l.byTask[task] {
-		l.delete(x)
-	}
-	delete(l.byTask, task)
-}
-
-// delete removes the records of a checkpoint. The caller must remove it from byTask.
-func (l *Checkpoints) delete(x *checkpoint) {
-	l.rec.Delete(x.key(CheckpointPrefix))
-	l.rec.Delete(x.key(CheckpointDataPrefix))
-	l.files.Release(x.files, 0)
-	l.count, l.bytes = l.count-1, l.bytes-x.size
-}
+// A checkpoint is the progress that an attempt saves for the later attempts of its task. A task has
+// one for each of its inputs, so that the fate of an input does not depend on the others.
+//
+// A checkpoint outlives the attempt, but the changes of that attempt do not. It therefore has a
+// basis, which identifies everything that the attempt has read from the farm. Attempts with another
+// basis do not get it.
+//
+// Two attempts of a task share its checkpoint. The state cannot read their progress, so it counts
+// their saves. An attempt that has saved less often than the other replaces the checkpoint only
+// when it has overtaken it, also after the other has ended.
+//
+// The checkpoint of a program can hold a bundle of files, which counts for MaxFileBytes.
+//
+// The checkpoints of a task are removed when it succeeds, is divided, is replaced by a retry of its
+// job, is removed or expires. A Retry keeps them, and a Replace can first hand them over to its
+// tasks.
 
 // Limits of checkpoints.
 const (
@@ -207,13 +41,43 @@ const (
 	CheckpointInterval = record.Second
 )
 
+// Checkpoints has the checkpoints of all tasks.
+//
+//	C/<task>/<input>   the description of a checkpoint
+//	d/<task>/<input>   its data, which Load need not read
+type Checkpoints struct {
+	rec    record.Records
+	files  *FileStore
+	byTask map[string][]*checkpoint // sorted by input
+	count  int
+	bytes  uint64
+}
+
+// checkpoint describes a stored checkpoint.
+type checkpoint struct {
+	task     string
+	input    uint32
+	lastSave       // the command that has stored it
+	saved    int64 // log time
+	size     uint64
+	basis    chunk.Hash
+	files    *chunk.Manifest // can be nil
+
+	competitor lastSave // of the task's other attempt at that time; zero if there was none
+	lead       uint64   // number of saves that the other attempt needs to catch up
+}
+
+// lastSave is the newest accepted SaveCheckpoint of an attempt for one input.
+type lastSave struct {
+	attempt   uint32
+	number    uint64 // SaveCheckpoint.Number
+	paidUntil int64  // log time from which the attempt has its whole CheckpointBurst again
+}
+
 // NewCheckpoints returns a list without checkpoints, which holds their bundles in files.
 func NewCheckpoints(rec record.Records, files *FileStore) Checkpoints {
 	return Checkpoints{rec: rec, files: files, byTask: map[string][]*checkpoint{}}
 }
-
-// Load reads the descriptions of all checkpoints, but not their data.
-func (l *Checkpoints) Load() error { return record.LoadEach(l.rec, CheckpointPrefix, l.load) }
 
 // SaveAllowed checks the limits for a checkpoint of a current attempt of t. full is the reason why
 // the disks count as full, or empty.
@@ -266,6 +130,27 @@ func (l *Checkpoints) Save(c *record.SaveCheckpoint, t *record.Task, basis chunk
 	l.put(x, c.Data)
 }
 
+// lastSaveOf returns what the checkpoint, which can be nil, knows about an attempt.
+func (x *checkpoint) lastSaveOf(attempt uint32) (last lastSave, known bool) {
+	switch {
+	case x == nil:
+	case x.attempt == attempt:
+		return x.lastSave, true
+	case x.competitor.attempt == attempt:
+		return x.competitor, x.competitor.paidUntil != 0
+	}
+	return lastSave{attempt: attempt}, false
+}
+
+// leadOver returns the number of saves by which the checkpoint, which can be nil, is ahead of an
+// attempt.
+func (x *checkpoint) leadOver(attempt uint32) uint64 {
+	if x == nil || x.competitor.attempt != attempt {
+		return 0
+	}
+	return x.lead
+}
+
 // Data returns the checkpoint of an input, or nil if it has none with that basis. The caller must
 // not change it.
 func (l *Checkpoints) Data(task string, input uint32, basis chunk.Hash) []byte {
@@ -274,6 +159,9 @@ func (l *Checkpoints) Data(task string, input uint32, basis chunk.Hash) []byte {
 	}
 	return nil
 }
+
+// Has reports whether a task has a checkpoint.
+func (l *Checkpoints) Has(task string) bool { return len(l.byTask[task]) > 0 }
 
 // Summary returns the size of all checkpoints of a task in bytes, and the log time of the newest
 // one. Both are 0 if it has none.
@@ -292,6 +180,16 @@ func (l *Checkpoints) FilesOfInput(task string, input uint32) *chunk.Manifest {
 	return nil
 }
 
+// FilesOf returns the bundles in all checkpoints of a task.
+func (l *Checkpoints) FilesOf(task string) (list []*chunk.Manifest) {
+	for _, x := range l.byTask[task] {
+		if x.files != nil {
+			list = append(list, x.files)
+		}
+	}
+	return list
+}
+
 // AllFiles returns the bundles in all checkpoints, in the order of their tasks' IDs.
 func (l *Checkpoints) AllFiles() (list []*chunk.Manifest) {
 	var tasks []string
@@ -308,4 +206,156 @@ func (l *Checkpoints) AllFiles() (list []*chunk.Manifest) {
 // Usages returns the usage of MaxCheckpoints and of MaxTotalCheckpointBytes.
 func (l *Checkpoints) Usages() (count, bytes record.LimitUsage) {
 	return record.Usage("checkpoints", l.count, MaxCheckpoints), record.Usage("checkpoint_bytes", l.bytes, MaxTotalCheckpointBytes)
+}
+
+// CountCutShort counts the current attempt of a task as one that its worker has cut short.
+func (l *Checkpoints) CountCutShort(t *record.Task) {
+	c := &t.EnsureOptions().CutShort
+	c.All, c.InVain = min(c.All+1, record.CirclingAtAll), min(c.InVain+1, record.CirclingAtAll)
+	for _, x := range l.byTask[t.ID] {
+		if x.attempt == t.Attempt {
+			c.InVain = 0
+		}
+	}
+}
+
+// HandOver moves the checkpoint of an input, if it has one, to a new task that has only this input.
+func (l *Checkpoints) HandOver(from string, input uint32, to string) {
+	i, found := l.find(from, input)
+	if !found {
+		return
+	}
+	old := l.byTask[from][i]
+	data := slices.Clone(l.rec.Get(old.key(CheckpointDataPrefix))[1:])
+	// It belongs to no attempt of the new task, whose numbers begin again.
+	l.put(&checkpoint{task: to, saved: old.saved, size: old.size, basis: old.basis, files: old.files}, data)
+	l.delete(old)
+	l.byTask[from] = slices.Delete(l.byTask[from], i, i+1)
+	if len(l.byTask[from]) == 0 {
+		delete(l.byTask, from)
+	}
+}
+
+// Remove removes the checkpoints of a task.
+func (l *Checkpoints) Remove(task string) {
+	if l.count == 0 {
+		return
+	}
+	for _, x := range l.byTask[task] {
+		l.delete(x)
+	}
+	delete(l.byTask, task)
+}
+
+// delete removes the records of a checkpoint. The caller must remove it from byTask.
+func (l *Checkpoints) delete(x *checkpoint) {
+	l.rec.Delete(x.key(CheckpointPrefix))
+	l.rec.Delete(x.key(CheckpointDataPrefix))
+	l.files.Release(x.files, 0)
+	l.count, l.bytes = l.count-1, l.bytes-x.size
+}
+
+// get returns a checkpoint, or nil.
+func (l *Checkpoints) get(task string, input uint32) *checkpoint {
+	if i, found := l.find(task, input); found {
+		return l.byTask[task][i]
+	}
+	return nil
+}
+
+func (l *Checkpoints) find(task string, input uint32) (int, bool) {
+	return slices.BinarySearchFunc(l.byTask[task], input, func(x *checkpoint, input uint32) int { return cmp.Compare(x.input, input) })
+}
+
+// put stores a checkpoint.
+func (l *Checkpoints) put(x *checkpoint, data []byte) {
+	l.files.hold(x.files)
+	if old := l.get(x.task, x.input); old != nil {
+		l.files.Release(old.files, 0)
+	}
+	l.add(x)
+	l.describe(x)
+	l.rec.Put(x.key(CheckpointDataPrefix), slices.Concat([]byte{record.RecordVersion}, data))
+}
+
+// add adds or replaces a checkpoint in memory.
+func (l *Checkpoints) add(x *checkpoint) {
+	l.bytes += x.size
+	list := l.byTask[x.task]
+	i, found := l.find(x.task, x.input)
+	if found {
+		l.bytes -= list[i].size
+		list[i] = x
+		return
+	}
+	l.byTask[x.task] = slices.Insert(list, i, x)
+	l.count++
+}
+
+// The beginnings of the keys of a checkpoint's records.
+const (
+	CheckpointPrefix     = "C/"
+	CheckpointDataPrefix = "d/"
+)
+
+// contestedCheckpointVersion is the format of the record of a checkpoint that two attempts share.
+const contestedCheckpointVersion = 86
+
+// key returns the key of one of its records. The input has a fixed length, so no two checkpoints
+// share a key.
+func (x *checkpoint) key(prefix string) string {
+	return prefix + x.task + "/" + string(binary.BigEndian.AppendUint64(nil, uint64(x.input)))
+}
+
+// describe writes the record that describes a checkpoint.
+func (l *Checkpoints) describe(x *checkpoint) {
+	version := byte(record.RecordVersion)
+	if x.competitor.attempt != 0 {
+		version = contestedCheckpointVersion
+	}
+	b := wire.AppendUint(wire.AppendString([]byte{version}, x.task), uint64(x.input))
+	b = wire.AppendUint(wire.AppendUint(b, uint64(x.attempt)), x.number)
+	b = wire.AppendUint(wire.AppendInt(wire.AppendInt(b, x.saved), x.paidUntil), x.size)
+	b = append(b, x.basis[:]...)
+	if version == contestedCheckpointVersion {
+		b = wire.AppendUint(wire.AppendUint(b, uint64(x.competitor.attempt)), x.competitor.number)
+		b = wire.AppendUint(wire.AppendInt(b, x.competitor.paidUntil), x.lead)
+	}
+	if x.files != nil {
+		b = x.files.AppendTo(b)
+	}
+	l.rec.Put(x.key(CheckpointPrefix), b)
+}
+
+// Load reads the descriptions of all checkpoints, but not their data.
+func (l *Checkpoints) Load() error { return record.LoadEach(l.rec, CheckpointPrefix, l.load) }
+
+func (l *Checkpoints) load(b []byte) error {
+	r := wire.NewReader(b)
+	version := r.Byte()
+	if version != record.RecordVersion && version != contestedCheckpointVersion {
+		return &record.VersionError{What: "checkpoint record", Got: version, Want: record.RecordVersion}
+	}
+	x := &checkpoint{task: r.String(), input: uint32(r.Uint())}
+	x.attempt, x.number, x.saved, x.paidUntil, x.size = uint32(r.Uint()), r.Uint(), r.Int(), r.Int(), r.Uint()
+	copy(x.basis[:], r.Fixed(chunk.HashBytes))
+	if version == contestedCheckpointVersion {
+		x.competitor, x.lead = lastSave{uint32(r.Uint()), r.Uint(), r.Int()}, r.Uint()
+	}
+	if len(r.Rest()) > 0 {
+		x.files = new(chunk.ReadManifest(r))
+	}
+	l.add(x)
+	return r.Done()
+}
+
+// CheckData returns an error unless the data that a record describes is complete.
+func (l *Checkpoints) CheckData(key string, b []byte) error {
+	r := wire.NewReader(b)
+	r.Byte()
+	x := l.get(r.String(), uint32(r.Uint()))
+	if x == nil || key != x.key(CheckpointPrefix) || uint64(len(l.rec.Get(x.key(CheckpointDataPrefix)))) != 1+x.size {
+		return errors.New("the data of the checkpoint is incomplete")
+	}
+	return nil
 }

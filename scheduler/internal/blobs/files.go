@@ -9,16 +9,7 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
-
-// maxBundle returns the greatest size of shared, input or output files.
-func maxBundle(level uint64) uint64 {
-	if level >= since.LargeFiles {
-		return record.MaxLargeBundle
-	}
-	return record.MaxAttachedBytes
-}
 
 // FileStore counts the references to the values that tasks, jobs and schedules hold as files. The
 // hash of its manifest identifies a value. A value refers to its chunks only once, so a further
@@ -28,11 +19,10 @@ func maxBundle(level uint64) uint64 {
 //	a/<hash>   the number of references to a value
 //	b/<hash>   a spare: its end and its manifest
 type FileStore struct {
-	rec    record.Records
-	chunks *ChunkStore
-	bytes  uint64
-	// defaultBytes is the part of bytes that is kept only by default. See files.go.
-	defaultBytes uint64
+	rec          record.Records
+	chunks       *ChunkStore
+	bytes        uint64   // of all values with references
+	defaultBytes uint64   // the part of bytes that is kept only by default
 	spares       []*spare // in the order of compareSpares
 	spareBytes   uint64
 }
@@ -48,33 +38,60 @@ func compareSpares(a, b *spare) int {
 	return cmp.Or(cmp.Compare(a.until, b.until), bytes.Compare(a.id[:], b.id[:]))
 }
 
+// The keys of the records of a FileStore.
 const (
 	FileBytesKey = "a"
 	HoldPrefix   = "a/"
 	SparePrefix  = "b/"
 )
 
+// ValueID returns the hash that identifies a value.
 func ValueID(m *chunk.Manifest) chunk.Hash { return chunk.HashOf(m.AppendTo(nil)) }
-func HoldKey(id chunk.Hash) string         { return HoldPrefix + string(id[:]) }
-func SpareKey(id chunk.Hash) string        { return SparePrefix + string(id[:]) }
 
-func (f *FileStore) putNumber(key string, n uint64) {
-	if n == 0 {
-		f.rec.Delete(key)
-		return
+// HoldKey returns the key of the record with the number of references to a value.
+func HoldKey(id chunk.Hash) string { return HoldPrefix + string(id[:]) }
+
+// SpareKey returns the key of the record of a spare.
+func SpareKey(id chunk.Hash) string { return SparePrefix + string(id[:]) }
+
+// Bytes returns the size of all values with references.
+func (f *FileStore) Bytes() uint64 { return f.bytes }
+
+// Spares returns the spares in the order of their ends, and their size together.
+func (f *FileStore) Spares() (values []*chunk.Manifest, bytes uint64) {
+	for _, x := range f.spares {
+		values = append(values, &x.manifest)
 	}
-	f.rec.Put(key, wire.AppendUint([]byte{record.RecordVersion}, n))
+	return values, f.spareBytes
 }
 
-func (f *FileStore) loadSpare(b []byte) error {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "record of a spare", Got: v, Want: record.RecordVersion}
+// NewFiles contains the values to which a command gives their first reference.
+type NewFiles struct {
+	ids   []chunk.Hash
+	bytes uint64
+}
+
+// admit checks that the state can hold a value of at most limit bytes, and adds it to those of the
+// command. of names the value in messages.
+func (f *FileStore) admit(m *chunk.Manifest, limit uint64, of string, added *NewFiles) record.Result {
+	switch {
+	case m == nil:
+		return record.Result{Code: record.OK}
+	case m.Size > limit:
+		return record.Refuse(record.Limit, "%s: %d bytes are over the limit of %d", of, m.Size, limit)
+	case len(m.Chunks) == 0 || uint64(len(m.Chunks)) > chunk.MostChunks(m.Size):
+		return record.Refuse(record.Invalid, "%s: %d bytes cannot have %d chunks", of, m.Size, len(m.Chunks))
 	}
-	x := &spare{until: r.Int(), manifest: chunk.ReadManifest(r)}
-	x.id = ValueID(&x.manifest)
-	f.insertSpare(x)
-	return r.Done()
+	id := ValueID(m)
+	if f.References(id) > 0 || slices.Contains(added.ids, id) {
+		return record.Result{Code: record.OK}
+	}
+	if stored := f.WantedBytes() + added.bytes; stored+m.Size > record.MaxFileBytes {
+		return record.Refuse(record.Limit, `no room for %s: the farm stores %d MiB of files, and the limit is %d MiB; `+
+			`remove the tasks of finished jobs with "farm task remove", or use a granted folder`, of, stored>>20, record.MaxFileBytes>>20)
+	}
+	added.ids, added.bytes = append(added.ids, id), added.bytes+m.Size
+	return f.chunks.manifestExists(m, of)
 }
 
 // References returns the number of references to a value. It panics if the record is damaged.
@@ -180,33 +197,34 @@ func (f *FileStore) DropSpares(a *record.Attachments) {
 	}
 }
 
-// NewFiles contains the values to which a command gives their first reference.
-type NewFiles struct {
-	ids   []chunk.Hash
-	bytes uint64
+func (f *FileStore) putNumber(key string, n uint64) {
+	if n == 0 {
+		f.rec.Delete(key)
+		return
+	}
+	f.rec.Put(key, wire.AppendUint([]byte{record.RecordVersion}, n))
 }
 
-// Admit checks that the state can hold a value of at most limit bytes, and adds it to those of the
-// command. of names the value in messages.
-func (f *FileStore) admit(m *chunk.Manifest, limit uint64, of string, added *NewFiles) record.Result {
-	switch {
-	case m == nil:
-		return record.Result{Code: record.OK}
-	case m.Size > limit:
-		return record.Refuse(record.Limit, "%s: %d bytes are over the limit of %d", of, m.Size, limit)
-	case len(m.Chunks) == 0 || uint64(len(m.Chunks)) > chunk.MostChunks(m.Size):
-		return record.Refuse(record.Invalid, "%s: %d bytes cannot have %d chunks", of, m.Size, len(m.Chunks))
+func (f *FileStore) loadSpare(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
+		return &record.VersionError{What: "record of a spare", Got: v, Want: record.RecordVersion}
 	}
-	id := ValueID(m)
-	if f.References(id) > 0 || slices.Contains(added.ids, id) {
-		return record.Result{Code: record.OK}
+	x := &spare{until: r.Int(), manifest: chunk.ReadManifest(r)}
+	x.id = ValueID(&x.manifest)
+	f.insertSpare(x)
+	return r.Done()
+}
+
+// LoadTotals reads the sizes of all values and of the default files.
+func (f *FileStore) LoadTotals() (err error) {
+	if f.bytes, err = record.ReadNumber(f.rec.Get(FileBytesKey)); err != nil {
+		return fmt.Errorf("record %q: %w", FileBytesKey, err)
 	}
-	if stored := f.WantedBytes() + added.bytes; stored+m.Size > record.MaxFileBytes {
-		return record.Refuse(record.Limit, `no room for %s: the farm stores %d MiB of files, and the limit is %d MiB; `+
-			`remove the tasks of finished jobs with "farm task remove", or use a granted folder`, of, stored>>20, record.MaxFileBytes>>20)
+	if f.defaultBytes, err = record.ReadNumber(f.rec.Get(defaultBytesKey)); err != nil {
+		return fmt.Errorf("record %q: %w", defaultBytesKey, err)
 	}
-	added.ids, added.bytes = append(added.ids, id), added.bytes+m.Size
-	return f.chunks.manifestExists(m, of)
+	return nil
 }
 
 // From the level DefaultFiles on, the farm keeps the created files of a program or command although
@@ -215,14 +233,14 @@ func (f *FileStore) admit(m *chunk.Manifest, limit uint64, of string, added *New
 //
 //   - They fit only while they stay within half of the space for files. The state does not know the
 //     disks, so the leader states that half in Complete.DefaultSpace.
-//   - They do not count when other work asks for room, nor when a loop decides whether to drop its
+//   - They do not count when other work asks for space, nor when a loop decides whether to drop its
 //     old files.
 //
-// A value leaves the account for good as soon as other work holds it too, for example a job with
+// A value leaves that budget for good as soon as other work holds it too, for example a job with
 // --out-dir that reuses the result.
 //
 //	ad          the bytes of all default files
-//	ad/<hash>   marks a value as default files: its size
+//	ad/<hash>   the size of a value that counts as default files
 const (
 	defaultBytesKey = "ad"
 	defaultPrefix   = "ad/"
@@ -233,7 +251,8 @@ func defaultKey(id chunk.Hash) string { return defaultPrefix + string(id[:]) }
 // WantedBytes returns the size of all values except default files.
 func (f *FileStore) WantedBytes() uint64 { return f.bytes - f.defaultBytes }
 
-// defaultRoom returns the bytes of further default files that fit into a space for all of them.
+// defaultRoom returns the bytes of further default files that fit, if all of them together can have
+// the given space.
 func (f *FileStore) defaultRoom(space uint64) uint64 {
 	space = min(space, record.MaxDefaultFileBytes)
 	return min(space-min(f.defaultBytes, space), record.MaxFileBytes-min(f.bytes, record.MaxFileBytes))
@@ -249,7 +268,8 @@ func (f *FileStore) admitDefault(m *chunk.Manifest, space uint64) record.Result 
 		`free space with "farm job remove", or discard the files with --keep-files=false (DiscardFiles)`, m.Size, room)
 }
 
-// HoldCreated is hold for the files that a task has created. m can be nil.
+// HoldCreated adds a reference to the files that a task has created. byDefault means that nobody
+// has asked to keep them. m can be nil.
 func (f *FileStore) HoldCreated(m *chunk.Manifest, byDefault bool) {
 	if m == nil || !byDefault {
 		f.hold(m)
@@ -273,7 +293,7 @@ func (f *FileStore) unmarkDefault(id chunk.Hash, size uint64) {
 	f.putNumber(defaultBytesKey, f.defaultBytes)
 }
 
-// CheckDefaults returns an error unless the budget of default files agrees with their marks.
+// CheckDefaults returns an error unless the budget of default files agrees with their records.
 func (f *FileStore) CheckDefaults() (err error) {
 	var bytes uint64
 	f.rec.Scan(defaultPrefix, defaultPrefix, func(key string, b []byte) bool {
@@ -300,7 +320,7 @@ func (x FileSpace) Room() uint64 {
 }
 
 // ForDefault returns Complete.DefaultSpace for disks with some usable bytes. It is never 0. Uploads
-// count as free space, because they can be the very files that ask for room.
+// count as free space, because they can be the very files that ask for space.
 func (x FileSpace) ForDefault(usable uint64) uint64 {
 	space := x.files.defaultBytes + x.files.chunks.leasedBytes + min(usable, record.MaxFileBytes)
 	return max(min(space/2, record.MaxDefaultFileBytes), 1)
@@ -308,28 +328,6 @@ func (x FileSpace) ForDefault(usable uint64) uint64 {
 
 // DefaultRoom returns the bytes of further default files that fit into a result of ForDefault.
 func (x FileSpace) DefaultRoom(space uint64) uint64 { return x.files.defaultRoom(space) }
-
-// LoadTotals reads the sizes of all values and of the default files.
-func (f *FileStore) LoadTotals() (err error) {
-	if f.bytes, err = record.ReadNumber(f.rec.Get(FileBytesKey)); err != nil {
-		return fmt.Errorf("record %q: %w", FileBytesKey, err)
-	}
-	if f.defaultBytes, err = record.ReadNumber(f.rec.Get(defaultBytesKey)); err != nil {
-		return fmt.Errorf("record %q: %w", defaultBytesKey, err)
-	}
-	return nil
-}
-
-// Bytes returns the size of all values with references.
-func (f *FileStore) Bytes() uint64 { return f.bytes }
-
-// Spares returns the spares in the order of their ends, and their size together.
-func (f *FileStore) Spares() (values []*chunk.Manifest, bytes uint64) {
-	for _, x := range f.spares {
-		values = append(values, &x.manifest)
-	}
-	return values, f.spareBytes
-}
 
 // Space returns the present space for files.
 func (f *FileStore) Space() FileSpace { return FileSpace{f} }

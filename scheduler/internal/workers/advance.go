@@ -8,10 +8,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// A worker whose attempts are short gets tasks in advance, so that it does not wait for a round trip
-// between them. [record.Lookahead] has the rule. It depends on the average duration of the worker's
-// attempts, which the list measures: one average for the ordinary slots, one for each pool, and one
-// for the tasks that run beside the slots of loops.
+// A worker whose attempts are short gets tasks in advance, so that it does not wait for a round
+// trip between them. [record.Lookahead] has the rule. It depends on the average duration of the
+// worker's attempts, which the list measures: one average for the ordinary slots, one for each
+// pool, and one for the tasks that run beside the slots of loops.
 
 // MeasureReport counts the duration of a reported attempt, unless the worker was at fault or lacked
 // the folder. Such an attempt is short, and must not earn the worker more tasks in advance.

@@ -11,17 +11,21 @@ import (
 )
 
 // A failure alone proves nothing against a worker, so it only makes retries prefer other workers.
-// The later fate of the task decides. If the task fails for good, its input was bad, and the worker
-// is acquitted. If it succeeds elsewhere, that confirms the failure. Three confirmed failures
-// quarantine the worker, and so does one if the worker was unfit: if it could not start the attempt,
-// or could not store its result.
+// An error that a method returns to its caller does not count at all. Otherwise the later fate of
+// the task decides. If the task fails for good, its input was bad, and the worker is acquitted. If
+// it succeeds elsewhere, that confirms the failure. Three confirmed failures quarantine the worker,
+// and so does one if the worker was unfit: if it could not start the attempt, or could not store
+// its result.
 //
 // When a quarantine ends, the worker is on probation until the next review. A failure in that time
 // quarantines it again at once, for twice as long.
 //
-// A fault of a worker is not the task's. An attempt that ends as Unfit or Disturbed uses no retry,
-// and the task runs elsewhere. Only when every suitable worker is unfit does the last report count
-// as a failure.
+// A fault of a worker is not the task's, so it uses no retry. The worker reports a lasting fault,
+// such as a missing program or a read-only work folder, as Unfit. The task then runs elsewhere, and
+// only when every suitable worker is unfit does the last report count as a failure. The worker
+// reports a shortage of disk space, processes, memory or open files as Disturbed. The task then
+// runs again, preferably elsewhere, and never fails because of that. The worker reports any other
+// fault as Disturbed too, and as Unfit when it occurs for the third time.
 
 const (
 	// convincing is the number of confirmed failures that quarantine a worker.
@@ -154,8 +158,8 @@ func (h *Health) hasFitWorker(t *record.Task) bool {
 	})
 }
 
-// followLastFailure takes a task that fails for good for a bad one, and acquits its earlier workers.
-// This last failure counts only against a worker that is quarantined or on probation.
+// followLastFailure takes a task that fails for good for a bad one, and acquits its earlier
+// workers. This last failure counts only against a worker that is quarantined or on probation.
 func (h *Health) followLastFailure(t *record.Task, cause string, now int64) {
 	work := t.Work()
 	for _, a := range t.FailedAttempts().List {
@@ -192,8 +196,8 @@ func (h *Health) followSuccess(t *record.Task, now int64) {
 	}
 }
 
-// clearFailures follows a success on a worker. The worker stays unfit until the next review, because
-// it may be unfit only for some inputs.
+// clearFailures follows a success on a worker. The worker stays unfit until the next review,
+// because it may be unfit only for some inputs.
 func (h *Health) clearFailures(w *record.Worker, work record.WorkID, now int64) {
 	x := h.find(w, work, quarantine)
 	if x == nil || x.failures.unfit && x.failures.since == 0 {
@@ -230,8 +234,8 @@ func (h *Health) forgetOutage(work record.WorkID) {
 	}
 }
 
-// confirm follows the success of a task that had a failed attempt. elsewhere means that the task has
-// succeeded on a worker on which it had not failed.
+// confirm follows the success of a task that had a failed attempt. elsewhere means that the task
+// has succeeded on a worker on which it had not failed.
 func (h *Health) confirm(work record.WorkID, a record.FailedOn, elsewhere bool, now int64) {
 	x := h.find(h.workers.Get(a.Worker), work, quarantine)
 	if x == nil || x.failures.since == 0 || a.At < x.failures.since {

@@ -4,9 +4,14 @@ import (
 	"fmt"
 
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
+
+// An attempt can end because of its worker, and not because of its task. [workers.Health] judges
+// the workers, and quarantines them or lets them cool down. The rules here feed it with reports,
+// apply its decisions to the waiting tasks, and queue a task again whose attempt was not to blame.
 
 // followReport updates the health of the workers for the accepted report of a running task, before
 // the attempt ends. It returns the report that counts.
@@ -19,6 +24,29 @@ func (s *State) followReport(t *record.Task, c *record.Complete) *record.Complet
 		tallied = s.jobs.TalliedJob(t, s.Level)
 	}
 	return s.health.FollowReport(t, c, tallied, s.Clock)
+}
+
+// followHealth applies the changes of the workers' health to the tasks.
+func (s *State) followHealth() {
+	if !s.health.ApplyMarks() {
+		return
+	}
+	tasks := make([]*placement.Task, 0, s.tasks.Len())
+	for t := range s.live.All() {
+		if t.Placing.Joined() {
+			tasks = append(tasks, &t.Placing)
+		}
+	}
+	s.placement.SetAllAvoided(tasks, func(t *placement.Task) []placement.Avoid { return s.health.Avoided(t.Owner.(*record.Task)) })
+}
+
+// QuarantinedFor returns the works for which a worker is quarantined.
+func (s *State) QuarantinedFor(w *record.Worker) []workers.Quarantine { return s.health.Quarantines(w) }
+
+// Rests reports whether a worker cools down for a job: it gets the inputs only as probes, because
+// they keep failing there.
+func (s *State) Rests(worker, job string) bool {
+	return s.health.CoolsDown(s.workers.Get(worker), job)
 }
 
 // returnFaulted queues a running task again after a fault of its worker.
@@ -41,19 +69,15 @@ func (s *State) returnFaulted(t *record.Task, c *record.Complete) {
 	}
 }
 
-// followHealth applies the changes of the workers' health to the tasks.
-func (s *State) followHealth() {
-	if !s.health.ApplyMarks() {
-		return
-	}
-	tasks := make([]*placement.Task, 0, s.tasks.Len())
-	for t := range s.live.All() {
-		if t.Placing.Joined() {
-			tasks = append(tasks, &t.Placing)
-		}
-	}
-	s.placement.SetAllAvoided(tasks, func(t *placement.Task) []placement.Avoid { return s.health.Avoided(t.Owner.(*record.Task)) })
+// returnElsewhere queues a running task again whose worker has not seen its folder.
+func (s *State) returnElsewhere(t *record.Task, cause string) {
+	s.workers.AddUnseen(t, cause, s.Clock)
+	s.returnFaulted(t, &record.Complete{Status: record.Elsewhere, Cause: cause})
 }
+
+// WhyUnseen names the workers that have lately not seen the folder of a need, with the cause of the
+// first one. It returns "" if there is none.
+func (s *State) WhyUnseen(need string) string { return s.placement.WhyUnseen(need) }
 
 // A worker that stops returns its running attempts, which costs their tasks nothing. So a task that
 // needs more time than any worker lives would start again for ever. From the level Resources on, a

@@ -1,24 +1,73 @@
 package record
 
 import (
-	"math"
 	"slices"
 
 	"farm/internal/base/wire"
+	"farm/scheduler/internal/placement"
 	"farm/scheduler/since"
 )
 
+// WorkID identifies a work: the tasks that are expected to fail on the same workers. It is a result
+// of [Task.Work].
+type WorkID uint64
+
+// Work returns a hash that is equal for the tasks with the same job, token, needs and resources.
+// The needs contain the handler or the kind of work.
+func (t *Task) Work() WorkID {
+	h := hashText(hashText(hashBasis, t.WorkJob()), t.By)
+	if t.Options == nil {
+		return WorkID(h)
+	}
+	for _, need := range t.Options.Needs {
+		h = hashText(h, need)
+	}
+	if r := t.Options.Requires; r != nil && !r.None() {
+		h = hashText(h, string(AppendAmounts(nil, r.Amounts)))
+	}
+	return WorkID(h)
+}
+
+// WorkJob returns the job whose code the task runs, or "".
+func (t *Task) WorkJob() string {
+	if t.FoldOf != "" {
+		return ""
+	}
+	return t.Job
+}
+
+// The grades of the marks that a worker has for a work on which it fails. A task avoids workers by
+// their marks. Package workers says when a worker gets each grade.
 const (
-	// MaxUnfit is the number of unfit workers at which an attempt fails although further workers
-	// are suitable.
-	MaxUnfit = 100
+	FailedMark = iota + 1
+	PendingMark
+	SuspectMark
+	UnfitMark
+	QuarantineMark
+	CooldownMark
+	NearMark   // a worker of the same machine has PendingMark
+	markGrades = 8
 )
+
+// Mark returns the mark with a grade for the work.
+func (id WorkID) Mark(grade uint64) placement.Mark {
+	return placement.Mark(uint64(id)*markGrades + grade)
+}
+
+// HostMark returns the mark that all workers of a host have while one of them has FailedMark.
+func (id WorkID) HostMark(host uint64) placement.Mark {
+	return WorkID((uint64(id) ^ host) * hashPrime).Mark(FailedMark)
+}
+
+// MaxUnfit is the number of unfit workers at which an attempt fails although further workers
+// are suitable.
+const MaxUnfit = 100
 
 // MaxFailedAttempts is the number of workers that a task remembers.
 const MaxFailedAttempts = 8
 
-// FailedAttempts has the workers on which attempts of a live task have failed, see
-// scheduler/task_fault.go.
+// FailedAttempts has the workers on which attempts of a live task have failed. The task avoids
+// them, and its later success or failure is evidence about them.
 type FailedAttempts struct {
 	List  []FailedOn // one for each worker, the oldest first
 	Unfit uint8      // workers that were unfit since the last failure of the task, up to MaxUnfit
@@ -43,6 +92,7 @@ const (
 // Hold says which workers a task avoids besides those that are quarantined.
 type Hold uint8
 
+// The holds.
 const (
 	NotHeld    Hold = iota
 	HeldByWork      // those with marks for its work
@@ -60,6 +110,7 @@ func (t *Task) FailedAttempts() *FailedAttempts {
 	return t.Options.failedAttempts
 }
 
+// AddFailedAttempt records a failure or fault. It replaces an earlier one on the same worker.
 func (t *Task) AddFailedAttempt(f FailedOn) {
 	o := t.EnsureOptions()
 	if o.failedAttempts == nil {
@@ -74,8 +125,8 @@ func (t *Task) AddFailedAttempt(f FailedOn) {
 }
 
 // InheritFailedAttempt lets a task that a client retries prefer another worker than the one on
-// which from has failed. The client may have removed the cause, so a success elsewhere proves
-// nothing.
+// which the given earlier task has failed. The client may have removed the cause, so a success
+// elsewhere proves nothing.
 func (t *Task) InheritFailedAttempt(from *Task, level uint64) {
 	if level >= since.SickWorkers && from.State == Failed && from.Failures > 0 && from.Worker != "" {
 		t.AddFailedAttempt(FailedOn{Worker: from.Worker})
@@ -92,6 +143,7 @@ func (t *Task) DropFailedAttempts() {
 	}
 }
 
+// WasUnfit reports whether a worker was unfit for the task since its last failure.
 func (x *FailedAttempts) WasUnfit(worker string) bool {
 	return slices.ContainsFunc(x.List, func(f FailedOn) bool { return f.Unfit && f.Worker == worker })
 }
@@ -153,103 +205,4 @@ func readFailedAttempts(r *wire.Reader) *FailedAttempts {
 		x.List = append(x.List, f)
 	}
 	return x
-}
-
-// WorkJob returns the job whose code the task runs, or "".
-func (t *Task) WorkJob() string {
-	if t.FoldOf != "" {
-		return ""
-	}
-	return t.Job
-}
-
-// Work returns the same for the tasks with the same job, token, needs and resources. The needs
-// contain the handler or the kind of work.
-func (t *Task) Work() WorkID {
-	h := hashText(hashText(hashBasis, t.WorkJob()), t.By)
-	if t.Options == nil {
-		return WorkID(h)
-	}
-	for _, need := range t.Options.Needs {
-		h = hashText(h, need)
-	}
-	if r := t.Options.Requires; r != nil && !r.None() {
-		h = hashText(h, string(AppendAmounts(nil, r.Amounts)))
-	}
-	return WorkID(h)
-}
-
-// Limits of lost workers.
-const (
-	DefaultLossLimit = MaxLosses + 1
-	MaxLossLimit     = 1_000_000
-	NoLossLimit      = -1 // in TaskOptions.FailAfterLosses
-)
-
-// LossLimitAllowed checks the option FailAfterLosses of a submission.
-func (o *TaskOptions) LossLimitAllowed(level uint64) Result {
-	switch n := o.FailAfterLosses; {
-	case n != 0 && level < since.LossLimits:
-		return Refuse(Invalid, "tasks can have a loss limit only from feature level %d on", since.LossLimits)
-	case n < NoLossLimit || n > MaxLossLimit:
-		return Refuse(Invalid, "the loss limit of the task is out of range")
-	}
-	return Result{Code: OK}
-}
-
-// LossLimit returns the number of lost workers that fails the task.
-func (t *Task) LossLimit() uint32 {
-	switch {
-	case t.Options == nil || t.Options.FailAfterLosses == 0:
-		return DefaultLossLimit
-	case t.Options.FailAfterLosses == NoLossLimit:
-		return math.MaxUint32
-	}
-	return uint32(t.Options.FailAfterLosses)
-}
-
-// MustNotRepeat reports whether the task has the loss limit 1, and a worker may have begun it.
-func (t *Task) MustNotRepeat() bool { return t.LossLimit() == 1 && t.Attempt > 0 }
-
-// ToleratesLosses reports whether the task has a loss limit above the default.
-func (t *Task) ToleratesLosses() bool { return t.LossLimit() > DefaultLossLimit }
-
-// LostTooOften reports whether the task has lost so many workers that it fails.
-func (t *Task) LostTooOften() bool { return t.Losses >= t.LossLimit() }
-
-// SettleLoss applies the loss limit to a task that has been taken from a lost worker, together with
-// the tasks in lost. It reports whether the task fails.
-//
-// The limit 1 promises that a loss never repeats the task. A worker can begin a task without a
-// report, so the loss counts against such a task even if it was not blamed.
-func (t *Task) SettleLoss(lost []*Task) (fails bool) {
-	switch {
-	case t.LossLimit() == 1 && t.Losses == 0:
-		t.Losses++
-		t.AddCause("worker " + t.Worker + " was lost: it may have begun the task")
-	case t.ToleratesLosses():
-		t.Options.SingledOut = t.Losses >= SuspectLosses && slices.ContainsFunc(lost, (*Task).endangered)
-	}
-	return t.LostTooOften()
-}
-
-// Numbers of attempts that stopping workers must have cut short before a task is circling.
-const (
-	CirclingInVain = 3   // in a row, if none of them has saved a checkpoint
-	CirclingAtAll  = 100 // in all, because a checkpoint is no proof of progress
-)
-
-// CutShort counts the attempts of a task that stopping workers have returned, or that ended as
-// Disturbed. Both numbers end at CirclingAtAll.
-type CutShort struct {
-	All     uint8
-	InVain  uint8 // those since the last one that saved a checkpoint
-	Insists bool  // the task waits for a worker with the time in Timing.Needed
-}
-
-// Circling reports whether so many workers have stopped during the attempts of the task that it may
-// never finish.
-func (t *Task) Circling() bool {
-	c := t.Timing().CutShort
-	return c.InVain >= CirclingInVain || c.All >= CirclingAtAll
 }

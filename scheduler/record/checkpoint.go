@@ -1,0 +1,58 @@
+package record
+
+import (
+	"farm/internal/base/wire"
+	"farm/internal/chunk"
+)
+
+// CheckpointAccess names a checkpoint, and the attempt that saves or loads it. The fields up to
+// BaseVersion must match as in a Complete.
+type CheckpointAccess struct {
+	Task        string
+	Attempt     uint32
+	Worker      string
+	Incarnation uint64
+	Epoch       uint64
+	BaseVersion uint64
+	Input       uint32 // index of the input in the task
+	Basis       []byte // empty, or a hash of what the attempt has received besides its body and its own namespace
+}
+
+// SaveCheckpoint replaces a checkpoint. It needs the level Checkpoints. The code is Stale if the
+// attempt is not the current one, and Conflict while earlier tasks of its namespace have not ended.
+type SaveCheckpoint struct {
+	CheckpointAccess
+	// Number orders the commands of an attempt. If the attempt has saved the checkpoint with this
+	// number or a higher one, the code is Duplicate.
+	Number uint64
+	Data   []byte
+	// Files is the bundle that a program saves with Data, or nil. It needs the level
+	// CheckpointFiles. The code is Missing if the state lacks one of its chunks.
+	Files *chunk.Manifest
+}
+
+// AppendTo implements Command.
+func (c *SaveCheckpoint) AppendTo(b []byte) []byte {
+	t := byte(cmdSaveCheckpoint)
+	if c.Files != nil {
+		t = cmdSaveWithFiles
+	}
+	b = wire.AppendUint(wire.AppendString(append(b, t), c.Task), uint64(c.Attempt))
+	b = wire.AppendUint(wire.AppendString(b, c.Worker), c.Incarnation)
+	b = wire.AppendUint(wire.AppendUint(b, c.Epoch), c.BaseVersion)
+	b = wire.AppendBytes(wire.AppendUint(b, uint64(c.Input)), c.Basis)
+	b = wire.AppendBytes(wire.AppendUint(b, c.Number), c.Data)
+	if c.Files != nil {
+		b = c.Files.AppendTo(b)
+	}
+	return b
+}
+
+func readSaveCheckpoint(r *wire.Reader, t byte) *SaveCheckpoint {
+	a := CheckpointAccess{r.String(), uint32(r.Uint()), r.String(), r.Uint(), r.Uint(), r.Uint(), uint32(r.Uint()), r.Bytes()}
+	c := &SaveCheckpoint{CheckpointAccess: a, Number: r.Uint(), Data: r.Bytes()}
+	if t == cmdSaveWithFiles {
+		c.Files = new(chunk.ReadManifest(r))
+	}
+	return c
+}
