@@ -159,7 +159,7 @@ func (s *State) coversUniqueKey(t *record.Token, key string) record.Result {
 		return record.Result{Code: record.OK}
 	}
 	r := t.CoversTask(s.Task(h.Task))
-	if s.Level >= since.ScopedUniqueKeys && (r.Code != record.OK || h.Scope != nil && !t.Sees(*h.Scope)) {
+	if s.Level >= since.ScopedUniqueKeys && (r.Code != record.OK || (h.Scope != nil && !t.Sees(*h.Scope))) {
 		return record.Refuse(record.Denied, "token %s does not apply to the task that holds the unique key %s: use another key", t.ID, key)
 	}
 	return r

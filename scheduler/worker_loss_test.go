@@ -243,7 +243,7 @@ func TestTasksThatKillWorkers(t *testing.T) {
 		}
 		for id, isBad := range bad {
 			x := s.Task(id)
-			if state := map[bool]record.TaskState{true: record.Failed, false: record.Succeeded}[isBad]; x.State != state || isBad && x.Losses != record.MaxLosses+1 {
+			if state := map[bool]record.TaskState{true: record.Failed, false: record.Succeeded}[isBad]; x.State != state || (isBad && x.Losses != record.MaxLosses+1) {
 				t.Errorf("task %s is %v after %d lost workers", id, x.State, x.Losses)
 			}
 		}

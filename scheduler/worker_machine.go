@@ -49,7 +49,7 @@ func (s *State) updateAllBars() {
 
 // sameBars reports whether NeedsOf obviously returns the same for two tasks that a worker runs.
 func sameBars(a, b *record.Task) bool {
-	plain := func(o *record.TaskOptions) bool { return o == nil || o.Sharing == nil && len(o.Needs) == 0 }
+	plain := func(o *record.TaskOptions) bool { return o == nil || (o.Sharing == nil && len(o.Needs) == 0) }
 	return plain(a.Options) && plain(b.Options) && a.Namespace == b.Namespace && a.Options.QueueName() == b.Options.QueueName()
 }
 

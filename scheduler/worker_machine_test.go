@@ -279,7 +279,7 @@ func checkMachinesAreUsed(s *State, barred *int) error {
 	for _, t := range candidates(s) {
 		*barred += len(t.Barred())
 		for _, w := range s.workers.All() {
-			permitted := w.By == "" || within(&s.Token(w.By).Grant, t) && !slices.Contains(t.Barred(), w.By)
+			permitted := w.By == "" || (within(&s.Token(w.By).Grant, t) && !slices.Contains(t.Barred(), w.By))
 			if permitted && fitting(w, t) && !avoids(s, w, t) && s.canStart(t) && !w.Drain && !w.Silent() && w.Slots > 0 && w.Assigned() == 0 {
 				return fmt.Errorf("task %s waits although worker %s is idle", t.ID, w.ID)
 			}

@@ -197,7 +197,7 @@ func (t *Token) CoversQueue(name string) Result { return t.covers("queue", t.Que
 // The token must apply to all of these tasks, or have a pattern that sets the queue aside for it.
 // Everybody shares the default queue.
 func (t *Token) OwnsQueue(name string) Result {
-	if r := t.CoversQueue(name); r.Code != OK || MatchesAll(t.Namespaces) && MatchesAll(t.Handlers) {
+	if r := t.CoversQueue(name); r.Code != OK || (MatchesAll(t.Namespaces) && MatchesAll(t.Handlers)) {
 		return r
 	}
 	if slices.ContainsFunc(t.Queues, func(p string) bool { return Matches(p, name) && !Matches(p, DefaultQueue) }) {

@@ -90,7 +90,8 @@ func (g *Grant) Append(b []byte) []byte {
 
 // ReadGrant reads the result of Grant.Append.
 func ReadGrant(r *wire.Reader) Grant {
-	return Grant{r.String(), readFingerprint(r), Role(r.String()), ReadStrings(r), ReadStrings(r), ReadStrings(r), r.Bool(), nil}
+	return Grant{Name: r.String(), Key: readFingerprint(r), Role: Role(r.String()),
+		Namespaces: ReadStrings(r), Queues: ReadStrings(r), Handlers: ReadStrings(r), Once: r.Bool()}
 }
 
 // Check checks the settings without the state.
@@ -213,7 +214,10 @@ func (g *Grant) LimitsWorkers() bool { return g.Role == RoleWorker && !g.Unrestr
 // all namespaces. Unlike coversNames, it formats no refusal, because it runs for each task and
 // token.
 func (t *Token) Admits(x *Task) bool {
-	if x.Kind == Run && !MatchesAny(t.Queues, x.Options.QueueName()) || x.Namespace != "" && !MatchesAny(t.Namespaces, x.Namespace) {
+	if x.Kind == Run && !MatchesAny(t.Queues, x.Options.QueueName()) {
+		return false
+	}
+	if x.Namespace != "" && !MatchesAny(t.Namespaces, x.Namespace) {
 		return false
 	}
 	for _, im := range x.Options.Imports() {

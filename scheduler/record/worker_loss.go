@@ -102,7 +102,7 @@ const SuspectLosses = 3
 // Suspect reports whether the task may be the cause of the losses of its workers, and so must run
 // alone.
 func (t *Task) Suspect(level uint64) bool {
-	return level >= since.LoneSuspects && t.Losses > 0 && (t.Losses >= t.aloneFrom() || t.Options != nil && t.Options.SingledOut)
+	return level >= since.LoneSuspects && t.Losses > 0 && (t.Losses >= t.aloneFrom() || (t.Options != nil && t.Options.SingledOut))
 }
 
 // aloneFrom returns the number of losses from which the task is a suspect. Under a low limit, at
@@ -245,7 +245,7 @@ func (x *Resumable) append(b []byte) []byte {
 }
 
 func readResumable(r *wire.Reader) *Resumable {
-	return &Resumable{r.Uint(), r.String(), r.Bool(), r.Bool()}
+	return &Resumable{Seq: r.Uint(), ContentVersions: r.String(), Blamed: r.Bool(), InAdvance: r.Bool()}
 }
 
 // decodeHeld decodes the attempts that a worker holds, and the WorkerUp to which they belong.

@@ -106,7 +106,7 @@ func (a *Control) Enroll(c *record.Enroll, at record.Moment) record.Result {
 // ChangeMember follows a change in the configuration of Raft.
 func (a *Control) ChangeMember(c *record.ChangeMember, at record.Moment) record.Result {
 	m := a.trust.Member(c.Key)
-	if m == nil || c.Change == record.MemberJoined && m.Joined {
+	if m == nil || (c.Change == record.MemberJoined && m.Joined) {
 		return record.Result{Code: record.Duplicate}
 	}
 	switch c.Change {

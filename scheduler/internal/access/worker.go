@@ -29,7 +29,7 @@ const MaxLimitedWorkerTokens = 32
 // the name of another kind of worker. old is the worker that has this name, or nil.
 func (a *Control) CoversWorker(t *record.Token, c *record.WorkerUp, old *record.Worker, level uint64) record.Result {
 	switch hosted := kinds.Hosted(c.Has); {
-	case c.Node != "" || !hosted && level < since.WorkerMachines:
+	case c.Node != "" || (!hosted && level < since.WorkerMachines):
 		return record.Refuse(record.Denied, "only nodes can run cells: a worker with a token needs handlers")
 	case !hosted:
 		return a.coversMachine(t, c, old)
@@ -40,7 +40,8 @@ func (a *Control) CoversWorker(t *record.Token, c *record.WorkerUp, old *record.
 	if !record.MatchesAll(t.Queues) {
 		return record.Refuse(record.Denied, "token %s is limited to some queues, but a worker serves its handlers in all queues", t.ID)
 	}
-	if a.trust.HasNode(c.Worker) || old != nil && (old.By != "" || t.CoversHandlers(old.Has).Code != record.OK) {
+	isTaken := old != nil && (old.By != "" || t.CoversHandlers(old.Has).Code != record.OK)
+	if a.trust.HasNode(c.Worker) || isTaken {
 		return t.Outside("worker", c.Worker)
 	}
 	return t.CoversHandlers(c.Has)

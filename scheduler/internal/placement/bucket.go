@@ -15,7 +15,7 @@ type subqueue struct {
 	job         *job         // nil: no limit of a job applies
 	share       shares       // for which its tasks take turns
 	bucketCount int          // number of its buckets
-	skipped     bool // Next passes over it until EndSkips
+	skipped     bool         // Next passes over it until EndSkips
 	ready       heap.Heap[*bucket]
 	turns       heap.Heap[byTurn[*bucket]]
 	heapIndex   heap.Position // position in workerGroup.ready, or with a requirement in Placement.asking

@@ -15,11 +15,11 @@ type Placement struct {
 	groups      []*workerGroup
 	readyGroups heap.Heap[*workerGroup]
 	turns       heap.Heap[byTurn[*workerGroup]] // the ready groups that have keys, by the turns of these
-	skipped     []*subqueue // those that Next passes over until EndSkips
+	skipped     []*subqueue                     // those that Next passes over until EndSkips
 	tenancy     tenancy                         // the slots that loops keep and use
 
 	requirements      map[RequirementKey]*requirement
-	keyedRequirements int // requirements that tasks with a key have
+	keyedRequirements int                  // requirements that tasks with a key have
 	asking            heap.Heap[*subqueue] // subqueues with a requirement and a ready bucket that no job holds, also while their queue is blocked
 	expiries          heap.Heap[byEnd]     // subqueues with a duration whose server has an end
 	changedOffers     []*Worker            // workers that UpdateServed must examine for requirements

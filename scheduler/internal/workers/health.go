@@ -272,8 +272,8 @@ var formats = [triggers]struct {
 	append       func(*trackRecord, []byte) []byte
 	read         func(*trackRecord, *wire.Reader) (timer int64)
 }{
-	quarantine: {"H/", "record of a worker's failures", (*trackRecord).appendFailures, (*trackRecord).readFailures},
-	cooldown:   {"HS/", "record of a worker's streaks", (*trackRecord).appendStreak, (*trackRecord).readStreak},
+	quarantine: {prefix: "H/", what: "record of a worker's failures", append: (*trackRecord).appendFailures, read: (*trackRecord).readFailures},
+	cooldown:   {prefix: "HS/", what: "record of a worker's streaks", append: (*trackRecord).appendStreak, read: (*trackRecord).readStreak},
 }
 
 func (h *Health) store(w *record.Worker, by trigger) {

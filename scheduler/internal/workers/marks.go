@@ -33,7 +33,7 @@ func (h *Health) Marks(w *record.Worker) (own, ofMachine []placement.Mark) {
 		grades := [...]bool{
 			record.FailedMark:     f.count > 0 && !f.excused,
 			record.PendingMark:    f.pending > 0 && !f.excused,
-			record.SuspectMark:    f.count >= ManyFailures && !f.excused || f.unfit,
+			record.SuspectMark:    (f.count >= ManyFailures && !f.excused) || f.unfit,
 			record.UnfitMark:      f.unfit,
 			record.QuarantineMark: f.quarantined,
 		}

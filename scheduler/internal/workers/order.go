@@ -21,12 +21,13 @@ const orderPrefix = "O/"
 // OrderAllowed checks an OrderWorker.
 func (l *List) OrderAllowed(c *record.OrderWorker, level uint64) record.Result {
 	w, o := l.Get(c.Worker), l.orders[c.Worker]
+	isRepeated := (c.Order == record.OrderDrain && o.Drained) || (c.Order == record.OrderStop && o.Stopped)
 	switch {
 	case level < since.ReturningWorkers:
 		return record.Refuse(record.Invalid, "stopping a worker from afar and lasting drains need feature level %d: upgrade all nodes", since.ReturningWorkers)
 	case c.Order < record.OrderDrain || c.Order > record.OrderStop:
 		return record.Refuse(record.Invalid, "the order for the worker is unknown")
-	case w == nil && (c.Order == record.OrderDrain && o.Drained || c.Order == record.OrderStop && o.Stopped):
+	case w == nil && isRepeated:
 		return record.Result{Code: record.Duplicate}
 	case w == nil && (c.Order != record.OrderUse || !o.Drained):
 		return record.Refuse(record.NotFound, "there is no worker %s", c.Worker)

@@ -200,7 +200,7 @@ func (h *Health) followSuccess(t *record.Task, now int64) {
 // because it may be unfit only for some inputs.
 func (h *Health) clearFailures(w *record.Worker, work record.WorkID, now int64) {
 	x := h.find(w, work, quarantine)
-	if x == nil || x.failures.unfit && x.failures.since == 0 {
+	if x == nil || (x.failures.unfit && x.failures.since == 0) {
 		return
 	}
 	f := &x.failures
