@@ -169,6 +169,7 @@ func (a *app) prepare(parent string, cmd *cli.Command, args []string) {
 	// Otherwise the library would treat a namespace called "help" as a command.
 	cmd.HideHelpCommand = true
 	if !cmd.SkipFlagParsing {
+		// own means that --timeout after the verb limits the whole command.
 		own := takesTimeout(cmd) || path == "login"
 		if own {
 			cmd.Flags = append(cmd.Flags, timeoutFlag())
@@ -254,11 +255,12 @@ func (a *app) markReading(path string, next cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
-// markSubjects returns an action that first tells the connector which jobs the command names.
+// markSubjects returns an action that first tells the connector which jobs the command names. The
+// connector then leaves these jobs out of its message about held jobs.
 func (a *app) markSubjects(path string, next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		a.farm.Subjects = []string{c.String("id")}
-		if strings.HasPrefix(path, "job ") && path != "job failures" && path != "job retry" { // these two leave a job held without a word
+		if strings.HasPrefix(path, "job ") && path != "job failures" && path != "job retry" { // these two would not say that a job stays held
 			a.farm.Subjects = c.Args().Slice()
 		}
 		return next(c)

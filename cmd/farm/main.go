@@ -4,13 +4,13 @@
 // Data goes to standard output, messages to standard error. "farm --help" explains the exit codes.
 //
 // This package puts the commands together, and adds what applies to all of them: the help,
-// --timeout, -o and the exit code. The commands are in packages below internal, one for each
+// --timeout, -o and the exit code. The commands are in packages below internal/cli, one for each
 // subject, such as task, job and node. These share console, cmdline, connect, view, work and
 // datafile.
 //
 // A verb has a function that returns its *cli.Command and one whose name begins with run, which
 // does the work. The flags of a large verb fill a struct, whose method validate checks them before
-// anything connects to a farm. internal/task/submit.go is an example.
+// anything connects to a farm. internal/cli/task/submit.go is an example.
 package main
 
 import (

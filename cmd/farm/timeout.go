@@ -39,7 +39,7 @@ func commandTimeoutFlag() *cmdline.Duration {
 // closeTime is the time that a command has to end after its --timeout.
 const closeTime = 300 * time.Millisecond
 
-// cleanupTime is the same for a step, which cancels up to 10,000 tasks.
+// cleanupTime replaces closeTime after cmdline.NeedsCleanup: a step must cancel up to 10,000 tasks.
 const cleanupTime = 30 * time.Second
 
 // overdueError is the error of a command that did not end within its --timeout.
@@ -92,7 +92,8 @@ func commandTimeout(c *cli.Context, path string, own bool) (limit time.Duration,
 	return limit, true, nil
 }
 
-// withTimeLimit returns an action that ends next when its --timeout is over.
+// withTimeLimit wraps the action next, and ends it when the --timeout of the command has passed.
+// own is as for commandTimeout.
 func withTimeLimit(path string, own bool, next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		limit, set, err := commandTimeout(c, path, own)

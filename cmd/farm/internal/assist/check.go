@@ -81,9 +81,9 @@ func CheckIn(ctx context.Context, client *tasks.Client, ns, engine, source strin
 	}
 }
 
-// IsSkipped reports whether the cell with an ID, which can be empty, has already run in a
-// namespace. It need not pass CheckIn then, because later commands of its script can have changed
-// or removed its variables.
+// IsSkipped reports whether the cell with an ID has already run in a namespace, so that the farm
+// will skip it. The ID can be empty. Such a cell need not pass CheckIn, because later commands of
+// its script can have changed or removed its variables.
 func IsSkipped(ctx context.Context, client *tasks.Client, ns, id string) bool {
 	if ns == "" || id == "" {
 		return false
@@ -112,8 +112,9 @@ func haveUnfinishedTasks(ctx context.Context, client *tasks.Client, namespaces [
 	return false, nil
 }
 
-// RemoveTypo removes the task of a cell that a person has typed, if its outcome is that it does not
-// compile. The person corrects the cell and runs it again, so a retry would repeat its effect.
+// RemoveTypo removes the task of a cell that a person has typed, if the cell has failed to compile.
+// The person corrects the cell and runs it again, so a later retry of all failed tasks could repeat
+// its effect.
 func RemoveTypo(ctx context.Context, streams *console.Streams, client *tasks.Client, id string, outcome error) {
 	e, ok := errors.AsType[*tasks.TaskError](outcome)
 	if !ok || (e.Kind != "compile" && e.Kind != "not-allowed") {

@@ -80,7 +80,7 @@ func inImport(before []lexeme) bool {
 }
 
 // candidates returns the names with a prefix that can stand at the cursor, and keywords. Without a
-// prefix it omits the names of Go itself.
+// prefix it omits keywords and predeclared names.
 func (d *draft) candidates(prefix string) (list []Match) {
 	if len(d.path) < 2 {
 		return keywords(prefix)

@@ -16,6 +16,10 @@ import (
 	"farm/tasks"
 )
 
+// The type checker needs a valid file, but a cell mixes statements with declarations and is still
+// being typed. So this file splits the cell into pieces, drops the broken ones, repairs the piece
+// at the cursor, and checks the rest together with the declarations of the namespace.
+
 const (
 	// mainPath is the path of every namespace's package. So cells see the private fields of
 	// imported ones.
@@ -142,8 +146,8 @@ func (d *draft) parseNamespace(info *tasks.NamespaceInfo) *contents {
 	return c
 }
 
-// parseCell fills d.pieces, and returns the piece that contains code[start:end]. If that piece is
-// not valid, it ends with this range, and farm completes its brackets.
+// parseCell fills d.pieces, and returns the piece that contains code[start:end]. If that piece does
+// not parse, parseCell cuts it off after this range and closes its open brackets.
 func (d *draft) parseCell(code string, start, end int) (current *piece) {
 	list, _ := scan(code)
 	for _, tokens := range split(list) {
@@ -164,8 +168,9 @@ func (d *draft) parseCell(code string, start, end int) (current *piece) {
 	return current
 }
 
-// repaired returns a piece that ends with code. The parser drops go and defer statements that do
-// not end with a call, so spaces replace these keywords.
+// repaired returns the source of an unfinished piece that ends where code ends, with the text added
+// that completes it. The parser drops go and defer statements that do not end with a call, so
+// spaces replace these keywords.
 func repaired(code string, tokens []lexeme) string {
 	first := tokens[0].start
 	source := []byte(code[first:])
@@ -198,6 +203,8 @@ func declares(tokens []lexeme) bool {
 	if !is(0, token.FUNC) {
 		return is(0, token.IMPORT) || is(0, token.TYPE) || is(0, token.CONST)
 	}
+	// "func (" begins a method or a function literal. A method has a name and a second list of
+	// parameters after the first closing parenthesis.
 	receiverEnd := slices.IndexFunc(tokens, func(l lexeme) bool { return l.tok == token.RPAREN })
 	params := receiverEnd + 2
 	if is(params, token.LBRACK) { // a generic method has its parameters before the body, unlike a literal with a generic result

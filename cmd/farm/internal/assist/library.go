@@ -22,6 +22,7 @@ type library struct {
 	allowed  map[memberList][]string
 }
 
+// alias is the local name under which a library imports each package.
 const alias = "p"
 
 // library returns the library for the engine of the namespace. The caller holds a.mu.
@@ -78,6 +79,7 @@ func (l *library) allows(o types.Object) bool {
 	if !o.Exported() {
 		return false
 	}
+	// The compiler lists the allowed members of a package ("p") or of one of its types ("p.T").
 	var owner types.Object // the type of a method
 	path := alias
 	if named := receiverOf(o); named != nil && named.Obj().Exported() {

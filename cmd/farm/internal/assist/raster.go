@@ -10,10 +10,10 @@ import (
 	"farm/internal/base/text/present"
 )
 
-// Rasterize returns a cell whose value [present.Render] shows as a picture, if the last expression
-// of code is an image.Image whose JSON has no pixels or no type. That applies to images that cells
-// declare, and to interfaces. Rasterize returns other cells as they are. All lines keep their
-// numbers.
+// Rasterize rewrites a cell so that [present.Render] can show its value as a picture. That is
+// necessary if the last expression is an image.Image whose JSON lacks the pixels or the type: an
+// image type that a cell declares, or an interface. Rasterize returns other cells as they are. All
+// lines keep their numbers.
 func (a *Assistant) Rasterize(ctx context.Context, code string) string {
 	a.guarded(func() { code = a.rasterize(ctx, code) })
 	return code
@@ -30,8 +30,8 @@ func (a *Assistant) rasterize(ctx context.Context, code string) string {
 	}
 	d := a.check(ctx, code, noCursor, noCursor)
 	p, value := d.result()
-	// The checker reports the unused value at its beginning. Messages about other errors need the
-	// user's text.
+	// The type checker always reports the unused value, at the beginning of the expression. An
+	// error inside the expression is real, and its message must refer to the user's unchanged text.
 	if !computesPixels(d.info.Types[value]) || slices.ContainsFunc(d.errors, func(pos token.Pos) bool { return value.Pos() < pos && pos < value.End() }) {
 		return code
 	}

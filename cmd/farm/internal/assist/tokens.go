@@ -99,6 +99,8 @@ func split(list []lexeme) (pieces [][]lexeme) {
 		case depth > 0:
 		case hasHeader(l.tok):
 			header = true
+		// In the header of for, if or switch, only a line end separates pieces, and a typed
+		// semicolon does not.
 		case l.tok == token.SEMICOLON && (!header || l.start == l.end):
 			pieces, first, header = append(pieces, list[first:i]), i+1, false
 		}
@@ -107,7 +109,7 @@ func split(list []lexeme) (pieces [][]lexeme) {
 }
 
 // ending returns the text that completes the brackets, blocks and cases which the tokens have
-// begun.
+// begun. For "if f(x" it returns "){}".
 func ending(list []lexeme) string {
 	type level struct{ bracket, missing string }
 	levels := []level{{}}

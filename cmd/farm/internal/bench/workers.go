@@ -152,7 +152,8 @@ func (f *fleet) await(ctx context.Context, what string, ready func() bool) (lead
 	return 0, fmt.Errorf("waited %v until %s", phaseLimit, what)
 }
 
-// watchLeader waits for settle, and returns what the leader then uses within the time d.
+// watchLeader sleeps for the duration settle, and then measures the leader's process for the
+// duration d. It returns the usage, and the beginning and end of the measurement.
 func (f *fleet) watchLeader(ctx context.Context, settle, d time.Duration) (used procStat, from, to time.Time, err error) {
 	leader, err := f.await(ctx, "all workers are connected", func() bool { return true })
 	if err != nil {
@@ -250,8 +251,8 @@ func (f *fleet) tasksStarted() int {
 	return len(f.started)
 }
 
-// busyShare returns the share of a period for which the slots ran tasks. A sleep that ends late
-// does not count longer.
+// busyShare returns the share of a period for which the slots ran tasks. Each attempt counts with
+// the planned length of its sleep, even if it has ended late.
 func (f *fleet) busyShare(from, to time.Time) float64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()

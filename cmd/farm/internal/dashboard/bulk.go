@@ -17,6 +17,10 @@ import (
 	"farm/tasks"
 )
 
+// A bulk change retries, cancels or removes all tasks that match a filter. The page "confirm"
+// counts these tasks, the action startChange runs the change in the background, and the page
+// "change" shows its progress. A caution is a fact that speaks against the retry of a task.
+
 const (
 	// MaxBulkChanges is the number of changes of all matching tasks that a token can run at once.
 	MaxBulkChanges = 4
@@ -74,7 +78,7 @@ func (v *visit) bulkRequest(now time.Time) (r bulkRequest, err error) {
 		if r.Verb.name() == v.arg("verb") && slices.Contains(r.Verb.states, r.filter.State) {
 			if r.Verb.HasCautions {
 				r.filter.Accept = v.args["accept"]
-			} else if r.filter.State == tasks.Failed { // the removal of an answer would let its ID run again
+			} else if r.filter.State == tasks.Failed { // spare calls whose callers know of the failure: their IDs could run again
 				r.filter.State = tasks.Unheard
 			}
 			return r, nil
@@ -83,7 +87,8 @@ func (v *visit) bulkRequest(now time.Time) (r bulkRequest, err error) {
 	return r, fmt.Errorf("%w: %.40q does not apply to tasks in the state %q", tasks.ErrInvalid, v.arg("verb"), r.filter.State)
 }
 
-// freeze fixes the range of times, so that the change spares tasks that arrive after the count.
+// freeze ends the filter's range of times now, so that the change spares tasks that arrive after
+// the user has seen the count.
 func (r *bulkRequest) freeze(now time.Time) {
 	if r.filter.Until.IsZero() || r.filter.Until.After(now) {
 		r.filter.Until = now

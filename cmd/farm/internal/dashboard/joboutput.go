@@ -8,7 +8,7 @@ import (
 	"farm/tasks"
 )
 
-// outputTasks is the number of a job's tasks in each state whose output the page of the job shows.
+// outputTasks is the number of tasks, in each state, whose output appears on the page of a job.
 const outputTasks = 5
 
 // taskOutput is the output of a task of a job.

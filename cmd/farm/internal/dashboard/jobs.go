@@ -44,9 +44,10 @@ func newJobRow(j *tasks.Job, now time.Time) jobRow {
 // Runs returns the command line or the function of the job.
 func (r jobRow) Runs() string { return firstLine(cmp.Or(r.Command, r.Call)) }
 
-// Look returns the word for the state of the job. A job that a failure has stopped is cancelled,
-// and one that is stuck is running or open, but a reader must not take them for such. A stage in
-// which no input has failed by itself is not the cause.
+// Look returns the state that the page shows for the job, which can be more precise than Job.State.
+// A job that a failure has stopped shows as "failed" instead of "cancelled", and one that cannot
+// continue as "stuck". A stage of a pipeline that only lacks the results of earlier jobs shows as
+// "skipped".
 func (r jobRow) Look() string {
 	switch hasEnded := !r.Finished.IsZero(); {
 	case hasEnded && r.Skipped > 0 && r.FailedTasks() == 0 && r.Disturbed == "":
@@ -289,7 +290,8 @@ type jobResults struct {
 	Pager pager
 }
 
-// loadResults draws the results that begin at a cursor, and lists those after the first from.
+// loadResults reads the results that begin at a cursor. The charts show all of them. The table
+// shows one page of them, and from is the offset of its first row.
 func loadResults(ctx context.Context, c *tasks.Client, j *tasks.Job, cursor string, from int) (*jobResults, error) {
 	page, err := c.JobResultPage(ctx, j.ID, cursor, chartResults)
 	if err != nil || len(page.Results) == 0 {

@@ -47,8 +47,9 @@ func newLoginTable() *loginTable {
 	return &loginTable{bySecret: map[[sha256.Size]byte]*login{}, accounts: map[string]*account{}}
 }
 
-// invite returns the code of a new link for a token. It takes over a, and closes it if the token
-// already has an account.
+// invite returns the code of a new sign-in link for a token. The table takes ownership of the given
+// account. If the token already has an account, the link uses that one, and the given one is
+// closed.
 func (t *loginTable) invite(tokenID string, a *account) (code string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -189,8 +189,9 @@ func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, erro
 	return strings.ToValidUTF8(output, "\uFFFD"), nil
 }
 
-// stopLoop leaves a loop alone that is already stopping. Its page was then out of date, or has sent
-// the form twice, and the user has not agreed to cancel the round.
+// stopLoop stops a loop after its present round. It leaves a loop alone that is already stopping,
+// because a second request would cancel that round. The page was then out of date, or has sent the
+// form twice.
 func stopLoop(ctx context.Context, v *visit) (next, done string, err error) {
 	l, err := v.client.Loop(ctx, v.arg("id"))
 	if err == nil && !l.Stopping {
@@ -199,6 +200,7 @@ func stopLoop(ctx context.Context, v *visit) (next, done string, err error) {
 	return address("loop", "id", v.arg("id")), "The loop begins no further round.", err
 }
 
+// cutRound stops a stopping loop a second time, which cancels its present round.
 func cutRound(ctx context.Context, v *visit) (next, done string, err error) {
 	done = "The loop gives up its present round."
 	_, err = v.client.StopLoop(withWarnings(ctx, &done), v.arg("id"))

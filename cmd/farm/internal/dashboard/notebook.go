@@ -57,8 +57,9 @@ func (v *visit) notebook(ctx context.Context, name string) ([]*notebookCell, err
 	return cells, err
 }
 
-// newestTasks returns the tasks of a notebook. A search begins with the unfinished tasks. These can
-// wait in farm.Wait while later ones end, so they must not displace the finished ones.
+// newestTasks returns the newest unfinished and finished tasks of a namespace. A search lists the
+// unfinished tasks first. These can wait in farm.Wait while later tasks end, so if they may have
+// displaced finished tasks, newestTasks searches for those separately.
 func (v *visit) newestTasks(ctx context.Context, name string) ([]*tasks.Info, error) {
 	page, err := v.client.Search(ctx, tasks.Filter{Namespace: name, Limit: notebookTasks}, "")
 	if err != nil {

@@ -161,7 +161,8 @@ type pager struct {
 	Previous, Next     string // addresses; empty at the ends
 }
 
-// newPager describes up to size rows after the first from. here is the address of the first page.
+// newPager describes a page of at most size rows, which begins at the offset from. here is the
+// address of the first page.
 func newPager(here string, from, size, total int) pager {
 	from = min(from, total)
 	p := pager{First: from + 1, Last: min(from+size, total), Total: total}

@@ -13,8 +13,8 @@ type remedy struct {
 	Address string   // of the page with the same facts as the command's output, or empty
 }
 
-// pagesOfCommands has the page for each command that shows something. The page of a single thing
-// ends with the name of its parameter.
+// pagesOfCommands has the page for each command that shows something. For a single thing, the value
+// also has the name of the page's parameter: "task id" leads to "task?id=…".
 var pagesOfCommands = map[string]string{
 	"task list": "tasks", "job list": "jobs", "queue list": "queues", "ns list": "namespaces",
 	"node list": "nodes", "worker list": "nodes", "cron list": "schedules", "cron show": "schedules",

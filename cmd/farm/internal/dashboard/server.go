@@ -100,7 +100,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func hostOf(r *http.Request) string { return strings.ToLower((&url.URL{Host: r.Host}).Hostname()) }
 
-// knowsHost prevents DNS rebinding: a foreign site whose name leads to this server sends that name.
+// knowsHost reports whether a request may use a host name. This prevents DNS rebinding, in which
+// the name of a foreign site leads to this server.
 func (s *Server) knowsHost(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return err == nil || host == "localhost" || host != "" && host == s.public.Hostname()

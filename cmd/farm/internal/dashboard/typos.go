@@ -47,7 +47,7 @@ func (v *visit) removeOldTypos(ctx context.Context, namespace string) {
 	}
 	for _, t := range page.Tasks {
 		if strings.HasPrefix(t.ID, cellPrefix) {
-			_ = v.removeTypo(ctx, t) // the same
+			_ = v.removeTypo(ctx, t) // the next cell tries again
 		}
 	}
 }

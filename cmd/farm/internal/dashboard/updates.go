@@ -29,8 +29,8 @@ const (
 // haste divides the intervals of updates and the lifetimes of answers. Only tests change it.
 var haste time.Duration = 1
 
-// processID identifies this process. An open page sends the ID that it has got, and so learns of a
-// restart, although that has ended its login.
+// processID identifies this process. An open page sends back the ID with which it was rendered. So
+// the server can tell it of a restart, although the restart has ended its login.
 var processID = sync.OnceValue(rand.Text)
 
 // isOfOtherProcess reports whether a request asks for updates of a page that another process has

@@ -27,13 +27,14 @@ const (
 	startName = "job.json"
 	// MaxStartBytes is the size of that file.
 	MaxStartBytes = 16 << 20
-	// endBytes is the size of the mark at the end of an archive. Package tar does not miss it.
+	// endBytes is the size of the mark at the end of an archive. Package tar accepts an archive
+	// without that mark, so addAll checks for it.
 	endBytes = 1024
 	// leastTransfer is the number of bytes of an archive that must arrive within transferTime.
 	leastTransfer = 1 << 20
 
-	// The memory that the files of an archive need: for each one, for each byte of a name, and at
-	// most for their contents.
+	// An archive reserves memoryPerFile for each file, memoryPerNameByte for each byte of a name,
+	// and at most transferMemory for all contents.
 	memoryPerFile, memoryPerNameByte, transferMemory = 1 << 10, 4, 32 << 20
 )
 
@@ -51,7 +52,7 @@ type archive struct {
 	count   int // of files
 	folders int
 	size    int64                         // of the contents
-	names   int64                         // their bytes
+	names   int64                         // bytes of all names
 	start   *io.SectionReader             // content of startName
 	files   map[string]tasks.SuppliedFile // without startName; nil until list
 	empty   map[string]bool               // the folders that contain nothing; nil until list
@@ -229,8 +230,8 @@ func (a *archive) contents() (map[string][]byte, error) {
 	return contents, nil
 }
 
-// supply gives a map of a command its files, and no access to those of the node. The files of no
-// input are shared.
+// supply gives the files of the archive to the map of a command, so that the map never reads the
+// node's own disk. A file that belongs to no input is shared by all inputs.
 func (a *archive) supply(m *tasks.Map, inputs jsonList) error {
 	m.Supplied, m.Shared = map[string]tasks.SuppliedFile{}, map[string]string{}
 	for name, f := range a.files {

@@ -148,11 +148,11 @@ func (c *call) receiveInMemory(body io.Reader) error {
 	return c.setBody(content)
 }
 
-// load reserves memory for a body that has arrived, and sets c.body. more is the memory that the
-// request needs besides.
-func (c *call) load(body io.Reader, size, more int64) error {
+// load reserves memory for a body that has arrived, and sets c.body. extraMemory is further memory
+// that the request needs, in bytes.
+func (c *call) load(body io.Reader, size, extraMemory int64) error {
 	c.endReading()
-	if err := c.reserve(size*memoryPerByte + more); err != nil {
+	if err := c.reserve(size*memoryPerByte + extraMemory); err != nil {
 		return err
 	}
 	content := make([]byte, size)

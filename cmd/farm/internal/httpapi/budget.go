@@ -11,7 +11,7 @@ import (
 
 // A request reserves its share before using it. One token gets at most half of each budget, so
 // neither its slow nor its large requests hold up other tokens. A body costs no memory from a
-// budget until it has arrived, see body.go.
+// budget until it has arrived.
 
 // The budgets of a node.
 const (

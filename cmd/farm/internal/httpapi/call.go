@@ -79,8 +79,8 @@ func (c *call) limit() (int, error) {
 	return n, nil
 }
 
-// requestID returns the ID of the task for the header Idempotency-Key, or "" without that header. A
-// key that is no valid ID stands for its hash.
+// requestID returns the ID of the task for the header Idempotency-Key, or "" without that header.
+// If the key is not a valid ID, the ID is a hash of the key.
 func (c *call) requestID() (string, error) {
 	keys := c.r.Header.Values("Idempotency-Key")
 	if len(keys) == 0 {
@@ -162,7 +162,8 @@ func (c *call) decode(v any) error {
 	return checkFieldsOnce(c.body)
 }
 
-// allowTransfer gives the next write its time, however long the request has waited.
+// allowTransfer sets a new deadline for writing the answer, so the time for which the request has
+// waited does not count.
 func allowTransfer(w http.ResponseWriter) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(transferTime)) // a server without deadlines returns an error
 }

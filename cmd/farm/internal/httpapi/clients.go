@@ -135,7 +135,8 @@ func (c *client) mayChange(rt route) error {
 	return nil
 }
 
-// explain tells a token that lacks a right from one that has expired or was revoked.
+// explain turns ErrDenied into errUnauthenticated if the token has expired or was revoked. It
+// returns other errors unchanged, also the ErrDenied of a valid token that lacks a right.
 func (p *clientPool) explain(ctx context.Context, c *client, err error) error {
 	if !errors.Is(err, tasks.ErrDenied) {
 		return err

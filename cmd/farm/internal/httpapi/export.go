@@ -42,13 +42,13 @@ var exportTypes = map[string]string{
 // ends like the name of a file, because pandas and DuckDB choose the format and the compression by
 // it.
 //
-// Each request reads a moment of its own, so parts of two answers would not fit together. The route
-// therefore ignores ranges, and HEAD states no length, after which DuckDB fetches the whole file
-// once. Each answer has a new ETag: DuckDB ignores Cache-Control, and would take the bytes of an
-// earlier query from its cache, even for a file of another length.
+// Each request reads the namespaces at its own moment, so parts of two answers would not fit
+// together. The route therefore ignores ranges, and HEAD states no length, after which DuckDB
+// fetches the whole file once. Each answer has a new ETag: DuckDB ignores Cache-Control, and would
+// take the bytes of an earlier query from its cache, even for a file of another length.
 //
-// The answer begins only when the file is complete: a failure has its status, and a broken transfer
-// falls short of its length.
+// The answer begins only when the file is complete. So a failure gets an error status, and the
+// client notices a broken transfer by its Content-Length.
 func sendExport(c *call) error {
 	ctx, cancel := context.WithTimeout(c.r.Context(), MaxWait)
 	defer cancel()
@@ -125,7 +125,8 @@ func (c *call) exportRequest(ctx context.Context, file string) (*tasks.View, *ex
 	if command == "gather" {
 		request = export.Gather(selected, variables[0])
 	}
-	// Programs read the answer, and would take an apostrophe for a part of its text.
+	// RawCSV omits the apostrophe that protects a spreadsheet from formulas, because programs read
+	// the answer and would take it for a part of the text.
 	request.Options = export.Options{Pages: pages, RawCSV: true, Single: !tasks.IsSelection(selection), MaxBytes: MaxExportBytes}
 	return selected, request, nil
 }

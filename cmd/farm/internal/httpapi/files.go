@@ -28,9 +28,11 @@ func sendFiles(c *call) error {
 	defer release()
 	c.w.Header().Set("Content-Type", archiveType)
 	out := &archiveWriter{tar: tar.NewWriter(pacedAnswer{c.w}), modified: job.Finished}
+	// The iteration passes each file to out. Only its last error matters.
 	for _, err = range c.farm.JobResultsWith(c.r.Context(), job.ID, tasks.ResultOptions{EachFile: out}) {
 	}
-	// In these two cases the archive has all files of the job.
+	// After a conflict of names, or for a job that lacks the end of its input, the archive still
+	// has all files of the job.
 	if err == nil || errors.Is(err, tasks.ErrFileConflict) || errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound) {
 		out.begun = true
 		err = out.tar.Close()
@@ -63,7 +65,7 @@ func (a *archiveWriter) ReceiveFile(f tasks.CreatedFile, content io.Reader) erro
 	return err
 }
 
-// pacedAnswer gives each write its time.
+// pacedAnswer renews the write deadline before each write.
 type pacedAnswer struct{ w http.ResponseWriter }
 
 func (p pacedAnswer) Write(b []byte) (int, error) {

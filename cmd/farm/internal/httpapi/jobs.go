@@ -123,7 +123,7 @@ func retryJob(c *call) error {
 		return err
 	case first.created != now.created: // the job of the first request is gone
 		return noSuchJob(id)
-	case now.inPipeline && now.retries > first.retries: // no number names a retry of several jobs, so another call would be a new retry
+	case now.inPipeline && now.retries > first.retries: // a pipeline's retry has no number by which the farm could skip a repetition
 		return showJob(c)
 	}
 	if options.Retries > 0 {

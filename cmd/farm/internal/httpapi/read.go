@@ -13,7 +13,8 @@ import (
 	"farm/tasks"
 )
 
-// readObject runs a deployed method as a read. No task could show a failure, so the status does.
+// readObject runs a deployed method as a read, which changes nothing and creates no task. So a
+// failure cannot appear in the JSON of a task, and becomes the status of the answer instead.
 func readObject(c *call) error {
 	t := tasks.Task{Namespace: c.r.PathValue("namespace"), Call: c.r.PathValue("method"), Timeout: c.wait}
 	if err := group.Refuse(t.Namespace, "the answer is one result: send a request for each namespace"); err != nil {

@@ -18,9 +18,11 @@ import (
 // key as its ID. Any other request leaves a receipt in the farm, so that every node recognizes its
 // repetition.
 
-// receipt returns the note that the first request with this key, method and path has left. It
-// stores the given note if there is none, unless that note is empty. Without an Idempotency-Key it
-// returns the given note.
+// receipt returns the note that the first request with this Idempotency-Key, method and path has
+// stored in the farm. If there is none, it stores and returns the given note; an empty note only
+// looks. Without an Idempotency-Key it returns the given note.
+//
+// A stored note begins with the hash of the body, so the same key with another body is a conflict.
 func (c *call) receipt(note string) (string, error) {
 	id, err := c.requestID()
 	if err != nil || id == "" {
@@ -53,8 +55,9 @@ func (c *call) once(change func() error) error {
 	return err
 }
 
-// jobRun identifies a job among those with its ID, and the retry in which it is. It is zero if
-// there is no such job.
+// jobRun is the state of a job that a repeated request compares: the time of creation tells the job
+// from others that had its ID, and the retries show whether somebody has continued it. It is zero
+// if there is no such job.
 type jobRun struct {
 	created int64
 	retries uint64 // see retriesOf
@@ -73,9 +76,9 @@ func retriesOf(job *tasks.Job) (sum uint64) {
 // jobRunNote is the format of a jobRun in a receipt.
 const jobRunNote = "%d %d"
 
-// jobAtFirstRequest returns the job in the path as the first request with this Idempotency-Key has
-// found it, and as it is now. A repetition must act only on the former. It can then complete a
-// request that was interrupted, but cannot do more.
+// jobAtFirstRequest returns two states of the job in the path: as the first request with this
+// Idempotency-Key has found it, and as it is now. A repetition must act only on the first state. So
+// it can complete a request that was interrupted, but does not cancel a job that was retried since.
 func (c *call) jobAtFirstRequest() (first, now jobRun, err error) {
 	job, err := c.farm.InspectJob(c.ctx, c.r.PathValue("id"))
 	switch {
@@ -117,7 +120,7 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 	if existing == nil {
 		return done, err
 	}
-	if spec.Call != "" { // below level 10, each division raises the priority of a task
+	if spec.Call != "" { // below feature level 10, splitting a task raises its priority
 		existing.Priority = min(existing.Priority, spec.Priority)
 	}
 	mayRaise := !keyed && job.State == "cancelled"
@@ -125,17 +128,18 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 	return done, compareOptions(warning.ExistingID("job", run.ID, job.State), existing, taskopts.Of(spec), len(spec.Command) > 0, accept)
 }
 
-// hasWholeRequest reports whether a job has got all that a request can give it: the inputs up to
-// its end or its stop, and the limits.
+// hasWholeRequest reports whether repeating a request would add nothing to its job. The job has all
+// inputs or has stopped, and it has the limits that the request asks for.
 func hasWholeRequest(job *tasks.Job, spec *tasks.Map) bool {
 	has := func(limit, asked int) bool { return asked == 0 || max(asked, 0) == limit }
 	hasInputs := job.Incomplete == "" || job.Stopped != ""
 	return hasInputs && has(job.StopAfter, spec.StopAfter) && has(job.Concurrency, spec.Concurrency)
 }
 
-// acceptLimits copies those limits of a request to the options of its job that are no conflict.
-// These are higher limits if the request may raise them, and lower ones if a retry of the job may
-// have raised them since the first request.
+// acceptLimits copies limits from wants, the options of a request, to has, the options of its job,
+// so that these differences are no conflict. A higher limit is accepted if mayRaise is true. A
+// lower limit is accepted if the job was retried, because that retry may have raised the limit
+// since the first request.
 func acceptLimits(has, wants *taskopts.Values, job *tasks.Job, mayRaise bool) {
 	isCommand := job.Command != ""
 	accepts := func(order int) bool {

@@ -66,8 +66,8 @@ type bodyUse int
 
 const (
 	noBody        bodyUse = iota // see checkUnusedBody
-	wholeBody                    // it gets it in call.body
-	bodyOrArchive                // the same, but it reads an archive itself
+	wholeBody                    // the route finds the body in call.body
+	bodyOrArchive                // like wholeBody, but the route reads a tar archive itself
 	bodyOrArray                  // like wholeBody, but the body can also be a .npy file
 )
 
@@ -208,7 +208,8 @@ func (s *Server) tokenOf(r *http.Request) (string, error) {
 	return token, nil
 }
 
-// knowsHost prevents DNS rebinding: a foreign site whose name leads to this server sends that name.
+// knowsHost reports whether a request without a token may use a host name. This prevents DNS
+// rebinding, in which the name of a foreign site leads to this server.
 func (s *Server) knowsHost(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return err == nil || host == "localhost" || host != "" && host == s.host

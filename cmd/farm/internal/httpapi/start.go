@@ -61,7 +61,8 @@ const (
 	// MaxStartTime is the time in which a node hands the inputs of a job to the farm. It can have
 	// to wait for a full queue.
 	MaxStartTime = 10 * time.Minute
-	// tasksPerJob is the number of tasks from which those of a function get several inputs each.
+	// tasksPerJob is the number of tasks that a job of a function aims for. With more inputs, each
+	// task gets several.
 	tasksPerJob = 1024
 )
 

@@ -125,8 +125,9 @@ func (c *call) submit(t tasks.Task) error {
 	return writeJSON(c.w, http.StatusCreated, answer)
 }
 
-// maxLingeringBody limits the bodies that stay in memory while their submission waits for the task.
-// Such a body needs less than its connection, so it leaves the budget of the token.
+// maxLingeringBody is the largest body for which a submission lingers: the farm delays its answer
+// briefly, so that the answer can include the result of a quick task. Such a body needs less memory
+// than its connection, so it does not count in the token's budget meanwhile.
 const maxLingeringBody = 1 << 10
 
 // send passes a task to the farm. If the request waits, a quick task can end before send returns.
@@ -138,9 +139,10 @@ func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
 	if c.wait == 0 {
 		return c.farm.Submit(ctx, t)
 	}
-	// An election repeats an unanswered submission, which would run a task again that has already
-	// expired. The repetition also finds its own task, so the first request with an ID would look
-	// like a second one.
+	// Some submissions must not linger. After an election, the client repeats a submission that has
+	// no answer yet. A task with a short Keep can have expired by then, and would run again. A task
+	// with an ID would be found by its own repetition, so the first request would look like a
+	// second one.
 	if t.Keep != 0 || t.ID != "" || len(c.body) > maxLingeringBody {
 		return c.farm.Submit(taskopts.Awaited(ctx), t)
 	}
@@ -211,7 +213,7 @@ func showTask(c *call) error {
 		if err != nil {
 			return nil, err
 		}
-		isUnheard := info.State == tasks.Failed && !info.Heard // only a wait hears it
+		isUnheard := info.State == tasks.Failed && !info.Heard // only a wait marks the failure as seen by its caller
 		if c.wait > 0 && (isUnheard || !info.State.Final()) {
 			return nil, errMustWait
 		}

@@ -13,10 +13,10 @@ import (
 // same time.
 const nextSuffix = "Next_"
 
-// assign gives a value to a variable of the namespace that before describes, as a cell would.
-// declaration is empty if the variable keeps its type. set stores the value in a variable of that
-// type, which shares no memory with others. After a failure, the variable has its old type and
-// value.
+// assign gives a value to a variable, as a cell would. The scope describes the namespace before the
+// assignment. declaration is the source that gives the variable a new type, or empty if the type
+// stays. The function set stores the value in the named variable, which has the right type and
+// shares no memory with others. After a failure, the variable has its old type and value.
 func (r *run) assign(before *scope, name, declaration string, set func(variable string) error) error {
 	switch {
 	case declaration != "":
@@ -30,6 +30,7 @@ func (r *run) assign(before *scope, name, declaration string, set func(variable 
 // sharesMemory reports whether a variable shares memory with others, so that only a cell can change
 // it.
 func (s *scope) sharesMemory(name string) bool {
+	// This trial stores nothing: only the kind of its error matters.
 	_, err := namespace.SetJSON(s.items, name, []byte("null"))
 	return errors.Is(err, namespace.ErrNeedsEngine) && !errors.Is(err, namespace.ErrReadsItself)
 }
@@ -46,6 +47,7 @@ func (r *run) declareAndSet(ns, name, declaration string, set func(variable stri
 		return r.explain(err, ns, declaration)
 	}
 	if err = set(name); err != nil {
+		// Take the declaration back, unless other changes have followed it.
 		if old == nil {
 			return errors.Join(err, in.Delete(r.wait, name))
 		}

@@ -8,8 +8,9 @@ import (
 	"farm/tasks"
 )
 
-// claim prepares the selected namespace for the next steps. An open notebook marks it as used. A
-// batch run continues in a temporary copy if the namespace has such a mark.
+// claim prepares the selected namespace for the next steps. An interactive kernel marks the
+// namespace as used. A batch run must not change the values of an open notebook, so it continues in
+// a temporary copy if the namespace has such a mark.
 func (r *run) claim() error {
 	switch {
 	case r.temporary && r.name == r.own:

@@ -42,8 +42,9 @@ func (r *run) runCode(s step) error {
 }
 
 // runTask checks and runs a cell, and passes the events of its task to observe. It returns the
-// finished task if there is one, also with an error. The cell removes what no longer fits its
-// declarations, because later cells of the notebook declare that again.
+// finished task if there is one, also with an error. If the cell changes a declaration, the older
+// code and variables that no longer fit are removed, because later cells of the notebook declare
+// them again.
 func (r *run) runTask(namespace, source string, observe func(tasks.Event)) (*tasks.Info, error) {
 	source = cell.Replacing(source)
 	if err := assist.CheckIn(r.work, r.conn, namespace, "", source); err != nil {
@@ -80,7 +81,8 @@ func (r *run) runDeclaration(namespace, source string) error {
 	return nil
 }
 
-// showRemoved shows the message of a task that has only declared a variable.
+// showRemoved shows the standard error of a task that has only declared a variable. That text names
+// the things that the declaration has removed.
 func (r *run) showRemoved(namespace string, info *tasks.Info) {
 	label := ""
 	if namespace != r.name {

@@ -53,9 +53,10 @@ func (r *run) column(path string) (column, error) {
 	return c, nil
 }
 
-// labelType returns the type of the column's values, or nil. For a map it returns the type of the
-// keys and reports true, but only for numbers, whose order does not depend on their texts. variable
-// is the type of the variable.
+// labelType returns the type of the labels that the column gives to a bar chart, or nil. variable
+// is the type of the whole variable. A list gives its elements, or one field of each. A map gives
+// its keys, and isKey is then true; this applies only to numeric keys, whose order does not depend
+// on their texts.
 func (c column) labelType(variable types.Type) (label types.Type, isKey bool) {
 	if variable == nil {
 		return nil, false
@@ -104,7 +105,7 @@ func (c column) series() ([]present.Series, error) {
 	if err != nil || c.field.inGo == "" {
 		return all, err
 	}
-	// The form for people can have the names of Go.
+	// The displayed form of a value can name a field as in Go, instead of as in JSON.
 	for _, name := range []string{c.field.inJSON, c.field.inGo} {
 		if i := slices.IndexFunc(all, func(s present.Series) bool { return s.Name == name }); i >= 0 {
 			return all[i : i+1], nil

@@ -12,9 +12,10 @@ import (
 	"farm/tasks"
 )
 
-// A type that the user declares can equal the one that %load has inferred, so the namespace does
-// not show whose it is. The memos do: %load adds its variable to memos.Inferred, and a cell that
-// declares the type removes the variable.
+// %load may replace a type that it has inferred, but never a type that the user has declared. The
+// two types can be equal, so the namespace does not show who has declared one. The memos record
+// that: %load adds its variable to memos.Inferred, and a cell that declares the type removes the
+// variable from that map.
 
 // recordDeclared records that the types which a successful cell declares are the user's. The cell
 // has taken effect, so a failure is only a message.

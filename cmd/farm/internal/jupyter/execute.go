@@ -49,8 +49,9 @@ type run struct {
 	once    *onceMagic // nil unless a magic with --id runs
 	setters sync.Map   // *tasks.Namespace by name, see forEachTogether
 
-	// The first interrupt ends work, which cancels the tasks. The second one ends wait, the waiting
-	// for their outcome.
+	// The first interrupt cancels the context work, and with it the cell's tasks. The second
+	// interrupt cancels the context wait, with which the kernel waits for the outcome of these
+	// tasks.
 	work, wait       context.Context
 	endWork, endWait context.CancelCauseFunc
 }

@@ -16,7 +16,7 @@ import (
 const (
 	// maxTraceback is the greatest size of the text of an error, in bytes.
 	maxTraceback = 64 << 10
-	// maxMarkedFrames is the number of frames that it shows of a stack.
+	// maxMarkedFrames is the greatest number of stack frames that an error shows.
 	maxMarkedFrames = 10
 )
 
@@ -92,6 +92,7 @@ func (r *run) markStack(e *tasks.TaskError, namespace, cell string) string {
 	text := assistant.Failure(r.wait, &tasks.TaskError{Kind: e.Kind, Message: e.Message}, "")
 	frames := slices.Compact(slices.Clone(e.Stack))
 	for _, frame := range frames[:min(len(frames), maxMarkedFrames)] {
+		// An exact frame has the form NAME:LINE:COLUMN.
 		parts := strings.Split(frame, ":")
 		if len(parts) != 3 {
 			return ""
@@ -101,6 +102,7 @@ func (r *run) markStack(e *tasks.TaskError, namespace, cell string) string {
 		if name == "cell" {
 			name, source = "the cell", cell
 		} else if before, _, inCell := strings.Cut(cell, source); inCell && source != "" {
+			// The function is declared in this cell, so count lines from the top of the cell.
 			skipped := strings.Count(before, "\n")
 			line, source = line+skipped, strings.Repeat("\n", skipped)+source
 		}

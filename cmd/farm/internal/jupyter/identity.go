@@ -40,8 +40,8 @@ func stemOf(path string) string {
 	return stem[:min(len(stem), maxStem)]
 }
 
-// ownName returns the name of the namespace, without the prefix, unless the catalog has another
-// one.
+// ownName returns the default name of the notebook's namespace, without the prefix. The name
+// follows from the path. The catalog can choose another name, for example after a rename.
 func ownName(config protocol.Config) string {
 	if config.Notebook == "" {
 		return "tmp-" + kernelID(config)
@@ -106,9 +106,11 @@ func (n *notebook) localFarm() string {
 	return n.entry.Memos().Farm
 }
 
-// settle completes the notebook's entry with the facts that need the farm. localFarm is the folder
-// of that farm, or "". A blank notebook leaves a namespace that is older than its file, because
-// that belongs to an earlier notebook.
+// settle completes the notebook's entry in the catalog with the facts that need a connection.
+// localFarm is the folder of the local farm, or "".
+//
+// A new, blank notebook can have the path of a deleted one. If its namespace is older than its
+// file, the values belong to that earlier notebook, so the new notebook gets another namespace.
 func (r *run) settle(localFarm string) error {
 	if r.entry == nil {
 		return nil

@@ -102,7 +102,7 @@ type quickSession struct {
 
 func (s *quickSession) start() {
 	s.n = openNotebook(s.config, filepath.Join(testDir, "none"), "p-")
-	check(s.t, s.n.trouble)
+	check(s.t, s.n.catalogErr)
 }
 
 func (s *quickSession) swap(n int) int {

@@ -9,8 +9,8 @@ import (
 )
 
 // keepImports runs the allowed imports of a cell that has failed because of a refused package, so
-// that the other cells of the notebook work. It returns the error of the cell, which is failure or
-// that of a second check.
+// that the other cells of the notebook work. It returns the error to show for the cell: the result
+// of checking the cell again after the imports, or else the original failure.
 func (r *run) keepImports(failure error, code string) error {
 	if e, ok := errors.AsType[*tasks.TaskError](failure); !ok || e.Kind != "not-allowed" {
 		return failure

@@ -47,10 +47,10 @@ func hashOfType(t types.Type) string {
 	return fmt.Sprintf("%x", hash[:8])
 }
 
-// infer reads files without a type, and returns a type for their content. It fills the survey, and
-// changes nothing else.
+// infer reads files without a type, and returns a type for their content. It records its
+// observations about the columns in survey, and does not change the namespace.
 func (r *run) infer(s step, name string, paths []string, survey *records.Survey) (*inferred, error) {
-	// The second reading prints the notes about the files.
+	// %load reads the files again with the inferred type, and only that pass prints warnings.
 	value, _, err := openData(&console.Streams{In: r.io.In, Out: io.Discard, Err: io.Discard}, s, paths)
 	if err != nil {
 		return nil, err
@@ -205,7 +205,7 @@ func (s *scope) isFree(name string) bool {
 	return s.imports[name] == "" && s.pkg.Scope().Lookup(name) == nil
 }
 
-// firstName returns the first of base, base2, base3 and so on that suits.
+// firstName returns the first of base, base2, base3 and so on for which suits reports true.
 func firstName(base string, suits func(string) bool) string {
 	name := base
 	for n := 2; !suits(name); n++ {

@@ -3,6 +3,17 @@
 //
 // Serve runs a kernel, and Install registers it with Jupyter. Package protocol has the sockets and
 // the signed messages, and package catalog recognizes a notebook that was renamed, moved or copied.
+//
+// A magic is a line such as "%load rows data.csv", which the kernel runs itself. A step is one
+// magic, or the Go code between two magics, and a run is the execution of all steps of one cell. A
+// scope holds the Go types of a namespace. The memos are the facts about earlier cells that the
+// kernel keeps in the farm. A batch run is the execution of a notebook by a program such as
+// nbconvert.
+//
+// The targets are the namespaces in which %%px runs its code, and a choice is the user's text that
+// selects them, such as "4" or "c{0..3}". For a number, the kernel creates numbered namespaces,
+// which it calls engines, as ipyparallel does. A part is a piece of a list in the binary encoding
+// of namespaces.
 package jupyter
 
 import (

@@ -29,7 +29,7 @@ func (s *scope) withCopy(use func(*live.Loaded) error) error {
 	return use(loaded)
 }
 
-// split returns n parts of a list, or one for each element if n is 0.
+// split divides a list into n parts, or into one part for each element if n is 0.
 func (s *scope) split(name string, n int) (parts [][]byte, err error) {
 	err = s.withCopy(func(l *live.Loaded) error {
 		parts, err = l.Split(name, n)
@@ -126,7 +126,8 @@ func (s *scope) hasType(name, typ string) bool {
 	return t != nil && s.source(t) == typ
 }
 
-// setList stores an encoded list. See namespace.Given for this use of SetJSON.
+// setList stores an encoded list. SetJSON also accepts the binary encoding of namespaces in place
+// of JSON, see namespace.Given.
 func (r *run) setList(in *tasks.Namespace, name string, list []byte) error {
 	return in.SetJSON(r.wait, name, list)
 }

@@ -24,7 +24,7 @@ const (
 // code.
 type magic struct {
 	name, usage, does string
-	least, most       int // number of arguments; a negative most allows any number
+	minArgs, maxArgs  int // number of arguments; a negative maxArgs allows any number
 	flags             func(*flag.FlagSet, *magicOptions)
 	run               func(*run, step) error
 	changesHistory    bool // the namespace's versions after it do not continue the earlier ones
@@ -33,22 +33,22 @@ type magic struct {
 // magics returns the magics in the order of %help.
 func magics() []magic {
 	return []magic{
-		{name: "%load", usage: "[flags] NAME FILE...", does: "read data files into a variable, with the flags of \"farm set --in\"; without a declared type, infer and print one", least: 2, most: -1, flags: loadFlags, run: (*run).load},
-		{name: "%save", usage: "[flags] NAME... FILE", does: "write a variable to a data file, such as .csv, .xlsx, .parquet, .npy or .json; with --lossy also if the file would lack some of its data. With --from TARGETS, write variables of these namespaces like \"farm get --out\". Further flags are --raw-csv, --row-per-key and --pages", least: 2, most: -1, flags: saveFlags, run: (*run).save},
-		{name: "%plot", usage: "[flags] KIND [X] Y...", does: "draw a chart of lists, maps or fields, such as rows.Price. KIND is line, scatter, bar or hist; the flags are --title and --bins", least: 2, most: -1, flags: plotFlags, run: (*run).plot},
-		{name: "%map", usage: "[flags] RESULT = FUNC [LIST]", does: "call a function for each element of a list, on all workers. With --from JOB or --from-all JOB in place of LIST, call it with the results of these jobs, as \"farm map\" does; with --after JOB, wait for that job", least: 3, most: 4, flags: mapFlags, run: (*run).mapList},
-		{name: "%partial", usage: "VALUES, POSITIONS = RESULT", does: "read the results that a failed or unfinished %map has for RESULT, and their positions in its list", least: 4, most: 4, run: (*run).partial},
-		{name: "%%px", usage: "[flags] [TARGETS]", does: "run the rest of the cell in many namespaces. TARGETS is their number or a selection such as c{0..3}, and stays for later cells (at first: " + defaultTargets + "). The flags --messages=false, --rounds, --store-every, --retries, --cpus, --memory, --id and --resume are as for \"farm exec\". With --detach, the cell ends as soon as its loop has begun", most: 1, flags: pxFlags, run: (*run).parallel},
-		{name: "%scatter", usage: "[--id ID] LIST [TARGETS]", does: "give each of these namespaces a part of a list; with an ID only once", least: 1, most: 2, flags: onceFlags, run: (*run).scatter},
-		{name: "%gather", usage: "[flags] LIST [TARGETS]", does: "join their lists or single values into a variable of the notebook. With --out FILE, write them to a file like \"farm gather --out\", which also takes --raw-csv and --pages", least: 1, most: 2, flags: gatherFlags, run: (*run).gather},
-		{name: "%push", usage: "[--id ID] NAME [TARGETS]", does: "give each of these namespaces a copy of a variable; with an ID only once", least: 1, most: 2, flags: onceFlags, run: (*run).push},
-		{name: "%pull", usage: "LIST = NAME [TARGETS]", does: "collect a variable from each of them into a list of the notebook", least: 3, most: 4, run: (*run).pull},
+		{name: "%load", usage: "[flags] NAME FILE...", does: "read data files into a variable, with the flags of \"farm set --in\"; without a declared type, infer and print one", minArgs: 2, maxArgs: -1, flags: loadFlags, run: (*run).load},
+		{name: "%save", usage: "[flags] NAME... FILE", does: "write a variable to a data file, such as .csv, .xlsx, .parquet, .npy or .json; with --lossy also if the file would lack some of its data. With --from TARGETS, write variables of these namespaces like \"farm get --out\". Further flags are --raw-csv, --row-per-key and --pages", minArgs: 2, maxArgs: -1, flags: saveFlags, run: (*run).save},
+		{name: "%plot", usage: "[flags] KIND [X] Y...", does: "draw a chart of lists, maps or fields, such as rows.Price. KIND is line, scatter, bar or hist; the flags are --title and --bins", minArgs: 2, maxArgs: -1, flags: plotFlags, run: (*run).plot},
+		{name: "%map", usage: "[flags] RESULT = FUNC [LIST]", does: "call a function for each element of a list, on all workers. With --from JOB or --from-all JOB in place of LIST, call it with the results of these jobs, as \"farm map\" does; with --after JOB, wait for that job", minArgs: 3, maxArgs: 4, flags: mapFlags, run: (*run).mapList},
+		{name: "%partial", usage: "VALUES, POSITIONS = RESULT", does: "read the results that a failed or unfinished %map has for RESULT, and their positions in its list", minArgs: 4, maxArgs: 4, run: (*run).partial},
+		{name: "%%px", usage: "[flags] [TARGETS]", does: "run the rest of the cell in many namespaces. TARGETS is their number or a selection such as c{0..3}, and stays for later cells (at first: " + defaultTargets + "). The flags --messages=false, --rounds, --store-every, --retries, --cpus, --memory, --id and --resume are as for \"farm exec\". With --detach, the cell ends as soon as its loop has begun", maxArgs: 1, flags: pxFlags, run: (*run).parallel},
+		{name: "%scatter", usage: "[--id ID] LIST [TARGETS]", does: "give each of these namespaces a part of a list; with an ID only once", minArgs: 1, maxArgs: 2, flags: onceFlags, run: (*run).scatter},
+		{name: "%gather", usage: "[flags] LIST [TARGETS]", does: "join their lists or single values into a variable of the notebook. With --out FILE, write them to a file like \"farm gather --out\", which also takes --raw-csv and --pages", minArgs: 1, maxArgs: 2, flags: gatherFlags, run: (*run).gather},
+		{name: "%push", usage: "[--id ID] NAME [TARGETS]", does: "give each of these namespaces a copy of a variable; with an ID only once", minArgs: 1, maxArgs: 2, flags: onceFlags, run: (*run).push},
+		{name: "%pull", usage: "LIST = NAME [TARGETS]", does: "collect a variable from each of them into a list of the notebook", minArgs: 3, maxArgs: 4, run: (*run).pull},
 		{name: "%who", does: "list the declarations and variables", run: (*run).who},
-		{name: "%remove", usage: "NAME...", does: "remove variables, declarations or imports that nothing else uses", least: 1, most: -1, run: (*run).remove},
-		{name: "%undo", usage: "[STEP [TARGETS]]", does: "take back the last cell that changed the namespace; again: go further back. With the ID of a step, take back that %%px", most: 2, run: (*run).undo, changesHistory: true},
+		{name: "%remove", usage: "NAME...", does: "remove variables, declarations or imports that nothing else uses", minArgs: 1, maxArgs: -1, run: (*run).remove},
+		{name: "%undo", usage: "[STEP [TARGETS]]", does: "take back the last cell that changed the namespace; again: go further back. With the ID of a step, take back that %%px", maxArgs: 2, run: (*run).undo, changesHistory: true},
 		{name: "%reset", does: "empty the namespace for good, and the numbered ones of %%px", run: (*run).reset, changesHistory: true},
-		{name: "%ns", usage: "[NAME]", does: "show the notebook's namespace, or run the following cells in another one", most: 1, run: (*run).selectNamespace, changesHistory: true},
-		{name: "%timeout", usage: "TIME", does: "let each later cell run for this time, such as 2h, until the kernel restarts (at first: 10m)", least: 1, most: 1, run: (*run).setTimeout},
+		{name: "%ns", usage: "[NAME]", does: "show the notebook's namespace, or run the following cells in another one", maxArgs: 1, run: (*run).selectNamespace, changesHistory: true},
+		{name: "%timeout", usage: "TIME", does: "let each later cell run for this time, such as 2h, until the kernel restarts (at first: 10m)", minArgs: 1, maxArgs: 1, run: (*run).setTimeout},
 		{name: "%help", does: "show this list", run: (*run).help},
 	}
 }
@@ -172,7 +172,7 @@ func parseMagic(line string) (s step, err error) {
 	if i := slices.IndexFunc(s.args, func(arg string) bool { return strings.HasPrefix(arg, "-") }); i >= 0 {
 		return s, s.usageError(console.QuoteStart(s.args[i]) + " cannot stand here")
 	}
-	if len(s.args) < m.least || m.most >= 0 && len(s.args) > m.most {
+	if len(s.args) < m.minArgs || (m.maxArgs >= 0 && len(s.args) > m.maxArgs) {
 		return s, s.usageError("the number of arguments is wrong")
 	}
 	return s, nil

@@ -24,10 +24,10 @@ import (
 //   - Its calls run with a copy of the notebook's namespace, so no later cell changes what they
 //     compute.
 //   - Its fold collects the results in a second namespace. With the last one, it submits the tasks
-//     that set the notebook's variable (mapprogram.go).
-//   - The memos name the job until a kernel has seen its success (mapmemo.go). Its ID contains a
-//     hash of all that it computes (mapdigest.go), so a cell with the same hash continues it. Any
-//     other %map for the variable ends it.
+//     that set the notebook's variable (see mapSource).
+//   - The memos name the job until a kernel has seen its success. The ID of the job contains a hash
+//     of all that it computes, so a cell with the same hash continues it. Any other %map for the
+//     variable ends it.
 
 const (
 	// tasksPerSlot is the number of tasks into which %map divides a short list, for each slot of
@@ -183,6 +183,8 @@ func (r *run) runJob(m *mapping, memo mapMemo, continued bool) (err error) {
 	defer r.showProgress(bar, memo.Job, total)()
 	submitErr := r.submitJob(m, memo, continued)
 	if submitErr != nil {
+		// Failed includes the cancelled tasks. If a call has really failed, report its error below
+		// instead.
 		if job, err := r.conn.JobHandle(memo.Job).Get(r.work); err != nil || job.Failed == job.Cancelled {
 			return submitErr
 		}
@@ -212,8 +214,8 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 			slots += w.Slots
 		}
 	}
-	// Each task decodes the variables that the function uses, so it gets many inputs from the
-	// beginning.
+	// Each task must decode the variables that the function uses, so it pays to give a task many
+	// inputs from the start of the job.
 	batch := min(max(m.total/(tasksPerSlot*max(slots, 1)), 1), tasks.MaxChunk)
 	spec := tasks.Map{ID: memo.Job, Call: mapCall, Chunk: batch, Timeout: r.timeout, StopAfter: 1, After: m.earlier.after}
 	if taskopts.ConfiguredEngine() != "" {
@@ -230,7 +232,8 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 	return err
 }
 
-// submitList is the end of submitJob for a function that gets the elements of a list.
+// submitList completes the spec of submitJob and submits it, for a function that gets the elements
+// of a list.
 func (r *run) submitList(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job, error) {
 	spec.Source, spec.FoldNamespace, spec.FoldCall, spec.FoldAnyOrder = m.program(memo), memo.results(), mapFold, true
 	inputs := make([]mapElement, len(m.inputs))
@@ -319,7 +322,8 @@ func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
 	return nil
 }
 
-// storeAgain does what the tasks of the fold have done, for the present state of the notebook.
+// storeAgain declares and sets the variable for the results, as the fold does at the end of the
+// job, but for the present state of the notebook.
 func (r *run) storeAgain(m *mapping, memo mapMemo) error {
 	now, err := r.scope(r.name)
 	if err != nil {

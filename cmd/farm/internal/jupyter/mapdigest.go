@@ -12,8 +12,8 @@ import (
 	"farm/internal/namespace"
 )
 
-// reach is the part of a namespace on which the calls of a function can depend. It can be larger
-// than necessary.
+// reach is the set of declarations and variables that a function can use, directly or indirectly.
+// It can be larger than necessary.
 type reach struct {
 	items        namespace.Items
 	declarations []namespace.DeclInfo
@@ -62,7 +62,8 @@ func (r *reach) add(d namespace.DeclInfo) {
 	}
 }
 
-// variables returns the sorted names of the variables, with those that hold their memory.
+// variables returns the sorted names of the reached variables. If variables share memory, one of
+// them, the owner, stores the data of all, so the list includes the owners.
 func (r *reach) variables() []string {
 	found := map[string]bool{}
 	for key, item := range r.items {
@@ -74,8 +75,8 @@ func (r *reach) variables() []string {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// readInputs sets the inputs of a map, and the hash of all that decides its results and their
-// place.
+// readInputs sets the inputs of a map and its digest: the hash of the code, variables and inputs
+// that decide the results, and of the variable that receives them.
 func (r *run) readInputs(m *mapping) error {
 	reached, err := reachOf(m.scope.items, m.function)
 	if err != nil {
@@ -109,8 +110,8 @@ func (r *run) readInputs(m *mapping) error {
 	return nil
 }
 
-// readList fetches some variables, and the list of a map if it has one. It returns the type of the
-// elements.
+// readList fetches the given variables, and the list of the map if it has one. It returns the type
+// of the list's elements.
 func (r *run) readList(m *mapping, variables []string) (element string, err error) {
 	if m.list == "" {
 		return "", r.fetch(m.scope, variables...)

@@ -20,10 +20,10 @@ import (
 const (
 	// mapMark follows the notebook's namespace in the names of the namespaces of %map.
 	mapMark = engineMark + "map-"
-	// maxMemoMaps is the number of variables that can have a job of %map without a success.
+	// maxMemoMaps is the greatest number of variables with a failed or unfinished job of %map.
 	maxMemoMaps = 100
-	// maxPartialBytes limits the results of %partial while each of them still has the description
-	// of its type.
+	// maxPartialBytes limits the encoded results that %partial reads. Each of them includes a
+	// description of its type.
 	maxPartialBytes = 512 << 20
 )
 
@@ -35,7 +35,7 @@ type mapMemo struct {
 	Type        string        `json:"type"`                 // of the variable for the results
 	Declaration string        `json:"declaration"`          // cell that declares that variable; empty if the notebook has it
 	Timeout     time.Duration `json:"timeout"`              // of the calls; 0: the default
-	LacksFold   bool          `json:"lacks_fold,omitempty"` // the kernel sets the variable, see mapstage.go
+	LacksFold   bool          `json:"lacks_fold,omitempty"` // the kernel sets the variable, because the job is a stage
 }
 
 // results returns the namespace of the fold.
@@ -52,9 +52,9 @@ func mapPrefix(notebook, result string) string {
 	return fmt.Sprintf("%s%s%.4x-", notebook, mapMark, sha256.Sum256([]byte(result)))
 }
 
-// chooseJob reads the inputs of a map, and returns its job. That is the one in the memos if it
-// computes the same. A new job has a random part in its ID, because a cell that has succeeded
-// before must compute again.
+// chooseJob reads the inputs of a map, and returns its job. It continues the job in the memos if
+// that job has the same digest. A new job has a random part in its ID, because a cell that has
+// succeeded before must compute again.
 func (r *run) chooseJob(m *mapping) (memo mapMemo, continued bool, err error) {
 	random := strings.ToLower(rand.Text()[:8])
 	memo.Copy = mapPrefix(r.name, m.result) + random
@@ -90,8 +90,8 @@ func (r *run) chooseJob(m *mapping) (memo mapMemo, continued bool, err error) {
 	return memo, false, r.changeMemos(r.wait, func(n *memos) { n.Maps[m.result] = memo })
 }
 
-// rememberedJob returns the memo for a variable, and reports whether its job has an ID with a
-// prefix and can continue.
+// rememberedJob returns the memo of the job for a variable. ok reports whether the ID of that job
+// begins with idPrefix, and the job can continue.
 func (r *run) rememberedJob(result, idPrefix string) (memo mapMemo, ok bool, err error) {
 	n, err := r.memos(r.work)
 	if err != nil || !strings.HasPrefix(n.Maps[result].Job, idPrefix) {
@@ -126,20 +126,20 @@ func (r *run) retryWithTimeout(job *tasks.Job) bool {
 	return err == nil || !errors.Is(err, tasks.ErrInvalid) && !errors.Is(err, tasks.ErrNotFound) // other errors are no reason to discard results
 }
 
-// forgetMap ends the job for a variable, and removes its memo and all namespaces for that variable
-// but one.
-func (r *run) forgetMap(result, but string) error {
-	if err := endMaps(r.wait, r.conn, r.name, mapPrefix(r.name, result), but); err != nil {
+// forgetMap ends the job for a variable, and removes its memo and its namespaces. The namespace
+// keptName stays.
+func (r *run) forgetMap(result, keptName string) error {
+	if err := endMaps(r.wait, r.conn, r.name, mapPrefix(r.name, result), keptName); err != nil {
 		return err
 	}
 	return r.changeMemos(r.wait, func(n *memos) { delete(n.Maps, result) })
 }
 
-// endMaps removes the namespaces of %map whose names have a prefix, except for one. Their jobs no
-// longer change the notebook afterwards.
-func endMaps(ctx context.Context, conn *tasks.Client, notebook, prefix, but string) error {
+// endMaps ends the jobs of %map whose namespaces begin with prefix, and removes these namespaces,
+// except for the namespace keptName. The jobs no longer change the notebook afterwards.
+func endMaps(ctx context.Context, conn *tasks.Client, notebook, prefix, keptName string) error {
 	found, err := conn.Namespaces(ctx, prefix+"*")
-	found = slices.DeleteFunc(found, func(ns *tasks.NamespaceInfo) bool { return ns.Name == but })
+	found = slices.DeleteFunc(found, func(ns *tasks.NamespaceInfo) bool { return ns.Name == keptName })
 	if err != nil || len(found) == 0 {
 		return err
 	}

@@ -22,9 +22,12 @@ type mapElement struct {
 	Part     []byte
 }
 
-// mapSource is the job's program. Each part begins with a description of its type, so the fold
-// keeps only the bytes in which a part differs from the first one. It keeps them in one slice,
-// which each of its tasks must store.
+// mapSource is the template of the job's program; mapping.program fills in the «words».
+//
+// Each encoded result begins with the same description of its type. So the fold keeps the first
+// result whole, and for each result appends a record to one byte slice: the position, the length of
+// the prefix shared with the first result, the length of the rest, and the rest. After the last
+// result, the fold submits the tasks that declare and set the notebook's variable.
 const mapSource = `import "farm"
 import "encoding/binary"
 

@@ -100,7 +100,8 @@ func (m *mapping) stageProgram(memo mapMemo) string {
 	return im.lines.String() + code
 }
 
-// submitStage is the end of submitJob for a function that gets the results of earlier jobs.
+// submitStage completes the spec of submitJob and submits it, for a function that gets the results
+// of earlier jobs.
 func (r *run) submitStage(m *mapping, memo mapMemo, spec tasks.Map) (*tasks.Job, error) {
 	spec.Source, spec.From, spec.FromAll = m.stageProgram(memo), m.earlier.from, m.earlier.fromAll
 	// The farm cannot check a program whose types are in a namespace. Its results are encoded, so

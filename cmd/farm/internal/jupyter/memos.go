@@ -30,8 +30,8 @@ const (
 type memos struct {
 	Targets string   `json:"targets,omitempty"` // the last choice of TARGETS
 	Named   []string `json:"named,omitempty"`   // the targets so far that have no number
-	// Scattered has the TARGETS of each list, until %%px runs in other ones. They are empty if
-	// %scatter has not finished.
+	// Scattered has, by the name of a list, the TARGETS of its last %scatter. The value is empty if
+	// that %scatter has not finished. An entry is dropped when %%px or %push uses other targets.
 	Scattered map[string]string `json:"scattered"`
 	// Inferred describes the types that %load has declared and the user has not, by variable.
 	Inferred map[string]inferredMemo `json:"inferred"`
@@ -102,7 +102,8 @@ func (r *run) changeMemos(ctx context.Context, change func(*memos)) error {
 	return r.conn.Namespace(r.name+memosMark).Set(ctx, memosVariable, string(text))
 }
 
-// keepVersionsOf forgets old versions, and all versions of a removed namespace with the same name.
+// keepVersionsOf keeps only the facts about recent versions of the given namespace. If the memos
+// describe a removed namespace with the same name, it forgets all versions.
 func (n *memos) keepVersionsOf(info *tasks.NamespaceInfo) {
 	other := !n.Created.Equal(info.Created)
 	stale := func(version, _ uint64) bool { return other || version+maxMemoVersions < info.Version }
@@ -114,7 +115,8 @@ func (n *memos) keepVersionsOf(info *tasks.NamespaceInfo) {
 	}
 }
 
-// setInferred replaces Inferred from the newest version of the namespace on.
+// setInferred replaces Inferred. version is the newest version of the namespace, and InferredBefore
+// keeps the old content for %undo.
 func (n *memos) setInferred(version uint64, inferred map[string]inferredMemo) {
 	if maps.Equal(n.Inferred, inferred) {
 		return

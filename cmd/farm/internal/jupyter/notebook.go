@@ -19,30 +19,31 @@ import (
 	"farm/tasks"
 )
 
-// notebook is the kernel's knowledge of its notebook and of that notebook's namespace.
+// notebook is the state that the kernel keeps between cells: its notebook file, and the namespaces
+// that belong to it.
 type notebook struct {
-	prefix    string // begins the name of own
-	own       string // the namespace that belongs to the notebook
-	temporary bool   // the kernel has no notebook file, so it removes that namespace at its end
-	memo      string // path of the file that keeps the choice of %ns for a restarted kernel
+	prefix     string // begins the name of the notebook's namespace
+	own        string // the namespace that belongs to the notebook
+	temporary  bool   // the kernel has no notebook file, so it removes that namespace at its end
+	choiceFile string // path of the file that keeps the choice of %ns for a restarted kernel
 
-	catalog *catalog.Catalog         // nil if the user has no folder for it
-	entry   *catalog.Notebook        // nil if the kernel has no notebook file, or the catalog does not work
-	trouble error                    // the reason why it does not work, until the user knows that
-	used    map[string]*catalog.Mark // the namespaces that the kernel keeps batch runs out of
-	copies  map[string]string        // the temporary copies that a batch run has of such namespaces
+	catalog    *catalog.Catalog         // nil if the user has no folder for it
+	entry      *catalog.Notebook        // nil if the kernel has no notebook file, or the catalog does not work
+	catalogErr error                    // why the catalog does not work; nil once the user has been told
+	used       map[string]*catalog.Mark // the namespaces that the kernel keeps batch runs out of
+	copies     map[string]string        // the temporary copies that a batch run has of such namespaces
 
 	name    string        // the namespace in which cells run
-	greeted bool          // the user knows whether that has content
+	greeted bool          // the user has been told whether that namespace has content
 	timeout time.Duration // set by %timeout
 }
 
 func openNotebook(config protocol.Config, connectionFile, prefix string) *notebook {
-	n := &notebook{prefix: prefix, own: prefix + ownName(config), temporary: config.Notebook == "", memo: connectionFile + ".namespace",
+	n := &notebook{prefix: prefix, own: prefix + ownName(config), temporary: config.Notebook == "", choiceFile: connectionFile + ".namespace",
 		used: map[string]*catalog.Mark{}, copies: map[string]string{}}
-	n.trouble = n.identify(config)
+	n.catalogErr = n.identify(config)
 	n.name = n.own
-	if chosen, err := os.ReadFile(n.memo); err == nil && names.Name.Valid(string(chosen)) {
+	if chosen, err := os.ReadFile(n.choiceFile); err == nil && names.Name.Valid(string(chosen)) {
 		n.name = string(chosen)
 	}
 	return n
@@ -55,7 +56,7 @@ func (n *notebook) close(farm Link, restart bool) error {
 		defer mark.Release()
 	}
 	if !restart {
-		os.Remove(n.memo)
+		os.Remove(n.choiceFile)
 	}
 	if n.entry != nil {
 		return n.entry.Close(restart)
@@ -79,9 +80,9 @@ func (n *notebook) close(farm Link, restart bool) error {
 // prepare makes sure that the steps of a cell run in the right namespace. localFarm is the folder
 // of the farm, or "".
 func (r *run) prepare(localFarm string) error {
-	if r.trouble != nil && !r.temporary {
-		r.io.Message("the kernel knows this notebook only by its path, so a rename or a batch run can take its values: %v", r.trouble)
-		r.trouble = nil
+	if r.catalogErr != nil && !r.temporary {
+		r.io.Message("the kernel knows this notebook only by its path, so a rename or a batch run can take its values: %v", r.catalogErr)
+		r.catalogErr = nil
 	}
 	if err := r.follow(); err != nil {
 		r.io.Message("the notebook may lose its values if you rename it: %v", err)
@@ -161,7 +162,7 @@ func (r *run) selectNamespace(s step) error {
 	if err := r.recordChosen(s.args[0]); err != nil {
 		return fmt.Errorf("the kernel cannot record the namespace: %w", err)
 	}
-	if err := os.WriteFile(r.memo, []byte(s.args[0]), 0o600); err != nil {
+	if err := os.WriteFile(r.choiceFile, []byte(s.args[0]), 0o600); err != nil {
 		return fmt.Errorf("the kernel cannot record the namespace for its restart: %w", err)
 	}
 	r.name = s.args[0]

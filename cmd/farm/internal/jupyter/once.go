@@ -13,12 +13,13 @@ import (
 )
 
 // With --id, %scatter and %push set their variable only once, so that a notebook can run again from
-// the top. Usually that is one set with the ID. But a target can also need cells: a declaration
-// before the set, or in place of the set a cell that assigns to a variable with shared memory.
+// the top. The farm remembers the IDs that have run in a namespace, and skips a repetition.
 //
-// These cells have IDs that follow from the user's, and each later run submits those that have run.
-// The farm skips them. Without their IDs it would take them for other work, and without their
-// repetition for commands that the notebook has lost.
+// Usually the magic is one SetJSON with the user's ID. But a target can also need cells: one that
+// declares the variable first, or one that assigns the value in place of SetJSON, if the variable
+// shares memory. These cells get IDs that are derived from the user's ID. Each later run submits
+// the same cells again, although the farm skips them. Otherwise the farm would conclude that
+// commands have been removed from the notebook.
 
 func onceFlags(f *flag.FlagSet, o *magicOptions) { f.StringVar(&o.onceID, "id", "", "") }
 
@@ -58,8 +59,10 @@ func (r *run) storeOnce(before *scope, name, typ string, encoded []byte) error {
 	ns, once := before.namespace, r.once
 	hash := fmt.Sprintf("%.12x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", once.ID, ns, name)))
 	value := fmt.Sprintf(`"%x"`, sha256.Sum256(once.parts[ns]))
-	sealID, moveID := "set-"+hash, "assign-"+hash // release 0.11 has recorded the magic as a seal
+	sealID, moveID := "set-"+hash, "assign-"+hash // release 0.11 ran a cell with sealID
 	declareID := fmt.Sprintf("declare-%s-%.4x", hash, sha256.Sum256([]byte(typ)))
+	// A repetition must take the same branch below as the first run, so find out which IDs have
+	// run.
 	hasRun := map[string]bool{}
 	setID := once.ID + "=" + name
 	for _, id := range []string{sealID, moveID, declareID, setID} {
@@ -95,8 +98,9 @@ func (r *run) storeOnce(before *scope, name, typ string, encoded []byte) error {
 	return r.setterOf(ns).WithID(once.ID).SetJSON(once.Gather(r.wait), name, encoded)
 }
 
-// runOnce runs a cell of a magic with --id. isSkipped means that the cell stands for the value, and
-// has run before.
+// runOnce runs a cell of a magic with --id. isSkipped is true for a cell that has run before and
+// whose source contains the hash of the value. A conflict of IDs then means that the value has
+// changed.
 func (r *run) runOnce(ns, id, source string, isSkipped bool) error {
 	info, err := r.conn.Run(r.wait, tasks.Task{ID: id, Namespace: ns, Source: source, Timeout: r.timeout})
 	switch {

@@ -81,13 +81,13 @@ func (o *output) isFull() bool {
 	return o.printed > maxPrinted
 }
 
-// flush sends the pending text and progress. Unless all is set, it keeps a character whose end is
-// missing.
-func (o *output) flush(all bool) {
+// flush sends the pending text and progress. Unless final is true, it holds back an incomplete
+// UTF-8 sequence at the end of the text. The caller must hold o.mu.
+func (o *output) flush(final bool) {
 	for _, name := range streamNames {
 		text := o.pending[name]
 		n := len(text)
-		if !all || o.printed > maxPrinted {
+		if !final || o.printed > maxPrinted {
 			n = wholeCharacters(text)
 		}
 		if n > 0 {

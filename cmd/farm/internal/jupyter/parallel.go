@@ -21,8 +21,8 @@ func (r *run) label(target string) string {
 	return "[" + target + "]"
 }
 
-// forEach calls do for all targets at once. It returns one error that has each different failure
-// once.
+// forEach calls do for all targets concurrently. It returns one error, in which targets with the
+// same failure are listed together.
 func (r *run) forEach(targets []string, do func(i int) error) error {
 	errs := make([]error, len(targets))
 	var all sync.WaitGroup
@@ -53,8 +53,9 @@ func (r *run) forEach(targets []string, do func(i int) error) error {
 	return e
 }
 
-// forEachTogether is forEach for a function that sets a variable in setterOf its target. A running
-// loop gets all these sets between the same two rounds.
+// forEachTogether is like forEach, for a function that sets a variable in each target. The function
+// must get the namespace from setterOf. If a loop runs in the targets, all these changes take
+// effect between the same two rounds.
 func (r *run) forEachTogether(targets []string, do func(i int) error) error {
 	defer r.setters.Clear()
 	err := r.conn.View(targets...).Together(r.wait, func(_ context.Context, n *tasks.Namespace) error {
@@ -72,7 +73,8 @@ func (r *run) forEachTogether(targets []string, do func(i int) error) error {
 	return r.forEach(targets, func(i int) error { return errs[targets[i]] })
 }
 
-// setterOf returns the namespace through which a magic sets a variable.
+// setterOf returns the handle through which a magic sets a variable in a namespace. During
+// forEachTogether, that handle belongs to the joint change.
 func (r *run) setterOf(name string) *tasks.Namespace {
 	if n, ok := r.setters.Load(name); ok {
 		return n.(*tasks.Namespace)

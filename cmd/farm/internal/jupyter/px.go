@@ -151,6 +151,7 @@ func (r *run) parallel(s step) error {
 	} else if len(report.Messages.Failed) > 0 {
 		err = &cellError{kind: "error", message: "a message has failed"}
 	}
+	// Repeating the step would not help if it is complete, or if its ID belongs to other work.
 	lacksOnlyResults := ofCells != nil && view.IsComplete(report)
 	if lacksOnlyResults || slices.ContainsFunc(slices.Collect(maps.Values(failures)), view.IsIDConflict) {
 		return err

@@ -12,7 +12,7 @@ import (
 	"farm/tasks"
 )
 
-// remove runs %remove. It removes the users among the names before the names that they use.
+// remove runs %remove. If f uses g and both are named, it removes f first.
 func (r *run) remove(s step) error {
 	names := slices.Compact(slices.Sorted(slices.Values(s.args)))
 	for len(names) > 0 {

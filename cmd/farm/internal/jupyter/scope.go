@@ -21,7 +21,7 @@ const variablePrefix = "v/"
 // scope has the Go types of a namespace.
 type scope struct {
 	namespace    string
-	stored       *tasks.Namespace // fetch reads there
+	stored       *tasks.Namespace // the handle from which fetch reads
 	items        namespace.Items  // before the cell of scopeAfter
 	pkg          *types.Package
 	imports      map[string]string // the path for each local name

@@ -14,9 +14,9 @@ import (
 	"farm/internal/namespace"
 )
 
-// A value takes the declarations of its type to a namespace that lacks them. It never replaces a
-// declaration there. A type with methods stays behind, because its methods can depend on any
-// function or variable of their namespace.
+// When a magic sends a value to another namespace, it also copies the declarations of the value's
+// type that are missing there. It never replaces a declaration. A type with methods is not copied,
+// because its methods can depend on any function or variable of their namespace.
 
 // prepareTargets makes each target ready for its part of a list with the given type of elements,
 // and records the change. It checks all targets before it changes one.
@@ -43,9 +43,9 @@ func (r *run) prepareTargets(s step, targets []string, choice string, from *scop
 	return r.forEach(targets, func(i int) error { return r.declareTypes(targets[i], declarations[i]) })
 }
 
-// missingTypes returns the scope of a target, and the cell that it needs to know a type of another
-// namespace. That cell can be empty. If no such cell exists, the error asks the user to declare the
-// type in the given place.
+// missingTypes returns the scope of a target, and a cell that declares there everything that typ
+// needs. typ is a type of the scope from. The cell is empty if nothing is missing. If the
+// declarations cannot be copied, the error asks the user to declare the type in the given place.
 func (r *run) missingTypes(from *scope, target, typ, place string) (to *scope, cell string, err error) {
 	if to, err = r.scope(target); err != nil {
 		return nil, "", err

@@ -62,6 +62,8 @@ func (r *run) undo(s step) error {
 		}
 		return cmp.Or(r.changeMemos(r.work, func(n *memos) { n.Remote = "" }), refusal)
 	}
+	// %undo itself creates a new version with old content. A second %undo must go further back from
+	// that content, and must not take back the first %undo.
 	from := cmp.Or(n.Restored[info.Version], info.Version)
 	to, known := n.Before[from]
 	if !known {

@@ -2,9 +2,13 @@ package remote
 
 import "time"
 
+// Repeated failed logins can lock the user's account. So farm pauses after a refusal, and finally
+// logs in only through a shared connection, which needs no authentication.
+
 const (
-	// maxRefusals limits the refused logins in a row after which farm only uses shared connections.
-	// Each of those can add one, because ssh logs in by itself if it finds that connection closed.
+	// maxRefusals is the number of refused logins in a row after which farm only uses shared
+	// connections. Each shared connection can cause one more refusal, because ssh authenticates by
+	// itself if it finds that connection closed.
 	maxRefusals = 3
 	// The pauses after the first and the later refusals. The first suits a host that has not yet
 	// mounted the home folder. The second is longer than the time in which fail2ban and
@@ -15,8 +19,8 @@ const (
 	// lost its tunnel and another route is open. A connection that is dead in one direction ends
 	// the tunnel without any silence.
 	sharedTimeout = 10 * time.Second
-	// avoidTime is the time for which logins bypass a silent shared connection without success,
-	// before it gets another try.
+	// avoidTime is the time for which logins bypass a shared connection that has fallen silent.
+	// Then that connection gets another try.
 	avoidTime = 2 * time.Minute
 )
 
@@ -46,9 +50,9 @@ type outcome struct {
 type access struct {
 	refusals    int
 	barredUntil time.Time // the end of the pause after a refusal
-	useless     master    // a login was refused in spite of it
+	useless     master    // a shared connection despite which a login was refused
 	silent      master
-	avoidUntil  time.Time // of silent
+	avoidUntil  time.Time // until then, logins bypass the silent shared connection
 }
 
 // record learns from a login.

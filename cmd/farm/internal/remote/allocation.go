@@ -25,9 +25,9 @@ type allocation struct {
 
 	// Only the allocator uses these fields.
 	joined    bool      // the farm lists its worker
-	dismissed bool      // its machine is broken or doubted
-	drained   bool      // its machine is doubted
-	counted   bool      // judgeMachines has seen the end of its attempt
+	dismissed bool      // farm has ended it, because its machine is or may be broken
+	drained   bool      // its worker gets no new attempts, for the same reason
+	counted   bool      // with OneAttempt: judgeMachines has counted the outcome of its attempt
 	ends      time.Time // of the lifetime of its worker; zero without one
 
 	// serve sets these fields.

@@ -31,8 +31,7 @@ const (
 const (
 	ViaLabel = "via"
 	ViaSlurm = "slurm"
-	// OptionsLabel keeps a job out of the allocations of other jobs.
-	// The scheduler knows this name, see its file task_allocation.go.
+	// OptionsLabel keeps a job out of the allocations of other jobs. The scheduler knows this name.
 	OptionsLabel = kinds.AllocationLabel
 	// OwnLabel has the value OwnValue with SlurmConfig.OneAttempt. It keeps such a job from the
 	// workers of "farm worker --slurm", and from the reuse of results that come from shared
@@ -72,7 +71,7 @@ type allocator struct {
 	live    []*allocation // the oldest first
 	over    chan *allocation
 
-	needed   int // see slurm.Count, like forLoops
+	needed   int // further workers for the waiting work
 	forLoops int
 	askedAt  time.Time // for the reason of a pending allocation
 	told     map[string]time.Time
@@ -136,7 +135,7 @@ func (x *allocator) tell(level slog.Level, format string, args ...any) {
 	}
 }
 
-// plan takes the next step of the policy.
+// plan measures the waiting work, and then submits or withdraws allocations as the policy decides.
 func (x *allocator) plan() {
 	x.forgetPardoned()
 	if err := x.measure(); err != nil { // the renewal of the token reports a farm that stays away
@@ -278,9 +277,11 @@ func (x *allocator) judge(a *allocation) {
 	outlasting := x.lengths.Judge(a.yield, slurm.Life{Length: a.length, Ready: a.readyAt, End: cmp.Or(a.ends, a.limits.End), Revoked: a.revoked})
 	isOwn := x.cfg.Slurm.OneAttempt
 	switch {
+	// Farm itself has ended the allocation, which says nothing about its use.
 	case x.draining.Err() != nil, errors.Is(a.err, context.Canceled), errors.Is(a.err, errShunned), a.dismissed, a.drained:
 	case errors.Is(a.err, slurm.ErrSeveralNodes):
 		x.policy.Stop(a.err)
+	// Slurm has granted nothing, perhaps because only the excluded machines fit.
 	case a.Node() == "" && a.excludes && (len(x.live) == 0 || isOwn): // with OneAttempt, the live ones take no further input
 		x.policy.AvoidNone()
 	case a.Node() == "", errors.Is(a.err, slurm.ErrUnclaimed):
@@ -294,6 +295,7 @@ func (x *allocator) judge(a *allocation) {
 		}
 	case a.err != nil:
 		x.recordUseless(a, a.err)
+	// The worker has stayed idle although tasks wait.
 	case x.needed > 0 && !a.revoked:
 		x.recordUseless(a, errors.New(`its worker could run none of the waiting tasks; "farm status" shows their needs`))
 	case x.forLoops > 0 && !a.revoked:

@@ -78,7 +78,8 @@ const greetingWord = "farm-host"
 // markWord begins the answer to stepMark.
 const markWord = "farm-folder"
 
-// The lines with which the client answers a greeting.
+// The steps are the lines with which the client answers a greeting. A mark is a random word in the
+// host's cache folder, by which the client recognizes hosts that share this folder.
 const (
 	stepMark    = "mark"    // the host gives its folder the next word as a mark, unless it has one, and answers with the mark
 	stepLook    = "look"    // the host greets again

@@ -23,11 +23,13 @@ const (
 
 // failingJob is what the allocator remembers about a job that may have met a broken machine.
 type failingJob struct {
-	hasDoubted bool   // see doubt.go
-	doubted    string // the machine, while the doubt lasts
+	hasDoubted bool   // a machine has been suspected; that happens once for each job
+	doubted    string // the suspected machine, or "" once the doubt has ended
 }
 
-// leaveBroken takes the machines out of use on which a job only fails.
+// leaveBroken stops using the machines on which a job has failures but no success. Such a machine
+// is broken if the job succeeds elsewhere. It is only doubted (suspected) if the job has no result
+// at all, because the job itself may be at fault.
 func (x *allocator) leaveBroken(ctx context.Context, j *tasks.Job) {
 	if x.failing[j.ID] == nil {
 		x.failing[j.ID] = &failingJob{}
@@ -38,8 +40,8 @@ func (x *allocator) leaveBroken(ctx context.Context, j *tasks.Job) {
 	x.followDoubt(ctx, j)
 }
 
-// followFailingJobs calls leaveBroken for the jobs that have failed in the allocations of a fleet
-// for all work.
+// followFailingJobs calls leaveBroken for each job that has recently failed in an allocation. It
+// serves a fleet that takes all work, instead of one job.
 func (x *allocator) followFailingJobs(ctx context.Context) {
 	for _, span := range x.recentAttempts(ctx) {
 		isNew := span.Job != "" && x.failing[span.Job] == nil
@@ -130,8 +132,8 @@ func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
 	}
 }
 
-// dismissBroken ends the allocations on broken machines that only fail, or whose workers are
-// barred.
+// dismissBroken ends the allocations on broken machines in which the job only fails, or whose
+// workers are not ready yet.
 func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
 	for _, a := range x.live {
 		switch {

@@ -9,21 +9,21 @@ import (
 )
 
 // Slurm packs small allocations onto one machine. If a job only fails there, no healthy machine
-// shows whether the job or the machine is broken. So the allocator doubts that machine, once for
-// each job: it drains its workers, and the retries wait for another machine. The attempts that run
-// continue, and one success among them ends the doubt.
+// shows whether the job or the machine is broken. So the allocator doubts (suspects) that machine,
+// once for each job: it drains the machine's workers, and the retries wait for another machine. The
+// running attempts continue, and one success among them ends the doubt.
 
 const (
 	// triesBeforeDoubt is the number of attempts of an input after which its next retry needs
-	// another machine. The retry before it is cheaper than a wait in the queue, and cures a passing
-	// failure.
+	// another machine. The first retry stays on the same machine, because that is cheaper than a
+	// wait in Slurm's queue, and cures a transient failure.
 	triesBeforeDoubt = 2
 	// sampledRetries is the number of the oldest retrying tasks at which the allocator looks.
 	sampledRetries = 32
 )
 
-// findDoubted doubts the machine of all workers, if the job only fails there and would use up its
-// retries.
+// findDoubted begins to doubt a machine if all workers run on it, the job only fails there, and an
+// input is about to use up its retries.
 func (x *allocator) findDoubted(ctx context.Context, j *tasks.Job) {
 	i := slices.IndexFunc(x.live, func(a *allocation) bool { return onlyFails(j, a) })
 	state := x.failing[j.ID]
@@ -84,8 +84,8 @@ func (x *allocator) followDoubt(ctx context.Context, j *tasks.Job) {
 	x.retireAll(ctx, x.allocationsOn(node))
 }
 
-// retireAll first keeps new attempts from all the allocations, because retries wait only a few
-// seconds, and a single command of Slurm can take longer.
+// retireAll retires some allocations. It drains all their workers first, because a retry waits only
+// a few seconds, and ending one allocation can take longer than that.
 func (x *allocator) retireAll(ctx context.Context, allocations []*allocation) {
 	for _, a := range allocations {
 		x.drainWorker(ctx, a)

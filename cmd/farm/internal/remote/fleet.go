@@ -38,8 +38,8 @@ type Config struct {
 	Hosts []string     // from ParseHosts
 	Slurm *SlurmConfig // takes the place of Hosts; can be nil
 	Flags []string     // of "farm worker", without those for the farm, the name and the format of the log
-	// NeedsSandbox refuses a host without the sandbox. Otherwise its worker does without, for the
-	// client's token only.
+	// NeedsSandbox refuses a host on which the sandbox does not work. Otherwise the worker of such
+	// a host runs the work of the client's token without the sandbox.
 	NeedsSandbox bool
 	NoSandbox    bool // the workers run the work of the client's token without the sandbox, and refuse all other programs and commands
 	// Notify gets each notice, and Ready the line with which a new worker says that it is ready.
@@ -98,7 +98,7 @@ type Fleet struct {
 	ended       chan struct{} // closed when no host has a worker any more
 	err         error         // see Err
 	reason      atomic.Value  // see PendingReason
-	shunned     sync.Map      // has the names of machines; see shun.go
+	shunned     sync.Map      // the names of the machines on which no new worker may start
 }
 
 // Start begins to start the workers. They run until Close, even if ctx ends.
@@ -201,8 +201,9 @@ const (
 	OneAttemptFlag = "slurm-one-attempt" // see SlurmConfig
 )
 
-// secretFlags returns the flags with which a worker hides what one on this machine would hide. A
-// host can share these files, but its worker starts in another folder and with other variables.
+// secretFlags returns the flags that make a remote worker hide the client's credentials from tasks,
+// as a local worker would. A host can share these files with this machine, but its worker could not
+// find them itself: it starts in another folder and with other variables.
 func secretFlags() (flags []string) {
 	for _, path := range credential.Places() {
 		if stored := credential.StoredPath(path); stored != "" {

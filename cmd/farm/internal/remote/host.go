@@ -46,13 +46,13 @@ type host struct {
 	settle     func()      // tells Await that this host needs no more waiting
 	overdue    func() bool // stops the timer of readyTimeout
 
-	access   access
-	troubled bool  // a login was silent or the tunnel has broken, so shared connections matter
-	route    route // of the newest login
-	accepted bool  // the newest login has reached the shell of the host
-	pause    time.Duration
-	started  time.Time // of the newest worker; zero before the first
-	reasons  []string  // that the user has heard since the connection was lost; empty while it is not
+	access     access
+	hadProblem bool  // a login was silent or the tunnel has broken, so shared connections matter
+	route      route // of the newest login
+	accepted   bool  // the newest login has reached the shell of the host
+	pause      time.Duration
+	started    time.Time // of the newest worker; zero before the first
+	reasons    []string  // that the user has heard since the connection was lost; empty while it is not
 }
 
 func (f *Fleet) newHost(name string, settle func()) *host {
@@ -68,8 +68,9 @@ func (h *host) tell(level slog.Level, format string, args ...any) {
 	h.notify(Notice{h.name, level, fmt.Sprintf(format, args...)})
 }
 
-// needed returns the context that ends when another login has no purpose. A worker that exists must
-// hear of the end.
+// needed returns the context that ends when another login has no purpose. A drain ends the logins
+// to a host without a worker. A host with a worker needs logins for longer, because that worker
+// must be told to end.
 func (h *host) needed() context.Context {
 	if h.started.IsZero() {
 		return h.draining
@@ -107,11 +108,11 @@ func (h *host) run() (failed bool) {
 }
 
 // survives tells the user about the error of a login, and reports whether another login follows. A
-// host that has never had a worker gets one only if the error says nothing about the host or the
-// account.
+// host that has never had a worker is tried again only after a transient error: a silent shared
+// connection, or a server that is too busy for a login.
 func (h *host) survives(err error, logins int) bool {
 	o := outcome{route: h.route, accepted: h.accepted, cause: causeOf(err)}
-	h.troubled = h.troubled || o.cause == silent || !h.started.IsZero()
+	h.hadProblem = h.hadProblem || o.cause == silent || !h.started.IsZero()
 	o.master = h.master()
 	h.access.record(o, time.Now())
 	bypasses := h.route == usualRoute && h.access.route(o.master, time.Now()) == ownRoute
@@ -132,9 +133,10 @@ func (h *host) survives(err error, logins int) bool {
 	return true
 }
 
-// master returns the present shared connection, if that can make a difference.
+// master returns the present shared connection. It returns noMaster without looking as long as the
+// logins have had no problem.
 func (h *host) master() master {
-	if !h.troubled {
+	if !h.hadProblem {
 		return noMaster
 	}
 	return h.target.master()

@@ -1,6 +1,14 @@
 // Package remote runs workers on other machines through the user's ssh or Slurm. It copies this
-// binary to them, gives the workers a short-lived token, and keeps their tunnels open. It never
-// prints, and connects them only to the nodes of the farm.
+// binary to the machines, gives the workers a short-lived token, and keeps their tunnels open. It
+// never prints, and connects the workers only to the nodes of the farm.
+//
+// A Fleet is the set of workers of one command. A login is one process of ssh or srun, which runs a
+// shell script on the host. The script first prints a greeting, which describes the host. A shared
+// connection is a ControlMaster of ssh, through which a login needs no authentication.
+//
+// With Slurm, each worker runs in an allocation, which is a job of Slurm on one machine (Slurm
+// calls a machine a node). The allocator plans once a second whether to ask for another one. It
+// shuns a machine that seems broken: it excludes the machine, and starts no further worker there.
 package remote
 
 import (

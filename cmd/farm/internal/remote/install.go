@@ -64,9 +64,12 @@ func (f *folder) await(ctx context.Context) (release func(), err error) {
 	}
 }
 
-// provide gets the binary to a host that lacks it, and reports whether the copy has used up the
-// login. A mark only decides who waits: machines from one disk image have equal marks, so each host
-// looks for the binary itself.
+// provide gets the binary to a host that lacks it. copied reports whether it has sent the binary,
+// which ends the login.
+//
+// Hosts with the same mark probably share their folder, so only one of them copies at a time. The
+// mark proves nothing, since machines from one disk image have equal marks. So each host looks for
+// the binary again when its turn comes.
 func (h *host) provide(ctx context.Context, l *login) (copied bool, err error) {
 	mark, err := l.mark()
 	if err != nil {

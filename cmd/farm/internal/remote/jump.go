@@ -12,8 +12,9 @@ import (
 // maxJumps limits the jump hosts on the way to a host. The user's settings can form a circle.
 const maxJumps = 8
 
-// audibleJump returns the options with which a refusal by a jump host has its usual words, or nil
-// if it needs none. settings are those of the host behind the jump host.
+// audibleJump returns the options of ssh that make a jump host's refusal appear on standard error,
+// where loginFailure looks for it. It returns nil if no options are needed. settings belong to the
+// host behind the jump host.
 //
 // ssh turns ProxyJump into a ProxyCommand that starts another ssh, but passes no option on. So if
 // the user has made that ssh quiet, farm writes the ProxyCommand itself.

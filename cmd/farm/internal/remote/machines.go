@@ -7,8 +7,10 @@ import (
 	"farm/tasks"
 )
 
-// judgeMachines takes the place of leaveBroken with OneAttempt. A broken machine ends each
-// allocation soon, so Slurm would give it most inputs and their retries.
+// judgeMachines looks at the recent attempts, and stops using machines that seem broken. It
+// replaces leaveBroken if each allocation runs only one attempt (SlurmConfig.OneAttempt).
+// Allocations on a broken machine then end quickly, so Slurm would give that machine most inputs
+// and their retries.
 func (x *allocator) judgeMachines() {
 	if !x.cfg.Slurm.Options.CanExclude() {
 		return

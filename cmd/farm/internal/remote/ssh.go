@@ -107,8 +107,9 @@ func (l *login) readUntil(isAnswer func(line string) bool) error {
 	return errors.New("its shell prints too much")
 }
 
-// attach makes a host that has greeted run tunnel.Attach. First it starts a guard: a shell that
-// writes the farewell into the tunnel if this process dies, because only then does its input end.
+// attach makes a host that has greeted run tunnel.Attach. First it starts a guard: a local shell
+// that waits on a pipe from this process. If this process dies, the pipe closes, and the guard
+// writes tunnel.Farewell into the tunnel, so the worker ends.
 func (l *login) attach() error {
 	guard := exec.Command("/bin/sh", "-c", "read -r line; echo "+tunnel.Farewell)
 	guard.Stdout = l.input
@@ -191,7 +192,7 @@ func (l *login) explain() error {
 	return errors.New(text)
 }
 
-// complaints keeps the end of a standard error.
+// complaints keeps the last bytes that ssh or srun has written to its standard error.
 type complaints struct {
 	program string
 

@@ -71,8 +71,8 @@ func (t *token) renew(ctx context.Context) error {
 	return nil
 }
 
-// revivedSince reports whether the token is valid again, and may have expired after a time. That
-// happens after a long outage of the farm.
+// revivedSince renews the token, and reports whether the token may have been expired for a while
+// after the given time. That happens during a long outage of the farm.
 func (t *token) revivedSince(ctx context.Context, since time.Time) bool {
 	if t.renew(ctx) != nil {
 		return false

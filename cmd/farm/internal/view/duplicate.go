@@ -8,8 +8,9 @@ import (
 	"farm/tasks"
 )
 
-// CheckKeyOwner returns an error if the result of the task that holds the unique key of t must not
-// be shown as the result of t.
+// CheckKeyOwner checks a submission t whose unique key is held by another task, the owner. It
+// returns a conflict if the owner has another handler, because its result must then not be shown as
+// the result of t.
 func CheckKeyOwner(ctx context.Context, owner *tasks.Submitted, t *tasks.Task) error {
 	i, err := owner.Get(ctx)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 // noReceiver stands for the namespace of a failed task that has none, see tasks.Messages.
 const noReceiver = "?"
 
-// FailedMessages returns a line for each different error of a step's failed messages.
+// FailedMessages returns a line for each different error of a step's failed messages. Messages that
+// have failed only because the step has not succeeded in their receiver share one last line.
 func FailedMessages(r *tasks.StepReport) []string {
 	failed, lackingParts := r.Messages.Failed, slices.Concat(r.Unchanged, r.Unknown)
 	var waiting []string
@@ -35,6 +36,8 @@ func FailedMessages(r *tasks.StepReport) []string {
 // LoopFailures returns a line for each different error of a loop's parts and messages.
 func LoopFailures(l *tasks.Loop) []string { return failureLines(l.Failed, "tasks", "in") }
 
+// failureLines returns the first failure with each different error, and names the other namespaces
+// that have the same error.
 func failureLines(failed []*tasks.NamespaceError, noun, preposition string) (lines []string) {
 	receivers := map[string][]string{}
 	reason := func(e *tasks.NamespaceError) string { return fmt.Sprint(errors.Unwrap(e.Err)) }

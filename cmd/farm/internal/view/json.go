@@ -1,5 +1,10 @@
 // Package view describes the objects of a farm: as JSON for --json and -o, and as text that several
 // commands print. It never connects to a farm.
+//
+// A step runs the same code in each namespace of a group, and a part is its task in one namespace.
+// A loop repeats a step in rounds. It need not make each round durable: a store does that for all
+// rounds since the last one, and after a loss of those rounds, the loop repeats them. A stage is a
+// job of a pipeline.
 package view
 
 import (

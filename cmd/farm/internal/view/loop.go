@@ -114,9 +114,9 @@ func LoopSummary(l *tasks.Loop) string {
 	return fmt.Sprintf("loop %s runs round %d of %d", l.ID, l.Done+1, l.Rounds)
 }
 
-// LoopWarning returns one line for a user who runs other code in the namespaces of a failed loop,
-// or of one that does not let the code wait for the end of a round, or "". Like MessageWarning, it
-// fails only if the farm does not answer.
+// LoopWarning returns a warning for a user who runs other code in the namespaces of a loop, or "".
+// It warns if the loop has failed, or cannot let the code wait for the end of a round (see
+// tasks.Loop.Steerable). Like MessageWarning, it fails only if the farm does not answer.
 //
 // id is the ID of the other code, and can be empty. Code that has already succeeded with that ID
 // gets no warning, because farm skips it. That happens to the setup of a script that starts again.

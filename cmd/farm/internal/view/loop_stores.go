@@ -8,9 +8,13 @@ import (
 	"farm/tasks"
 )
 
-// This file has the texts about the stores of loops.
+// This file has the texts about the stores of loops. A loop with StoreEvery runs its rounds in the
+// memory of its workers, and makes them durable at that interval. Loop.Done counts only the stored
+// rounds. After a loss, such as the crash of a worker, the loop repeats the rounds since its last
+// store.
 
-// hasUnstoredRounds reports whether a loop is ahead of its namespaces, or has failed there.
+// hasUnstoredRounds reports whether a loop has run rounds that its namespaces do not show yet, or
+// has failed after such rounds.
 func hasUnstoredRounds(l *tasks.Loop) bool {
 	switch {
 	case l.StoreEvery == 0:
@@ -83,7 +87,7 @@ func (n *LoopNews) Next(l *tasks.Loop) (lines []string) {
 	if !n.hasBegun {
 		n.hasBegun, n.losses, n.reasons = true, l.Losses, map[string]bool{}
 	}
-	if !l.HasDefaultInterval { // otherwise the user has asked for nothing
+	if !l.HasDefaultInterval { // only a user who has set --store-every hears about stores
 		lines = n.newsOfStores(l)
 	}
 	if line := n.stopLine(l); line != "" && !n.toldStop {
@@ -99,7 +103,8 @@ func (n *LoopNews) newsOfStores(l *tasks.Loop) (lines []string) {
 		n.losses = l.Losses
 		lines = append(lines, fmt.Sprintf("loop %s repeats the rounds since its last store: %s", l.ID, l.LastLoss))
 	}
-	// The sizes in a shortage of memory can change with each round.
+	// A reason can contain sizes of memory, which change with each round. So compare the reasons
+	// without their digits.
 	reason := strings.Join(strings.FieldsFunc(l.StoresBecause, unicode.IsDigit), "")
 	isNewReason := reason != "" && !n.reasons[reason]
 	if isNewReason && len(n.reasons) < maxToldReasons {

@@ -24,8 +24,9 @@ func ComparableOptions(existing *tasks.Task, asked *taskopts.Values, isCommand b
 	return keptOptions(*taskopts.Of(existing)), keptOptions(taskopts.FromRequest(&request)), nil
 }
 
-// keptOptions returns options in the form in which the farm keeps them. It forgets the start of a
-// task when that has come, and moves a deadline with its calendar.
+// keptOptions returns options in a form that can be compared. It clears the start time, which the
+// farm forgets once it has passed, and the deadline, which shifts when the farm's clock is
+// corrected.
 func keptOptions(o taskopts.Values) *taskopts.Values {
 	o.Delay, o.At, o.Deadline = 0, time.Time{}, time.Time{}
 	o.Queue, o.AfterWhen = cmp.Or(o.Queue, tasks.DefaultQueue), cmp.Or(o.AfterWhen, string(tasks.AllSucceeded))

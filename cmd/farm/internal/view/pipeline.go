@@ -71,8 +71,8 @@ func WaitsText(j *tasks.Job) string {
 // result.
 func MissingTexts(j *tasks.Job) []string { return missingTexts(j, false) }
 
-// missingTexts is MissingTexts. With namesTasks it tells the counts of tasks from that of the
-// skipped inputs.
+// missingTexts is MissingTexts. With namesTasks, it says "2 tasks failed" instead of "2 failed",
+// because the number of skipped work counts inputs and not tasks.
 func missingTexts(j *tasks.Job, namesTasks bool) (texts []string) {
 	add := func(n uint64, namesTasks bool, what string) {
 		switch {

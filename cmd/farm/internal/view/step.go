@@ -55,7 +55,7 @@ func IsComplete(r *tasks.StepReport) bool {
 }
 
 // IsIDConflict reports whether the farm has refused a task, because its ID belongs to other work.
-// No interface may then advise --resume, which would complete the earlier step with other code.
+// The caller must then not advise --resume, which would complete the earlier step with other code.
 func IsIDConflict(err error) bool {
 	_, hasRun := errors.AsType[*tasks.TaskError](err)
 	isOfOtherToken := errors.Is(err, tasks.ErrDenied) && warning.IsUsedID(err)
@@ -117,7 +117,8 @@ func MessageWarning(ctx context.Context, v *tasks.View, command string) (string,
 	return fmt.Sprintf(`%s; with "%s --messages", a step in one namespace waits for its messages and reports their errors`, warning, command), nil
 }
 
-// ReceiptText explains a task that stands for its receipt. It returns "" for other tasks.
+// ReceiptText explains a task of which only the receipt is left: the record in its namespace that
+// the ID has succeeded. It returns "" for other tasks.
 func ReceiptText(i *tasks.Info) string {
 	if i.RanAt.IsZero() {
 		return ""

@@ -166,7 +166,8 @@ func (a *actions) restoreNamespace(c *cli.Context, r io.Reader, keys []backup.Ag
 	})
 }
 
-// commandsFor returns a line with the whole command for each way.
+// commandsFor returns one line for each choice about the timers of a namespace, with the whole
+// command that makes this choice.
 func commandsFor(c *cli.Context, ways []backup.Way) (lines string) {
 	common := []string{"farm", "restore", "--ns", c.String("ns")}
 	if c.IsSet("addr") {

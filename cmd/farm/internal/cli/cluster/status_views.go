@@ -18,8 +18,8 @@ import (
 	"farm/tasks"
 )
 
-// "farm status" and "farm node list" answer within 3 seconds, even if the farm has no
-// majority. In this case each node reports its own view. The time of a slow name server is added.
+// "farm status" and "farm node list" answer within 3 seconds, plus the time of a slow name server,
+// even if the farm has no majority. In that case each node reports its own view.
 const (
 	confirmTime = 1200 * time.Millisecond // time for a status that a majority confirms; longer than most elections
 	viewsTime   = 1500 * time.Millisecond // time for the views of all nodes together
@@ -77,6 +77,7 @@ func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*
 		}
 		return confirmed(r.status)
 	}
+	// early is an error that has arrived before confirmTime. No other answer will follow it.
 	var early *answer
 	select {
 	case r := <-got:
@@ -107,8 +108,9 @@ func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*
 	return fmt.Errorf("%w: no majority of the nodes answers, so the status has the view of each node", tasks.ErrUnavailable)
 }
 
-// awaitElection returns the answer if it has arrived. Nodes that reach a majority but have no
-// leader are electing one, and a script should not fail for that. So it then waits until ctx ends.
+// awaitElection returns the answer to the request for the status, and reports whether there is one.
+// If the nodes reach a majority but have no leader, they are electing one, and a script should not
+// fail for that. In this case awaitElection waits for the answer until ctx ends.
 func awaitElection(ctx context.Context, views []tasks.NodeView, got <-chan answer) (answer, bool) {
 	if len(got) > 0 {
 		return <-got, true

@@ -60,7 +60,8 @@ func (a *actions) workerListCommand() *cli.Command {
 	}
 }
 
-// asideWorks names the works for which a worker is set aside.
+// asideWorks lists the kinds of work for which a worker is set aside: the scheduler keeps them from
+// it, because they fail there and succeed elsewhere.
 func asideWorks(w tasks.WorkerStatus) string {
 	var works []string
 	for _, x := range w.SetAside {

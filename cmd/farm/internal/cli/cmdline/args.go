@@ -48,11 +48,11 @@ func suggest(commands []*cli.Command, word string) string {
 	return ""
 }
 
-// Action returns the action of a verb that takes least to most arguments. A negative most allows
-// any number.
-func Action(least, most int, do func(c *cli.Context, args []string) error) cli.ActionFunc {
+// Action returns the action of a verb that checks the number of its arguments first. A negative
+// maxArgs allows any number.
+func Action(minArgs, maxArgs int, do func(c *cli.Context, args []string) error) cli.ActionFunc {
 	return func(c *cli.Context) error {
-		args, err := WantArgs(c, least, most)
+		args, err := WantArgs(c, minArgs, maxArgs)
 		if err != nil {
 			return err
 		}
@@ -60,22 +60,22 @@ func Action(least, most int, do func(c *cli.Context, args []string) error) cli.A
 	}
 }
 
-// WantArgs returns the arguments, or an error if their number is not between least and
-// most. A negative most allows any number.
-func WantArgs(c *cli.Context, least, most int) ([]string, error) {
+// WantArgs returns the arguments, or an error if there are too few or too many. A negative maxArgs
+// allows any number.
+func WantArgs(c *cli.Context, minArgs, maxArgs int) ([]string, error) {
 	args := c.Args().Slice()
-	if err := CountArgs(c, args, least, most); err != nil {
+	if err := CountArgs(c, args, minArgs, maxArgs); err != nil {
 		return nil, err
 	}
 	return args, nil
 }
 
 // CountArgs is like WantArgs for a part of the arguments.
-func CountArgs(c *cli.Context, args []string, least, most int) error {
-	if len(args) < least || most >= 0 && len(args) > most {
+func CountArgs(c *cli.Context, args []string, minArgs, maxArgs int) error {
+	if len(args) < minArgs || (maxArgs >= 0 && len(args) > maxArgs) {
 		problem := "an argument is missing"
-		if len(args) > least {
-			problem = fmt.Sprintf("%q is one argument too many", args[most])
+		if len(args) > minArgs {
+			problem = fmt.Sprintf("%q is one argument too many", args[maxArgs])
 		}
 		return usage.Errorf("%s; usage: %s", problem, c.Command.UsageText)
 	}

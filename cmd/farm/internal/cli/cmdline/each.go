@@ -68,29 +68,29 @@ func forEach(ctx context.Context, streams *console.Streams, names []string, para
 	return ReportedFailures(len(names), failed)
 }
 
-// ReportedFailures returns the error of a command that worked on several things and has
-// reported the failures. of is the number of things.
-func ReportedFailures(of int, failed []error) error {
+// ReportedFailures returns the error of a command that worked on several things and has reported
+// the failures. total is the number of these things.
+func ReportedFailures(total int, failed []error) error {
 	own := slices.IndexFunc(failed, func(err error) bool { return !errors.Is(err, ErrSilent) })
 	switch {
 	case len(failed) == 0:
 		return nil
-	case of == 1 || own < 0:
+	case total == 1 || own < 0:
 		return failed[0]
 	}
-	// The first error decides the exit code. An error that is not the failure of a task has
-	// priority.
+	// The first error decides the exit code. So an error that is not ErrSilent, such as an
+	// unreachable farm, moves ahead of the failures of tasks.
 	failed[0], failed[own] = failed[own], failed[0]
-	return &reportedError{failed, of}
+	return &reportedError{failed, total}
 }
 
 // reportedError contains several failures that the command has already reported.
 type reportedError struct {
 	failed []error
-	of     int
+	total  int
 }
 
-func (e *reportedError) Error() string { return fmt.Sprintf("%d of %d failed", len(e.failed), e.of) }
+func (e *reportedError) Error() string { return fmt.Sprintf("%d of %d failed", len(e.failed), e.total) }
 
 func (e *reportedError) Unwrap() []error { return e.failed }
 

@@ -159,6 +159,7 @@ func FlagText(f cli.Flag) string {
 		names[i] = Dashed(name)
 	}
 	text, usage := strings.Join(names, ", "), doc.GetUsage()
+	// The word in backquotes names the value of the flag.
 	if parts := strings.SplitN(usage, "`", 3); len(parts) == 3 && doc.TakesValue() {
 		text += " " + parts[1]
 		usage = parts[0] + parts[1] + parts[2]
@@ -230,13 +231,13 @@ func FlagError(path string, flags []cli.Flag, verbs []*cli.Command, err error) e
 	return usage.Errorf("%s has no flag %s%s", path, Dashed(name), hint)
 }
 
-// ClientFlags returns more with the flags that most client commands have: --addr, --json
-// and -o.
+// ClientFlags returns the given flags together with those that most client commands have: --addr,
+// --json and -o.
 func ClientFlags(more ...cli.Flag) []cli.Flag {
 	return append(AddrFlags(more...), JSONFlags()...)
 }
 
-// AddrFlags returns more with --addr, for commands that always print JSON.
+// AddrFlags returns the given flags together with --addr, for commands without --json.
 func AddrFlags(more ...cli.Flag) []cli.Flag { return append(more, AddrFlag()) }
 
 // JSONFlags returns --json and -o.

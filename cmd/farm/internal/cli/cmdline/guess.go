@@ -14,12 +14,12 @@ import (
 // A wrong guess is worse than none, so the names must be very close.
 func SimilarFlag(flags []cli.Flag, name string) (best string) {
 	name = strings.ReplaceAll(strings.ToLower(name), "_", "-")
-	least := 0
+	bestDistance := 0
 	for _, f := range visibleNames(flags) {
 		distance := usage.EditDistance(name, f)
 		isClose := isTypo(name, f, distance) || isBeginning(name, f)
-		if isClose && (best == "" || distance < least) {
-			best, least = f, distance
+		if isClose && (best == "" || distance < bestDistance) {
+			best, bestDistance = f, distance
 		}
 	}
 	return best

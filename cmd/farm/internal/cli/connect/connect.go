@@ -1,5 +1,10 @@
-// Package connect finds the farm of a command, starts a local one if necessary, and connects to
-// it. It never prints data.
+// Package connect finds the farm of a command, starts a local one if necessary, and connects to it.
+// It never prints data.
+//
+// A local farm is a group of nodes on this machine, with its data in the folder .farm. If none is
+// running, a command starts a temporary one, which ends when no command has a claim on it any more.
+// Such a farm holds (pauses) the unfinished jobs with --here of earlier commands, so that they do
+// not write into the user's folder unasked.
 package connect
 
 import (
@@ -40,8 +45,8 @@ type Connector struct {
 	OnlyReads bool
 	// LeastSlots is the number of slots that a local farm gets at least, if this command starts it.
 	LeastSlots int
-	// AsksForResources is true if the work of the command can use only the slots of the node that
-	// offers resources.
+	// AsksForResources is true if the work of the command asks for CPUs, memory or other resources.
+	// Only the first node of a local farm offers them, so only its slots count.
 	AsksForResources bool
 	// NoSandbox is true if a local farm that this command starts runs programs and commands without
 	// the sandbox.
@@ -64,11 +69,11 @@ func New(streams *console.Streams) *Connector {
 // Connection is a client with the resources that must be released after it.
 type Connection struct {
 	*tasks.Client
-	release func()
-	local   bool // whether this command started the farm and will stop it
-	holds   bool // whether some command has started the farm, so that it can have held jobs
+	release   func()
+	local     bool // whether this command started the farm and will stop it
+	temporary bool // whether the farm is temporary; only such a farm holds jobs
 
-	lacks map[string]string // see localfarm.Attachment
+	lacks map[string]string // by kind of work: why the local nodes cannot run it
 }
 
 // Close closes the client and releases the resources.
@@ -84,11 +89,11 @@ func (c *Connection) Close() {
 func (c *Connection) StartedFarm() bool { return c.local }
 
 // IsTemporary reports whether the farm ends with the commands that use it.
-func (c *Connection) IsTemporary() bool { return c.holds }
+func (c *Connection) IsTemporary() bool { return c.temporary }
 
-// LetFarmStop ends the claim of a connection from ConnectRunning on a local farm. A command that
-// runs until it is stopped calls it, because a command that starts this farm waits for all claims
-// before it ends.
+// LetFarmStop gives up the claim that a connection from ConnectRunning has on a local farm. The
+// command that has started a temporary farm waits for all claims before it ends. So a command that
+// runs until it is stopped must not keep its claim.
 func (c *Connection) LetFarmStop() {
 	if c.release != nil {
 		c.release()
@@ -106,10 +111,10 @@ func (f *Connector) With(c *cli.Context, fn func(ctx context.Context, conn *Conn
 	return fn(c.Context, conn)
 }
 
-// Action returns the action of a verb that takes least to most arguments and needs a
-// connection. A negative most allows any number of arguments.
-func (f *Connector) Action(least, most int, do func(ctx context.Context, conn *Connection, c *cli.Context, args []string) error) cli.ActionFunc {
-	return cmdline.Action(least, most, func(c *cli.Context, args []string) error {
+// Action returns the action of a verb that needs a connection. It checks the number of the
+// arguments first, as cmdline.Action does.
+func (f *Connector) Action(minArgs, maxArgs int, do func(ctx context.Context, conn *Connection, c *cli.Context, args []string) error) cli.ActionFunc {
+	return cmdline.Action(minArgs, maxArgs, func(c *cli.Context, args []string) error {
 		return f.With(c, func(ctx context.Context, conn *Connection) error { return do(ctx, conn, c, args) })
 	})
 }
@@ -120,7 +125,7 @@ func (f *Connector) Action(least, most int, do func(ctx context.Context, conn *C
 func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, error) {
 	for {
 		conn, err := connectRunning(ctx, addr)
-		if err == nil && conn.holds && !f.follows { // the first command of a pipe has named them
+		if err == nil && conn.temporary && !f.follows { // the first command of a pipe has named them
 			f.findHeld(ctx, conn)
 		}
 		if !errors.Is(err, localfarm.ErrNotRunning) {
@@ -195,7 +200,7 @@ func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, er
 		}
 	})
 	if err == nil {
-		conn.local, conn.holds, conn.lacks = true, true, c.LacksByKind()
+		conn.local, conn.temporary, conn.lacks = true, true, c.LacksByKind()
 	}
 	return conn, err
 }
@@ -275,7 +280,7 @@ func TokenFor(ctx context.Context, addr string) (*credential.Token, error) {
 // WarnLocalFarmStops tells the user that unfinished work stops with a local farm that this
 // command or its pipe has started.
 func (f *Connector) WarnLocalFarmStops(conn *Connection) {
-	if conn.local || (conn.holds && f.follows) {
+	if conn.local || (conn.temporary && f.follows) {
 		f.io.Message("the local farm stops with this command; the work continues when a farm runs in this folder again")
 	}
 }

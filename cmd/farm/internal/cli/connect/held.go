@@ -10,8 +10,10 @@ import (
 	"farm/tasks"
 )
 
-// A job with --here writes into the user's folder. So a command that starts a local farm holds the
-// unfinished ones of earlier commands, before any worker connects.
+// A job with --here writes into the user's folder, which must not happen as a side effect of an
+// unrelated command. So a command that starts a temporary local farm holds (pauses) the unfinished
+// jobs of this kind, before any worker connects. A job that was started with --detach continues. A
+// held job runs again when a command waits for it.
 
 const (
 	// jobsPerPage is the number of jobs in one answer of the farm.
@@ -78,8 +80,8 @@ func (f *Connector) findHeld(ctx context.Context, conn *Connection) {
 	f.tellOfHeld(jobs)
 }
 
-// tellOfHeld names the held ones among the jobs with the ways to continue or remove them, except
-// those that the command is about.
+// tellOfHeld lists the held jobs among the given ones, and says how to continue or remove them. It
+// leaves out the jobs in f.Subjects.
 func (f *Connector) tellOfHeld(jobs []*tasks.Job) {
 	jobs = slices.DeleteFunc(jobs, func(j *tasks.Job) bool { return j.Attendance != tasks.Held || slices.Contains(f.Subjects, j.ID) })
 	for _, j := range jobs[:min(len(jobs), maxNamedJobs)] {
@@ -127,7 +129,7 @@ func (f *Connector) continueOne(ctx context.Context, client *tasks.Client, j *ta
 // ContinueJobOf is ContinueHeld for the job of a task. It does nothing unless the farm is one that
 // holds jobs.
 func (f *Connector) ContinueJobOf(ctx context.Context, conn *Connection, task string) error {
-	if !conn.holds {
+	if !conn.temporary {
 		return nil
 	}
 	info, _ := conn.Get(ctx, task) // the wait reports a missing task

@@ -17,8 +17,8 @@ func (f *Connector) WarnOfLater(ctx context.Context, client *tasks.Client, j *ta
 	}
 }
 
-// laterJob returns the ID of the newest job that has run inputs in the folder of an earlier,
-// unsuccessful job, or "".
+// laterJob returns the ID of the newest job that has run inputs in the same folder as j, and after
+// j. It returns "" if there is none, if j has succeeded, or if j does not use --here.
 func laterJob(ctx context.Context, client *tasks.Client, j *tasks.Job) (string, error) {
 	if j.Folder == "" || j.State == "succeeded" {
 		return "", nil

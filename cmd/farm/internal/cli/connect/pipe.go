@@ -78,7 +78,7 @@ func (f *Connector) IsUnread() bool {
 // PassOn ends the standard output of a command that IsFollowed, and lets the next command take over
 // its local farm.
 func (f *Connector) PassOn(ctx context.Context, conn *Connection) {
-	if !conn.holds {
+	if !conn.temporary {
 		return
 	}
 	f.hasPassedOn = true

@@ -2,21 +2,24 @@ package connect
 
 import "farm/internal/work/resources/offer"
 
-// ShareCPUs returns the slots with which the nodes of a local farm together run one attempt for
-// each CPU. Each node needs a slot. The first one gets all others, because only it runs the tasks
-// that ask for resources. It also gets enough to use its counted resources, as far as there are
-// CPUs for them.
+// ShareCPUs returns a function that gives the number of slots of each node of a local farm, so that
+// the nodes together run one attempt for each CPU. Nodes count from 0.
+//
+// Each node needs at least one slot. The first node gets all remaining slots, because only that
+// node runs the tasks that ask for resources. With 8 CPUs, three nodes get 6, 1 and 1 slots. If the
+// machine offers counted resources, such as GPUs, the first node gets at least one slot for each
+// unit, as far as there are CPUs.
 func ShareCPUs(stated offer.Offer) func(node, nodes int) int {
 	o, _ := offer.Detect().Complete(stated, 0, offer.NodeReserve)
-	least := 1
+	forUnits := 1
 	for _, units := range o.Units {
-		least = max(least, min(len(units), o.CPUs))
+		forUnits = max(forUnits, min(len(units), o.CPUs))
 	}
 	return func(node, nodes int) int {
 		if node > 0 {
 			return 1
 		}
-		return max(o.CPUs-(nodes-1), least)
+		return max(o.CPUs-(nodes-1), forUnits)
 	}
 }
 
@@ -24,14 +27,14 @@ func ShareCPUs(stated offer.Offer) func(node, nodes int) int {
 // farm.
 const maxLeastSlots = 256
 
-// withSlots returns a result of ShareCPUs in which the first node has enough slots for a total of
-// least.
-func withSlots(least int, share func(node, nodes int) int) func(node, nodes int) int {
+// withSlots wraps the function share. It adds slots to the first node until the whole farm has the
+// given total, or maxLeastSlots. Each other node has one slot.
+func withSlots(total int, share func(node, nodes int) int) func(node, nodes int) int {
 	return func(node, nodes int) int {
 		if node > 0 {
 			return share(node, nodes)
 		}
-		return max(share(node, nodes), min(least, maxLeastSlots)-(nodes-1))
+		return max(share(node, nodes), min(total, maxLeastSlots)-(nodes-1))
 	}
 }
 
@@ -39,14 +42,14 @@ func withSlots(least int, share func(node, nodes int) int) func(node, nodes int)
 func (f *Connector) nodeSlots() func(node, nodes int) int {
 	share := withSlots(f.LeastSlots, ShareCPUs(offer.Offer{}))
 	if f.AsksForResources {
-		return allOnFirst(share, max(offer.Detect().CPUs, min(f.LeastSlots, maxLeastSlots)))
+		return raiseFirst(share, max(offer.Detect().CPUs, min(f.LeastSlots, maxLeastSlots)))
 	}
 	return share
 }
 
-// allOnFirst returns a result of ShareCPUs in which the first node alone has at least the given
-// slots.
-func allOnFirst(share func(node, nodes int) int, slots int) func(node, nodes int) int {
+// raiseFirst wraps the function share, and raises the slots of the first node to the given number.
+// The other nodes keep their slots.
+func raiseFirst(share func(node, nodes int) int, slots int) func(node, nodes int) int {
 	return func(node, nodes int) int {
 		if node > 0 {
 			return share(node, nodes)

@@ -199,7 +199,8 @@ func (a *actions) restartNodes(ctx context.Context, c *localfarm.Cluster, exits 
 	}
 }
 
-// continueHeld lets the jobs run that the farm of an earlier command has held.
+// continueHeld resumes the jobs with --here that a temporary farm of an earlier command has held
+// (paused).
 func (a *actions) continueHeld(ctx context.Context, c *localfarm.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, localfarm.StartTimeout)
 	defer cancel()

@@ -42,10 +42,10 @@ func (a *actions) killNodes(ctx context.Context, c *localfarm.Cluster, every tim
 
 // serveSteadyAPI serves the HTTP API from this process until ctx ends, and returns its address.
 //
-// The HTTP port of a node dies with the node, and a script usually knows only one URL. This server
-// is a client of all nodes, so it continues each request at a survivor. Like a node, it uses only
-// the token of the request. It prefers the port below the first node's, so that the URL is the same
-// at each start: 7500 beside 7501.
+// The HTTP port of a killed node dies with the node, and a script usually knows only one URL. This
+// server is a client of all nodes, so it continues each request at a surviving node. Like a node,
+// it uses only the token of the request. It prefers the port just below the first node's, so that
+// the URL is the same at each start: 7500 beside 7501.
 func serveSteadyAPI(ctx context.Context, c *localfarm.Cluster) (string, error) {
 	first, err := netip.ParseAddrPort(c.HTTPAddrs()[0])
 	if err != nil {
@@ -54,6 +54,7 @@ func serveSteadyAPI(ctx context.Context, c *localfarm.Cluster) (string, error) {
 	var claim ports.Claim
 	defer claim.Release()
 	addr := fmt.Sprint("127.0.0.1:", first.Port()-1)
+	// If that port is taken, use any free one.
 	if claim.Reserve(addr) != "" {
 		addr = "127.0.0.1:0"
 	}

@@ -14,9 +14,9 @@ import (
 	"farm/tasks"
 )
 
-// Advice is what the command tells the user beside the steps of a job. It only writes to standard
-// error. It changes no job, no result and no exit code, and ignores a farm that does not answer,
-// because the steps report that.
+// The functions of this file give advice before and after a job. They only write to standard error,
+// and change no job, no result and no exit code. They ignore a farm that does not answer, because
+// the command reports that elsewhere.
 
 // adviseBefore gives the advice for a job that is about to start. total is the number of its
 // inputs, or 0 if that is not known.

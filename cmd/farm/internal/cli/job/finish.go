@@ -52,7 +52,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	bar := a.showProgress(watch, (&mapProgress{conn: conn, run: run, watch: watch, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
 	failed, err := results.addAll(o.outcomes(a.io.WithWarnings(ctx), run), o.maxFailures)
-	if results.lines.flush() != nil && !detached(ctx) && !o.endedEarly { // the last lines can fail after the loop, when the map no longer cancels its job
+	// A broken output cancels the job. During the loop over the results, tasks.MapRun does that.
+	// The last buffered lines can fail after the loop, so the command must do it here.
+	if results.lines.flush() != nil && !detached(ctx) && !o.endedEarly {
 		a.cancelJob(ctx, conn, run.ID)
 	}
 	if err != nil {

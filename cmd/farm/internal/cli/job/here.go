@@ -35,6 +35,7 @@ func (a *actions) joinRunning(ctx context.Context, conn *connect.Connection, o *
 	}
 	run := conn.Map(o.Map, peek)
 	o.newID = run.ID
+	// Check replaces run.ID if it finds an unfinished job with the same command and inputs.
 	err := run.Check(ctx)
 	if run.ID != o.newID {
 		o.ID = run.ID
@@ -85,7 +86,9 @@ func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs
 	}
 }
 
-// tellOfPlace says after the end of a job how the place of its runs has affected them.
+// tellOfPlace explains problems that come from the folder in which the runs took place. With
+// --here, some workers may not see the user's folder. Without it, a run may have missed a file that
+// was not sent to its private folder.
 func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
 	if o.Here {
 		if j, err := conn.JobHandle(job).Get(ctx); err == nil && j.Unseen != "" && !o.detach {
@@ -127,7 +130,8 @@ func fileValue(path string) string {
 const maxSuspects = 256
 
 // unsentPath returns a relative path that a failed run may have lacked: its command line or its
-// complaint names it, and it exists here but has not travelled. It returns "" if there is none.
+// error message names the path, and the file exists here but was not sent to the worker. It returns
+// "" if there is none.
 func (o *runOptions) unsentPath(failed tasks.InputResult) string {
 	input := failed.Input
 	if len(input) == 0 {

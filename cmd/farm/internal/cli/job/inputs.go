@@ -24,8 +24,8 @@ import (
 // the rest is for the other fields of the task.
 const maxLine = 1<<20 - 64<<10
 
-// inputs are the inputs of a job: the records of data files, or a sweep. The command may set Type
-// and MaxRecord between read and open.
+// inputs are the inputs of a job: the records of data files, or a sweep of --files and --grid. A
+// command calls the method read, may then set Type and MaxRecord, and calls the method open.
 type inputs struct {
 	datafile.Reader
 	sweep    sweep
@@ -125,7 +125,8 @@ func (in *inputs) checkAll(ctx context.Context, all iter.Seq2[json.RawMessage, e
 	return nil
 }
 
-// checkFirst waits for the first of the inputs and checks it. It returns all of them, for one loop.
+// checkFirst waits for the first input and checks it. It returns a sequence of all inputs,
+// including the first, which can be ranged over only once.
 func checkFirst(all iter.Seq2[json.RawMessage, error], check func(int64, json.RawMessage) error) (iter.Seq2[json.RawMessage, error], error) {
 	next, stop := iter.Pull2(all)
 	input, err, ok := next()
@@ -144,11 +145,12 @@ func checkFirst(all iter.Seq2[json.RawMessage, error], check func(int64, json.Ra
 	}, nil
 }
 
-// refuseExpandedPattern returns an error if the shell has expanded the value of --files or --in, so
-// that further files are the first arguments. isOwn reports whether the arguments begin as the verb
-// expects.
+// refuseExpandedPattern returns a check for a pattern without quotes. The shell turns "--files
+// *.csv" into "--files a.csv b.csv", and b.csv would become the first argument of the verb. isOwn
+// reports whether the arguments begin as the verb expects.
 func refuseExpandedPattern(isOwn func(args []string) bool) cli.BeforeFunc {
 	return func(c *cli.Context) error {
+		// line has all words after "farm", and line[n-2] is the last flag if it has a value.
 		args, line := c.Args().Slice(), c.Lineage()[1].Args().Slice()
 		n := len(line) - len(args)
 		if len(args) == 0 || n < 2 || line[n-2] != "--files" && line[n-2] != "--in" {

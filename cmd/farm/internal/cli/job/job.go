@@ -1,4 +1,17 @@
-// Package job has "farm map" and the commands for its jobs, and writes their results.
+// Package job has the commands "farm map", "farm run" and "farm job", and writes the results of
+// jobs.
+//
+// A job runs the same work for each of many inputs. Both commands that start one describe it with a
+// tasks.Map, so the comments also call the running job "the map". A run is the execution of a
+// command for one input. A file travels if farm sends it to the private folder of a run; with
+// --here, the runs work in the user's folder instead.
+//
+// A fold passes all results to one function in a namespace. A joined task is one that a task of the
+// job has submitted, and so belongs to no input. A stage is a job of a pipeline, which depends on
+// earlier jobs; their results and created files are its products. A fleet is the set of workers
+// that a command starts with --ssh or --slurm.
+//
+// Functions whose names begin with tell, warn or advise only write to standard error.
 package job
 
 import (
@@ -122,8 +135,8 @@ func (a *actions) noteIncomplete(jobs ...*tasks.Job) {
 	}
 }
 
-// noteJobEnd is noteIncomplete for the ID of a job. The note only adds to another message, so it is
-// left out if the farm does not answer soon.
+// noteJobEnd calls noteIncomplete for the job with an ID. The note only adds to another message, so
+// it is left out if the farm does not answer soon.
 func (a *actions) noteJobEnd(ctx context.Context, conn *connect.Connection, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobAskEvery)
 	defer cancel()
@@ -345,8 +358,9 @@ func (a *actions) tellFoldOrder(j *tasks.Job) {
 	}
 }
 
-// jobError returns nil for a successful job. For any other it returns an error, and with tell
-// it also prints the error of the first failed task.
+// jobError returns nil for a successful job, and otherwise an error. If tell is true, it also
+// prints the error of the first failed task. If not, the error is silent: it only sets the exit
+// code.
 func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tasks.Job, tell bool) error {
 	if j.State == "succeeded" {
 		return nil
@@ -361,7 +375,7 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	if j.Skipped > 0 {
 		counts += fmt.Sprintf(", %d %s skipped", j.Skipped, present.Noun(int(j.Skipped), "input"))
 	}
-	if j.Incomplete == "" && j.Skipped == 0 { // otherwise the first cause has the way on
+	if j.Incomplete == "" && j.Skipped == 0 { // otherwise a later message gives the advice
 		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, j.ID)
 	}
 	err := fmt.Errorf("job %s %s: %s", j.ID, j.State, counts)

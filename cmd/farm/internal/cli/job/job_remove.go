@@ -34,9 +34,9 @@ func (a *actions) jobRemoveCommand() *cli.Command {
 	}
 }
 
-// jobRemovals returns for each ID a function that removes the job once. A stage of a pipeline can
-// hold its earlier jobs, so a refused removal first removes the later stages that are among the
-// IDs.
+// jobRemovals returns, for each ID, a function that removes the job once. The farm can refuse to
+// remove a job that a later stage of its pipeline needs. The function then removes the later stages
+// that are among the IDs, and tries again.
 func jobRemovals(ctx context.Context, conn *connect.Connection, ids []string, cancel bool) map[string]func() error {
 	laterStages := sync.OnceValue(func() map[string][]string { return laterStagesAmong(ctx, conn, ids) })
 	remove := map[string]func() error{}
@@ -55,8 +55,9 @@ func jobRemovals(ctx context.Context, conn *connect.Connection, ids []string, ca
 	return remove
 }
 
-// laterStagesAmong returns for each of the jobs those of them that name it. Each is newer than that
-// job, because an ID can return.
+// laterStagesAmong returns, for each of the given jobs, the given jobs that depend on it directly.
+// A stage counts only if it is newer than the job, because the ID of a removed job can be used
+// again.
 func laterStagesAmong(ctx context.Context, conn *connect.Connection, ids []string) map[string][]string {
 	jobs, later := map[string]*tasks.Job{}, map[string][]string{}
 	for _, id := range ids {

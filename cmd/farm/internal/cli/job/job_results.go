@@ -50,8 +50,8 @@ func (a *actions) jobResultsCommand() *cli.Command {
 	}
 }
 
-// fitResults checks the options against a job, adds what its kind of work needs, and lets a held
-// job continue.
+// fitResults checks the options against a job, and completes them for its kind of work. If the job
+// is held (paused since a local farm has started), it lets the job continue.
 func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id string, o *resultsOptions) error {
 	j, err := conn.JobHandle(id).Get(ctx)
 	switch {
@@ -67,7 +67,7 @@ func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id s
 	if j.Kind == string(kinds.Command) {
 		o.display = a.commandDisplay(o.tag)
 	}
-	if o.stderr { // takeBeside prints it, also for failed inputs
+	if o.stderr { // the hook stderr also covers failed inputs, unlike the hook each
 		o.display.each = nil
 		o.display.stderr = func(r tasks.InputResult) { a.printStderr(r, o.tag) }
 	}
@@ -80,7 +80,8 @@ func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id s
 	return a.farm.ContinueHeld(ctx, conn.Client, j)
 }
 
-// fitTypes adds what the output needs to know about the function of a job.
+// fitTypes sets the signature and the parameter names of the job's function in o, from which a
+// table takes its columns.
 func (a *actions) fitTypes(ctx context.Context, conn *connect.Connection, j *tasks.Job, o *resultsOptions) (err error) {
 	output, _ := records.OutputOf(o.out) // openResults reports a wrong name
 	isCell := j.Kind == "" || j.Kind == string(kinds.Cell)

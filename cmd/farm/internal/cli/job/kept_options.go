@@ -11,7 +11,8 @@ import (
 	"farm/tasks"
 )
 
-// tellKeptOptions warns if the command continues a job whose tasks keep other options.
+// tellKeptOptions warns if --id continues a job, and the command line has other options than the
+// job's tasks. The tasks keep their options, so the message names these flags and a remedy.
 func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	if o.ID == "" {
 		return
@@ -28,6 +29,7 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 	var limits []string // a retry can change these
 	fixed := fixedFlags(ctx, conn, first, o)
 	if first.Timeout != o.Timeout && (o.Timeout != 0 || o.Duration == 0) {
+		// A repeated command can only raise the time limit.
 		switch higher := o.Timeout > taskopts.TimeLimit(first.Timeout, len(o.Command) > 0); {
 		case !higher:
 			fixed = slices.Insert(fixed, 0, "timeout")
@@ -48,7 +50,7 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 }
 
 // fixedFlags returns the names of the flags that differ from the options of a job's first task, and
-// that nothing can change.
+// that nothing can change. The timeout, the CPUs and the memory are left to the caller.
 func fixedFlags(ctx context.Context, conn *connect.Connection, first *tasks.Task, o *jobOptions) []string {
 	has, wants, err := view.ComparableOptions(first, taskopts.Of(&o.Map), len(o.Command) > 0)
 	if err != nil {
@@ -59,7 +61,7 @@ func fixedFlags(ctx context.Context, conn *connect.Connection, first *tasks.Task
 	if o.Backoff == 0 && o.BackoffMax == 0 {      // only tasks that began with retries have the default
 		has.Backoff, has.BackoffMax = wants.Backoff, wants.BackoffMax
 	}
-	if o.Call != "" && has.Priority > wants.Priority { // below level 10, each division raises the priority
+	if o.Call != "" && has.Priority > wants.Priority { // below feature level 10, splitting a task raises its priority
 		has.Priority = max(has.Priority-mostDivisions(ctx, conn, first.ID), wants.Priority)
 	}
 	flags := has.DifferentFlags(wants)
@@ -69,8 +71,8 @@ func fixedFlags(ctx context.Context, conn *connect.Connection, first *tasks.Task
 	return flags
 }
 
-// mostDivisions returns the number of times that farm may have divided a task. Each division ends
-// an attempt.
+// mostDivisions returns the greatest number of times that farm may have split a task with many
+// inputs into smaller ones. Each split ends an attempt.
 func mostDivisions(ctx context.Context, conn *connect.Connection, id string) int {
 	t, err := conn.Get(ctx, id)
 	switch {
@@ -88,8 +90,8 @@ func resumes(job *tasks.Job) bool {
 	return job.State == "cancelled" || isBeingCancelled
 }
 
-// waysToRaise reports whether a repeated command raises the timeout of a job. Otherwise remedy is
-// another way, if there is one.
+// waysToRaise describes how the user can raise the timeout of a job. raises reports whether
+// repeating the command does it. Otherwise remedy names another way, or is empty.
 func waysToRaise(job *tasks.Job) (remedy string, raises bool) {
 	switch {
 	case job.State == "succeeded":

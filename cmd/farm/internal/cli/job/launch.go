@@ -26,8 +26,8 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, o, src) })
 }
 
-// runJob has the steps of a job in their order. Messages that only advise the user are in
-// advice.go.
+// runJob carries out a job from top to bottom: it opens the inputs and the output, connects,
+// checks, starts any remote workers, submits the inputs, and reports the outcome.
 func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) (err error) {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()

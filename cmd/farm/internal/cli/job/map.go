@@ -83,18 +83,18 @@ func (o *mapOptions) read(c *cli.Context) error {
 	if err := o.jobOptions.read(c); err != nil {
 		return err
 	}
-	least := 1
+	minArgs := 1
 	if o.Handler != "" {
-		least, o.inputs.MaxRecord = 0, tasks.MaxInput
+		minArgs, o.inputs.MaxRecord = 0, tasks.MaxInput
 	} else if o.inputs.Preview {
-		least = 0
+		minArgs = 0
 	}
 	for _, flag := range []string{"in", "files"} {
 		if c.NArg() > 1 && c.IsSet(flag) {
 			return usage.Errorf("map: unexpected argument %q after the program; put quotes around a pattern: --%s '*.csv'", c.Args().Get(1), flag)
 		}
 	}
-	args, err := cmdline.WantArgs(c, least, 1)
+	args, err := cmdline.WantArgs(c, minArgs, 1)
 	if err != nil {
 		return err
 	}

@@ -69,8 +69,8 @@ func (a *actions) readCell(o *mapOptions, fold string) (work.Source, []*api.Find
 	}
 	src.Engine = o.Engine
 	report, err := src.CheckProgram(o.Call, fold)
-	// Without a signature the types need imported namespaces. The inputs then keep the types that
-	// they have in their file, and resultFile reports empty results.
+	// The signature is nil if its types come from imported namespaces. The inputs then keep the
+	// types that they have in their file.
 	if report.Signature != nil {
 		o.signature, o.inputs.Type = report.Signature, records.Parameters(report.Signature)
 	}
@@ -130,8 +130,9 @@ func (a *actions) checkFoldOfFolder(ctx context.Context, o *mapOptions, fold wor
 	return cmp.Or(a.applyFindings(o, warnings), fold.Refusal(refusal))
 }
 
-// applyFindings prints the warnings about the code of a map, and refuses a new job with wrong
-// results. What the JSON of results lacks matters only if the command writes them.
+// applyFindings prints the warnings about the code of a map, and refuses a new job whose results
+// would be wrong. A finding about fields that are missing in the JSON of the results matters only
+// with --out.
 func (a *actions) applyFindings(o *mapOptions, findings []*api.Finding) error {
 	for _, f := range findings {
 		aboutJSON := f.Code == warning.HiddenResult || f.Code == warning.OmittedField
@@ -150,8 +151,8 @@ func (a *actions) applyFindings(o *mapOptions, findings []*api.Finding) error {
 	return nil
 }
 
-// refuseNew refuses a map, unless it continues a job. For a map with an ID, it leaves that question
-// to the connected farm.
+// refuseNew refuses a map because of a finding, unless the map continues an existing job. Only the
+// farm knows that, so with --id it sets o.check to decide after the connection.
 func (a *actions) refuseNew(o *mapOptions, f *api.Finding) error {
 	refusal := usage.Errorf("map: %s", f.Message)
 	if o.ID == "" {

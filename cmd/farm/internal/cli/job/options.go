@@ -43,7 +43,7 @@ type jobOptions struct {
 	findUnsent func(tasks.InputResult) string
 
 	stopReading func() // ends a read of the inputs that waits for a pipe
-	endedEarly  bool   // the map has not come to its end, so it has decided itself what becomes of the job
+	endedEarly  bool   // the loop over the results has ended early, so tasks.MapRun has dealt with the job
 
 	pipedJob  string    // the ID on standard input, or ""
 	pipeBegan time.Time // with pipedJob: no command of the pipe has submitted a job before this time
@@ -126,8 +126,8 @@ func (o *jobOptions) validate() error {
 	return cmdline.CheckOptions(o.verb, &o.Map)
 }
 
-// hasOwnWorkers reports whether all workers have the environment of the command, because it or the
-// first command of its pipe has started their farm.
+// hasOwnWorkers reports whether all workers have the environment of this process. That is the case
+// if this command, or the first command of its pipe, has started a local farm.
 func (o *jobOptions) hasOwnWorkers(conn *connect.Connection) bool {
 	return !o.hasFleet() && (conn.StartedFarm() || (o.pipedJob != "" && conn.IsTemporary()))
 }

@@ -37,23 +37,24 @@ type display struct {
 	stderr func(tasks.InputResult)
 }
 
-// addAll writes the outcomes of a job. It reports failed inputs, and ends with the error of one
-// when more than most have failed. A negative most allows any number.
-func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most int) (failed int, err error) {
+// addAll writes the outcomes of a job, and reports its failed inputs. If more than maxFailures
+// inputs fail, it stops and returns the error of the last one. A negative maxFailures allows any
+// number.
+func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], maxFailures int) (failed int, err error) {
 	defer func() { err = cmp.Or(err, r.lines.flush()) }()
 	for o, err := range outcomes {
 		r.missedFile = r.missedFile || (o.Error != nil && warning.MissesFile(o.Error.Message))
 		if o.Error != nil && r.firstFailure == nil {
 			r.firstFailure = new(o)
 		}
-		if r.takeBeside(o, err) {
+		if r.reportSideEvents(o, err) {
 			continue
 		}
 		switch {
 		case err != nil:
 			return failed, err
 		case o.Error == nil:
-		case most >= 0 && failed >= most:
+		case maxFailures >= 0 && failed >= maxFailures:
 			return failed, o.Err()
 		default:
 			failed++
@@ -162,7 +163,7 @@ func (r *resultFile) failedInputsError(job string, n int, hasFiles bool) error {
 	add(r.skipped, "skipped")
 	add(r.cancelled, "cancelled")
 	what, files := strings.Join(counts, ", "), ""
-	if failed == 0 { // the first cause has the way on
+	if failed == 0 { // the caller names the cause in the earlier job, and the remedy
 		return fmt.Errorf("%s: \"farm job failures %s\" has the list", what, job)
 	}
 	if hasFiles {

@@ -14,7 +14,8 @@ import (
 	"farm/tasks"
 )
 
-// sideOutcomes counts what happens beside the results of the inputs. None of it ends the results
+// sideOutcomes counts the events that accompany the results of a job, such as notices of workers,
+// conflicts between created files, and failures of joined tasks. None of them ends the results
 // early.
 type sideOutcomes struct {
 	discarded    bool     // the user knows that files are discarded
@@ -50,9 +51,9 @@ func (r *resultFile) tellNotice(notice string) {
 	}
 }
 
-// takeBeside reports what an outcome has besides a result. It returns true if the outcome has
-// nothing else.
-func (r *resultFile) takeBeside(o tasks.InputResult, err error) (done bool) {
+// reportSideEvents reports what accompanies an outcome: its standard error, notices and files. done
+// is true if the caller must skip the outcome, because it is not the result of an input.
+func (r *resultFile) reportSideEvents(o tasks.InputResult, err error) (done bool) {
 	if err != nil {
 		return errors.Is(err, tasks.ErrFileConflict) // endError reports it
 	}
@@ -104,7 +105,9 @@ func nameOf(r tasks.InputResult) string {
 	return warning.InputName(r.Position)
 }
 
-// endError returns the error with which the command ends. err is that of the inputs, or nil.
+// endError returns the error with which the command ends: err, which is the error of the inputs or
+// nil, or else a failure of joined tasks or a conflict of files. It prints all but the first of
+// these.
 func (r *resultFile) endError(job string, err error) error {
 	var all []error
 	if err != nil {

@@ -43,9 +43,9 @@ func progressLine(j *tasks.Job, done, submitted, total int64, passed time.Durati
 	return line + "  " + speedText(j, total-done, done, passed)
 }
 
-// speedText describes how fast a job works, and how long it needs for left further inputs if that
-// is not 0. j can be nil. Unless the farm knows the job's rate, that of this command counts: done
-// inputs in the time passed.
+// speedText describes how fast a job works, and how long it needs for the remaining inputs, whose
+// number is left (0 if unknown). j can be nil. If the farm does not know the rate of the job,
+// speedText uses the inputs that this command has seen finish, divided by the time that has passed.
 func speedText(j *tasks.Job, left, done int64, passed time.Duration) string {
 	switch {
 	case j == nil:
@@ -99,8 +99,8 @@ func jobCount(j *tasks.Job) (done, all int64) {
 	return int64(j.Succeeded + j.Failed + j.Folded + j.FoldFailed), all
 }
 
-// jobLine describes the progress of a job. The rate covers the time that has passed since
-// first.
+// jobLine describes the progress of a job. first is the state of the job when the command began to
+// watch it, and passed is the time since then.
 func jobLine(first, j *tasks.Job, passed time.Duration) string {
 	done, all := jobCount(j)
 	before, _ := jobCount(first)

@@ -79,12 +79,12 @@ func earlierLine(j *tasks.Job) string {
 	return strings.Join(parts, "  ")
 }
 
-// stageNotes decides when a log gets a line with the progress of all stages. A terminal has the
-// progress lines instead.
+// stageNotes decides when to print a line with the progress of all stages, if standard error is a
+// file or a pipe. A terminal has progress bars instead.
 type stageNotes struct {
 	told  string
 	at    time.Time
-	ended int // stages
+	ended int // number of the stages that had ended at that time
 }
 
 // stageNotesEvery is the least time between two such lines, unless a stage has ended.
@@ -93,7 +93,7 @@ const stageNotesEvery = time.Minute
 // quietStart is the time before the first such line, so a short pipeline has none.
 const quietStart = 3 * time.Second
 
-// due reports whether the stages need a line. told then has it.
+// due reports whether a new line must be printed, and then stores that line in n.told.
 func (n *stageNotes) due(stages []*tasks.Job, now time.Time) bool {
 	var parts []string
 	ended := 0

@@ -67,11 +67,11 @@ type resultFile struct {
 	to     io.Writer // receives the results: the table, or the file
 	line   []byte    // buffer for one result
 
-	lines *lineBuffer // before standard output; can be nil
+	lines *lineBuffer // buffers standard output; can be nil
 
 	file   *tablefile.Output // nil if the results go to standard output or nowhere
 	table  *records.Table    // nil if the results are lines
-	beside *records.Beside   // has the rows of the table until the end, if they contain the inputs
+	beside *records.Beside   // with --with-inputs: collects the rows of the table until the end
 	zeros  *records.Zeros    // nil if the results are lines
 	schema *records.Schema   // of the results in a table; can be nil
 
@@ -151,8 +151,8 @@ func (r *resultFile) openTable() (err error) {
 	return r.table.Declare(result, r.format)
 }
 
-// outputOf returns what the name of a file promises, or an error if the command cannot keep that
-// promise. A template can produce any text, but nothing else.
+// outputOf returns the format that the name of a file stands for, or an error if the command cannot
+// write that format. A template (-o) can produce any text format, but no binary one.
 func (a *actions) outputOf(path string) (records.Output, error) {
 	o, err := records.OutputOf(path)
 	switch {

@@ -17,9 +17,9 @@ import (
 	"farm/tasks"
 )
 
-// refuseLostAppends adds a check to a job whose command line has >>. A run that lacks the user's
-// file would begin an empty one, and --out-dir could put that in the place of the rows which
-// earlier jobs have collected.
+// refuseLostAppends adds a check to a job whose command line appends to a file with >>. If the
+// user's file does not travel, each run begins an empty one. --out-dir could then replace the
+// user's file, with the rows of earlier jobs, by that new file.
 func (o *runOptions) refuseLostAppends(ctx context.Context) {
 	hasAppend := strings.Contains(strings.Join(o.Command, " "), ">>")
 	discards := o.DiscardFiles && o.outDir == ""
@@ -28,10 +28,12 @@ func (o *runOptions) refuseLostAppends(ctx context.Context) {
 	}
 	shared, _ := work.SharedFiles(o.shared) // the job reports a wrong --file
 	lacking := ""
+	// Extend both hooks. The first finds the file, and the second refuses the job, unless the farm
+	// has it already.
 	checkInput, check := o.checkInput, o.check
 	o.checkInput = func(position int64, input json.RawMessage) error {
 		if lacking == "" {
-			lacking = o.lackingAppendix(position, input, shared)
+			lacking = o.unsentAppendTarget(position, input, shared)
 		}
 		return checkInput(position, input)
 	}
@@ -47,9 +49,9 @@ func (o *runOptions) refuseLostAppends(ctx context.Context) {
 	}
 }
 
-// lackingAppendix returns the path of an existing file to which the run of an input would append
+// unsentAppendTarget returns the path of an existing file to which the run of an input would append
 // without having it, or "".
-func (o *runOptions) lackingAppendix(position int64, input json.RawMessage, shared map[string]string) string {
+func (o *runOptions) unsentAppendTarget(position int64, input json.RawMessage, shared map[string]string) string {
 	line, _ := o.template.Preview(input, position+1) // checkLine reports the error
 	for _, name := range shell.Appends(line) {
 		path := filepath.Join(o.outDir, name)

@@ -22,8 +22,9 @@ import (
 // retryOptions are the flags of "farm job retry".
 type retryOptions struct {
 	tasks.RetryOptions
-	// Timeout only raises a limit. Scripts also pass it as the time that the command has to reach
-	// the farm, as with other verbs, and such a time must not end their inputs.
+	// Timeout (--timeout) only raises the time limit of an attempt. With other verbs, the same flag
+	// limits the wait for the farm, so scripts pass a short value that must not cut their inputs
+	// short.
 	Timeout time.Duration
 	// attemptTimeout replaces the limit.
 	attemptTimeout time.Duration

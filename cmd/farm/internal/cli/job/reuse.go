@@ -64,8 +64,9 @@ func (a *actions) warnOfChangedFile(ctx context.Context, conn *connect.Connectio
 // tasksPerPage is the greatest page of tasks.Client.Search.
 const tasksPerPage = 1000
 
-// warnOfRefresh warns if the last job that was to compute the same work anew has not got all its
-// inputs.
+// warnOfRefresh warns if reused results can be stale because of an unfinished refresh. A refresh is
+// a job without --reuse that computes the same work anew. If it has stopped halfway, the inputs
+// that it has not reached still have older results.
 func (a *actions) warnOfRefresh(ctx context.Context, conn *connect.Connection, id string) {
 	jobs, _ := conn.Jobs(ctx, tasks.JobFilter{}) // the map itself reports a farm that does not answer
 	if refresh := unfinishedRefresh(jobs, id); refresh != nil {
@@ -74,8 +75,9 @@ func (a *actions) warnOfRefresh(ctx context.Context, conn *connect.Connection, i
 	}
 }
 
-// unfinishedRefresh returns the last job without reuse before a job with the same work, if it lacks
-// inputs and is not the first such job. Otherwise it returns nil. jobs has the newest first.
+// unfinishedRefresh returns the refresh for warnOfRefresh, or nil. That is the last job without
+// --reuse that has the same work as the job with the ID and comes before it, if it lacks inputs and
+// an even older job with this work exists. jobs has the newest first.
 func unfinishedRefresh(jobs []*tasks.Job, id string) *tasks.Job {
 	i := slices.IndexFunc(jobs, func(j *tasks.Job) bool { return j.ID == id })
 	if i < 0 {

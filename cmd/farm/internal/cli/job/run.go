@@ -26,7 +26,7 @@ type runOptions struct {
 	template *argv.Template
 	// checkSpelling refuses a line that would run, but not as the user has meant it.
 	checkSpelling func(input json.RawMessage) error
-	misspelt      error // waits for the farm, see checkLine
+	misspelt      error // an error of checkSpelling that counts only if the job of --id is new
 	foldFile      string
 	tag           bool
 }

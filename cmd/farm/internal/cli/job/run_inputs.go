@@ -38,6 +38,7 @@ func (a *actions) chooseInputs(o *runOptions) error {
 			a.io.Message("the command has no placeholder, so it runs once; add {} or --in - to run it for each line of standard input")
 		}
 	case in.sweep.given():
+	// The placeholders name columns, so each input is a row.
 	case command.needsColumns():
 		in.Type = &records.Type{Kind: records.Map, Name: "a row", Elem: &records.Type{}}
 	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
@@ -104,8 +105,9 @@ func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, er
 	return nil
 }
 
-// checkLine returns an error if an input has no command line, or a misspelt one. With --id, the
-// error for the spelling waits until the farm has said whether the job is new.
+// checkLine returns an error if the placeholders cannot be filled for an input, or if checkSpelling
+// refuses the line. With --id, it keeps the second kind of error in o.misspelt, because that error
+// counts only for a new job.
 func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage) error {
 	if position == 0 && o.Shell && !o.getsProducts {
 		if shared, err := work.SharedFiles(o.shared); err == nil {
@@ -131,8 +133,9 @@ func (a *actions) checkLine(o *runOptions, position int64, input json.RawMessage
 	return nil
 }
 
-// checkSpellingAtFarm adds the error that checkLine has kept to the checks that need the farm. A
-// job that already has tasks keeps its line, because any other would be a conflict.
+// checkSpellingAtFarm extends o.check, so that it returns o.misspelt for a new job. A job that
+// already has tasks must keep its command line, because a corrected line would conflict with its
+// ID.
 func (o *runOptions) checkSpellingAtFarm() {
 	others := o.check
 	o.check = func(ctx context.Context, conn *connect.Connection) error {

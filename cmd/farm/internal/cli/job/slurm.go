@@ -64,8 +64,8 @@ func (o *jobOptions) useOwnAllocations() {
 	}
 }
 
-// tellOfSharing returns the inputs. When a job script gets its second input, it says once what the
-// inputs do not have to themselves.
+// tellOfSharing returns the inputs unchanged. With --slurm and --here, it warns once at the second
+// input that the inputs of one allocation share its job ID, its cores and its signals.
 func (a *actions) tellOfSharing(o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
 	if !o.slurm.Used || !o.Here || o.ownAllocation || inputs == nil {
 		return inputs
@@ -195,6 +195,7 @@ func (a *actions) watchSharedWorkers(ctx context.Context, conn *connect.Connecti
 // of its job.
 func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	hash, hasMark := kinds.SharedAllocation(remote.OptionsLabel, o.Labels[remote.OptionsLabel])
+	// If the label names no job, the command cannot tell its own workers from others.
 	mayBeOwn := !hasMark && a.fleet != nil
 	if o.kind() != kinds.Command || o.toldOfSharing || mayBeOwn || o.ownAllocation {
 		return

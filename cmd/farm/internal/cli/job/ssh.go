@@ -84,7 +84,8 @@ func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
 	return takesWork && largeEnough && likeHosts && seesFolder && len(o.Grants) == 0
 }
 
-// workerFlag matches the flags that a worker advises, and that the command of a job can lack.
+// workerFlag matches the flags of "farm worker" that a worker's notice can recommend, and that
+// "farm run" or "farm map" may not have.
 var workerFlag = regexp.MustCompile(`--(work-dir|folder-size|no-sandbox)\b`)
 
 // noticeText returns a notice, and says how to follow its advice about a flag of the worker.

@@ -26,8 +26,7 @@ import (
 // piped stands for the job whose ID is on standard input.
 const piped = "-"
 
-// pipeLead is the time by which one command of a pipe can be ahead of another, although the shell
-// starts them together.
+// pipeLead is the time by which one command of a shell pipe can start before another.
 const pipeLead = time.Second
 
 // maxPiped is the number of bytes of standard input that can belong to an ID.

@@ -14,8 +14,8 @@ import (
 	"farm/tasks"
 )
 
-// skippedError returns the error of a stage that has skipped the input at a position. It names the
-// first cause, and the ways on.
+// skippedError returns the error of a stage that has skipped the input at a position, because an
+// earlier job has no result for it. The error names the original failure and the remedies.
 func skippedError(ctx context.Context, conn *connect.Connection, stage string, position uint64) error {
 	retry := fmt.Sprintf(`"farm job retry %s" finishes the whole pipeline`, stage)
 	job, cause, err := conn.JobHandle(stage).FirstCause(ctx, position)
@@ -61,8 +61,8 @@ func (a *actions) withFirstCause(ctx context.Context, conn *connect.Connection, 
 	return skippedError(ctx, conn, job, *r.side.firstSkipped)
 }
 
-// adviseEndOfStage is adviseEarlyEnd for a stage that has all its inputs. It reports false for any
-// other job.
+// adviseEndOfStage tells the user, after a signal, how to continue a stage that has all its inputs.
+// For any other job it prints nothing, and reports false.
 func (a *actions) adviseEndOfStage(ctx context.Context, conn *connect.Connection, id string) bool {
 	isDetached := detached(ctx)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
@@ -79,15 +79,16 @@ func (a *actions) adviseEndOfStage(ctx context.Context, conn *connect.Connection
 	return true
 }
 
-// leaveEarlierJobs deals with the earlier jobs that have not ended when the command of a stage
-// ends, with the error failure or nil.
+// leaveEarlierJobs deals with the earlier jobs that are still unfinished when the command of a
+// stage ends. failure is the error of the command, or nil.
 //
-// Usually they go on, and the command names them. But after Ctrl-C or an error, the user will
-// repeat the pipe. So the command cancels the jobs of a pipe that would then be in the way: on a
-// local farm that stops now, they would run ahead of the new jobs at its next start, and with
-// --here they would write the same files. A job that another stage waits for always goes on. So
-// does one that is older than the pipe, such as a job in a variable of the shell, because the
-// repeated pipe needs it.
+// Usually these jobs go on, and the command names them. But after Ctrl-C or an error, the user will
+// repeat the shell pipe, and the old jobs of that pipe can be in the way. On a local farm that
+// stops now, they would run ahead of the new jobs at its next start. With --here, they would write
+// the same files. In these two cases the command cancels them.
+//
+// A job always goes on if another stage waits for it. So does a job that is older than the pipe,
+// such as one whose ID is in a shell variable, because the repeated pipe needs it.
 func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection, o *jobOptions, failure error) {
 	if detached(ctx) || errors.Is(failure, tasks.ErrUnavailable) || (o.detach && failure == nil) {
 		return
@@ -127,8 +128,9 @@ func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection
 	}
 }
 
-// mayBeAwaited reports whether a stage besides the cancelled ones waits for a job, or whether the
-// farm does not tell. Only the job itself lists all its branches.
+// mayBeAwaited reports whether an unfinished stage other than the cancelled ones depends on a job.
+// It also reports true if the farm does not answer. It inspects the job itself, because only that
+// answer lists all branches that follow the job.
 func mayBeAwaited(ctx context.Context, conn *connect.Connection, id string, cancelled []string) bool {
 	j, err := conn.InspectJob(ctx, id)
 	return err != nil || slices.ContainsFunc(j.Stages(), func(later *tasks.Job) bool {

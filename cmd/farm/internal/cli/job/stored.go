@@ -16,7 +16,7 @@ const (
 	// notableBytes is the smallest amount of stored data that the command reports at the end of a
 	// job.
 	notableBytes = 256 << 20
-	// namedBytes is the least part of that space that the note names.
+	// namedBytes is the size below which the message leaves out a kind of stored data.
 	namedBytes = 1 << 20
 	// storedTimeout limits the questions for the note.
 	storedTimeout = 10 * time.Second
@@ -44,8 +44,8 @@ func (a *actions) tellStored(ctx context.Context, conn *connect.Connection, id s
 	}
 }
 
-// spareOf returns the size of the shared files that a job has released, but that the farm still
-// has.
+// spareOf returns the size of the shared files (--file) that the farm keeps for a day after the job
+// has succeeded.
 func spareOf(j *tasks.Job) int64 {
 	if j.State != "succeeded" || j.SharedBytes > spareBytes {
 		return 0

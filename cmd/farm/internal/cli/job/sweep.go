@@ -90,6 +90,7 @@ func (s *sweep) open(streams *console.Streams, o *records.ReaderOptions) (in dat
 		}
 		axes = slices.Insert(slices.Clone(axes), 0, grid.Texts(nameOfPath(t, names), paths))
 		names = slices.Insert(names, 0, axes[0].Name)
+		// The path is the first column.
 		if c, err := records.NewColumns(names, t, nil); err == nil && c.Type(0).Kind != records.String && c.Type(0).Kind != records.Any {
 			return in, usage.Errorf("--files: the function gets the path of each file, so it must take a string and not %s; os.ReadFile reads the file", c.Type(0).Name)
 		}
@@ -112,8 +113,9 @@ func (s *sweep) open(streams *console.Streams, o *records.ReaderOptions) (in dat
 	return datafile.Inputs{Lines: g.Inputs, Total: g.Len()}, nil
 }
 
-// nameOfPath returns the name of the parameter or field that gets the path of a file: the only
-// string to which none of the other names belongs, or else fileColumn.
+// nameOfPath returns the name of the parameter or field that gets the path of a file. others has
+// the names of --grid. If they leave exactly one string of t without a value, that string gets the
+// path. Otherwise the name is fileColumn.
 func nameOfPath(t *records.Type, others []string) string {
 	if t == nil {
 		return fileColumn

@@ -68,11 +68,12 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 	return w
 }
 
-// stuckNotes decides when the user hears that a job is stuck.
+// stuckNotes decides when the user hears that a job is stuck. seen is the reason in the last answer
+// of the farm, and told is the reason in the last message.
 type stuckNotes struct{ seen, told string }
 
-// due reports whether a reason needs a message. It must have lasted for two answers, because
-// workers may be starting.
+// due reports whether the user must be told why the job is stuck. The same reason must appear in
+// two answers in a row, because workers may be starting. Each reason is told once.
 func (n *stuckNotes) due(w tasks.JobWait) bool {
 	before := n.seen
 	n.seen = ""

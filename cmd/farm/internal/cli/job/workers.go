@@ -19,11 +19,11 @@ import (
 // This file compares the workers of a job, and tells the user how to finish a job that a broken
 // machine has spoiled.
 
-// The points from which two workers differ enough for a summary.
+// Thresholds from which one worker counts as worse than another.
 const (
-	enoughAttempts = 3           // from which a share of failures counts
-	slowFactor     = 2           // between their mean times
-	slowMargin     = time.Second // likewise
+	enoughAttempts = 3           // fewer attempts are too small a sample
+	slowFactor     = 2           // least ratio of their mean times
+	slowMargin     = time.Second // least difference of their mean times
 )
 
 // maxSummaryLines is the number of workers in the summary at the end of a job.
@@ -85,7 +85,8 @@ func onOneMachine(workers []tasks.JobWorker, status *tasks.Status) bool {
 	return host != "" && !slices.ContainsFunc(workers, func(w tasks.JobWorker) bool { return hostOfWorker[w.ID] != host })
 }
 
-// finishing returns the words that say how to finish a job with more retries.
+// finishing returns the advice on how to finish a job with more retries. The advice depends on the
+// command that prints it: see byRepeating and byRetrying.
 type finishing func(j *tasks.Job, retries int) string
 
 // byRepeating is the finishing for the command that has started the job. That command runs failed

@@ -42,7 +42,8 @@ func Pages(app *cli.App) []Page {
 	return pagesFrom("", top, Examples())
 }
 
-// pagesFrom returns the pages of a command and its verbs. A noun borrows examples from its verbs.
+// pagesFrom returns the pages of a command and its verbs. A noun, which is a command such as "task"
+// that only groups verbs, borrows examples from its verbs.
 func pagesFrom(path string, c *cli.Command, examples map[string][]Example) []Page {
 	pages := []Page{{path, c, examples[path]}}
 	for _, verb := range c.Subcommands {

@@ -67,7 +67,8 @@ func hideToken(c *cli.Context, a *worker.Allowance, tokenFile string) {
 	if token == "" || c.Context.Value(OwnProcess{}) == nil || c.Set("token", token) != nil {
 		return
 	}
-	// Every process can read the command line, and the arguments are that very memory.
+	// Every process can read the command line, so overwrite the token in it. The strings of os.Args
+	// point to the very memory that the system shows.
 	for _, arg := range os.Args[1:] {
 		if arg == token || strings.HasSuffix(arg, "-token="+token) {
 			secret := unsafe.Slice(unsafe.StringData(arg), len(arg))[len(arg)-len(token):]

@@ -89,8 +89,8 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 	ctx, expire := context.WithCancelCause(wanted)
 	defer expire(nil)
 	defer streams.OnSignal(func(s os.Signal) bool {
-		// SIGTERM can arrive twice without haste: from a batch system, and from a script that
-		// passes it on.
+		// A second Ctrl-C ends the running attempts at once. A second SIGTERM does not, because it
+		// can arrive twice by itself: from a batch system, and from a script that passes it on.
 		if ctx.Err() != nil && s == os.Interrupt {
 			w.EndBy(time.Now())
 		}
@@ -113,8 +113,8 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 		go func() { stop(awaitIdleness(wanted, w, o.idleExit)) }()
 	}
 	ended := make(chan error, 1)
-	// The drain begins after its announcement, which a worker without tasks could otherwise
-	// overtake.
+	// The worker gets a context of its own, which the loop below cancels only after it has logged
+	// the drain. An idle worker could otherwise end before that message.
 	running, drain := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer drain(nil)
 	go func() { ended <- w.Run(running) }()
@@ -181,8 +181,8 @@ type idleClock struct {
 	finished uint64        // attempts at the last step
 }
 
-// advance adds a step at whose end the worker has the given figures. It returns a reason if the
-// worker must end.
+// advance adds the duration of one tick to the clock. s has the worker's statistics at the end of
+// that tick. It returns a reason if the worker must end.
 func (c *idleClock) advance(s worker.Stats, step time.Duration) error {
 	before := c.finished
 	c.finished = s.Succeeded + s.Failed

@@ -17,8 +17,9 @@ import (
 // it cannot undo. It also asks at long intervals, so that the farm knows which tasks still fit.
 const (
 	askEndEvery = 5 * time.Minute
-	// A draining worker asks after each half of the time that its attempts have left, because a
-	// late answer is of no use. The last question comes within lastQuestionLead of their return.
+	// A draining worker asks again each time that half of the time until the hand-over has passed.
+	// The last question comes within lastQuestionLead of the hand-over, at which the worker returns
+	// its running attempts.
 	lastQuestionLead = 3 * time.Second
 	// minEndTimeout is the least time that Slurm has for an answer.
 	minEndTimeout = 2 * time.Second

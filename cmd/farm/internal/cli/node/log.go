@@ -83,8 +83,9 @@ func (h flushingHandler) WithGroup(name string) slog.Handler {
 	return flushingHandler{h.Handler.WithGroup(name), h.queue}
 }
 
-// logStart logs the results of prepareProcess and loadSettings that do not prevent a start, and
-// each later SIGHUP.
+// logStart logs the problems that do not prevent a start: the settings of the process that the
+// system has refused (unprepared), and the variables without effect (ignored). It also logs each
+// later SIGHUP.
 func logStart(ctx context.Context, verb string, log *slog.Logger, unprepared, ignored []error) {
 	logHangups(ctx, verb, log)
 	for _, err := range unprepared {

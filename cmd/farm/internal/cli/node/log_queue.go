@@ -10,8 +10,9 @@ import (
 // Limits of a lineQueue.
 const (
 	maxQueuedBytes = 1 << 20
-	// lineWait is the longest wait of Write for its line, which then survives a crash of the
-	// process. After a longer wait, Write does not wait at all for the time hurryFor.
+	// Write waits up to lineWait until its line is written, so that the line survives a crash of
+	// the process. If that wait runs out, the reader is slow, and Write does not wait at all for
+	// the time hurryFor.
 	lineWait = 50 * time.Millisecond
 	hurryFor = 10 * time.Second
 	// flushWait is the longest wait for the lines that may be the last ones of the process.

@@ -20,8 +20,12 @@ import (
 	"farm/internal/work/resources/offer"
 )
 
-// leastNodeMemory is the memory in bytes with which a node survives a full account. A node with
-// less serves small farms, so it still starts.
+// This file keeps a node or worker below the memory that its process may use. It sets the limit of
+// Go's garbage collector, and refuses large values that would not fit. "ulimit -d" needs extra
+// care, because it counts all mapped memory, including the gaps: the free parts of Go's heap.
+
+// leastNodeMemory is the memory in bytes with which a node survives a full memory budget of waiting
+// tasks. A node with less can serve small farms, so it still starts.
 const leastNodeMemory = 512 << 20
 
 func ownMemoryFlag(bytes *int64) cli.Flag {
@@ -138,7 +142,8 @@ func (l memoryLimits) canPlace(size int64) bool {
 	return mappedBytes()+size <= l.mapped-l.mapped/reservePart
 }
 
-// gapPart divides the size of all gaps to give the largest block that probably finds one.
+// gapPart estimates the largest gap in the heap: a block probably finds a gap if it is at most the
+// total size of all gaps divided by gapPart.
 const gapPart = 5
 
 func gapBytes() int64 { return heapBytes("free") + heapBytes("released") }

@@ -17,8 +17,9 @@ import (
 // process.
 type OwnProcess struct{}
 
-// prepareProcess adapts the process to a node or worker, and returns what the system has refused.
-// It can start the program again, so it comes before anything reads a file that may be a pipe.
+// prepareProcess adapts the process to a node or worker, and returns an error for each setting that
+// the system has refused. It can execute the program again, so it must come before anything reads a
+// file that may be a pipe.
 func prepareProcess(ctx context.Context) (refused []error) {
 	if ctx.Value(OwnProcess{}) == nil {
 		return nil

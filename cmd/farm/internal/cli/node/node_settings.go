@@ -33,8 +33,8 @@ var serviceVariable = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_\w+)?)$`)
 })
 
-// alternativeFlags has the flags that exclude each other. Each overrides the other in a weaker
-// source.
+// alternativeFlags has the flags that exclude each other. If a stronger source, such as the command
+// line, sets one of them, the others are ignored in weaker sources, such as the file.
 var alternativeFlags = map[string][]string{"secret": {"token"}, "token-file": {"token"}, "token": {"secret", "token-file"}}
 
 // nodeSetting is the value of a flag in the environment or in a file.

@@ -27,7 +27,7 @@ import (
 type sshOptions struct {
 	hosts []string
 	slurm cmdline.Slurm
-	texts map[string][]string // values of the flags that keep only their meaning
+	texts map[string][]string // by flag: the values as typed, which a cli.GenericFlag does not keep
 	// tunnel is nil unless --ssh or --slurm has started this process.
 	tunnel *tunnel.Worker
 }

@@ -104,7 +104,8 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 	return cmd
 }
 
-// checkOrRunWorker follows prepareProcess, whose result is unprepared.
+// checkOrRunWorker loads the settings, and then checks them, runs a worker, or starts workers on
+// other machines. unprepared is the result of prepareProcess.
 func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions, unprepared []error) error {
 	defer o.endLog(a.io)
 	ignored, err := loadSettings(c, os.Environ())

@@ -24,8 +24,9 @@ type link struct {
 	mu    sync.Mutex
 	conns []*connect.Connection // the last is for new cells; a running cell can still use an earlier one
 	local string                // the folder of the farm if that is a local one
-	// A connection that has started a local farm waits for its other users when it is closed, until
-	// this context ends. Jupyter would kill a kernel that waits.
+	// A connection that has started a local farm waits in Close for the other users of that farm,
+	// until this context ends. link.Close cancels it first, because Jupyter would kill a kernel
+	// that waits.
 	ctx    context.Context
 	cancel context.CancelFunc
 }

@@ -44,7 +44,8 @@ func (a *actions) scatterArray(c *cli.Context, files *datafile.Reader, array *np
 	})
 }
 
-// endViewSets is endSets for the error of a view.
+// endViewSets reports the outcome of setting a variable in a group: the error of each namespace,
+// and then the namespaces in which --id has skipped or refused the change.
 func (a *actions) endViewSets(sets *warning.NamedSets, err error) error {
 	return a.endSets(sets, cmdline.ReportViewError(a.io, withoutRefused(err, sets)))
 }

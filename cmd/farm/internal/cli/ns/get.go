@@ -45,8 +45,9 @@ type getOptions struct {
 	json      bool
 }
 
-// warnOfMessages warns if the variables may lack the effects of messages. It comes before the read,
-// which a message could miss and still end before a later question.
+// warnOfMessages warns if unfinished or failed messages can still change the variables. It must
+// come before the read: a message could end just after the read, and a later check would not see
+// it.
 func (a *actions) warnOfMessages(ctx context.Context, v *tasks.View) error {
 	warning, err := view.MessageWarning(ctx, v, "farm exec")
 	if warning != "" {

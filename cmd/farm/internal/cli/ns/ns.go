@@ -1,5 +1,10 @@
 // Package ns has the commands that read and change namespaces and their variables. They run no
 // cells.
+//
+// A selection, such as "c{0..3}", names a group of namespaces, and a tasks.View is the handle of
+// such a group. A named set is a "farm set" or "farm scatter" with --id: it takes effect only once,
+// so that a script can start again. An object is a namespace whose variables are the fields of a
+// deployed program's struct.
 package ns
 
 import (

@@ -116,7 +116,9 @@ func (p *valuePrinter) line(ctx context.Context, row *tasks.Row, v *tasks.Variab
 	return line
 }
 
-// add prints a line, unless the output is still small.
+// add queues a line. While the output is small, it stays in memory, so that the scan can start
+// again after a change of the leader. Beyond heldOutputBytes, add prints the lines and forbids such
+// a restart.
 func (p *valuePrinter) add(line valueLine) error {
 	const lineBytes = 200 // of memory, besides the text
 	p.held = append(p.held, line)

@@ -22,8 +22,8 @@ func (a *actions) forEachNamespace(ctx context.Context, conn *connect.Connection
 	return a.forEachName(ctx, names, do)
 }
 
-// changeTogether is like forEachNamespace for a change of one variable, which a running loop gets
-// in all namespaces at once.
+// changeTogether is like forEachNamespace for a change of one variable. If a loop runs in the
+// namespaces, all changes take effect between the same two rounds.
 func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, spec string, do func(context.Context, *tasks.Namespace) error) error {
 	names, many, err := connect.SelectNamespaces(ctx, conn, spec)
 	if err != nil {
@@ -47,6 +47,7 @@ func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, 
 	} else if err != nil {
 		return err
 	}
+	// The changes are done. Show their warnings and errors in the order of the namespaces.
 	return a.forEachName(ctx, names, func(ctx context.Context, ns string) error {
 		for _, text := range *remarks[ns] {
 			warning.Tell(ctx, text)

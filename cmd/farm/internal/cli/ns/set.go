@@ -135,7 +135,8 @@ func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selectio
 	return a.endSets(sets, err)
 }
 
-// endSets tells the user where a named set was skipped or refused. err has the other failures.
+// endSets tells the user in which namespaces a set with --id was skipped or refused. err has the
+// other failures. It returns the error of the command.
 func (a *actions) endSets(sets *warning.NamedSets, err error) error {
 	if notice := sets.Notice(); notice != "" {
 		a.io.Message("%s", notice)

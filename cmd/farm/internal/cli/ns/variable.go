@@ -52,7 +52,8 @@ func (a *actions) withVariable(c *cli.Context, o *datafile.Reader, selection, ke
 	return do(nil, typ)
 }
 
-// areShort reports whether it costs less to read some files twice than to start a farm in vain.
+// areShort reports whether some files are so small that checking them in advance costs less than
+// starting a farm in vain.
 func areShort(paths []string) bool {
 	const shortBytes = 1 << 20
 	var total int64

@@ -263,8 +263,8 @@ func (e *entry) addScriptLine(line string) []string {
 	return []string{e.take()}
 }
 
-// addCommand returns the unfinished cell and line, if line is a command. A command can stand
-// wherever a cell can begin.
+// addCommand reports whether a line is a command, such as ":vars". If so, it returns the cell that
+// was typed so far, followed by the command. A line inside an open bracket or string is no command.
 func (e *entry) addCommand(line string) (texts []string, ok bool) {
 	if !strings.HasPrefix(strings.TrimSpace(line), ":") || assist.FindMissing(e.text) != assist.Nothing {
 		return nil, false

@@ -30,9 +30,9 @@ func (r *repl) handle(ctx context.Context, text string) error {
 	return r.runCell(ctx, p, text)
 }
 
-// replContexts has the contexts of a running cell or command. The first Ctrl-C ends work, which
-// cancels the cell, and the second one ends wait, which stops waiting for it. The end of the farm
-// command ends both.
+// replContexts has the contexts of a running cell or command. The first Ctrl-C cancels the context
+// work, and with it the cell. The second cancels the context wait, so the prompt stops waiting for
+// the outcome. The end of the farm command cancels both.
 type replContexts struct {
 	work, wait context.Context
 	end        func()
@@ -136,7 +136,7 @@ func (r *repl) interrupted(ctx context.Context, p *replContexts, id string) erro
 	return cmdline.ErrSilent
 }
 
-// PrintValue shows the value of a cell, on a terminal with its type.
+// printValue shows the value of a cell, on a terminal with its type.
 func (r *repl) printValue(info *tasks.Info) {
 	text := []byte(r.io.ValueText(info.Value, info.Shown))
 	switch {

@@ -96,8 +96,8 @@ func namespacesOf(ctx context.Context, conn *connect.Connection, selection strin
 	return group.Names(), nil
 }
 
-// callInGroup reads the words of a call with the signatures of the namespaces' deployments, which
-// must agree.
+// callInGroup converts the words of a call to JSON, with the signature of the deployed method. The
+// namespaces can belong to several deployments, which must all give the same result.
 func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []string, method string, words []string) (call methodCall, err error) {
 	namespaces = slices.Clone(namespaces)
 	for len(namespaces) > 0 {
@@ -114,6 +114,7 @@ func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []str
 			return call, usage.Errorf("call: %s is another method in %s than in the namespaces before it: call them separately", method, namespaces[0])
 		}
 		call = next
+		// The other namespaces of this deployment need no further request.
 		namespaces = slices.DeleteFunc(namespaces[1:], func(name string) bool {
 			matches, _ := path.Match(d.Pattern, name) // the star is the only special character of a pattern
 			return matches
@@ -122,8 +123,8 @@ func callInGroup(ctx context.Context, conn *connect.Connection, namespaces []str
 	return call, nil
 }
 
-// parseCall reads the words of a call. Only the signature decides what a word means, and never its
-// look.
+// parseCall converts the words of a call to JSON. Only the signature decides whether a word is a
+// string or JSON: 42 is a text for a parameter of the type string.
 func parseCall(d *tasks.DeploymentInfo, method string, words []string) (call methodCall, err error) {
 	if d.Type != "" && kinds.ReceiverOf(method) == "" {
 		method = d.Type + "." + method

@@ -54,9 +54,12 @@ func (a *actions) execCommand() *cli.Command {
 			if err := o.read(c); err != nil {
 				return err
 			}
+			// --timeout limits the whole command. It also becomes the time limit of the cell if the
+			// default limit would end the cell earlier, or if the command does not stay to cancel
+			// it.
 			limit := cmp.Or(c.Duration("timeout"), c.Lineage()[1].Duration("timeout")) // after or before the verb
 			limitsDetached := o.detach && c.IsSet("timeout")
-			if limit > taskopts.DefaultTimeout || limitsDetached { // otherwise the command cancels the cell in time
+			if limit > taskopts.DefaultTimeout || limitsDetached {
 				o.task.Timeout = min(limit, longestCell)
 			}
 			return a.runExec(c.Context, &o)

@@ -9,8 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// sameTime is the greatest difference between two times that count as equal. The farm moves its
-// times with its calendar.
+// sameTime is the greatest difference between two times that count as equal. The times that the
+// farm reports can shift slightly when its clock is corrected.
 const sameTime = time.Second
 
 // tellKeptOptions warns if a submission repeats the ID of a task that has other options.

@@ -54,8 +54,8 @@ type jobLogs struct {
 	hasOutput bool
 }
 
-// print prints the tasks that have ended. j was read before them, so a finished job has no further
-// tasks.
+// print prints the tasks that have ended. With follow, it continues until the job ends. The state j
+// must be read before the tasks, so that no task of a finished job is missed.
 func (l *jobLogs) print(ctx context.Context, j *tasks.Job, follow bool) (err error) {
 	for {
 		if err := l.printEnded(ctx); err != nil {

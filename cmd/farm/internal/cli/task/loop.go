@@ -30,8 +30,8 @@ func (o *stepOptions) setStoreEvery(text string) (err error) {
 	return err
 }
 
-// warnOfLoop warns before other work with an ID, which can be empty, runs among the tasks of a
-// loop.
+// warnOfLoop warns if a loop runs in the namespaces, because the new work would run among its
+// tasks. id is the ID of the new work, or empty.
 func (a *actions) warnOfLoop(ctx context.Context, conn *connect.Connection, id string, names ...string) error {
 	warning, err := view.LoopWarning(ctx, conn.Client, id, names)
 	if warning != "" {
@@ -111,7 +111,7 @@ func (s *stepOutput) runLoop(ctx context.Context, selected, resumed *tasks.View,
 	endBar()
 	s.end()
 	if report == nil {
-		return o.withWayOn(err, t.ID, selected.Names(), s.src)
+		return o.withResumeAdvice(err, t.ID, selected.Names(), s.src)
 	}
 	report.Notices = news.Untold(report.Notices)
 	s.showNotices(report)
@@ -153,8 +153,8 @@ func lastStoreLine(ctx context.Context, l *tasks.Loop) string {
 	return fmt.Sprintf(text, l.ID, l.Done)
 }
 
-// lastSummary is view.LoopSummary for the end of the command. It promises no store if the farm ends
-// too.
+// lastSummary is view.LoopSummary for the end of the command. If a local farm ends with the
+// command, it says that the running rounds are not stored.
 func (s *stepOutput) lastSummary(l *tasks.Loop) string {
 	awaitsStore := l.State == tasks.Running && l.Stopping && l.StoreEvery > 0
 	if awaitsStore && s.conn.StartedFarm() {

@@ -24,7 +24,7 @@ type loopFolder struct {
 	io   *console.Streams
 	conn *connect.Connection
 	dir  string // can be empty
-	flat bool   // the loop has a single name in place of a selection
+	flat bool   // the loop has one namespace, whose files need no folder of their own
 
 	files       *tasks.LoopFiles // nil until begin
 	stop        context.CancelFunc
@@ -33,7 +33,7 @@ type loopFolder struct {
 	toldError   bool
 }
 
-// watch follows a running loop.
+// watch is called with each new state of the loop. The first call starts the downloads.
 func (f *loopFolder) watch(ctx context.Context, l *tasks.Loop) {
 	switch {
 	case !l.KeepFiles:

@@ -18,10 +18,13 @@ import (
 	"farm/tasks"
 )
 
-// This file has what a command does because its script can start again.
+// A shell script whose commands have --id can start again from the top: the farm skips the IDs that
+// have succeeded. This file has the messages and the special cases for such a repeated command.
 
-// withWayOn adds the command that goes on with the present values to the refusal of a step or loop.
-func (o *stepOptions) withWayOn(err error, id string, names []string, src work.Source) error {
+// withResumeAdvice adds a remedy to a tasks.ReplayError, with which the farm refuses a repeated
+// step or loop. The remedy is the command line with --resume, which goes on with the present
+// values. Other errors stay unchanged.
+func (o *stepOptions) withResumeAdvice(err error, id string, names []string, src work.Source) error {
 	refusal, ok := errors.AsType[*tasks.ReplayError](err)
 	if !ok {
 		return err
@@ -99,9 +102,9 @@ func isNamedCell(t *tasks.Task) bool {
 	return t.Namespace != "" && t.Source != "" && t.Job == "" && !group.IsGenerated(t.ID)
 }
 
-// isInterrupted reports whether a cancelled cell can give its ID to its repeated command, as the
-// part of a step does. A cell with a checkpoint, or one that must not run twice, waits for a retry.
-// earlier can be nil.
+// isInterrupted reports whether the earlier task with an ID is a cancelled cell that the repeated
+// command may replace. A cell with a checkpoint, or one that must not run twice, stays until the
+// user retries it. earlier can be nil.
 func isInterrupted(earlier *tasks.Info, namespace string) bool {
 	if earlier == nil || earlier.State != tasks.Cancelled {
 		return false

@@ -35,9 +35,9 @@ type stepOptions struct {
 	outDir     string // has a folder for each namespace of a selection
 	addr       string
 
-	verb string
-	kept []writtenFlag // without the flags that name the step and its namespaces
-	args []string
+	verb       string
+	typedFlags []writtenFlag // the flags as typed, for repetition; without --id, --resume and --ns
+	args       []string
 }
 
 // writtenFlag is a flag with its words in the command line.
@@ -70,6 +70,8 @@ func (o *stepOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
 	o.partsOnly = c.IsSet("messages") && !o.messages
 	o.verb, o.args = c.Command.Name, c.Args().Slice()
+	// Keep the flags as the user has typed them. They are the words between the verb and its
+	// arguments.
 	words := c.Lineage()[1].Args().Tail()
 	words = words[:len(words)-len(o.args)]
 	for len(words) > 0 && words[0] != "--" {
@@ -79,7 +81,7 @@ func (o *stepOptions) read(c *cli.Context) error {
 			length = 1
 		}
 		if name != "id" && name != "resume" && name != "ns" {
-			o.kept = append(o.kept, writtenFlag{name, words[:length]})
+			o.typedFlags = append(o.typedFlags, writtenFlag{name, words[:length]})
 		}
 		words = words[length:]
 	}
@@ -99,7 +101,7 @@ func (o *stepOptions) isStep(selection string) bool {
 	return tasks.IsSelection(selection) || o.messages || o.resume != "" || o.rounds > 0
 }
 
-// completion returns the command that completes a step.
+// completion returns the command line that completes a step after a failure.
 func (o *stepOptions) completion(report *tasks.StepReport, selection string) string {
 	return quoteCommand(o.repetition(report.ID, view.StepResumeValue(report), selection))
 }
@@ -111,7 +113,7 @@ func (o *stepOptions) repetition(id, resume, selection string) []string {
 	if resume != "" {
 		words = append(words, "--resume", resume)
 	}
-	for _, flag := range o.kept {
+	for _, flag := range o.typedFlags {
 		words = append(words, flag.words...)
 	}
 	args := slices.Clone(o.args)
@@ -177,7 +179,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	bar.End()
 	out.end()
 	if report == nil {
-		return o.withWayOn(err, t.ID, selected.Names(), src)
+		return o.withResumeAdvice(err, t.ID, selected.Names(), src)
 	}
 	out.showNotices(report)
 	ofFiles := out.saveFilesOfMessages(ctx, report, t.KeepFailedFiles)
@@ -218,7 +220,7 @@ func (s *stepOutput) reportIncomplete(report *tasks.StepReport, selected *tasks.
 	if slices.ContainsFunc(s.failed, view.IsIDConflict) {
 		return
 	}
-	if hasOwnID || len(report.Changed)+len(report.Unknown) > 0 { // otherwise the same command does it
+	if hasOwnID || len(report.Changed)+len(report.Unknown) > 0 { // otherwise the user can simply repeat the command
 		// The command has no pattern, because that can match other namespaces later.
 		s.io.Message("to complete the step: %s", s.options.completion(report, group.Selection(selected.Names())))
 	}

@@ -20,8 +20,9 @@ import (
 // parallelRemovals is the number of tasks with typos that a step removes at the same time.
 const parallelRemovals = 256
 
-// stepOutput shows the results of a step. On a terminal, an error that neighbours share appears
-// once. In a pipe or file, each failed namespace has its own lines, because scripts read them.
+// stepOutput shows the results of a step. On a terminal, consecutive namespaces with the same error
+// get one message. In a pipe or file, each failed namespace has its own lines, because scripts read
+// them.
 type stepOutput struct {
 	*actions
 	conn     *connect.Connection
@@ -116,8 +117,8 @@ func (s *stepOutput) showTask(ctx context.Context, ns string, info *tasks.Info) 
 	return work.SaveFiles(ctx, s.io, s.conn, info, outDir)
 }
 
-// repeats reports whether a namespace has the error that was shown last. Otherwise the caller shows
-// the error.
+// repeats reports whether a namespace has the error that was shown last, and then records it for
+// showRepeated. If it reports false, the caller must show the error.
 func (s *stepOutput) repeats(ns, text string) bool {
 	if s.io.ErrTerm && text == s.lastShown {
 		s.repeated = append(s.repeated, ns)

@@ -238,8 +238,8 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	return cmp.Or(work.SaveFiles(ctx, a.io, conn, info, outDir), out.Err())
 }
 
-// sendTask is submitTask without the words about its ID. It tells the user if the submission waits
-// for room in the queue.
+// sendTask submits a task, without the checks of submitTask for an ID that has run before. It tells
+// the user if the submission waits for room in the queue.
 func (a *actions) sendTask(ctx context.Context, conn *connect.Connection, t tasks.Task) (*tasks.Submitted, error) {
 	if t.WaitForRoom {
 		defer callIfSlow(ctx, a.io, func(context.Context) { a.io.Message("the submission waits until its queue has room") })()

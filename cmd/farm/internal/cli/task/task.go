@@ -1,4 +1,10 @@
-// Package task has the commands that submit, show and change single tasks.
+// Package task has the commands that submit, show and change single tasks, steps and loops.
+//
+// A selection names several namespaces, as in "c{0..3}". A step runs the same cell or method in
+// each namespace of a selection, and waits for the messages that this code sends. A part is the
+// task of a step in one namespace. A loop is a step that the farm repeats in rounds (--rounds), and
+// a store is the moment at which a loop makes its variables durable. A caution is a fact that
+// speaks against the retry of a failed task.
 package task
 
 import (

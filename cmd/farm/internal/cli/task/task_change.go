@@ -57,7 +57,8 @@ func (a *actions) taskRetryCommand() *cli.Command {
 		changeSelected: a.retrySelected, changeOne: a.retryTask, changeLoop: a.retryLoop, inOrder: true})
 }
 
-// retrySelected retries a selection of tasks, and then tells the user about the answers in it.
+// retrySelected retries a selection of tasks. It then counts the calls that it has left out because
+// a token with the role call has made them, for which the answer is final.
 //
 //nolint:revive // bulkVerb.changeSelected has the signature of a method expression, with the receiver first
 func (a *actions) retrySelected(conn *connect.Connection, ctx context.Context, f tasks.Filter) iter.Seq2[string, error] {
@@ -181,6 +182,7 @@ func (a *actions) runBulk(b *bulkVerb, done iter.Seq2[string, error], f *tasks.F
 	}
 	for id, err := range done {
 		switch {
+		// An empty ID means that the whole selection has failed.
 		case id == "":
 			tell()
 			return err

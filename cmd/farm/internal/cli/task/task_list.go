@@ -23,7 +23,7 @@ const (
 // showTasks prints a list as a table, or as JSON.
 func (a *actions) showTasks(list []*tasks.Info, asJSON bool) error {
 	head := []string{"ID", "STATE", "NAMESPACE", "QUEUE", "ATTEMPT", "WORKER", "SUBMITTED", "TOOK", "RESULT"}
-	methodColumn := len(head) // scripts count the columns
+	methodColumn := len(head) // in a pipe, new columns come last, because scripts count them
 	if a.io.OutTerm {
 		methodColumn = slices.Index(head, "QUEUE")
 	}
@@ -92,8 +92,8 @@ func (a *actions) explainCautions(list []*tasks.Info) {
 
 func succeededInJob(i *tasks.Info) bool { return i.Job != "" && i.State == tasks.Succeeded }
 
-// showWithoutBatches prints an unfiltered list without the succeeded tasks of jobs. One map can
-// fill the whole list with them, so older tasks take their rows.
+// showWithoutBatches prints an unfiltered list without the succeeded tasks of jobs. One job can
+// fill the whole list with such tasks, so it fetches older tasks in their place.
 func (a *actions) showWithoutBatches(ctx context.Context, conn *connect.Connection, list []*tasks.Info, limit int) error {
 	rows := slices.DeleteFunc(slices.Clone(list), succeededInJob)
 	if len(rows) == len(list) {

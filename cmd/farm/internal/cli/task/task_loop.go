@@ -14,8 +14,8 @@ import (
 	"farm/tasks"
 )
 
-// The verbs of "farm task" also take the ID of a loop. A task can take the ID of a finished loop,
-// and then comes first.
+// The verbs of "farm task" also take the ID of a loop. A task can reuse the ID of a finished loop,
+// and the ID then means the task.
 
 // loopInstead returns the loop with an ID, if the request for a task has failed because there is no
 // such task. Otherwise it returns the error of that request.
@@ -165,7 +165,8 @@ func (a *actions) changeLoop(ctx context.Context, conn *connect.Connection, chan
 	}, nil
 }
 
-// adviseOnStop names the ways on if a command ends before its loop has stopped.
+// adviseOnStop tells the user how to wait for a loop that is still stopping, and how to cut its
+// round short.
 func (a *actions) adviseOnStop(l *tasks.Loop) {
 	if !l.Stopping {
 		return

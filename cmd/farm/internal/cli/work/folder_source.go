@@ -14,8 +14,8 @@ import (
 	"farm/tasks"
 )
 
-// programPointer ends those refusals of cells that do not apply to programs. It would confuse the
-// author of one.
+// programPointer is the advice at the end of some refusals of a cell. Fold removes it, because the
+// author of a fold in a package already has a program.
 const programPointer = "; a program can use it (docs/programs.md)"
 
 // Signature returns the type of a function that tasks can call.

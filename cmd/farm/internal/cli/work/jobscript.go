@@ -10,9 +10,10 @@ import (
 	"farm/internal/command/shell"
 )
 
-// This file checks the scripts of --slurm for the variables with which jobs of sbatch keep their
-// files and their work apart, but inputs cannot. SLURM_JOB_ID must stay the same for all inputs in
-// an allocation, because srun and squeue need it.
+// Scripts that were written for sbatch often use SLURM_JOB_ID or SLURM_ARRAY_TASK_ID to keep the
+// files of their jobs apart. With --slurm that does not work, so this file warns of such scripts.
+// farm does not set the second variable. The first is the same for all inputs in an allocation,
+// because srun and squeue need its true value.
 
 // maxFollowedPaths is the number of paths in scripts at which a VariableCheck looks for further
 // scripts.

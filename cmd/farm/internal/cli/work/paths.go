@@ -16,12 +16,12 @@ import (
 // of the others.
 const maxSearchedBytes = 256 << 10
 
-// AddOwnPaths lets a command find the file of "--file scripts/sim.R" as scripts/sim.R too. shared
-// is the result of SharedFiles for flags.
+// AddOwnPaths lets a command find the file of "--file scripts/sim.R" as scripts/sim.R, besides its
+// usual name sim.R. It adds such paths to shared, which is the result of SharedFiles for the flags.
 //
-// A run sees the further folder, as in "cat *", and a continued job must have the same files as
-// before. So the files get their paths only if the command line has one of these paths, and does
-// not create their folders itself.
+// The further folder is visible to the run, for example in "cat *", and a continued job must have
+// the same files as before. So the paths are added only if the command line mentions one of them,
+// and a path is left out if the command creates its folder with mkdir.
 func AddOwnPaths(streams *console.Streams, shared map[string]string, flags, command []string) {
 	var paths []string
 	for _, flag := range flags {
@@ -61,8 +61,9 @@ func makesFolderOf(line, path string) bool {
 	})
 }
 
-// adviseOnPaths tells the user of a path that the run lacks, but that the text of another shared
-// file has. That text can be a comment, or create the path itself, so it decides nothing.
+// adviseOnPaths warns if a shared script mentions one of the paths, which the run will lack. It
+// does not add the path, because the mention can be a comment, or the script can create the path
+// itself.
 func adviseOnPaths(streams *console.Streams, shared map[string]string, paths []string) {
 	for _, name := range slices.Sorted(maps.Keys(shared)) {
 		file := shared[name]

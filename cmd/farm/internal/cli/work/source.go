@@ -1,5 +1,9 @@
 // Package work has the steps that commands share when they run a task: it reads and checks the
 // source and the options, follows the output, and shows the outcome. It defines no command.
+//
+// A task runs a cell (Go source that farm interprets), a program (a compiled Go package), a
+// command, or a handler. A run is one execution of a program or command. It has a private folder on
+// the worker, and a file travels if farm sends it there.
 package work
 
 import (

@@ -219,7 +219,7 @@ func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn 
 	return nil
 }
 
-// LoadTask reads the source, the files and the input of the task into o.task. It also checks the
+// LoadTask reads the source, the files and the input of the task into o.Task. It also checks the
 // source of a task with a private namespace, so that the command finds mistakes before it connects.
 // The returned source has its name for messages.
 func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (src Source, err error) {

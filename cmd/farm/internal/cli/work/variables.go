@@ -28,7 +28,7 @@ type Surroundings struct {
 	// Slurm means that the command runs in allocations of its job. With Here, it then has the
 	// environment of this process.
 	Slurm         bool
-	OwnAllocation bool // each run has one of them to itself
+	OwnAllocation bool // each run has an allocation to itself
 	Reuse         bool
 	IsAwaited     bool // the user waits, and sees each failure
 }
@@ -41,8 +41,8 @@ var (
 	setForTask = []string{"FARM_TASK", "FARM_ATTEMPT", "FARM_JOB", "FARM_WORKER", "FARM_CPUS"}
 )
 
-// provides reports whether a run has a variable that this process has, and whether --reuse then
-// follows its value.
+// provides reports whether the runs get a variable of this process, so that no warning is needed.
+// With --reuse, a variable of a batch script counts only if the reuse compares its value.
 func (s Surroundings) provides(name string) bool {
 	_, isSent := s.Env[name]
 	switch {
@@ -68,10 +68,12 @@ const (
 	maxScriptBytes = 128 << 10
 )
 
-// VariableCheck names each exported variable once that some work mentions, but that does not
-// travel. farm never sends one unasked, because it can be a secret. A mention can be harmless, so
-// it is no error. If the user waits, the check leaves out what a shell on the command line
-// certainly reads, because the worker refuses to start without that.
+// VariableCheck warns, once for each, of the user's environment variables that a command or its
+// scripts mention, but that farm does not send to the workers. farm never sends a variable unasked,
+// because it can be a secret. A mention can be harmless, so it is no error.
+//
+// If the user waits for the work, the check skips the variables that a shell on the command line
+// certainly reads. The worker refuses to start without these, so the user sees that error instead.
 type VariableCheck struct {
 	streams *console.Streams
 	place   Surroundings

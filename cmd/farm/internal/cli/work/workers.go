@@ -55,10 +55,11 @@ func CheckLocalFarm(ctx context.Context, conn *connect.Connection, kind kinds.Na
 	return lack
 }
 
-// lacking returns the warning for the first need that no worker meets together with the earlier
-// ones, or "".
+// lacking narrows the workers down by one need after the other: the kind of work, the labels, the
+// architecture and the grants. It returns a warning for the need that leaves no worker, or "".
 func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 	workers = slices.Clone(workers)
+	// none removes the workers that do not suit, and reports whether none is left.
 	none := func(suits func(tasks.WorkerStatus) bool) bool {
 		workers = slices.DeleteFunc(workers, func(w tasks.WorkerStatus) bool { return !suits(w) })
 		return len(workers) == 0

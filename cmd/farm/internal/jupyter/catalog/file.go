@@ -63,14 +63,15 @@ func (f *file) isSameAs(old *file) bool {
 	return f.Born != 0 || f.resembles(old) || f.Path == old.Path && f.isBlank() == (len(old.Sources) == 0)
 }
 
-// resembles reports whether two files can be versions of one notebook. Some tools give all cells
-// new IDs.
+// resembles reports whether two files can be versions of one notebook: they share the ID of a cell,
+// or more than half of the old texts. The texts count because some tools give all cells new IDs.
 func (f *file) resembles(old *file) bool {
 	return shared(f.IDs, old.IDs) > 0 || 2*shared(f.Sources, old.Sources) > len(old.Sources)
 }
 
-// isKinOf reports whether two files come from one notebook. Unrelated notebooks can have equal
-// texts, and generated ones equal IDs.
+// isKinOf reports whether two files come from one notebook. It is stricter than resembles, and
+// wants both a shared ID and a shared text: unrelated notebooks can have equal texts, and generated
+// notebooks can have equal IDs.
 func (f *file) isKinOf(old *file) bool {
 	return shared(f.IDs, old.IDs) > 0 && (shared(f.Sources, old.Sources) > 0 || len(old.Sources) == 0)
 }

@@ -8,6 +8,7 @@ func (c *Catalog) recognize(x *index, f *file) *entry {
 	if e := x.owner(f); e != nil {
 		return e
 	}
+	// Some editors save by replacing the file. That is the case only if the old file is gone.
 	if e := x.last(func(e *entry) bool { return e.isReplacedBy(f) && search(&e.File, f.Path) == nil }); e != nil {
 		return e
 	}
@@ -19,8 +20,9 @@ func (x *index) owner(f *file) *entry {
 	return x.last(func(e *entry) bool { return f.isSameAs(&e.File) })
 }
 
-// isReplacedBy reports whether f looks like a new version of the notebook, in the place of its
-// file. Jupyter gives the name of a deleted copy to the next copy, which is not such a version.
+// isReplacedBy reports whether f looks like a new version of the entry's notebook at the same path.
+// One case only looks so: the user copies a notebook, deletes the copy, and copies it again.
+// Jupyter gives the second copy the same name, but it is a new notebook.
 func (e *entry) isReplacedBy(f *file) bool {
 	return e.File.Path == f.Path && (f.resembles(&e.File) || !e.File.exists()) && !(e.Copied && f.hasTwin())
 }

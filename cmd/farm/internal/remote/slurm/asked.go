@@ -14,11 +14,12 @@ import (
 	"farm/tasks"
 )
 
-// The options tell what an allocation will have, before it has waited in the queue. Only the time
-// limit is certain, because a cluster can give whole cores or whole machines. A value that this
-// file cannot read counts as unknown, and Slurm judges it.
+// This file predicts from the user's options what an allocation will have, so farm can warn before
+// the wait in Slurm's queue. Only the time limit is certain, because a cluster can give whole cores
+// or whole machines. A value that this file cannot read counts as unknown, and Slurm judges it.
 
-// setting returns the value of an option, or else of the variable with its default.
+// setting returns the value of an option, or else its default from the environment. ending is the
+// name of that variable without the prefix SALLOC_ or SBATCH_.
 func (o Options) setting(long, short, ending string) string {
 	if value, has := o.value(long, short); has {
 		return value

@@ -135,7 +135,8 @@ func LacksWorker(cause string) bool {
 		waiting.Level, waiting.Token, waiting.CPUs, waiting.Memory, waiting.Resource, waiting.Lifetime, waiting.Draining}, waiting.Cause(cause))
 }
 
-// add counts a group of tasks by one of them, and reports whether that task fits.
+// add counts the workers for a number of equal tasks, of which id names one. It reports whether
+// that task fits the shape. stuck means that no present worker of the farm can run the tasks.
 func (d *Demand) add(ctx context.Context, farm *tasks.Client, s *Shape, id string, copies int, stuck bool) (fits bool, err error) {
 	t, err := farm.Get(ctx, id)
 	if err != nil {

@@ -54,7 +54,8 @@ func runsWithoutTasks(l *tasks.Loop) bool {
 	return isStretched && l.Cells+l.Messages == 0 && l.Problem == "" && len(l.Namespaces) > 0
 }
 
-// partOf returns a finished part of a loop, which shows what its rounds need, or nil.
+// partOf returns a finished part of a loop, or nil. A part is the task of one round in one
+// namespace, so it shows the resources that the rounds need.
 func partOf(ctx context.Context, farm *tasks.Client, l *tasks.Loop) (*tasks.Info, error) {
 	list, err := farm.List(ctx, tasks.Filter{Namespace: l.Namespaces[0], Limit: partsSearched})
 	i := slices.IndexFunc(list, func(t *tasks.Info) bool { return strings.HasPrefix(t.ID, l.ID+"/") })

@@ -22,9 +22,11 @@ func (m *Machines) Succeeded(node string) {
 	delete(m.failed, node)
 }
 
-// Failed records a failure, and reports whether the job should leave the machine. A task that has
-// also failed on another machine is bad itself, and Failed then returns that machine as acquitted
-// if no other task has failed there.
+// Failed records a failure of a task on a machine. leave reports whether the job should stop using
+// the machine.
+//
+// If the task has also failed on another machine, the task is at fault, and neither failure counts.
+// That other machine is returned as acquitted if no other task has failed there.
 func (m *Machines) Failed(node, task string, hasRetry bool) (leave bool, acquitted string) {
 	for other, list := range m.failed {
 		if other != node && slices.Contains(list, task) {

@@ -7,6 +7,10 @@ import (
 	"farm/tasks"
 )
 
+// A task that needs more time than an allocation has is cut short at the time limit, starts again
+// in the next allocation, and would use up the user's account without ever finishing. Such a task
+// is called circling. This file recognizes it, so that the submissions stop.
+
 const (
 	// endMargin is the time before the end of an allocation in which its worker returns its
 	// attempts.
@@ -17,8 +21,8 @@ const (
 	// lengthMargin is the time by which two allocations with the same limit can seem to differ, up
 	// to a fifth of their length.
 	lengthMargin = 50 * time.Second
-	// cutsBeforeCircling is the number of attempts that are cut short before the one after which
-	// isCircling is true.
+	// cutsBeforeCircling is the number of attempts that are cut short before isCircling first
+	// reports a task. Judge does not see these attempts, and adds them to its count.
 	cutsBeforeCircling = 2
 	// maxShortAllocations is the number of allocations after which a task stops waiting for one
 	// with the full time.
@@ -69,6 +73,7 @@ func (l *Lengths) Judge(y Yield, life Life) (err error) {
 	for _, a := range y.cut {
 		l.cuts[a.task]++
 		switch used := l.cuts[a.task] + cutsBeforeCircling; {
+		// The user permits more restarts, or the attempt has not had a whole allocation.
 		case a.permitted == tasks.NeverFail, used < a.permitted, !life.isFilledBy(a.started, y.ended):
 		case !l.isShort(life.Length):
 			err = fmt.Errorf("task %s outlasts every allocation: give Slurm a longer --time; %s", a.task, restarts)

@@ -9,7 +9,8 @@ import (
 
 const (
 	// maxUselessRounds is the number of generations of useless allocations after which the
-	// submissions stop.
+	// submissions stop. Allocations that exist at the same time form one generation, and count
+	// once.
 	maxUselessRounds = 3
 	// The pause after a refusal or a useless allocation doubles between these times.
 	firstPause   = 4 * time.Second

@@ -27,6 +27,7 @@ func salloc(o Options, argv ...string) *exec.Cmd {
 func (a *Allocation) Step(ctx context.Context, limits Limits, warning batch.Warning, line string) *exec.Cmd {
 	options := []string{"--jobid=" + a.ID(), "--job-name=farm", "--nodes=1", "--ntasks=1", "--unbuffered", "--quiet", "--cpu-bind=none", "--mpi=none", "--export=ALL"}
 	a.mu.Lock()
+	// These are the variables that salloc has set.
 	ofJob := slices.Clone(a.variables)
 	a.mu.Unlock()
 	cmd := command(ctx, "srun", slices.Concat(options, allGPUs(ofJob), []string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})...)
@@ -76,9 +77,9 @@ func command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// isWithheld reports whether Slurm must not get an entry of the environment. That holds for tokens,
-// which Slurm could record, for the description of an allocation in which farm itself runs, and for
-// the defaults of the user's other commands.
+// isWithheld reports whether an entry of the environment is hidden from Slurm's commands. That
+// applies to tokens, which Slurm could record, to the description of an allocation in which farm
+// itself runs, and to the user's defaults for srun, squeue and scancel.
 func isWithheld(entry string) bool {
 	name, _, _ := strings.Cut(entry, "=")
 	return isForSlurm(entry) || hasToken(entry) || strings.HasSuffix(name, "_VISIBLE_DEVICES")

@@ -24,9 +24,10 @@ var signalText = sync.OnceValue(func() *regexp.Regexp {
 // defaultLead is the number of seconds for a --signal without a time.
 const defaultLead = "60"
 
-// Warning returns the meaning of --signal, and options with which Slurm sends batch.CarrierSignal
-// in its place. It leaves a value to Slurm that it cannot read, or whose signal no process can
-// catch.
+// Warning parses the option --signal, which asks for a signal shortly before the time limit. It
+// also returns options with which Slurm sends batch.CarrierSignal instead, so that the worker can
+// pass the user's signal on. The options stay unchanged if the value cannot be read, or if no
+// process can catch the signal.
 func (o Options) Warning() (batch.Warning, Options) {
 	m := signalText().FindStringSubmatch(strings.ToUpper(o.setting("--signal", "", "SIGNAL")))
 	if m == nil {

@@ -16,7 +16,7 @@ const (
 	watchedTasks = 16
 )
 
-// Yield is the use that a farm has had of a worker.
+// Yield describes the work that a worker has done, which tells whether its allocation was useful.
 type Yield struct {
 	Finished bool // an attempt has run to its end
 	Began    bool // an attempt has run for some time

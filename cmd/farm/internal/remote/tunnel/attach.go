@@ -13,8 +13,9 @@ import (
 	"time"
 )
 
-// lastWords is the time for which Attach still reads after the worker has closed a session. The
-// worker does that when it gets the beginning of Farewell.
+// lastWords is the time for which Attach still reads its input after the worker has closed a
+// session. Farewell is not valid data of a session, so the worker closes the session at its first
+// bytes, and Attach needs this time to see the rest.
 const lastWords = time.Second
 
 // dismissTimeout is the time that the worker of an allocation has to end after its session.

@@ -129,8 +129,8 @@ func (o *Output) ShowWarnings(t *tasks.Info) {
 	}
 }
 
-// SlowWarning returns the notice of a task with slow steps, or "". Only one task of a namespace
-// gets that warning.
+// SlowWarning returns the warning of a task that was slow because it had to load or encode a large
+// variable, or "". Only one task of a namespace gets that warning.
 func SlowWarning(t *tasks.Info) string {
 	if len(t.Slow) == 0 {
 		return ""
@@ -138,8 +138,9 @@ func SlowWarning(t *tasks.Info) string {
 	return present.Visible(t.Notice)
 }
 
-// printEnd prints the end of a stream whose last bytes are missing. It returns the number of those
-// that it has not accounted for.
+// printEnd prints the last bytes of a stream that was cut, which the farm keeps for a failed task.
+// missing is the number of bytes that were not shown. printEnd reports any gap before the end, and
+// returns the number of missing bytes that the caller must still report.
 func (o *Output) printEnd(w *LineWriter, end string, missing int64) int64 {
 	if end == "" {
 		return missing

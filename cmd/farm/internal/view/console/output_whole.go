@@ -36,8 +36,9 @@ func (o *Output) Err() error {
 	return nil
 }
 
-// onceWriter passes on the output of several attempts. As long as an attempt repeats the earlier
-// ones, it passes on nothing.
+// onceWriter passes on the output of several attempts of a task, so that a file gets it only once.
+// As long as an attempt repeats the earlier output, it passes on nothing. If the attempt differs,
+// onceWriter passes its output on from the beginning, and records that the file is not exact.
 type onceWriter struct {
 	w        io.Writer
 	written  []byte // since the attempts have last differed

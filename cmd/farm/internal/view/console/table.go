@@ -22,14 +22,15 @@ type Table struct {
 const (
 	columnGap  = 2
 	leastCut   = 6  // smallest width to which a column is shortened
-	leastCause = 30 // smallest width of the cause while optional columns remain
+	leastCause = 30 // optional columns are omitted before the column cause gets narrower than this
 )
 
 // Table returns an empty table with these headings.
 func (s *Streams) Table(head ...string) *Table { return &Table{s: s, head: head} }
 
-// KeepReadable names the column that must remain readable, and the optional columns that are
-// omitted for it. The table need not have each optional column.
+// KeepReadable names the column that must remain readable on a narrow terminal, which is usually
+// the one with an error or result. The optional columns are omitted to make room for it, in the
+// given order. The table need not have each optional column.
 func (t *Table) KeepReadable(cause string, optional ...string) *Table {
 	t.cause, t.optional = cause, optional
 	return t

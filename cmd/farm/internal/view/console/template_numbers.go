@@ -30,9 +30,9 @@ func (n number) Format(f fmt.State, verb rune) {
 	fmt.Fprintf(f, fmt.FormatString(f, verb), v)
 }
 
-// zero is a number such as 0 or 0.00, which must be false in a condition. A template takes each
-// text for true unless it is empty. So a zero is an empty list, with its spelling in the spare
-// capacity.
+// zero is a number such as 0 or 0.00, which must be false in a condition. The type number cannot do
+// that, because a template takes each string for true unless it is empty. An empty slice is false.
+// So a zero is a slice of length 0, which keeps its spelling in its spare capacity: z[:1][0].
 type zero []number
 
 func (z zero) MarshalJSON() ([]byte, error)  { return z[:1][0].MarshalJSON() }

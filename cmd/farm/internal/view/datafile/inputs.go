@@ -44,7 +44,7 @@ type Reader struct {
 	expanded bool // paths has no patterns
 	SawTable bool // a file had rows or lines of text, not JSON
 
-	toldRules map[string]bool // a table can consist of thousands of files, which have the same ones
+	toldRules map[string]bool // the printed rules of the reader, which thousands of files can share
 }
 
 // CheckInputs expands the patterns and checks that all files can be read. It reports whether all

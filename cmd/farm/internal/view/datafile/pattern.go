@@ -141,9 +141,10 @@ func isPattern(text string) bool {
 	return err != nil && glob.IsPattern(text)
 }
 
-// Select returns the files and folders that patterns select, each once, as relative paths from the
-// folder base. That is "" for the current folder. If a pattern is absolute or begins with .., base
-// is the deepest folder that contains the beginnings of all patterns up to their first wildcard.
+// Select returns the files and folders that patterns select, each once, as paths relative to the
+// folder base. Usually base is "", which means the current folder. If a pattern is absolute or
+// begins with .., base is the deepest folder that contains the fixed beginnings of all patterns.
+// For "/data/a/*.csv" and "/data/b/*.csv" it is /data.
 func Select(streams *console.Streams, patterns []string) (base string, names []string, err error) {
 	absolute := func(path string) string { return path }
 	if slices.ContainsFunc(patterns, func(p string) bool { return !filepath.IsLocal(p) }) {
@@ -181,8 +182,8 @@ func Select(streams *console.Streams, patterns []string) (base string, names []s
 	return base, names, nil
 }
 
-// SelectInPlace is like Select for files that do not travel. It returns the paths as a shell would
-// expand them.
+// SelectInPlace is like Select for files that are not sent to workers, as with --here. It returns
+// the paths as a shell would expand them.
 func SelectInPlace(streams *console.Streams, patterns []string) ([]string, error) {
 	paths, err := expandInputs(streams, patterns)
 	if err != nil {

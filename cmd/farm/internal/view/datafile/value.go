@@ -28,7 +28,7 @@ type Value struct {
 
 	isList bool // the format or the number of files makes the value a list
 	isText bool // the name of the only file ends in .txt
-	isJSON bool // it ends in .json, as it also does for JSON Lines of other programs, and the variable can be a list
+	isJSON bool // the variable can be a list, and the name ends in .json, which may hold JSON Lines
 }
 
 // NewValue returns a value that comes from the files at paths.
@@ -85,8 +85,9 @@ func (v *Value) ReadFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The lines of a text can be JSON, such as numbers. A single value is the whole value, unless
-	// it can only be an element.
+	// The file can hold one JSON value or a sequence of them, such as a number on each line.
+	// Several values become a list. A single value is the whole value, unless the variable is a
+	// list and the value is no array: then it is the only element.
 	isElement := len(list) == 1 && v.Type != nil && list[0][0] != '[' && string(list[0]) != "null"
 	textIsList := len(list) != 1 || isElement
 	jsonIsList := len(list) > 1 || isElement

@@ -17,10 +17,10 @@ func MissingFile(err error) error {
 	}
 	dir, name := filepath.Split(path.Path)
 	list, _ := os.ReadDir(filepath.Clean(dir + ".")) // without the list there is no suggestion
-	best, least := "", 1+len(name)/4                 // more differences make a different name
+	best, maxDistance := "", 1+len(name)/4           // more differences make a different name
 	for _, e := range list {
-		if d := EditDistance(strings.ToLower(name), strings.ToLower(e.Name())); !e.IsDir() && d <= least {
-			best, least = e.Name(), d-1
+		if d := EditDistance(strings.ToLower(name), strings.ToLower(e.Name())); !e.IsDir() && d <= maxDistance {
+			best, maxDistance = e.Name(), d-1
 		}
 	}
 	if best != "" {
@@ -29,8 +29,8 @@ func MissingFile(err error) error {
 	return Errorf("%v", err)
 }
 
-// EditDistance returns the number of letters that must be added, removed or replaced to turn a
-// into b.
+// EditDistance returns the Levenshtein distance of two texts: the number of letters that must be
+// added, removed or replaced to turn one into the other.
 func EditDistance(a, b string) int {
 	x, y := []rune(a), []rune(b)
 	row := make([]int, len(y)+1)
