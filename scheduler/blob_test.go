@@ -299,8 +299,8 @@ func TestFilesAreReleased(t *testing.T) {
 	}
 	for _, want := range []string{"Submit ok", "Submit missing", "Submit duplicate", "Complete ok", "Complete missing", "Complete stale", "Retry ok",
 		"RemoveTask ok", "Replace ok", "SealJob ok", "CancelJob ok", "PutSchedule ok", "ChangeSchedule ok", "SaveCheckpoint ok"} {
-		if HasUsualSeed() && accepted["*scheduler."+want] < seeds.Count(2, 5) {
-			t.Errorf("%s has occurred %d times", want, accepted["*scheduler."+want])
+		if HasUsualSeed() && accepted["*record."+want] < seeds.Count(2, 5) {
+			t.Errorf("%s has occurred %d times", want, accepted["*record."+want])
 		}
 	}
 }

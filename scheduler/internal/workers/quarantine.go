@@ -25,7 +25,7 @@ import (
 // only when every suitable worker is unfit does the last report count as a failure. The worker
 // reports a shortage of disk space, processes, memory or open files as Disturbed. The task then
 // runs again, preferably elsewhere, and never fails because of that. The worker reports any other
-// fault as Disturbed too, and as Unfit when it occurs for the third time.
+// fault as Disturbed too, and as Unfit when one task meets it there for the third time.
 
 const (
 	// convincing is the number of confirmed failures that quarantine a worker.
