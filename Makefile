@@ -26,7 +26,7 @@ LINTED ?= . tools/dist examples/sweep tools/peers
 # The packages of "make test". Most tests take longer to build than to run, so the list is short.
 # Slow packages come first, so that none runs alone at the end.
 CORE := scheduler internal/worker replica internal/namespace/live replica/internal/consensus chaos fsm examples chaos/features replica/internal/sim tasks \
-  internal/value/codec internal/engine/vm internal/engine/yaegi internal/engine/cell internal/namespace scheduler/internal/placement
+  internal/value/codec internal/engine/vm internal/engine/yaegi internal/engine/cell internal/namespace scheduler/record scheduler/internal/...
 
 # The race detector is slow, so it checks only the packages in these folders that start goroutines.
 # In the gate that is the way of a task through client, node and worker, with a few tests of whole nodes.

@@ -44,9 +44,9 @@ type scenario struct {
 }
 
 // acceptAnyAttempt lets a report pass if any attempt of its task is running.
-var acceptAnyAttempt = edit{"scheduler/task_attempt.go",
-	"t.State != Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {",
-	"t.State != Running {"}
+var acceptAnyAttempt = edit{"scheduler/report.go",
+	"t.State != record.Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {",
+	"t.State != record.Running {"}
 
 var promises = []promise{
 	{"durable", []mutation{
@@ -62,58 +62,59 @@ var promises = []promise{
 			{"internal/agent/attempts/drain.go", "return a.workingCopy > 0 && !t.DropsWorkingCopies", "return false"},
 		}},
 		{"stale-failure", "a loop that has failed shows its last store", test{"replica/internal/sim", "TestFailureShowsTheRoundBefore"}, []edit{
-			{"scheduler/steps_stretch_failure.go", "c.last, c.setbacks = x.round-1, 0", "c.last, c.setbacks = x.done, 0"},
+			{"scheduler/internal/loops/loss.go", "c.last, c.failedAttempts = x.Round-1, 0", "c.last, c.failedAttempts = x.Done, 0"},
 		}},
 		{"early-ack", "farm acknowledges a task before its commit", scenario{name: "partitions", report: "durable"}, []edit{
-			{"replica/internal/service/submit.go", "\t\treturn\n\t}\n\tn.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n",
-				"\t\treturn\n\t}\n\tn.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, State: scheduler.Queued.String()})\n" +
-					"\tn.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {\n\t\tif true {\n\t\t\treturn\n\t\t}\n"},
+			{"replica/internal/service/submit.go", "\t\treturn\n\t}\n\tn.store.Propose(c.Request(cmd), func(r record.Result, err error) {\n",
+				"\t\treturn\n\t}\n\tn.answerTask(c, &api.Task{Id: s.Id, Namespace: s.Namespace, State: record.Queued.String()})\n" +
+					"\tn.store.Propose(c.Request(cmd), func(r record.Result, err error) {\n\t\tif true {\n\t\t\treturn\n\t\t}\n"},
 		}},
 	}},
 	{"exactly once inside farm", []mutation{
 		{"fence", "farm accepts the report of a replaced attempt", simulation{tasks, "fence"}, []edit{acceptAnyAttempt}},
 		{"split-store", "each member of a loop commits its own store", simulation{steps, "stretch"}, []edit{
-			{"scheduler/steps_stretch_store.go", "s.retention.observer.Reported(t, c)",
-				"s.steps.takeStaged(x, x.positions[t.Namespace], s.blobs.chunks, func(c *Delta) { s.change(s.namespaces.get(t.Namespace), t, c) })"},
+			{"scheduler/round.go", "s.retention.Observer.Reported(t, c)",
+				"for i, name := range x.Group {\nif name == t.Namespace {\n" +
+					"s.steps.TakeStaged(x, i, s.blobs.Chunks, func(c *record.Delta) { s.change(s.namespaces.Get(name), t, c) })\n}\n}"},
 		}},
 		{"early-effect", "a timer begins before the store of its round", test{"replica/internal/sim", "TestEffectsRepeatNoCall"}, []edit{
-			{"scheduler/steps_stretch_effects.go", "return at.level >= defaultStretches && (followsOthers", "return false && (followsOthers"},
+			{"scheduler/internal/loops/commit.go", "return at.Level >= since.DefaultStoreIntervals && (followsOthers", "return at.Level < since.OrderedFolds && (followsOthers"},
 		}},
 		{"zombie", "a replaced attempt goes on, and its changes commit", scenario{name: "zombies", report: "exactly once"}, []edit{
 			acceptAnyAttempt,
-			{"scheduler/task_attempt.go", "n.tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion)", "n.tasks[0] != t)"},
+			{"scheduler/report.go", "n.Tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion)", "n.Tasks[0] != t)"},
 			{"replica/internal/leases/leases.go", `x.revoke(a.Task, a.Number, "")`, "_ = a"},
 		}},
 	}},
 	{"transactional", []mutation{
 		{"half-commit", "a transaction commits only its first write", simulation{tasks, "money|serial"}, []edit{
-			{"scheduler/transaction_access.go", "!w.Delta.Empty() {", "i == 0 {"},
+			{"scheduler/transaction.go", "!w.Delta.Empty() {", "i == 0 {"},
 		}},
 		{"failed-submits", "farm accepts the submissions of a failed attempt", simulation{tasks, "once|durable"}, []edit{
-			{"scheduler/task_attempt.go", "f := decodeFailure(c.Cause)",
-				"for _, x := range c.Submits {\nif s.Task(x.ID) == nil {\ns.createTask(x, t, t.By)\n}\n}\nf := decodeFailure(c.Cause)"},
+			{"scheduler/report.go", "f := record.DecodeFailure(c.Cause)",
+				"for _, x := range c.Submits {\nif s.Task(x.ID) == nil {\ns.createTask(x, t, t.By)\n}\n}\nf := record.DecodeFailure(c.Cause)"},
 		}},
-		{"failed-write", "the writes of a failed cell stay in memory", test{"internal/value/internal/track", "TestGeneratedHistories"}, []edit{
-			{"internal/value/internal/track/tracker.go", "if len(r.patch) > 0 ||", "if false ||"},
+		{"failed-write", "the writes of a failed cell stay in memory", test{"internal/value/track", "TestGeneratedHistories"}, []edit{
+			{"internal/value/track/tracker.go", "if len(r.patch) > 0 ||", "if false ||"},
 		}},
 	}},
 	{"serial namespaces, parallel farm", []mutation{
 		{"unchecked-reads", "a commit does not validate its reads", simulation{tasks, "serial"}, []edit{
-			{"scheduler/transaction_access.go", "return d.outdated(a.Reads)", `return ""`},
+			{"scheduler/internal/namespaces/content_version.go", "return s.Outdated(a.Reads)", `return ""`},
 		}},
-		{"overtaking", "a transaction writes without a place in the line", simulation{tasks, "line"}, []edit{
-			{"scheduler/transaction_access.go", "first != nil && first != t {", "first != nil && false {"},
+		{"overtaking", "a transaction writes without a place in the namespace queue", simulation{tasks, "line"}, []edit{
+			{"scheduler/internal/namespaces/content_version.go", "first != nil && first != t {", "first != nil && false {"},
 		}},
 		{"busy-slot", "the slot of a namespace does not become free", simulation{tasks, "slots"}, []edit{
-			{"scheduler/task_life.go", "shared = n.running > 0", "shared = true"},
+			{"scheduler/report.go", "shared = n.Running > 0", "shared = true"},
 		}},
 	}},
 	{"faithful restore", []mutation{
-		{"split-pointer", "a pointer into an object gets a copy of its target", test{"internal/value/internal/codec", "TestRandomGraphs"}, []edit{
-			{"internal/value/internal/codec/region.go", "!r.isInner &&", ""},
+		{"split-pointer", "a pointer into an object gets a copy of its target", test{"internal/value/codec", "TestRandomGraphs"}, []edit{
+			{"internal/value/codec/region.go", "!r.isInner &&", ""},
 		}},
-		{"missed-write", "a write to a large object is not stored", test{"internal/value/internal/track", "TestGeneratedHistories"}, []edit{
-			{"internal/value/internal/track/patcher.go", "h.take() != x.sum", "h.take() != x.sum && false"},
+		{"missed-write", "a write to a large object is not stored", test{"internal/value/track", "TestGeneratedHistories"}, []edit{
+			{"internal/value/track/patcher.go", "h.take() != x.sum", "h.take() != x.sum && false"},
 		}},
 		{"removed-item", "a worker keeps an item that was removed elsewhere", simulation{tasks, "once|serial"}, []edit{
 			{"replica/internal/leases/leases.go", " && have >= n.Cleared", ""},
@@ -132,7 +133,7 @@ var promises = []promise{
 	}},
 	{"deterministic", []mutation{
 		{"unsorted", "the order of a worker's tasks depends on the replica", simulation{tasks, "replicas|once|blame"}, []edit{
-			{"scheduler/query.go", "return cmp.Compare(a.seq, b.seq)", "return 0"},
+			{"scheduler/record/query.go", "return cmp.Compare(a.Seq, b.Seq)", "return cmp.Compare(0, 0)"},
 		}},
 		{"applied-again", "a node applies entries again after a restart", simulation{tasks, "replicas"}, []edit{
 			{"fsm/apply.go", "if l.Index <= m.reached.Load() {", "if false {"},
@@ -145,10 +146,10 @@ var promises = []promise{
 	}},
 	{"repeatable requests", []mutation{
 		{"second-task", "a repeated request runs again after its task has ended", simulation{tasks, "durable|once"}, []edit{
-			{"scheduler/task_submit.go", "if t := existing; t != nil {", "if t := existing; t != nil && !t.State.Final() {"},
+			{"scheduler/submit.go", "if t := existing; t != nil {", "if t := existing; t != nil && !t.State.Final() {"},
 		}},
 		{"no-conflict", "the ID of other work is no conflict", test{"scheduler", "TestSubmitExistingID"}, []edit{
-			{"scheduler/task_children.go", "if !same {", "if !same && false {"},
+			{"scheduler/subtask.go", "if !same {", "if !same && false {"},
 		}},
 	}},
 	{"bounded", []mutation{
@@ -156,32 +157,32 @@ var promises = []promise{
 			{"scheduler/memory_backlog.go", "return isLarge", "return false && isLarge"},
 		}},
 		{"endless-body", "the body of a task has no limit", test{"scheduler", "TestSubmitLimits"}, []edit{
-			{"scheduler/task_submit.go", "case len(c.Body) > MaxBodyBytes:", "case false:"},
+			{"scheduler/submit.go", "case len(c.Body) > record.MaxBodyBytes:", "case false:"},
 		}},
 		{"leaked-result", "the large result of a removed task is never deleted", simulation{tasks, "chunks"}, []edit{
-			{"scheduler/retention.go", "r.blobs.chunks.unpin(t.LargeResult)", ""},
+			{"scheduler/internal/retention/expire.go", "r.blobs.Chunks.Unpin(t.LargeResult)", ""},
 		}},
 	}},
 	{"fair blame", []mutation{
 		{"bystander", "a waiting task loses an attempt with its worker", simulation{tasks, "blame"}, []edit{
-			{"scheduler/worker.go", "guess && taken[o] <= w.place.SlotsIn(o)", "taken[o] > 0"},
+			{"scheduler/record/worker_loss.go", "guess && taken[o] <= w.Place.SlotsIn(o)", "taken[o] > 0"},
 		}},
 		{"signal", "a signal to a worker uses a retry of its task", simulation{"sick-workers.txt", "fault"}, []edit{
-			{"scheduler/task_attempt.go", "case Unfit, Disturbed:", "case Unfit:"},
+			{"scheduler/report.go", "case record.Unfit, record.Disturbed:", "case record.Unfit:"},
 		}},
 	}},
 	{"never wrong", []mutation{
 		{"short-fold", "a fold lacks the results of retried tasks", simulation{tasks, "job"}, []edit{
-			{"scheduler/job.go", "\tcase j.Fold == \"\":", "\tcase j.Fold == \"\" || t.Attempt > 1:"},
+			{"scheduler/job_fold.go", "\tcase j.Fold == \"\":", "\tcase j.Fold == \"\" || t.Attempt > 1:"},
 		}},
 		{"placed-messages", "the placement of a loop changes the order of its messages", simulation{steps, "stretch"}, []edit{
 			{"internal/agent/attempts/fastpath_superstep.go", "cmp.Compare(a[0].From, b[0].From)", "0"},
 		}},
 		{"stale-product", "a stage reuses a result although its earlier product has changed", simulation{pipelines, "stage"}, []edit{
-			{"scheduler/pipeline_wait.go", "found.sum = x.hashAfter(found.sum)", "_ = x.hashAfter(found.sum)"},
+			{"scheduler/internal/active/pipeline_inputs.go", "found.Sum = x.HashAfter(found.Sum)", "_ = x.HashAfter(found.Sum)"},
 		}},
 		{"partial-total", "a stage over all inputs runs after a job that has failed", simulation{pipelines, "stage"}, []edit{
-			{"scheduler/pipeline_wait.go", "case !earlier.hasSucceeded():", "case earlier.Cancelled:"},
+			{"scheduler/internal/active/pipeline_inputs.go", "case !earlier.HasSucceeded():", "case earlier.Cancelled:"},
 		}},
 		{"damaged-chunk", "a damaged file is read without a check", test{"internal/chunk/chunkdir", "TestFilesWithChecksumsAreChecked"}, []edit{
 			{"internal/chunk/chunkdir/chunkdir.go", "if !c.Intact() {", "if false {"},
@@ -189,18 +190,18 @@ var promises = []promise{
 	}},
 	{"never silently stopped", []mutation{
 		{"hidden-wait", "the status hides a wait for memory", simulation{tasks, "unseen"}, []edit{
-			{"scheduler/query_waitreason.go", "waiting.FreeMemory, Delayed: true, Stuck: true", "waiting.FreeMemory, Delayed: true"},
+			{"scheduler/query_waiting.go", "waiting.FreeMemory, Delayed: true, Stuck: true", "waiting.FreeMemory, Delayed: true"},
 		}},
 		{"hidden-request", "the removal of an object hides its open requests", simulation{objects, "unseen"}, []edit{
-			{"scheduler/namespace_timers.go", "s.remarkOnEndedRequests(remover, namespace)", ""},
+			{"scheduler/timers.go", "s.remarkOnEndedRequests(remover, namespace)", ""},
 		}},
 		{"sleeping-loop", "a loop goes on waiting for memory that is free", simulation{"loop-awaits-memory.txt", "live"}, []edit{
-			{"scheduler/steps.go", "return now + second", "return 0"},
+			{"scheduler/internal/loops/step.go", "return now + record.Second", "return 0"},
 		}},
 	}},
 	{"compatible", []mutation{
 		{"early-rule", "a new rule applies to the log of an earlier release", test{"scheduler", "TestRecordedLogs"}, []edit{
-			{"scheduler/task_children.go", "if level < SameIDSameWork {", "if false {"},
+			{"scheduler/subtask.go", "if level < since.SameIDSameWork {", "if level < since.SameIDSameWork && false {"},
 		}},
 		{"other-hash", "the log of an earlier release gets another hash", test{"fsm", "TestChainLeavesOutChunksFromItsLevel"}, []edit{
 			{"fsm/meta.go", "if level < shortChainLevel {", "if false {"},
@@ -208,22 +209,22 @@ var promises = []promise{
 	}},
 	{"one job, one outcome", []mutation{
 		{"cut-input", "a job counts as whole although its client had not sent all inputs", test{"scheduler", "TestStopIsTheSameInEveryOrder"}, []edit{
-			{"scheduler/job_resume.go", "j.Sealed, j.Resuming = !j.LacksEnd(), true", "j.Sealed, j.Resuming = true, true"},
+			{"scheduler/record/job_retry.go", "j.Sealed, j.Resuming = !j.LacksEnd(), true", "j.Sealed, j.Resuming = true, true"},
 		}},
 		{"interrupted-step", "a step stays incomplete after an interruption of its client", test{"scheduler", "TestInterruptedStepRunsItsCancelledPartsAgain"}, []edit{
-			{"scheduler/steps_repeat.go", "\t\ts.removeInterruptedPart(x, position)\n", ""},
+			{"scheduler/step_open.go", "\t\ts.removeInterruptedPart(x, position)\n", ""},
 		}},
 	}},
 	{"kept as long as promised", []mutation{
 		{"displaced-failure", "successes displace failed tasks", test{"scheduler", "TestMonth"}, []edit{
-			{"scheduler/retention_outcome.go", "r.shelveFailure(l, t.Options.queue(), at)", "r.retain(listedLarge, l.id, l.size, at)"},
+			{"scheduler/internal/retention/retain.go", "r.retainFailure(l, t.Options.QueueName(), at)", "r.retain(listedLarge, l.id, l.size, at)"},
 		}},
 		{"short-keep", "a task with Keep stays for at most the default time", test{"scheduler", "TestMonth"}, []edit{
-			{"scheduler/retention_outcome.go", "r.extendKeepOfJob(t)\n\t\tr.shelves.add(shelved{l, l.at + keep,",
-				"r.extendKeepOfJob(t)\n\t\tr.shelves.add(shelved{l, l.at + min(keep, Retention),"},
+			{"scheduler/internal/retention/retain.go", "r.extendKeepOfJob(t)\n\t\tr.classes.add(classEntry{l, l.at + keep,",
+				"r.extendKeepOfJob(t)\n\t\tr.classes.add(classEntry{l, l.at + min(keep, record.Retention),"},
 		}},
 		{"silent-cut", "the status hides that results go early", test{"scheduler", "TestResultsDisplaceResults"}, []edit{
-			{"scheduler/retention_outcome.go", "f.recordCut(&f.cutResults, l.at)", ""},
+			{"scheduler/internal/retention/expire.go", "f.recordCut(&f.cutResults, l.at)", ""},
 		}},
 	}},
 }

@@ -47,7 +47,7 @@ var limitTables = []struct {
 		{"unfinished tasks of one queue", "scheduler/record.MaxLive", "number"},
 		{"tasks that one task submits", "scheduler/record.MaxSubmits", "number"},
 		{"the same if the further ones are messages, outside a job", "internal/work/taskopts.MaxMessages", "number"},
-		{"size of a checkpoint", "scheduler.MaxCheckpointBytes", "bytes"},
+		{"size of a checkpoint", "scheduler/internal/blobs.MaxCheckpointBytes", "bytes"},
 		{"longest retention of a task (`--keep`)", "scheduler/record.MaxKeep", "time"},
 		{"workers", "scheduler/record.MaxWorkers", "number"},
 	}},
@@ -77,10 +77,10 @@ var limitTables = []struct {
 		{"the same among tasks with keys", "scheduler/internal/active.MaxKeyedRequirements", "number"},
 	}},
 	{"Checkpoints", []limit{
-		{"checkpoints that an attempt can save at once", "scheduler.CheckpointBurst", "number"},
-		{"time after which it can save one more", "scheduler.CheckpointInterval", "time"},
-		{"checkpoints in the farm", "scheduler.MaxCheckpoints", "number"},
-		{"their size together", "scheduler.MaxTotalCheckpointBytes", "bytes"},
+		{"checkpoints that an attempt can save at once", "scheduler/internal/blobs.CheckpointBurst", "number"},
+		{"time after which it can save one more", "scheduler/internal/blobs.CheckpointInterval", "time"},
+		{"checkpoints in the farm", "scheduler/internal/blobs.MaxCheckpoints", "number"},
+		{"their size together", "scheduler/internal/blobs.MaxTotalCheckpointBytes", "bytes"},
 	}},
 	{"Transactions", []limit{
 		{"namespaces that one task imports", "scheduler/record.MaxImports", "number"},
@@ -221,7 +221,7 @@ var limitTables = []struct {
 	}},
 	{"Security", []limit{
 		{"tokens", "scheduler/record.MaxTokens", "number"},
-		{"earlier tokens whose work one token has inherited", "scheduler.MaxPredecessors", "number"},
+		{"earlier tokens whose work one token has inherited", "scheduler/internal/access.MaxPredecessors", "number"},
 		{"name of a token", "scheduler/record.MaxTokenName", "bytes"},
 		{"patterns of each kind in a token", "scheduler/record.MaxPatterns", "number"},
 		{"generations of the key of `farm rotate` whose tokens stay usable", "scheduler/record.MaxAuthorities", "number"},

@@ -44,19 +44,19 @@ var textExceptions = map[string]string{
 	// These functions read a format, and not words.
 	"cmd/farm/internal/assist.annotate":      "TaskError.Message promises positions as LINE:COLUMN",
 	"cmd/farm/internal/dashboard.markSource": "TaskError.Message promises positions as LINE:COLUMN",
-	"scheduler.decodeFailure":                "reports and earlier records have a failure as KIND: DETAIL",
-	"scheduler.withoutLabel":                 "it cuts the attempt or the kind off a cause, and decides nothing",
+	"scheduler/record.DecodeFailure":         "reports and earlier records have a failure as KIND: DETAIL",
+	"scheduler/record.withoutLabel":          "it cuts the attempt or the kind off a cause, and decides nothing",
 
-	"internal/agent/attempts.nameLetter": "reports have a failure as KIND: DETAIL",
+	"internal/agent/attempts.nameDirectMessage": "reports have a failure as KIND: DETAIL",
 
 	// These functions compare codes, whose names only look like text.
 	"internal/worker/internal/runner.RecordWhole": "its field Cause is a code of the type changes.Cause",
 	"replica/taskindex.nameWorkAhead":             "the cause of a wait is a code of package waiting",
 	"tasks.TimeFor":                               "the cause of a wait is a code of package waiting",
 	"cmd/farm/internal/cli/job.speedText":         "the cause of a wait is a code of package waiting",
-	"scheduler.sender":                            "source.Message is a code",
-	"scheduler.recordSender":                      "source.Message is a code",
-	"scheduler.missesPart":                        "source.Message is a code",
+	"scheduler/record.sender":                     "source.Message is a code",
+	"scheduler/record.RecordSender":               "source.Message is a code",
+	"scheduler/internal/loops.MissesPart":         "source.Message is a code",
 	"tasks.sortMessages":                          "source.Message is a code",
 
 	// These functions work with any wording.

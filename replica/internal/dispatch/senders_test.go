@@ -34,7 +34,7 @@ func (f slowFarm) EndView()                              {}
 
 func (f slowFarm) ProposeWeighted(b []byte, _ int, done func(logtypes.Result, error)) error {
 	c, err := record.DecodeCommand(wire.NewReader(b))
-	f.proposed <- fmt.Sprintf("%T", c)[len("*scheduler."):]
+	f.proposed <- fmt.Sprintf("%T", c)[len("*record."):]
 	time.AfterFunc(time.Second, func() { done(&record.Result{Code: record.OK}, nil) })
 	return err
 }

@@ -264,7 +264,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 
 // describe returns a command and its result as text for the trace.
 func describe(cmd record.Command, r record.Result) string {
-	text := strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*scheduler.")
+	text := strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*record.")
 	switch x := cmd.(type) {
 	case *record.Submit:
 		text += " " + x.ID

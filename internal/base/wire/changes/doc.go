@@ -1,6 +1,6 @@
 // Package changes has the types with which the process of a task tells its worker how its variables
 // have changed, so that a small change of a large variable costs little. Package
-// farm/internal/value/internal/track explains the whole mechanism.
+// farm/internal/value/track explains the whole mechanism.
 //
 // An item is a stored entry of a namespace, and a unit is the encoding of the variables that share
 // memory. A tracker keeps an outline of each large unit, which divides its bytes into pieces. After
