@@ -73,7 +73,8 @@ func (a *activity) add(at int64, scope *record.Scope, series int) {
 	t.counts[series]++
 }
 
-// eachTally calls fn for the visible tallies of each interval from first on, with its position.
+// eachTally calls fn for the visible tallies of the intervals from the number first on. It passes
+// the position of the interval in that series.
 func (r *reader) eachTally(first int64, fn func(position int, t *tally)) {
 	for i := 0; i < intervals && r.err == nil; {
 		r.step(func(*scheduler.State) {

@@ -8,9 +8,11 @@ import (
 )
 
 const (
-	// RecentAttempts is the number of notable attempts that a node remembers, and of others.
+	// RecentAttempts is the number of attempts that a node remembers in each of two rings: one for
+	// notable attempts, and one for the others.
 	RecentAttempts = 1 << 14
-	// notableTime is the duration from which an attempt is notable. So is each one with a cause.
+	// notableTime is the duration from which an attempt is notable. An attempt that has failed is
+	// notable too.
 	notableTime = int64(100 * time.Millisecond)
 )
 
@@ -96,13 +98,14 @@ func (l *attemptLog) add(a *span) {
 	r.oldest = (r.oldest + 1) % RecentAttempts
 }
 
-// Reported implements retention.Observer.
+// Reported implements retention.Observer. It keeps the report of an attempt for the call of
+// Unassigned that follows.
 func (d *contents) Reported(t *record.Task, c *record.Complete) {
 	d.attempts.reported, d.attempts.report = t, c
 	d.timeCall(t, c)
 }
 
-// Unassigned implements retention.Observer.
+// Unassigned implements retention.Observer. It records that an attempt has left its worker.
 func (d *contents) Unassigned(t *record.Task) {
 	l, a := &d.attempts, spanOf(t)
 	a.ended, a.outcome = d.state.Clock, returned

@@ -17,7 +17,8 @@ const (
 	defaultAttempts = 1000
 )
 
-// spanPicker collects the most telling attempts that match a request.
+// spanPicker collects the attempts that match a request. If there are too many, it keeps those that
+// compare puts first.
 type spanPicker struct {
 	*reader
 	request *api.ListAttempts

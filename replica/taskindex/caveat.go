@@ -5,7 +5,7 @@ import (
 	"farm/scheduler/record"
 )
 
-// caveat is what an operator must know about a finished task, beyond its state and its hearing.
+// caveat is what an operator must know about a finished task, beyond its state.
 type caveat uint8
 
 const (

@@ -13,8 +13,8 @@ const (
 	// however many tasks and queries there are.
 	censusAgePerTask = int64(50 * time.Microsecond)
 	// censusGrace is the multiple of that time up to which a query still uses the census, and
-	// leaves the new count to Run. A page that repeats its query therefore does not wait for a
-	// count.
+	// leaves the new count to Index.Run. A page of the dashboard that repeats its query therefore
+	// does not wait for a count.
 	censusGrace = 2
 	// censusKept is the time after which the memory of a census is released.
 	censusKept = int64(time.Minute)

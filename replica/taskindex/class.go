@@ -24,7 +24,7 @@ type traits struct {
 	hearing  source.Hearing
 	caveat   caveat
 	handling record.Handling
-	pooled   bool // the scope lacks the names of the namespaces, see pool.go
+	pooled   bool // the scope lacks the names of the namespaces, see traits.pool
 	wait     record.WaitReason
 }
 

@@ -16,13 +16,15 @@ type cursor struct {
 	ended    endedTasks
 }
 
-// endedTasks is the progress of a search among the tasks that have ended since its first page. See
-// ended.go. All times are log times, and 0 before the first page.
+// endedTasks is the progress of a search among the tasks that have ended since its first page. Such
+// a task moves from the unfinished to the finished part of the list, but must appear only once. All
+// times are log times, and 0 before the first page.
 type endedTasks struct {
 	begun  int64 // time of the first page
 	passed int64 // the search has passed the tasks that had ended by this time
-	// If a page has ended among the later ones, the search has also passed those from the place at
-	// up to the time until.
+	// A page can be full in the middle of the tasks that ended after the time in passed. The search
+	// goes through them from the newest on, and has then covered the range between the fields at
+	// and until.
 	until int64
 	at    place
 }

@@ -74,9 +74,9 @@ func (q *searcher) passEnded() {
 	}
 }
 
-// addMissed adds the tasks that have ended during searchLive before it reached them. That search
-// has begun behind an Order, and at the position first of the page. If the page gets too long, the
-// next one has the rest.
+// addMissed adds the tasks that have ended during searchLive before it reached them. after is the
+// Order behind which that search began, and first is the position in the page of its first result.
+// If the page gets too long, the next one has the rest.
 func (q *searcher) addMissed(after uint64, first int) {
 	last := q.cursor.order
 	if q.open() {

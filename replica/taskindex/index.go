@@ -4,10 +4,16 @@
 //
 // Finished tasks are on disk and do not change. The index observes the scheduler, and keeps a small
 // row for each of them in a table. Tasks with the same scope, state and cause share a class, which
-// counts them. A query checks its token once for each class.
+// counts them. A scope has the facts that decide who may see a task, such as its token, namespace
+// and queue. So a query checks its token once for each class.
 //
 // Unfinished tasks are in memory, and one command can change the reason why all of them wait. The
-// index does not follow them. A query that needs them takes a census, which later queries share.
+// index does not follow them. A query that needs them takes a census, a snapshot of them all, which
+// later queries share.
+//
+// A task is retrying after a failed attempt, and parked after its final failure. Its hearing says
+// whether a client has learned of that failure. An answer is an error that a method has returned on
+// purpose, and does not count as a problem.
 //
 // Log entries wait while anybody reads the state, so all work is divided into short steps.
 package taskindex
@@ -55,8 +61,8 @@ type contents struct {
 	census   atomic.Pointer[census]
 }
 
-// New returns an empty index. view must call its argument with the state while no entry is applied,
-// or not at all if the node has stopped.
+// New returns an empty index. The function view must call its argument with the state while no
+// entry is applied, or not at all if the node has stopped.
 func New(view func(func(*scheduler.State))) *Index {
 	return &Index{view: view, maxNamed: maxNamedClasses, replaced: make(chan struct{}, 1), recount: make(chan int64, 1)}
 }

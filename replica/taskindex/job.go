@@ -98,8 +98,8 @@ func nameWorkAhead(w *api.JobWait, s *scheduler.State, token *record.Token) {
 	}
 }
 
-// recentRate returns the inputs per second of a running job, given its pace and the typical time of
-// its latest inputs.
+// recentRate returns the inputs per second of a running job, given its average rate (pace) and the
+// typical time of its latest inputs.
 //
 // The pace covers five minutes or more. After 10,000 quick inputs, it would promise that 100 slow
 // ones take three seconds. So the latest inputs decide if they are much slower. They never raise
@@ -128,9 +128,9 @@ func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) 
 	return []queuedGroup{{&class{traits: traitsOf(t, reasons.Of(t))}, true, 1, t.ID}}
 }
 
-// whyWaits returns the reason why a job waits, or nil. It is the one answer to that question, which
-// all commands and pages show. Tasks that are stuck always count, and so do those that wait for an
-// earlier job, which then sets the pace. Other reasons count only while nothing of the job runs.
+// whyWaits returns the reason why a job waits, or nil. All commands and pages show this reason.
+// Tasks that are stuck always count, and so do those that wait for an earlier job, which then sets
+// the pace. Other reasons count only while nothing of the job runs.
 func (r *reader) whyWaits(j *api.Job, live *liveJob, begin []queuedGroup) *api.JobWait {
 	groups := slices.DeleteFunc(slices.Concat(live.queued, begin), func(g queuedGroup) bool { return !r.sees(&g.class.scope) })
 	slices.SortStableFunc(groups, func(a, b queuedGroup) int {

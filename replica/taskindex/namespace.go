@@ -20,8 +20,9 @@ const (
 	activityErrorBytes = 4 << 10 // of the error of each
 )
 
-// appendConcerns appends the concernNames of a task. An object is often stuck because its message
-// to another one has not arrived.
+// appendConcerns appends the hashed names of the namespaces whose activity must list a task: its
+// sender and, after a failure, its receiver. An object is often stuck because its message to
+// another one has not arrived.
 func appendConcerns(names []name, t *record.Task) []name {
 	if !t.State.Final() {
 		return appendName(names, concernName, t.SentFrom())

@@ -11,8 +11,8 @@ import (
 )
 
 // Recount replaces the counts and keys in a status by those of the tasks that a token sees, and
-// removes the queues that exist only because of other tasks. If one is true, the status has a
-// single queue that the client has named. It stays, and gets its busiest keys.
+// removes the queues that exist only because of other tasks. If the argument one is true, the
+// status has a single queue that the client has named. It stays, and gets its busiest keys.
 func (x *Index) Recount(ctx context.Context, v *api.Status, token *record.Token, now int64, one bool) error {
 	r := x.newReader(ctx, token, now)
 	var byState [record.Cancelled + 1]uint64

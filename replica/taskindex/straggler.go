@@ -13,8 +13,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// A straggler is a running attempt that takes many times as long as its job's typical input. farm
-// only names it.
+// A straggler is a running attempt that takes many times as long as its job's typical input. The
+// index only reports such attempts.
 const (
 	stragglerFactor = 5
 	// leastStraggle is the age below which no attempt is a straggler.

@@ -2,8 +2,8 @@ package taskindex
 
 import "slices"
 
-// blockTotals lets a count skip the rows of a block. Open pages repeat their counts, and most
-// blocks never change.
+// blockTotals lets a count skip the rows of a block. Open pages of the dashboard repeat their
+// counts, and most blocks never change.
 type blockTotals struct {
 	classes []classTotal
 	common  []name // names that all rows have

@@ -36,7 +36,7 @@
 //
 // # Elsewhere
 //
-// Package values chooses between the log and a file, and scheduler/internal/blobs/chunks.go has the
+// Package values chooses between the log and a file, and the scheduler's package blobs has the
 // sizes and the low-water mark. A snapshot has no files, and a backup has them after its snapshot
 // (fsm/backupchunks.go). The nodes of a local farm link each other's files (siblings.go), and
 // localfarm/tidy.go raises the low-water mark before they stop, so that they can remove unused

@@ -110,7 +110,8 @@ func (k *Keeper) sources() []logtypes.Server {
 	return list
 }
 
-// fetchFrom calls have for each of the chunks that a member has, and checks their hashes.
+// fetchFrom downloads those of the chunks that a member has, checks their hashes, and passes each
+// one to the callback.
 func (k *Keeper) fetchFrom(ctx context.Context, s logtypes.Server, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	if _, err := k.peers.Info(ctx, peers.Member(s)); err != nil { // a frozen node would cost the whole time of a transfer
 		return err

@@ -15,8 +15,8 @@ import (
 	"farm/scheduler"
 )
 
-// inventory knows which chunks of the state a node lacks. Anybody can add hints, but only
-// Keeper.examine draws conclusions.
+// inventory knows which chunks of the state a node lacks. A hint names a chunk whose file should be
+// examined. Anybody can add hints, but only Keeper.examine draws conclusions.
 type inventory struct {
 	wake     chan struct{}
 	notFound chan struct{} // signals that a search on the other nodes has failed
@@ -52,10 +52,10 @@ func (v *inventory) hint(suspect bool, hashes ...chunk.Hash) {
 	background.Signal(v.wake)
 }
 
-// Changed implements fsm.ChunkKeeper.
+// Changed implements fsm.ChunkKeeper. It notes that the state has added or removed a chunk.
 func (k *Keeper) Changed(h chunk.Hash) { k.inventory.hint(false, h) }
 
-// Replaced implements fsm.ChunkKeeper.
+// Replaced implements fsm.ChunkKeeper. It notes that the whole state is new.
 func (k *Keeper) Replaced() {
 	v := &k.inventory
 	v.mu.Lock()
@@ -129,8 +129,8 @@ func (v *inventory) remove(h chunk.Hash) {
 	}
 }
 
-// takeInventory examines the chunks that have hints. With survey, it also compares all files with
-// the state.
+// takeInventory examines the chunks that have hints. If survey is true, it also compares all files
+// with the state.
 func (k *Keeper) takeInventory(ctx context.Context, survey bool) error {
 	index := k.store.FSM.Applied() // all changes up to here have their hints
 	hints, outdated := k.inventory.begin()

@@ -9,8 +9,11 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// stagedTime is the age from which a survey removes a staged file. A sender that is only slow then
-// sends the bytes.
+// The clients and workers of a local farm share a disk with its nodes. Instead of sending a chunk,
+// they stage it: they write a temporary file into the leader's folder, and send only its name.
+
+// stagedTime is the age at which the node removes a staged file. A sender that is only slow then
+// sends the bytes instead.
 const stagedTime = 30 * time.Second
 
 // LocalFolder returns the folder of the local farm that has the files of this node, or "".
@@ -27,8 +30,7 @@ func (k *Keeper) PrepareStaging() bool {
 }
 
 // FindStaged returns the chunks in the staged files of one message. It reads only those that belong
-// into the log. inLog tells that from the size of a chunk, and gets a function that returns its
-// beginning.
+// into the log. The function inLog decides that from the size and the beginning of a chunk.
 func (k *Keeper) FindStaged(names []string, inLog func(size int, beginning func() []byte) bool) (chunks []chunk.Chunk, err error) {
 	if len(names) > 0 && k.LocalFolder() == "" {
 		return nil, fmt.Errorf("node %s does not belong to a local farm", k.store.ID)

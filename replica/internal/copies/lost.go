@@ -38,6 +38,8 @@ func (k *Keeper) Absent(hashes []chunk.Hash) []chunk.Hash {
 	return k.without(hashes, func(h chunk.Hash, wanted uint64) bool { return k.holds(h, wanted, distrust) })
 }
 
+// holds reports whether a sender need not send a chunk again. wanted is the size that the state has
+// for its file. If distrust is true, holds reads the file even if it has that size.
 func (k *Keeper) holds(h chunk.Hash, wanted uint64, distrust bool) bool {
 	known := k.inventory.get(h)
 	if size, _ := k.dir.Size(h); size == wanted && !known.damaged && !distrust {

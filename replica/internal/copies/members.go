@@ -57,8 +57,8 @@ func (k *Keeper) CheckBackupSource(ctx context.Context) error {
 	return nil
 }
 
-// Promote calls promote at a moment at which a new member is complete. report is its latest one.
-// This node must lead.
+// Promote runs the callback at a moment at which a new member is complete. report is the member's
+// latest report. This node must lead.
 func (k *Keeper) Promote(ctx context.Context, member logtypes.Server, report *api.CopiesReport, promote func() error) error {
 	if !nearlyComplete(report) && !k.census(ctx, 0).complete(member) {
 		return fmt.Errorf("%w: node %s lacks %d", ErrIncomplete, member.ID, report.GetLacking())
@@ -66,8 +66,8 @@ func (k *Keeper) Promote(ctx context.Context, member logtypes.Server, report *ap
 	return k.changeVoters(ctx, func() ([]logtypes.Server, int) { return []logtypes.Server{member}, 1 }, promote)
 }
 
-// Remove calls remove at a moment at which a majority of the voters without a member is complete.
-// This node must lead.
+// Remove runs the callback that removes a member, at a moment at which a majority of the remaining
+// voters is complete. This node must lead.
 func (k *Keeper) Remove(ctx context.Context, id string, remove func() error) error {
 	return k.changeVoters(ctx, func() ([]logtypes.Server, int) {
 		rest := slices.DeleteFunc(votersOf(k.store.Raft.Servers()), func(s logtypes.Server) bool { return s.ID == id })
@@ -144,6 +144,8 @@ func (k *Keeper) census(ctx context.Context, index uint64) *census {
 	return c
 }
 
+// complete reports whether a member has all chunks, or lacks only those that every answering member
+// lacks too. Equal digests mean equal sets of lacking chunks.
 func (c *census) complete(member logtypes.Server) bool {
 	own := c.reports[member]
 	if own == nil || own.Checked < c.index {

@@ -36,8 +36,9 @@ func (c *checkedFiles) add(h chunk.Hash, modified time.Time) {
 	c.modified[h] = modified
 }
 
-// Wanted is Absent for chunks that a sender offers. It reads their files, because the sender can
-// still replace a damaged one, and may delete its own copy afterwards.
+// Wanted returns the offered chunks that the state has in files, but that are missing or damaged on
+// this node. Unlike Absent, it reads their files, because the sender can still replace a damaged
+// one, and may delete its own copy afterwards.
 func (k *Keeper) Wanted(ctx context.Context, hashes []chunk.Hash) []chunk.Hash {
 	return k.without(hashes, func(h chunk.Hash, wanted uint64) bool {
 		info, err := os.Stat(k.dir.Path(h))

@@ -12,6 +12,9 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
+// The protobuf messages have older words: a ticket is an upload index, and Fence raises the
+// low-water mark.
+
 // server answers the calls of other nodes.
 type server struct {
 	api.UnimplementedCopiesServer

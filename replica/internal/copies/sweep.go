@@ -73,8 +73,8 @@ func (p *promises) expire(lowWaterMark uint64) {
 	maps.DeleteFunc(p.uploadIndexes, func(_ chunk.Hash, uploadIndex uint64) bool { return uploadIndex < lowWaterMark })
 }
 
-// removeUnlessKept calls remove if a low-water mark has passed all promises for a file, and reports
-// whether it has.
+// removeUnlessKept removes a file with the given function if the low-water mark has passed all
+// promises for it, and reports whether it has called that function.
 func (p *promises) removeUnlessKept(h chunk.Hash, lowWaterMark uint64, remove func(chunk.Hash) error) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -55,7 +55,7 @@ type upload struct {
 
 // Upload stores the chunks of one message on a majority of the voters. Then it calls commit, which
 // must propose them with the upload index, and wait for the results. This node must lead. Another
-// try can succeed after any error but that of commit.
+// try can succeed after any error that does not come from the callback.
 func (k *Keeper) Upload(ctx context.Context, chunks []chunk.Chunk, commit func(uploadIndex uint64) error) error {
 	u := &upload{chunks: chunks, written: make(chan struct{})}
 	u.hashes, u.size = hashesOf(chunks)
@@ -66,7 +66,7 @@ func (k *Keeper) Upload(ctx context.Context, chunks []chunk.Chunk, commit func(u
 	defer k.window.Release(weight)
 
 	// The upload index and the members must be from one term of this leader. Every later change of
-	// the voters fences that upload index.
+	// the voters raises the low-water mark above that upload index.
 	term, leads := k.store.Raft.IsLeader()
 	u.uploadIndex = k.uploads.begin(k.store.FSM.Applied)
 	defer k.uploads.end(u.uploadIndex)

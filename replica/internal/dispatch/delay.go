@@ -62,9 +62,9 @@ func (d *Dispatcher) checkLeases(c *leaseClock) (out []record.Command) {
 	return out
 }
 
-// arrive records that the leader handles the Hello of a worker. Call the result when the log has
-// answered. The worker then has Grace to get its session, or to send another Hello if this one has
-// failed.
+// arrive records that the leader handles the Hello of a worker. Call the returned function when the
+// log has answered. The worker then has Grace to get its session, or to send another Hello if this
+// one has failed.
 func (d *Dispatcher) arrive(worker string) (answered func()) {
 	count := func(by int) {
 		d.mu.Lock()

@@ -231,5 +231,5 @@ func WorkerView(s *scheduler.State, w *record.Worker, a leases.Connection) *api.
 	return v
 }
 
-// DefaultSpace returns leases.SessionTable.DefaultSpace.
+// DefaultSpace returns the variable that holds the disk space for files that tasks keep by default.
 func (d *Dispatcher) DefaultSpace() *atomic.Uint64 { return &d.sessionTable.DefaultSpace }

@@ -8,7 +8,7 @@
 // The package never decides which worker gets a task, because the scheduler does. Package leases
 // has the rules for sessions, leases and fast-path runs.
 //
-// A worker machine gets the capability level:N for each feature level that it supports
-// (machine.go). Stored work has such needs, and work that a machine of the last release would
-// misread must have one.
+// A worker machine gets the capability level:N for each feature level that it supports. Tasks can
+// require such a capability, and a task that a machine of the last release would misread must do
+// so.
 package dispatch

@@ -14,9 +14,9 @@ const (
 	// leader.
 	handOverTimeout = 3 * time.Second
 	handOverPoll    = 5 * time.Millisecond
-	// handOverEcho is the time after a hand-over in which no fast-path run begins. The dispatcher
-	// learns only a moment later that it no longer leads. If it began a fast-path run meanwhile,
-	// the loop would lose its store interval.
+	// handOverEcho is the time after a hand-over in which no fast-path run may begin. The
+	// dispatcher learns only a moment later that it no longer leads. If it began a fast-path run
+	// meanwhile, the loop would lose its store interval.
 	handOverEcho = time.Second
 )
 

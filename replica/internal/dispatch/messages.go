@@ -13,7 +13,8 @@ import (
 	"farm/scheduler"
 )
 
-// checkMessages returns a report, or its failure if one of its messages could never arrive.
+// checkMessages returns the report of an attempt unchanged, or a failed report if the attempt has
+// sent a message that could never be delivered.
 func (x *session) checkMessages(c *api.Complete) *api.Complete {
 	if len(c.Misfits)+len(c.Submits) == 0 || x.HasHandlers() {
 		return c
@@ -26,9 +27,9 @@ func (x *session) checkMessages(c *api.Complete) *api.Complete {
 	return c
 }
 
-// firstMisfit returns the error of the first message that does not fit the sender's program, and
-// would run that program. Another deployment can have a method with the same name and other
-// parameters.
+// firstMisfit returns the error of the first misfit: a message whose method or arguments do not
+// match the sender's own program. A misfit is harmless if its receiver runs another program, which
+// can have a method with the same name and other parameters.
 func firstMisfit(s *scheduler.State, c *api.Complete) error {
 	sender := s.Task(c.Task)
 	if sender == nil || len(c.Misfits) == 0 {

@@ -11,9 +11,10 @@ import (
 
 // outbox is the queue of a worker's stream. The batch of a fast-path run can have many megabytes,
 // so it travels in pieces, and the instructions for other work pass it. But nothing passes the end
-// of a fast-path run, because the tasks behind that end depend on it.
+// of a fast-path run, because the tasks behind that end depend on it. An item that nothing may pass
+// is a fence.
 type outbox struct {
-	isFilled chan struct{} // holds a token while take has instructions
+	isFilled chan struct{} // signalled while there are instructions to take
 
 	mu     sync.Mutex
 	quick  []*api.Instruction

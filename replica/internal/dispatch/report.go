@@ -19,8 +19,8 @@ import (
 // maxShortage is the greatest length of api.Complete.Shortage in the log, in bytes.
 const maxShortage = 300
 
-// prepareReport returns a report in the form for the log: it plans the sets of a handler, and turns
-// a report that the farm cannot take into a failure.
+// prepareReport returns a report in the form for the log: it turns the variables that a handler
+// sets into writes, and turns a report that the farm cannot take into a failure.
 func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if x.HasHandlers() {
 		c.Condition = nil
@@ -72,15 +72,16 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	}
 	c.Access = planned
 	if errors.Is(err, values.ErrChanged) {
+		// The handler has read outdated values, so the task must run again.
 		c.Ending = api.Ending_INCOMPLETE
 		return c, nil
 	}
 	return c, err
 }
 
-// checkConfinement returns an error if a subtask has tried to read a namespace that the worker of
-// an ancestor rules out. Step would refuse the report too, but the task would keep the kind of its
-// own error.
+// checkConfinement returns an error if a subtask has tried to read a namespace that is forbidden to
+// the worker of one of its ancestors. The scheduler would refuse the report too, but the task would
+// keep the kind of its own error.
 func (x *session) checkConfinement(s *scheduler.State, t *record.Task, a *api.Access) error {
 	for _, read := range a.GetReads() {
 		if r := s.PermitsSubtask(t, x.token, read.Namespace); r.Code != record.OK {
@@ -90,9 +91,9 @@ func (x *session) checkConfinement(s *scheduler.State, t *record.Task, a *api.Ac
 	return nil
 }
 
-// proposeBundle proposes the chunk that a report contains, and does not wait, so that both can
-// share a log entry. If the farm does not store the chunk, the report is refused for it, and the
-// worker uploads it.
+// proposeBundle proposes the small bundle of files that a report carries as one chunk. It does not
+// wait, so that chunk and report can share a log entry. If the farm does not store the chunk, it
+// refuses the report, and the worker uploads the chunk.
 func (x *session) proposeBundle(c *api.Complete) error {
 	if len(c.Bundle) == 0 || len(c.Bundle) > transfer.CarriedBytes || c.Files == nil || x.HasHandlers() {
 		return nil

@@ -2,9 +2,10 @@ package dispatch
 
 import "context"
 
-// The queue of a sender can outlive its stream. A supervisor restarts a crashed worker at once, and
-// its Hello would turn the queued reports into stale ones, whose tasks would run again. So that
-// Hello waits for the queue. The end of the lease waits too, see delays.
+// Each stream of a worker has a store.Sender, which queues its reports for the log. That queue can
+// outlive the stream. A supervisor restarts a crashed worker at once, and its Hello would turn the
+// queued reports into stale ones, whose tasks would run again. So that Hello waits for the queue.
+// The worker's lease does not end while reports are queued either (Dispatcher.delays).
 
 // awaitEarlierReports waits until the queued commands of a worker's previous stream are in the log.
 func (d *Dispatcher) awaitEarlierReports(ctx context.Context, worker string) error {

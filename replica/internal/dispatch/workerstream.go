@@ -266,7 +266,7 @@ func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 
 // oversizedReport returns the failure that replaces a report that does not fit into the log.
 //
-// The report of a fast-path run has the messages of many calls, each of which may have kept its
+// The report of a fast-path run has the messages of many calls, each of which may be within its own
 // limits. So the task does not fail, and the loop only loses its store interval. Complete.Oversized
 // makes the loop repeat these rounds as tasks, without the fast path.
 func (d *Dispatcher) oversizedReport(c *record.Complete) *record.Complete {
@@ -345,9 +345,10 @@ func (d *Dispatcher) streamBroke(x *session) {
 	x.StreamBroke(time.Now())
 }
 
-// receiveMessages handles the messages of the worker until the stream ends. Returns get no answer,
-// so a worker that stops waits for the end of its stream. They must be committed by then: the
-// worker can be that of this node, which hands over the leadership next.
+// receiveMessages handles the messages of the worker until the stream ends. A worker that stops
+// gives its attempts back. It gets no answer to that, so it waits for the end of its stream. The
+// returned attempts must be committed by then: the worker can belong to this node, which hands over
+// the leadership next.
 func (x *session) receiveMessages(g streams.Worker) error {
 	for returned := false; ; {
 		m, err := g.Recv()

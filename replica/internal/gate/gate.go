@@ -24,14 +24,14 @@ import (
 
 // Limits of strangers, which are connections that have not been admitted.
 const (
-	// MaxStrangers is their number at one port. Another one replaces the oldest stranger of the
-	// host that has the most. A low limit of open files lowers it.
+	// MaxStrangers is the number of strangers at one port. A further connection replaces the oldest
+	// stranger of the host that has the most. A low limit of open files lowers it.
 	MaxStrangers = openfiles.MaxStrangers
-	// MaxHandshakes is their number at a port with Settings.Crowds. MaxStrangers still applies to
-	// those that were refused, or have sent more than a handshake needs.
+	// MaxHandshakes is the number of strangers at a port with Settings.Crowds. MaxStrangers still
+	// applies to those that were refused, or have sent more than a handshake needs.
 	MaxHandshakes = openfiles.MaxHandshakes
 	StrangerTime  = 5 * time.Second
-	StrangerBytes = 128 << 10 // bytes that are read from one
+	StrangerBytes = 128 << 10 // bytes that are read from one stranger
 	// HandshakeTime is the time for a TLS handshake, which does not count in StrangerTime. It
 	// allows for overloaded machines on both sides.
 	HandshakeTime = 30 * time.Second

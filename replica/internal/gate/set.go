@@ -14,8 +14,9 @@ type setConn struct {
 	valid func() bool
 }
 
-// Add adds a connection until its result is closed. valid reports whether the connection may stay
-// open. Add calls it too, because the connection may have missed a Recheck.
+// Add adds a connection to the set until the returned connection is closed. The function valid
+// reports whether the connection may stay open. Add calls it too, because the connection may have
+// missed a Recheck.
 func (s *Set) Add(c net.Conn, valid func() bool) net.Conn {
 	x := &setConn{c, s, valid}
 	s.conns.Store(x, nil)

@@ -5,9 +5,9 @@ import (
 	"sync"
 )
 
-// turns limits the handshakes that compute at the same time. The hosts of the others take turns.
-// The oldest connection of a host is first, so a handshake that has begun ends before further ones
-// begin.
+// turns limits the handshakes that compute at the same time. The hosts of the waiting handshakes
+// take turns. The oldest connection of a host is first, so a handshake that has begun ends before
+// further ones begin.
 type turns struct {
 	mu      sync.Mutex
 	free    int

@@ -16,12 +16,13 @@ import (
 // ended.
 const turnWait = 20 * time.Millisecond
 
-// Checkpoint handles a request of the worker at the log time now. It returns the reply, or else a
-// command. The caller must propose the command, and get the reply for its result from
-// CheckpointReply. Like Commands, it is safe for concurrent use.
+// Checkpoint handles a worker's request to load or save a checkpoint; now is the log time. It
+// returns the reply, or else a command. The caller must propose the command, and get the reply for
+// its result from CheckpointReply. Like Commands, it is safe for concurrent use.
 func (x *Session) Checkpoint(s *scheduler.State, q *api.CheckpointRequest, now int64) (*api.CheckpointReply, *record.SaveCheckpoint) {
 	a := record.CheckpointAccess{Task: q.Task, Attempt: q.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: q.Epoch, BaseVersion: q.Base,
 		Input: q.Input, Basis: q.Basis}
+	// A request without data loads the checkpoint.
 	if len(q.Data) == 0 {
 		data, r := s.LoadCheckpoint(&a)
 		var files *chunk.Manifest

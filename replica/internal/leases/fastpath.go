@@ -8,11 +8,14 @@ import (
 	"farm/scheduler/record"
 )
 
-// On the fast path, the rounds of a loop run outside the log
-// (scheduler/internal/loops/fastpath.go). The leader is then a barrier and a switch: for each
-// superstep it sends one batch to each worker with calls, awaits one answer from each, and sorts
-// their direct messages into the next batches. It runs no rule of tasks. Whatever is unusual ends
-// the fast-path run, and the log continues from its last superstep.
+// On the fast path, the rounds of a loop run outside the log. A round is a series of supersteps:
+// first each member (a namespace of the loop's group) makes its call, then the direct messages of
+// these calls are delivered, then the messages that those cause, and so on.
+//
+// The leader is then a barrier and a switch: for each superstep it sends one batch to each worker
+// with calls, awaits one answer from each, and sorts their direct messages into the next batches.
+// It runs no rule of tasks. Whatever is unusual ends the fast-path run, and the log continues from
+// its last superstep.
 //
 // The leader never has the only copy of a direct message. The sender's worker keeps each direct
 // message until it gets the batch of a later superstep. If the fast-path run ends first, that
@@ -60,7 +63,7 @@ type fastPath struct {
 	stage               fastPathStage
 
 	homeWorkers  []*homeWorker
-	homeWorkerOf []*homeWorker // by position
+	homeWorkerOf []*homeWorker // by the member's position in the group
 	byWorker     map[string]*homeWorker
 
 	place                      superstep.Place
@@ -85,7 +88,7 @@ type homeWorker struct {
 	isAwaited   bool
 	unheard     *superstep.Batch // its last batch, until the leader has the call outputs of that superstep
 
-	votes, local   uint64                    // from its last answer
+	votes, local   uint64                    // of its last answer: votes to stop, messages that stay on it
 	directMessages []superstep.DirectMessage // for its next batch
 }
 
@@ -244,8 +247,8 @@ func (p *fastPath) checkSuperstep(now time.Time) {
 	}
 }
 
-// end gives the present superstep back to the log. The workers learn that from their reporting
-// tasks.
+// end gives the present superstep back to the log. The scheduler then assigns reporting tasks, with
+// which the workers report the results of the run to the log.
 func (p *fastPath) end(now time.Time) {
 	e := &record.FastPathEnd{Superstep: p.place.Superstep, Elapsed: int64(max(now.Sub(p.roundBegan), 0)), IsFull: p.exit == superstep.FullSuperstep}
 	for _, h := range p.homeWorkers {

@@ -11,6 +11,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// A worker sends its answer to a superstep in pieces, because an answer can have many megabytes.
+// The leader reserves memory at the first piece, and decodes the answer after the last.
+
 // maxLostReason is the greatest length of superstep.Answer.Lost in a command, in characters.
 const maxLostReason = 300
 
@@ -72,8 +75,9 @@ func (in *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
 	return in.joiner.Add(piece.GetData(), piece.GetRest(), maxAnswer)
 }
 
-// admitAnswer gets the first of several pieces. It reserves the memory for their answer, or lets
-// the leader skip it. It returns the command that this makes due, or nil.
+// admitAnswer handles the first of several pieces. It reserves the memory for the whole answer, or
+// marks the answer as skipped if it is not awaited or does not fit. It returns a command that the
+// caller must propose, or nil.
 func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.AdvanceFastPath {
 	place := superstep.ReadPlace(wire.NewReader(first.Data))
 	p, h := x.fastPathOf(place.FastPath)
@@ -89,8 +93,8 @@ func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.Advan
 	return p.nextCommand(now)
 }
 
-// fastPathOf returns an active fast-path run and its home worker for the worker, or nil if the
-// session has no part in it.
+// fastPathOf returns an active fast-path run and its record of the session's worker, or nil if the
+// session takes no part in that run.
 func (x *Session) fastPathOf(number uint64) (*fastPath, *homeWorker) {
 	p := x.fastPaths.byNumber[number]
 	if p == nil || !p.isRunning() {
@@ -103,7 +107,8 @@ func (x *Session) fastPathOf(number uint64) (*fastPath, *homeWorker) {
 	return p, h
 }
 
-// handleAnswer returns the command that an answer makes due, or nil.
+// handleAnswer passes a whole answer to its fast-path run. It returns a command that the caller
+// must propose, or nil.
 func (x *Session) handleAnswer(a *superstep.Answer, size int, now time.Time) *record.AdvanceFastPath {
 	x.fastPaths.now = now
 	p, h := x.fastPathOf(a.FastPath)

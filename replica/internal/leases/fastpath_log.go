@@ -10,8 +10,9 @@ import (
 )
 
 // A fast-path run has at most one command on its way, and repeats that command after an error. So
-// its call outputs reach the loop history once and in order, and before the end. If the log is
-// slower than the output of the calls, the next superstep waits.
+// its call outputs (what the calls have printed or returned) reach the loop history once and in
+// order, and before the end. If the log is slower than the output of the calls, the next superstep
+// waits.
 
 const (
 	// tellEvery is the time after which the log learns the round, the output and the values of a
@@ -20,8 +21,8 @@ const (
 	// commandCallOutputBytes is the size of the call outputs in one command, unless a single output
 	// is larger.
 	commandCallOutputBytes = 256 << 10
-	// backlogCallOutputBytes is the size of the waiting call outputs from which no superstep
-	// begins.
+	// backlogCallOutputBytes is the size of the waiting call outputs at which the next superstep
+	// must wait.
 	backlogCallOutputBytes = 4 * commandCallOutputBytes
 )
 
@@ -36,7 +37,7 @@ type fastPathNews struct {
 
 	command    *record.AdvanceFastPath // the last one, until the log has it
 	isProposed bool
-	serial     uint64 // of the last command, like round and toldAt
+	serial     uint64 // serial, round and toldAt describe the last command
 	round      uint64
 	toldAt     time.Time
 }

@@ -4,14 +4,14 @@ import "farm/internal/work/superstep"
 
 // The leader counts the memory of all fast-path runs together: the pieces of answers that are
 // arriving, the decoded answers, their direct messages until the next superstep is answered, one
-// encoding of each batch, and the call outputs that wait for the log. What does not fit ends its
-// fast-path run, and loses nothing. An answer names its size in its first piece, so the leader can
-// skip it without storing it.
+// encoding of each batch, and the call outputs that wait for the log. If something does not fit,
+// its fast-path run ends and the log takes over, so no work is lost. An answer names its size in
+// its first piece, so the leader can skip it without storing it.
 
 const (
 	// fastPathMemory is the bound for all fast-path runs.
 	fastPathMemory = 256 << 20
-	// answerRoom is superstep.Batch.Room.
+	// answerRoom is the size in bytes that each batch allows for its answer.
 	answerRoom = 64 << 20
 	// maxAnswer is the size of the largest valid answer.
 	maxAnswer = answerRoom + 1<<20

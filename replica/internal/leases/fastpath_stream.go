@@ -42,8 +42,8 @@ func (x *Session) repeatBatches(now time.Time) {
 }
 
 // tellEnd tells a worker that a fast-path run has ended. It does so once on each stream, before the
-// first task that reports the fast-path run. The last superstep comes from the state, so a new
-// leader can tell it too, and no worker hears of an end that the log lacks.
+// first task that reports the results of that run. The last superstep comes from the state, so a
+// new leader can tell it too, and no worker hears of an end that the log lacks.
 func (x *Session) tellEnd(d record.WorkingCopy, round uint64) {
 	p := x.fastPaths.find(d.ReportsFastPath)
 	p.Number, p.stage = d.ReportsFastPath, ended

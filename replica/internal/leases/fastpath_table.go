@@ -12,8 +12,8 @@ import (
 
 // Only the leader knows the present superstep of a fast-path run, so a new leader cannot continue
 // it. A leader that hands over therefore first ends its active fast-path runs. Their loops open new
-// fast-path runs, but this leader sends them no superstep. The next leader finds these fast-path
-// runs in the state, sees no progress, and starts them.
+// runs, but this leader sends them no superstep. The next leader finds these runs in the state,
+// sees no progress, and starts them.
 //
 // After a crash, the state can also show no progress although some supersteps have run. The workers
 // then refuse the first superstep of the new leader, and the store interval is lost.
@@ -70,6 +70,7 @@ func (t *fastPathTable) follow(s *scheduler.State) {
 			p.stage = ended
 		case info.Lost != "":
 			p.lose(info.Lost)
+		// A run that this leader has begun or ended needs nothing here.
 		case p.stage != awaitingWorkers:
 		case info.Told > 0:
 			p.lose("the leader has changed")
@@ -120,6 +121,7 @@ func (t *fastPathTable) review(s *scheduler.State, now time.Time, logTime int64)
 	return t.advance()
 }
 
+// advance checks the superstep of each run, and returns the commands that are due.
 func (t *fastPathTable) advance() (out []record.Command) {
 	for _, p := range t.all() {
 		p.checkSuperstep(t.now)
@@ -130,8 +132,9 @@ func (t *fastPathTable) advance() (out []record.Command) {
 	return out
 }
 
-// FastPathCommands is the part of Review that can follow the success of a fast-path run's command
-// at once. It lets a fast-path run with much output go on without waiting for the next review.
+// FastPathCommands returns the commands that fast-path runs need next. Call it when such a command
+// has succeeded. It lets a fast-path run with much output go on without waiting for the next
+// review.
 func (r *SessionTable) FastPathCommands() []record.Command { return r.fastPaths.advance() }
 
 // HoldFastPaths ends each fast-path run after its present superstep, and lets no new fast-path run

@@ -11,13 +11,15 @@ import (
 	"farm/scheduler/since"
 )
 
-// permitDefaultFiles lets an attempt keep its created files by default. The worker knows the room
-// for them, so that it never fills the disks with an upload that the farm would refuse.
+// permitDefaultFiles lets an attempt keep the files that it creates although its task has not named
+// them. The assignment tells the worker how much space they may take, so that it never fills the
+// disks with an upload that the farm would refuse.
 func (x *Session) permitDefaultFiles(s *scheduler.State, t *record.Task, a *api.Assign) {
 	if s.Level < since.DefaultFiles || !kinds.Of(a.Kind, "").Has(kinds.KeptFiles) {
 		return
 	}
 	a.DefaultFileRoom = max(s.FileSpace().DefaultRoom(x.defaultSpace.Load()), 1)
+	// An older worker machine does not know this default, so the work must ask for it.
 	if w := s.Worker(x.worker); w != nil && w.Node == "" && !slices.Contains(w.Has, knowsDefaultFiles) {
 		a.Work = apiconv.AskForDefaultFiles(s, t, a.Work)
 	}

@@ -14,7 +14,8 @@ import (
 // unreadableWork is no valid message, so every worker lets its attempt fail.
 const unreadableWork = "\xff"
 
-// addFoldInputs gives the assignment of a fold task its work and the results that it folds.
+// addFoldInputs gives the assignment of a fold task its work and the results that it folds. A fold
+// task combines the results of another task of its job, t.FoldOf.
 func addFoldInputs(s *scheduler.State, t *record.Task, a *api.Assign) {
 	a.Fold, a.Work = true, apiconv.FoldWork(s, t)
 	own, _ := apiconv.Work(t) // the worker reports unreadable work

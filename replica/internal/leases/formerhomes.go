@@ -15,8 +15,9 @@ import (
 // away. A namespace that returns within that time needs only its changes.
 const formerCopyTime = 10 * time.Second
 
-// recordHomeWorker records that a worker has got a task of a namespace, so that all other copies
-// are former ones.
+// recordHomeWorker records that a worker has got a task of a namespace, and so is its home worker.
+// The copies of a large namespace on other workers are then former copies, which expire after
+// formerCopyTime.
 func (r *SessionTable) recordHomeWorker(homeWorker *Session, n *record.Namespace) {
 	if n == nil {
 		return
@@ -53,7 +54,8 @@ func (x *Session) forgetCopy(name string) {
 	x.link.Push(&api.Instruction{Do: &api.Instruction_Forget{Forget: name}})
 }
 
-// answerIdleWorkingCopies tells the worker which of its idle working copies no task will continue.
+// answerIdleWorkingCopies tells the worker to drop those of its idle working copies that no task
+// will continue.
 func (x *Session) answerIdleWorkingCopies(s *scheduler.State) {
 	for _, d := range x.idleWorkingCopies {
 		if s.WorkingCopyHomeWorker(d.GetNamespace(), d.GetStretch()) != x.worker {

@@ -2,7 +2,13 @@
 // attempts each one has begun, which version of each namespace it has, and when it last sent a
 // message. With these facts it decides which instructions to send, when a worker is lost, which
 // attempts may be the cause of that, and for which ones the farm still waits. It also runs the
-// supersteps of the fast path (fastpath.go). It is not meant for users.
+// supersteps of the fast path. It is not meant for users.
+//
+// A session is one stream of a worker, and an incarnation is one life of its process. The fast path
+// runs rounds of a loop outside the log, in stages called supersteps. The rounds between two
+// commits of a loop are a store interval. Their uncommitted changes are working copies, which only
+// the home worker of each namespace has. Protobuf says sprint, wave, stretch and draft for
+// fast-path run, superstep, store interval and working copy.
 //
 // The package is a step machine like the scheduler. It receives the time, the state, effects and
 // messages, and returns instructions and commands. It starts no goroutine, reads no clock and opens
@@ -315,7 +321,7 @@ type Session struct {
 	versions          map[string]uint64 // version of each namespace that the worker has
 	knownJobs         map[string]bool   // jobs whose description the worker has
 	groups            sentGroups
-	idleWorkingCopies []*api.DraftName  // the worker's question, until Review has answered it
+	idleWorkingCopies []*api.DraftName  // the worker asks whether to drop them; Review answers
 	assigned          map[string]uint32 // newest attempt of each task that was assigned to the worker
 	began             map[string]uint32 // attempts in assigned that the worker has begun
 	lastMessage       time.Time         // time of the worker's last message
@@ -530,6 +536,8 @@ func (x *Session) forgetNamespace(e *record.Effect) {
 	}
 }
 
+// settle tells the worker that its report was accepted, and records the new version of the worker's
+// copy of the namespace.
 func (x *Session) settle(e *record.Effect) {
 	ref := &api.AttemptRef{Task: e.Task.ID, Attempt: e.Attempt}
 	if e.Namespace != "" {
@@ -717,7 +725,7 @@ func jobDescription(s *scheduler.State, id string) *api.JobSpec {
 }
 
 // valueIsResult reports whether the value of a task is a result of its job. That is so if the tasks
-// of the job have one input each, and t is like them.
+// of the job have one input each, and t has the same kind and handler as the job.
 func valueIsResult(s *scheduler.State, t *record.Task) bool {
 	if t.Options == nil || t.State != record.Succeeded {
 		return false

@@ -9,15 +9,15 @@ import (
 	"farm/scheduler/record"
 )
 
-// sessionOffer is the offer of a worker, which the state may lack. A WorkerUp only records it for a
-// new incarnation.
+// sessionOffer is the offer of a worker (its resources and the time at which it will end), which
+// the state may lack. A WorkerUp only records it for a new incarnation.
 type sessionOffer struct {
 	hello    *api.Hello // only the offer and the lifetime
 	received time.Time
 	proposed bool
 }
 
-// endTolerance is the difference between two ends of a worker that is not worth a log entry.
+// endTolerance is the difference between two end times of a worker that is not worth a log entry.
 const endTolerance = int64(500 * time.Millisecond)
 
 // newSessionOffer returns nil if neither the Hello nor the state has an offer.
@@ -37,8 +37,8 @@ func drainTimeoutOf(h *api.Hello) int64 {
 	return max(h.DrainTimeout, 0)
 }
 
-// stateOffer proposes the offer of a connected worker if the state has another one. It compares
-// them only until they agree, because the state can later learn of an earlier end.
+// stateOffer proposes the offer of a connected worker if the state has a different offer. It
+// compares them only until they agree, because the state can later learn of an earlier end.
 func (v *review) stateOffer(w *record.Worker, x *Session) {
 	if x.offer == nil || x.offer.proposed {
 		return

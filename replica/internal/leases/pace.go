@@ -10,13 +10,14 @@ import (
 	"farm/scheduler/record"
 )
 
-// Times applies to a farm with few workers. With more of them, leaderstream.Pace multiplies Beat
-// and Lease, and workers that must connect at the same time get additional time.
+// The periods in Times suit a farm with few workers. With more workers, Beat and Lease are
+// multiplied by a factor (leaderstream.Pace), and workers that must connect at the same time get
+// additional time.
 
 const (
 	// quickReturns is the number of workers that can connect at once without additional time.
 	quickReturns = 64
-	// returnTime is the additional time for each further one. It is several times the cost of a
+	// returnTime is the additional time for each further worker. It is several times the cost of a
 	// handshake, because nodes have other work too.
 	returnTime = 10 * time.Millisecond
 )
@@ -38,7 +39,7 @@ type farmPace struct {
 type sessionPace struct {
 	factor    int           // with which the worker was last told its times
 	follows   bool          // the worker belongs to no node, so its times can change
-	lease     time.Duration // that is in force
+	lease     time.Duration // the lease that is in force
 	shortenAt time.Time     // when a shorter lease comes into force
 	grace     time.Duration // greatest farmPace.grace since the stream broke
 }
@@ -57,7 +58,7 @@ func (r *SessionTable) timesWith(factor int) *api.Welcome {
 }
 
 // welcome chooses the periods of a new session, and tells the worker. The worker of a node always
-// has the usual ones, which Times.Dead needs.
+// keeps the unmultiplied periods, because Times.Dead relies on them.
 func (r *SessionTable) welcome(s *scheduler.State, x *Session, h *api.Hello) {
 	r.followWorkers(s)
 	x.pace = sessionPace{factor: 1}
@@ -85,8 +86,8 @@ func (r *SessionTable) adjustPace(s *scheduler.State, now time.Time) {
 	r.pace.grace = r.times.Grace + queueTime(away)
 }
 
-// adjustSession tells a worker new times. A longer lease applies at once. A shorter one applies
-// after the present one, because the worker must first learn of it.
+// adjustSession tells a worker new times. A longer lease applies at once. A shorter lease applies
+// only when the present lease is over, because the worker must first learn of it.
 func (r *SessionTable) adjustSession(x *Session, now time.Time) {
 	p, lease := &x.pace, r.times.Lease*time.Duration(r.pace.factor)
 	switch {

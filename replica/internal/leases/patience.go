@@ -11,9 +11,9 @@ import (
 )
 
 // The farm waits for an attempt of a silent worker until the silence is as long as the attempt had
-// run before it, up to the worker's limit. So the wait never costs more than a new attempt would.
-// An attempt that is younger than a lease ends with the lease. The store interval of a loop counts
-// like an attempt of each worker that has one of its working copies.
+// run before it, up to a limit that the worker chooses, its patience. So the wait never costs more
+// than a new attempt would. An attempt that is younger than a lease ends with the lease. The store
+// interval of a loop counts like an attempt of each worker that has one of its working copies.
 //
 // A new leader does not know when a worker fell silent. It knows the time of the last entry of the
 // leader before it, and assumes that the worker was alive then. While long attempts run, each
@@ -45,6 +45,7 @@ type patience struct {
 	searchAt  int64                    // log time of the next search for an attempt that needs one
 }
 
+// incarnation identifies one life of a worker's process.
 type incarnation struct {
 	worker string
 	number uint64
@@ -204,9 +205,9 @@ func (v *review) dead(w *record.Worker, x *Session) bool {
 	return w.Node != "" && v.NodeEnded != nil && v.NodeEnded(w.Node)
 }
 
-// earnedWait returns the whole wait for work that has begun at a log time, and the part of it that
-// is over. The work counts as at least leastAge old. The wait is 0 if the lease has covered it. x
-// can be nil.
+// earnedWait returns the whole wait that work has earned by its age, and the silence so far. began
+// is the log time at which the work started. The work counts as at least leastAge old. The wait is
+// 0 if the lease has covered it. x can be nil.
 func (v *review) earnedWait(w *record.Worker, x *Session, k *contact, began int64, leastAge time.Duration) (wait, silence time.Duration) {
 	silence = v.patience.now
 	if x != nil {
@@ -240,8 +241,8 @@ func (v *review) timeLeft(w *record.Worker, x *Session, k *contact, t *record.Ta
 	return v.withinTimeout(t, wait-silence)
 }
 
-// shortSilence costs no loop its rounds. A store interval with the default interval is never old
-// enough to earn that wait.
+// shortSilence is the least wait for a store interval, so that a brief outage costs no loop its
+// rounds. A store interval of the default length is never old enough to earn that wait.
 const shortSilence = 10 * time.Second
 
 // awaitedStoreIntervals returns the waits for the store intervals with working copies on a worker
@@ -305,8 +306,8 @@ func (v *review) stillSilent(w *record.Worker, x *Session) {
 	}
 }
 
-// connected brings the state up to date with a worker that has a session, and tells the worker when
-// the state has its limit.
+// connected brings the state up to date with a worker that has a session, and tells the worker once
+// the state has recorded its patience.
 func (v *review) connected(w *record.Worker, x *Session) {
 	x.lease = v.timesOf(w, x).Lease
 	if x.patience > 0 && x.patience == w.Patience && !x.granted {

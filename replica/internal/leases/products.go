@@ -15,6 +15,11 @@ import (
 	"farm/scheduler/record"
 )
 
+// In a pipeline, a task reads the results and files of earlier jobs. A product is what one input of
+// such a job has yielded, and a feed is the series of products that a task gets from one earlier
+// job. The leader sends feeds in pages: a small page with the assignment, and further pages when
+// the worker asks for them.
+
 // pageLimits bound one page of products, and with it the time for which the leader holds the lock
 // of its state.
 type pageLimits struct {
@@ -28,7 +33,7 @@ var (
 	requestedPage = pageLimits{bytes: 1 << 20, tasks: 512, read: 4 << 20}
 )
 
-// feedsOf returns api.Assign.Feeds.
+// feedsOf returns the feeds for the assignment of a task, or nil outside a pipeline.
 func feedsOf(s *scheduler.State, t *record.Task) (feeds []*api.Feed) {
 	if !s.Pipelines.IsOpenStage(t.Job) {
 		return nil
@@ -80,8 +85,8 @@ func (x *Session) Products(s *scheduler.State, q *api.ProductRequest) []*api.Pro
 	return readPage(s, t, int(q.Feed), feed, q.First, requestedPage)
 }
 
-// readPage returns the products of a feed from a position on. It has at least one, unless the feed
-// ends before.
+// readPage returns the products of a feed from a position on. The page has at least one product,
+// unless the feed ends before that position.
 func readPage(s *scheduler.State, t *record.Task, index int, feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
 	p := page{left: limits}
 	next, end := first, feed.First+feed.Count
@@ -109,7 +114,8 @@ type page struct {
 	ranges []*api.ProductRange
 	left   pageLimits
 
-	// The last task that has been read. A batch comes again after the retry of one of its inputs.
+	// The last task with several inputs and the last task with one input that were decoded. Both
+	// are kept, because the products of a batch continue after the separate retry of one input.
 	batch, single readTask
 	last          *record.Task // of the last range; nil if that has an error
 }

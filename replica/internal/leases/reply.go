@@ -10,6 +10,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// A request is a message between methods that wants a reply. When the request has ended, the reply
+// runs as a task of the sender, and learns how the request ended.
+
 // addBindings tells the worker of a method whether its task is a request or a reply.
 func addBindings(s *scheduler.State, t *record.Task, a *api.Assign) {
 	_, request, reply := t.Bindings()

@@ -19,7 +19,7 @@ var ErrStopped = errors.New("an operator has stopped this worker")
 // maxHeld limits the attempts that a worker can resume, and with them the size of its WorkerUp.
 const maxHeld = 4 * record.MaxSlots
 
-// Held returns WorkerUp.Held for a Hello.
+// Held returns the attempts that a connecting worker has begun and could resume.
 func Held(h *api.Hello) (held []record.AttemptRef) {
 	for _, a := range h.Began[:min(len(h.Began), maxHeld)] {
 		held = append(held, record.AttemptRef{Task: a.GetTask(), Number: a.GetAttempt()})
@@ -28,7 +28,7 @@ func Held(h *api.Hello) (held []record.AttemptRef) {
 }
 
 // lostSinceHello reports whether a worker has lost an attempt after its WorkerUp, so that it needs
-// another one.
+// another WorkerUp to resume the attempt.
 func lostSinceHello(s *scheduler.State, h *api.Hello) bool {
 	return slices.ContainsFunc(Held(h), func(a record.AttemptRef) bool {
 		return s.IsLive(a.Task) && s.Task(a.Task).Resumable(h.Worker, h.Incarnation, a.Number)

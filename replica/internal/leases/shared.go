@@ -18,8 +18,8 @@ const MaxSharedBytes = 32 << 20
 // itemBytes is the size of an item in a message without its key and value.
 const itemBytes = 16
 
-// PinnedFunc returns namespaces as they were at a pinned log index, or nil if the node does not
-// have it.
+// PinnedFunc returns namespaces as they were at a pinned log index, or nil if the node has not kept
+// that index.
 type PinnedFunc func(index uint64, names []string) *scheduler.State
 
 // sharedNamespaces returns the content of the namespaces of a transaction, or names the attempt
@@ -32,6 +32,7 @@ func (x *Session) sharedNamespaces(s *scheduler.State, t *record.Task) *api.Shar
 	}
 	names, size := t.Namespaces(), uint64(0)
 	if index := apiconv.ReadAt(t); index != 0 {
+		// The task reads an earlier state, which replaces s from here on.
 		present := s
 		s = nil
 		if x.pinned != nil {

@@ -7,6 +7,9 @@ import (
 	"farm/scheduler/since"
 )
 
+// A straggler is a task that runs much longer than expected. The scheduler can start a second,
+// speculative attempt for it; the leader only proposes the command when that is due.
+
 // speculateEvery is the time between two searches for stragglers, and for second attempts that must
 // give way. Each search reads all running tasks.
 const speculateEvery = 200 * time.Millisecond

@@ -7,14 +7,15 @@ import (
 	"farm/internal/work/round"
 )
 
-// sentGroups mirrors the groups that a worker keeps for its stream.
+// sentGroups mirrors a worker's cache of groups, the lists of the namespaces in a step. With it,
+// the leader need not send a long list with each task.
 type sentGroups struct {
 	slots [round.GroupSlots][]string
 	next  int // the slot with the oldest group
 }
 
-// stepPlace returns the place of a task for its assignment, which the caller must send. The place
-// contains the group only if the worker lacks it.
+// stepPlace returns the round of a task and its position in the group. The caller must send the
+// result, because the mirror is updated. The result contains the group only if the worker lacks it.
 func (x *Session) stepPlace(number uint64, position int, group []string) *api.StepPlace {
 	p := &api.StepPlace{Round: number, Position: int32(position)}
 	sent := &x.groups

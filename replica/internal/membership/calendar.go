@@ -14,6 +14,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// The calendar is the farm's shared date and time, which schedules use. It is the log time plus a
+// shift, and the leader corrects the shift to follow the wall clocks of most nodes.
+
 // checkClocksEvery is the time between two comparisons of all nodes' wall clocks with the
 // calendar.
 const checkClocksEvery = time.Second

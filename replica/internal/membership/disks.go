@@ -55,8 +55,8 @@ func (d *disks) get(node string) (folder.Disk, bool) {
 }
 
 // CheckDisks makes the farm refuse new work when the nodes with enough free space are no longer a
-// majority, and accept it again when they are. Before it refuses work, the received files of loops
-// give way.
+// majority, and accept it again when they are. Before it refuses work, the farm removes the files
+// of loops that clients have already downloaded: these files give way.
 func (n *Members) CheckDisks(ctx context.Context) {
 	n.disks.checking.Lock()
 	defer n.disks.checking.Unlock()
@@ -118,8 +118,9 @@ func (n *Members) awaitsFreedSpace() bool {
 	return time.Since(n.disks.freed) < freeFilesEvery && n.lackOfMajority(half) == 0
 }
 
-// lackOfMajority returns the bytes that each node must free, so that most voters have the wanted
-// space. It returns 0 if too few voters answer.
+// lackOfMajority returns the bytes that each node must free, so that most voters have enough space.
+// The function wanted maps the space that a node needs to the space that counts as enough. It
+// returns 0 if too few voters answer.
 func (n *Members) lackOfMajority(wanted func(needed uint64) uint64) uint64 {
 	var lacks []uint64
 	voters := 0
@@ -142,6 +143,7 @@ func (n *Members) lackOfMajority(wanted func(needed uint64) uint64) uint64 {
 // usableByMajority returns the bytes that most voters can still store before the farm refuses work.
 // It is huge if too few voters answer.
 func (n *Members) usableByMajority() uint64 {
+	// If each node wanted plenty more than it needs, it would lack plenty minus its spare bytes.
 	const plenty = 1 << 62
 	return plenty - min(n.lackOfMajority(func(needed uint64) uint64 { return needed + plenty }), plenty)
 }

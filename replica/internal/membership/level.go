@@ -24,7 +24,9 @@ const (
 )
 
 // followLevel raises the feature level above the floor as soon as every member supports a higher
-// one, while this node leads. It then lets the stored work get its receipts.
+// one, while this node leads. From the level NamespaceReceipts on, namespaces keep receipts for the
+// named work that has run in them, so followLevel then adds receipts for the work that was stored
+// before.
 func (n *Members) followLevel(ctx context.Context) {
 	for !n.isUpToDate(true) {
 		pause := levelEvery

@@ -41,8 +41,8 @@ const promoteEvery = 200 * time.Millisecond
 // their versions, clocks and disks.
 type Members struct {
 	api.UnimplementedPeersServer
-	// DefaultSpace gets blobs.FileSpace.ForDefault from each CheckDisks. Set it before the node
-	// starts.
+	// DefaultSpace is set by each CheckDisks to the disk space for files that tasks keep by
+	// default. Set it before the node starts.
 	DefaultSpace *atomic.Uint64
 
 	cfg    Config
@@ -68,7 +68,7 @@ type Members struct {
 type Config struct {
 	Join            []string // API addresses of nodes of the cluster
 	BootstrapExpect int      // number of nodes that found a new cluster together
-	RefuseOpen      bool     // the operator has not asked for an open farm; see founding.go
+	RefuseOpen      bool     // the operator has not asked for an open farm; see ErrNoSecret
 	Level           uint64   // highest feature level that the node agrees to
 	Version         string
 	Heartbeat       time.Duration // heartbeat timeout of raft
@@ -311,8 +311,8 @@ func (n *Members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 	return &api.JoinReply{Cluster: n.store.Cluster()}, nil
 }
 
-// votersWithout returns the number of voters that would remain without a member (remaining), and
-// how many of them answer (there).
+// votersWithout returns the number of voters that would remain without a member and how many of
+// them answer.
 func (n *Members) votersWithout(ctx context.Context, id string) (answering, remaining int) {
 	answers := make(chan bool)
 	for _, s := range n.store.Raft.Servers() {

@@ -14,9 +14,9 @@ import (
 // tasks.
 const otherMemory = 448 << 20
 
-// accountLimit returns the limit of the scheduler's account for a node with this much memory. Half
-// of the rest stays free for garbage, for the reserve above the limit, and for a second state while
-// a snapshot is installed. memoryAccount.nodeMemory in package scheduler inverts this rule.
+// accountLimit returns the limit of the scheduler's memory budget for a node with this much memory.
+// Half of the rest stays free for garbage, for the reserve above the limit, and for a second state
+// while a snapshot is installed. The scheduler has the inverse of this rule.
 func accountLimit(memory uint64) uint64 {
 	const smallNodePart = 5
 	return max((memory-min(memory, otherMemory))/2, memory/smallNodePart)
@@ -47,8 +47,8 @@ func (m *memories) take() map[string]uint64 {
 	return answers
 }
 
-// checkMemory lets the limit of the account follow the smallest member, because each member holds
-// the whole state.
+// checkMemory lets the limit of the memory budget follow the smallest member, because each member
+// holds the whole state.
 func (n *Members) checkMemory(ctx context.Context) {
 	n.memories.set(n.store.ID, n.cfg.Memory())
 	var members []string
@@ -68,8 +68,8 @@ func (n *Members) checkMemory(ctx context.Context) {
 	}
 }
 
-// lowestLimit returns the limit for the smallest member. A silent member keeps the limit that it
-// has decided, because it must load the state when it returns.
+// lowestLimit returns the limit for the smallest member. If the member that set the present limit
+// is silent, its limit stays, because it must load the state when it returns.
 func lowestLimit(members []string, answers map[string]uint64, current record.SetMemory) (lowest record.SetMemory) {
 	for _, id := range members {
 		memory, answered := answers[id]

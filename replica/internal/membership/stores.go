@@ -9,8 +9,8 @@ import (
 	"farm/replica/internal/store"
 )
 
-// StoreLoops implements api.PeersServer. The leader asks all loops for a store, because a node
-// stops.
+// StoreLoops implements api.PeersServer. The leader asks all loops to store, that is, to commit
+// their rounds, because a node stops.
 func (n *Members) StoreLoops(ctx context.Context, _ *api.StoreLoopsRequest) (*api.StoreLoopsReply, error) {
 	if !n.store.Leads() {
 		return &api.StoreLoopsReply{Error: &api.Error{Code: api.Code_NOT_LEADER, Message: "this node does not lead"}}, nil

@@ -15,12 +15,12 @@ const (
 // For example, acct-7 has all 2,048 reads of a token. Its next read is refused, but acct-8 can
 // still have 256 reads, and another deployment then 384.
 
-// use is a part of the limits.
+// use is an amount of reads and bytes, which counts towards the limits.
 type use struct{ reads, bytes int }
 
 func (u use) plus(v use) use { return use{reads: u.reads + v.reads, bytes: u.bytes + v.bytes} }
 
-// isBelow reports whether the use is below so many quarters of a limit.
+// isBelow reports whether the use is below limit*quarters/4.
 func (u use) isBelow(quarters int, limit use) bool {
 	return 4*u.reads < quarters*limit.reads && 4*u.bytes < quarters*limit.bytes
 }
@@ -51,6 +51,7 @@ func newAllowance() allowance {
 
 // admits reports whether the owners can have a further read.
 func (a *allowance) admits(o owners) bool {
+	// Four quarters are the limit itself; the fifth and sixth are the reserve.
 	hasRoom := func(used, limit use) bool {
 		fitsObject := used.plus(a.byObject[o.object]).isBelow(5, limit)
 		fitsDeployment := used.plus(a.byDeployment[o.deployment]).isBelow(6, limit)

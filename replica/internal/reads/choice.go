@@ -15,11 +15,12 @@ const calmTime = 10 * time.Second
 
 // choose returns the worker for a read, or nil.
 //
-// The home of an object is its home worker if possible, whose process has the decoded fields. A
-// large object is read only there, so that no second worker loads it. A tiny object prefers the
-// leader's own worker, which saves two messages. An object between these sizes prefers its home,
-// and stays there while it changes, because another worker would decode each version. Other reads
-// leave a home that is much busier than another worker.
+// The home of an object is the worker on which it lives, whose process has the decoded fields. If
+// that worker cannot run the read, a hash of the object's name chooses the home. A large object is
+// read only there, so that no second worker loads it. A tiny object prefers the leader's own
+// worker, which saves two messages. An object between these sizes prefers its home, and stays there
+// while it changes, because another worker would decode each version. Other reads leave a home that
+// is much busier than another worker.
 func (t *Table) choose(s *scheduler.State, n *record.Namespace, r *read) *Worker {
 	isTiny, isLarge := n.Bytes <= kinds.TinyObjectBytes, n.Bytes > kinds.SmallObjectBytes
 	if own := t.suited(s, s.Worker(t.store.ID), r); own != nil && isTiny && own.hasFreeSlot() {
@@ -46,7 +47,8 @@ func (t *Table) choose(s *scheduler.State, n *record.Namespace, r *read) *Worker
 // of its slots.
 func (w *Worker) hasFreeSlot() bool { return 2*len(w.reads) < w.slots }
 
-// firstSuited searches the workers in a circle, from any position.
+// firstSuited returns the first worker that may run a read, or nil. The search starts at the given
+// position and wraps around.
 func (t *Table) firstSuited(s *scheduler.State, from uint64, r *read) *Worker {
 	all := s.Workers()
 	for i := range uint64(len(all)) {

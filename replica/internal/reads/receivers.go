@@ -62,7 +62,8 @@ func (r *Receivers) Zero(s *scheduler.State, namespace, field string) (schema.Ze
 	return schema.Zero{}, false
 }
 
-// AreChecked returns schema.Struct.ChecksReceivers for a present version.
+// AreChecked reports whether the leader must check the receivers of the messages that a present
+// version sends (schema.Struct.ChecksReceivers).
 func (r *Receivers) AreChecked(s *scheduler.State, d *record.Deployment) bool {
 	return slices.ContainsFunc(r.of(s, d), func(sender schema.Struct) bool { return sender.ChecksReceivers })
 }

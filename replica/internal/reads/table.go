@@ -60,8 +60,8 @@ type read struct {
 	number uint64  // as in api.Assign.Read
 	chunks []*chunk.Manifest
 
-	avoided  []*Worker // have returned it
-	unfit    *api.Task // the failure on the last one, if that would recur
+	avoided  []*Worker // workers that have given the read back
+	unfit    *api.Task // the failure on the last of them, if it would recur
 	obstacle string    // for the error after the timeout
 
 	lacksWorker bool // no worker could run it at the last try
@@ -114,7 +114,7 @@ func (t *Table) Start(q Request) {
 	}
 }
 
-// place sends a read without a worker to one, refuses it, or leaves it to the next Review.
+// place sends a read to a worker, refuses the read, or leaves it to the next Review.
 func (t *Table) place(s *scheduler.State, r *read) {
 	var refusal *api.Error
 	r.version, refusal = t.versionFor(s, r.ReadObject)
@@ -136,6 +136,7 @@ func (t *Table) place(s *scheduler.State, r *read) {
 		t.send(s, n, r, w)
 	case r.unfit != nil:
 		t.answer(r, r.unfit)
+	// All suitable workers have given the read back. The next Review tries them again.
 	case len(r.avoided) > 0:
 		r.avoided = nil
 	default:

@@ -15,8 +15,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxCopies is the number of copies that the table remembers for all workers. A forgotten copy is
-// sent again.
+// maxCopies is the number of copies of namespaces that the table remembers for all workers. A
+// forgotten copy is sent again.
 const maxCopies = 200_000
 
 // loadingTime is added to the timeout that a worker gets. Review ends a late read long before, but
@@ -178,7 +178,7 @@ func (t *Table) takeReport(s *scheduler.State, r *read, c *api.Complete) {
 	t.place(s, r)
 }
 
-// Inputs implements store.ReadInputs.
+// Inputs returns the namespaces and large values that a worker needs for its present reads.
 func (t *Table) Inputs(worker string) (namespaces []string, manifests []*chunk.Manifest) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,9 +7,9 @@ import (
 )
 
 // The read of an object uses a slot of a worker, so it must end when its caller leaves. A closed
-// stream shows that only for a command: a service and the HTTP server keep one stream for all their
-// calls. So a client lists its abandoned reads in api.Calls, and a follower does the same for the
-// reads that it has forwarded.
+// stream shows that only for the command line: a service and the HTTP server keep one stream for
+// all their calls. So a client lists its abandoned reads in api.Calls, and a follower does the same
+// for the reads that it has forwarded.
 
 // abandonedEvery is the time between two searches of a follower for abandoned reads.
 const abandonedEvery = 50 * time.Millisecond

@@ -30,7 +30,7 @@ func (c *Call) Fail(code api.Code, format string, args ...any) {
 	c.FailWith(errs.API(code, format, args...))
 }
 
-// FailWith is Fail for an error that exists.
+// FailWith is like Fail, but takes an *api.Error.
 func (c *Call) FailWith(e *api.Error) {
 	if c.doubt.covers(e.GetCode()) {
 		c.doubt.again(c)
@@ -44,7 +44,8 @@ func (c *Call) Refuse(r record.Result) {
 	c.FailWith(apiconv.Refusal(r))
 }
 
-// Request returns a command as the request of the call's token. The caller must propose it.
+// Request wraps a command so that the scheduler applies it with the rights of the call's token. The
+// caller must propose it.
 func (c *Call) Request(cmd record.Command) record.Command {
 	c.doubt.proposed = true
 	return record.WithToken(c.By, cmd)

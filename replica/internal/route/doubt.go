@@ -11,13 +11,13 @@ import (
 
 // doubt describes how far the state behind the answer to a call can be trusted.
 type doubt struct {
-	again    func(*Call) // handleAgain of the leader that answers the call; nil while the call is forwarded, or is stale
+	again    func(*Call) // restarts the call; nil if the call is forwarded or is a stale read
 	current  bool        // the state has all changes that were committed before the call arrived
 	lowLevel bool        // the farm can have a higher feature level than the state
 	proposed bool        // the call has made a command for the log
 }
 
-// covers reports whether a refusal could be the result of a state that is behind.
+// covers reports whether a refusal with this code could be the result of a state that is behind.
 func (d doubt) covers(code api.Code) bool {
 	switch {
 	case d.again == nil, d.current:

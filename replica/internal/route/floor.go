@@ -50,7 +50,7 @@ func needsFloor(method string) bool {
 // holdForFloor passes calls to the forwarder, which keeps them until the state has reached the
 // floor. It returns the questions for this node's own view, with which "farm status" explains a
 // farm without a leader, and with which nodes find each other. A client's regular question for the
-// members must wait, because the client would take the level in the answer for that of the farm.
+// members must wait, because the client would mistake the level in the answer for the farm's level.
 func (n *Router) holdForFloor(calls []*Call) []*Call {
 	var views []*Call
 	for _, c := range calls {

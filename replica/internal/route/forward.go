@@ -35,7 +35,7 @@ const forwardRetryPause = 20 * time.Millisecond
 // add accepts a call. New calls are forwarded at once, and returned calls after
 // forwardRetryPause.
 func (h *forwarder) add(c *Call) {
-	if c.Op == nil && c.releaseCredit != nil { // see leaderLink.noticed
+	if c.Op == nil && c.releaseCredit != nil { // leaderLink.noticed has dropped its content
 		c.Fail(api.Code_UNAVAILABLE, "the leader has changed; repeat the request")
 		return
 	}
@@ -248,8 +248,9 @@ func (l *leaderLink) receive() {
 	}
 }
 
-// noticed frees the credit of a call that now waits at the leader. Beyond MaxKeptRequestBytes the
-// call loses its operation, so its client must repeat it for another leader.
+// noticed handles the leader's notice that a forwarded call has begun a long wait, and frees the
+// credit of that call. If the kept calls would exceed MaxKeptRequestBytes, this node drops the
+// content of the call, so its client must repeat it if the leader changes.
 func (l *leaderLink) noticed(seq uint64) {
 	l.mu.Lock()
 	c := l.pending[seq]

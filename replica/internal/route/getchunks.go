@@ -49,7 +49,7 @@ func (n *Router) pointToFiles(ctx context.Context, hashes []chunk.Hash) (*api.Pa
 }
 
 // findChunks returns chunks from the state of this node. If worker is not empty, the chunks that
-// its tasks do not need look as if the farm did not have them.
+// its tasks do not need are reported as missing.
 func (n *Router) findChunks(ctx context.Context, worker string, hashes []chunk.Hash) *api.PartsFound {
 	found, err := n.values.FindChunks(ctx, hashes)
 	if err != nil {

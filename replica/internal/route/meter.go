@@ -15,9 +15,10 @@ const (
 	poolFactor = 4
 )
 
-// meteredConn counts what gRPC holds for the streams of a connection. Read fails if the share has
-// no credit for a frame, and gRPC then closes the connection. To wait instead could be a deadlock,
-// because the rest of a message that has credit can come behind that frame.
+// meteredConn counts what gRPC holds for the streams of a connection. Read fails if the token's
+// share of the memory budget has no credit for a frame, and gRPC then closes the connection. To
+// wait instead could be a deadlock, because the rest of a message that has credit can come behind
+// that frame.
 //
 // A stream counts until its end passes the connection. Its handler can end much earlier, if the
 // client does not read.
@@ -47,7 +48,8 @@ func newMeteredConn(c net.Conn, token string, share *memory.Share, onClose func(
 	return &meteredConn{Conn: c, token: token, share: share, onClose: onClose, in: frameScanner{skip: prefaceBytes}, streams: map[uint32]*meteredStream{}}
 }
 
-// Read never reads beyond the end of a frame, so that last is the frame on which gRPC works.
+// Read never reads beyond the end of a frame, so that c.last names the stream whose frame gRPC is
+// handling.
 func (c *meteredConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b[:min(len(b), c.in.wanted())])
 	f, complete := c.in.scan(b[:n])

@@ -14,8 +14,9 @@ import (
 	"farm/replica/internal/values"
 )
 
-// Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs. The
-// answer has no barrier, so it asks for an upload, but does not prove that the farm lacks a chunk.
+// Offer implements api.PartsServer. It returns the offered hashes whose chunks the caller must
+// upload. The answer has no barrier, so it asks for an upload, but does not prove that the farm
+// lacks a chunk.
 func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
 	if _, err := n.guard.ChunkWorker(ctx); err != nil {
 		return nil, err

@@ -66,9 +66,9 @@ func (c *Call) DataBytes() int64 {
 	return 0
 }
 
-// admitRequests waits for credit for the calls of one message. They keep it until each call is
-// answered or has called ReleaseCredit, even if their client leaves. s is the stream that brings
-// further messages, or nil.
+// admitRequests waits for credit for the calls of one message. The calls keep their credit until
+// each call is answered or has called ReleaseCredit, even if their client leaves. s is the stream
+// that brings further messages, or nil.
 func (n *Router) admitRequests(ctx context.Context, calls []*Call, s *Stream) error {
 	var large []*Call
 	var total int64

@@ -84,8 +84,8 @@ func (s *Stream) notify(seq uint64) {
 	background.Signal(s.hasReplies)
 }
 
-// replyToRead is reply for an answer that the client can ask for again if there is no credit for
-// it.
+// replyToRead is reply for the answer to a read. Without credit for that answer it sends an error
+// instead, and the client asks again.
 func (s *Stream) replyToRead(r *api.Reply) {
 	release, fits := reserveAnswer(s.answers, s.token, r)
 	switch {

@@ -7,8 +7,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// addCautions adds their cautions to the tasks of a reply. A view cannot do that, because cautions
-// depend on the log time, which an idle farm does not write into its state.
+// addCautions adds cautions, the warnings about a retry, to the failed and cancelled tasks of a
+// reply. An apiconv.View cannot do that, because cautions depend on the log time, which an idle
+// farm does not write into its state.
 func addCautions(r *api.Reply, s *scheduler.State, now int64) {
 	list := r.GetTasks().GetTasks()
 	if v := r.GetTask(); v != nil {

@@ -98,9 +98,10 @@ func (x *change) refuseOtherContent(existing string) {
 	x.n.refuseOtherWork(x.c, existing+warning.OtherChange+": use a new key only for a new change, because the same change would then be made twice")
 }
 
-// findReceipt returns the log time at which the request of a named set has taken effect, or 0. It
-// also chooses the naming of the task. Even a set without an ID needs one, because it may change
-// nothing.
+// findReceipt returns the log time at which this request has already taken effect, or 0. A
+// namespace keeps such receipts in its ledger, so that a script that runs again skips its earlier
+// sets. findReceipt also fills x.naming, under which the task gets its receipt. Even a set without
+// an ID needs a naming, because it may change nothing.
 func (x *change) findReceipt(ledgers scheduler.Ledgers) int64 {
 	areKept, _ := ledgers.AreKept()
 	if !areKept || x.remove || (x.q.Request == "" && !ledgers.Has(x.q.Namespace)) {
@@ -115,8 +116,8 @@ func (x *change) repetition() *record.Submit {
 	return &record.Submit{ID: x.q.Id, Namespace: x.q.Namespace, Kind: record.Patch, Naming: x.naming}
 }
 
-// skip answers a set that has a receipt. The log must have that too, because it belongs to the
-// replay of a script.
+// skip answers a set that has a receipt, without changing the variable. It still proposes the
+// repetition, because the state follows the replay of a script.
 func (x *change) skip(ranAt int64) {
 	n := x.n
 	n.store.Propose(x.c.Request(x.repetition()), func(r record.Result, err error) {
@@ -183,7 +184,7 @@ func (x *change) isTakenBack(t *record.Task) (isGone bool) {
 }
 
 // submitEarly submits a task that waits for the rendezvous of its client, and answers the call at
-// once.
+// once. A rendezvous lets the sets of a group take effect together or not at all.
 func (x *change) submitEarly(task *record.Submit) {
 	n := x.n
 	task.FollowRendezvous(x.q.Rendezvous)

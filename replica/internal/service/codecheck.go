@@ -47,8 +47,8 @@ func (n *Service) CheckCodeWith(check CodeChecker) {
 	n.codeChecks = &codeChecks{check: check, turns: memory.NewBudget[string](MaxCodeChecks), known: map[chunk.Hash]*api.Findings{}}
 }
 
-// checkCode answers with the findings for some code. If the check itself fails, the tasks of the
-// job decide.
+// checkCode answers with the findings for some code. If the check itself fails, the answer is only
+// a warning, and the job's tasks reveal any errors.
 func (n *Service) checkCode(c *route.Call, q *api.CheckCode) {
 	release, err := n.codeChecks.turns.Take(n.life.Ctx, c.By, 1)
 	if err != nil {

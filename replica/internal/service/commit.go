@@ -50,7 +50,7 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 	}
 }
 
-// planCommit returns the task for a commit, and a notice if it ignores fields.
+// planCommit returns the task for a commit, and a notice if the commit ignores fields of a value.
 func (n *Service) planCommit(by string, q *api.Commit) (task *record.Submit, notice string, err error) {
 	planned, err := n.values.PlanAccess(q.GetAccess(), func(text string) { notice = text }, by)
 	if err != nil {

@@ -12,8 +12,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// A token with patterns sees nothing outside them. Lists of tasks, jobs, schedules and namespaces
-// are filtered while they are read. The functions here filter the other answers.
+// A token with patterns applies only to the namespaces, queues and handlers whose names match them,
+// and must not see any others. Lists of tasks, jobs, schedules and namespaces are filtered while
+// they are read. The functions here filter the other answers.
 
 // concealed reports whether an answer describes an object to which the token does not apply. The
 // object can have changed since the router checked it.

@@ -9,15 +9,15 @@ import (
 	"farm/scheduler"
 )
 
-// A map that ends early cancels its job. It must not do that if another map has continued the job
-// meanwhile, as when a script starts again while its earlier command is still there. The leader
-// remembers the last map that has continued each job. A new leader knows none, so the job is then
-// cancelled, and the second map says how to continue it.
+// A run of "farm map" (a map) that ends early cancels its job. It must not do that if another map
+// has continued the job meanwhile, as when a script starts again while its earlier command is still
+// there. The leader remembers the last map that has continued each job. A new leader knows none, so
+// the job is then cancelled, and the second map says how to continue it.
 
 // maxContinued is the number of continued jobs that a leader remembers.
 const maxContinued = 4096
 
-// continuedJobs is that memory. The zero value is empty.
+// continuedJobs remembers the last map of each continued job. The zero value is empty.
 type continuedJobs struct {
 	mu   sync.Mutex
 	term uint64            // in which this node has learned runs

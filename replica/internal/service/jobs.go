@@ -136,7 +136,7 @@ func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
 	n.show(c, apiconv.ShowJobWithStages(q.Id, c.Limited))
 }
 
-// retryOneJob returns false if it has ended the call.
+// retryOneJob replaces the failed tasks of one job. It returns false if it has ended the call.
 func (n *Service) retryOneJob(c *route.Call, q *api.RetryJob) bool {
 	retry := &apiconv.Retry{Request: q}
 	for over, permitted := false, false; !over; {

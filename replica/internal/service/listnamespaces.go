@@ -11,6 +11,11 @@ import (
 	"farm/scheduler/record"
 )
 
+// A list shows either the present, or the moment at which a scan (a long read of many namespaces)
+// has begun. A list of such a moment has two parts: the namespaces that still exist, and then those
+// that were removed since. RemovedFrom and RemovedNext are the cursor of the second part: a
+// position plus one, so that 0 means none.
+
 func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 	limit := int(q.Limit)
 	if limit == 0 {
@@ -147,8 +152,8 @@ func (l *listing) accepts(name string) bool {
 	return l.wanted.Accepts(name) && (l.limited == nil || l.limited.CoversNamespace(name).Code == record.OK)
 }
 
-// add adds a namespace to the list if it belongs there. It reports whether later ones can belong
-// there.
+// add adds a namespace to the list if it belongs there. It reports whether the list may continue
+// with later names.
 func (l *listing) add(s *scheduler.State, n *record.Namespace) bool {
 	switch {
 	case !strings.HasPrefix(n.Name, l.wanted.Prefix()):

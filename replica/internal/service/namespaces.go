@@ -58,7 +58,8 @@ func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 	}
 }
 
-// Sizes of the pages of receipts, in bytes. The first one shares its answer with the items.
+// Sizes of the pages of receipts, in bytes. A receipt records that named work has taken effect in a
+// namespace; an export includes them. The first page shares its answer with the items.
 const (
 	firstReceiptsPage = 512 << 10
 	laterReceiptsPage = 5 << 20
@@ -163,12 +164,12 @@ func restoreBody(q *api.RestoreNamespace) []byte {
 	return body
 }
 
-// variablesWithFunctions returns the variables of a namespace that may hold functions, without the
-// variable but. It never returns nil.
-func variablesWithFunctions(s *scheduler.State, ns, but string) values.ItemList {
+// variablesWithFunctions returns the variables of a namespace that may hold functions, except for
+// the variable with the given name. It never returns nil.
+func variablesWithFunctions(s *scheduler.State, ns, except string) values.ItemList {
 	list := values.ItemList{}
 	s.StoredItems(ns, 0, func(it record.Item, _ uint64) {
-		if namespace.IsVariable(it.Key) && it.Key != "v/"+but && (it.Manifest != nil || namespace.HoldsFunctions(it.Value)) {
+		if namespace.IsVariable(it.Key) && it.Key != "v/"+except && (it.Manifest != nil || namespace.HoldsFunctions(it.Value)) {
 			list = append(list, it)
 		}
 	})

@@ -14,9 +14,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// A client makes the item of a large value itself, see package form. Its first call has no item,
-// and gets the form. Its second call names the uploaded chunks. The leader plans that set with the
-// first chunk in place of the value, and stores the manifest as it is.
+// A client encodes a large value itself, as the item that the namespace will store. For that it
+// needs a description of the variable's type, the form (package form). So its first call has no
+// item, and is answered with the form. Its second call names the uploaded chunks. The leader plans
+// that set with the first chunk in place of the value, and stores the manifest as it is.
 
 // otherFormError ends a plan whose call has no item in the right form.
 type otherFormError struct{ form form.Form }
@@ -54,7 +55,8 @@ func (x *change) planPrepared() (*record.Submit, error) {
 	return x.planGiven(&now, given, m)
 }
 
-// uploadError returns the error of plan for an error about the chunks of the new value.
+// uploadError returns the error that change.plan reports if the chunks of the new value cannot be
+// read or are invalid.
 func (x *change) uploadError(err error) error {
 	switch {
 	case errors.Is(err, values.ErrChanged):

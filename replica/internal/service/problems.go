@@ -69,7 +69,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *record.Token) e
 	return nil
 }
 
-// callers returns the tokens with the role call that expire. A token with patterns sees none.
+// callers returns the tokens with the role "call" that expire. A token with patterns sees none.
 func callers(s *scheduler.State, limited *record.Token) (list []problem.Caller) {
 	if limited != nil {
 		return nil
@@ -83,8 +83,8 @@ func callers(s *scheduler.State, limited *record.Token) (list []problem.Caller) 
 	return list
 }
 
-// slotOccupants returns Facts.SlotOccupants at a log time. A token with patterns sees only the
-// deployments of calls that it sees.
+// slotOccupants returns, by worker, the deployments whose calls occupy its slots at a log time. A
+// token with patterns sees only the deployments of calls that it sees.
 func slotOccupants(s *scheduler.State, limited *record.Token, now int64) map[string][]problem.SlotOccupant {
 	byWorker := map[string][]problem.SlotOccupant{}
 	for _, w := range s.Workers() {
@@ -98,8 +98,8 @@ func slotOccupants(s *scheduler.State, limited *record.Token, now int64) map[str
 	return byWorker
 }
 
-// shortages returns Facts.Shortages. It has only deployments of which the worker has a call that
-// the token sees.
+// shortages returns, by worker, the deployments whose slots that worker cannot fill. It has only
+// deployments of which the worker has a call that the token sees.
 func shortages(s *scheduler.State, limited *record.Token, attached map[string]leases.Connection) map[string][]*api.SlotShortage {
 	byWorker := map[string][]*api.SlotShortage{}
 	for id, c := range attached {

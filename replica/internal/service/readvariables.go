@@ -16,6 +16,11 @@ import (
 	"farm/scheduler/record"
 )
 
+// ReadVariables reads variables of several namespaces as they were at one log index. A client can
+// pin that index, so that the node keeps its content for later requests. Each value comes with a
+// content version (api.Stamp), which identifies the content of its namespace. A later request lists
+// the versions that must be unchanged.
+
 // maxReadBytes is the size after which the answer to ReadVariables has no further values.
 const maxReadBytes = 4 << 20
 
@@ -52,6 +57,7 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 		if err = values.CheckRights(now, q.GetUnchanged(), c.By); err != nil {
 			return
 		}
+		// If the earlier reads are outdated, fall back to the index that the client has pinned.
 		if (s == nil || s.Outdated(apiconv.ContentVersions(q.GetUnchanged())) != "") && q.GetAt() != 0 {
 			s, out.Index, out.Pinned = stateAt(q.At), q.At, true
 		}
@@ -83,7 +89,8 @@ func (n *Service) contentAt(now *scheduler.State, index uint64, names []string) 
 	return n.store.FSM.Pinned(index, names)
 }
 
-// shown returns a state with the content of a namespace that its readers see.
+// shown returns a state with the content of a namespace that its readers see: during a loop, the
+// content after the last whole round.
 func shown(s *scheduler.State, name string) *scheduler.State {
 	return s.AfterRounds([]string{name}, s.Membership)
 }
@@ -130,8 +137,8 @@ func namesOf(q *api.ReadVariables) (names []string) {
 	return names
 }
 
-// addVariables adds the content versions of all keys to an answer, and as many values as fit. check
-// returns the reason why the caller cannot read a namespace.
+// addVariables adds the content versions of all keys to an answer, and as many values as fit. The
+// function check returns the reason why the caller cannot read a namespace.
 func (n *Service) addVariables(out *api.VariableList, now, s *scheduler.State, keys []*api.GetKey, check func(name string) *api.Error) {
 	size := 0
 	for _, k := range keys {

@@ -10,6 +10,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// A script that names its work can run again, and then skips the work for which the namespaces have
+// receipts. That is a replay. It ends in a conflict if the script or the namespaces have changed
+// meanwhile.
+
 // refuseConflict answers a call with a conflict. If the call belongs to a script that starts again,
 // the answer tells how that script can begin anew.
 func (n *Service) refuseConflict(c *route.Call, r record.Result) {

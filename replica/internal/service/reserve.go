@@ -12,8 +12,11 @@ import (
 	"farm/scheduler/record"
 )
 
+// A reservation is a task that holds namespaces for a client's transaction. It is granted when it
+// has its turn in all of them, and expires unless the client renews it.
+
 // maxGrantWait is the time after which a client gets an answer although its reservation still
-// waits, so that it renews it in time.
+// waits, so that the client can renew the reservation in time.
 const maxGrantWait = time.Duration(record.ReservationLease / 5)
 
 // reserve creates or renews a reservation, and answers when it is granted.

@@ -10,7 +10,8 @@ import (
 	"farm/scheduler"
 )
 
-// A scan holds one log index on this node, lists its group there, and reads it page by page. No
+// A scan reads a variable from many namespaces as they were at one moment. It makes this node keep
+// the content of one log index, lists the namespaces at that index, and reads them page by page. No
 // lock is needed to keep that index, so a page unlocks the state after every few variables.
 
 // keysPerView is the number of variables that a scan reads before it unlocks the state.

@@ -18,6 +18,12 @@ import (
 	"farm/scheduler/record"
 )
 
+// A set assigns a value to a variable. The leader plans it: it computes the changed items from the
+// stored ones, and submits a task that applies them. Other tasks can come first, so the change
+// carries conditions: Delta.At names the only version that it fits, and Delta.Require lists items
+// that must be unchanged. The key of an item is "v/NAME" for a variable and "d/NAME" for a
+// declaration. The head of a variable is the part before its data.
+
 // MaxSetBytes is the largest JSON text that a client can assign to a variable. An encoded value can
 // be as large as a variable.
 const MaxSetBytes = 64 << 20
@@ -56,8 +62,8 @@ func (x *change) planSet() (*record.Submit, error) {
 	return x.planWith(&now, text.Value)
 }
 
-// loadContent loads what a set needs of its namespace. It reserves the memory for that, and for
-// further bytes.
+// loadContent loads what a set needs of its namespace. It reserves the memory for these items, plus
+// the given number of bytes.
 func (x *change) loadContent(further int64) (now content, release func(), err error) {
 	n := x.n
 	var withFunctions values.ItemList
@@ -95,8 +101,9 @@ func (x *change) loadContent(further int64) (now content, release func(), err er
 	return now, release, nil
 }
 
-// comparesJSON reports whether a set needs all of the old value. JSON can only repeat the values of
-// marked types, and must not clear the data that it lacks.
+// comparesJSON reports whether a set needs all of the old value. A set from JSON needs it in two
+// cases: a type has the mark gotypes.InGoForm, so that the JSON may only repeat its old value; or
+// the value has data that JSON does not show, which the set must not clear.
 func (x *change) comparesJSON(list values.ItemList) bool {
 	needsWhole := func(it record.Item) bool {
 		if it.Manifest == nil || !namespace.IsVariable(it.Key) {
@@ -165,8 +172,8 @@ func (x *change) given(now *content, text []byte) namespace.Given {
 	return given
 }
 
-// planGiven is planWith for any value. prepared is nil, or the manifest of an item of which given
-// has only the beginning.
+// planGiven is planWith for any value. If the client has uploaded the item, prepared is its
+// manifest, and the argument given has only its beginning. Otherwise prepared is nil.
 func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.Manifest) (*record.Submit, error) {
 	x.notice = ""
 	d, err := given.Set(now.items, x.q.Key)

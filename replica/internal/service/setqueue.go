@@ -27,8 +27,8 @@ type setQueues struct {
 	queues map[string][]*change // by namespace; an entry exists while a goroutine works on the queue
 }
 
-// join adds a request to the queue of its namespace and reports whether it did. Unless open is
-// true, it joins only a queue that exists already.
+// join adds a request to the queue of its namespace and reports whether it did. It creates a queue
+// only if the argument open is true.
 func (qs *setQueues) join(x *change, open bool) bool {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 	"farm/scheduler/record"
 )
 
-// answerCaller tells a token with the role call the members of the farm, and its own rights.
+// answerCaller tells a token with the role "call" the members of the farm, and its own rights.
 func (n *Service) answerCaller(c *route.Call) {
 	v := n.memberStatus()
 	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
@@ -99,7 +99,7 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	return v
 }
 
-// retention describes the real retention, which can be nil.
+// retention describes how long finished work is in fact kept. r can be nil.
 func retention(r *record.RealRetention) *api.Retention {
 	if r == nil {
 		return nil
@@ -111,7 +111,7 @@ func retention(r *record.RealRetention) *api.Retention {
 	return v
 }
 
-// setAside describes the works for which a worker is quarantined.
+// setAside describes the work that a worker no longer gets, because it is quarantined for it.
 func setAside(s *scheduler.State, w *record.Worker) (list []*api.SetAside) {
 	for _, a := range s.QuarantinedFor(w) {
 		reason := warning.OneLine(strings.ToValidUTF8(a.Cause, "")) // the state cuts a cause at any byte

@@ -11,8 +11,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// These times replace store.StoreTimeout for a deployment that would drop finished rounds. It waits
-// for a store that has begun for much longer than for a round, which may hang.
+// A loop commits its rounds only from time to time, and such a commit is called a store. A command
+// that would discard uncommitted rounds, such as a deployment, first waits for the stores.
+
+// These times replace store.StoreTimeout for a deployment that would drop finished rounds. The
+// deployment waits only briefly for a round, which may hang, but long for a store that has begun.
 const (
 	deployTimeout      = 25 * time.Second
 	deployStoreTimeout = time.Hour
@@ -49,8 +52,8 @@ func (w *storeWaits) end(command string) {
 	delete(w.byCommand, command)
 }
 
-// awaitStores lets the loops store that the command of a call concerns. It reports whether the
-// command can follow. Otherwise the call needs no further answer.
+// awaitStores asks the loops that a command affects to store, and waits for them. It reports
+// whether the command can follow. Otherwise the call needs no further answer.
 func (n *Service) awaitStores(c *route.Call, cmd record.Command) bool {
 	c.ReleaseCredit()
 	key := string(store.Encode(cmd))

@@ -72,8 +72,9 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	})
 }
 
-// wouldReuseLost reports whether a submission would get an earlier result that nobody can read. The
-// task of a stage finds its earlier result only later, so any loss counts for it.
+// wouldReuseLost reports whether a submission would get an earlier result that nobody can read. A
+// task in a stage of a pipeline looks up its earlier result only later, so for such a task any lost
+// chunk counts.
 func (n *Service) wouldReuseLost(cmd *record.Submit, by string) bool {
 	var earlier *record.Task
 	var isOfStage bool
@@ -84,7 +85,7 @@ func (n *Service) wouldReuseLost(cmd *record.Submit, by string) bool {
 	return earlier != nil && (n.values.IsLost(earlier.OutputFiles()) || n.values.IsLost(earlier.LargeResult))
 }
 
-// submitAndWait submits a task and passes it to then when it has finished.
+// submitAndWait submits a task and calls the given function when the task has finished.
 func (n *Service) submitAndWait(c *route.Call, cmd *record.Submit, then func(*record.Task)) {
 	cmd.Awaited = true
 	w := n.waiters.hold(cmd.ID, c.Stream, func(e ending) { then(e.task) })
@@ -95,6 +96,8 @@ func (n *Service) submitAndWait(c *route.Call, cmd *record.Submit, then func(*re
 		switch {
 		case r.Code == record.OK && err == nil:
 			forgetWork(c)
+			// The task can have ended before this result arrived. Order tells tasks with one ID
+			// apart.
 			switch t := n.waiters.release(w); {
 			case t == nil: // the waiter will call then
 			case t.Order != r.Order: // it can be an earlier task with this ID
@@ -158,7 +161,7 @@ func (n *Service) otherWork(cmd *record.Submit) (message string) {
 	return message
 }
 
-// thenIfFinished passes the task to then if it has already finished and its waiter was not
+// thenIfFinished calls the given function if the task has already finished and its waiter was not
 // called.
 func (n *Service) thenIfFinished(id string, w *waiter, then func(*record.Task)) {
 	if t := n.finishedTask(id); t != nil && n.waiters.remove(w) {

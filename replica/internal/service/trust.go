@@ -11,8 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// changeTrust carries out a call that changes the Trust, and answers when the nodes use the new
-// one.
+// changeTrust carries out a call that changes the farm's security settings (record.Trust), and
+// answers when the nodes use the new settings.
 func (n *Service) changeTrust(c *route.Call, change func(*route.Call) error) {
 	if !n.router.AwaitCurrent(c) { // a state that is behind can make the call look like a repeated one
 		return
@@ -27,7 +27,8 @@ func (n *Service) changeTrust(c *route.Call, change func(*route.Call) error) {
 	})
 }
 
-// offerTokens takes an open farm to record.StageTokens.
+// offerTokens begins to secure an open farm: the nodes change to TLS, and the farm gets an
+// authority and a token for its administrator. It ends at record.StageTokens.
 func (n *Service) offerTokens(c *route.Call) error {
 	admin, err := apiconv.Fingerprint(c.GetSecure().GetKey())
 	if err != nil {

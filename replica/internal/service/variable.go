@@ -128,9 +128,10 @@ func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, v
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Json: j, Type: typ, Version: version}}})
 }
 
-// itemsToRead is variableItems for a reader. s has the content that the reader sees, and now has
-// the deployments. An object gets the new fields of a version only with its next call. Until then,
-// they read as zero.
+// itemsToRead is like variableItems, but also knows the fields of deployed objects. s is the state
+// with the content that the reader sees; the argument now is the present state, which has the
+// deployments. An object gets the new fields of a version only with its next call. Until then, they
+// read as zero.
 func (n *Service) itemsToRead(now, s *scheduler.State, q *api.GetKey) (list values.ItemList, version uint64) {
 	list, version = variableItems(s, q.Namespace, q.Key)
 	object := s.Namespace(q.Namespace)

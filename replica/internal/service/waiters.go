@@ -22,7 +22,7 @@ type waiter struct {
 	key    string
 	stream *route.Stream
 	then   func(ending)
-	timer  *time.Timer // set by limit; otherwise nil
+	timer  *time.Timer // set by setTimeout; otherwise nil
 	gone   bool
 
 	held  bool         // see hold
@@ -43,8 +43,8 @@ func (e ending) final() bool {
 // client. Requests contain only valid UTF-8, so no ID looks like the key of a job.
 func jobKey(id string) string { return "\xff" + id }
 
-// add registers then for the end of the task or job with this key. then is called once, on the
-// apply path and while the state is locked, so it must neither block nor read the state.
+// add registers a callback for the end of the task or job with this key. The callback runs once, on
+// the apply path and while the state is locked, so it must neither block nor read the state.
 func (ws *waiters) add(key string, s *route.Stream, then func(ending)) *waiter {
 	return ws.insert(&waiter{key: key, stream: s, then: then})
 }
@@ -73,7 +73,8 @@ func (ws *waiters) insert(w *waiter) *waiter {
 	return w
 }
 
-// setTimeout removes w after the time d and calls late, unless w was called or removed before.
+// setTimeout removes w after the time d and calls the function late, unless w was called or removed
+// before.
 func (ws *waiters) setTimeout(w *waiter, d time.Duration, late func()) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()

@@ -23,9 +23,9 @@ import (
 // full. Only the leader uses it. Submissions with the same place continue in the order of their
 // arrival.
 //
-// Beyond route.MaxKeptRequestBytes, a submission waits without its work. In its turn the waiting
-// room recalls it: it ends the round of its wait, after which a client repeats a submission, and
-// lets no later submission pass meanwhile.
+// Beyond route.MaxKeptRequestBytes, a submission waits without its work. When its turn comes, the
+// waiting room recalls it: the call gets a timeout, which makes the client send the submission
+// again, and a placeholder keeps its position meanwhile.
 type waitingRoom struct {
 	waiting atomic.Int64  // number of waiting submissions
 	recheck chan struct{} // holds a token when run must check the submissions again
@@ -144,7 +144,7 @@ func recalledPosition(line []*route.Call, c *route.Call) int {
 	})
 }
 
-// placeholder returns a call that keeps the position of a recalled submission until its round would
+// placeholder returns a call that keeps the position of a recalled submission until its wait would
 // have ended.
 func placeholder(c *route.Call) *route.Call {
 	wait := *c.RoomWait
@@ -152,9 +152,9 @@ func placeholder(c *route.Call) *route.Call {
 	return &route.Call{Call: c.Call, Stream: c.Stream, RoomWait: &wait, Reply: func(*api.Reply) {}}
 }
 
-// takeFinished removes and returns the submissions whose wait is over: ready ones have room
-// now, and late ones have waited as long as their clients allow, or are recalled. free returns the
-// room for tasks like the given one.
+// takeFinished removes and returns the submissions whose wait is over: ready ones have room now,
+// and late ones have waited as long as their clients allow, or are recalled. The function free
+// returns how many tasks like the given one have room.
 func (r *waitingRoom) takeFinished(free func(*record.Submit) int, now time.Time) (ready, late []*route.Call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

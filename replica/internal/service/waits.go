@@ -8,10 +8,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// addWaits adds to a reply for which other work its task or its loops wait. Only a long wait gets
-// such a text, so addWaits needs the present log time. The state alone does not have that time,
-// because its clock stands still while no entry is written. limited is the caller's token, or nil
-// if it has no patterns.
+// addWaits adds a text to the task or the loops of a reply that names the other work for which they
+// wait. Only a long wait gets such a text, so addWaits needs the present log time. The state alone
+// does not have that time, because its clock stands still while no entry is written. limited is the
+// caller's token, or nil if it has no patterns.
 func addWaits(r *api.Reply, s *scheduler.State, limited *record.Token, now int64) {
 	v, loops := r.GetTask(), r.GetLoops().GetLoops()
 	if v != nil && s.IsLive(v.Id) {

@@ -74,8 +74,8 @@ func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 }
 
 // endWatchOfOldLeader returns the error that makes a client watch again. It first repeats the
-// state, which clients ignore, because released clients give up if a stream breaks long after its
-// last event.
+// state, which clients ignore, because clients of earlier releases give up if a stream breaks long
+// after its last event.
 func endWatchOfOldLeader(state *api.Event, g api.Farm_WatchServer) error {
 	if state != nil {
 		if err := g.Send(state); err != nil {

@@ -23,9 +23,9 @@ func (n *Store) Barrier(ctx context.Context) error {
 	return nil
 }
 
-// Check returns the verdict of a check that reads the state. The state can be behind, also while
-// Leads is true. So if the check fails, Check repeats it after a Barrier, or returns the error of
-// that.
+// Check runs a function that checks the state, and returns its error. The state can be behind, also
+// while Leads is true. So after an error, Check waits for a Barrier and runs the function again. If
+// the Barrier fails, Check returns that error.
 func (n *Store) Check(ctx context.Context, check func() error) error {
 	if check() == nil {
 		return nil

@@ -10,7 +10,9 @@ import (
 	"farm/scheduler"
 )
 
-// Clock computes the log time and the calendar time from the clocks of this machine.
+// Clock computes the log time and the calendar time from the clocks of this machine. Log time never
+// runs backwards, and measures all durations. Calendar time is log time plus a shift, which changes
+// when the wall clock is corrected.
 type Clock struct {
 	mu    sync.Mutex
 	clock logtime.Clock
@@ -51,7 +53,7 @@ func (s *Clock) Skip(d time.Duration) {
 }
 
 // PeekCalendarTime is CalendarTime for any node. It reads a copy of the clock, because a reading
-// makes the clock trust itself, which only the clock of a leader may do.
+// changes the clock: later readings build on it, which is right only on a leader.
 func (s *Clock) PeekCalendarTime() int64 {
 	s.mu.Lock()
 	c := Clock{clock: s.clock}

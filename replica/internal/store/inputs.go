@@ -10,7 +10,8 @@ import (
 type ReadInputs func(worker string) (namespaces []string, manifests []*chunk.Manifest)
 
 // InputsWithoutTasks returns the data that a worker needs for calls that are no tasks: its reads,
-// and the calls of its members on the fast path. The caller must hold the lock of the state.
+// and the calls that its namespaces make on the fast path of a loop, outside the log. The caller
+// must hold the lock of the state.
 func (n *Store) InputsWithoutTasks(s *scheduler.State, worker string) (namespaces []string, manifests []*chunk.Manifest) {
 	if n.ReadInputs != nil {
 		namespaces, manifests = n.ReadInputs(worker)

@@ -9,8 +9,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// The leader lets loops store before a command that would cost them their rounds. See
-// scheduler/internal/loops/drain.go.
+// A loop commits its rounds only from time to time, and such a commit is called a store. Some
+// commands would discard the rounds since the last store. The leader therefore asks the loops to
+// store before it proposes such a command.
 
 const (
 	// StoreTimeout is the time for which a command or the stop of a node waits for such stores.
@@ -20,7 +21,7 @@ const (
 	storePoll         = 10 * time.Millisecond
 )
 
-// StoresBefore is scheduler.State.StoresBefore for the present state.
+// StoresBefore returns the loops that should store before a command is applied.
 func (n *Store) StoresBefore(cmd record.Command) (need record.NeededStores) {
 	n.FSM.View(func(s *scheduler.State) { need = s.StoresBefore(cmd) })
 	return need

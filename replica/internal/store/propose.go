@@ -42,6 +42,7 @@ func (n *Store) checkCommand(cmd record.Command) record.Result {
 	if r := validate.Command(cmd, n.Clock.CalendarTime); r != nil {
 		return r.Result()
 	}
+	// Only a command that can start work of another token needs a look at the state.
 	if !scheduler.CanLend(cmd) {
 		return record.Result{Code: record.OK}
 	}

@@ -36,7 +36,7 @@ type Sender struct {
 	window     atomic.Int64
 	unanswered atomic.Int64
 	weight     atomic.Int64  // of the unanswered commands
-	answered   chan struct{} // holds a token after an answer
+	answered   chan struct{} // signalled after each answer
 	queue      senderQueue
 }
 
@@ -80,8 +80,9 @@ func (s *Sender) sendInTurn(ctx context.Context, p proposal) error {
 	}
 }
 
-// isFull reports whether the sender must wait for an answer. It can always match the single
-// commands, which have no window. Otherwise a flood of submissions would leave the workers behind.
+// isFull reports whether the sender must wait for an answer. Its window is never smaller than the
+// number of unanswered commands from Store.Propose, which have no window. Otherwise a flood of
+// submissions would leave the workers behind.
 func (s *Sender) isFull() bool {
 	window := max(s.window.Load(), leastWindow, s.store.singleCommands.Load())
 	return s.unanswered.Load() >= window || s.weight.Load() >= logtypes.MaxEntryWeight

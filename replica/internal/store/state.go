@@ -25,8 +25,8 @@ type Machine interface {
 	InChunkFile(chunk.Hash) bool
 }
 
-// State is the state machine of a node. Its views are no part of the interface, because each
-// function that passes through an interface costs an allocation.
+// State is the state machine of a node. View and ViewAt are not in the interface Machine, because a
+// closure that is passed to an interface method costs an allocation.
 type State struct{ Machine }
 
 // View calls fn with the current state, like fsm.Machine.View.

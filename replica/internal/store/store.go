@@ -52,7 +52,8 @@ type Log interface {
 // of a task with the largest change, outcome and submissions.
 const MaxEntry = record.MaxSubmitBytes + record.MaxChangeBytes + record.MaxOutcome + 128<<10
 
-// Leads reports whether this node leads. The state of a leader has reached the floor.
+// Leads reports whether this node leads. The state of a leader has reached record.FloorLevel, the
+// lowest feature level at which a node serves.
 func (n *Store) Leads() bool { return n.reign.Load() != nil }
 
 // Deposed returns a channel that is closed as soon as this node does not lead.
@@ -105,7 +106,7 @@ func (n *Store) Level() (level uint64) {
 // ReachedFloor reports whether the state has a feature level at which a node serves.
 func (n *Store) ReachedFloor() bool { return n.Level() >= record.FloorLevel }
 
-// Trust returns the Trust in the state.
+// Trust returns the security settings in the state.
 func (n *Store) Trust() *record.Trust {
 	t := &record.Trust{}
 	n.FSM.View(func(s *scheduler.State) { t = s.Trust() })

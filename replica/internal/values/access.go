@@ -22,17 +22,18 @@ import (
 	"farm/scheduler/record"
 )
 
-// Clients and handlers describe a transaction by the content versions of their reads and the
-// variables to set. The leader turns the sets into writes of items. Those fit only the content for
-// which it has planned them, so it adds the versions of that content to the reads. A write that
-// first removes its namespace fits any content, so it needs no content version.
+// Clients and handlers describe a transaction by the variables to set, and by a content version
+// (api.Stamp) for each namespace that they have read, which identifies the content that they saw.
+// The leader turns the sets into writes of items. These writes fit only the content for which they
+// were planned, so the leader adds the versions of that content to the reads. A write that first
+// removes its namespace fits any content, so it needs no content version.
 
 // MaxCommitSets is the number of variables that one transaction of a client or handler can set.
 const MaxCommitSets = 4_096
 
-// PlanAccess turns the sets of a transaction into writes. All tokens must apply to its namespaces.
-// The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is final. warn
-// gets the notices about ignored fields.
+// PlanAccess turns the sets of a transaction into writes. All given tokens must apply to its
+// namespaces. The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is
+// final. warn gets the notices about ignored fields.
 func (n *Values) PlanAccess(a *api.Access, warn func(string), tokens ...string) (*api.Access, error) {
 	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > record.MaxImports {
 		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", record.MaxImports, MaxCommitSets)
@@ -152,6 +153,8 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 	for _, q := range sets {
 		assigned["v/"+q.Key] = true
 	}
+	// To save memory, load only the head (the part before the data) of variables that stay, and
+	// only the types of very large variables that are replaced.
 	onlyHead := func(it record.Item) bool { return namespace.IsVariable(it.Key) && !assigned[it.Key] }
 	onlyTypes := func(it record.Item) bool { // no transaction can write such a value again after changing it
 		return assigned[it.Key] && it.Manifest != nil && it.Manifest.Size > record.MaxChangeBytes

@@ -29,8 +29,8 @@ type Files interface {
 
 // BelongsInLog reports whether the nodes store a chunk in the log and the state, and not as a file.
 // A short chunk is faster in the log, where many share a sync. The first chunk of a variable stays
-// there too, because the scheduler compares its head when it applies a change. No such chunk is a
-// long one.
+// there too, because the scheduler compares its head when it applies a change. Such a chunk never
+// exceeds chunk.MaxBytes.
 func BelongsInLog(size int, beginning func() []byte) bool {
 	return size < chunk.MinBytes || (size <= chunk.MaxBytes && beginsVariable(beginning()))
 }
@@ -41,8 +41,8 @@ func beginsVariable(b []byte) bool {
 	return err == nil || namespace.Owner(b) != ""
 }
 
-// commitMessage commits the chunks of one message together, after it has stored those that belong
-// into files.
+// commitMessage commits the chunks of one message together, after it has written the files of those
+// that do not belong in the log.
 func (n *Values) commitMessage(ctx context.Context, owner string, message []chunk.Chunk) error {
 	var inLog, ofFiles []*record.Upload
 	var files []chunk.Chunk

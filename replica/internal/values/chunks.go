@@ -20,8 +20,10 @@ import (
 // chunksPerRead is the number of chunks that are read before the state is unlocked.
 const chunksPerRead = 8
 
-// CommitChunks commits chunks, and waits until all are committed. This node leads, or led a moment
-// ago. A *transfer.RefusedError is final. After other errors, some of the chunks may be committed.
+// CommitChunks commits chunks, and waits until all are committed. A chunk without bytes only renews
+// the lease of a stored chunk. owner is the uploading worker, or empty. This node leads, or led a
+// moment ago. A *transfer.RefusedError is final. After other errors, some of the chunks may be
+// committed.
 func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
 	g, each := errgroup.WithContext(ctx)
 	for _, message := range transfer.Messages(parts) {
@@ -68,18 +70,18 @@ func uploadError(r record.Result) error {
 	return errs.Final(api.Code_INVALID, "%s", r.Detail)
 }
 
-// ReadChunks passes chunks of this node's state to have in their order, or nil for a missing chunk.
-// It reads only a few at a time, so that log entries need not wait long. The error is
+// ReadChunks calls visit for each hash in order, with the chunk's bytes, or with nil for a missing
+// chunk. It reads only a few at a time, so that log entries need not wait long. The error is
 // errs.ErrUnreachable or transfer.Lost.
-func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, visit func(chunk.Hash, []byte)) error {
 	return n.readWhile(ctx, hashes, func(h chunk.Hash, b []byte) bool {
-		have(h, b)
+		visit(h, b)
 		return true
 	})
 }
 
-// readWhile is like ReadChunks, but stops when have returns false.
-func (n *Values) readWhile(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte) bool) (err error) {
+// readWhile is like ReadChunks, but stops when visit returns false.
+func (n *Values) readWhile(ctx context.Context, hashes []chunk.Hash, visit func(chunk.Hash, []byte) bool) (err error) {
 	for some := range slices.Chunk(hashes, chunksPerRead) {
 		var found [chunksPerRead][]byte
 		var inFile [chunksPerRead]bool
@@ -96,7 +98,7 @@ func (n *Values) readWhile(ctx context.Context, hashes []chunk.Hash, have func(c
 					return err
 				}
 			}
-			if !have(h, b) {
+			if !visit(h, b) {
 				return nil
 			}
 		}
@@ -104,23 +106,23 @@ func (n *Values) readWhile(ctx context.Context, hashes []chunk.Hash, have func(c
 	return nil
 }
 
-// Offer returns the hashes whose chunks the farm needs. It first extends the leases that end soon,
-// so that their chunks need not travel again. It returns the same errors as CommitChunks.
+// Offer returns the hashes whose chunks the caller must upload. It first extends the leases that
+// end soon, so that their chunks need not travel again. It returns the same errors as CommitChunks.
 func (n *Values) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, error) {
-	needed, renewable := n.needed(ctx, hashes)
+	needed, renewable := n.toUpload(ctx, hashes)
 	if len(renewable) == 0 {
 		return needed, nil
 	}
 	if err := n.CommitChunks(ctx, "", renewable); err != nil {
 		return nil, err
 	}
-	needed, _ = n.needed(ctx, needed)
+	needed, _ = n.toUpload(ctx, needed)
 	return needed, nil
 }
 
-// needed returns the chunks that are missing, lost or expire soon. renewable has the latter again,
-// without bytes.
-func (n *Values) needed(ctx context.Context, hashes []chunk.Hash) (needed []chunk.Hash, renewable []chunk.Chunk) {
+// toUpload returns the hashes of the chunks that are missing or lost, or whose leases end soon.
+// renewable lists the last kind again, as chunks without bytes for CommitChunks.
+func (n *Values) toUpload(ctx context.Context, hashes []chunk.Hash) (needed []chunk.Hash, renewable []chunk.Chunk) {
 	var known []chunk.Hash
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
@@ -137,11 +139,12 @@ func (n *Values) needed(ctx context.Context, hashes []chunk.Hash) (needed []chun
 	return append(needed, n.copies.Wanted(ctx, known)...), renewable
 }
 
-// LostUsers is copies.Keeper.LostUsers.
+// LostUsers names the first jobs, tasks, namespaces and schedules that need a chunk which this node
+// lacks.
 func (n *Values) LostUsers() []string { return n.copies.LostUsers(n.ctx) }
 
 // FindChunks returns the first chunks, about as many as fit into a message. A missing chunk is nil.
-// The error is that of ReadChunks.
+// It returns the same errors as ReadChunks.
 func (n *Values) FindChunks(ctx context.Context, hashes []chunk.Hash) (found [][]byte, err error) {
 	size := 0
 	err = n.readWhile(ctx, hashes, func(_ chunk.Hash, b []byte) bool {

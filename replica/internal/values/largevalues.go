@@ -43,8 +43,8 @@ const (
 	// BulkBytes limits the bytes of large values that reads and changes hold in memory at the
 	// same time. Further ones wait.
 	BulkBytes = 512 << 20
-	// bulkParts lowers that limit to a part of the memory of a small node, which also holds copies
-	// of the values.
+	// bulkParts lowers that limit to 1/bulkParts of the memory of a small node, which also holds
+	// copies of the values.
 	bulkParts = 8
 	// maxReadAttempts is the number of attempts to read a large value if it changes during each
 	// of them.
@@ -151,8 +151,8 @@ func (n *Values) LoaderOf(list ItemList) namespace.Loader {
 	}
 }
 
-// FindAndLoad returns the complete values of the items that find returns. If they change
-// meanwhile, it tries again.
+// FindAndLoad returns the complete values of the items that the function find selects. If they
+// change meanwhile, it tries again.
 func (n *Values) FindAndLoad(find func(s *scheduler.State) ItemList) (items namespace.Items, release func(), err error) {
 	for range maxReadAttempts {
 		var list ItemList
@@ -181,7 +181,7 @@ func (n *Values) MoveToChunks(ctx context.Context, ns string, c *record.Delta) e
 			continue
 		}
 		m, parts := transfer.Split(c.Put[i].Value)
-		hashes, _ := n.needed(ctx, m.Chunks)
+		hashes, _ := n.toUpload(ctx, m.Chunks)
 		needed := slices.DeleteFunc(parts, func(p chunk.Chunk) bool { return !slices.Contains(hashes, p.Hash) })
 		if err := n.CommitChunks(ctx, "", needed); err != nil {
 			return err

@@ -10,6 +10,9 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
+// The state can list a chunk whose file has disappeared from the disks. The functions here detect
+// that, so that a sender uploads the chunk again or a reader learns of the loss.
+
 const (
 	// seenTime is the time for which a node trusts its last look at the files of a value. Thousands
 	// of submissions in a row can have the same program.

@@ -12,6 +12,9 @@ import (
 	"farm/scheduler"
 )
 
+// A prepared value is the item of a variable that the client has encoded and uploaded itself. The
+// node checks it chunk by chunk, so the value is never in memory as a whole.
+
 const (
 	// maxCheckedItems limits the items whose checks a node remembers.
 	maxCheckedItems = 1024
@@ -40,7 +43,7 @@ func (c *checkedItems) once(m *chunk.Manifest, check func() error) error {
 	}
 	c.mu.Unlock()
 	err := result()
-	if err != nil { // the cause can pass
+	if err != nil { // the cause can be temporary, so do not remember the error
 		c.mu.Lock()
 		delete(c.byManifest, key)
 		c.mu.Unlock()

@@ -10,11 +10,11 @@ import (
 )
 
 // A worker machine may read the large results and the files that its tasks get from the earlier
-// jobs of a pipeline. A task with --from-all can get 100,000 of them, and its worker asks for each
-// one. So a node collects their chunks once for each stage.
+// jobs of a pipeline (their products). A task with --from-all can get 100,000 of them, and its
+// worker asks for each one. So a node collects their chunks once for each stage.
 
-// inProducts looks in the products that tasks get for their own inputs. It returns a task of each
-// job that also gets all products of an earlier one.
+// inProducts looks in the products that tasks get for their own inputs. For each job that uses
+// --from-all, it returns one task, so that the caller can search those products separately.
 func (f *chunkFinder) inProducts(s *scheduler.State, tasks []*record.Task) (reducing []string) {
 	listed := map[string]bool{}
 	for _, t := range tasks {
@@ -67,8 +67,9 @@ func eachManifest(s *scheduler.State, t *record.Task, earlier int, from uint64, 
 	return 0, false
 }
 
-// reducedChunks has for some open stages the chunks of all products of their --from-all jobs. These
-// jobs have succeeded, so the chunks do not change. The zero value is empty.
+// reducedChunks caches, for each unfinished stage of a pipeline, the chunks of all products that
+// the stage reads with --from-all. The earlier jobs have succeeded, so the chunks do not change.
+// The zero value is empty.
 type reducedChunks struct {
 	collecting sync.Mutex // lock it before the state, so that several requests share one pass
 	mu         sync.Mutex // guards byStage; lock it after the state
@@ -106,6 +107,7 @@ func (r *reducedChunks) put(key stageKey, chunks map[chunk.Hash]bool) {
 func (r *reducedChunks) chunksFor(task string, view func(func(*scheduler.State))) map[chunk.Hash]bool {
 	var key stageKey
 	var earlier []record.EarlierJob
+	// whileRunning locks the state and calls fn, unless the task has ended since the last call.
 	whileRunning := func(fn func(*scheduler.State, *record.Task)) (runs bool) {
 		view(func(s *scheduler.State) {
 			t := s.Task(task)

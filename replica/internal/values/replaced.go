@@ -10,9 +10,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// LoadReplaced is LoadItem for an item that may be about to get a new value. Of a large variable it
-// returns only the first chunk if that has all the types that the new value must fit. This chunk is
-// never in a file, so a lost variable has it too.
+// LoadReplaced is LoadItem for an item that may be about to get a new value. For a large variable
+// it returns only the first chunk, provided that this chunk describes all the types that the new
+// value must fit. This chunk is never in a file, so a lost variable has it too.
 func (n *Values) LoadReplaced(it record.Item) ([]byte, error) {
 	if it.Manifest == nil || !namespace.IsVariable(it.Key) {
 		return n.LoadItem(it)
@@ -29,7 +29,8 @@ func (n *Values) LoadReplaced(it record.Item) ([]byte, error) {
 
 // Unchanged reports whether a delta only gives a large variable of a list the value that it has,
 // and that value is intact. Package namespace cannot notice this with the result of LoadReplaced.
-// prepared is nil, or the value whose beginning the delta has.
+// If the client has uploaded the value, prepared is its manifest, and the delta has only its
+// beginning. Otherwise prepared is nil.
 func (n *Values) Unchanged(list ItemList, d namespace.Delta, prepared *chunk.Manifest) bool {
 	if len(d.Put) != 1 || len(d.Delete) > 0 {
 		return false

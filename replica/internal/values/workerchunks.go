@@ -8,7 +8,7 @@ import (
 )
 
 // OfWorker reports for each of the chunks whether a task, read or fast-path run on a worker refers
-// to it.
+// to it. A worker machine may read only such chunks.
 func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]bool {
 	f := chunkFinder{found: make(map[chunk.Hash]bool, len(hashes)), scanned: map[string]bool{}, attached: map[*chunk.Manifest]bool{}}
 	for _, h := range hashes {

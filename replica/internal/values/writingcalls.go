@@ -11,8 +11,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// AddWritingCalls marks the imports of submissions as written in which they call code that seems to
-// change them. The log carries the result, so other nodes need not come to the same one.
+// AddWritingCalls finds the imported namespaces that a submitted cell seems to change by calling
+// their functions or methods, and marks these imports as written. The log carries the marks, so
+// other nodes need not repeat the analysis.
 func (n *Values) AddWritingCalls(submits ...*record.Submit) {
 	var known map[string]*nsimport.Members
 	members := func(name string) *nsimport.Members {
