@@ -88,7 +88,7 @@ type Config struct {
 	OnListen func()
 
 	level uint64 // highest feature level that the node agrees to, see HoldLevel
-	// FileSystem returns the free space and the size of a folder's file system, in bytes. Tests
+	// fileSystem returns the free space and the size of a folder's file system, in bytes. Tests
 	// replace it.
 	fileSystem func(dir string) (free, size uint64, err error)
 	memory     int64 // bytes that the node can use; only tests set it

@@ -23,9 +23,10 @@
 //
 // # The floor
 //
-// A node serves only when its state has reached scheduler.FloorLevel. Below that it replays its log
-// and votes. A leader has always reached the floor, so the parts never ask for a lower level. The
-// files floor.go in this package, in membership and in route have the rules.
+// A node serves only when its state has reached record.FloorLevel, the lowest feature level that
+// this release supports. Below that it replays its log and votes. A leader has always reached the
+// floor, so the parts never ask for a lower level. The files floor.go in this package, in
+// membership and in route have the rules.
 //
 // # A node that is behind
 //

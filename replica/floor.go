@@ -14,9 +14,12 @@ import (
 	"farm/scheduler/record"
 )
 
-// HoldLevel makes the node keep the feature level of its farm from rising above level, as a node
-// of an older version does. It has no effect on a level that the farm has already reached. Validate
-// refuses a level below record.FloorLevel.
+// The floor, record.FloorLevel, is the lowest feature level at which this release serves. A node
+// raises an older state to the floor, which nodes of too old a release cannot follow.
+
+// HoldLevel makes the node keep the feature level of its farm from rising above the given one, as a
+// node of an older version does. It has no effect on a level that the farm has already reached.
+// Validate refuses a level below record.FloorLevel.
 func (c *Config) HoldLevel(level uint64) {
 	c.level = min(max(level, record.FirstLevel), record.NewestLevel)
 }

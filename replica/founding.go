@@ -9,8 +9,8 @@ import (
 	"farm/replica/internal/security"
 )
 
-// checkSecret returns ErrConfig if the node has a new folder, and could found an open farm against
-// RefuseOpen.
+// checkSecret returns ErrConfig if the node has a new folder, and could found an open farm although
+// RefuseOpen forbids that.
 func (c *Config) checkSecret() error {
 	lacksSecret := c.RefuseOpen && c.Token == nil
 	if lacksSecret && c.BootstrapExpect > 0 && folder.IsNew(c.Data) {

@@ -288,10 +288,10 @@ func (n *Node) Err() error {
 	}
 }
 
-// Stop stops the node in this order: the worker gets no new tasks, loops store, another node takes
-// over the leadership, all streams end, and the data folder is closed. It returns when the node has
-// stopped. If ctx ends earlier, Stop no longer waits for running attempts and for the new leader.
-// Stop may be called more than once.
+// Stop stops the node in this order: the worker gets no new tasks, loops commit their rounds,
+// another node takes over the leadership, all streams end, and the data folder is closed. It
+// returns when the node has stopped. If ctx ends earlier, Stop no longer waits for running attempts
+// and for the new leader. Stop may be called more than once.
 func (n *Node) Stop(ctx context.Context) error { return n.stopFor(ctx, nil) }
 
 // stopFor stops the node. Err then returns reason.

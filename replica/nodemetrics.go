@@ -26,7 +26,7 @@ import (
 	"farm/scheduler/record"
 )
 
-// metrics reads the present metrics of a node for its metrics.
+// metrics reads the present values of a node for each scrape.
 type metrics struct {
 	*Node
 	reported sync.Map // newest index that each member has reported, by its ID
@@ -79,7 +79,7 @@ func (n *metrics) collectResources(s monitor.Scrape) {
 	s.Limits(n.limitUsages()...)
 }
 
-// describe adds metrics to the node's description of itself.
+// describe adds counters and nearly reached limits to the node's description of itself.
 func (n *Node) describe(v *api.NodeInfo) {
 	v.Refused, v.Withdrawn = n.dispatch.LateWork()
 	v.NearLimits = service.NearLimits(n.limitUsages())
@@ -93,6 +93,7 @@ func (n *Node) describe(v *api.NodeInfo) {
 func (n *Node) memoryShare() func() uint64 {
 	machine := offer.Enforced()
 	machine.Memory = cmp.Or(n.cfg.memory, machine.Memory)
+	// The nodes of a local farm share the machine's memory, unless the limit is their own.
 	isOwn := strings.HasPrefix(machine.MemorySource, "ulimit") || machine.MemorySource == offer.OwnSource
 	return func() uint64 {
 		if isOwn || !n.copies.Report().GetShared() {

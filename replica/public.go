@@ -20,7 +20,7 @@ var (
 	// ErrJoin means that the node could not become a member of the cluster, or that another member
 	// runs too old a release.
 	ErrJoin = errs.ErrJoin
-	// ErrOpen means that a data folder does not belong to a secured farm.
+	// ErrOpen means that a data folder belongs to an open farm, and not to a secured one.
 	ErrOpen = security.ErrOpen
 	// ErrDataInUse means that another process uses the data folder.
 	ErrDataInUse = folder.ErrDataInUse
@@ -76,8 +76,9 @@ func Verify(ctx context.Context, dir string) (*Verified, error) {
 // of its API, and none of them may answer. New nodes can already wait at their addresses. Log
 // entries that only this node had are kept. Entries that it never received are lost.
 //
-// The node gets a new instance, which the lost members do not know. If they return, they cannot
-// reach the node as a member, and they stop when they ask it for the list of members.
+// The node gets a new instance (the random number that identifies its data folder), which the lost
+// members do not know. If they return, they cannot reach the node as a member, and they stop when
+// they ask it for the list of members.
 func Recover(ctx context.Context, dir string, lost []string) error {
 	return membership.Recover(ctx, dir, lost)
 }

@@ -10,8 +10,9 @@ import (
 	"farm/scheduler"
 )
 
-// A store needs a majority of the nodes, and a node that stops cannot know whether the others
-// follow. So it asks all loops for a store, and keeps their rounds ordinary until it has gone.
+// A loop commits its rounds only from time to time, and such a commit is called a store. A store
+// needs a majority of the nodes, and a node that stops cannot know whether the others stop too. So
+// it asks all loops to store, and to commit each further round, until it has gone.
 //
 // A farm with a node of release 0.11 takes no such request. There, a node whose own worker has
 // ended only stays a member until the workers of the other stopping nodes have stored too.
@@ -64,8 +65,9 @@ func (n *Node) askToStoreLoops() (awaited string, err error) {
 	return n.members.AskToStoreLoops(n.life.Ctx)
 }
 
-// awaitStoresOfPeers waits for the working copies of other nodes, but no longer than the node could
-// have waited for its own worker. The stop has begun at the given time.
+// awaitStoresOfPeers waits until other nodes have stored their working copies (the uncommitted
+// changes of loops), but no longer than the node could have waited for its own worker. The stop has
+// begun at the given time.
 func (n *Node) awaitStoresOfPeers(ctx context.Context, began time.Time) {
 	for ctx.Err() == nil && time.Since(began) < n.peerPatience() {
 		background.Sleep(ctx, storePoll)

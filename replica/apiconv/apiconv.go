@@ -2,6 +2,11 @@
 // scheduler's state into answers for clients. Nodes and package taskstest share it, so that
 // both treat requests in the same way. It is not meant for users.
 //
+// A string named "by" holds the ID of the caller's token, which is empty in an open farm. A map is
+// a job with a list of inputs. Its tasks are batches of consecutive inputs, and the scheduler can
+// divide a batch into parts. A fold task combines the results of one batch into a namespace. A
+// stage is a job that follows earlier jobs in a pipeline.
+//
 // The package stores no state and never reads a clock. Its callers lock the state and pass the
 // current time.
 package apiconv

@@ -45,7 +45,8 @@ func attachmentsOf(a *api.Attachments) (x *record.Attachments, err error) {
 	return x, nil
 }
 
-// plainTwinOf converts the plain twin of a bundle. Both can be nil.
+// plainTwinOf converts the plain twin of a bundle: the same files without attributes, which clients
+// of release 0.11 can send. Both arguments can be nil.
 func plainTwinOf(bundle *chunk.Manifest, twin *api.Manifest) (*chunk.Manifest, error) {
 	if bundle == nil && twin != nil {
 		return nil, errors.New("a plain twin needs its bundle")
@@ -68,7 +69,8 @@ func attachedSizes(a *record.Attachments) *api.Attachments {
 	})
 }
 
-// showAttachments converts the program and the shared bundle with show.
+// showAttachments describes attachments. The function show converts the manifests of the program
+// and the shared bundle.
 func showAttachments(a *record.Attachments, show func(*chunk.Manifest) *api.Manifest) *api.Attachments {
 	if a == nil {
 		return nil

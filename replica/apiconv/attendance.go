@@ -8,7 +8,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// attendances has the name of each record.Attendance in the API.
+// attendances has the API's name for each attendance of a job: a client waits for it (attended),
+// has left it to the farm (detached), or none of its inputs may start (held).
 var attendances = []string{record.Attended: "attended", record.Detached: "detached", record.Held: "held"}
 
 // attendJob returns the command for a request with an attendance.

@@ -20,10 +20,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// An ID stands for content. A request with the ID of an existing task, job or schedule returns that
-// one, but only if both describe the same work. The work of a task is its namespace, code, handler,
-// program, command line, inputs, arguments and files. Other options, such as the queue, do not
-// count.
+// An ID stands for content. A request with the ID of an existing task, job or schedule returns the
+// existing object, but only if both describe the same work. The work of a task is its namespace,
+// code, handler, program, command line, inputs, arguments and files. Other options, such as the
+// queue, do not count.
 
 // OtherTask compares a submission with the existing task of the same ID. It returns an error
 // message if they describe different work, and "" otherwise.
@@ -197,8 +197,8 @@ func contentError(kind, id, state string, what []string) string {
 }
 
 // sameInputs reports whether a request b has the inputs of an existing task a. A divided task has
-// kept only the first inputs of its request. An input can agree in its fitted or in its original
-// form.
+// kept only the first inputs of its request. An input can agree either as the user gave it, or as
+// it was fitted to the function's parameter.
 func sameInputs(a, b *api.Work) bool {
 	isDivided := a.DividedAfter > 0 || a.Yielded
 	lacksInputs := len(a.Inputs) < len(b.Inputs) && !isDivided

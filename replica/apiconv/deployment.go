@@ -93,7 +93,7 @@ func deploymentReply(v *api.Deployment) *api.Reply {
 	return &api.Reply{Result: &api.Reply_Deployment{Deployment: v}}
 }
 
-// seesDeployment reports whether the token by applies to a whole pattern. The right for one
+// seesDeployment reports whether the caller's token applies to a whole pattern. The right for one
 // namespace is not enough, because the arguments and files of a deployment can be secrets.
 func seesDeployment(s *scheduler.State, by, pattern string) bool {
 	reader := viewer(s, by)
@@ -180,9 +180,9 @@ func asDeployedCall(s *api.Submit) *api.Submit {
 	return call
 }
 
-// CheckArguments returns an error if a new call has another value for an argument than the
-// deployment of its namespace, whose value it would get. If the token by cannot read the
-// deployment, any value counts as another, so that it cannot try guesses.
+// CheckArguments returns an error if a new call gives an argument another value than the deployment
+// of its namespace does, because the deployment's value would win. If the caller's token cannot
+// read the deployment, every value is refused, so that the caller cannot try guesses.
 func CheckArguments(s *scheduler.State, c *record.Submit, asked map[string]string, by string) error {
 	d := s.DeploymentOf(c.Namespace)
 	if d == nil || kindOf(c.Options).Name != kinds.Program || s.HolderOf(c.ID) != nil {

@@ -13,6 +13,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// If some inputs of a batch fail, the scheduler divides the task into parts, so that each input is
+// retried and reported separately. The scheduler cannot decode the work of a task. So the leader
+// computes the parts, and adds them to the worker's report before that enters the log.
+
 // maxRepeatedBytes limits the size of everything that the parts of a task repeat, such as its
 // arguments. A task beyond it gets fewer parts, which can be divided again.
 const maxRepeatedBytes = 512 << 10
@@ -35,10 +39,11 @@ func mayFail(c *record.Complete) bool {
 	return false
 }
 
-// AddParts adds the parts to a report into which the scheduler divides a task of a map or of its
-// fold. It adds none if the report has the final outcome of each input. A failed trial becomes a
-// report that puts the task off, so that no input fails even if the scheduler cannot divide the
-// task now. AddParts also adds the failed inputs, and the parts of a batch that has yielded.
+// AddParts adds to a report the parts into which the scheduler may divide its task, which is a
+// batch of a map or a fold task. It adds none if the report has the final outcome of each input. A
+// trial is an early attempt of an unusually large batch. A failed trial becomes a report that puts
+// the task off, so that no input fails even if the scheduler cannot divide the task now. AddParts
+// also adds the failed inputs, and the parts of a batch that has yielded.
 func AddParts(s *scheduler.State, c *record.Complete) {
 	t := s.Task(c.Task)
 	if t == nil || t.Job == "" || t.State != record.Running {
@@ -94,7 +99,8 @@ func addPartsForFailure(j *record.Job, t *record.Task, work *api.Work, c *record
 	}
 }
 
-// mostParts returns the greatest number of parts for a batch from which the inputs are cut.
+// mostParts returns the greatest number of parts for a batch. The argument is its work without the
+// inputs, which each part repeats.
 func mostParts(cut *api.Work) int {
 	return min(max(maxRepeatedBytes/proto.Size(cut), 2), record.MaxParts)
 }
@@ -125,7 +131,8 @@ func mayStopWithin(j *record.Job, o *api.Outcome, n int) bool {
 }
 
 // partBounds returns the index of the first input of each part, and then n, the number of inputs.
-// Each failed input becomes a part of its own. If the failed inputs are not known, all do.
+// Each failed input becomes a part of its own. If the failed inputs are not known, or would need
+// too many parts, the inputs are divided evenly.
 func partBounds(n int, failed []*api.InputError, most int) []int {
 	bounds := []int{0, n}
 	for _, f := range failed {
@@ -146,5 +153,5 @@ func partBounds(n int, failed []*api.InputError, most int) []int {
 	return bounds
 }
 
-// mapTaskID returns the ID of the task of a map that begins with input first.
+// mapTaskID returns the ID of the task of a map whose first input has the given position.
 func mapTaskID(job string, first uint64) string { return fmt.Sprintf("%s.%d", job, first) }

@@ -12,6 +12,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// A fold task folds all results of one batch. If it fails, it is divided into parts that each fold
+// a range of these results, until the failure is narrowed down to one result.
+
 const (
 	// foldSuffix ends the ID of each fold task that does not replace a failed one.
 	foldSuffix = "/fold"
@@ -73,8 +76,8 @@ func nameFoldedInput(s *scheduler.State, t *record.Task, f *api.Failure) {
 	}
 }
 
-// foldedInputs returns the position of the first input of task from, and the indexes of those whose
-// results t folds.
+// foldedInputs returns the position of the first input of a batch, and the indexes of the inputs
+// whose results the fold task t folds. from is the task of that batch.
 func foldedInputs(t, from *record.Task) (first uint64, indexes []uint64) {
 	batch, err := Work(from)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// withEngineNeed adds the need of kinds.EngineLevel to a submission with a default engine.
+// withEngineNeed makes a submission with a default engine require a worker that knows this setting
+// (kinds.EngineLevel).
 func withEngineNeed(s *api.Submit) *api.Submit {
 	if s.Work.DefaultEngine == "" {
 		return s

@@ -13,9 +13,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// AddFingerprint lets later tasks reuse the result of a program or command of a map, and lets it
-// ask for an earlier one. It returns an error if the request asks for that, but the task cannot
-// have a fingerprint.
+// A fingerprint is a hash of everything that decides the result of a task. With --reuse, a task
+// takes the result of an earlier task with the same fingerprint instead of running.
+
+// AddFingerprint adds the fingerprint to the submission of a program or command of a map. It
+// returns an error if the request asks for reuse, but the task cannot have a fingerprint.
 func AddFingerprint(s *scheduler.State, c *record.Submit, q *api.Submit) error {
 	if !q.Reuse && !c.CanReuse() {
 		return nil
@@ -47,8 +49,9 @@ func fingerprintOf(s *scheduler.State, c *record.Submit, q *api.Submit) (*record
 	compared := comparedWork(w)
 	declared := fmt.Appendf(nil, "%x %x %x %x", w.Declared, w.Env, spec.Here.GetEnv(), w.Input)
 	if spec.Here != nil {
-		compared.Env, compared.Input = nil, nil // see Declared
+		compared.Env, compared.Input = nil, nil // they count in f.Declared instead
 	}
+	// Purpose is a hash that is the same for runs which differ only in their options.
 	if len(w.Purpose) > 0 {
 		declared = fmt.Appendf(declared, " %q", w.Argv)
 		compared.Argv = nil
@@ -73,8 +76,9 @@ func reuseTerms(q *api.Submit) record.ReuseTerms {
 	return record.ReuseTerms{Named: hashOfStates(states), Repeat: q.Work.GetRepeat(), Job: q.ReuseJob}
 }
 
-// NamedFilesLeft returns the state in which an attempt has left its named files. It is zero if no
-// later task may rely on it.
+// NamedFilesLeft returns the state in which an attempt has left its named files: the files that its
+// command names or declares, and that are not sent with the task. It is zero if no later task may
+// rely on it.
 func NamedFilesLeft(c *api.Complete) chunk.Hash {
 	left := c.Outcome.GetLeft()
 	if left.GetUnsteady() != "" {
@@ -83,7 +87,7 @@ func NamedFilesLeft(c *api.Complete) chunk.Hash {
 	return hashOfStates(left.GetStates())
 }
 
-// showNamedFiles adds to the description of a task what a client with the token by needs to
+// showNamedFiles adds to the description of a task what a client with the given token needs to
 // continue its job.
 func showNamedFiles(v *api.Task, s *scheduler.State, t *record.Task, w *api.Work, by string) {
 	v.Superseded = len(w.Purpose) > 0 && s.Superseded(t)

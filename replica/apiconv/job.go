@@ -160,7 +160,8 @@ func missing(t *api.Task, n int) (out []int) {
 	return out
 }
 
-// withoutRound returns the ID of a task without the suffix that names a retry round.
+// withoutRound returns the ID of a task without the suffix that names a round of retries, such as
+// "/r2". Each "farm job retry" is one round.
 func withoutRound(id string) string {
 	if i := strings.LastIndex(id, "/r"); i > 0 && strings.Trim(id[i+2:], "0123456789") == "" {
 		return id[:i]
@@ -235,7 +236,7 @@ func ReplaceCommands(q *api.RetryJob, t *record.Task) (out []*record.Replace, er
 }
 
 // NextSteps returns the next commands of the retry of a job, or the reason why the job cannot be
-// retried. over reports that no other commands follow.
+// retried. The result over is true if no other commands follow.
 func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, over bool, refusal *api.Error) {
 	q := r.Request
 	j := s.Job(q.Id)
@@ -262,8 +263,8 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, over boo
 	for _, t := range list {
 		// A task with dependencies is replaced, because it cannot always wait for them again.
 		asItIs := j.Resuming && t.State == record.Cancelled && (t.Options == nil || len(t.Options.After) == 0) && !resizes(q, t)
-		// A skipped batch stays one, unless a fold has passed it: that knows only the positions of
-		// replacements.
+		// A skipped batch is not divided, unless a fold has passed it: the fold knows only the
+		// positions of replacements.
 		staysBatch := t.WasSkipped() && j.Fold == "" && !resizes(q, t)
 		if asItIs || staysBatch || s.OnlyUnfolded(t) {
 			steps = append(steps, raiseTimeout(q, t, withoutItems(q, t)))

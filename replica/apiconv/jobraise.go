@@ -9,8 +9,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// raiseTimeout adds the least timeout of a request to a step that retries t, if t has a lower one.
-// It returns the step.
+// raiseTimeout raises the timeout in a command that retries t to the minimum in the request, if the
+// timeout of t is lower. It returns the command.
 func raiseTimeout(q *api.RetryJob, t *record.Task, step *record.Replace) *record.Replace {
 	if t.Kind != record.Run {
 		return step

@@ -34,7 +34,7 @@ func JobStopped(r record.Result) *api.Error {
 const maxCheckedTasks = 2_000
 
 // checkMapTasks returns a view of the inputs that a map has received. It is an error if the task of
-// one is gone.
+// such an input is gone.
 func checkMapTasks(q *api.ListMapTasks) View {
 	return func(s *scheduler.State) *api.Reply {
 		j := s.Job(q.Job)
@@ -68,8 +68,9 @@ const (
 	workFirstField = 5
 )
 
-// WithFirstResult adds the position of the first result of task from to the encoded Work that folds
-// all its results. The worker names that input if the fold fails. o is the outcome of from.
+// WithFirstResult adds a position to the encoded Work of a task that folds all results of a batch:
+// the position of the first input with a result. The worker names that input if the fold fails.
+// from is the task of the batch, and o is its outcome.
 func WithFirstResult(work []byte, from *record.Task, o *api.Outcome) []byte {
 	index := uint32(0)
 	for _, f := range o.Failed {

@@ -31,6 +31,7 @@ func checkKind(s *api.Submit) error {
 	if w.IsMessage && slices.Contains(s.Needs, kinds.LevelCapability(kinds.ArgumentsLevel)) {
 		attached = 0 // the scheduler checks that they are only the arguments
 	}
+	// Each term is a bit for one part that the submission has.
 	err := k.Check(kinds.Code.If(w.Source != "" || w.Set != nil) | kinds.Function.If(w.Call != "") | kinds.Namespace.If(s.Namespace != "") |
 		kinds.Files.If(len(w.Files) > 0) | kinds.Batch.If(len(w.Inputs) > 0) | kinds.HandlerName.If(w.Handler != "") | kinds.Input.If(len(w.Input) > 0) |
 		kinds.Argv.If(len(w.Argv) > 0) | kinds.Env.If(len(w.Env) > 0) | kinds.KeptFiles.If(w.KeepFiles || w.KeepFailedFiles) | kinds.Grants.If(len(kinds.GrantsIn(s.Needs)) > 0) |
@@ -121,8 +122,8 @@ func checkJobKind(spec *api.JobSpec) error {
 	return k.Check(parts)
 }
 
-// mapInputs returns the inputs of a task of a job. A task of a map has one if its kind has no
-// batches.
+// mapInputs returns the inputs of a task of a job. For kinds of work without batches, the single
+// input is in Work.Input.
 func mapInputs(w *api.Work) [][]byte {
 	if w.Divisible && len(w.Input) > 0 {
 		return [][]byte{w.Input}

@@ -11,6 +11,9 @@ import (
 	"farm/scheduler/since"
 )
 
+// Leftovers are the files that a task creates. A request can ask to keep them, ask to discard them,
+// or leave that to the default. Files that are kept only by default get limited space.
+
 // sameFileChoice reports whether two requests agree about the created files. The default suits both
 // other choices.
 func sameFileChoice(a, b *api.Work) bool {
@@ -31,8 +34,8 @@ func differsOnlyInDefault(old, asked []byte) bool {
 	return proto.Equal(&a, &b)
 }
 
-// MarkDefaultFiles sets the DefaultSpace of a report with files, unless its task has asked for
-// them.
+// MarkDefaultFiles records in a report that its files are kept only by default, and how much space
+// such files may take. It does nothing if the task has asked to keep its files.
 func MarkDefaultFiles(s *scheduler.State, c *record.Complete, space uint64) {
 	t := s.Task(c.Task)
 	if t == nil || t.State != record.Running || s.Level < since.DefaultFiles {

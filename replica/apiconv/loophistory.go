@@ -14,6 +14,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// The loop history keeps what the rounds of a loop have printed, their values, and their files.
+// Protobuf calls it the journal. Files "give way" when the farm removes them for lack of space,
+// after a client has received them.
+
 // addLoopHistory adds the output, values and files of a loop's rounds. The query can be nil.
 func addLoopHistory(v *api.Step, s *scheduler.State, token *record.Token, q *api.JournalQuery) {
 	if v.Rounds == 0 {
@@ -59,7 +63,7 @@ func addLoopHistory(v *api.Step, s *scheduler.State, token *record.Token, q *api
 	}
 }
 
-// addSpace adds the figures of the files and the output. A loop can have files although its present
+// addSpace adds the sizes of a loop's files and output. A loop can have files although its present
 // code keeps none.
 func addSpace(v *api.Step, j *record.LoopHistory) {
 	v.FileBytes, v.FilesGaveWayRound, v.OutputBytes = j.FileBytes, j.Space.GaveWayRound, j.Space.OutputBytes

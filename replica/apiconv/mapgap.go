@@ -12,8 +12,8 @@ import (
 // meanwhile.
 const maxGapProbes = 4096
 
-// skipGap returns a view of the first task that a map still has from a position on. See
-// api.ListMapTasks.SkipGap.
+// skipGap returns a view of the first task that a map still has from a position on. A gap is a
+// range of inputs whose tasks the farm no longer keeps.
 func skipGap(q *api.ListMapTasks) View {
 	return func(s *scheduler.State) *api.Reply {
 		job := s.Job(q.Job)

@@ -7,6 +7,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// A message is a task that one namespace sends to another. ListMessages tells a client whether the
+// messages that its work has caused are still due, and which ones have failed.
+
 // Limits of ListMessages.
 const (
 	maxFailedMessages = 100     // failed messages in an answer

@@ -203,7 +203,8 @@ func listTasks(q *api.ListTasks) View {
 
 // ---- jobs ----
 
-// Unseen returns the field of that name for a job with its work.
+// Unseen returns a text about the workers that lately could not see the folder of a job that runs
+// in its client's folder (--here), or "". The job must have its Spec.
 func Unseen(s *scheduler.State, j *api.Job) string {
 	h := j.Spec.GetHere()
 	if h == nil {

@@ -61,7 +61,7 @@ func ExplainJobAsDependency(s *scheduler.State, q *api.Submit, limited *record.T
 	return r
 }
 
-// Stages returns api.Job.Stages.
+// Stages describes the jobs in the pipeline of a job, or returns nil if the job is alone.
 func Stages(s *scheduler.State, j *record.Job, limited *record.Token) (stages []*api.Job) {
 	members := s.Pipelines.Of(j, maxLaterStages, seenBy(limited))
 	if len(members) == 1 {
@@ -86,9 +86,9 @@ func ShowJobWithStages(id string, limited *record.Token) View {
 	}
 }
 
-// PipelineRetries returns a request for each job that the retry of one includes, the earliest
-// first. New limits apply to that job and the earlier ones. A client that only continues its own
-// job gets no further requests.
+// PipelineRetries returns a request for each job of a pipeline that the retry of the named job
+// includes, the earliest first. New limits apply to the named job and the earlier ones. A client
+// that only continues its own job gets no further requests.
 //
 // Only the round of the named job is known to the client. So a call that a new leader repeats can
 // give the failed inputs of the others one further attempt.

@@ -6,8 +6,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// keepReceipt returns the operation that stores a receipt of a token, or only reads it if the note
-// is empty.
+// keepReceipt returns the operation that stores a receipt, a note that a token keeps under a key.
+// The operation only reads the receipt if the note is empty.
 func keepReceipt(q *api.Receipt, token string) *Operation {
 	reply := func(s *scheduler.State) *api.Reply {
 		return &api.Reply{Result: &api.Reply_Receipt{Receipt: &api.Receipt{Key: q.GetKey(), Note: s.Receipt(token, q.GetKey())}}}

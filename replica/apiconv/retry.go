@@ -10,9 +10,10 @@ import (
 )
 
 // The state lists the unfinished tasks of a job by their age, and the parts of a batch are younger
-// than the later batches. If j.0 has yielded j.10 before its job was cancelled, that list has j.100
-// before j.10. But a job with a concurrency of 1 must continue with j.10. So a retry first reads
-// the whole list, and then takes the tasks in the order of their inputs.
+// than the later batches. If the batch j.0 has split off its unstarted inputs as j.10 before its
+// job was cancelled, that list has j.100 before j.10. But a job with a concurrency of 1 must
+// continue with j.10. So a retry first reads the whole list, and then takes the tasks in the order
+// of their inputs.
 
 // listedPerRead is the number of unfinished tasks that a retry examines before it unlocks the
 // state.
@@ -35,7 +36,7 @@ type listedTask struct {
 }
 
 // nextTasks returns the next tasks that the retry must handle, which are none while it reads a long
-// list. over reports that no others remain. Expired tasks cannot be tried again.
+// list. The result over is true if no others remain. Expired tasks cannot be tried again.
 func (r *Retry) nextTasks(s *scheduler.State, j *record.Job) (list []*record.Task, over bool) {
 	if r.Request.Round < j.Round { // the request repeats an earlier round
 		return nil, true

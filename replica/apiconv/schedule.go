@@ -63,7 +63,7 @@ func (p schedulePlan) after(t int64) int64 {
 	return next.UnixNano()
 }
 
-// count returns the number of times from first on, and before end.
+// count returns the number of the schedule's times in the range [first, end).
 func (p schedulePlan) count(first, end int64) uint64 {
 	return p.spec.Count(time.Unix(0, first).In(p.zone), time.Unix(0, end))
 }
@@ -89,7 +89,7 @@ func (p schedulePlan) due(policy record.CatchUp, first, now int64) (times []int6
 }
 
 // lastBefore returns the last time of the schedule up to now. first is the earliest possible
-// result. latest searches the recent past first, because the schedule can have very many times
+// result. lastBefore searches the recent past first, because the schedule can have very many times
 // since first.
 func (p schedulePlan) lastBefore(first, now int64) int64 {
 	for _, back := range []time.Duration{time.Hour, 25 * time.Hour, 32 * 24 * time.Hour} {
@@ -140,7 +140,8 @@ func FireSchedule(x *record.Schedule, now int64, level uint64) (*record.FireSche
 	return c, nil
 }
 
-// SkipSchedule is record.FarmRestore.Skip.
+// SkipSchedule returns the first time of a schedule after a given time, and the number of times
+// that it skips to get there. The restore of a backup uses it.
 func SkipSchedule(x *record.Schedule, after int64) (next int64, missed uint64, err error) {
 	p, err := newPlan(x.Spec, x.Zone)
 	if err != nil {
@@ -152,7 +153,7 @@ func SkipSchedule(x *record.Schedule, after int64) (next int64, missed uint64, e
 
 // RewindSchedule returns the command that gives a schedule an earlier next time, after the calendar
 // was set back to now. It returns nil if the next time is right. The schedule does not fire again
-// for times for which it has already fired. The error is the same as for Tick.
+// for times for which it has already fired. The error is the same as for FireSchedule.
 func RewindSchedule(x *record.Schedule, now int64) (*record.FireSchedule, error) {
 	p, err := newPlan(x.Spec, x.Zone)
 	if err != nil {
@@ -165,7 +166,8 @@ func RewindSchedule(x *record.Schedule, now int64) (*record.FireSchedule, error)
 	return &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next}, nil
 }
 
-// putScheduleOperation returns the operation that creates or changes a schedule for the token by.
+// putScheduleOperation returns the operation that creates or changes a schedule for the caller's
+// token.
 func putScheduleOperation(q *api.PutSchedule, by string) *Operation {
 	name := q.GetSchedule().GetName()
 	o := &Operation{Reply: showSchedule(name, by)}
@@ -279,8 +281,8 @@ func ownedSchedule(s *scheduler.State, x *record.Schedule) *api.Schedule {
 	return v
 }
 
-// schedules describes the schedules that the token by sees. It omits the work and the attachments
-// of their tasks, which can be large.
+// schedules describes the schedules that the caller's token sees. It omits the work and the
+// attachments of their tasks, which can be large.
 func schedules(s *scheduler.State, by string) (list []*api.Schedule) {
 	reader := viewer(s, by)
 	for _, x := range s.Schedules() {

@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// speculateJob returns the command that turns the second attempts of a job on or off.
+// speculateJob returns the command that turns speculation on or off for a job: second attempts for
+// its unusually slow tasks.
 func speculateJob(s *scheduler.State, id string, on bool) (record.Command, error) {
 	switch {
 	case !on:

@@ -16,6 +16,9 @@ import (
 	"farm/scheduler/since"
 )
 
+// A step runs one task in each namespace of a group. A loop is a step that repeats in rounds, so
+// both use the same calls and messages. A step without rounds has Rounds == 0.
+
 // Limits of the answers about steps.
 const (
 	maxLoopWork      = 200     // bytes of Step.work
@@ -69,7 +72,7 @@ var stepChanges = map[api.ChangeStep_Change]record.StepChange{
 	api.ChangeStep_SKIP:      record.SkipMessage,
 }
 
-// stopLoop returns the command for a stop, which may also cut the present round.
+// stopLoop returns the command for a stop, which may also cut the present round short.
 func stopLoop(s *scheduler.State, q *api.ChangeStep) *record.ChangeStep {
 	c := &record.ChangeStep{ID: q.GetId(), Change: record.StopStep}
 	if q.GetCutRound() == 0 || s.Level < since.CutRounds {

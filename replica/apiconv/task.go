@@ -182,8 +182,8 @@ func earlier(t *record.Task) (out []*api.AttemptLog) {
 	return out
 }
 
-// withEnd joins the beginning and the end of a stream with total bytes. A line stands for the bytes
-// between them.
+// withEnd joins the beginning and the end of an output stream, whose whole size is given. A line of
+// text replaces the missing bytes between them.
 func withEnd(beginning, end []byte, total uint64) []byte {
 	if kept := uint64(len(beginning) + len(end)); len(end) > 0 && total > kept {
 		beginning = fmt.Appendf(beginning, "\nfarm: %d bytes are missing here\n", total-kept)

@@ -34,7 +34,7 @@ func jobState(j *record.Job) string {
 }
 
 // ForeseeDisturbance tells in the description of an interrupted job that its fold cannot be
-// continued.
+// continued. A fold is disturbed if its total is known to be wrong.
 func ForeseeDisturbance(s *scheduler.State, j *record.Job, v *api.Job) {
 	if j.Sealed && !j.Cancelled {
 		return

@@ -7,6 +7,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// A batch yields when its worker stops early and gives back the inputs that it has not started.
+// They become new tasks, so that idle slots can share the rest of a slow batch.
+
 // A job should have tasksPerSlot unfinished tasks for each slot after a yield. A job that already
 // has them keeps all slots busy, and more tasks would only cost memory. Its unstarted inputs become
 // leastYielded tasks, which can yield again.
@@ -20,7 +23,7 @@ const (
 // never end.
 const maxYieldingAttempts = 20
 
-// MayYield returns api.Assign.MayYield for an attempt.
+// MayYield reports whether the present attempt of a task may yield.
 func MayYield(t *record.Task) bool {
 	isPrivateBatch := t.Job != "" && t.Namespace == "" && t.InputSpan().Count > 1
 	return isPrivateBatch && t.Attempt <= maxYieldingAttempts
@@ -69,7 +72,8 @@ func missingTasks(s *scheduler.State, j *record.Job) int {
 	return max(tasksPerSlot*slots-unfinished, leastYielded)
 }
 
-// yieldBounds is like partBounds for a batch that has yielded, and gets at most so many new tasks.
+// yieldBounds is like partBounds for a batch that has yielded, with a limit on the number of new
+// tasks.
 //
 // Slow inputs tend to be neighbours, and the last started one was probably slow. So the first half
 // of the new tasks get one input each, and the others share the remaining inputs evenly.

@@ -50,7 +50,8 @@ type Node struct {
 	changed  chan struct{}
 }
 
-// Start starts a node that serves l, and takes l over. Its retries wait for their whole backoff.
+// Start starts a node that serves l, and closes l when it stops. Retried tasks wait for their whole
+// backoff.
 func Start(l net.Listener) (*Node, error) {
 	n := &Node{life: background.NewGroup(), store: &store.Store{ID: nodeID, InMemory: true, APIAddr: l.Addr().String()}, changed: make(chan struct{}, 1)}
 	m, err := newMachine(n.applied)

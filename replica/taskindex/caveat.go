@@ -10,7 +10,7 @@ type caveat uint8
 
 const (
 	noCaveat caveat = iota
-	owed            // see scheduler.State.Owes
+	owed            // a cancelled reply for which its object still waits
 	caveats
 )
 

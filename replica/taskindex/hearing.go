@@ -6,9 +6,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// A failed task is unheard if no client has learned of its failure, and unconfirmed if a client was
-// waiting for it but has not confirmed the result. That is the task's hearing. The overview counts
-// these groups separately.
+// The hearing of a failed task says who knows of the failure. The task is unheard if nobody has
+// waited for it, and unconfirmed if a client may know of the failure and may have repeated the
+// work. The overview counts these groups separately.
 
 // hearings has the parts of the failed tasks that a search takes as its state.
 var hearings = map[string]source.Hearing{"unheard": source.Unheard, "unconfirmed": source.Unconfirmed}

@@ -12,8 +12,8 @@
 // later queries share.
 //
 // A task is retrying after a failed attempt, and parked after its final failure. Its hearing says
-// whether a client has learned of that failure. An answer is an error that a method has returned on
-// purpose, and does not count as a problem.
+// whether a client has learned of that failure. An answer is a failure that is the result for which
+// a caller has waited, and does not count as a problem.
 //
 // Log entries wait while anybody reads the state, so all work is divided into short steps.
 package taskindex
@@ -36,7 +36,7 @@ import (
 type Index struct {
 	view     func(func(*scheduler.State))
 	maxNamed int           // maxNamedClasses, except in tests
-	replaced chan struct{} // holds a token if data needs Build
+	replaced chan struct{} // signalled if data needs Build
 	recount  chan int64    // holds the log time at which a query has used a census that is due
 
 	// The lock of the state guards data. A reader of the state must hold mu as well. It locks mu

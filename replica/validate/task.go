@@ -15,7 +15,7 @@ import (
 	"farm/scheduler/record"
 )
 
-// child checks a task that the task parent submits.
+// child checks a subtask. parent is the ID of the task that submits it.
 func child(parent string, c *record.Submit, now Clock) *Refusal {
 	if root, _, _ := strings.Cut(parent, "/"); strings.HasPrefix(c.ID, root+"/") { // farm has derived the ID
 		return task(c, now)

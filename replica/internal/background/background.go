@@ -38,7 +38,7 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Signal puts a token into a channel of capacity 1, if it is empty.
+// Signal sends on a channel of capacity 1, unless a signal is already pending.
 func Signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -73,7 +73,7 @@ func (r *Reminder) Say(problem error) {
 	}
 }
 
-// Due reports whether say would log the problem.
+// Due reports whether Say would log the problem.
 func (r *Reminder) Due() bool { return time.Now().After(r.next) }
 
 // Over records that the problem has passed.

@@ -108,8 +108,8 @@ func (n *Sender) backupSpace(h *fsm.BackupHeader) uint64 {
 	return maxBytes
 }
 
-// SendBackup sends data in pieces. It gives up if one piece takes longer than stall, or if the
-// backup occupies more than maxBytes of the state file. send must return when the stream ends.
+// SendBackup sends data in pieces. It gives up if one piece takes longer than the given time, or if
+// the backup occupies more than maxBytes of the state file. send must return when the stream ends.
 func (n *Sender) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, maxBytes uint64) error {
 	limit := n.store.FSM.PinnedBytes() + maxBytes
 	var idleChecks atomic.Int64

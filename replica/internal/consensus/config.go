@@ -49,8 +49,7 @@ const (
 // one.
 const DefaultHeartbeat = logtypes.DefaultHeartbeat
 
-// Config configures a node. Start copies it. The comment of a field with a default names the value
-// for zero.
+// Config configures a node. Start copies it. A zero field gets the default that its comment names.
 type Config struct {
 	ID  string // name of this node in the cluster's configuration; it must never change
 	Dir string // folder of the log, the vote and the term; created if missing

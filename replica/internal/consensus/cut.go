@@ -14,9 +14,9 @@ const (
 	// of the state if that is more: a large state makes the alternative, a snapshot, expensive.
 	keptBytes = 64 << 20
 	keptShare = 4
-	// For a follower that is catching up, a leader holds heldFactor times keptBytes, or the size of
-	// the state if that is more. That is enough if the follower is faster than the writes: fewer
-	// bytes than a snapshot has are then written while it receives one.
+	// For a follower that is catching up, a leader keeps more ("holds" entries): heldFactor times
+	// keptBytes, or the size of the state if that is more. That is enough if the follower is faster
+	// than the writes: fewer bytes than a snapshot has are then written while it receives one.
 	heldFactor = 4
 	// The log uses at most 1/keptSpareShare of the spare space of its disk, and for a follower at
 	// most 1/heldSpareShare. On a full disk it keeps 1/leastKeptShare of keptBytes, and holds
@@ -49,8 +49,8 @@ type logLimits struct {
 	hold uint64 // newest entries that stay if a follower needs them
 }
 
-// limitsFor returns the limits for a state of a size. kept is keptBytes, except in tests. spare is
-// the space that the log could fill before the disk counts as full.
+// limitsFor returns the limits for a state of a size. The argument kept equals keptBytes, except in
+// tests. spare is the space that the log could fill before the disk counts as full.
 func limitsFor(kept, state, spare uint64) logLimits {
 	return logLimits{
 		keep: min(max(kept, state/keptShare), max(spare/keptSpareShare, kept/leastKeptShare)),
@@ -116,8 +116,8 @@ func (r *Raft) releaseFollowers(hold uint64) {
 	}
 }
 
-// spoolTransfers moves snapshots to files if the writes overtake them. The files get at most spare
-// bytes.
+// spoolTransfers moves snapshots to files if the log grows much while they are being sent. spare
+// limits the bytes of these files.
 func (r *Raft) spoolTransfers(spare uint64) {
 	for _, n := range r.outbound.transfers() {
 		unread := uint64(n.snapshot.unread.Load())

@@ -68,7 +68,7 @@ func (c *scaledConn) SetWriteDeadline(t time.Time) error {
 	return c.update(func() { c.write, c.current, c.previous = t, 0, c.current })
 }
 
-// update calls change while it holds mu, and then sets the deadlines of the connection.
+// update runs the given function while it holds mu, and then sets the deadlines of the connection.
 func (c *scaledConn) update(change func()) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -28,7 +28,8 @@
 //
 //   - raft's main loop handles heartbeats. By default the goroutine of the connection handles
 //     them, which races with the main loop (see acks.SetHeartbeatHandler). While that loop is
-//     busy with entries or a snapshot, the transport confirms only the current term (see busy.go).
+//     busy with entries or a snapshot, the transport confirms only the current term (see
+//     inbound.passLong).
 //   - A node votes for candidates that joined while it was away (see inbound.passCandidate).
 //   - A snapshot ends if its sender or receiver stands still (see snapshotData and scaledConn).
 //   - VerifyLeader only triggers heartbeats, and its result is ignored, because it counts answers

@@ -44,7 +44,8 @@ func (f *forecast) expected() int { return min(int(f.peak*0.9), maxAwaited) }
 
 func (f *forecast) patience() time.Duration { return min(f.commitTime, maxFillTime) }
 
-// fill waits for further commands if that is likely to pay. The caller must hold the lock.
+// fill waits for further commands if a fuller entry is likely to be worth the delay. The caller
+// must hold the lock.
 func (p *proposer) fill() {
 	f := &p.forecast
 	if len(p.inFlight) == 0 && time.Since(f.lastCommit) >= 2*f.patience() {

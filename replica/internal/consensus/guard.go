@@ -24,7 +24,7 @@ const (
 	sealSize   = 5 // format byte and CRC32C
 
 	// deleteStep is the greatest number of old entries that one write deletes. New entries wait for
-	// that write, and each few large entries are a file.
+	// that write, and a few large entries can fill a whole file that must be removed.
 	deleteStep = 256
 	// deleteTimePerEntry is the additional time that a deletion may take for each entry, and
 	// maxDeleteTime is the limit of the sum.
@@ -124,8 +124,8 @@ func (g *guard) failure() error {
 	return g.failed
 }
 
-// write calls do, which writes to the store and may take extra time beyond the limit. what and args
-// describe the write in errors.
+// write runs the function do, which writes to the store. extra is added to its time limit. The
+// format string what and its args describe the write in errors.
 func (g *guard) write(extra time.Duration, do func() error, what string, args ...any) error {
 	if err := g.ended(); err != nil {
 		return err

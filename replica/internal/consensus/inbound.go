@@ -43,7 +43,8 @@ type inbound struct {
 	busy    *time.Timer
 }
 
-// newInbound returns the transport of a node whose state begins at an index.
+// newInbound returns the transport of a node whose state at the start contains the log up to the
+// given index.
 func (r *Raft) newInbound(state uint64) *inbound {
 	return &inbound{
 		outbound: r.outbound, log: r.log, logger: r.config.Logger, space: r.config.Space, spawn: r.loops.Go, stop: r.stopping,

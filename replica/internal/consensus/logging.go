@@ -33,7 +33,7 @@ func (s sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 			if len(a) > 0 {
 				args[i] = fmt.Sprintf(fmt.Sprint(a[0]), a[1:]...)
 			}
-		case fmt.Stringer, raft.Server: // JSON would have an object where other lines have a text
+		case fmt.Stringer, raft.Server: // keeps the value a string in JSON logs
 			args[i] = fmt.Sprintf("%+v", a)
 		case string:
 			if i%2 == 0 && a == slog.TimeKey { // each line has this key already

@@ -113,8 +113,9 @@ func (o *outbound) transfers() (list []need) {
 	return list
 }
 
-// release stops holding entries for followers that are silent, or that need entries before oldest.
-// It returns those that are not silent. It also ends the snapshots that are on their way to them.
+// release stops holding entries for followers that are silent, or that need entries before the
+// given index. It returns the IDs of the second kind. It also ends the snapshots that are on their
+// way to them.
 func (o *outbound) release(oldest uint64) (behind []string) {
 	o.needsMu.Lock()
 	defer o.needsMu.Unlock()

@@ -18,7 +18,7 @@ import (
 //
 // New commands go to one buffer while entries are taken from another. When the second buffer is
 // empty, the two are swapped. At most Config.MaxInFlight entries are in flight, so a busier node
-// has fuller entries. filling.go explains when it also waits for commands.
+// has fuller entries. Under load it also waits a moment for further commands (see proposer.fill).
 //
 // The proposer has two goroutines. propose creates entries and passes them to raft. complete waits
 // for raft's answers, in the order of the entries, and calls the callbacks of the commands.

@@ -40,8 +40,8 @@ func newestSnapshot(state raft.SnapshotStore) (*raft.SnapshotMeta, error) {
 }
 
 // openSizedLog reads the sizes of the newest entries. It deletes older entries that the state
-// contains, so that a long log does not delay the start: those beyond keep bytes, and those that
-// remain from the time before a snapshot.
+// contains, so that a long log does not delay the start: those beyond the given number of bytes,
+// and those that remain from the time before a snapshot.
 func openSizedLog(s store, state *raft.SnapshotMeta, keep uint64) (*sizedLog, error) {
 	first, err1 := s.FirstIndex()
 	last, err2 := s.LastIndex()

@@ -57,10 +57,10 @@ type acks struct {
 
 type ack struct{ term, round uint64 }
 
-// SetHeartbeatHandler ignores the handler, so that raft's main loop handles heartbeats. The
-// handler would run on the goroutine of the connection and race with the main loop, and logs could
-// diverge (hashicorp/raft #695). While that loop is busy, inbound answers heartbeats without
-// changing anything: see busy.go.
+// SetHeartbeatHandler ignores the handler, so that raft's main loop handles heartbeats. The handler
+// would run on the goroutine of the connection and race with the main loop, and logs could diverge
+// (hashicorp/raft #695). While that loop is busy, inbound answers heartbeats without changing
+// anything.
 func (a *acks) SetHeartbeatHandler(func(raft.RPC)) {}
 
 func (a *acks) LocalAddr() raft.ServerAddress { return a.address }
@@ -126,7 +126,7 @@ func (a *acks) majority(servers []raft.Server, self raft.ServerID, term, round u
 	})
 }
 
-// isMajority reports whether counts is true for most voters.
+// isMajority reports whether the given function returns true for most voters.
 func isMajority(servers []raft.Server, counts func(raft.ServerID) bool) bool {
 	voters, have := 0, 0
 	for _, s := range servers {

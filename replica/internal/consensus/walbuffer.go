@@ -8,13 +8,13 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// maxPassedBuffer is the size of the largest write buffer that the next segment gets.
+// maxPassedBuffer is the size of the largest write buffer that is passed on to the next segment.
 const maxPassedBuffer = 8 << 20
 
 // leanFiler creates the segments of raft-wal, and moves the write buffer of a full one to the next.
-// raft-wal keeps that buffer as long as the segment, and after large entries it has a good part of
-// the segment's size. The memory of a node would then grow with its log, which grows with its
-// state.
+// raft-wal keeps that buffer as long as the segment, and after large entries the buffer has a good
+// part of the segment's size. The memory of a node would then grow with its log, which grows with
+// its state.
 type leanFiler struct {
 	types.SegmentFiler
 	newest types.SegmentWriter

@@ -12,7 +12,8 @@ import (
 )
 
 // leanCodec is raft-wal's own codec, but encodes into borrowed memory. raft-wal passes a new buffer
-// for each entry, and copies it before StoreLogs returns.
+// for each entry, and copies its content before StoreLogs returns. So the memory can be reused
+// after each call.
 type leanCodec struct {
 	raftwal.BinaryCodec
 

@@ -100,7 +100,8 @@ func (f *Folder) CheckSpaceForChunks(bytes int) error {
 // unusedSpace has the free bytes in the state file at the last checks.
 type unusedSpace [lastingChecks]uint64
 
-// lasts adds a check, and reports whether at least half of its bytes were free at all of them.
+// lasts records the free bytes of a new check, and reports whether at least half as many were free
+// at each of the last checks.
 func (u *unusedSpace) lasts(bytes uint64) bool {
 	copy(u[1:], u[:])
 	u[0] = bytes

@@ -23,7 +23,8 @@ type identity struct {
 	Starts   Starts `json:"starts,omitzero"`
 }
 
-// Starts holds the newest starts of the node. See starts.go in package membership.
+// Starts holds the newest starts of the node. The replicated state records them too, so that a node
+// can detect an outdated copy of its folder.
 type Starts struct {
 	Recorded record.Start `json:"recorded"`
 	Pending  record.Start `json:"pending,omitzero"` // start that the state may not have recorded yet

@@ -55,7 +55,7 @@ func EachPending(ctx context.Context, raftDir string, m *fsm.Machine, visit func
 	return eachEntry(ctx, raftDir, m, after(state, visit))
 }
 
-// after returns a function that passes only the entries that continue a state to visit.
+// after returns a function that calls visit only for the entries that continue a state.
 //
 // It leaves out the remains of a deposed leader. For example, a follower has the entries 100 to 300
 // of term 2, and then receives a snapshot up to entry 200 of term 3. Raft keeps the entries 201 to

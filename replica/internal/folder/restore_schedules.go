@@ -13,7 +13,8 @@ import (
 // original farm has run them after the backup, so it only names them.
 type skippedRuns struct{ lines []string }
 
-// skip is FarmRestore.Skip, which a restore calls only for the schedules that are due.
+// skip computes the next time of a schedule, and adds a line about the skipped runs. A restore
+// calls it only for the schedules that are due.
 func (r *skippedRuns) skip(x *record.Schedule, after int64) (next int64, runs uint64, err error) {
 	next, runs, err = apiconv.SkipSchedule(x, after)
 	number := fmt.Sprintf("%d runs", runs)

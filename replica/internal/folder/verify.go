@@ -57,16 +57,16 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	again, err := fsm.Open(fsm.MachineOptions{Dir: scratch, Logger: quiet, Fatal: func(error) {}})
+	replayed, err := fsm.Open(fsm.MachineOptions{Dir: scratch, Logger: quiet, Fatal: func(error) {}})
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = cmp.Or(err, again.Close()) }() // Close repeats the failure of an entry
-	if err := v.read(ctx, f.RaftDir(), m, again); err != nil {
+	defer func() { err = cmp.Or(err, replayed.Close()) }() // Close repeats the failure of an entry
+	if err := v.read(ctx, f.RaftDir(), m, replayed); err != nil {
 		return v, err
 	}
 	if v.Replayed {
-		if err := v.compare(ctx, m, again); err != nil {
+		if err := v.compare(ctx, m, replayed); err != nil {
 			return v, err
 		}
 	}
@@ -76,9 +76,9 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 	return v, nil
 }
 
-// read reads the whole log. It applies the entries that the state contains to again, if none is
-// missing.
-func (v *Verified) read(ctx context.Context, dir string, m, again *fsm.Machine) error {
+// read reads the whole log. If the log still begins with entry 1, read replays the entries that the
+// state contains on a second, empty machine.
+func (v *Verified) read(ctx context.Context, dir string, m, replayed *fsm.Machine) error {
 	err := eachEntry(ctx, dir, m, func(l *raft.Log) error {
 		v.Last = l.Index
 		if v.First == 0 {
@@ -87,19 +87,19 @@ func (v *Verified) read(ctx context.Context, dir string, m, again *fsm.Machine) 
 		if v.First != 1 || l.Index > v.Applied {
 			return nil
 		}
-		return Apply(again, l)
+		return Apply(replayed, l)
 	})
 	v.Replayed = v.First == 1 && v.Last >= v.Applied
 	return err
 }
 
-func (v *Verified) compare(ctx context.Context, m, again *fsm.Machine) error {
-	applied, hash, err := again.Hash(ctx)
+func (v *Verified) compare(ctx context.Context, m, replayed *fsm.Machine) error {
+	applied, hash, err := replayed.Hash(ctx)
 	if err != nil {
 		return err
 	}
 	_, was := m.Chain()
-	_, is := again.Chain()
+	_, is := replayed.Chain()
 	if applied != v.Applied || hash != v.Hash || was != is {
 		return fmt.Errorf("%w: the state has the hash %.12s at entry %d, but the replay has %.12s at entry %d", ErrReplay, v.Hash, v.Applied, hash, applied)
 	}

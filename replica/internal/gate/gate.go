@@ -76,7 +76,7 @@ type Gate struct {
 	inner             net.Listener
 	config            Settings
 	turns             *turns
-	left              chan struct{} // holds a token when a stranger has left
+	left              chan struct{} // signalled when a stranger has left
 	admitted, refused chan net.Conn
 	apart             chan net.Conn
 	ctx               context.Context

@@ -1,6 +1,6 @@
-// Package logtime computes the log time for new log entries, and the error of the calendar.
-// Calendar time is log time plus a shift that is stored in the state. See scheduler/farm.go
-// for both. It is not meant for users.
+// Package logtime computes the log time for new log entries, and the error of the calendar. Log
+// time never runs backwards, and measures all durations. Calendar time is log time plus a shift
+// that is stored in the state, and follows the wall clocks. It is not meant for users.
 //
 // The package never reads a clock. Callers pass the readings of the machine's clocks, so the
 // simulator can run it.

@@ -19,9 +19,9 @@ const compareEvery = 5 * time.Second
 const DivergedExit = 72
 
 // watchDivergence compares this node's marks with the marks of the other members until ctx ends. A
-// mark is a checksum that a node records at certain log indexes. A node that disagrees with a
-// majority ends its process. All members apply the same log, so a broken disk, a memory fault or a
-// bug has changed its state, and nobody can trust its answers.
+// mark is a hash of the log and of the scheduler's decisions, up to one entry. A node that
+// disagrees with a majority ends its process. All members apply the same log, so a broken disk, a
+// memory fault or a bug has changed its state, and nobody can trust its answers.
 func (n *Members) watchDivergence(ctx context.Context) {
 	tick := time.NewTicker(compareEvery)
 	defer tick.Stop()
@@ -68,7 +68,7 @@ func (n *Members) CompareMarks(ctx context.Context) error {
 }
 
 // contradiction returns the log index of the first mark that other members contradict, and the
-// largest number of members that agree on a different checksum there.
+// largest number of members that agree on a different hash there.
 func contradiction(mine []fsm.Mark, others [][]*api.Mark) (index uint64, against int) {
 	for _, m := range mine {
 		sums := map[string]int{}

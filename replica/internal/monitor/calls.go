@@ -12,7 +12,7 @@ import (
 )
 
 // maxCountedMethods is the number of deployed methods with series of their own. Further methods
-// share their labels as queues do.
+// share the label "(other)".
 const maxCountedMethods = 200
 
 // callCounters counts the calls of deployed methods. Only the goroutine that applies entries may
@@ -89,7 +89,7 @@ func (c *callCounters) methodOf(s *scheduler.State, t *record.Task) *methodCount
 	if len(c.methods) == maxCountedMethods || !utf8.ValidString(name) { // an invalid label would panic
 		return c.other
 	}
-	key := deployedMethod{d.Pattern, strings.Clone(name)} // so the usual call keeps its name on the stack
+	key := deployedMethod{d.Pattern, strings.Clone(name)} // the copy lets name stay on the stack in the usual case
 	c.methods[key] = c.newMethod(key)
 	return c.methods[key]
 }

@@ -40,10 +40,10 @@ func (c *TraceConfig) encrypted() bool {
 	return strings.HasPrefix(strings.ToLower(c.Endpoint), "https:")
 }
 
-// AdoptEnvironment applies OpenTelemetry's variables. Endpoint overrides them if it is set, and
-// Sample if keepSample is true. The variables may be meant for other programs, so an invalid one
-// is no error. AdoptEnvironment silences the SDK for the whole process, because the complaints
-// of the SDK can contain a secret value.
+// AdoptEnvironment applies OpenTelemetry's variables. c.Endpoint overrides them if it is set, and
+// c.Sample does so if keepSample is true. The variables may be meant for other programs, so an
+// invalid one is no error. AdoptEnvironment silences the SDK for the whole process, because the
+// complaints of the SDK can contain a secret value.
 func (c *TraceConfig) AdoptEnvironment(keepSample bool, log *slog.Logger) {
 	e := environment{log}
 	if c.Endpoint == "" {

@@ -88,8 +88,8 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 // tasksPerView is the number of tasks that a scrape reads before it unlocks the state.
 const tasksPerView = 2048
 
-// longestWaits returns the longest wait of a task in each queue, in nanoseconds. It ends at about
-// the task with the Order newest, so that new tasks cannot keep it busy.
+// longestWaits returns the longest wait of a task in each queue, in nanoseconds. The search ends at
+// about the given Order, so that new tasks cannot keep it busy.
 //
 // A task gets its Order when it begins to wait for its first attempt. So no task behind such a task
 // has waited for longer, and the search usually ends after a few tasks.

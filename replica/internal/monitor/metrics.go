@@ -28,7 +28,8 @@ type Metrics struct {
 	scrapers  *scrapers
 }
 
-// NewMetrics returns metrics that call collect in each scrape, to add the present metrics.
+// NewMetrics returns the metrics of a node. Each scrape calls the given function, which adds the
+// values that are read at that moment.
 func NewMetrics(collect func(Scrape)) *Metrics {
 	r := prometheus.NewRegistry()
 	m := &Metrics{scrapers: &scrapers{}, registry: r, tasks: newTaskCounters(r), calls: newCallCounters(r), logWrites: prometheus.NewHistogram(prometheus.HistogramOpts{

@@ -20,8 +20,8 @@ type scrapers struct {
 	queues map[string]map[string]bool // queues and methods with counters in the last scrape, by host
 }
 
-// startAtZero changes the counters of the queues and methods that are new to a Prometheus server.
-// Its next scrape has their values. Other clients always get the values.
+// startAtZero reports 0 for the counters of the queues and methods that are new to a Prometheus
+// server. Its next scrape has their values. Other clients always get the values.
 func (s *scrapers) startAtZero(q *http.Request, families []*dto.MetricFamily) {
 	host, _, err := net.SplitHostPort(q.RemoteAddr)
 	if err != nil || q.Header.Get("X-Prometheus-Scrape-Timeout-Seconds") == "" {

@@ -44,7 +44,8 @@ func Leader(n *store.Store) Peer {
 	return Member(logtypes.Server{ID: id, Address: address})
 }
 
-// Pool holds one channel for each peer. A call reaches that peer, or fails: see identity.go.
+// Pool holds one channel for each peer. A call reaches that peer or fails, even if another node has
+// taken its address.
 type Pool struct {
 	cluster   func() string // returns the ID of this node's cluster, or "" if it has none yet
 	handshake credential.HandshakeFunc

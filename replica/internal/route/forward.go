@@ -24,8 +24,8 @@ type forwarder struct {
 	n        *Router
 	mu       sync.Mutex
 	calls    []*Call
-	arrived  chan struct{} // holds a token when a new call has arrived
-	returned chan struct{} // holds a token when a call has found no leader
+	arrived  chan struct{} // signalled when a new call has arrived
+	returned chan struct{} // signalled when a call has found no leader
 	leader   *leaderLink
 }
 

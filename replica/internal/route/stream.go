@@ -23,8 +23,8 @@ type Stream struct {
 	out        []*api.Reply
 	pending    int // number of unanswered calls
 	closed     bool
-	hasReplies chan struct{} // holds a token when out has replies
-	taken      chan struct{} // holds a token when write has emptied out
+	hasReplies chan struct{} // signalled when out has replies
+	taken      chan struct{} // signalled when write has emptied out
 
 	// objectReads has the numbers of the unanswered reads of objects, with true for the abandoned
 	// ones.
@@ -37,7 +37,7 @@ type Stream struct {
 	calls    *memory.Share         // nil unless the token may only read
 	admitted int                   // calls that count in that share
 
-	acknowledge chan struct{} // holds a token when an empty message is due
+	acknowledge chan struct{} // signalled when an empty message is due
 	handling    atomic.Bool   // the node handles calls of the stream, and reads no further ones
 }
 

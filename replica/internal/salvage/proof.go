@@ -66,7 +66,7 @@ func (m *member) isMemberOf(newest *member) bool {
 }
 
 // doubt returns the reason why the folders cannot prove that a state has all acknowledged changes,
-// or "". The state comes from the newest log, and has its entries up to replayed.
+// or "". The state comes from the newest log, and has its entries up to the given index.
 func doubt(members []*member, newest *member, s *scheduler.State, replayed uint64) string {
 	for _, m := range members {
 		if m.applied > replayed {
@@ -92,8 +92,8 @@ func doubt(members []*member, newest *member, s *scheduler.State, replayed uint6
 	return fmt.Sprintf("the folders cover only %d of %d voters, which is no majority (%s)", witnesses, voters, strings.Join(lacking, "; "))
 }
 
-// whyNoWitness returns "" if one of the folders has all that a voter has confirmed, and the reason
-// otherwise.
+// whyNoWitness returns "" if one of the folders has all entries that a voter has confirmed, and the
+// reason otherwise.
 func whyNoWitness(members []*member, newest *member, s *scheduler.State, id string) string {
 	at := slices.IndexFunc(members, func(m *member) bool { return m.ID == id })
 	if at < 0 {

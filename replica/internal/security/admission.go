@@ -18,7 +18,8 @@ import (
 	"farm/replica/internal/gate"
 )
 
-// ProtectAPI returns a gate for the API port. It sets the tokens apart that may only read.
+// ProtectAPI returns a gate for the API port. Connections of tokens that may only read go to
+// Gate.Apart, because they have a server of their own.
 func (n *Guard) ProtectAPI(l net.Listener) *gate.Gate {
 	var logged atomic.Int64 // clock.Elapsed at which the next refusal may be logged
 	return gate.New(l, gate.Settings{

@@ -16,8 +16,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// Guard recognises the callers of this node and checks their rights. It also gets this node the
-// trust of the others.
+// Guard recognises the callers of this node and checks their rights. It also enrols the key of this
+// node with the others.
 type Guard struct {
 	keys  *Keyring
 	store *store.Store

@@ -185,8 +185,8 @@ func DeniedError(r record.Result) error {
 	return status.Error(codes.PermissionDenied, r.Detail)
 }
 
-// check applies the rule to the token by. It returns the token if the answer may contain objects
-// to which it does not apply.
+// check applies the rule to the token with the given ID. It returns the token if the answer may
+// contain objects to which it does not apply.
 func (r rule) check(s *scheduler.State, by string) (limited *record.Token, result record.Result) {
 	t, result := s.ValidToken(by)
 	if result.Code == record.OK {
@@ -242,7 +242,7 @@ func CheckCall(s *scheduler.State, c *api.Call) (limited *record.Token, refusal 
 // NamesQueue reports whether a call is about one queue.
 func NamesQueue(c *api.Call) bool { return ruleOf(c).queue != "" }
 
-// CheckWatch returns an error unless the token by may watch a task.
+// CheckWatch returns an error unless the token with the given ID may watch a task.
 func CheckWatch(s *scheduler.State, by, id string) error {
 	if by == "" {
 		return nil

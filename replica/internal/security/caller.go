@@ -8,11 +8,12 @@ import (
 	"farm/scheduler/record"
 )
 
-// OnlyCalls reports whether a token has the role call. The token can be nil.
+// OnlyCalls reports whether a token has the role "call", which permits only calls of deployed
+// methods. The token can be nil.
 func OnlyCalls(t *record.Token) bool { return t != nil && t.Role == record.RoleCall }
 
 // statusRule returns the rule of a question for the status. Each client must learn the members and
-// its own token, and the service tells the role call nothing else.
+// its own token, and the service tells a token with the role "call" nothing else.
 func statusRule(q *api.GetStatus) rule {
 	if q.GetMembers() || q.GetOwn() {
 		return rule{right: record.MayRead | record.MayCall}

@@ -32,7 +32,7 @@ func (n *Guard) CheckCluster(ctx context.Context) error {
 	return nil
 }
 
-// carriesWork reports whether a call is for the service of clients or of workers.
+// carriesWork reports whether a call is for one of the gRPC services Farm and Workers.
 func carriesWork(ctx context.Context) bool {
 	method, _ := grpc.Method(ctx)
 	service := path.Base(path.Dir(method))

@@ -10,5 +10,9 @@
 //   - bearer.go checks HTTP requests.
 //   - enroll.go makes the key of a new node known to its farm.
 //
+// record.Trust has the keys of the nodes and the farm's certificate authority. A farm without them
+// is open. A token with patterns (a limited token) applies only to the namespaces, queues and
+// handlers whose names match. A variable named "by" holds the ID of the caller's token.
+//
 // The package never proposes a command, and never carries out a request.
 package security

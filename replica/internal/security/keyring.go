@@ -34,7 +34,7 @@ type Keyring struct {
 	founder   *credential.Authority // authority of a token that can found a farm, or nil
 
 	trust   atomic.Pointer[record.Trust]
-	changed chan struct{} // holds a token when connections may have become invalid
+	changed chan struct{} // signalled when connections may have become invalid
 	// settled is the version of the newest Trust that is on disk, and that all connections satisfy.
 	settled atomic.Uint64
 	conns   gate.Set // connections in both directions

@@ -44,8 +44,8 @@ func (n *Guard) ChunkWorker(ctx context.Context) (name string, err error) {
 	return name, err
 }
 
-// busyWorker is ChunkWorker for the present state of this node. named has the workers that the call
-// names.
+// busyWorker is ChunkWorker for the present state of this node. The argument named has the worker
+// IDs in the metadata of the call.
 func (n *Guard) busyWorker(token string, named []string) (name string, err error) {
 	err = errUndecided // stays if the node is stopping
 	n.store.FSM.View(func(s *scheduler.State) {

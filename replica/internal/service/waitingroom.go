@@ -28,7 +28,7 @@ import (
 // again, and a placeholder keeps its position meanwhile.
 type waitingRoom struct {
 	waiting atomic.Int64  // number of waiting submissions
-	recheck chan struct{} // holds a token when run must check the submissions again
+	recheck chan struct{} // signalled when run must check the submissions again
 
 	// releasing is held while submissions are on their way from the waiting room to the log.
 	releasing sync.Mutex
