@@ -12,6 +12,14 @@ import (
 	"farm/scheduler/since"
 )
 
+// Step checks the rights of a token when it applies the token's command. So no command takes effect
+// after the log entry that revokes its token. Commands without a token come from the nodes
+// themselves, or from the clients of an open farm, and have all rights.
+//
+// A token needs the role for a command, and its patterns must cover every object that the command
+// touches or could receive data from. Functions such as coversSubmit find these objects, and ask
+// the [record.Token] about each.
+
 // stepAccess applies a command about tokens or trust.
 func (s *State) stepAccess(c record.Command) (r record.Result) {
 	a, at := &s.access, s.moment()
@@ -47,23 +55,9 @@ func (s *State) outdatedTokens() []*record.Token {
 	}
 	needed := map[string]bool{}
 	for w := range s.lasting(forExpiredTokens) {
-		needed[s.access.Tokens.OwnerOf(w.By)] = true
+		needed[s.access.Tokens.OwnerOf(w.by)] = true
 	}
 	return slices.DeleteFunc(list, func(t *record.Token) bool { return needed[t.ID] })
-}
-
-// Step checks the rights of a token when it applies the token's command. So no command takes
-// effect after the log entry that revokes its token. Commands without a token come from the nodes
-// themselves, or from the clients of an open farm, and have all rights.
-
-func (s *State) stepAs(c *record.As) record.Result {
-	if r := s.Permits(c.Token, c.Command); r.Code != record.OK {
-		return r
-	}
-	s.access.Actor = c.Token
-	r := s.Step(c.Command)
-	s.access.Actor = ""
-	return r
 }
 
 // Permits checks that a token may request a command. An empty token may request all commands.
@@ -165,7 +159,7 @@ func (s *State) coversUniqueKey(t *record.Token, key string) record.Result {
 		return record.Result{Code: record.OK}
 	}
 	r := t.CoversTask(s.Task(h.Task))
-	if s.Level >= since.ScopedUniqueKeys && (r.Code != record.OK || h.Scope != nil && !t.Sees(*h.Scope)) {
+	if s.Level >= since.ScopedUniqueKeys && (r.Code != record.OK || (h.Scope != nil && !t.Sees(*h.Scope))) {
 		return record.Refuse(record.Denied, "token %s does not apply to the task that holds the unique key %s: use another key", t.ID, key)
 	}
 	return r
@@ -177,7 +171,7 @@ func (s *State) FeedsHandlerOf(t *record.Token, id string) bool {
 	if t.May(record.MayWork).Code != record.OK || !record.MatchesAll(t.Queues) {
 		return false
 	}
-	for _, w := range s.workers.List {
+	for _, w := range s.workers.All() {
 		if kinds.Hosted(w.Has) && t.CoversHandlers(w.Has).Code == record.OK &&
 			slices.ContainsFunc(w.Tasks, func(x *record.Task) bool {
 				return x != nil && slices.Contains(x.Timing().After, id) && s.InputOf(x, id) != nil
@@ -235,7 +229,7 @@ func (s *State) mayPassKind(t *record.Task, c *record.Submit) record.Result {
 	case parent != k || !k.Has(kinds.Executables):
 		return record.Refuse(record.Denied, "a task of the kind %s cannot submit %s", parent.Name, k.Name.Plural())
 	}
-	if own, asked := s.AttachmentsOf(t), c.AttachmentsIn(s.jobs.Open[c.Job]); own == nil || asked == nil ||
+	if own, asked := s.AttachmentsOf(t), c.AttachmentsIn(s.jobs.FindOpen(c.Job)); own == nil || asked == nil ||
 		!record.SameAttachments(&record.Attachments{Program: own.Program}, &record.Attachments{Program: asked.Program}) {
 		return record.Refuse(record.Denied, "a program can submit only its own functions")
 	}
@@ -245,9 +239,7 @@ func (s *State) mayPassKind(t *record.Task, c *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// This file has the rows of the commands of administrators. rules.go explains the columns.
-
-// adminRules is the row of the commands that need the role admin for the whole farm.
+// adminRules is the spec of the commands that need the role admin for the whole farm.
 var adminRules = rules[record.Command]{
 	right:     mayManage[record.Command],
 	covers:    noPatterns[record.Command],
@@ -277,13 +269,15 @@ var enrollRules = rules[*record.Enroll]{
 }
 
 // Token returns the token with an ID, even if it has expired, or nil.
-func (s *State) Token(id string) *record.Token { return s.access.Token(id) }
+func (s *State) Token(id string) *record.Token { return s.access.Tokens.Get(id) }
 
 // Tokens returns all tokens, sorted by ID.
 func (s *State) Tokens() []*record.Token { return s.access.Tokens.All() }
 
 // TokenWithKey returns the token that has a key, or nil.
-func (s *State) TokenWithKey(key record.Fingerprint) *record.Token { return s.access.Tokens.ByKey[key] }
+func (s *State) TokenWithKey(key record.Fingerprint) *record.Token {
+	return s.access.Tokens.WithKey(key)
+}
 
 // ValidToken returns the token with an ID. The code is Denied if the token was revoked or has
 // expired.
@@ -293,8 +287,8 @@ func (s *State) ValidToken(id string) (*record.Token, record.Result) {
 
 // AuditEvents returns the first kept events whose numbers are greater than after, at most limit.
 func (s *State) AuditEvents(after uint64, limit int) (out []access.AuditEvent) {
-	return s.access.AuditLog.After(after, limit)
+	return s.access.AuditEvents(after, limit)
 }
 
 // Trust returns the farm's keys and its stage of security.
-func (s *State) Trust() *record.Trust { return s.access.Trust }
+func (s *State) Trust() *record.Trust { return s.access.Trust() }

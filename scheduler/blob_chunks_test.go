@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
 	"farm/internal/testutil/tier"
+	"farm/internal/work/names"
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/record"
@@ -125,7 +125,7 @@ func recountBulk(b *bulk) error {
 			refs += uint64(len(it.Manifest.Chunks))
 		}
 	}
-	for name := range b.state.namespaces.ByName {
+	for name := range b.state.namespaces.TableForTests() {
 		b.state.StoredItems(name, 0, func(it record.Item, _ uint64) { add(it) })
 	}
 	b.state.rec.Scan("u/", "", func(_ string, rec []byte) bool {
@@ -202,26 +202,27 @@ func TestUploadLimits(t *testing.T) {
 		t.Errorf("the largest part: %v", r)
 	}
 	// Pretend that the worker has uploaded more.
-	s.blobs.Chunks.Uploaders["w"] += record.MaxUploaderBytes - chunk.MaxBytes - 100
+	s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{1}, Owner: "w", Until: record.UploadLease, Size: blobs.MaxUploaderBytes - chunk.MaxBytes - 100})
 	if r := send("w", 100); r.Code != record.OK {
 		t.Errorf("as much as one may send: %v", r)
 	}
-	refused(send("w", 8), fmt.Sprint(record.MaxUploaderBytes))
-	s.blobs.Chunks.LeasedBytes = record.MaxUploadBytes - 100
+	refused(send("w", 8), fmt.Sprint(blobs.MaxUploaderBytes))
+	_, sent := s.Uploads()
+	s.blobs.Chunks.AddLease(&blobs.Lease{Hash: chunk.Hash{2}, Owner: "others", Until: record.UploadLease, Size: blobs.MaxUploadBytes - 100 - sent})
 	if r := send("v", 100); r.Code != record.OK {
 		t.Errorf("as much as all may send: %v", r)
 	}
-	refused(send("u", 8), fmt.Sprint(uint64(record.MaxUploadBytes)))
+	refused(send("u", 8), fmt.Sprint(uint64(blobs.MaxUploadBytes)))
 	if !tier.IsNightly {
 		return
 	}
 	s = mustLoad(plainRecords{})
-	for range record.MaxUploads {
+	for range blobs.MaxUploads {
 		send("", 8)
 	}
-	refused(send("", 8), fmt.Sprint(record.MaxUploads))
+	refused(send("", 8), fmt.Sprint(blobs.MaxUploads))
 	s.Advance(record.UploadLease)
-	if k, size := s.Uploads(); k != 0 || size != 0 || len(s.blobs.Chunks.Uploaders) != 0 || len(s.settled()) != 1 {
+	if k, size := s.Uploads(); k != 0 || size != 0 || s.blobs.Chunks.CheckLeases() != nil || len(s.settled()) != 1 {
 		t.Errorf("when their time is over, %d of %d bytes are left", k, size)
 	}
 	if r := send("", 8); r.Code != record.OK || s.NextDeadline() != 2*record.UploadLease {
@@ -334,7 +335,7 @@ func checkParts(s *State) error {
 			}
 		}
 	}
-	for name := range s.namespaces.ByName {
+	for name := range s.namespaces.TableForTests() {
 		s.StoredItems(name, 0, func(it record.Item, _ uint64) { add(it.Manifest) })
 	}
 	s.rec.Scan("u/", "", func(_ string, rec []byte) bool {
@@ -343,11 +344,11 @@ func checkParts(s *State) error {
 		}
 		return true
 	})
-	s.rec.Scan(record.ShownPrefix, "", func(key string, rec []byte) bool {
-		add(namespaces.ShownItem(key, rec).Manifest)
+	s.rec.Scan(record.ReaderCopyPrefix, "", func(key string, rec []byte) bool {
+		add(namespaces.CopiedItem(key, rec).Manifest)
 		return true
 	})
-	for _, t := range s.tasks.ByID {
+	for _, t := range liveTasks(s) {
 		if t.Kind == record.PatchChunks {
 			blobs.EachManifest(t.Body, add)
 		}
@@ -362,14 +363,14 @@ func checkParts(s *State) error {
 	for _, h := range files {
 		add(h.manifest)
 	}
-	for _, x := range s.blobs.Files.Spares {
-		add(&x.Manifest)
+	spares, _ := s.blobs.Files.Spares()
+	for _, x := range spares {
+		add(x)
 	}
 	there, stored, size := 0, 0, uint64(0)
-	owners := map[string]uint64{}
 	for _, p := range partPool {
 		c, ok := s.blobs.Chunks.Count(p.Hash)
-		l := s.blobs.Chunks.Leases[p.Hash]
+		l := s.blobs.Chunks.Lease(p.Hash)
 		wanted := refs[p.Hash] > 0 || l != nil
 		if ok != wanted || c.Refs != refs[p.Hash] || (s.Part(p.Hash) != nil) != wanted || s.rec.Get(blobs.LeaseKey(p.Hash)) != nil != (l != nil) {
 			return fmt.Errorf("part %q: %d references, counted %d, there %v, leased %v", p.Bytes, refs[p.Hash], c.Refs, ok, l != nil)
@@ -385,15 +386,14 @@ func checkParts(s *State) error {
 				return fmt.Errorf("part %q has %d references and a lease until %d at %d", p.Bytes, c.Refs, l.Until, s.Clock)
 			}
 			size += l.Size
-			owners[l.Owner] += l.Size
 		}
 	}
 	s.rec.Scan("p/", "", func(string, []byte) bool { stored++; return true })
 	s.rec.Scan("c/", "", func(string, []byte) bool { stored++; return true })
-	if n, bytes := s.Uploads(); stored != 2*there || n != len(s.blobs.Chunks.LeasesByEnd) || bytes != size || !maps.Equal(owners, s.blobs.Chunks.Uploaders) {
-		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, len(s.blobs.Chunks.LeasesByEnd), size, n, s.blobs.Chunks.Uploaders, bytes)
+	if n, bytes := s.Uploads(); stored != 2*there || bytes != size {
+		return fmt.Errorf("%d records of %d parts; leases of %d bytes, counted %d of %d", stored, there, size, n, bytes)
 	}
-	return nil
+	return s.blobs.Chunks.CheckLeases()
 }
 
 func TestUploadWithoutBytesExtendsTheLease(t *testing.T) {
@@ -417,6 +417,87 @@ func TestUploadWithoutBytesExtendsTheLease(t *testing.T) {
 		s.Advance(2 * record.UploadLease)
 		if s.Part(u.Hash) != nil {
 			t.Errorf("level %d: the chunk has outlived its lease", level)
+		}
+	}
+}
+
+func TestChunkInAFile(t *testing.T) {
+	s := mustLoad(plainRecords{})
+	h, other := chunk.Hash{1}, chunk.Hash{2}
+	for i, step := range []struct {
+		command record.Command
+		want    record.Code
+	}{
+		{&record.RaiseLevel{Level: since.ChunkFiles - 1}, record.OK},
+		{&record.Upload{Hash: h, FileBytes: 100, UploadIndex: 7}, record.Invalid},
+		{&record.FenceUploads{Below: 7}, record.Invalid},
+		{&record.RaiseLevel{Level: since.ChunkFiles}, record.OK},
+		{&record.FenceUploads{Below: 7}, record.OK},
+		{&record.FenceUploads{Below: 3}, record.Duplicate},
+		{&record.Upload{Hash: other, FileBytes: 100, UploadIndex: 6}, record.Stale},
+		{&record.Upload{Hash: other, FileBytes: chunk.MaxBytes + 1, UploadIndex: 7}, record.Limit},
+		{&record.Upload{Hash: h, FileBytes: 100, UploadIndex: 7}, record.OK},
+		{&record.SetFull{Reason: "no space"}, record.OK},
+		{&record.Upload{Hash: other, FileBytes: 100, UploadIndex: 7}, record.Limit},
+	} {
+		if r := s.Step(step.command); r.Code != step.want {
+			t.Fatalf("step %d: %v, want %v", i, r, step.want)
+		}
+		s = mustLoad(s.settled())
+	}
+	if _, leased := s.Uploads(); leased != 100 || s.ChunkFileSize(h) != 100 || s.Needed(h) || !s.Needed(other) {
+		t.Errorf("the state has %d bytes in a file, and %d with a lease", s.ChunkFileSize(h), leased)
+	}
+	if err := s.CheckRecords(func() error { return nil }); err != nil {
+		t.Error(err)
+	}
+	s.Advance(record.UploadLease)
+	if s.ChunkFileSize(h) != 0 || !s.Needed(h) || s.UploadLowWaterMark() != 7 {
+		t.Errorf("after the lease the file has %d bytes, and the fence is %d", s.ChunkFileSize(h), s.UploadLowWaterMark())
+	}
+}
+
+func TestLongChunksNeedTheirLevel(t *testing.T) {
+	for _, c := range []struct {
+		level, size uint64
+		want        record.Code
+	}{
+		{chunk.LongLevel - 1, 512<<10 + 1, record.Limit},
+		{chunk.LongLevel, 2 << 20, record.OK},
+		{chunk.LongLevel, 2<<20 + 1, record.Limit},
+	} {
+		s := mustLoad(plainRecords{})
+		s.Step(&record.RaiseLevel{Level: c.level})
+		if r := s.Step(&record.Upload{FileBytes: c.size}); r.Code != c.want {
+			t.Errorf("level %d, %d bytes: %+v", c.level, c.size, r)
+		}
+	}
+}
+
+// Below the level, the state must stay that of older nodes.
+func TestInterruptedUploadsEnd(t *testing.T) {
+	for _, level := range []uint64{since.EndedUploads - 1, since.EndedUploads} {
+		s := mustLoad(plainRecords{})
+		own, other := chunk.Hash{1}, chunk.Hash{2}
+		for _, c := range []record.Command{
+			&record.RaiseLevel{Level: level},
+			&record.OpenJob{ID: "j"},
+			&record.Upload{Owner: names.JobUploader("j"), Hash: own, FileBytes: 100},
+			&record.Upload{Owner: names.JobUploader("k"), Hash: other, FileBytes: 100},
+			&record.CancelJob{ID: "j"},
+			&record.RemoveJob{ID: "j"},
+		} {
+			if r := s.Step(c); r.Code != record.OK {
+				t.Fatalf("%T: %v", c, r)
+			}
+			s = mustLoad(s.settled())
+		}
+		ends := level >= since.EndedUploads
+		if s.Needed(own) != ends || s.Needed(other) {
+			t.Errorf("level %d: the job's chunk is gone: %v; the other one: %v", level, s.Needed(own), s.Needed(other))
+		}
+		if r := s.Step(&record.EndUploads{}); s.Needed(other) != ends {
+			t.Errorf("level %d: EndUploads: %v", level, r)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"farm/internal/chunk"
 	"farm/scheduler/internal/active"
@@ -37,8 +36,8 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		it, _ := namespaces.ReadItem(b)
 		return s.blobs.Chunks.CheckComplete(it.Manifest)
 	})
-	each(record.ShownPrefix, func(key string, b []byte) error {
-		return s.blobs.Chunks.CheckComplete(namespaces.ShownItem(key, b).Manifest)
+	each(record.ReaderCopyPrefix, func(key string, b []byte) error {
+		return s.blobs.Chunks.CheckComplete(namespaces.CopiedItem(key, b).Manifest)
 	})
 	each(loops.StagedPrefix, func(_ string, b []byte) error {
 		_, c := loops.DecodeStaged(b)
@@ -72,21 +71,21 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 	if err == nil && len(histories) > 0 {
 		return fmt.Errorf("%d records of earlier attempts are missing", len(histories))
 	}
-	each(active.ReusablePrefix, active.ReusableTasks{Rec: s.rec}.Check)
+	each(active.ReusablePrefix, active.NewReusableTasks(s.rec).Check)
 	each(blobs.CheckpointPrefix, s.checkpoints.CheckData)
 	each("h/", func(_ string, b []byte) error {
-		j, err := active.DecodeJob(b)
+		j, err := record.DecodeJob(b)
 		if err == nil {
 			held.addJob(j)
 		}
 		return err
 	})
 	each(loops.ClosedStepPrefix, decodes(s.steps.Decode))
-	each(loops.LoopHistoryFilesPrefix, func(_ string, b []byte) error {
+	each(loops.HistoryFilesPrefix, func(_ string, b []byte) error {
 		held.add(&loops.ReadBundleRecord(b).Files)
 		return nil
 	})
-	each(record.MarksPrefix, decodes(loops.DecodeMarks))
+	each(record.MarkersPrefix, decodes(loops.DecodeMarkers))
 	each(record.LaterEventPrefix, decodes(record.DecodeLaterEvent))
 	s.retention.Check(each)
 	ledger.Check(each)
@@ -94,17 +93,18 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 	each(blobs.HoldPrefix, func(key string, b []byte) error {
 		h := held[key]
 		delete(held, key)
-		if n, err := blobs.ReadNumber(b); err != nil || n != h.references || h.manifest == nil {
+		if n, err := record.ReadNumber(b); err != nil || n != h.references || h.manifest == nil {
 			return fmt.Errorf("%d tasks, jobs and schedules hold these files, but the record has another number", h.references)
 		}
 		bytes += h.manifest.Size
 		return s.blobs.Chunks.CheckComplete(h.manifest)
 	})
-	for _, x := range s.blobs.Files.Spares {
-		each(blobs.SpareKey(x.ID), func(string, []byte) error { return s.blobs.Chunks.CheckComplete(&x.Manifest) })
+	spares, _ := s.blobs.Files.Spares()
+	for _, x := range spares {
+		each(blobs.SpareKey(blobs.ValueID(x)), func(string, []byte) error { return s.blobs.Chunks.CheckComplete(x) })
 	}
-	if err == nil && (len(held) > 0 || bytes != s.blobs.Files.Bytes) {
-		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", blobs.FileBytesKey, s.blobs.Files.Bytes, bytes, len(held))
+	if err == nil && (len(held) > 0 || bytes != s.blobs.Files.Bytes()) {
+		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", blobs.FileBytesKey, s.blobs.Files.Bytes(), bytes, len(held))
 	}
 	if err != nil {
 		return err
@@ -154,16 +154,9 @@ func (h holds) addJob(j *record.Job) {
 func (s *State) liveHolds() holds {
 	h := holds{}
 	for w := range s.lasting(forHolds) {
-		h.add(w.Held.Manifests()...)
+		h.add(w.held.Manifests()...)
 	}
-	var saving []string
-	for task := range s.checkpoints.ByTask { // sorted below
-		saving = append(saving, task)
-	}
-	slices.Sort(saving)
-	for _, task := range saving {
-		h.add(s.FilesOfCheckpoints(task)...)
-	}
+	h.add(s.checkpoints.AllFiles()...)
 	return h
 }
 
@@ -171,5 +164,42 @@ func checkChunkRecord(key string, b []byte) error {
 	if len(b) == 0 || key != blobs.ChunkKey(chunk.HashOf(b[1:])) { // the first byte is the format
 		return errors.New("the chunk does not match its hash")
 	}
+	return nil
+}
+
+// bodySizes has the sizes of the bodies that tasks refer to, by the keys of their records.
+type bodySizes map[string]uint64
+
+func (l bodySizes) add(t *record.Task) {
+	if t.Separate != nil {
+		l[t.Separate.Key()] = t.Separate.Size
+	}
+}
+
+// check compares the record of a body with its task, and takes it off the list.
+func (l bodySizes) check(key string, b []byte) error {
+	size, known := l[key]
+	delete(l, key)
+	if !known || uint64(len(b)) != size+1 {
+		return errors.New("no task has this body")
+	}
+	return nil
+}
+
+// historyRecords has the keys of the records of earlier attempts to which tasks refer.
+type historyRecords map[string]bool
+
+func (l historyRecords) add(t *record.Task) {
+	for _, key := range t.HistoryKeys() {
+		l[key] = true
+	}
+}
+
+// check takes a record off the list.
+func (l historyRecords) check(key string, _ []byte) error {
+	if !l[key] {
+		return errors.New("no task has this history")
+	}
+	delete(l, key)
 	return nil
 }

@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"farm/internal/base/wire"
+	"farm/internal/chunk"
 	"farm/internal/testutil/tier"
+	"farm/internal/work/kinds"
 	"farm/scheduler/internal/blobs"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -166,8 +168,9 @@ func TestLifeOfACheckpoint(t *testing.T) {
 				}
 			}
 			want := map[bool]int{true: 2}[c.stays]
-			if l := s.state.checkpoints; l.Count != want || l.Bytes != uint64(5*want) || records != 2*want || s.state.HasCheckpoint("j.0") != c.stays {
-				t.Errorf("%d checkpoints with %d bytes are in %d records, want %d checkpoints", l.Count, l.Bytes, records, want)
+			count, size := s.state.checkpoints.Usages()
+			if count.Used != uint64(want) || size.Used != uint64(5*want) || records != 2*want || s.state.HasCheckpoint("j.0") != c.stays {
+				t.Errorf("%d checkpoints with %d bytes are in %d records, want %d checkpoints", count.Used, size.Used, records, want)
 			}
 		})
 	}
@@ -180,11 +183,11 @@ func TestCheckpointRefusals(t *testing.T) {
 	s.refused(s.saving("a", 1, "x"), record.Invalid, "feature level 3")
 	s.do(&record.RaiseLevel{Level: since.Checkpoints})
 	s.refused(s.saving("a", 1, ""), record.Invalid, "empty")
-	s.refused(s.saving("a", 1, strings.Repeat("x", MaxCheckpointBytes+1)), record.Limit, "1048577 bytes")
-	for n := range uint64(CheckpointBurst) {
+	s.refused(s.saving("a", 1, strings.Repeat("x", blobs.MaxCheckpointBytes+1)), record.Limit, "1048577 bytes")
+	for n := range uint64(blobs.CheckpointBurst) {
 		s.do(s.saving("a", n+1, "burst"))
 	}
-	s.wait(CheckpointInterval - 1)
+	s.wait(blobs.CheckpointInterval - 1)
 	s.reload()
 	next := s.saving("a", 20, "next")
 	s.refused(next, record.Limit, "too often")
@@ -204,7 +207,7 @@ func TestCheckpointRefusals(t *testing.T) {
 	if err := s.state.CheckRecords(never); err != nil {
 		t.Error(err)
 	}
-	s.state.rec.Put(s.state.checkpoints.Get("a", 0).Key(blobs.CheckpointDataPrefix), []byte{record.RecordVersion})
+	s.state.rec.Put(blobs.CheckpointDataPrefix+"a/"+string(make([]byte, 8)), []byte{record.RecordVersion})
 	if err := s.state.CheckRecords(never); err == nil {
 		t.Error("nobody notices that the data is missing")
 	}
@@ -222,10 +225,10 @@ func (r recordsWithoutData) Put(key string, value []byte) {
 // At a limit of the farm a further checkpoint is refused, until a task with checkpoints ends.
 func TestCheckpointsFillTheFarm(t *testing.T) {
 	tier.Gate(t)
-	for size, fit := range map[int]int{1: MaxCheckpoints, MaxCheckpointBytes: MaxTotalCheckpointBytes / MaxCheckpointBytes} {
+	for size, fit := range map[int]int{1: blobs.MaxCheckpoints, blobs.MaxCheckpointBytes: blobs.MaxTotalCheckpointBytes / blobs.MaxCheckpointBytes} {
 		t.Run(fmt.Sprint(fit), func(t *testing.T) {
 			s := newCheckpointScene(t)
-			s.state.checkpoints.Rec = recordsWithoutData{s.state.rec}
+			s.state.checkpoints = blobs.NewCheckpoints(recordsWithoutData{s.state.rec}, &s.state.blobs.Files)
 			s.submit("many", "", record.Timing{})
 			s.submit("one", "", record.Timing{})
 			c := s.saving("many", 1, strings.Repeat("x", size))
@@ -257,4 +260,54 @@ func TestTokensForCheckpoints(t *testing.T) {
 	s.state.Advance(s.state.Clock + hour)
 	c.Number++
 	s.want(record.Denied, worker, c)
+}
+
+// checkpointCount returns the number of checkpoints in the farm.
+func checkpointCount(s *State) uint64 {
+	count, _ := s.checkpoints.Usages()
+	return count.Used
+}
+
+func TestCheckpointHoldsItsFiles(t *testing.T) {
+	s := newCheckpointScene(t)
+	s.do(&record.WorkerUp{Worker: "w", Incarnation: 2, Slots: 4, Has: runsEverything})
+	for _, text := range []string{"program", "first", "second"} {
+		s.do(uploadOf(text))
+	}
+	saving := func(id string, number uint64, files string) *record.SaveCheckpoint {
+		c := s.saving(id, number, "data")
+		c.Files = manifestOf(files)
+		if got, err := record.DecodeCommand(wire.NewReader(c.AppendTo(nil))); err != nil || !reflect.DeepEqual(got, c) {
+			t.Fatalf("the command is decoded as %+v, %v", got, err)
+		}
+		return c
+	}
+	wantStored := func(text string, want bool) {
+		t.Helper()
+		s.reload()
+		if err := s.state.CheckRecords(func() error { return nil }); err != nil || (s.state.Part(chunk.HashOf([]byte(text))) != nil) != want {
+			t.Fatalf("want %t for the chunk %q; %v", want, text, err)
+		}
+	}
+	for _, id := range []string{"a", "b"} {
+		s.do(&record.Submit{ID: id, Kind: record.Run, Options: workOptions(kinds.Program, programOf("program"))})
+	}
+	s.refused(saving("a", 1, "first"), record.Invalid, "feature level 4")
+	s.do(&record.RaiseLevel{Level: since.CheckpointFiles})
+	s.refused(saving("a", 1, "absent"), record.Missing, "not there")
+	s.do(saving("a", 1, "first"))
+	s.do(saving("a", 2, "first"))
+	wantStored("first", true)
+	s.do(saving("a", 3, "second"))
+	s.do(saving("b", 1, "second"))
+	wantStored("first", false)
+	if got := s.state.FilesOfCheckpoint("a", 0); !reflect.DeepEqual(got, manifestOf("second")) {
+		t.Errorf("the checkpoint has the files %v", got)
+	}
+	s.end("a", record.Success)
+	s.end("b", record.Failure)
+	s.wait(2 * record.UploadLease)
+	wantStored("second", true)
+	s.do(&record.RemoveTask{ID: "b"})
+	wantStored("second", false)
 }

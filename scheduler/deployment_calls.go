@@ -6,10 +6,8 @@ import (
 
 	"farm/internal/work/kinds"
 	"farm/scheduler/internal/active"
-	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // A live call of a method in a deployed namespace points to the present version. That version
@@ -37,7 +35,7 @@ func (s *State) permitsSubtask(parent *record.Task, c *record.Submit) record.Res
 	if r.Code == record.OK || d == nil {
 		return r
 	}
-	receiver := s.deployments.DeploymentFor(c)
+	receiver := s.deployments.For(c)
 	staysInService := d == receiver || d.SwitchesWith(receiver)
 	if _, lasts := s.access.TokenOfWork(d.By, s.Clock, s.Level); lasts.Code != record.OK && staysInService {
 		r = s.coversSubmit(receiver.RemainingRights(), c)
@@ -58,12 +56,12 @@ type neededMethod struct {
 // method is wanted. A loop comes before its parts, because cancelling those would make it fail.
 func (s *State) findCaller(pattern string, calls []*record.Task, wanted func(method string) bool) (found neededMethod) {
 	for w := range s.lasting(forCallers) {
-		method := kinds.CallIn(w.Next.Body)
-		if !wanted(method) || !w.CallsIn(pattern) {
+		method := kinds.CallIn(w.next.Body)
+		if !wanted(method) || !w.callsIn(pattern) {
 			continue
 		}
-		found = neededMethod{caller: w.Label(), method: method, advice: w.HowToStop()}
-		if w.Kind == record.LastingLoop {
+		found = neededMethod{caller: w.label(), method: method, advice: w.howToStop()}
+		if w.kind == lastingLoop {
 			return found
 		}
 		break
@@ -95,7 +93,7 @@ func (s *State) switchCalls(calls []*record.Task, d *record.Deployment) {
 		}
 		t.Options.Deployment = d
 		s.memory.Backlogs.Move(t)
-		s.placement.SetAvoided(&t.Placing, nil) // see placement.SetRequirement
+		s.placement.SetAvoided(&t.Placing, nil) // SetRequirement needs a task that avoids no worker
 		s.placement.SetPool(&t.Placing, t.DeployedPool())
 		t.UpdateRequirement(s.placement)
 		s.updateBars(t)
@@ -119,7 +117,7 @@ func (s *State) TakesRead(w *record.Worker, d *record.Deployment, namespace stri
 	if w.By == "" {
 		return true
 	}
-	token := s.access.Tokens.ByID[w.By]
+	token := s.access.Tokens.Get(w.By)
 	return token != nil && (!token.LimitsWorkers() || token.Admits(&record.Task{Kind: record.Run, Namespace: namespace}))
 }
 
@@ -131,7 +129,7 @@ func (s *State) stopAheadAfter(w *record.Worker, returned []record.AttemptRef) {
 	}
 	for _, a := range returned {
 		var o placement.Pool
-		if t := s.tasks.ByID[a.Task]; t != nil {
+		if t := s.tasks.Live(a.Task); t != nil {
 			o = t.Placing.Pool()
 		}
 		s.workers.StopAheadIn(w, o)
@@ -141,108 +139,15 @@ func (s *State) stopAheadAfter(w *record.Worker, returned []record.AttemptRef) {
 // dropAverages removes the averages of the pools that no deployment has any longer.
 func (s *State) dropAverages() {
 	pools := map[string]bool{}
-	for _, d := range s.deployments.Present {
+	for _, d := range s.deployments.Present() {
 		pools[d.Pool.Name] = true
 	}
-	for _, w := range s.workers.List {
-		w.Averages = slices.DeleteFunc(w.Averages, func(a record.PoolAverage) bool {
-			if pools[a.Pool] {
-				return false
-			}
-			s.placement.SetAheadIn(&w.Place, a.Pool, 0)
-			s.workers.Touch(w)
-			return true
-		})
-	}
-}
-
-// Deployed calls for which a client waits take turns with all other deployed calls, such as timers
-// and messages. side.go in internal/placement has the rule, and this file gives each task its side.
-//
-// Only the first task of a namespace queue is a candidate, so turns never change the order within
-// an object. A call behind a due timer would therefore wait for the whole backlog in which that
-// timer stands. Instead, the call pulls the first task of its namespace queue out of the backlog,
-// until it is first itself.
-//
-// No record has a side. It follows from the source of the task and from its namespace queue, also
-// while the task runs. So a replica that has just loaded its state counts the same attempts for
-// each side.
-
-// setSide moves a task to a side, unless it has ended.
-func (s *State) setSide(t *record.Task, side placement.Side) {
-	if !t.Placing.Joined() {
-		return
-	}
-	w := s.workers.Get(t.Worker)
-	isBooked := w != nil && w.IsAssigned(t) // a task that is ending is still Running
-	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.Open[t.Job], s.steps.Of(t), s.Level), isBooked)
-}
-
-// updatePulled must follow each change of a namespace queue.
-func (s *State) updatePulled(n *record.Namespace) {
-	before, now := s.pulled[n], n.ToPull()
-	if before == now {
-		return
-	}
-	delete(s.pulled, n)
-	if now != nil { // first, because a share without tasks forgets its last turn
-		s.pulled[n] = now
-		s.setSide(now, placement.Pulled)
-	}
-	if before != nil {
-		s.setSide(before, before.OwnSide(s.Level))
-	}
-}
-
-// updateSide derives the shares of a live task again. It must follow the end of a caller's wait,
-// and a change of the task's deployment, demand, token or loop.
-func (s *State) updateSide(t *record.Task) {
-	hasShares := s.Level >= since.CommonTurns || (s.Level >= since.ServedCallers && t.CallsMethod())
-	if !hasShares {
-		return
-	}
-	n := s.namespaces.Get(t.Namespace)
-	if n == nil || !n.Has(t) {
-		s.setSide(t, t.OwnSide(s.Level))
-		return
-	}
-	if s.pulled[n] == t {
-		delete(s.pulled, n)
-	}
-	n.CountAwaited(t, -1)
-	s.setSide(t, t.OwnSide(s.Level))
-	n.CountAwaited(t, 1)
-	s.updatePulled(n)
-}
-
-// beginSides derives the shares of the live tasks again, when the farm has reached a level that
-// changes them.
-func (s *State) beginSides() {
-	mayChange := func(t *record.Task) bool {
-		keepsShares := s.Level < since.CommonTurns || s.jobs.Open[t.Job].HasToken()
-		return t.CallsMethod() || !keepsShares
-	}
-	tasks := s.live.Where(mayChange)
-	// The candidates leave their heaps meanwhile. A heap loses its last items and gains later ones
-	// without sorting.
-	var candidates []*record.Task
-	for _, t := range slices.Backward(tasks) {
-		if t.Placing.IsCandidate() {
-			candidates = append(candidates, t)
-			s.placement.Dequeue(&t.Placing)
-		}
-	}
-	for _, t := range tasks {
-		s.updateSide(t)
-	}
-	for _, t := range slices.Backward(candidates) {
-		s.placement.Requeue(&t.Placing)
-	}
+	s.workers.DropAverages(pools)
 }
 
 // The removal of a deployment cancels all its calls, and the removal of a namespace cancels the
 // messages that the namespace has sent to itself. A Drop can cancel those and all timers. A pending
-// event describes each of them. It stays in pending.cancelled until the last of its calls has
+// event describes each of them. It stays in pending.Cancelled until the last of its calls has
 // ended.
 
 // fewCalls is the number of calls that a removal cancels even beyond the work budget, so that
@@ -277,8 +182,8 @@ func (s *State) cancelCall(t *record.Task, n *active.PendingEvent) {
 
 // cancelMoreCalls continues the cancellations.
 func (s *State) cancelMoreCalls() {
-	for behind := uint64(0); len(s.pending.Cancelled.List) > 0 && s.mayDo(record.Cancelling); {
-		n := &s.pending.Cancelled.List[0]
+	for behind := uint64(0); !s.pending.Cancelled.IsEmpty() && s.mayDo(record.Cancelling); {
+		n := s.pending.Cancelled.First()
 		var next *record.Task
 		behind, _ = s.LiveFrom(behind, math.MaxInt, func(t *record.Task) bool {
 			if n.Cancels(t) {

@@ -3,25 +3,16 @@ package scheduler
 import (
 	"bytes"
 
-	"farm/internal/work/source"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
-func (s *State) addOpenJob(j *record.Job) {
-	s.jobs.Open[j.ID] = j
-	s.memory.Jobs += uint64(len(j.Body))
-}
-
-func (s *State) loadJob(b []byte) error {
-	j, err := active.DecodeJob(b)
-	if err == nil {
-		j.Stored = true
-		s.addOpenJob(j)
-	}
-	return err
-}
+// A client opens a job, submits its tasks, and seals it. The end of each task reaches countJob,
+// which updates the counts and hands results to the fold. endJob follows every change, and finishes
+// the job when it is sealed and nothing is left to do.
+//
+// For example, a map of 1,000 inputs has ten tasks and a fold. It ends when the client has sealed
+// it, the ten tasks have ended, and so have their ten fold tasks, in whatever order that happens.
 
 func (s *State) openJob(c *record.OpenJob) record.Result {
 	if s.Job(c.ID) != nil {
@@ -34,26 +25,26 @@ func (s *State) openJob(c *record.OpenJob) record.Result {
 		return record.Refuse(record.Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), record.MaxBodyBytes)
 	case s.BeingRemoved(c.ID):
 		return record.Refuse(record.Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
-	case len(s.jobs.Open) >= record.MaxJobs:
-		return record.Crowded("%d jobs are open, which is the limit", len(s.jobs.Open))
+	case s.jobs.CountOpen() >= record.MaxJobs:
+		return record.Crowded("%d jobs are open, which is the limit", s.jobs.CountOpen())
 	}
-	if r := record.FirstRefusal(s.jobWorkAllowed(c), s.Pipelines.OpenAllowed(c, s.Level)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.jobWorkAllowed(c), s.pipelines.OpenAllowed(c, s.Level)); r.Code != record.OK {
 		return r
 	}
 	s.blobs.Hold(c.Attached)
 	j := &record.Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.Actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	j.Guard = newFoldGuard(c, s.Level)
-	s.Pipelines.Link(j, c.Earlier)
-	s.addOpenJob(j)
+	s.pipelines.Link(j, c.Earlier)
+	s.jobs.Add(j)
 	s.jobs.Touch(j)
 	s.awaitBegin(j)
 	return record.Result{Code: record.OK}
 }
 
 func (s *State) sealJob(c *record.SealJob) record.Result {
-	j := s.jobs.Open[c.ID]
+	j := s.jobs.FindOpen(c.ID)
 	switch {
-	case j == nil && s.rec.Get("h/"+c.ID) != nil:
+	case j == nil && s.jobs.HasFinished(c.ID):
 		s.jobs.SealStopped(c)
 		return record.Result{Code: record.Duplicate}
 	case j == nil:
@@ -67,7 +58,7 @@ func (s *State) sealJob(c *record.SealJob) record.Result {
 	case j.Total-j.Spawned != c.Total:
 		return record.Refuse(record.Conflict, "job %s has %d tasks, not %d", c.ID, j.Total-j.Spawned, c.Total)
 	}
-	if r := s.Pipelines.SealAllowed(j); r.Code != record.OK {
+	if r := s.pipelines.SealAllowed(j); r.Code != record.OK {
 		return r
 	}
 	j.Sealed = true
@@ -77,15 +68,15 @@ func (s *State) sealJob(c *record.SealJob) record.Result {
 }
 
 func (s *State) cancelJob(c *record.CancelJob) record.Result {
-	j := s.jobs.Open[c.ID]
+	j := s.jobs.FindOpen(c.ID)
 	if j == nil {
-		if s.rec.Get("h/"+c.ID) != nil {
+		if s.jobs.HasFinished(c.ID) {
 			return record.Result{Code: record.Duplicate, Detail: "the job is finished"}
 		}
 		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
 	}
 	s.markCancelled(j)
-	forgetFailures(s.rec, j) // the limit is no longer the reason for the end
+	s.jobs.ForgetFailures(j) // the limit is no longer the reason for the end
 	if s.Level >= since.WorkBudgets {
 		j.Stop.SweepFrom = 1
 		s.sweep(j)
@@ -112,7 +103,7 @@ func (s *State) markCancelled(j *record.Job) {
 	s.stopFolding(j)
 }
 
-// countJob updates a job when one of its tasks has ended.
+// countJob updates a job when one of its tasks has ended. j is nil if the job has finished.
 func (s *State) countJob(j *record.Job, t *record.Task) {
 	if j == nil {
 		return // the job is already finished
@@ -145,7 +136,7 @@ func (s *State) countJob(j *record.Job, t *record.Task) {
 		if t.InputsDone > 0 {
 			owed = !s.foldResults(j, t)
 		} else if j.Ordered && !j.CutsOff(t) {
-			s.foldInTurn(j, t, false)
+			s.jobs.QueueResults(j, t, false, s.Level)
 		}
 	}
 	if t.State == record.Cancelled && s.Level >= since.WholeJobs {
@@ -160,30 +151,6 @@ func (s *State) countJob(j *record.Job, t *record.Task) {
 	s.endJob(j)
 }
 
-// foldResults creates the fold task for the results of t, at once or in its turn. It returns
-// false if the job is cancelled. A retry of the job then folds the results.
-func (s *State) foldResults(j *record.Job, t *record.Task) bool {
-	switch {
-	case j.Fold == "":
-		return true
-	case j.Cancelled:
-		return false
-	case j.FoldsInTurn():
-		s.foldInTurn(j, t, true)
-		return true
-	}
-	j.Folds++
-	s.createFoldTask(j, t)
-	return true
-}
-
-// createFoldTask creates the fold task for the results of t.
-func (s *State) createFoldTask(j *record.Job, t *record.Task) {
-	s.retention.FreeFoldID(t, s.moment())
-	s.addTask(&record.Task{ID: record.FoldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: record.Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
-		Depth: t.Depth, By: j.By, Options: foldOptions(t, j.Fold), Facts: factsInJob(t, s.Level)})
-}
-
 // endJob finishes a job if nothing is left to do. Call it after each change of the job. In an
 // ordered job it also creates the fold tasks that are next.
 func (s *State) endJob(j *record.Job) {
@@ -194,35 +161,51 @@ func (s *State) endJob(j *record.Job) {
 		s.foldNext(j)
 	}
 	s.endStopped(j)
-	if !j.Sealed || j.Begin == record.BeginLive || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
+	hasTasksLeft := j.Begin == record.BeginLive || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds
+	if !j.Sealed || j.Finished != 0 || hasTasksLeft {
 		return
 	}
 	s.unfinished.CountLostResults(j, s.Level)
-	endFailures(s.rec, j)
-	s.health.ForgetJob(s.workers.List, j.ID)
+	s.jobs.EndFailures(j)
+	s.health.ForgetJob(j.ID)
 	delete(s.folding, j.ID)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
 		s.blobs.ReleaseJob(j, s.Clock)
-		s.Pipelines.Release(j)
+		s.pipelines.Release(j)
 	}
-	s.Pipelines.RecordCause(j)
+	s.pipelines.RecordCause(j)
 	if j.WantsDigest() { // the first task of a retry continues it
 		j.Stage.Digest.State = record.DigestUnwanted
 	}
 	j.EndHold()
 	j.Finished = max(s.Clock, 1)
-	delete(s.jobs.Open, j.ID)
-	s.memory.Jobs -= uint64(len(j.Body))
-	if j.Stored {
-		s.rec.Delete("j/" + j.ID)
-	}
-	rec := j.Append(nil)
-	s.rec.Put("h/"+j.ID, rec)
-	s.retention.RetainJob(j, uint64(len(rec)), s.moment())
+	size := s.jobs.Close(j)
+	s.retention.RetainJob(j, size, s.moment())
 	s.emit(record.Effect{Kind: record.JobEnded, Job: j})
-	if s.Pipelines.IsHeld(j.ID) {
+	if s.pipelines.IsHeld(j.ID) {
 		s.dependencies.Announce(j, s.Order, &s.pending.Ended)
 	}
+}
+
+func (s *State) limitJob(c *record.LimitJob) record.Result {
+	j := s.Job(c.ID)
+	switch {
+	case s.Level < since.JobLimits:
+		return record.Refuse(record.Invalid, "jobs can have a limit only from feature level %d on", since.JobLimits)
+	case c.Concurrency > record.MaxJobConcurrency:
+		return record.Refuse(record.Invalid, "the limit of running attempts is too high: use at most %d", record.MaxJobConcurrency)
+	case j == nil:
+		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
+	case j.Concurrency == c.Concurrency:
+		return record.Result{Code: record.Duplicate}
+	}
+	j.Concurrency = c.Concurrency
+	s.jobs.Update(j)
+	if j.Finished != 0 {
+		return record.Result{Code: record.OK}
+	}
+	s.applyJobLimit(j)
+	return record.Result{Code: record.OK}
 }
 
 // A local farm ends with the command that has started it, so the unfinished job of a killed command
@@ -243,36 +226,13 @@ func (s *State) attendJob(c *record.AttendJob) record.Result {
 	}
 	changesLimit := j.Attendance == record.Held || c.Attendance == record.Held
 	j.Attendance = c.Attendance
+	s.jobs.Update(j)
 	if j.Finished != 0 {
-		s.rec.Put("h/"+j.ID, j.Append(nil))
 		return record.Result{Code: record.OK}
 	}
-	s.jobs.Touch(j)
 	if changesLimit {
 		s.applyJobLimit(j)
 	}
-	return record.Result{Code: record.OK}
-}
-
-func (s *State) limitJob(c *record.LimitJob) record.Result {
-	j := s.Job(c.ID)
-	switch {
-	case s.Level < since.JobLimits:
-		return record.Refuse(record.Invalid, "jobs can have a limit only from feature level %d on", since.JobLimits)
-	case c.Concurrency > record.MaxJobConcurrency:
-		return record.Refuse(record.Invalid, "the limit of running attempts is too high: use at most %d", record.MaxJobConcurrency)
-	case j == nil:
-		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
-	case j.Concurrency == c.Concurrency:
-		return record.Result{Code: record.Duplicate}
-	}
-	j.Concurrency = c.Concurrency
-	if j.Finished != 0 {
-		s.rec.Put("h/"+j.ID, j.Append(nil))
-		return record.Result{Code: record.OK}
-	}
-	s.jobs.Touch(j)
-	s.applyJobLimit(j)
 	return record.Result{Code: record.OK}
 }
 
@@ -291,41 +251,13 @@ func (s *State) applyJobLimit(j *record.Job) {
 	s.reviewClaims(func(t *record.Task) bool { return t.Job == j.ID })
 }
 
-// awaitsEarlier lets a queued task of a stage look at its earlier jobs. It returns false if the
-// task can go on to a worker, as all other tasks can.
-func (s *State) awaitsEarlier(t *record.Task) bool {
-	j := s.Pipelines.StageOf(t)
-	if j == nil {
-		return false
-	}
-	t.ForgetProducts()
-	s.dependencies.Await(t, "")
-	s.touch(t)
-	found := s.Pipelines.Look(j, t)
-	s.entry.Spent[record.Informing] += found.Cost
-	if j.WantsDigest() {
-		s.folding[j.ID] = true // Advance continues it
-	}
-	switch {
-	case found.Skip != "":
-		s.fail(t, source.Skipped, found.Skip)
-		return true
-	case found.Awaits != "":
-		s.dependencies.Await(t, found.Awaits)
-		s.startWaiting(t)
-		return true
-	}
-	t.TakeProducts(&found)
-	if t.Options.Fingerprint == nil {
-		return false
-	}
-	earlier := s.reusableFor(&record.Submit{Job: t.Job, Options: t.Options})
-	if earlier == nil {
-		s.jobs.ApplyFingerprint(t, s.Level)
-		return false
-	}
-	s.blobs.KeepOutputFiles(t, earlier.OutputFiles(), !t.Options.Fingerprint.KeepsFiles, s.Clock)
-	s.jobs.PassResult(earlier, t, s.Level)
-	s.finish(t, record.Succeeded, bytes.Clone(earlier.Outcome))
-	return true
+// OpenJobs returns the jobs that are not finished, by ID.
+func (s *State) OpenJobs() []*record.Job {
+	return s.jobs.AllOpen()
+}
+
+// Jobs returns up to limit finished jobs by ID, beginning with from. The caller must not change
+// them.
+func (s *State) Jobs(from string, limit int) []*record.Job {
+	return s.jobs.Finished(from, limit)
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,7 +14,6 @@ import (
 
 	"farm/internal/base/wire"
 	"farm/internal/testutil/seeds"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 )
 
@@ -34,7 +34,14 @@ type expectedNamespace struct {
 }
 
 func newHistory() *history {
-	return &history{map[string]bool{}, map[string]int64{}, record.OK, map[string]*awaited{}, map[string]*expectedNamespace{}, newFlow()}
+	return &history{
+		ended:      map[string]bool{},
+		ticks:      map[string]int64{},
+		answer:     record.OK,
+		after:      map[string]*awaited{},
+		namespaces: map[string]*expectedNamespace{},
+		flow:       newFlow(),
+	}
 }
 
 func (h *history) namespace(name string) *expectedNamespace {
@@ -87,7 +94,7 @@ func (h *history) record(s *State, c record.Command, effects []record.Effect) er
 			return fmt.Errorf("task %s ended twice", t.ID)
 		}
 		h.ended[t.ID] = true
-		if !t.State.Final() || s.tasks.ByID[t.ID] != nil || s.rec.Get("t/"+t.ID) == nil {
+		if !t.State.Final() || s.tasks.Live(t.ID) != nil || s.rec.Get("t/"+t.ID) == nil {
 			return fmt.Errorf("task %s ended as %s, but not everywhere", t.ID, t.State)
 		}
 		if err := h.follow(t, c); err != nil {
@@ -111,7 +118,7 @@ func (h *history) follow(t *record.Task, c record.Command) error {
 		h.followTransaction(t, c)
 		return nil
 	}
-	if t.Namespace == "" || t.State == record.Cancelled || t.State == record.Failed && t.Kind != record.Restore && t.Kind != record.Fork {
+	if t.Namespace == "" || t.State == record.Cancelled || (t.State == record.Failed && t.Kind != record.Restore && t.Kind != record.Fork) {
 		return nil
 	}
 	sp := h.namespace(t.Namespace)
@@ -167,7 +174,7 @@ func (h *history) check(s *State) error {
 
 func checkTasks(s *State) error {
 	running := 0
-	for id, t := range s.tasks.ByID {
+	for id, t := range liveTasks(s) {
 		places := 0
 		n := s.namespaces.Get(t.Home())
 		if (n == nil) != (t.Home() == "") {
@@ -176,11 +183,11 @@ func checkTasks(s *State) error {
 		if n != nil {
 			places += count(n.Tasks, func(x *record.Task) bool { return x == t })
 		}
-		if t.Awaiting || t.Blocked() || t.Stranded || t.Granted() || t.State == record.Queued && t.BehindIn() != nil {
+		if t.Awaiting || t.Blocked() || t.Stranded || t.Granted() || (t.State == record.Queued && t.BehindIn() != nil) {
 			places++
 		}
 		if (n == nil || !t.InBackoff(s.due())) && !t.Blocked() {
-			places += count(s.delayed.ByTime, func(x active.DelayedTask) bool { return x.Task == t })
+			places += count(s.delayed.List(), func(x *record.Task) bool { return x == t })
 		}
 		if n == nil && t.Placing.IsCandidate() {
 			places++
@@ -208,45 +215,29 @@ func checkTasks(s *State) error {
 			return fmt.Errorf("%s task %s is in %d places, want 1", t.State, id, places)
 		}
 	}
-	if running != s.workers.Running {
-		return fmt.Errorf("%d tasks run, %d are counted", running, s.workers.Running)
+	if running != s.workers.Running() {
+		return fmt.Errorf("%d tasks run, %d are counted", running, s.workers.Running())
 	}
 	return nil
 }
 
 // checkLive compares the list of live tasks with the map.
 func checkLive(s *State) error {
-	n, last := 0, uint64(0)
-	for i, e := range s.live.Entries {
-		if e.Order <= last && i > 0 {
-			return fmt.Errorf("entry %d of the live tasks is out of order", i)
-		}
-		last = e.Order
-		if t := e.Task; t != nil {
-			n++
-			if s.tasks.ByID[t.ID] != t || int(t.LiveIndex) != i || t.Order != e.Order {
-				return fmt.Errorf("task %s is in the list of live tasks at %d", t.ID, i)
-			}
-		}
-	}
-	if n != len(s.tasks.ByID) || len(s.live.Entries)-n != s.live.Gaps {
-		return fmt.Errorf("%d tasks are live, %d listed", len(s.tasks.ByID), n)
-	}
-	return nil
+	return s.live.Check(s.tasks)
 }
 
 func (h *history) checkNamespaces(s *State) error {
-	for name, n := range s.namespaces.ByName {
+	for name, n := range s.namespaces.TableForTests() {
 		for i, t := range n.Tasks {
 			onHomeWorker := t.State == record.Running && !t.IsTransaction()
-			if onHomeWorker != (i < n.Running) || i > 0 && n.Tasks[i-1].HoldsPlaces() == t.HoldsPlaces() && n.Tasks[i-1].Order >= t.Order {
+			if onHomeWorker != (i < n.Running) || (i > 0 && n.Tasks[i-1].HoldsPlaces() == t.HoldsPlaces() && n.Tasks[i-1].Order >= t.Order) {
 				return fmt.Errorf("namespace %s: its queue is wrong at %d", name, i)
 			}
 			if onHomeWorker && (t.Worker != n.Worker || t.Incarnation != n.Incarnation || t.Epoch != n.Epoch) {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if int(n.Delayed) != count(s.delayed.ByTime, func(t active.DelayedTask) bool { return t.Task.Home() == name && !t.Task.InBackoff(s.due()) })+s.awaitingIn(name) {
+		if int(n.Delayed) != count(s.delayed.List(), func(t *record.Task) bool { return t.Home() == name && !t.InBackoff(s.due()) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)
@@ -452,4 +443,20 @@ func TestRestore(t *testing.T) {
 			}
 		}
 	})
+}
+
+// checkKeySummary compares the description of a queue with a plain sort of its keys.
+func checkKeySummary(s *State, name string) error {
+	var keys []record.KeyInfo
+	for _, k := range s.keyStates(name) {
+		keys = append(keys, record.KeyInfo{Key: k.Name, Running: k.Running, Waiting: k.Waiting})
+	}
+	slices.SortFunc(keys, func(a, b record.KeyInfo) int {
+		return cmp.Or(cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting), cmp.Compare(a.Key, b.Key))
+	})
+	keys = keys[:min(len(keys), record.MaxBusiest)]
+	if got := s.Queue(name).Busiest; !slices.Equal(got, keys) {
+		return fmt.Errorf("queue %s: the busiest keys are %v, want %v", name, got, keys)
+	}
+	return nil
 }

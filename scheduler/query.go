@@ -1,30 +1,39 @@
 package scheduler
 
 import (
-	"errors"
-	"math"
+	"iter"
 	"slices"
-	"strconv"
 	"strings"
 
 	"farm/internal/chunk"
-	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/active"
-	"farm/scheduler/internal/blobs"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/internal/retention"
+	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
 
+// The queries read the state, and change no record. The caller must hold the lock of the state for
+// as long as it uses their results.
+
+// Cluster returns the ID of the cluster. It is empty until FoundCluster sets it.
+func (s *State) Cluster() string { return s.cluster }
+
+// Now returns the log time in unix nanoseconds.
+func (s *State) Now() int64 { return s.Clock }
+
 // Task returns a live or finished task, or nil. The caller must not change it.
 func (s *State) Task(id string) *record.Task { return s.tasks.Find(id) }
+
+// IsLive reports whether a task exists and is not final.
+func (s *State) IsLive(id string) bool { return s.tasks.Live(id) != nil }
 
 // TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the
 // finished tasks with that prefix, it only looks at the one with the first ID.
 func (s *State) TaskWithPrefix(namespace, prefix string) (found *record.Task) {
 	hasPrefix := func(t *record.Task) bool { return strings.HasPrefix(t.ID, prefix) }
-	for _, list := range [][]*record.Task{s.namespaces.GetOrEmpty(namespace).Tasks, s.deferredTasks.ByLine[namespace]} {
+	for _, list := range [][]*record.Task{s.namespaces.GetOrEmpty(namespace).Tasks, s.deferredTasks.In(namespace)} {
 		if i := slices.IndexFunc(list, hasPrefix); i >= 0 {
 			return list[i]
 		}
@@ -41,48 +50,33 @@ func (s *State) TaskWithPrefix(namespace, prefix string) (found *record.Task) {
 	return found
 }
 
+// UniqueHolder returns the ID of the task that holds a unique key, or "".
+func (s *State) UniqueHolder(key string) string {
+	h, there := s.uniqueKeys.Owner(key)
+	if !there || h.Expired(s.Clock) {
+		return ""
+	}
+	return h.Task
+}
+
 // Job returns an open or finished job, or nil. The caller must not change it.
 func (s *State) Job(id string) *record.Job { return s.jobs.Find(id) }
 
+// PipelineQueries has the queries about jobs that take their inputs from earlier jobs. The methods
+// of [active.Pipelines] describe them.
+type PipelineQueries interface {
+	IsOpenStage(job string) bool
+	EarlierOf(t *record.Task) []record.EarlierJob
+	Products(t *record.Task, index int, from uint64) iter.Seq[record.Product]
+	Of(j *record.Job, limit int, sees func(*record.Job) bool) []active.PipelineJob
+	ToRetry(j *record.Job, sees func(*record.Job) bool) []active.PipelineJob
+}
+
 // Workers returns the workers by ID.
-func (s *State) Workers() []*record.Worker { return s.workers.List }
+func (s *State) Workers() []*record.Worker { return s.workers.All() }
 
 // Worker returns a worker, or nil.
 func (s *State) Worker(id string) *record.Worker { return s.workers.Get(id) }
-
-// Counts contains the number of tasks by state. Final tasks count since the farm was founded.
-type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
-
-// Counts returns the number of tasks by state.
-func (s *State) Counts() Counts {
-	run := uint64(s.workers.Running - s.secondAttempts)
-	return Counts{Queued: uint64(len(s.tasks.ByID)) - run, Running: run, Succeeded: s.Succeeded, Failed: s.Failed, Cancelled: s.Cancelled}
-}
-
-// Now returns the log time in unix nanoseconds.
-func (s *State) Now() int64 { return s.Clock }
-
-// Live returns up to limit tasks that are not final, by submission. It filters them by
-// namespace and job unless ns or job is empty.
-func (s *State) Live(ns, job string, limit int) []*record.Task {
-	out := s.live.Where(func(t *record.Task) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
-	return out[:min(limit, len(out))]
-}
-
-// IsLive reports whether a task exists and is not final.
-func (s *State) IsLive(id string) bool { return s.tasks.ByID[id] != nil }
-
-// Finished returns up to limit finished tasks, the newest first. It filters them like Live.
-func (s *State) Finished(ns, job string, limit int) []*record.Task {
-	var out []*record.Task
-	_, _ = s.FinishedFrom("", math.MaxInt, func(t *record.Task) bool { // the empty position is always valid
-		if len(out) < limit && (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) {
-			out = append(out, t)
-		}
-		return len(out) < limit
-	})
-	return out
-}
 
 // Assigned returns the tasks of a worker in the order of their assignment. For a second attempt,
 // the list has the result of Task.SecondAttempt.
@@ -94,15 +88,6 @@ func (s *State) Assigned(worker string) []*record.Task {
 	return w.AssignedTasks()
 }
 
-// UniqueHolder returns the ID of the task that holds a unique key, or "".
-func (s *State) UniqueHolder(key string) string {
-	h, there := s.uniqueKeys.Owner(key)
-	if !there || h.Expired(s.Clock) {
-		return ""
-	}
-	return h.Task
-}
-
 // Part returns the bytes of a chunk, or nil if it does not exist.
 func (s *State) Part(h chunk.Hash) []byte { return s.blobs.Chunks.Read(h) }
 
@@ -112,7 +97,7 @@ func (s *State) Needed(h chunk.Hash) bool { return s.blobs.Chunks.Needed(h, s.Cl
 
 // Uploads returns the number and the bytes of the chunks without references.
 func (s *State) Uploads() (parts int, bytes uint64) {
-	return len(s.blobs.Chunks.Leases), s.blobs.Chunks.LeasedBytes
+	return s.blobs.Chunks.Uploads()
 }
 
 // Queues returns all queues that have live tasks, settings or parked tasks, by name. It returns
@@ -120,9 +105,9 @@ func (s *State) Uploads() (parts int, bytes uint64) {
 func (s *State) Queues() []record.QueueInfo {
 	out := make([]record.QueueInfo, 0, len(s.placement.Queues()))
 	for _, q := range s.placement.Queues() {
-		out = append(out, queueInfo(q, s.retention.Parked.ByQueue))
+		out = append(out, queueInfo(q, &s.retention))
 	}
-	for i, name := range s.retention.Parked.Queues() {
+	for i, name := range s.retention.QueuesWithParked() {
 		if s.placement.Queue(name) == nil && i < record.MaxQueues {
 			out = append(out, s.Queue(name))
 		}
@@ -135,25 +120,72 @@ func (s *State) Queues() []record.QueueInfo {
 func (s *State) Queue(name string) record.QueueInfo {
 	q := s.placement.Queue(name)
 	if q == nil {
-		return record.QueueInfo{Name: name, Parked: int(s.retention.Parked.ByQueue[name])}
+		return record.QueueInfo{Name: name, Parked: s.retention.ParkedIn(name)}
 	}
-	info := queueInfo(q, s.retention.Parked.ByQueue)
+	info := queueInfo(q, &s.retention)
 	for _, k := range q.Busiest(record.MaxBusiest) {
 		info.Busiest = append(info.Busiest, record.KeyInfo{Key: k.Name, Running: k.Running, Waiting: k.Waiting})
 	}
 	return info
 }
 
-func queueInfo(queue *placement.Queue, parked map[string]uint64) record.QueueInfo {
+func queueInfo(queue *placement.Queue, finished *retention.Store) record.QueueInfo {
 	q := queue.State()
-	return record.QueueInfo{Name: q.Name, Parked: int(parked[q.Name]), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
+	return record.QueueInfo{Name: q.Name, Parked: finished.ParkedIn(q.Name), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
 		Waiting: q.Tasks - q.Running - q.Deferred, Running: q.Running, Delayed: q.Deferred, Limited: q.Limited, Keys: q.Keys}
 }
 
-// Cluster returns the ID of the cluster. It is empty until FoundCluster sets it.
-func (s *State) Cluster() string { return s.cluster }
+// ---- records ----
 
-// This file has figures for monitoring. Step never reads them, so they may differ between replicas.
+func settingsOf(l placement.Limits) record.LimiterSettings {
+	return record.LimiterSettings{Concurrency: l.Concurrency, Rate: record.Rate(l.Rate)}
+}
+
+// Room returns how many more tasks fit into a queue and a namespace. An empty name means no
+// namespace.
+func (s *State) Room(queue, namespace string) int {
+	if s.memoryIsFull() {
+		return 0
+	}
+	return s.roomByNumber(queue, namespace)
+}
+
+// RoomFor is like Room, but also knows how many tasks like this one a full memory budget admits. It
+// reads no body.
+func (s *State) RoomFor(c *record.Submit) int {
+	free := s.roomByNumber(c.Options.QueueName(), c.Namespace)
+	switch {
+	case !s.memoryIsFull():
+		return free
+	case s.addsToBacklog(c):
+		return 0
+	}
+	return min(free, shortQueue)
+}
+
+// roomByNumber returns how many more tasks the limits of the farm, a queue and a namespace allow.
+func (s *State) roomByNumber(queue, namespace string) int {
+	free := maxLive(s.Level) - s.tasks.Len()
+	if q := s.placement.Queue(queue); q != nil {
+		free = min(free, record.MaxLive-q.Tasks())
+	}
+	if n := s.namespaces.Get(namespace); n != nil {
+		free = min(free, record.MaxNamespaceQueue-len(n.Tasks))
+	}
+	return max(free, 0)
+}
+
+// The queries below serve monitoring. Step never reads their results, so these may differ between
+// replicas.
+
+// Counts contains the number of tasks by state. Final tasks count since the farm was founded.
+type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
+
+// Counts returns the number of tasks by state.
+func (s *State) Counts() Counts {
+	run := uint64(s.workers.Running() - s.secondAttempts)
+	return Counts{Queued: uint64(s.tasks.Len()) - run, Running: run, Succeeded: s.ended.succeeded, Failed: s.ended.failed, Cancelled: s.ended.cancelled}
+}
 
 // Waiting reports whether a task could start if a worker had capacity, its turn had come and no
 // limit held it back. QueueInfo.Waiting counts these tasks.
@@ -163,32 +195,22 @@ func (s *State) Waiting(t *record.Task) bool {
 
 // TakeLost returns the lost attempts since the last call. Call it after each entry, like Effects.
 func (s *State) TakeLost() (lost []record.LostAttempt) {
-	lost, s.workers.Lost = s.workers.Lost, nil
-	return lost
+	return s.workers.TakeLost()
 }
 
 // QueueCounts is like Queues, but only returns names, pauses and numbers of tasks, without Limited.
 // Its time does not depend on the number of keys.
 func (s *State) QueueCounts() (out []record.QueueInfo) {
 	for _, q := range s.placement.Queues() {
-		i := queueInfo(q, s.retention.Parked.ByQueue)
+		i := queueInfo(q, &s.retention)
 		out = append(out, record.QueueInfo{Name: i.Name, Paused: i.Paused, Waiting: i.Waiting, Running: i.Running, Delayed: i.Delayed, Parked: i.Parked})
 	}
-	for i, name := range s.retention.Parked.Queues() {
+	for i, name := range s.retention.QueuesWithParked() {
 		if s.placement.Queue(name) == nil && i < record.MaxQueues {
 			out = append(out, s.Queue(name))
 		}
 	}
 	return out
-}
-
-// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. It counts only
-// those that use more than half of a limit. If the token is nil, it returns LimitUsages.
-func (s *State) LimitUsagesSeenBy(t *record.Token) []record.LimitUsage {
-	if t == nil {
-		return s.LimitUsages()
-	}
-	return s.namespaceUsages(t)
 }
 
 // LimitUsages returns the usage of the limits of the state.
@@ -200,50 +222,36 @@ func (s *State) LimitUsages() []record.LimitUsage {
 		queueTasks.Add(x.Name, uint64(x.Tasks))
 		queueKeys.Add(x.Name, uint64(x.Keys))
 	}
-	list := append(s.namespaceUsages(nil), s.retention.Usages(s.moment(), s.steps.LoopHistories.OutputBytes())...)
+	list := append(s.namespaceUsages(nil), s.retention.Usages(s.moment(), s.steps.Histories.OutputBytes())...)
 	if memory := s.Memory(); memory.Max > 0 {
 		list = append(list, memory)
 	}
-	return append(list, queueTasks, queueKeys,
-		record.Usage("tasks", len(s.tasks.ByID), maxLive(s.Level)),
+	uploads, files := s.blobs.Usages(s.Level)
+	checkpoints, checkpointBytes := s.checkpoints.Usages()
+	list = append(list, queueTasks, queueKeys,
+		record.Usage("tasks", s.tasks.Len(), maxLive(s.Level)),
 		record.Usage("queues", len(p.Queues()), record.MaxQueues),
 		record.Usage("keys", p.Keys(), active.MaxKeys(s.Level)),
-		record.Usage("unique_keys", s.uniqueKeys.Held, maxUniques(s.Level)),
+		record.Usage("unique_keys", s.uniqueKeys.Len(), maxUniques(s.Level)),
 		record.Usage("needs", p.NeedsSets(), active.MaxNeedsSets),
 		record.Usage("requirements", p.Requirements(false), active.MaxRequirements),
 		record.Usage("keyed_requirements", p.Requirements(true), active.MaxKeyedRequirements),
 		record.Usage("namespaces", s.namespaces.Count(), record.NamespaceLimit(s.Level)),
-		record.Usage("upload_bytes", s.blobs.Chunks.LeasedBytes, blobs.UploadLimitsAt(s.Level).Bytes),
-		record.Usage("file_bytes", s.blobs.Files.WantedBytes(), record.MaxFileBytes),
-		record.Usage("checkpoints", s.checkpoints.Count, MaxCheckpoints),
-		record.Usage("checkpoint_bytes", s.checkpoints.Bytes, MaxTotalCheckpointBytes),
-		record.Usage("jobs", len(s.jobs.Open), record.MaxJobs),
-		record.Usage("schedules", len(s.schedules.ByName), record.MaxSchedules),
-		record.Usage("workers", len(s.workers.List), WorkerLimit(s.Level)),
-		record.Usage("tokens", len(s.access.Tokens.ByID), record.MaxTokens),
-		record.Usage("node_keys", len(s.access.Trust.Members), record.MaxMembers),
-		record.LimitUsage{Name: "audit_events", Used: min(slices.Max(s.access.AuditLog.Count[:]), access.MaxAuditEvents), Max: access.MaxAuditEvents, Expires: true},
+		uploads, files, checkpoints, checkpointBytes,
+		record.Usage("jobs", s.jobs.CountOpen(), record.MaxJobs),
+		record.Usage("schedules", s.schedules.Len(), record.MaxSchedules),
+		record.Usage("workers", len(s.workers.All()), workers.Limit(s.Level)),
 	)
+	return append(list, s.access.Usages()...)
 }
 
-// UnsettledTasks helps a node to estimate the memory of its next flush. The record of a live task
-// is written only by Settle, so an estimate from the written records would miss a burst of
-// submissions.
-//
-// UnsettledTasks calls fn for each live task that has changed since the last Settle, with the
-// prefix and ID that form its key, and with its memory in bytes. changed is the number of all
-// changed tasks, including the finished ones. Pass it as skip to the next call before a Settle: if
-// one call returns 100 and five further tasks change, the next call visits only these five.
-//
-// A task that fn has counted can end before the flush. So the caller should cap its sum at limit,
-// the memory of all live tasks.
-func (s *State) UnsettledTasks(skip int, fn func(prefix, id string, bytes int)) (changed, limit int) {
-	for _, t := range s.dirtyTasks[skip:] {
-		if !t.State.Final() {
-			fn("q/", t.ID, int(t.Counted))
-		}
+// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. It counts only
+// those that use more than half of a limit. If the token is nil, it returns LimitUsages.
+func (s *State) LimitUsagesSeenBy(t *record.Token) []record.LimitUsage {
+	if t == nil {
+		return s.LimitUsages()
 	}
-	return len(s.dirtyTasks), int(s.memory.Tasks)
+	return s.namespaceUsages(t)
 }
 
 // RealRetention returns the real retention at a log time. It returns nil below the level
@@ -252,72 +260,11 @@ func (s *State) RealRetention(now int64) *record.RealRetention {
 	if s.Level < since.RetentionByOutcome {
 		return nil
 	}
-	since := func(cut int64) int64 {
-		if cut == 0 {
-			return record.Retention
-		}
-		return min(max(now, s.Clock)-cut, record.Retention)
-	}
-	r := &record.RealRetention{Tasks: since(s.retention.Finished.CutTasks), Jobs: since(s.retention.Finished.CutResults), Failed: record.Retention}
-	for _, h := range s.retention.RetentionClasses.ByExpiry {
-		if stay := since(h.Cut); stay < record.Retention {
-			r.Failed = min(r.Failed, stay)
-			r.Queues = append(r.Queues, record.QueueRetention{Queue: strings.TrimPrefix(h.Name, retention.FailureRetentionClass), Failed: stay})
-		}
-	}
-	slices.SortFunc(r.Queues, func(a, b record.QueueRetention) int { return strings.Compare(a.Queue, b.Queue) })
-	return r
+	return s.retention.RealRetention(max(now, s.Clock))
 }
 
-// ErrPlace is the error for an invalid position in the list of finished tasks.
-var ErrPlace = errors.New("scheduler: no place in the list of finished tasks")
-
-func parseListPosition(s string) (p retention.ListPosition, err error) {
-	below, rest, ok := strings.Cut(s, ".")
-	ended, id, more := strings.Cut(rest, ".")
-	p.ID = id
-	if p.Below, err = strconv.ParseUint(below, 10, 64); err != nil || !ok || !more {
-		return p, ErrPlace
-	}
-	if p.Ended, err = strconv.ParseInt(ended, 10, 64); err != nil {
-		return p, ErrPlace
-	}
-	return p, nil
-}
-
-// FinishedFrom calls fn for finished tasks, the newest first. It stops after look tasks, or if
-// fn returns false. from is a position that an earlier call returned, or "" for the newest
-// task. next is the position after the last task, or "" at the end. Error: ErrPlace.
-func (s *State) FinishedFrom(from string, look int, fn func(*record.Task) bool) (next string, err error) {
-	p := retention.ListPosition{Below: s.retention.Finished.Next, Ended: s.Clock + 1}
-	if from != "" {
-		if p, err = parseListPosition(from); err != nil {
-			return "", err
-		}
-		p.Below = min(p.Below, s.retention.Finished.Next)
-	}
-	own := s.retention.UnlistedBehind(p, look)
-	list := retention.Lookup{From: &s.retention.Finished}
-	for ; look > 0; look-- {
-		var l record.Listed
-		if p.Below > s.retention.Finished.First {
-			l = *list.At(p.Below - 1)
-		} else if len(own) == 0 {
-			return "", nil
-		}
-		if len(own) > 0 && (p.Below <= s.retention.Finished.First || own[0].At > l.At) {
-			p.Ended, p.ID = own[0].At, own[0].ID
-			l, own = own[0], own[1:]
-		} else {
-			p.Below--
-		}
-		hasRecord := l.IsTask() && !s.retention.IsOverwritten(l.ID, l.At, s.moment())
-		if hasRecord && !fn(record.MustTask(s.rec.Get(l.Key())).In(s.rec)) {
-			break
-		}
-	}
-	if p.Below <= s.retention.Finished.First && len(own) == 0 {
-		return "", nil
-	}
-	return p.String(), nil
+// ExpiredFailures returns the failed tasks that would still be there without their Keep. now is the
+// log time.
+func (s *State) ExpiredFailures(now int64) []record.ExpiredFailures {
+	return s.retention.ExpiredFailures(max(now, s.Clock))
 }

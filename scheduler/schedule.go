@@ -8,7 +8,6 @@ import (
 
 	"farm/internal/work/source"
 	"farm/scheduler/internal/access"
-	"farm/scheduler/internal/active"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -18,10 +17,8 @@ import (
 // numbers. Step checks that they continue the schedule, so that each time runs once, even if
 // the leader changes.
 
-// ---- commands ----
-
 func (s *State) putSchedule(c *record.PutSchedule) record.Result {
-	old := s.schedules.ByName[c.Name]
+	old := s.schedules.Find(c.Name)
 	switch r := s.scheduleAllowed(c, old); {
 	case r.Code == record.Duplicate && old != nil && s.access.TakesOverSchedule(old, s.moment()):
 		s.giveSchedule(old, s.access.Actor)
@@ -64,8 +61,8 @@ func (s *State) scheduleAllowed(c *record.PutSchedule, old *record.Schedule) rec
 		return record.Result{Code: record.Duplicate}
 	case old != nil && !c.Replace:
 		return record.Refuse(record.Conflict, "schedule %s exists with other times or another task: replace it, or use another name", c.Name)
-	case old == nil && len(s.schedules.ByName) >= record.MaxSchedules:
-		return record.Refuse(record.Limit, "there are %d schedules, which is the limit", len(s.schedules.ByName))
+	case old == nil && s.schedules.Len() >= record.MaxSchedules:
+		return record.Refuse(record.Limit, "there are %d schedules, which is the limit", s.schedules.Len())
 	}
 	try := *t
 	try.ID = c.Name
@@ -73,7 +70,7 @@ func (s *State) scheduleAllowed(c *record.PutSchedule, old *record.Schedule) rec
 }
 
 func (s *State) changeSchedule(c *record.ChangeSchedule) record.Result {
-	x := s.schedules.ByName[c.Name]
+	x := s.schedules.Find(c.Name)
 	if x == nil {
 		return record.Refuse(record.NotFound, "there is no schedule %s", c.Name)
 	}
@@ -101,6 +98,22 @@ func (s *State) changeSchedule(c *record.ChangeSchedule) record.Result {
 	return record.Result{Code: record.OK}
 }
 
+func (s *State) runNow(x *record.Schedule, id string) record.Result {
+	t := *s.access.StartedTask(x, s.Level)
+	t.ID = record.RunID(x.Name, id)
+	if r := s.roomForCommand(&submitRules, &t); r.Code != record.OK {
+		return r
+	}
+	r := s.submitScheduled(x, &t)
+	if r.Code == record.OK {
+		x.Fired++
+		x.LastTask, x.Problem = t.ID, ""
+		s.schedules.Put(x)
+	}
+	return r
+}
+
+// handOver gives the later tasks of a schedule the rights of another token.
 func (s *State) handOver(x *record.Schedule, token string) record.Result {
 	switch {
 	case s.Level < since.LastingRights:
@@ -120,45 +133,9 @@ func (s *State) handOver(x *record.Schedule, token string) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// RunAt returns the calendar time at which a RunNow has submitted a task. It returns 0 for other
-// tasks, and after the removal of the schedule.
-func (s *State) RunAt(t *record.Task) int64 {
-	i := strings.LastIndex(t.ID, record.RunMark)
-	if i < 0 || t.Source() != source.Schedule || s.Schedule(t.ID[:i]) == nil {
-		return 0
-	}
-	return (t.Submitted + s.Shift) / record.Second * record.Second
-}
-
-func (s *State) runNow(x *record.Schedule, id string) record.Result {
-	t := *s.access.StartedTask(x, s.Level)
-	t.ID = record.RunID(x.Name, id)
-	if r := s.roomForCommand(&submitRules, &t); r.Code != record.OK {
-		return r
-	}
-	r := s.submitScheduled(x, &t)
-	if r.Code == record.OK {
-		x.Fired++
-		x.LastTask, x.Problem = t.ID, ""
-		s.schedules.Put(x)
-	}
-	return r
-}
-
-// submitScheduled submits a task with the rights of a schedule's token.
-func (s *State) submitScheduled(x *record.Schedule, t *record.Submit) record.Result {
-	if r := s.Permits(x.By, t); r.Code != record.OK {
-		return r
-	}
-	if s.reserveIsUsed() && s.addsToBacklog(t) {
-		return s.lackOfMemory(x.By)
-	}
-	t.Scheduled = true
-	return s.submit(s.deployments.WithoutCode(t), x.By) // the schedule can be older than the deployment
-}
-
+// fireSchedule submits the tasks for the times that the leader has computed.
 func (s *State) fireSchedule(c *record.FireSchedule) record.Result {
-	x := s.schedules.ByName[c.Name]
+	x := s.schedules.Find(c.Name)
 	switch {
 	case x == nil || x.Revision != c.Revision || x.Paused || x.Next != c.From:
 		return record.Refuse(record.Stale, "schedule %s has run or changed in the meantime", c.Name)
@@ -190,7 +167,7 @@ func (s *State) fireSchedule(c *record.FireSchedule) record.Result {
 }
 
 // fireAt submits the task of a schedule for one time. If it returns a refusal, the schedule waits
-// for room, and that time stays due.
+// until the farm takes new work, and that time stays due.
 func (s *State) fireAt(x *record.Schedule, at int64) record.Result {
 	t := *x.Task
 	t.ID = record.TickID(x.Name, at)
@@ -216,30 +193,67 @@ func (s *State) fireAt(x *record.Schedule, at int64) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// ---- queries ----
+// submitScheduled submits a task with the rights of a schedule's token.
+func (s *State) submitScheduled(x *record.Schedule, t *record.Submit) record.Result {
+	if r := s.Permits(x.By, t); r.Code != record.OK {
+		return r
+	}
+	if s.reserveIsUsed() && s.addsToBacklog(t) {
+		return s.lackOfMemory(x.By)
+	}
+	t.Scheduled = true
+	return s.submit(s.deployments.WithoutCode(t), x.By) // the schedule can be older than the deployment
+}
+
+// A task holds its unique key for a period from its submission, and a schedule submits each task a
+// little late. Take an hourly schedule with a key for one hour. If the task for 9:00 was 20 ms late
+// and that for 10:00 only 5 ms, the second would find the key held. So a schedule measures the
+// period between its own times. For all other submissions, the key stays held for the whole period.
+
+// submitForTime is submitScheduled for the task of one calendar time.
+func (s *State) submitForTime(x *record.Schedule, t *record.Submit, at int64) record.Result {
+	u, keys := t.Options.UniqueOrNil(), &s.uniqueKeys
+	if s.Level < since.UniqueSchedules || u == nil || u.While != record.WhilePeriod {
+		return s.submitScheduled(x, t)
+	}
+	old, isOver := keys.EndScheduled(u.Key, x.Name, at)
+	r := s.submitScheduled(x, t)
+	switch {
+	case r.Code == record.OK:
+		keys.SetScheduled(u.Key, x.Name, at+u.Period)
+	case isOver:
+		keys.Restore(u.Key, old)
+	}
+	return r
+}
 
 // NextSchedule returns the calendar time at which the next schedule is due, or 0.
 func (s *State) NextSchedule() int64 {
-	if len(s.schedules.Due) == 0 || s.pause.on {
+	if s.pause.on {
 		return 0
 	}
-	return s.schedules.Due[0].Next
+	return s.schedules.Next()
 }
 
 // Schedule returns a schedule, or nil.
-func (s *State) Schedule(name string) *record.Schedule { return s.schedules.ByName[name] }
+func (s *State) Schedule(name string) *record.Schedule { return s.schedules.Find(name) }
 
 // Schedules returns all schedules by name.
 func (s *State) Schedules() []*record.Schedule {
-	out := make([]*record.Schedule, 0, len(s.schedules.ByName))
-	for _, x := range s.schedules.ByName { // sorted below
-		out = append(out, x)
-	}
-	slices.SortFunc(out, func(a, b *record.Schedule) int { return strings.Compare(a.Name, b.Name) })
-	return out
+	return s.schedules.All()
 }
 
-// This file has the rows of the commands about schedules. rules.go explains the columns.
+// RunAt returns the calendar time at which a RunNow has submitted a task. It returns 0 for other
+// tasks, and after the removal of the schedule.
+func (s *State) RunAt(t *record.Task) int64 {
+	i := strings.LastIndex(t.ID, record.RunInfix)
+	if i < 0 || t.Source() != source.Schedule || s.Schedule(t.ID[:i]) == nil {
+		return 0
+	}
+	return (t.Submitted + s.Shift) / record.Second * record.Second
+}
+
+// These are the command specs of the commands about schedules. The type rules explains the fields.
 
 var putScheduleRules = rules[*record.PutSchedule]{
 	right:     mayRun[*record.PutSchedule],
@@ -324,30 +338,4 @@ func (s *State) auditChangeSchedule(c *record.ChangeSchedule) {
 	}
 	verb := [...]string{record.Pause: "pause", record.Resume: "resume", record.Remove: "remove", record.RunNow: "run"}[c.Change]
 	s.access.Audit(s.moment(), access.UserEvents, "schedule."+verb, c.Name, "")
-}
-
-// A task holds its unique key for a period from its submission, and a schedule submits each task a
-// little late. Take an hourly schedule with a key for one hour. If the task for 9:00 was 20 ms late
-// and that for 10:00 only 5 ms, the second would find the key held. So a schedule measures the
-// period between its own times. For all other submissions, the key stays held for the whole period.
-
-// submitForTime is submitScheduled for the task of one calendar time.
-func (s *State) submitForTime(x *record.Schedule, t *record.Submit, at int64) record.Result {
-	u, keys := t.Options.UniqueOrNil(), &s.uniqueKeys
-	if s.Level < since.UniqueSchedules || u == nil || u.While != record.WhilePeriod {
-		return s.submitScheduled(x, t)
-	}
-	old, _ := keys.Owner(u.Key)
-	isOver := old.While == record.WhilePeriod && old.Scheduled.Schedule == x.Name && old.Scheduled.Until <= at
-	if isOver {
-		keys.Remove(u.Key, &old)
-	}
-	r := s.submitScheduled(x, t)
-	switch {
-	case r.Code == record.OK:
-		keys.SetScheduled(u.Key, active.ScheduledPeriod{Schedule: x.Name, Until: at + u.Period})
-	case isOver:
-		keys.Put(u.Key, &old)
-	}
-	return r
 }

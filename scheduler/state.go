@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"farm/scheduler/internal/access"
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/blobs"
-	"farm/scheduler/internal/ledger"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/internal/namespaces"
 	"farm/scheduler/internal/placement"
@@ -22,81 +22,99 @@ import (
 )
 
 // State is the replicated state of a farm. It is not safe for concurrent use. The package
-// documentation lists its parts, and [TaskState] explains how tasks move through them.
+// documentation shows its layers, and [record.TaskState] explains how tasks move through it.
 type State struct {
 	rec record.Records
-	record.Counters
-	cluster string
-	full    string // see Full
-	pause   farmPause
-	memory  active.MemoryAccount
 
-	blobs      blobs.Store
-	namespaces namespaces.Store
-	access     access.Control
-	retention  retention.Store
-	ledgers    receipts.Book
+	// The whole farm.
 
-	// Live tasks, and the places in which they wait.
-	tasks        active.TaskTable
-	live         active.LiveList // the same tasks by Task.Order
-	dependencies active.Dependencies
-	delayed      active.DelayedTasks
-	blocked      active.BlockedTasks
-	deadlines    active.DeadlineList
-	otherTimers  active.OtherTimers
-	messages     active.MessageList
-	placement    *placement.Placement
-	pulled       map[*record.Namespace]*record.Task // see deployment_calls.go
+	counters
+	assignments uint64                                        // number of attempts that workers have got
+	ended       struct{ succeeded, failed, cancelled uint64 } // tasks, since the farm was founded
+	cluster     string                                        // ID of the farm
+	full        string                                        // reason why the disks allow no new work, or ""
+	pause       farmPause                                     // a restored farm can begin paused
+	memory      active.MemoryBudget
 
-	secondAttempts int // tasks with two attempts, see speculation.go
+	// Live tasks, and the lists in which they wait.
 
-	// Work that assignReady does before the command ends.
-	workerless []*record.Namespace // namespaces whose first task needs no worker
-	commits    []*record.Task      // tasks of the kind Commit that are first in their namespace queues
-	heldBack   []*record.Task      // transactions that are first in their namespace queues, but that a limit holds back
-	extensible []*record.Namespace // namespaces whose series may get more transactions
-	cancelled  []*record.Task      // tasks that were revoked while they were being cancelled
-	stopping   []*record.Job       // jobs that may have to cancel tasks, see sweep
+	tasks        active.Tasks        // by ID
+	live         active.OrderedTasks // the same tasks by Task.Order
+	dependencies active.Dependencies // tasks that wait for other tasks
+	delayed      active.DelayedTasks // tasks that wait for a time
+	blocked      active.BlockedTasks // tasks that wait for a change of a namespace
+	deadlines    active.Deadlines
+	messages     active.Messages    // messages and timers of methods, by namespace
+	otherTimers  active.OtherTimers // timers of cells and clients, by namespace
+	uniqueKeys   active.UniqueKeys
+	queues       active.Queues
+	placement    *placement.Placement // tasks that can start, and the capacity of workers
 
-	// Work that can take several log entries, see budget.go.
-	entry   record.WorkBudgetUse
-	pending active.PendingChanges
+	// Jobs, schedules and deployments.
 
-	// Jobs.
-	jobs       active.JobTable
-	Pipelines  active.Pipelines
-	unfinished active.UnfinishedTasks
-	removals   active.RemovalList
-	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
-	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
+	jobs           active.Jobs
+	pipelines      active.Pipelines
+	unfinished     active.UnfinishedTasks // tasks that a retry of their job must handle
+	removals       active.Removals        // removed jobs of which tasks may remain
+	secondAttempts int                    // number of stragglers that run twice
+	schedules      active.Schedules
+	deployments    active.Deployments
+	// pulled has the task of each namespace that takes the turn of a waiting call behind it.
+	pulled map[*record.Namespace]*record.Task
+	// Pipelines lets a node read the links between jobs.
+	Pipelines PipelineQueries
+
+	// Steps and loops.
 
 	steps            loops.Store
-	homeWorkers      loops.WorkingCopyHomes
-	slotReservations loops.SlotReservations
-	cutter           loops.RoundCutter
-	deferredTasks    loops.DeferredTasks
-	gate             loops.GroupGate
-	workers          workers.List
-	health           workers.Health
-	queues           active.QueueList
-	schedules        active.ScheduleList
-	deployments      active.DeploymentList
-	uniqueKeys       active.UniqueKeys
-	checkpoints      blobs.CheckpointList
+	deferredTasks    loops.DeferredTasks    // tasks that wait for buffered messages or a store
+	homeWorkers      loops.WorkingCopyHomes // workers that have uncommitted state
+	slotReservations loops.SlotReservations // slots that loops keep between their tasks
+	cutter           loops.RoundCutter      // rounds that stopping loops give up
+	gate             loops.GroupGate        // other work in the namespaces of running loops
 
-	fullBackoffs bool // see KeepFullBackoffs
+	// The other components.
+
+	workers     workers.List
+	health      workers.Health
+	access      access.Control
+	blobs       blobs.Store
+	checkpoints blobs.Checkpoints
+	namespaces  namespaces.Store
+	retention   retention.Store
+	receipts    receipts.Book
+
+	// Work that assignReady does before the command ends.
+
+	workerless []*record.Namespace // namespaces whose first task needs no worker
+	commits    []*record.Task      // tasks of the kind Commit that are first in their queues
+	heldBack   []*record.Task      // transactions that are first, but that a limit holds back
+	extensible []*record.Namespace // namespaces whose series may get more transactions
+	cancelled  []*record.Task      // tasks that were revoked while they were being cancelled
+	stopping   []*record.Job       // jobs that may have to cancel tasks
+
+	// Work that can take several log entries.
+
+	entry   record.WorkBudgetUse  // what the current entry has done
+	pending active.PendingChanges // what later entries must do
+	folding map[string]bool       // jobs that must create fold tasks or cancel tasks then
+
+	// What the caller collects with Effects and Settle.
+
+	effects      []record.Effect
+	effectsTaken int            // number of effects that the last call of Effects has returned
+	dirtyTasks   []*record.Task // tasks that have changed since the last Settle
+	encoder      taskEncoder
+
+	fullBackoffs bool // set by KeepFullBackoffs, for tests
 
 	// DueTask is the ID of the task whose start time or deadline the clock is applying. It is empty
 	// between commands, unless a panic has interrupted that work.
 	DueTask string
-
-	effects      []record.Effect
-	effectsTaken int // number of effects that the last call of Effects has returned
-	encoder      taskEncoder
-
-	dirtyTasks []*record.Task
 }
+
+// counters lets State embed the counters without exporting them as a whole.
+type counters = record.Counters
 
 func (s *State) moment() record.Moment {
 	return record.Moment{Level: s.Level, Now: s.Clock, Today: s.Today(), Cluster: s.cluster, Paused: s.pause.on}
@@ -107,6 +125,11 @@ func (s *State) moment() record.Moment {
 func Load(rec record.Records) (*State, error) {
 	s := emptyState(rec)
 	var err error
+	load := func(part func() error) {
+		if err == nil {
+			err = part()
+		}
+	}
 	each := func(prefix string, fn func([]byte) error) {
 		if err != nil {
 			return
@@ -124,14 +147,14 @@ func Load(rec record.Records) (*State, error) {
 		}
 	}
 	s.placement.SetTime(s.Clock)
-	if err = s.pending.Load(rec.Get(active.PendingKey)); err != nil {
-		return nil, fmt.Errorf("record %q: %w", active.PendingKey, err)
+	if err = s.pending.Load(); err != nil {
+		return nil, err
 	}
 	if err = s.loadFull(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
 	}
 	if err = s.health.LoadWorks(); err != nil {
-		return nil, fmt.Errorf("record %q: %w", workers.QuarantinedWorksKey, err)
+		return nil, err
 	}
 	if s.cluster != "" && rec.Get(pagesMark) == nil {
 		return nil, errors.New("an unreleased build of farm founded this farm, and no release can read its data")
@@ -139,46 +162,30 @@ func Load(rec record.Records) (*State, error) {
 	if err = s.access.Load(); err != nil {
 		return nil, err
 	}
-	if err = s.retention.Finished.Load(); err != nil {
-		return nil, fmt.Errorf("record %q: %w", retention.OutcomesKey, err)
+	if err = s.retention.LoadList(); err != nil {
+		return nil, err
 	}
 	each(pauseKey, s.pause.load)
-	each(active.MemoryKey, s.memory.Load)
-	each(access.SuccessorPrefix, s.access.Tokens.HandOvers.Load)
-	each("T/", s.access.Tokens.Load)
-	s.access.Tokens.FindNextExpiry(s.Clock)
-	each("Q/", s.queues.LoadQueue)
-	each("K/", s.queues.LoadKey)
-	each(sharePrefix, s.queues.LoadShare)
-	each("w/", s.workers.Load)
-	each(workers.StandingPrefix, s.workers.LoadOrder)
-	s.access.Tokens.Equip(s.workers.List)
-	each(workers.UnseenPrefix, s.workers.LoadUnseen)
+	load(s.memory.Load)
+	load(func() error { return s.access.Tokens.Load(s.Clock) })
+	load(s.queues.Load)
+	load(s.workers.Load)
+	s.access.Tokens.UpdateBars(s.workers.All())
 	s.workers.Loaded(s.Level)
-	each(workers.FailureRecordsPrefix, func(b []byte) error { return s.health.LoadFailureRecords(b, &s.workers) })
-	each(workers.StreaksPrefix, func(b []byte) error { return s.health.LoadStreaks(b, &s.workers) })
-	each("n/", s.namespaces.Load)
-	each(namespaces.DroppedKey, s.namespaces.LoadDropped)
-	each(record.UndoLogPrefix, s.namespaces.LoadUndoLog)
-	each(receipts.AdoptionKey, s.steps.Adoption.Load)
-	each(loops.OpenStepPrefix, s.steps.Load)
-	each(loops.StepTotalsKey, s.steps.LoadTotals)
-	each(loops.LoopHistoryExpiryPrefix, s.steps.LoopHistories.LoadExpiry)
-	each("j/", s.loadJob)
-	each(active.LinkPrefix, s.Pipelines.Load)
-	each(removalPrefix, s.removals.Load)
-	each("l/", s.blobs.Chunks.Load)
-	each(blobs.SparePrefix, s.blobs.Files.LoadSpare)
-	each(retention.ExpiredKey, s.retention.Expired.Load)
-	each("k/", s.retention.Kept.Load)
-	each(record.RetentionClassPrefix, s.retention.RetentionClasses.Load)
-	each(blobs.CheckpointPrefix, s.checkpoints.Load)
-	each("s/", s.schedules.Load)
-	each(record.DeploymentPrefix, s.deployments.Load)
-	each("o/", func(b []byte) error { return loadFinishedSpan(b, s.unfolded) })
-	for _, q := range []*active.EventQueue{&s.pending.Ended, &s.pending.Changed, &s.pending.Cancelled, &s.pending.Followed} {
-		each(q.Prefix, q.Load)
-	}
+	load(s.health.Load)
+	s.namespaces.Load(each)
+	s.receipts.LoadAdoption(each)
+	s.steps.Load(each)
+	load(s.jobs.Load)
+	load(s.pipelines.Load)
+	load(s.removals.Load)
+	load(s.blobs.Load)
+	s.retention.Load(each)
+	load(s.checkpoints.Load)
+	load(s.schedules.Load)
+	load(s.deployments.Load)
+	load(s.jobs.LoadWaitingResults)
+	load(s.pending.LoadEvents)
 	var live []*record.Task
 	each("q/", func(b []byte) error {
 		t, e := record.DecodeTask(b)
@@ -188,7 +195,7 @@ func Load(rec record.Records) (*State, error) {
 		}
 		return e
 	})
-	if err = cmp.Or(err, s.ledgers.Load()); err != nil {
+	if err = cmp.Or(err, s.receipts.Load()); err != nil {
 		return nil, err
 	}
 	if err := s.loadLive(live); err != nil {
@@ -200,7 +207,54 @@ func Load(rec record.Records) (*State, error) {
 	return s, nil
 }
 
-// loadLive puts the decoded live tasks into their places.
+// emptyState returns a state that has loaded none of its records.
+func emptyState(rec record.Records) *State {
+	p := placement.New(active.QueueRecords(rec))
+	store := blobs.New(rec)
+	s := &State{
+		rec:          rec,
+		pending:      active.NewPendingChanges(rec),
+		uniqueKeys:   active.NewUniqueKeys(rec),
+		blobs:        store,
+		namespaces:   namespaces.New(rec, store.Chunks),
+		access:       access.New(rec),
+		schedules:    active.NewSchedules(rec),
+		deployments:  active.NewDeployments(rec),
+		otherTimers:  active.NewOtherTimers(),
+		messages:     active.NewMessages(),
+		dependencies: active.NewDependencies(),
+		blocked:      active.NewBlockedTasks(),
+		unfinished:   active.NewUnfinishedTasks(rec),
+		workers:      workers.NewList(rec, p),
+		queues:       active.NewQueues(rec, p),
+		placement:    p,
+		pulled:       map[*record.Namespace]*record.Task{},
+		tasks:        active.NewTasks(rec),
+		live:         active.NewOrderedTasks(),
+		jobs:         active.NewJobs(rec),
+		memory:       active.NewMemoryBudget(rec),
+		removals:     active.NewRemovals(rec),
+		folding:      map[string]bool{},
+	}
+	s.health = workers.NewHealth(&s.workers, &s.Level)
+	s.checkpoints = blobs.NewCheckpoints(rec, &s.blobs.Files)
+	s.steps = loops.NewStore(rec, &s.blobs.Files)
+	s.deferredTasks = loops.NewDeferredTasks(&s.steps, s.tasks, &s.namespaces)
+	s.pipelines = active.NewPipelines(rec, s.tasks, &s.jobs)
+	s.Pipelines = &s.pipelines
+	live := active.NewLiveWork(s.tasks, &s.live, &s.dependencies, &s.jobs, &s.pipelines)
+	s.retention = retention.New(rec, live, &s.steps, &s.deployments, &s.blobs, &s.checkpoints)
+	s.gate = loops.NewGroupGate(&s.steps, &s.namespaces, &s.deferredTasks, &s.blocked, &s.live)
+	s.homeWorkers = loops.NewWorkingCopyHomes(&s.steps, &s.workers, p, &s.namespaces, s.tasks, &s.full)
+	s.slotReservations = loops.NewSlotReservations(&s.homeWorkers, p, &s.access.Tokens, &s.health, &s.deployments, &s.counters)
+	s.cutter = loops.NewRoundCutter(&s.homeWorkers, &s.live, &s.checkpoints, &s.counters)
+	s.receipts = receipts.New(rec, receipts.Parts{Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
+		Live: &s.live, Deployments: &s.deployments, Budget: &s.memory, Gate: &s.gate, Counters: &s.counters, Blobs: &s.blobs, Access: &s.access})
+	s.Level = record.FirstLevel
+	return s
+}
+
+// loadLive puts the decoded live tasks into their lists and queues.
 func (s *State) loadLive(live []*record.Task) error {
 	slices.SortFunc(live, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
 	for _, t := range live {
@@ -211,103 +265,25 @@ func (s *State) loadLive(live []*record.Task) error {
 	s.loadCandidates(live)
 	s.loadTurns()
 	s.slotReservations.Loaded()
-	s.namespaces.CountLines()
-	s.namespaces.AdaptLarge(s.Level)
+	s.namespaces.Loaded(s.Level)
 	s.placement.Loaded()
 	if s.Level >= since.ExactPlacement {
 		s.placement.SetExact()
 	}
 	s.loadFolding()
-	s.memory.Backlogs.ByDeployment = s.Level >= since.OwnLongLivedMemory
-	for _, t := range live {
-		s.memory.Count(t)
-		s.memory.Waits.Add(t)
-	}
+	s.memory.LoadTasks(live, s.Level)
 	return nil
 }
 
-// emptyState returns a state that has loaded none of its records.
-func emptyState(rec record.Records) *State {
-	p := placement.New(queueRecords{rec})
-	store := blobs.NewBlobStore(rec)
-	s := &State{
-		rec:           rec,
-		pending:       active.NewPendingChanges(rec),
-		uniqueKeys:    active.UniqueKeys{Rec: rec},
-		blobs:         store,
-		namespaces:    namespaces.NewNamespaceStore(rec, store.Chunks),
-		access:        access.NewAccessControl(rec),
-		checkpoints:   blobs.CheckpointList{Rec: rec, ByTask: map[string][]*blobs.Checkpoint{}},
-		schedules:     active.ScheduleList{Rec: rec, ByName: map[string]*record.Schedule{}},
-		deployments:   active.DeploymentList{Rec: rec},
-		steps:         loops.Store{Rec: rec, Open: map[string]*loops.Step{}, Members: map[string]*loops.Step{}, PartsIn: map[string]int{}},
-		deferredTasks: loops.NewDeferredTasks(),
-		otherTimers:   active.OtherTimers{},
-		messages:      active.MessageList{},
-		dependencies:  active.NewDependencies(),
-		blocked:       active.NewBlockedTasks(),
-		unfinished:    active.UnfinishedTasks{Rec: rec},
-		workers:       workers.List{Rec: rec, Placement: p, Orders: map[string]record.StandingOrder{}},
-		health:        workers.Health{Rec: rec, Placement: p, ByWorker: map[*record.Worker][]*workers.FailureRecord{}, Streaks: map[*record.Worker][]*workers.Streak{}},
-		queues:        active.QueueList{Placement: p},
-		placement:     p,
-		pulled:        map[*record.Namespace]*record.Task{},
-		tasks:         active.TaskTable{Rec: rec, ByID: map[string]*record.Task{}},
-		live:          active.LiveList{Folds: map[string]int{}, Descendants: map[string]int{}, ByAuthor: map[string]int{}},
-		jobs:          active.JobTable{Rec: rec, Open: map[string]*record.Job{}},
-		unfolded:      map[string]bool{},
-		folding:       map[string]bool{},
-	}
-	s.health.Machines = workers.Machines{Workers: &s.workers, Level: &s.Level, Marks: map[uint64][]placement.Mark{}}
-	s.checkpoints.Files = &s.blobs.Files
-	s.steps.LoopHistories = loops.LoopHistoryStore{Rec: rec, Files: &s.blobs.Files}
-	s.memory.Backlogs.ByKey = map[record.OwnerKey]*record.BacklogOwner{}
-	s.Pipelines = active.Pipelines{Rec: rec, Tasks: s.tasks, Jobs: &s.jobs, Holds: map[string]int{}}
-	live := active.LiveWork{Tasks: s.tasks, Jobs: &s.jobs, Pipelines: &s.Pipelines, Unfolded: s.unfolded, Folds: s.live.Folds,
-		Descendants: s.live.Descendants, Dependents: s.dependencies.Count}
-	s.retention = retention.NewRetentionStore(rec, live, &s.blobs, &s.checkpoints)
-	s.retention.Steps, s.retention.Deployments = &s.steps, &s.deployments
-	s.steps.Steered = map[string]*loops.Step{}
-	s.gate = loops.GroupGate{Steps: &s.steps, Namespaces: &s.namespaces, DeferredTasks: &s.deferredTasks, Blocked: &s.blocked, Live: &s.live}
-	s.homeWorkers = loops.WorkingCopyHomes{Steps: &s.steps, Workers: &s.workers, Namespaces: &s.namespaces, Tasks: s.tasks, Full: &s.full}
-	s.slotReservations = loops.SlotReservations{WorkingCopyHomes: &s.homeWorkers, Placement: p, Tokens: &s.access.Tokens, Health: &s.health,
-		Deployments: &s.deployments, Counters: &s.Counters}
-	s.cutter = loops.RoundCutter{WorkingCopyHomes: &s.homeWorkers, Live: &s.live, Checkpoints: &s.checkpoints, Counters: &s.Counters}
-	s.ledgers = receipts.Book{Store: ledger.NewStore(rec), Rec: rec, Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
-		Live: &s.live, Deployments: &s.deployments, Account: &s.memory, Gate: &s.gate, Counters: &s.Counters}
-	s.Level = record.FirstLevel
-	return s
-}
-
-// loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the
-// first entries of the retention classes.
-func (s *State) loadTotals() (err error) {
-	if err := s.retention.RetentionClasses.Loaded(); err != nil {
-		return err
-	}
-	if err := s.retention.Parked.Load(); err != nil {
-		return fmt.Errorf("record \"P\": %w", err)
-	}
-	if err := s.uniqueKeys.Load(); err != nil {
-		return fmt.Errorf("record \"U\": %w", err)
-	}
-	if s.blobs.Files.Bytes, err = blobs.ReadNumber(s.rec.Get(blobs.FileBytesKey)); err != nil {
-		return fmt.Errorf("record %q: %w", blobs.FileBytesKey, err)
-	}
-	if s.blobs.Files.DefaultBytes, err = blobs.ReadNumber(s.rec.Get(blobs.DefaultBytesKey)); err != nil {
-		return fmt.Errorf("record %q: %w", blobs.DefaultBytesKey, err)
-	}
-	return nil
-}
-
+// loadTask puts a live task where its record says that it waits or runs.
 func (s *State) loadTask(t *record.Task) error {
-	if s.steps.Of(t) != nil {
-		s.steps.Count(t, 1)
+	if s.steps.StepOf(t) != nil {
+		s.steps.CountLive(t, 1)
 	} else if t.Link() != nil {
 		return fmt.Errorf("belongs to unknown step %q", t.Link().ID)
 	}
 	t.Stored = true
-	s.tasks.ByID[t.ID] = t
+	s.tasks.Add(t)
 	s.live.Add(t)
 	s.dependencies.Add(t, 1)
 	s.otherTimers.Add(t)
@@ -342,12 +318,11 @@ func (s *State) loadTask(t *record.Task) error {
 			s.delayed.Add(t)
 		}
 	case t.IsBuffered():
-		s.bufferMessage(s.steps.Of(t), t)
+		s.bufferMessage(s.steps.StepOf(t), t)
 	case t.IsDeferredTask():
 		t.Awaiting = true
 		s.namespaces.CountAwaiting(t, 1)
-		s.deferredTasks.Add(t)
-		s.steps.CountLatePart(t, 1)
+		s.deferredTasks.Insert(t)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
 	case t.NotBefore > s.due() && (n == nil || !t.InBackoff(s.due())):
@@ -402,10 +377,107 @@ func (s *State) loadCandidates(live []*record.Task) {
 	}
 }
 
+// loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the
+// first entries of the retention classes.
+func (s *State) loadTotals() error {
+	if err := s.retention.Loaded(); err != nil {
+		return err
+	}
+	if err := s.uniqueKeys.Load(); err != nil {
+		return fmt.Errorf("record \"U\": %w", err)
+	}
+	return s.blobs.Files.LoadTotals()
+}
+
+// touch marks a live task that the current command changes.
+func (s *State) touch(t *record.Task) {
+	s.memory.Touch(t)
+	if !t.Dirty {
+		t.Dirty = true
+		s.dirtyTasks = append(s.dirtyTasks, t)
+	}
+}
+
+// Settle writes all changed objects to the records. The final content of the records does not
+// depend on how often Settle is called.
+func (s *State) Settle() {
+	for _, t := range s.dirtyTasks {
+		t.Dirty = false
+		if !t.State.Final() {
+			s.rec.Put("q/"+t.ID, s.encoder.record(t))
+			t.Stored = true
+		}
+	}
+	s.namespaces.Settle()
+	s.workers.Settle()
+	s.steps.Settle()
+	s.receipts.Settle()
+	s.jobs.Settle()
+	s.placement.Settle()
+	s.retention.Settle()
+	s.pending.Settle()
+	s.dirtyTasks = active.Emptied(s.dirtyTasks)
+	s.rec.Put("m", s.encodeCounters())
+}
+
+// Unsettled returns the number of objects that the next Settle writes.
+func (s *State) Unsettled() int {
+	return len(s.dirtyTasks) + s.steps.Unsettled() + s.namespaces.Unsettled() + s.jobs.Unsettled() + s.workers.Unsettled() +
+		s.retention.Unsettled() + s.placement.Unsettled() + s.receipts.Unsettled()
+}
+
+// UnsettledTasks helps a node to estimate the memory of its next flush. The record of a live task
+// is written only by Settle, so an estimate from the written records would miss a burst of
+// submissions.
+//
+// UnsettledTasks calls fn for each live task that has changed since the last Settle, with the
+// prefix and ID that form its key, and with its memory in bytes. changed is the number of all
+// changed tasks, including the finished ones. Pass it as skip to the next call before a Settle: if
+// one call returns 100 and five further tasks change, the next call visits only these five.
+//
+// A task that fn has counted can end before the flush. So the caller should cap its sum at limit,
+// the memory of all live tasks.
+func (s *State) UnsettledTasks(skip int, fn func(prefix, id string, bytes int)) (changed, limit int) {
+	for _, t := range s.dirtyTasks[skip:] {
+		if !t.State.Final() {
+			fn("q/", t.ID, int(t.Counted))
+		}
+	}
+	return len(s.dirtyTasks), int(s.memory.TaskBytes())
+}
+
+// taskEncoder encodes tasks. Several records share one allocation, to save time.
+type taskEncoder struct{ buffer []byte }
+
+const (
+	taskBufferBytes  = 64 << 10
+	usualRecordBytes = 1 << 10 // usual greatest size of a record without body and outcome, in bytes
+)
+
+// record encodes a task. The result has no spare capacity.
+func (e *taskEncoder) record(t *record.Task) []byte {
+	need := len(t.Body) + len(t.Outcome) + usualRecordBytes
+	switch {
+	case need > taskBufferBytes/8:
+		return t.Append(make([]byte, 0, need))
+	case cap(e.buffer)-len(e.buffer) < need:
+		e.buffer = make([]byte, 0, taskBufferBytes)
+	}
+	at, capacity := len(e.buffer), cap(e.buffer)
+	b := t.Append(e.buffer)
+	if cap(b) != capacity { // the record did not fit, and append allocated a new array
+		return bytes.Clone(b[at:])
+	}
+	e.buffer = b
+	return b[at:len(b):len(b)]
+}
+
 // numbers returns the numbers in the record "m", in their order.
 func (s *State) numbers() []*uint64 {
-	c, f := &s.Counters, &s.retention.Finished
-	return []*uint64{&c.Level, &c.Order, &c.Seq, &c.Epoch, &f.First, &f.Next, &f.Bytes, &c.Succeeded, &c.Failed, &c.Cancelled}
+	c := &s.counters
+	first, next, bytes := s.retention.ListCounters()
+	return []*uint64{&c.Level, &c.Order, &s.assignments, &c.Epoch, first, next, bytes,
+		&s.ended.succeeded, &s.ended.failed, &s.ended.cancelled}
 }
 
 // shiftedVersion is the format of the record "m" if the calendar differs from log time.
@@ -424,7 +496,7 @@ func (s *State) encodeCounters() []byte {
 }
 
 func (s *State) decodeCounters(b []byte) error {
-	c := &s.Counters
+	c := &s.counters
 	r := wire.NewReader(b)
 	switch v := r.Byte(); v {
 	case record.RecordVersion:
@@ -442,111 +514,4 @@ func (s *State) decodeCounters(b []byte) error {
 		return record.LevelError(c.Level)
 	}
 	return r.Done()
-}
-
-// Settle writes all changed objects to the records. The final content of the records does not
-// depend on how often Settle is called.
-func (s *State) Settle() {
-	for _, t := range s.dirtyTasks {
-		t.Dirty = false
-		if !t.State.Final() {
-			s.rec.Put("q/"+t.ID, s.encoder.record(t))
-			t.Stored = true
-		}
-	}
-	s.namespaces.Settle()
-	s.workers.Settle()
-	s.steps.Settle()
-	s.ledgers.Settle()
-	for _, j := range s.jobs.Dirty {
-		j.Dirty = false
-		if j.Finished == 0 {
-			s.rec.Put("j/"+j.ID, j.Append(nil))
-			j.Stored = true
-		}
-	}
-	s.placement.Settle()
-	s.retention.Settle()
-	s.pending.Settle()
-	s.dirtyTasks, s.jobs.Dirty = active.Emptied(s.dirtyTasks), active.Emptied(s.jobs.Dirty)
-	s.rec.Put("m", s.encodeCounters())
-}
-
-// Unsettled returns the number of objects that the next Settle writes.
-func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + len(s.steps.Dirty) + len(s.namespaces.Dirty) + len(s.jobs.Dirty) + len(s.workers.Dirty) +
-		len(s.retention.RetentionClasses.Dirty) + s.placement.Unsettled() + s.ledgers.Unsettled()
-}
-
-// touch marks a live task that the current command changes.
-func (s *State) touch(t *record.Task) {
-	if !t.Changed {
-		t.Changed = true
-		s.memory.Changed = append(s.memory.Changed, t)
-	}
-	if !t.Dirty {
-		t.Dirty = true
-		s.dirtyTasks = append(s.dirtyTasks, t)
-	}
-}
-
-func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
-	if c.Level <= s.Level {
-		return record.Result{Code: record.Duplicate}
-	}
-	before := s.Level
-	s.Level = c.Level
-	s.endEarlyCancellations()
-	if before < since.FairTokens && s.Level >= since.FairTokens {
-		s.beginTurns()
-	}
-	reaches := func(level uint64) bool { return before < level && s.Level >= level }
-	if reaches(since.ServedCallers) || reaches(since.RevisedShares) || reaches(since.CommonTurns) {
-		s.beginSides()
-	}
-	if before < since.OwnLongLivedMemory && s.Level >= since.OwnLongLivedMemory {
-		s.memory.Backlogs.SplitByDeployment(s.live.Where((*record.Task).CallsMethod))
-	}
-	if before < since.RetentionByOutcome && s.Level >= since.RetentionByOutcome {
-		s.retention.BeginOutcomes()
-	}
-	if before < since.SkippedSupersteps && s.Level >= since.SkippedSupersteps {
-		for _, x := range s.steps.Loops { // one may stand still before an empty superstep
-			s.steps.Changed(x, x.Active)
-		}
-	}
-	if reaches(since.GenuineParts) {
-		s.steps.WakeBuffering(s.Clock)
-	}
-	for _, w := range s.workers.List {
-		w.FindSuspect(s.Level)
-	}
-	if s.Level >= since.ExactPlacement {
-		s.placement.SetExact()
-	}
-	s.workers.MayBind = true
-	s.namespaces.AdaptLarge(s.Level)
-	if s.Level >= since.ClientFolders {
-		s.workers.SeekFolders(s.Level)
-	}
-	if before < since.OwnAllocations && s.Level >= since.OwnAllocations {
-		s.placement.ShareAllocations()
-		s.placement.UpdateServed()
-	}
-	for _, w := range s.workers.List {
-		s.health.MarkMachine(w.Host)
-	}
-	return record.Result{Code: record.OK}
-}
-
-// pagesMark is the key of the record that marks a farm whose list is in pages.
-const pagesMark = "F"
-
-// parkedMark is the key of the record that marks a farm that counts parked tasks.
-const parkedMark = "P"
-
-// ExpiredFailures returns the failed tasks that would still be there without their Keep. now is the
-// log time.
-func (s *State) ExpiredFailures(now int64) []record.ExpiredFailures {
-	return s.retention.Expired.Current(max(now, s.Clock))
 }

@@ -7,7 +7,6 @@ import (
 
 	"farm/internal/work/source"
 	"farm/scheduler/internal/active"
-	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
@@ -29,34 +28,22 @@ import (
 // A task outside the group sends with the position of the group's last namespace on its way. If c0
 // asks two such tasks, either can answer first. So their answers get the order of the questions.
 //
-// loops/step_order.go keeps later tasks behind the buffered messages.
-
-// maxReleased is the number of a loop's messages that are in namespace queues. It limits the work
-// after a failure.
-const maxReleased = 4096
+// [loops.DeferredTasks] keeps later tasks behind the buffered messages.
 
 // buffersMessage decides about a task that could enter its namespace queues, and reports whether it
 // must wait.
 func (s *State) buffersMessage(t *record.Task) bool {
-	x := s.steps.Of(t)
+	x := s.steps.StepOf(t)
 	if x == nil {
 		return false
 	}
-	mustWait := !t.IsPart()
-	if mustWait && !x.IsLoop() {
-		position, inGroup := x.Positions[t.Namespace]
-		mustWait = inGroup && (x.Held[position] != nil || !s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level))
-		if inGroup && !mustWait && s.steps.MissesPart(x, t, s.tasks) {
-			mustWait, x.Gates = true, append(x.Gates, position)
-		}
-	}
-	if mustWait {
+	if s.deferredTasks.MustBuffer(x, t, s.Level) {
 		s.bufferMessage(x, t)
 		s.steps.Changed(x, s.Clock)
 		return true
 	}
-	t.Link().Phase = record.Admitted
-	x.Admitted++
+	t.Link().Phase = record.Released
+	x.Released++
 	return false
 }
 
@@ -64,33 +51,16 @@ func (s *State) buffersMessage(t *record.Task) bool {
 func (s *State) bufferMessage(x *loops.Step, t *record.Task) {
 	t.Link().Phase, t.Awaiting = record.Buffered, true
 	s.namespaces.CountAwaiting(t, 1)
-	gate := x.GateOf(t)
-	f := &s.deferredTasks
-	if x.Held[gate] == nil {
-		x.Held[gate] = &heap.Heap[loops.HeldMessage]{}
-		if !x.IsLoop() {
-			f.Gates[t.Namespace] = append(f.Gates[t.Namespace], x)
-		}
-	}
-	heap.Push(x.Held[gate], loops.HeldMessage{Task: t})
-	s.steps.CountBuffered(t, 1)
-	switch {
-	case !x.IsLoop():
-		f.OfSteps.Add(t)
-	case t.Sending().InSuperstep:
-		f.OfLoops.Add(t)
-	}
+	s.deferredTasks.EnterGate(x, t)
 }
 
-// roomInSuperstep checks that the receiver of a message has room for it, if the sender belongs to a
-// loop. b has the earlier submissions of the report.
-//
-// Messages that multiply in each superstep would otherwise fill the queue of all users. Other
-// senders count only the namespace queue. So the buffered messages of a failed loop refuse neither
-// a repair nor the work of others.
-func roomInSuperstep(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, line []*record.Task, level uint64) record.Result {
+// superstepAllows checks that the receiver's queue can take a further message, if the sender
+// belongs to a loop. b has the earlier submissions of the report. Messages that multiply in each
+// superstep would otherwise fill the queue of all users. Other senders count only the namespace
+// queue. So the buffered messages of a failed loop refuse neither a repair nor the work of others.
+func superstepAllows(l *loops.Store, sender *record.Task, c *record.Submit, b *batch, queue []*record.Task, level uint64) record.Result {
 	isInLoop := sender.Link() != nil && sender.Link().InLoop
-	waiting := len(line) + l.BufferedFor[c.Namespace] + b.queued[c.Namespace]
+	waiting := len(queue) + l.BufferedFor(c.Namespace) + b.queued[c.Namespace]
 	if level < since.CountedSupersteps || !isInLoop || waiting < record.MaxNamespaceQueue {
 		return record.Result{Code: record.OK}
 	}
@@ -98,22 +68,38 @@ func roomInSuperstep(l *loops.Store, sender *record.Task, c *record.Submit, b *b
 		"spread them over more receivers or rounds, or join them", record.MaxNamespaceQueue, c.Namespace)
 }
 
-// releaseMessage queues a buffered message behind all other tasks, or makes it a deferred task. In
-// a plain step, its place is then its Order. That differs from StepLink.Sent after a retry or a
-// dependency, and only the Order puts it behind the parts of all messages that it must follow. A
-// loop admits its messages in their order, so each gets the last place.
+// releaseBehindParts releases a portion of the messages of a plain step.
+func (s *State) releaseBehindParts(x *loops.Step) {
+	for _, position := range x.Gates {
+		for x.FirstBuffered(position) != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
+			t := x.FirstBuffered(position)
+			if !s.steps.MissesPart(x, t, s.tasks) {
+				s.releaseMessage(t)
+				continue
+			}
+			s.entry.Spend(record.Stepping, t)
+			s.fail(t, source.Dependency, fmt.Sprintf("step %s has not succeeded in %s, so its messages wait for the command that completes it", x.ID, t.Namespace))
+		}
+	}
+}
+
+// releaseMessage queues a buffered message behind all other tasks, or defers it. Its place is its
+// rank among the deferred tasks. In a plain step, that is its Order, which differs from
+// StepLink.Sent after a retry or a dependency. Only the Order puts it behind the parts of all
+// messages that it must follow. A loop releases its messages in their order, so each gets the last
+// place.
 func (s *State) releaseMessage(t *record.Task) {
 	s.entry.Spend(record.Stepping, t)
 	place := t.Order
 	if t.Link().InLoop {
 		place = s.Order + 1
 	}
-	if !s.mustFollow(t, place) {
+	if !s.deferredTasks.MustFollow(t, place, s.Level) {
 		s.endBuffering(t)
 		return
 	}
 	s.Order = max(s.Order, place)
-	s.deferredTasks.LeaveGate(t, &s.steps)
+	s.deferredTasks.LeaveGate(t)
 	s.follow(t, place)
 	s.deferredTasks.MarkChanged(t.Namespace) // the due message ahead of its place may have been itself
 }
@@ -132,44 +118,22 @@ func (s *State) endBuffering(t *record.Task) {
 	s.enqueue(t)
 }
 
-// releaseBehindParts releases a portion of the messages of a plain step.
-func (s *State) releaseBehindParts(x *loops.Step) {
-	for _, position := range x.Gates {
-		for x.Held[position] != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
-			t := x.FirstHeld(position)
-			if !s.steps.MissesPart(x, t, s.tasks) {
-				s.releaseMessage(t)
-				continue
-			}
-			s.entry.Spend(record.Stepping, t)
-			s.fail(t, source.Dependency, fmt.Sprintf("step %s has not succeeded in %s, so its messages wait for the command that completes it", x.ID, t.Namespace))
-		}
-	}
-}
-
-// releaseSuperstep releases a portion of the messages in the current superstep of a loop.
-func (s *State) releaseSuperstep(x *loops.Step) {
-	for x.Admitted < maxReleased && s.mayDo(record.Stepping) {
-		t := x.FirstHeld(loops.LoopGate)
-		if t == nil || t.Link().Superstep > x.Superstep {
-			return
-		}
-		if x.Resumed != 0 { // the message or its sender can be older than the resumption
-			s.changeDemand(t, func() { s.reviseMessage(x, t) })
-		}
-		s.releaseMessage(t)
+// bufferStalled buffers the messages behind those that have just failed.
+func (s *State) bufferStalled(x *loops.Step) {
+	for len(x.Stalled) > 0 {
+		s.bufferAgain(x, active.TakeFirst(&x.Stalled))
 	}
 }
 
 // bufferAgain takes the messages of a loop out of the queue of a namespace, because an earlier one
 // has failed.
 func (s *State) bufferAgain(x *loops.Step, name string) {
-	isOther := func(t *record.Task) bool { return s.steps.Of(t) != x || t.IsPart() || t.Namespace != name }
-	for _, t := range slices.DeleteFunc(slices.Clone(s.deferredTasks.ByLine[name]), isOther) {
+	isOther := func(t *record.Task) bool { return s.steps.StepOf(t) != x || t.IsPart() || t.Namespace != name }
+	for _, t := range slices.DeleteFunc(slices.Clone(s.deferredTasks.In(name)), isOther) {
 		s.entry.Spend(record.Stepping, t)
 		s.deferredTasks.Remove(t)
 		s.namespaces.CountAwaiting(t, -1)
-		x.Admitted--
+		x.Released--
 		s.bufferMessage(x, t)
 		s.touch(t)
 	}
@@ -194,7 +158,7 @@ func (s *State) bufferAgain(x *loops.Step, name string) {
 		t.DropResumable()
 		s.memory.Waits.Remove(t)
 		t.NotBefore = 0
-		x.Admitted--
+		x.Released--
 		s.bufferMessage(x, t)
 		s.touch(t)
 	}
@@ -202,51 +166,33 @@ func (s *State) bufferAgain(x *loops.Step, name string) {
 	s.removeIfUnused(n)
 }
 
-// mustFollow reports whether a task with the given place would pass a message, a deferred task, a
-// round or a store.
-func (s *State) mustFollow(t *record.Task, place uint64) bool {
-	f := &s.deferredTasks
-	switch {
-	case s.steps.StoreIntervalBefore(t) != nil, s.steps.RoundBefore(t) != nil:
-		return true
-	case s.Level < since.OrderedMessages, f.IsIdle(), s.steps.StoreIntervalOf(t) != nil:
-		return false
-	}
-	if f.WaitsAside(t) || f.OfSteps.HasEarlier(t) {
-		return true
-	}
-	return slices.ContainsFunc(t.OrderedLines(), func(name string) bool {
-		return f.HasEarlierIn(name, t, place, &s.steps) || s.hasDueMessage(name, place)
-	})
-}
-
-// hasDueMessage reports whether a plain step buffers a due message to a namespace before a place.
-func (s *State) hasDueMessage(name string, place uint64) bool {
-	return slices.ContainsFunc(s.deferredTasks.Gates[name], func(x *loops.Step) bool {
-		position := x.Positions[name]
-		if x.FirstHeld(position).Link().Sent >= place {
-			return false
-		}
-		part := x.LivePart(position, s.tasks, s.Level)
-		isTransactionInNamespaceQueues := s.steps.Of(part) == x && len(part.Places) > 0
-		return isTransactionInNamespaceQueues || x.PartReleases(position, s.tasks, &s.namespaces, s.Level)
-	})
-}
-
-// arrive queues a task that enters its namespace queues for the first time, or makes it a deferred
-// task. A fold task follows only a store and other fold tasks, because divideFold puts them into
-// their order.
-func (s *State) arrive(t *record.Task) {
-	place := s.steps.PlaceOf(t)
-	follows := s.deferredTasks.HasFoldFor(t)
-	if t.FoldOf == "" {
-		follows = s.mustFollow(t, place)
-	}
-	if !follows {
-		s.enqueue(t)
+// linkReply makes a waiting reply a message of its request's open step. reply can be nil.
+func (s *State) linkReply(reply, request *record.Task) {
+	x := s.steps.StepOf(request)
+	if x == nil || reply == nil || reply.Link() != nil {
 		return
 	}
-	s.deferTask(t, place)
+	s.Order++
+	reply.Options.Step = x.LinkFrom(request, s.Order)
+	reply.RecordSending(request.Namespace, x.SenderStays(request, s.tasks), s.Level) // the asking object wants it
+	s.steps.CountLive(reply, 1)
+	if x.IsLoop() {
+		s.changeDemand(reply, func() { x.LendOptions(reply, s.Level) })
+	}
+	s.touch(reply)
+}
+
+// changeDemand lets a function change the needs and resources of a task that waits for others.
+func (s *State) changeDemand(t *record.Task, change func()) {
+	s.namespaces.CountAwaiting(t, -1)
+	s.placement.SetAvoided(&t.Placing, nil) // see placement.SetRequirement
+	change()
+	t.UpdateRequirement(s.placement)
+	s.updateBars(t)
+	if s.Level >= since.RevisedShares { // a replica that loads the task derives its share from the new demand
+		s.updateSide(t)
+	}
+	s.namespaces.CountAwaiting(t, 1)
 }
 
 // deferTask makes a deferred task of a queued task that waits nowhere else.
@@ -256,14 +202,13 @@ func (s *State) deferTask(t *record.Task, place uint64) {
 	s.follow(t, place)
 }
 
-// follow makes a deferred task of a task that is counted as awaiting.
+// follow defers a task that is already counted as awaiting.
 func (s *State) follow(t *record.Task, place uint64) {
 	if t.EnsureOptions().Sending == nil {
 		t.Options.Sending = &record.Sending{}
 	}
 	t.Options.Sending.Place = place
-	s.deferredTasks.Add(t)
-	s.steps.CountLatePart(t, 1)
+	s.deferredTasks.Insert(t)
 	s.steps.StepEvent(t, s.Clock)
 	s.touch(t)
 }
@@ -271,8 +216,8 @@ func (s *State) follow(t *record.Task, place uint64) {
 // releaseDeferredTask lets the first deferred task for a namespace queue enter its namespace
 // queues, if it has its turn. Beyond the work budget, it leaves that to a later entry.
 func (s *State) releaseDeferredTask(name string) {
-	list := s.deferredTasks.ByLine[name]
-	if len(list) == 0 || s.mustFollow(list[0], list[0].Sending().Place) {
+	list := s.deferredTasks.In(name)
+	if len(list) == 0 || s.deferredTasks.MustFollow(list[0], list[0].Sending().Place, s.Level) {
 		return
 	}
 	if !s.mayReleaseDeferredTask() {

@@ -32,7 +32,7 @@ func (f fields) requirements() *record.Requirements {
 
 func largeEnough(s *State, w *record.Worker, t *record.Task) bool {
 	r := t.Requirements()
-	return r == nil || w.Offer.Covers(r.Amounts) && (r.Duration == 0 || w.Offer.Ends == 0 || w.Offer.Ends-s.Clock-record.Second >= r.TotalDuration())
+	return r == nil || (w.Offer.Covers(r.Amounts) && (r.Duration == 0 || w.Offer.Ends == 0 || w.Offer.Ends-s.Clock-record.Second >= r.TotalDuration()))
 }
 
 // busyFarm is a state whose attempts end one at a time, in the order of their start.
@@ -253,7 +253,7 @@ func BenchmarkRequirements(b *testing.B) {
 			for f.state.Queue(record.DefaultQueue).Waiting < 20 {
 				f.submit(next())
 			}
-			for i := range record.MaxLive - len(f.state.tasks.ByID) - 1 { // without a round for each, which would take long
+			for i := range record.MaxLive - f.state.tasks.Len() - 1 { // without a round for each, which would take long
 				c := next()
 				c.ID, c.Kind = fmt.Sprint("w", i), record.Run
 				f.state.submit(&c, "")

@@ -1,14 +1,15 @@
 package scheduler
 
 import (
-	"slices"
-
 	"farm/scheduler/internal/access"
-	"farm/scheduler/internal/placement"
-	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
+
+// The life of a worker begins with a WorkerUp, which names its incarnation. A higher incarnation
+// under the same name is a restart: the farm first loses the earlier one, with all its attempts. An
+// operator can drain a worker or stop it. [workers.List] keeps the workers, and the rules here do
+// what such an event means for their tasks.
 
 // welcomeWorker registers a worker, and lets its lost attempts continue.
 func (s *State) welcomeWorker(c *record.WorkerUp) record.Result {
@@ -20,38 +21,18 @@ func (s *State) welcomeWorker(c *record.WorkerUp) record.Result {
 }
 
 func (s *State) workerUp(c *record.WorkerUp) record.Result {
-	if !record.ValidName(c.Worker) || c.Slots == 0 || c.Slots > record.MaxSlots || len(c.Node) > record.MaxIDBytes {
-		return record.Refuse(record.Invalid, "the worker needs a valid name and 1 to %d slots", record.MaxSlots)
-	}
-	if r := record.FirstRefusal(record.PropertiesAllowed("the worker has", c.Has, record.MaxHas), c.Offer.Allowed(s.Level)); r.Code != record.OK {
+	w, isRestart, r := s.workers.Admit(c, s.Level)
+	if r.Code != record.OK {
 		return r
 	}
-	w := s.workers.Get(c.Worker)
-	switch {
-	case s.workers.IsStopped(c):
-		return record.Refuse(record.Conflict, "an operator has stopped worker %s", c.Worker)
-	case w == nil && len(s.workers.List) >= WorkerLimit(s.Level):
-		return record.Refuse(record.Limit, "there are %d workers, which is the limit", len(s.workers.List))
-	case w == nil:
-		w = &record.Worker{ID: c.Worker, Average: record.InitialAverage}
-		s.workers.Add(w)
-	case c.Incarnation == w.Incarnation:
-		return record.Result{Code: record.Duplicate}
-	case c.Incarnation < w.Incarnation:
-		return record.Refuse(record.Stale, "worker %s has a newer incarnation, %d", c.Worker, w.Incarnation)
-	default:
+	if isRestart {
 		s.loseWorker(w, nil, true, "the worker was started again")
 		w.Patience, w.Awaited = 0, nil
 		s.health.SetHost(w, 0)
 	}
-	w.Incarnation, w.Node, w.Slots = c.Incarnation, c.Node, c.Slots
-	s.workers.ApplyOrder(w)
-	w.Equip(c.Has)
-	w.Place.SeeksFolders = w.CanSeekFolders(s.Level)
+	s.workers.Register(w, c, s.Level)
 	s.access.BindToToken(w, s.Level)
-	s.workers.Changed(w)
-	s.workers.SetOffer(w, c.Offer)
-	s.placement.AddWorkers(&w.Place)
+	s.workers.Activate(w, c.Offer)
 	if c.Host != 0 && s.Level >= since.SickMachines {
 		s.health.SetHost(w, c.Host)
 	}
@@ -60,69 +41,52 @@ func (s *State) workerUp(c *record.WorkerUp) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-func (s *State) workerLost(c *record.WorkerLost) record.Result {
-	w := s.workers.Get(c.Worker)
-	if w == nil || w.Incarnation != c.Incarnation {
-		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
+func (s *State) setWorkerHost(c *record.WorkerHost) record.Result {
+	if s.Level < since.Speculation {
+		return noSpeculation()
 	}
-	s.loseWorker(w, c.Began, c.Guess, c.Cause)
-	s.workers.Remove(w)
+	w, r := s.workers.Current(c.Worker, c.Incarnation)
+	if w == nil {
+		return r
+	}
+	if s.Level >= since.RequestedStores {
+		w.DrainTimeout = c.DrainTimeout
+	}
+	s.health.SetHost(w, c.Host)
+	s.workers.Touch(w)
 	return record.Result{Code: record.OK}
 }
 
-// loseWorker takes all tasks from a lost worker.
-func (s *State) loseWorker(w *record.Worker, began []record.AttemptRef, guess bool, cause string) {
-	w.FastPathMembers = nil
-	s.health.Forget(w)
-	s.workers.SetUnseen(w, nil)
-	s.loseCompetitors(w, nil, cause)
-	tasks := w.AssignedTasks()
-	s.blame(w, w.Begun(tasks, began, guess), func(*record.Task) bool { return false }, cause)
-	for _, n := range s.namespaces.LostWith(w, tasks, s.Level) {
-		s.revokeNamespace(n)
+// orderWorker applies an OrderWorker.
+func (s *State) orderWorker(c *record.OrderWorker) record.Result {
+	r := s.workers.OrderAllowed(c, s.Level)
+	if r.Code != record.OK {
+		return r
 	}
-	s.requeueLost(tasks)
+	if c.Order != record.OrderStop {
+		s.workers.OrderDrain(c.Worker, c.Order == record.OrderDrain, s.Clock)
+		return r
+	}
+	w := s.workers.Get(c.Worker)
+	s.emit(record.Effect{Kind: record.WorkerStopped, Worker: w.ID, Incarnation: w.Incarnation})
+	s.returnAll(w)
+	s.workerLost(&record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
+	s.workers.OrderStop(w, s.Clock)
+	return r
 }
 
-// blame counts the loss of a worker against the tasks that may have caused it, unless they are
-// spared.
-func (s *State) blame(w *record.Worker, begun []*record.Task, spared func(*record.Task) bool, cause string) {
-	s.workers.RecordLost(slices.DeleteFunc(slices.Clone(begun), spared), s.Clock)
-	for _, t := range slices.DeleteFunc(blamed(begun, s.Level), spared) {
-		t.Losses++
-		t.AddCause("worker " + w.ID + " was lost: " + cause)
-		s.touch(t)
+// returnAll returns the attempts of a worker that must end, as the worker itself would. A silent
+// one may go on with them, so they are lost instead.
+func (s *State) returnAll(w *record.Worker) {
+	if w.Silent() {
+		return
 	}
-}
-
-// requeueLost queues or ends the tasks that a worker has lost. Those in namespaces must have been
-// revoked.
-func (s *State) requeueLost(tasks []*record.Task) {
-	for _, t := range tasks {
-		if t.State.Final() { // it was being cancelled, and an earlier transaction of its series has revoked it
-			continue
-		}
-		if t.Home() == "" {
-			s.requeueWithSuccessors(t)
-		}
-		if s.endIfCancelling(t) {
-			continue
-		}
-		if t.SettleLoss(tasks) {
-			s.finish(t, record.Failed, nil)
-		}
+	s.workers.Drain(&record.DrainWorker{Worker: w.ID, Drain: true})
+	c := &record.Return{Worker: w.ID, Incarnation: w.Incarnation}
+	for _, t := range w.AssignedTasks() {
+		c.Attempts = append(c.Attempts, record.AttemptRef{Task: t.ID, Number: t.Attempt})
 	}
-}
-
-// firstMaxWorkers is the greatest number of workers below the level ManyWorkers.
-const firstMaxWorkers = 1_000
-
-// WorkerLimit returns the greatest number of workers.
-func WorkerLimit(level uint64) int {
-	if level < since.ManyWorkers {
-		return firstMaxWorkers
-	}
-	return record.MaxWorkers
+	s.returnAttempts(c)
 }
 
 // maxEndError is the time by which the end of a worker in the state may be too late, because its
@@ -160,183 +124,14 @@ func (s *State) mayGetInAdvance(w *record.Worker, t *record.Task) bool {
 	return !s.workers.IsLaden(w, s.Level) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
 }
 
-// A worker machine runs cells, but is no node. In a secured farm it belongs to its token: no other
-// token can take its name, and it is removed when the token ends.
-//
-// The patterns of that token limit its tasks. Each live task has a bar (see placement.Bar) for
-// every limited token that does not admit it. The bars follow from the task and the tokens, so they
-// are not stored, and workers come and go without a change of any task.
-//
-// The tasks whose results a task receives can change or expire while it waits. So they are checked
-// only when a limited worker is about to get the task, and a refusal is stored in Sharing.Barred.
-
-// updateBars follows a change of a live task's imports or stored bars.
-func (s *State) updateBars(t *record.Task) {
-	s.placement.ChangeNeeds().Set(&t.Placing, s.access.Tokens.NeedsOf(t))
-	s.placement.SetAvoided(&t.Placing, s.health.Avoided(t))
-}
-
-// updateAllBars follows a change of the limited tokens.
-func (s *State) updateAllBars() {
-	change := s.placement.ChangeNeeds()
-	var last *record.Task
-	var needs []string
-	for _, e := range s.live.Entries {
-		t := e.Task
-		if t == nil || !t.Placing.Joined() {
-			continue
-		}
-		if last == nil || !sameBars(t, last) {
-			last, needs = t, s.access.Tokens.NeedsOf(t)
-		}
-		change.Set(&t.Placing, needs)
-	}
-}
-
-// sameBars reports whether NeedsOf obviously returns the same for two tasks that a worker runs.
-func sameBars(a, b *record.Task) bool {
-	plain := func(o *record.TaskOptions) bool { return o == nil || o.Sharing == nil && len(o.Needs) == 0 }
-	return plain(a.Options) && plain(b.Options) && a.Namespace == b.Namespace && a.Options.QueueName() == b.Options.QueueName()
-}
-
-// followTokens applies a change of the tokens to workers and tasks, if the command has made one.
-func (s *State) followTokens() {
-	if !s.access.TokensChanged {
-		return
-	}
-	s.access.TokensChanged = false
-	s.dismissWorkers()
-	if !s.access.Tokens.LimitedChanged {
-		return
-	}
-	s.access.Tokens.Equip(s.workers.List)
-	all := make([]*placement.Worker, len(s.workers.List))
-	for i, w := range s.workers.List {
-		all[i] = &w.Place
-	}
-	s.placement.AddWorkers(all...)
-	s.updateAllBars()
-	s.placement.UpdateServed()
-	s.reviewPlaces()
-}
-
-// dismissWorkers removes the worker machines whose token has ended. Their tasks are queued again
-// without blame.
-func (s *State) dismissWorkers() {
-	var ended []*record.Worker
-	for _, w := range s.workers.List {
-		if w.By == "" {
-			continue
-		}
-		if _, r := s.ValidToken(w.By); r.Code != record.OK {
-			ended = append(ended, w)
-			s.workers.Drain(&record.DrainWorker{Worker: w.ID, Drain: true}) // so that none receives the tasks of another
-		}
-	}
-	for _, w := range ended {
-		s.emit(record.Effect{Kind: record.WorkerDismissed, Worker: w.ID, Incarnation: w.Incarnation})
-		s.workerLost(&record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
-	}
-	if len(ended) > 0 && s.placement.UpdateServed() {
-		s.reviewPlaces()
-	}
-}
-
-// mayReceiveInputs reports whether a worker may have the results that a task folds or depends on.
-func (s *State) mayReceiveInputs(w *record.Worker, t *record.Task) bool {
-	if w.By == "" {
-		return true
-	}
-	token := s.access.Tokens.ByID[w.By]
-	if token == nil || !token.LimitsWorkers() {
-		return true
-	}
-	foreign := func(id string) bool {
-		x := s.InputOf(t, id)
-		return x != nil && !token.Admits(x)
-	}
-	for i := range s.Pipelines.EarlierOf(t) {
-		if x := s.Pipelines.FirstProducer(t, i); x != nil && !token.Admits(x) { // the tasks of a map have the same queue and handler
-			return false
-		}
-	}
-	return (t.FoldOf == "" || !foreign(t.FoldOf)) && !slices.ContainsFunc(t.Timing().After, foreign)
-}
-
-// bar keeps a task from the workers of a token, or from EarlyWorkers. The task was a candidate, and
-// becomes one again.
-func (s *State) bar(t *record.Task, token string) {
-	x := t.Sharing()
-	x.Barred = append(slices.DeleteFunc(x.Barred, func(id string) bool { return id != record.EarlyWorkers && s.access.Tokens.ByID[id] == nil }), token)
-	s.touch(t)
-	s.updateBars(t)
-	if len(t.Places) > 0 && t.Strands(s.Level) {
-		s.dequeue(t)
-		s.takePlaces(t)
-		return
-	}
-	s.addCandidate(t)
-}
-
-// orderWorker applies an OrderWorker.
-func (s *State) orderWorker(c *record.OrderWorker) record.Result {
-	l := &s.workers
-	w, o := l.Get(c.Worker), l.Orders[c.Worker]
-	switch {
-	case s.Level < since.ReturningWorkers:
-		return record.Refuse(record.Invalid, "stopping a worker from afar and lasting drains need feature level %d: upgrade all nodes", since.ReturningWorkers)
-	case c.Order < record.OrderDrain || c.Order > record.OrderStop:
-		return record.Refuse(record.Invalid, "the order for the worker is unknown")
-	case w == nil && (c.Order == record.OrderDrain && o.Drained || c.Order == record.OrderStop && o.Stopped):
-		return record.Result{Code: record.Duplicate}
-	case w == nil && (c.Order != record.OrderUse || !o.Drained):
-		return record.Refuse(record.NotFound, "there is no worker %s", c.Worker)
-	case c.Order == record.OrderStop && w.Node != "":
-		return record.Refuse(record.Conflict, `worker %s is part of node %s, and ends only with it: use "farm node drain %[2]s"`, w.ID, w.Node)
-	}
-	o.Given = s.Clock
-	if c.Order == record.OrderStop {
-		o.Stopped, o.Number = true, w.Incarnation
-		s.emit(record.Effect{Kind: record.WorkerStopped, Worker: w.ID, Incarnation: w.Incarnation})
-		s.returnAll(w)
-		s.workerLost(&record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
-	} else {
-		o.Drained = c.Order == record.OrderDrain
-		o.EndsWait = o.Drained && w.Silent()
-		if o.Drained && w.Node != "" {
-			o.Number = w.Incarnation
-		}
-		if w != nil {
-			l.Drain(&record.DrainWorker{Worker: w.ID, Drain: o.Drained})
-		}
-	}
-	l.SetOrder(c.Worker, o)
-	return record.Result{Code: record.OK}
-}
-
-// returnAll returns the attempts of a worker that must end, as the worker itself would. A silent
-// one may go on with them, so they are lost instead.
-func (s *State) returnAll(w *record.Worker) {
-	if w.Silent() {
-		return
-	}
-	s.workers.Drain(&record.DrainWorker{Worker: w.ID, Drain: true})
-	c := &record.Return{Worker: w.ID, Incarnation: w.Incarnation}
-	for _, t := range w.AssignedTasks() {
-		c.Attempts = append(c.Attempts, record.AttemptRef{Task: t.ID, Number: t.Attempt})
-	}
-	s.returnAttempts(c)
-}
-
-// This file has the rows of the commands from and about workers. rules.go explains the columns.
-
 func mayServe[C record.Command](C) record.Right { return record.MayWork | record.MayCompute }
 
-// reviewWorkers fills the column "review" for a command that can change which tasks have a worker.
+// reviewWorkers is the field "review" in the spec of a command that can change which tasks have a
+// worker.
 func reviewWorkers[C record.Command](s *State, _ C) { s.reviewServed() }
 
-// reportRules is the row of the commands that belong to a running attempt. Its subtasks are checked
-// one by one.
+// reportRules is the spec of the commands that belong to a running attempt. Its subtasks are
+// checked one by one.
 var reportRules = rules[record.Command]{
 	right:     mayServe[record.Command],
 	covers:    anyPatterns[record.Command], // a worker can report only its own attempts
@@ -369,7 +164,7 @@ func (s *State) coversWorkerUp(t *record.Token, c *record.WorkerUp) record.Resul
 	return s.access.CoversWorker(t, c, s.Worker(c.Worker), s.Level)
 }
 
-// workerRules is the row of the commands with which the leader reports a change of a worker.
+// workerRules is the spec of the commands with which the leader reports a change of a worker.
 var workerRules = rules[record.Command]{
 	right:     onlyNodes[record.Command],
 	covers:    noPatterns[record.Command],
@@ -425,120 +220,3 @@ func (s *State) auditOrderWorker(c *record.OrderWorker) {
 	}
 	s.access.AuditDrain(c.Worker, c.Order == record.OrderDrain, s.moment())
 }
-
-// SetAside describes a work that a worker does not get at present, unless no other worker is left.
-type SetAside struct {
-	Work        string // for people, such as "job sweep"
-	By          string // token of the work
-	Task, Cause string // the last failure on the worker
-	Until       int64  // log time at which the worker gets such tasks again
-}
-
-// QuarantinedFor returns the works for which a worker is quarantined.
-func (s *State) QuarantinedFor(w *record.Worker) (list []SetAside) {
-	for _, d := range s.health.ByWorker[w] {
-		if d.Aside {
-			list = append(list, SetAside{Work: d.Name, By: d.By, Task: d.Task, Cause: d.Cause, Until: d.ReviewAt})
-		}
-	}
-	return list
-}
-
-// followStreak updates the streak of a worker for the accepted report of a running task, before the
-// attempt ends.
-func (s *State) followStreak(t *record.Task, c *record.Complete) {
-	hasResults := c.Status == record.Success || c.InputsDone > 0
-	// A task that is divided or retried would count its inputs twice.
-	isNewFailure := c.Status == record.Failure && t.Failures == 0 && len(c.Parts) < 2 && !t.Cancelling
-	switch {
-	case hasResults && len(s.health.Streaks) > 0:
-		s.health.EndStreak(s.health.StreakOf(s.workers.Get(t.Worker), t.Work()))
-	case !hasResults && isNewFailure:
-		if j := s.jobs.TalliedJob(t, s.Level); j != nil {
-			s.extendStreak(j, t, c.Duration)
-		}
-	}
-}
-
-// extendStreak counts the failure of a running task, and decides whether its worker cools down.
-func (s *State) extendStreak(j *record.Job, t *record.Task, took int64) {
-	h, w := &s.health, s.workers.Get(t.Worker)
-	x := h.OpenStreak(w, t)
-	x.Failures++
-	x.FailedAt = s.Clock
-	x.Longest = max(x.Longest, min(took, workers.LongestHold))
-	x.Proven = !j.Tallies.LacksResults(w.ID)
-	hasLongStreak := func(o *record.Worker) bool {
-		other := h.StreakOf(o, x.Work)
-		return other != nil && other.Long
-	}
-	x.Long = x.Long || x.Failures > x.Tolerated() || (!x.Proven && h.Machines.HasNeighbour(w, hasLongStreak))
-	switch {
-	case !x.Long:
-	case !s.hasBetterWorker(j, t):
-		h.EndCooldowns(s.workers.List, x.Work, func(*workers.Streak) bool { return true })
-	case x.Proven && h.FailsOnOtherProven(s.workers.List, x):
-		h.EndCooldowns(s.workers.List, x.Work, func(o *workers.Streak) bool { return o.Proven })
-	case x.Phase == workers.Counting:
-		h.BeginCooldown(x, workers.FirstCooldown, s.Clock)
-	case x.Phase == workers.Probed:
-		h.BeginCooldown(x, min(x.Pause*workers.CooldownGrowth, workers.LongestPause), s.Clock)
-	}
-	h.StreaksChanged(w)
-}
-
-// hasBetterWorker reports whether another worker could run a failing task, and does not only fail
-// such tasks. A worker that is full of other work counts only if it has had results in the job, or
-// else bad inputs would wait for it.
-func (s *State) hasBetterWorker(j *record.Job, t *record.Task) bool {
-	work := t.Work()
-	return s.placement.HasWorker(&t.Placing, func(p *placement.Worker) bool {
-		w := p.Owner.(*record.Worker)
-		if w.ID == t.Worker || w.Silent() {
-			return false
-		}
-		if x := s.health.StreakOf(w, work); x != nil && x.Long {
-			return x.HasSurvivor(s.Clock)
-		}
-		ofJob := func(o *record.Task) bool { return o.WorkJob() == j.ID }
-		return p.Load() < int(w.Slots) || j.Tallies.HasResults(w.ID) || slices.ContainsFunc(w.Tasks, ofJob)
-	})
-}
-
-// Rests reports whether a worker gets the inputs of a job only as probes, because they keep failing
-// there.
-func (s *State) Rests(worker, job string) bool {
-	return slices.ContainsFunc(s.health.Streaks[s.workers.Get(worker)], func(x *workers.Streak) bool { return x.Job == job && x.Phase != workers.Counting })
-}
-
-func (s *State) setWorkerHost(c *record.WorkerHost) record.Result {
-	w := s.workers.Get(c.Worker)
-	switch {
-	case s.Level < since.Speculation:
-		return noSpeculation()
-	case w == nil || w.Incarnation != c.Incarnation:
-		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
-	}
-	if s.Level >= since.RequestedStores {
-		w.DrainTimeout = c.DrainTimeout
-	}
-	s.health.SetHost(w, c.Host)
-	s.workers.Touch(w)
-	return record.Result{Code: record.OK}
-}
-
-// returnElsewhere queues a running task again whose worker has not seen its folder.
-func (s *State) returnElsewhere(t *record.Task, cause string) {
-	w, need := s.workers.Get(t.Worker), t.Options.Folder()
-	if !slices.ContainsFunc(w.Place.Unseen, func(u placement.Unseen) bool { return u.Need == need }) {
-		until := (s.Clock + workers.UnseenFor + workers.UnseenStep - 1) / workers.UnseenStep * workers.UnseenStep
-		kept := w.Place.Unseen[max(len(w.Place.Unseen)+1-workers.MaxUnseen, 0):]
-		s.workers.SetUnseen(w, append(kept, placement.Unseen{Need: need, Cause: cause[:min(len(cause), record.MaxCauseBytes)], Until: until}))
-		s.placement.UpdateServed()
-	}
-	s.returnFaulted(t, &record.Complete{Status: record.Elsewhere, Cause: cause})
-}
-
-// WhyUnseen names the workers that have lately not seen the folder of a need, with the cause of the
-// first one. It returns "" if there is none.
-func (s *State) WhyUnseen(need string) string { return s.placement.WhyUnseen(need) }

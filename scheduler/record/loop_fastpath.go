@@ -8,77 +8,25 @@ import (
 	"farm/scheduler/since"
 )
 
-// FastPathPhase is a state in the list above.
-type FastPathPhase uint64
+// FastPathInfo tells the leader how a fast-path run must go on.
+type FastPathInfo struct {
+	Loop   string
+	Number uint64
+	Group  []string // do not change it
+	Round  uint64   // as far as the log knows it
+	Told   uint64   // AdvanceFastPath.Serial of the last accepted command
+	Ended  bool     // its parts report; Last and the fields after it are then zero
 
-const (
-	NoFastPath FastPathPhase = iota
-	OpeningFastPath
-	OnFastPath
-	ReportingFastPath
-)
+	Attached *Attachments // of its calls; can be nil
 
-// FastPath has the stored facts about the fast-path run of a loop. It is zero while there is none.
-type FastPath struct {
-	Phase  FastPathPhase
-	Number uint64 // no other fast-path run of the farm has it
-	First  uint64 // round
-	Told   uint64 // accepted commands of the leader
+	// No round begins after Last, or from the log time Until on.
+	Last  uint64
+	Until int64
 
-	// These fields are as in FastPathEnd.
-	Superstep uint64
-	Unheard   []string
-}
-
-func (p *FastPath) Append(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(p.Phase)), p.Number), p.First)
-	b = wire.AppendUint(wire.AppendUint(b, p.Told), p.Superstep)
-	return AppendStrings(b, p.Unheard)
-}
-
-// IsIn reports whether a store interval that goes on has a fast-path run in the given phase.
-func (h *StoreIntervals) IsIn(phase FastPathPhase) bool {
-	return h.Phase == Computing && h.FastPath.Phase == phase
-}
-
-const (
-	// LongCall is the duration from which a call makes the cost of its task negligible.
-	LongCall = Second
-	// paidRounds is the number of rounds from which a fast-path run has saved time.
-	paidRounds = 3
-	// maxFastPathMisses limits the doublings of the rounds between two short fast-path runs.
-	maxFastPathMisses = 8
-)
-
-// FastPathBackoff keeps the rounds of a loop in the log for a while.
-type FastPathBackoff struct {
-	Until  uint64 // no round up to this one opens a fast-path run
-	Misses uint64 // successive fast-path runs that have not paid
-}
-
-func (r *FastPathBackoff) Append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(b, r.Until), r.Misses)
-}
-
-// Skip keeps the rounds up to the given one in the log.
-func (r *FastPathBackoff) Skip(round uint64) { r.Until = max(r.Until, round) }
-
-// FollowFastPath records that a fast-path run has ended after the rounds from first to last. After
-// a short fast-path run, the loop runs some rounds as tasks. Each further short fast-path run
-// doubles their number.
-func (r *FastPathBackoff) FollowFastPath(first, last uint64) {
-	if last-first+1 >= paidRounds {
-		r.Misses = 0
-		return
-	}
-	r.Skip(last + 1<<r.Misses)
-	r.Misses = min(r.Misses+1, maxFastPathMisses)
-}
-
-// KnowsFastPaths reports whether the release of a worker can take part in a fast-path run, if the
-// farm's level can.
-func (w *Worker) KnowsFastPaths() bool {
-	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FastPathRounds))
+	Stops             bool // a user has stopped the loop, and waits for the end of the round
+	EndsWithRound     bool
+	EndsWithSuperstep bool   // the farm would refuse or hold back the next calls
+	Lost              string // the cause for which the store interval is lost, or empty
 }
 
 // AdvanceFastPath records the progress, the end or the loss of a fast-path run. It needs feature
@@ -110,7 +58,7 @@ type FastPathOutput struct {
 // FastPathEnd describes the last superstep of a fast-path run.
 type FastPathEnd struct {
 	Superstep uint64   // 0 for the parts
-	Unheard   []string // workers whose notes of this superstep come with their reports, in Complete.Notes
+	Unheard   []string // workers whose call outputs of this superstep come with their reports, in Complete.Notes
 	Elapsed   int64    // since the beginning of the round
 	IsFull    bool     // the messages of the superstep exceed a limit of the leader or of a worker
 }
@@ -142,4 +90,10 @@ func readAdvanceFastPath(r *wire.Reader) *AdvanceFastPath {
 		c.End = &FastPathEnd{Superstep: r.Uint(), Unheard: ReadStrings(r), Elapsed: r.Int(), IsFull: r.Bool()}
 	}
 	return c
+}
+
+// KnowsFastPaths reports whether the release of a worker can take part in a fast-path run, if the
+// farm's level can.
+func (w *Worker) KnowsFastPaths() bool {
+	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FastPathRounds))
 }

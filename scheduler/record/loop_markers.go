@@ -9,26 +9,28 @@ import (
 	"farm/internal/work/group"
 )
 
-// From the level RestartedScripts until AdoptWork, a loop leaves a mark in each namespace of its
+// From the level RestartedScripts until AdoptWork, a loop leaves a marker in each namespace of its
 // group. So these rules serve only the replay of logs, and farms with a node of release 0.11. The
-// mark is for a script that starts again:
+// marker is for a script that starts again:
 //
-//	scheduler/loop.go   it shows whether other work has overwritten the loop's variables
-//	namespaces/loop_markers.go      it tells a repeated setup from other work
-//	namespaces/loop_markers.go     it lists the other variables that have changed
-//	retention/retention.go   it keeps the named tasks from before the loop, so that they do not run again
+//   - It shows whether other work has overwritten the loop's variables.
+//   - It tells a repeated setup from other work.
+//   - It lists the other variables that have changed.
+//   - It keeps the named tasks from before the loop, so that they do not run again.
 //
-// A mark lasts until the loop is forgotten, removed or undone. It outlasts its namespace, because
+// A marker lasts until the loop is forgotten, removed or undone. It outlasts its namespace, because
 // many scripts begin with a removal.
+
+// The records of loop markers, and their limits.
 const (
-	MarksPrefix = "Sm/" // + namespace: its marks, the oldest first
+	MarkersPrefix = "Sm/" // + namespace: its markers, the oldest first
 
 	MaxMarks           = 8   // of a namespace
-	MaxMarkedVariables = 256 // of a mark
+	MaxMarkedVariables = 256 // of a marker
 )
 
-// LoopMark is the mark of one loop in one namespace.
-type LoopMark struct {
+// LoopMarker is the marker of one loop in one namespace.
+type LoopMarker struct {
 	ID        string
 	Serial    uint64
 	Opened    uint64 // Step.Opened when the loop last changed the namespace
@@ -37,12 +39,12 @@ type LoopMark struct {
 
 	// From the level RecordedSetups on.
 	KnowsSetups bool            // the loop has first changed the namespace at that level
-	Setups      []ContentSum    // see SetupSum
+	Setups      []ContentSum    // the SetupSum of each task that has prepared the variables
 	Others      []OtherVariable // sorted by key, like variables
 }
 
-// FindVariable returns the position of a key in the variables of a mark, and whether it is there.
-func (m *LoopMark) FindVariable(key string) (at int, isKnown bool) {
+// FindVariable returns the position of a key in the variables of a marker, and whether it is there.
+func (m *LoopMarker) FindVariable(key string) (at int, isKnown bool) {
 	return slices.BinarySearchFunc(m.Variables, key, func(v MarkedVariable, key string) int { return strings.Compare(v.Key, key) })
 }
 
@@ -63,7 +65,7 @@ type MarkedVariable struct {
 }
 
 // AppendSetups appends the fields of the level RecordedSetups.
-func (m *LoopMark) AppendSetups(b []byte) []byte {
+func (m *LoopMarker) AppendSetups(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendBool(b, m.KnowsSetups), uint64(len(m.Setups)))
 	for _, sum := range m.Setups {
 		b = wire.AppendUint(b, uint64(sum))
@@ -78,7 +80,8 @@ func (m *LoopMark) AppendSetups(b []byte) []byte {
 	return b
 }
 
-func (m *LoopMark) ReadSetups(r *wire.Reader) {
+// ReadSetups is the opposite of AppendSetups.
+func (m *LoopMarker) ReadSetups(r *wire.Reader) {
 	m.KnowsSetups = r.Bool()
 	for range r.Count() {
 		m.Setups = append(m.Setups, ContentSum(r.Uint()))
@@ -103,10 +106,10 @@ func (c *Delta) OutcomeOf(key string) (it *Item, changes bool) {
 }
 
 // IsSteeredBy reports whether a change in a running or failed loop is meant for its later rounds.
-// The loop history has such a change, and the mark does not. The setup of a script that starts
+// The loop history has such a change, and the marker does not. The setup of a script that starts
 // again is no steering. After a failure that setup has often been edited, so each change of the
 // loop's own variables counts then.
-func (m *LoopMark) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
+func (m *LoopMarker) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
 	repeatsSetup := func(v MarkedVariable) bool {
 		it, changes := c.OutcomeOf(v.Key)
 		return changes && (!isRunning || !m.KnowsSetups || m.RepeatsSetup(t, &v, SumOf(it)))
@@ -114,6 +117,7 @@ func (m *LoopMark) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
 	return !slices.ContainsFunc(m.Variables, repeatsSetup)
 }
 
+// ForgetOverwriter records that no change of other work is left in the variable.
 func (v *MarkedVariable) ForgetOverwriter() { v.Overwriter, v.Version, v.Left = "", 0, 0 }
 
 // Culprit returns the task that has overwritten the variable, or "".
@@ -145,7 +149,7 @@ func SetupSum(t *Task, key string) ContentSum {
 //
 // A task without an ID is different, because it can be the reset between two loops. It counts as a
 // setup, unless the first loop has already continued after an earlier reset of that variable.
-func (m *LoopMark) WasEmptiedBy(version Version) bool {
+func (m *LoopMarker) WasEmptiedBy(version Version) bool {
 	emptied := 0
 	for _, v := range m.Variables {
 		isEmptied := v.Overwriter == version.Task && v.ResetAt != 0 && v.RepeatedBy == ""
@@ -161,7 +165,7 @@ func (m *LoopMark) WasEmptiedBy(version Version) bool {
 // sum identifies the new content of the variable. The removal of a namespace always counts as such
 // a repetition. Many scripts begin with a removal, and it leaves no history in which to look for
 // it.
-func (m *LoopMark) RepeatsSetup(t *Task, v *MarkedVariable, sum ContentSum) bool {
+func (m *LoopMarker) RepeatsSetup(t *Task, v *MarkedVariable, sum ContentSum) bool {
 	switch k := t.Link(); {
 	case !m.KnowsSetups, k != nil && k.InLoop:
 		return false

@@ -39,7 +39,7 @@ type QueueInfo struct {
 	Running   int
 	Delayed   int // tasks that wait for their time or for other tasks
 	Limited   int // waiting tasks that a limit or the pause holds back, included in Waiting
-	Parked    int // parked tasks, see retention/kept.go
+	Parked    int // failed tasks that stay until a user retries or removes them
 	Keys      int // known keys
 	Busiest   []KeyInfo
 }
@@ -125,7 +125,7 @@ const (
 	MaxRateCount  = 1_000_000                // attempts in the period of a rate, and in a burst
 	MaxRatePeriod = 366 * 24 * 3600 * Second // nanoseconds of a period, and of the pause after which a full burst is possible
 	minRatePeriod = int64(1e6)
-	minStoreEvery = int64(1e3) // nanoseconds between two attempts: a million attempts in a second
+	minInterval   = int64(1e3) // nanoseconds between two attempts: a million attempts in a second
 )
 
 // Rate is a limit on the number of attempts that start in a period. Count attempts can start in
@@ -137,18 +137,19 @@ type Rate struct {
 	Burst  uint32
 }
 
-func (r *Rate) storeEvery() int64 { return (*placement.Rate)(r).Interval() }
+func (r *Rate) interval() int64 { return (*placement.Rate)(r).Interval() }
 
+// Allowed checks that a rate is zero, or within the limits of rates.
 func (r *Rate) Allowed() Result {
 	switch {
 	case r.Count == 0 && r.Period == 0 && r.Burst == 0:
 		return Result{Code: OK}
 	case r.Count == 0 || r.Count > MaxRateCount || r.Burst > MaxRateCount || r.Period < minRatePeriod || r.Period > MaxRatePeriod:
 		return Refuse(Invalid, "a rate must allow 1 to %d attempts in a period of 1 ms to 366 days", MaxRateCount)
-	case r.storeEvery() < minStoreEvery:
+	case r.interval() < minInterval:
 		return Refuse(Invalid, "a rate cannot allow more than a million attempts in a second")
-	case int64(r.Burst) > MaxRatePeriod/r.storeEvery():
-		return Refuse(Invalid, "a burst of %d is too high for this rate: use at most %d", r.Burst, MaxRatePeriod/r.storeEvery())
+	case int64(r.Burst) > MaxRatePeriod/r.interval():
+		return Refuse(Invalid, "a burst of %d is too high for this rate: use at most %d", r.Burst, MaxRatePeriod/r.interval())
 	}
 	return Result{Code: OK}
 }
@@ -160,12 +161,14 @@ type LimiterSettings struct {
 	Rate        Rate
 }
 
+// Append encodes the rate.
 func (r *Rate) Append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(r.Count))
 	b = wire.AppendInt(b, r.Period)
 	return wire.AppendUint(b, uint64(r.Burst))
 }
 
+// ReadRate is the opposite of [Rate.Append].
 func ReadRate(r *wire.Reader) Rate {
 	return Rate{Count: uint32(r.Uint()), Period: r.Int(), Burst: uint32(r.Uint())}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"farm/internal/base/wire"
+	"farm/internal/work/names"
+	"farm/scheduler/since"
 )
 
 // Records is the durable part of the state: an ordered map. Neither side changes a value after
@@ -31,6 +33,26 @@ func (e *VersionError) Error() string {
 	return fmt.Sprintf("%s has format %d, this farm knows up to %d: it was written by a newer farm", e.What, e.Got, e.Want)
 }
 
+// Counters has the numbers of the whole farm that components and nodes read. They are part of the
+// record "m".
+type Counters struct {
+	Level uint64 // feature level; only RaiseLevel changes it
+	Clock int64  // log time in unix nanoseconds; it never runs backwards
+	Shift int64  // nanoseconds from log time to calendar time
+	Order uint64 // last number in the order of tasks, which also orders steps and turns
+	Epoch uint64 // last epoch that the placement of a namespace has got
+}
+
+// Moment is the part of the state that the methods of its parts and records read besides their own
+// data.
+type Moment struct {
+	Level   uint64
+	Now     int64 // log time
+	Today   int64 // calendar time
+	Cluster string
+	Paused  bool // the farm is paused after a restore, and nothing expires
+}
+
 // Limits of the state. Step refuses a command that exceeds one with the code Limit. It never
 // removes accepted work because of a limit.
 const (
@@ -43,37 +65,37 @@ const (
 	MaxChangeBytes    = 1 << 20   // bytes of the keys and values that one task puts, without values in chunks
 	MaxNamespaceBytes = 1 << 30   // bytes of the keys and values of a namespace, without its history
 	MaxWholeBytes     = 32 << 20  // bytes of the keys and values of a namespace that are not in chunks
-	MaxWorkers        = 6_000     // workers at the same time; see WorkerLimit
+	MaxWorkers        = 6_000     // workers at the same time, from the level ManyWorkers on
 	MaxSlots          = 4_096     // slots of one worker
 	MaxJobs           = 10_000    // open jobs
-	MaxFinished       = 1_000_000 // finished tasks and jobs of one class, see retention/finished.go
+	MaxFinished       = 1_000_000 // finished tasks and jobs of one retention class
 	MaxFinishedBytes  = 4 << 30   // bytes of their records and large results
 	Retention         = 7 * 24 * 3600 * Second
 	MaxDelay          = 366 * 24 * 3600 * Second // longest wait of a snoozed or blocked task
 	Second            = int64(1e9)
 )
 
-// Counters is the record "m".
-type Counters struct {
-	Level     uint64 // feature level, see RaiseLevel
-	Clock     int64  // log time in unix nanoseconds, see scheduler/farm.go
-	Shift     int64  // nanoseconds from log time to calendar time
-	Order     uint64
-	Seq       uint64 // number of assignments so far
-	Epoch     uint64
-	Succeeded uint64 // total since the farm was founded, like Failed and Cancelled
-	Failed    uint64
-	Cancelled uint64
+// FirstMaxNamespaces is the limit of namespaces in a farm that does not count their memory.
+const FirstMaxNamespaces = 100_000
+
+// NamespaceLimit returns the greatest number of namespaces at a feature level.
+func NamespaceLimit(level uint64) int {
+	if level < since.CountedMemory {
+		return FirstMaxNamespaces
+	}
+	return MaxNamespaces
 }
 
-// Moment is the part of the state that the methods of its parts and records read besides their own
-// data.
-type Moment struct {
-	Level   uint64
-	Now     int64 // log time
-	Today   int64 // calendar time
-	Cluster string
-	Paused  bool // nothing expires, see scheduler/farm.go
+// ValidName reports whether s is a valid name of a namespace, queue or worker: 1 to
+// MaxIDBytes letters, digits, '.', '_' and '-', beginning with a letter, digit or '_'.
+func ValidName(s string) bool { return names.Name.Valid(s) }
+
+// ValidID reports whether a user can give a task or job this ID.
+func ValidID(id string, level uint64) bool {
+	if level < since.WideIDs {
+		return ValidName(id)
+	}
+	return names.ID.Valid(id)
 }
 
 // The range of feature levels. Package since explains them, and lists the rules of each level.

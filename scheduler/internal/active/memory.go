@@ -8,88 +8,150 @@ import (
 	"farm/scheduler/since"
 )
 
-// MemoryKey is the key of the record with the last SetMemory. The record exists while there is a
-// limit.
-const MemoryKey = "M"
+// MemoryBudget has the limit of the memory that unfinished work may need on each node, and counts
+// the part of the live tasks. Jobs, namespaces and loops count their own parts, and
+// State.memoryUsed adds them up.
+type MemoryBudget struct {
+	rec     record.Records
+	limit   record.SetMemory      // the command that has set it
+	tasks   uint64                // sum of Task.Counted
+	causes  uint64                // sum of Task.CauseBytes
+	byDepth [countedDepths]uint64 // sums of Task.Counted by Depth
 
-// MemoryAccount has the limit, and the parts of the memory budget that no other list counts.
-type MemoryAccount struct {
-	Limit  record.SetMemory
-	Tasks  uint64                // sum of Task.Counted
-	Causes uint64                // sum of Task.CauseBytes
-	Stages [CountedStages]uint64 // sums of Task.Counted by Depth
-	Jobs   uint64                // bytes of the bodies of open jobs
+	Backlogs Backlogs
+	Waits    MemoryWaits
 
-	Backlogs backlogList
-	Waits    memoryWaits
-
-	Changed []*record.Task // tasks that the current command has touched
+	changed []*record.Task // tasks that the current command has touched
 }
 
-func (m *MemoryAccount) Load(b []byte) error {
+// memoryKey is the key of the record with the last SetMemory. The record exists while there is a
+// limit.
+const memoryKey = "M"
+
+// NewMemoryBudget returns a budget without a limit or tasks.
+func NewMemoryBudget(rec record.Records) MemoryBudget {
+	return MemoryBudget{rec: rec, Backlogs: Backlogs{byKey: map[record.OwnerKey]*record.BacklogOwner{}}}
+}
+
+// Load reads the limit.
+func (m *MemoryBudget) Load() error { return record.LoadEach(m.rec, memoryKey, m.load) }
+
+func (m *MemoryBudget) load(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "memory record", Got: v, Want: record.RecordVersion}
 	}
-	m.Limit = record.SetMemory{Bytes: r.Uint(), Node: r.String()}
+	m.limit = record.SetMemory{Bytes: r.Uint(), Node: r.String()}
 	return r.Done()
 }
 
-// Count brings the share of a task up to date.
-func (m *MemoryAccount) Count(t *record.Task) {
-	var bytes, causeBytes uint64
-	if !t.State.Final() {
-		bytes, causeBytes = uint64(t.Footprint()), uint64(t.CauseFootprint())
-	}
-	m.Tasks = m.Tasks - uint64(t.Counted) + bytes
-	m.Causes = m.Causes - uint64(t.CauseBytes) + causeBytes
-	if t.Depth < CountedStages {
-		m.Stages[t.Depth] = m.Stages[t.Depth] - uint64(t.Counted) + bytes
-	}
-	m.Backlogs.count(t, bytes)
-	t.Counted, t.CauseBytes = uint32(bytes), uint16(causeBytes)
-}
-
-// RecountChanged ends a command. A rule can touch a task before it changes the task, so counting
-// any earlier would miss changes.
-func (m *MemoryAccount) RecountChanged(rec record.Records, level uint64) {
-	for _, t := range m.Changed {
-		t.Changed = false
-		if level >= since.StoredHistory && !t.State.Final() {
-			t.StoreHistory(rec)
-		}
+// LoadTasks counts the live tasks of a state that has just been loaded.
+func (m *MemoryBudget) LoadTasks(live []*record.Task, level uint64) {
+	m.Backlogs.byDeployment = level >= since.OwnLongLivedMemory
+	for _, t := range live {
 		m.Count(t)
+		m.Waits.Add(t)
 	}
-	m.Changed = Emptied(m.Changed)
 }
 
-func (m *MemoryAccount) SetMemory(c *record.SetMemory, rec record.Records, level uint64) record.Result {
+// SetLimit carries out the command SetMemory.
+func (m *MemoryBudget) SetLimit(c *record.SetMemory, level uint64) record.Result {
 	switch {
 	case level < since.CountedMemory:
 		return record.Refuse(record.Invalid, "the memory can be limited only from feature level %d on", since.CountedMemory)
 	case c.Bytes > math.MaxInt64, len(c.Node) > record.MaxIDBytes:
 		return record.Refuse(record.Invalid, "a field of the limit of memory is out of range")
-	case *c == m.Limit:
+	case *c == m.limit:
 		return record.Result{Code: record.Duplicate}
 	case c.Bytes == 0:
-		rec.Delete(MemoryKey)
-		m.Limit = record.SetMemory{}
+		m.rec.Delete(memoryKey)
+		m.limit = record.SetMemory{}
 	default:
-		rec.Put(MemoryKey, wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, c.Bytes), c.Node))
-		m.Limit = *c
+		m.rec.Put(memoryKey, wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, c.Bytes), c.Node))
+		m.limit = *c
 	}
 	return record.Result{Code: record.OK}
 }
 
-// Emptied returns a reused list without elements. A plain list[:0] would keep finished tasks and
-// their log entries in memory.
-func Emptied[T any](list []T) []T {
-	clear(list)
-	return list[:0]
+// Limit returns the command that has set the limit. Its Bytes are 0 if there is none.
+func (m *MemoryBudget) Limit() record.SetMemory { return m.limit }
+
+// NodeMemory returns all the memory of the smallest node. It inverts the rule by which the leader
+// sets the limit: a fifth of that memory, or half of it beyond 448 MiB.
+func (m *MemoryBudget) NodeMemory(level uint64) uint64 {
+	limit := m.limit.Bytes
+	if level < since.WeighedChanges || limit == 0 {
+		return math.MaxUint64
+	}
+	return 2*limit + min(3*limit, 448<<20)
 }
 
-// A stage consists of the live tasks with the same Depth.
+// A work budget limits what one log entry does for a background operation. It is measured like the
+// memory budget.
 const (
-	CountedStages = 8  // number of the first stages, which can pass the reserve
-	StagePart     = 32 // divides the limit to give the bytes up to which such a stage takes tasks beyond the reserve
+	MaxWorkBudget  = 4 << 20
+	WorkBudgetPart = 64 // divides the limit of the memory budget to give the work budget of smaller nodes
 )
+
+// WorkBudget returns the bytes after which an entry stops a background operation.
+func (m *MemoryBudget) WorkBudget() uint64 {
+	if m.limit.Bytes == 0 {
+		return MaxWorkBudget
+	}
+	return min(m.limit.Bytes/WorkBudgetPart+1, MaxWorkBudget)
+}
+
+// Touch marks a live task whose footprint the current command may change.
+func (m *MemoryBudget) Touch(t *record.Task) {
+	if !t.Changed {
+		t.Changed = true
+		m.changed = append(m.changed, t)
+	}
+}
+
+// RecountChanged ends a command by counting the touched tasks again. A rule can touch a task before
+// it changes the task, so counting any earlier would miss changes.
+func (m *MemoryBudget) RecountChanged(level uint64) {
+	for _, t := range m.changed {
+		t.Changed = false
+		if level >= since.StoredHistory && !t.State.Final() {
+			t.StoreHistory(m.rec)
+		}
+		m.Count(t)
+	}
+	m.changed = Emptied(m.changed)
+}
+
+// Count replaces the bytes that a task has counted by its present footprint, which is 0 once it is
+// final.
+func (m *MemoryBudget) Count(t *record.Task) {
+	var bytes, causeBytes uint64
+	if !t.State.Final() {
+		bytes, causeBytes = uint64(t.Footprint()), uint64(t.CauseFootprint())
+	}
+	m.tasks = m.tasks - uint64(t.Counted) + bytes
+	m.causes = m.causes - uint64(t.CauseBytes) + causeBytes
+	if t.Depth < countedDepths {
+		m.byDepth[t.Depth] = m.byDepth[t.Depth] - uint64(t.Counted) + bytes
+	}
+	m.Backlogs.count(t, bytes)
+	t.Counted, t.CauseBytes = uint32(bytes), uint16(causeBytes)
+}
+
+// TaskBytes returns the footprint of all live tasks.
+func (m *MemoryBudget) TaskBytes() uint64 { return m.tasks }
+
+// CauseBytes returns the part of TaskBytes that explains earlier attempts.
+func (m *MemoryBudget) CauseBytes() uint64 { return m.causes }
+
+// These constants limit the live tasks with the same Depth, below the level OwnBacklogs.
+const (
+	countedDepths = 8  // number of the first depths, which can pass the reserve
+	depthPart     = 32 // divides the limit to give the bytes up to which such a depth takes tasks beyond the reserve
+)
+
+// DepthIsSmall reports whether the live tasks of a Depth are so few that more of them can be
+// created beyond the reserve. Only the rules below the level OwnBacklogs ask.
+func (m *MemoryBudget) DepthIsSmall(depth uint32) bool {
+	return depth < countedDepths && m.byDepth[depth] <= m.limit.Bytes/depthPart
+}

@@ -5,8 +5,13 @@ import (
 	"slices"
 
 	"farm/scheduler/internal/ledger"
+	"farm/scheduler/internal/loops"
 	"farm/scheduler/record"
 )
+
+// A repeated script must end as it would in an empty farm, or be refused. The refusal names the
+// first cause that it finds, and carries the advice (record.Anew) with which the script can begin
+// anew.
 
 // replayAllowed refuses a command that would not end as it does in an empty farm. isStuck means
 // that its effect is gone from some members, and that it cannot run again.
@@ -24,16 +29,16 @@ func (p *Replay) replayAllowed(isStuck bool) record.Result {
 		return record.Result{Code: record.OK}
 	}
 	r := record.Refuse(record.Conflict, "%s", cause)
-	r.Anew = p.Anew()
+	r.Anew = p.advice()
 	r.Anew.Missing = p.missingParts()
 	return r
 }
 
 func (p *Replay) title() string {
 	if p.isLoop() {
-		return "loop " + p.C.ID
+		return "loop " + p.command.ID
 	}
-	return "step " + p.C.ID
+	return "step " + p.command.ID
 }
 
 func (p *Replay) describeLoss() string {
@@ -43,10 +48,10 @@ func (p *Replay) describeLoss() string {
 	}
 	lost := p.lost
 	if len(lost) == 0 {
-		lost = p.Group()
+		lost = p.earlierGroup()
 	}
 	remains := "outside the namespaces, or in unfinished tasks"
-	if names := slices.Concat(p.staying(), p.Outliving(p.author())); len(names) > 0 {
+	if names := slices.Concat(p.staying(), p.ledgers.Outliving(p.author())); len(names) > 0 {
 		remains = "in " + record.SomeOf(names, " and ")
 	}
 	return fmt.Sprintf("a removal, undo or restore has taken the effect of %s out of %s, but it remains %s, and would happen twice there",
@@ -60,7 +65,7 @@ func (p *Replay) describeLostReceiver() string {
 		return ""
 	}
 	author := p.author()
-	lost := slices.DeleteFunc(p.Reach(author), func(name string) bool { return p.Of(name).Find(author) != nil })
+	lost := slices.DeleteFunc(p.ledgers.Reach(author), func(name string) bool { return p.ledgers.Of(name).Find(author) != nil })
 	if len(lost) == 0 {
 		return ""
 	}
@@ -70,15 +75,15 @@ func (p *Replay) describeLostReceiver() string {
 // describeHalfRun names the members in which the command has stopped at a point from which it
 // cannot continue, or returns "".
 func (p *Replay) describeHalfRun() string {
-	hasRecord := p.X != nil && !p.isInCopies()
+	hasRecord := p.step != nil && !p.isInCopies()
 	var names []string
-	for position, r := range p.Receipts {
+	for position, r := range p.receipts {
 		switch {
 		case r == nil:
 		case r.Kind == ledger.Loop && r.Rounds.IsTorn && !hasRecord:
 			return fmt.Sprintf("%s was removed or copied in the middle of round %d, of which its namespaces have a part", p.title(), r.Rounds.Done+1)
-		case r.Kind != ledger.Loop && !r.HasRun && (!hasRecord || p.X.Parts == 0):
-			names = append(names, p.C.Group[position])
+		case r.Kind != ledger.Loop && !r.HasRun && (!hasRecord || p.step.Parts == 0):
+			names = append(names, p.command.Group[position])
 		}
 	}
 	if len(names) == 0 {
@@ -121,21 +126,21 @@ func (p *Replay) describeFinding() string {
 	return fmt.Sprintf("%s has changed %s in %s since %s ran", culprit, first.Name, where, p.title())
 }
 
-// Anew returns the group of the command, and the namespaces that the commands of this group have
-// reached or will reach.
-func (p *Replay) Anew() *record.Anew {
-	a := &record.Anew{KeepsID: p.X != nil && (p.X.Trace.Escaped || p.X.Kept > 0), NeedsNewIDs: p.isInCopies()}
-	names := slices.Concat(p.C.Group, p.Group(), p.Outliving(p.author()), p.Outliving(p.lackedTask()))
+// advice returns what the user must stop and remove so that the script can begin anew: the group of
+// the command, and the namespaces that the commands of this group have reached or will reach.
+func (p *Replay) advice() *record.Anew {
+	a := &record.Anew{KeepsID: p.step != nil && (p.step.Trace.Escaped || p.step.Kept > 0), NeedsNewIDs: p.isInCopies()}
+	names := slices.Concat(p.command.Group, p.earlierGroup(), p.ledgers.Outliving(p.author()), p.ledgers.Outliving(p.lackedTask()))
 	isHome := map[string]bool{}
-	for _, name := range p.C.Group {
-		names, isHome[name] = append(names, p.Receivers(name)...), true
-		if l := p.Of(name); l != nil && l.SharesIDs(l.Find(p.Key)) {
+	for _, name := range p.command.Group {
+		names, isHome[name] = append(names, p.ledgers.Receivers(name)...), true
+		if l := p.ledgers.Of(name); l != nil && l.SharesIDs(l.Find(p.key)) {
 			a.NeedsNewIDs = true
 		}
 	}
-	a.NeedsNewIDs = a.NeedsNewIDs || !isHome[p.Group()[0]] // the record belongs to another group
+	a.NeedsNewIDs = a.NeedsNewIDs || !isHome[p.earlierGroup()[0]] // the record belongs to another group
 	for _, t := range p.unfinishedWork(isHome) {
-		if p.Namespaces.GetOrEmpty(t.Namespace).Exists() && p.Deployments.Of(t.Namespace) == nil {
+		if p.namespaces.GetOrEmpty(t.Namespace).Exists() && p.deployments.Of(t.Namespace) == nil {
 			names = append(names, t.Namespace)
 		} else {
 			a.NeedsNewIDs = true
@@ -143,11 +148,11 @@ func (p *Replay) Anew() *record.Anew {
 	}
 	isListed := map[string]bool{}
 	for _, name := range names {
-		if isListed[name] || !p.Namespaces.GetOrEmpty(name).Exists() {
+		if isListed[name] || !p.namespaces.GetOrEmpty(name).Exists() {
 			continue
 		}
 		isListed[name], a.Remove = true, append(a.Remove, name)
-		if loop := p.Steps.Steered[name]; loop.IsSteerable() && !slices.Contains(a.Stop, loop.ID) {
+		if loop := p.steps.SteeringLoop(name); loop.IsSteerable() && !slices.Contains(a.Stop, loop.ID) {
 			a.Stop = append(a.Stop, loop.ID)
 		}
 	}
@@ -156,11 +161,56 @@ func (p *Replay) Anew() *record.Anew {
 
 // unfinishedWork returns the timers and other live subtasks of the commands with certain homes.
 func (b *Book) unfinishedWork(isHome map[string]bool) []*record.Task {
-	if len(b.Live.ByAuthor) == 0 {
+	if !b.live.HasAnyAuthor() {
 		return nil
 	}
-	return b.Live.Where(func(t *record.Task) bool {
+	return b.live.Where(func(t *record.Task) bool {
 		_, home := ledger.SplitAuthor(t.LedgerFacts().Author)
 		return isHome[home]
 	})
+}
+
+// missingParts returns the members in which a plain step has not succeeded yet.
+func (p *Replay) missingParts() (names []string) {
+	if p.isLoop() {
+		return nil
+	}
+	hasRun := map[string]bool{}
+	for _, name := range p.lost {
+		hasRun[name] = true
+	}
+	if p.step != nil && !p.isInCopies() {
+		for _, position := range p.step.PositionsWith(loops.PartSucceeded) {
+			hasRun[p.step.Group[position]] = true
+		}
+	}
+	isGone := p.isGone()
+	for position, r := range p.receipts {
+		name := p.command.Group[position]
+		if isDone := isGone || hasRun[name] || (r != nil && r.HasRun); !isDone {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// AnewAfterEdit returns the advice for a command whose ID belongs to other work. It returns nil
+// unless that work has a receipt in one of the namespaces, because only then does their removal
+// free the ID.
+func (b *Book) AnewAfterEdit(id string, namespaces []string) *record.Anew {
+	if !slices.ContainsFunc(namespaces, func(name string) bool { return b.RanAt(name, id) != 0 }) {
+		return nil
+	}
+	p := &Replay{Book: b, command: &record.OpenStep{ID: id, Group: namespaces}, step: b.steps.Find(id), key: id}
+	if p.step != nil {
+		p.key, p.receipts = b.stepKey(p.step), make([]*ledger.Receipt, len(namespaces))
+		p.findReceipts()
+		p.findOriginal()
+		p.command.Group = slices.Concat(p.earlierGroup(), namespaces)
+	}
+	a := p.advice()
+	if t := b.tasks.Find(id); t != nil && t.LedgerFacts().Escaped {
+		a.KeepsID = true
+	}
+	return a
 }
