@@ -304,7 +304,10 @@ func resizes(q *api.RetryJob, t *record.Task) bool {
 	if t.Options != nil && t.Options.Requires != nil {
 		has = t.Options.Requires.Amounts
 	}
-	return t.FoldOf == "" && t.Kind == record.Run && (q.Cpus != 0 && q.Cpus != has.CPUs || q.Memory != 0 && q.Memory != has.Memory || q.Timeout != 0 && q.Timeout != t.Timeout)
+	otherCPUs := q.Cpus != 0 && q.Cpus != has.CPUs
+	otherMemory := q.Memory != 0 && q.Memory != has.Memory
+	otherTimeout := q.Timeout != 0 && q.Timeout != t.Timeout
+	return t.FoldOf == "" && t.Kind == record.Run && (otherCPUs || otherMemory || otherTimeout)
 }
 
 // withoutItems returns the step of a retry that creates no task in place of t.

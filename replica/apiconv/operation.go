@@ -41,7 +41,7 @@ func Change(c record.Command, reply View) *Operation {
 
 // Accepted reports whether the scheduler has accepted the command, now or at an earlier attempt.
 func (o *Operation) Accepted(r record.Result) bool {
-	return r.Code == record.OK || r.Code == record.Duplicate || r.Code == record.NotFound && o.Removes
+	return r.Code == record.OK || r.Code == record.Duplicate || (r.Code == record.NotFound && o.Removes)
 }
 
 // Explain adds details that the scheduler does not know to its refusal of the command.

@@ -36,7 +36,7 @@ func (r *reader) overview() *api.Overview {
 	var queues []*api.Queue
 	r.step(func(s *scheduler.State) { queues = apiconv.Queues(s, "") })
 	for _, q := range queues {
-		if r.token == nil || permanent(q) && r.token.CoversQueue(q.Name).Code == record.OK {
+		if r.token == nil || (permanent(q) && r.token.CoversQueue(q.Name).Code == record.OK) {
 			o.queue(q.Name).Paused = q.Paused
 		}
 	}

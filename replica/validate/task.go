@@ -144,7 +144,7 @@ func uniqueKey(u *record.UniqueKey) *Refusal {
 		return invalid("the unique key %s has %d bytes: use 1 to %d", names.Quote(u.Key), len(u.Key), record.MaxKeyBytes)
 	case u.While == record.WhilePeriod:
 		return duration("period of the unique key", u.Period, 1, record.MaxUniqueFor)
-	case u.While != record.WhileQueued && u.While != record.WhileRunning || u.Period > 0:
+	case (u.While != record.WhileQueued && u.While != record.WhileRunning) || u.Period > 0:
 		return invalid("the unique key %s needs exactly one scope: use queued, running or a period", names.Quote(u.Key))
 	}
 	return nil

@@ -243,7 +243,7 @@ func (k *Keyring) serverTLS() *tls.Config {
 
 // CheckReplicator checks that a peer may use the raft port.
 func (k *Keyring) CheckReplicator(p *gate.Peer) error {
-	if k.Open() || p.Chain == nil && k.Stage() == record.StageNodes { // the peer may not know of that stage yet
+	if k.Open() || (p.Chain == nil && k.Stage() == record.StageNodes) { // the peer may not know of that stage yet
 		return nil
 	}
 	return k.verifyNode(p.Chain)
