@@ -41,7 +41,7 @@ func Change(c record.Command, reply View) *Operation {
 
 // Accepted reports whether the scheduler has accepted the command, now or at an earlier attempt.
 func (o *Operation) Accepted(r record.Result) bool {
-	return r.Code == record.OK || r.Code == record.Duplicate || r.Code == record.NotFound && o.Removes
+	return r.Code == record.OK || r.Code == record.Duplicate || (r.Code == record.NotFound && o.Removes)
 }
 
 // Explain adds details that the scheduler does not know to its refusal of the command.
@@ -203,7 +203,8 @@ func listTasks(q *api.ListTasks) View {
 
 // ---- jobs ----
 
-// Unseen returns the field of that name for a job with its work.
+// Unseen returns a text about the workers that lately could not see the folder of a job that runs
+// in its client's folder (--here), or "". The job must have its Spec.
 func Unseen(s *scheduler.State, j *api.Job) string {
 	h := j.Spec.GetHere()
 	if h == nil {

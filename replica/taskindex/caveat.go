@@ -5,12 +5,12 @@ import (
 	"farm/scheduler/record"
 )
 
-// caveat is what an operator must know about a finished task, beyond its state and its hearing.
+// caveat is what an operator must know about a finished task, beyond its state.
 type caveat uint8
 
 const (
 	noCaveat caveat = iota
-	owed            // see scheduler.State.Owes
+	owed            // a cancelled reply for which its object still waits
 	caveats
 )
 
