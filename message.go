@@ -93,7 +93,7 @@ func (m Message) Send(method any, args ...any) string { return m.send("Message.S
 // send is the one way of all messages. The name of the exported function begins its panics.
 func (m Message) send(function string, method any, args []any) string {
 	check(function, m.checkTies())
-	message := host.DirectMessage{Namespace: m.task.Namespace, Call: host.Call{Method: method, Arguments: args}, Timer: m.timer, Reply: m.reply}
+	message := host.Outgoing{Namespace: m.task.Namespace, Call: host.Call{Method: method, Arguments: args}, Timer: m.timer, Reply: m.reply}
 	options := description{Task: m.task, Needs: m.needs}
 	options.Namespace, options.Call = "", ""
 	if !reflect.ValueOf(options).IsZero() { // only a message without options can be posted

@@ -124,7 +124,7 @@ func (g *fileTraffic) retryJob(j *record.Job) record.Command {
 	}
 	for _, u := range g.s.Unfinished(j.ID, 0, 1) {
 		c.Task = u.Task
-		if u.Order <= j.Mark {
+		if u.Order <= j.RetryUpTo {
 			c.Round = j.Round
 		}
 		if g.rnd.IntN(2) == 0 {

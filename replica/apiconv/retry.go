@@ -76,7 +76,7 @@ func (r *Retry) readMore(s *scheduler.State, j *record.Job) (isLast bool) {
 
 // isForNextRound reports whether a task was created after this retry began.
 func (r *Retry) isForNextRound(j *record.Job, u record.Unfinished) bool {
-	return r.Request.Round == j.Round && u.Order > j.Mark
+	return r.Request.Round == j.Round && u.Order > j.RetryUpTo
 }
 
 // sortByInputs sorts the tasks with inputs among themselves. The other tasks keep their indexes.

@@ -42,7 +42,7 @@ type Job struct {
 	// inputs that have a result. Both are 0 if the job does not count its inputs.
 	Inputs, Done uint64
 	Round        uint64 // number of retries of the job
-	Mark         uint64 // Order of the newest task that the current retry can replace
+	RetryUpTo    uint64 // Order of the newest task that the current retry can replace
 
 	// An ordered job folds results in the order of its inputs. FoldAt is the position of the input
 	// whose result is next. Waiting is the number of results that have no fold task yet.

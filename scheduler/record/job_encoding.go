@@ -100,7 +100,7 @@ func (j *Job) Append(b []byte) []byte {
 		b = wire.AppendUint(b, j.Spawned)
 	}
 	if format == countedVersion || format >= bothVersion {
-		for _, v := range [...]uint64{j.Inputs, j.Done, j.Round, j.Mark} {
+		for _, v := range [...]uint64{j.Inputs, j.Done, j.Round, j.RetryUpTo} {
 			b = wire.AppendUint(b, v)
 		}
 	}
@@ -221,7 +221,7 @@ func DecodeJob(b []byte) (*Job, error) {
 		j.Spawned = r.Uint()
 	}
 	if v == countedVersion || v >= bothVersion {
-		j.Inputs, j.Done, j.Round, j.Mark = r.Uint(), r.Uint(), r.Uint(), r.Uint()
+		j.Inputs, j.Done, j.Round, j.RetryUpTo = r.Uint(), r.Uint(), r.Uint(), r.Uint()
 	}
 	if v >= orderedVersion {
 		j.Ordered, j.FoldAt, j.Waiting = true, r.Uint(), r.Uint()

@@ -109,7 +109,7 @@ func (j *Job) BeginRound(round, upTo, level uint64) {
 	if j.Finished != 0 && j.KeepsPositions(level) { // the fold must know all retried inputs before it takes the first
 		j.Resuming = true
 	}
-	j.Round, j.Mark, j.Cancelled, j.AtCancel = round, upTo, false, EndUnknown
+	j.Round, j.RetryUpTo, j.Cancelled, j.AtCancel = round, upTo, false, EndUnknown
 }
 
 // The retry of a job can give its tasks another timeout, and lets them continue from the

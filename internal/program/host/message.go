@@ -18,7 +18,7 @@ import (
 // new task.
 type Sender interface {
 	Submit(description any) (string, error)
-	Send(DirectMessage) (string, error)
+	Send(Outgoing) (string, error)
 	CancelTimer(name string) error
 }
 
@@ -31,7 +31,7 @@ func CurrentSender(function string) Sender {
 }
 
 // Send passes a message to the worker, and then its reply.
-func (t *Task) Send(l DirectMessage) (string, error) {
+func (t *Task) Send(l Outgoing) (string, error) {
 	if err := t.maySend(); err != nil {
 		return "", err
 	}

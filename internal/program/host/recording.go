@@ -82,7 +82,7 @@ func (r *Recording) Submit(description any) (string, error) {
 
 // Send records a message with copies of its arguments. It refuses the data that could not travel to
 // a worker.
-func (r *Recording) Send(l DirectMessage) (string, error) {
+func (r *Recording) Send(l Outgoing) (string, error) {
 	call, reply, err := l.encode()
 	if err == nil {
 		err = cmp.Or(call.encodeRest(), reply.encodeRest())

@@ -137,7 +137,7 @@ func (l *Jobs) RoundAllowed(c *record.Replace, j *record.Job, t *record.Task, le
 		return record.Refuse(record.Conflict, "the fold of job %s has not begun", j.ID)
 	case j.Stop.Reached && !j.Resuming && j.Finished == 0:
 		return StillStopping(j)
-	case c.Round == j.Round && c.Round > 0 && t.Order <= j.Mark:
+	case c.Round == j.Round && c.Round > 0 && t.Order <= j.RetryUpTo:
 		return record.Result{Code: record.OK}
 	case c.Round != j.Round+1:
 		return record.Refuse(record.Stale, "round %d of job %s is not for task %s", c.Round, j.ID, t.ID)
@@ -162,8 +162,8 @@ func (l *Jobs) NextRoundAllowed(j *record.Job) record.Result {
 func (l Tasks) LeftToRetry(j *record.Job, level uint64) (left bool) {
 	l.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
 		u := mustUnfinished(key, value)
-		left = u.Order <= j.Mark && l.TaskToRetry(u, level) != nil
-		return !left && u.Order <= j.Mark
+		left = u.Order <= j.RetryUpTo && l.TaskToRetry(u, level) != nil
+		return !left && u.Order <= j.RetryUpTo
 	})
 	return left
 }

@@ -14,9 +14,8 @@ import (
 
 // This file checks and encodes messages, for a worker and for a unit test alike.
 
-// DirectMessage is any message as a method has written it, with its options. Unlike a
-// protocol.DirectMessage, it has nothing to do with the fast path.
-type DirectMessage struct {
+// Outgoing is a message as a method has written it, with its options.
+type Outgoing struct {
 	Namespace string
 	Call
 	Options any    // the description of a task, or nil
@@ -42,7 +41,7 @@ type encodedCall struct {
 
 // encode checks a message, and encodes its call and its reply. If the message asks for no reply,
 // that result is zero.
-func (l DirectMessage) encode() (call, reply encodedCall, err error) {
+func (l Outgoing) encode() (call, reply encodedCall, err error) {
 	call, err = l.Call.encode(false)
 	if err != nil || l.Reply == nil {
 		return call, reply, err
