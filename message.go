@@ -13,7 +13,7 @@ import (
 // sends it:
 //
 //	farm.To("acct-8").Send((*Account).Deposit, 30)
-//	farm.To(seat).Reply((*Order).Reserved, seat).Send((*Allocation).Reserve, farm.Namespace())
+//	farm.To(seat).Reply((*Order).Reserved, seat).Send((*Seat).Reserve, farm.Namespace())
 //	farm.To(farm.Namespace()).Named("expiry").After(15 * time.Minute).Send((*Order).Expire)
 type Message struct {
 	task  Task
@@ -90,13 +90,13 @@ func (m Message) Needing(n Needs) Message {
 // with the same shared files and grants.
 func (m Message) Send(method any, args ...any) string { return m.send("Message.Send", method, args) }
 
-// send is the one way of all messages. The name of the exported function begins its panics.
+// send sends any message. Its first argument names the exported function, for panics.
 func (m Message) send(function string, method any, args []any) string {
-	check(function, m.checkTies())
+	check(function, m.checkRequestOrTimer())
 	message := host.DirectMessage{Namespace: m.task.Namespace, Call: host.Call{Method: method, Arguments: args}, Timer: m.timer, Reply: m.reply}
 	options := description{Task: m.task, Needs: m.needs}
 	options.Namespace, options.Call = "", ""
-	if !reflect.ValueOf(options).IsZero() { // only a message without options can be posted
+	if !reflect.ValueOf(options).IsZero() { // a message without options needs no description
 		message.Options = options
 	}
 	id, err := host.CurrentSender(function).Send(message)
@@ -104,8 +104,8 @@ func (m Message) send(function string, method any, args []any) string {
 	return id
 }
 
-// checkTies returns an error if the options do not suit a request or a named timer.
-func (m Message) checkTies() error {
+// checkRequestOrTimer returns an error if the options do not suit a request or a named timer.
+func (m Message) checkRequestOrTimer() error {
 	switch own := Namespace(); {
 	case m.timer == "" && m.reply == nil:
 		return nil

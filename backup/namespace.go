@@ -129,7 +129,7 @@ type savedNamespace struct {
 	name     string
 	timers   []*api.RestoredTimer       // the next one first
 	chunks   map[chunk.Hash]chunk.Chunk // of their programs, files and large arguments
-	requests string                     // describes those for whose replies it waits, or is empty
+	requests string                     // describes the requests for whose replies it waits, or is empty
 }
 
 func readNamespace(ctx context.Context, r io.Reader, name string, keys []AgeKey) (*savedNamespace, error) {
@@ -158,7 +158,8 @@ func readNamespace(ctx context.Context, r io.Reader, name string, keys []AgeKey)
 	return saved, err
 }
 
-// read fills in all but the bytes of the chunks, if the state has the namespace.
+// read fills in everything except the bytes of the chunks, if the state has the namespace. A member
+// of a loop gets its content after a whole round.
 func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 	content := s.AfterRounds([]string{n.name}, s.Membership)
 	entry := content.Namespace(n.name)

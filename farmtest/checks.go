@@ -11,8 +11,8 @@ import (
 	"farm/internal/work/names"
 )
 
-// This file finds the mistakes for which a farm fails the sender of a message. They end the test,
-// because the code under test could take a returned error for an answer.
+// This file finds the mistakes for which a real farm fails the sender of a message. They end the
+// test at once: a returned error could be mistaken for the method's own answer.
 
 // These limits are from package taskopts, which programs do not contain.
 const (

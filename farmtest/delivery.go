@@ -81,8 +81,8 @@ func (f *Farm) canStart(d *delivery) bool {
 	return len(d.After) == 0 || !slices.ContainsFunc(f.waiting, func(x *delivery) bool { return slices.Contains(d.After, x.ID) })
 }
 
-// isDuplicate reports whether another task has the ID or the unique key of a new message. A call
-// passes its own key on.
+// isDuplicate reports whether another task has the ID or the unique key of a new message. The
+// sender's own key does not count, because a task can pass its key on.
 func (f *Farm) isDuplicate(d, sentBy *delivery) bool {
 	key := d.Unique.Key
 	if isUsed := f.usedIDs[d.ID] != nil; isUsed || key == "" {

@@ -189,6 +189,7 @@ func (f *Farm) commit(call *delivery, r *host.Recording) {
 	if !removed {
 		return
 	}
+	// The removal of an object cancels its messages to itself, and the replies that it awaits.
 	delete(f.objects, own)
 	f.waiting = slices.DeleteFunc(f.waiting, func(d *delivery) bool { return d.sender == own && d.Namespace == own })
 	for _, d := range append(slices.Clone(f.waiting), call) {

@@ -85,7 +85,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 type Attachment struct {
 	Addrs []string
 	HTTP  []string // see Cluster.HTTPAddrs
-	// LacksByKind is the result of the method of Cluster.
+	// LacksByKind has the reasons why the farm runs no commands or no programs. See
+	// Cluster.LacksByKind.
 	LacksByKind map[string]string
 	// Gated reports whether the farm was started with ClusterOptions.BeforeWork.
 	Gated bool

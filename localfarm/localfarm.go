@@ -96,7 +96,7 @@ type Cluster struct {
 	token    *credential.Token // nil in an open farm
 	allowed  []string          // environment variables of the nodes for programs and commands
 	lacks    map[kinds.Name]error
-	missing  error  // see MissingSandbox
+	missing  error  // why this system has no sandbox, or nil
 	withdraw func() // ends the announcement of the token; can be nil
 
 	writing sync.Mutex // guards cluster.json
@@ -169,7 +169,8 @@ const startTries = 3
 
 // lostPort reports whether a node may have ended because another process had its port. A
 // reservation does not bind other users, whose farms prefer the same ports. Their farm can have
-// failed too and freed the port, so the first start of a new farm needs no proof.
+// failed too and freed the port. So at the first start of a new farm, any ended node counts, even
+// if its ports are free again.
 func (c *Cluster) lostPort(first bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -37,8 +37,9 @@ func (c *Cluster) tidy(procs []*nodeProcess) {
 	wg.Wait()
 }
 
-// waitTidied waits for the end of node i, which was told to stop. The grace begins again while the
-// node removes files, which takes long after a job with many GiB. The node itself limits that time.
+// waitTidied waits for the end of node i, which was told to stop. The time limit begins again while
+// the node removes files, which takes long after a job with many GiB. The node itself limits that
+// time.
 func (c *Cluster) waitTidied(i int, p *nodeProcess) error {
 	chunks := filepath.Join(c.path(c.nodes[i].ID), chunkdir.Name)
 	return p.waitExitWhile(c.grace, func() bool {

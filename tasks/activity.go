@@ -27,7 +27,7 @@ type NamespaceActivity struct {
 	Failed   []*Info
 	Indexing bool // see TaskPage
 
-	openRequests string // for remarks
+	openRequests string // describes the requests that await replies, for warnings
 }
 
 // IsObject reports whether the namespace has a deployment, or whether one of its listed tasks calls
@@ -105,6 +105,7 @@ func (n *Namespace) warnAboutImport(ctx context.Context) {
 	}
 }
 
+// tellOrWarn passes a warning to the receiver in the context, or logs it if there is none.
 func tellOrWarn(ctx context.Context, format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !warning.Tell(ctx, text) {
 		warnOnce(text)

@@ -15,6 +15,10 @@ import (
 	"farm/internal/work/warning/caution"
 )
 
+// The farm tracks who knows of each failure. If a client has seen it, the client may have repeated
+// the work, so a retry needs care. If nobody has, an operator must learn of it. An error that a
+// method returns to its waiting caller is an answer, and no problem of the farm.
+
 // These values for Filter.State select a part of the failed tasks, and are never the state of a
 // task. Neither selects a call whose method has returned an error to a waiting caller.
 const (
@@ -90,8 +94,8 @@ func (c *Client) Detach(ctx context.Context, id string) error {
 	return nil
 }
 
-// markDetached says in a request that does not wait whether an interface of farm will wait for the
-// task.
+// markDetached prepares a submission that does not wait for the result. It records whether the
+// caller has promised to wait later. If not, the call of a method counts as detached.
 func markDetached(ctx context.Context, msg *api.Submit) {
 	msg.Awaited, msg.ReportsWaits = taskopts.IsAwaited(ctx), true
 	msg.Detached = kinds.ReceiverOf(msg.Work.Call) != "" && !msg.Awaited
@@ -101,7 +105,7 @@ func markDetached(ctx context.Context, msg *api.Submit) {
 const hearTimeout = 5 * time.Second
 
 // needsHearing reports whether the farm takes a failure for unheard until a client says otherwise.
-// One task of a job says nothing about the others, so they all keep what their map has said.
+// The tasks of a job are exempt: their map has declared at their submission whether it waits.
 func needsHearing(t *api.Task) bool {
 	isUnheard := State(t.GetState()) == Failed && !t.GetHeard()
 	return isUnheard && t.GetJob() == "" && source.Named(t.GetSource()).NeedsHearing()

@@ -109,7 +109,9 @@ func nothingSet(err error) error {
 	return err
 }
 
-// setArrays converts the arrays for all namespaces before it sets the first one.
+// setArrays sets a variable in each namespace of the view. It first converts all arrays to the
+// types of the existing variables, so that a number that does not fit leaves every namespace
+// unchanged.
 func (v *View) setArrays(ctx context.Context, key string, array func(i int) *sentValue) error {
 	err := v.each(func(i int, n *Namespace) error {
 		x, q := array(i), &api.SetKey{}
@@ -118,6 +120,7 @@ func (v *View) setArrays(ctx context.Context, key string, array func(i int) *sen
 		if err == nil {
 			_, err = x.prepare(f)
 		}
+		// A value that only the leader can convert is checked when it is set.
 		if err == nil || errors.Is(err, form.ErrNeedsLeader) {
 			return nil
 		}

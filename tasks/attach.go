@@ -14,6 +14,9 @@ import (
 	"farm/tasks/internal/payload"
 )
 
+// The attachments of a task are its program and its shared files. This file submits tasks that have
+// them: it hashes the attachments, and uploads those that the farm lacks.
+
 // MaxBundle is a size in bytes that farm always accepts for the shared files of a program or
 // command together, for the files of one input, and for the files that one task creates. The limit
 // for each of them is higher: 16 GiB.
@@ -70,6 +73,7 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (payload.
 
 // doTask makes a call that contains msg, the submission of t.
 func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api.Call) (*api.Reply, error) {
+	// Cells and handlers state no kind, and have no attachments.
 	if msg.Kind == "" {
 		return c.conn.Do(ctx, call, msg.Wait)
 	}
@@ -80,8 +84,9 @@ func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api
 	return c.doProgram(ctx, t.Program.payload(), a, msg, call)
 }
 
-// doProgram makes a call that contains msg, which has the attachments a. p is their program, or
-// nil.
+// doProgram makes a call that contains a submission with attachments. The program can be nil. If
+// the task exists with the program as the last release has built it, the call is repeated with
+// that.
 func (c *Client) doProgram(ctx context.Context, p *payload.Program, a payload.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
 	err = p.OrReleased(ctx, func(p *payload.Program) (err error) {
 		sent := a.With(p)
@@ -100,6 +105,7 @@ func (c *Client) doProgram(ctx context.Context, p *payload.Program, a payload.At
 func (c *Client) doTasks(ctx context.Context, list []Task, calls []*api.Call, each func(i int, r *api.Reply)) error {
 	attached := func(i int) bool { return calls[i].GetSubmit().Kind != "" }
 	for from, to := 0, 0; from < len(list); from = to {
+		// Advance to the first task with other attachments.
 		for to++; to < len(list) && attached(to) == attached(from) && (!attached(to) || list[to].content().Same(list[from].content())); to++ {
 		}
 		run, answered := calls[from:to], func(i int, r *api.Reply) { each(from+i, r) }
@@ -135,8 +141,8 @@ func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Cal
 	return c.doAllProgram(ctx, first.Program.payload(), a, calls, each)
 }
 
-// doAllProgram is like doProgram for many submissions. Only those of existing tasks get the program
-// of a release.
+// doAllProgram is like doProgram for many submissions. After a conflict, only the submissions that
+// conflict with existing tasks get the program as the last release has built it.
 func (c *Client) doAllProgram(ctx context.Context, p *payload.Program, a payload.Attachments, calls []*api.Call, each func(i int, r *api.Reply)) error {
 	return p.OrReleased(ctx, func(tried *payload.Program) error {
 		if tried != p {

@@ -13,6 +13,10 @@ import (
 	"farm/internal/work/warning/caution"
 )
 
+// A caution is a fact that speaks against the retry of a failed task, for example that its client
+// may have repeated the work. RetryAll leaves such tasks out, unless the user accepts the caution.
+// This file plans which tasks of a selection are retried.
+
 // searchWithoutCautions answers a search for Filter.WithoutCautions. Cautions change with the time
 // and with other records, so no index has them, and even a count must read the tasks.
 func (c *Client) searchWithoutCautions(ctx context.Context, q *api.SearchTasks) (*api.TaskList, error) {
@@ -34,7 +38,7 @@ type retryPlan struct {
 	ids     []string // of the tasks to retry, in their order
 	chosen  map[string]*parkedTask
 	leftOut caution.Tally
-	final   int // see RetriedAnswers
+	final   int // number of calls that the farm lets nobody retry
 
 	filter *Filter
 	newest map[string]*parkedTask // the last submission with each unique key
@@ -64,8 +68,8 @@ func planRetry(list []parkedTask, f *Filter) *retryPlan {
 	return p
 }
 
-// objections returns the cautions that keep a task from its retry. Its dependencies must be
-// decided.
+// objections returns the cautions that keep a task from its retry. The plan must already have
+// decided on the tasks on which it depends.
 //
 // A client that waits for the last task of a chain sees the failure of an earlier one. The last
 // task has never run, so the cautions of that earlier one decide for both.
@@ -76,6 +80,7 @@ func (p *retryPlan) objections(t *parkedTask) []string {
 	}
 	isChosen := func(id string) bool { return p.chosen[id] != nil }
 	followsDependency := slices.Contains(t.cautions, caution.Refused) && slices.ContainsFunc(t.after, isChosen)
+	// Drop the cautions that are no obstacle for this task.
 	return slices.DeleteFunc(slices.Clone(t.cautions), func(code string) bool {
 		switch {
 		case slices.Contains(p.filter.Accept, code):

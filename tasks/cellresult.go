@@ -9,8 +9,8 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// takeExact keeps the exact value of a cell, and gives Value the unexported fields that the JSON of
-// a variable would have.
+// takeExact keeps the value of a cell in farm's own encoding, from which Decode can restore all of
+// it. It also adds the unexported fields to the JSON in Value.
 func (i *Info) takeExact(unit []byte) {
 	i.exact, i.Value = unit, gotypes.CompleteJSON(unit, i.Value, valuejson.MarshalOptions{Result: true})
 	if i.Shown == string(i.Value) {

@@ -47,7 +47,7 @@ type Client struct {
 	conn *conn.Conn
 	farm record.Farm // has the same connection
 
-	stepCredit *semaphore.Weighted // see maxWaitingBytes
+	stepCredit *semaphore.Weighted // limits the bytes that steps keep waiting, to maxWaitingBytes
 }
 
 // Dial connects to a farm with the default options. Each address is the host:port of a node; one
@@ -236,10 +236,10 @@ func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
 // with the same slice: tasks that the farm has already accepted are not created twice. If there is
 // an error, the handles of tasks that were not accepted are nil.
 //
-// Tasks with the same Namespace join its line in the order of list, also if the leader changes
-// meanwhile. So if the farm has no room for one of them, it does not get the later ones. Other
-// tasks can arrive in any order. A task that repeats a unique key of the list can be a duplicate
-// even if the first task ends during the call.
+// Tasks with the same Namespace get their turn there in the order of list, also if the leader
+// changes meanwhile. So if the farm has no room for one of them, it does not get the later ones.
+// Other tasks can arrive in any order. A task that repeats a unique key of the list can be a
+// duplicate even if the first task ends during the call.
 func (c *Client) SubmitMany(ctx context.Context, list []Task) ([]*Submitted, error) {
 	calls := make([]*api.Call, len(list))
 	for i := range list {

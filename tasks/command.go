@@ -43,6 +43,7 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 	w := s.Work
 	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles || t.KeepFailedFiles, t.Argv
 	w.KeepFailedFiles = t.KeepFailedFiles
+	// Leftovers says what happens to the created files if the task has no KeepFiles.
 	s.Leftovers = api.LeftoversOf(s.Kind, !t.DiscardFiles)
 	if k.Name == kinds.Command {
 		if w.Argv, err = t.commandArgs(); err != nil {

@@ -43,8 +43,8 @@ func (o Options) Connect(ctx context.Context) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A service must not keep the claim, because a command that has started the farm would wait for
-	// it.
+	// The claim is a file lock by which a user of a local farm keeps it running. A service must not
+	// keep the lock, because the command that has started the farm would wait for it.
 	defer datafolder.Unlock(claim)
 	c, err := o.Dial(ctx, local.Addrs...)
 	if own, _ := os.Hostname(); err != nil && local.Host != "" && local.Host != own {

@@ -42,7 +42,8 @@ type CreatedFile struct {
 	Mode fs.FileMode
 }
 
-// eachFileTo returns deliver.Options.EachFile for a receiver, which can be nil.
+// eachFileTo returns a function that passes each created file to a receiver, or nil without a
+// receiver.
 func eachFileTo(to FileReceiver) func(bundle.Entry, io.Reader) error {
 	if to == nil {
 		return nil
@@ -71,7 +72,7 @@ func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 	if failure != nil && !keeps {
 		return failure
 	}
-	if !keeps && !info.RanAt.IsZero() { // the original has created no files
+	if !keeps && !info.RanAt.IsZero() { // the task has expired, and its receipt shows that it created no files
 		keeps = true
 	} else if !keeps {
 		in, err := c.TaskInput(ctx, id)

@@ -13,15 +13,16 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// The result of a declared handler has the rules of its input (input.go). They apply to each value
-// and not to the type, because a result can be right although its type has a private part, such as
-// a cache.
+// The result of a declared handler travels as JSON, like its input, and farm reports what JSON
+// would lose. For a result, the check applies to each value and not to the type, because a result
+// can be right although its type has a private part, such as a cache.
 
 // lostFieldWarning begins the line of a task's log about an exported field that has lost its value.
 const lostFieldWarning = "warning: a field of the result has lost its value: "
 
 // logLoss logs what JSON loses of a result. The task must not fail, because its work is done and
-// its result may have no reader. The result must have JSON, so that it has no cycle.
+// its result may have no reader. The result must have been encoded, which proves that it has no
+// cycle.
 func logLoss(ctx context.Context, result any) {
 	var loss resultLoss
 	loss.inspect(reflect.ValueOf(result))

@@ -16,7 +16,7 @@ import (
 // would get are no result. The exception is a struct of optional fields, all of which a result can
 // omit.
 
-// checkRead returns an error if a result has data, of which the decoded value has nothing.
+// checkRead returns an error if a result has data, but none of it has reached the decoded value.
 func checkRead(task *Info, decoded reflect.Value) error {
 	if !mayBeUnread(decoded) {
 		return nil

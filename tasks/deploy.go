@@ -115,6 +115,7 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 	if err != nil {
 		return nil, err
 	}
+	// Add the facts that only the source tells to the description.
 	next := service{parcels: parcels, force: d.Force, accept: d.Accept, warnings: warnings}
 	next.readers = sync.OnceValue(func() payload.Readers { return d.Program.payload().Readers(ctx) })
 	if err := d.Program.payload().Annotate(ctx, description); err != nil {
@@ -216,9 +217,9 @@ func (c *Client) submitDespitePause(ctx context.Context, msg *api.Submit, parcel
 // Deployment.Accept. It may undo a change of constants or settings. Errors include ErrNotFound if
 // the farm does not keep that version.
 //
-// All patterns of a service go back together. If one has joined the service after that version, the
-// error is ErrConflict. With force, such a pattern leaves the service and keeps its present
-// version.
+// The patterns that were deployed together form a service, and go back together. If one has joined
+// the service after that version, the error is ErrConflict. With force, such a pattern leaves the
+// service and keeps its present version.
 func (c *Client) RollbackDeployment(ctx context.Context, pattern string, version uint64, force bool, accept ...string) (*DeploymentInfo, error) {
 	info, err := c.rollback(ctx, pattern, version, force, accept)
 	if err != nil {

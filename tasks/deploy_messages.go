@@ -8,7 +8,7 @@ import (
 )
 
 // checkMessages returns the warnings about the messages of a program. If the program has replies or
-// named timers, its deployment gets the need for workers that know them.
+// named timers, it also restricts the deployment to workers that support them.
 func checkMessages(ctx context.Context, p *Program, deployed *api.Submit) (warnings []string, err error) {
 	found, err := p.payload().CheckMessages(ctx)
 	if err != nil || !found.HasBindings {

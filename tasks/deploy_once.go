@@ -6,8 +6,9 @@ import (
 	"farm/internal/api"
 )
 
-// checkOnces gives a method without a deployment the check of a stored sync.Once. p can be nil. A
-// task or loop that exists already passes, so that a repeated command continues it.
+// checkOnces returns an error if a task calls a method of a program whose receiver stores a harmful
+// sync.Once. A deployment makes the same check. The program can be nil. A task or loop that exists
+// already passes, so that a repeated command continues it.
 func (c *Client) checkOnces(ctx context.Context, p *Program, msg *api.Submit) error {
 	if msg.Namespace == "" {
 		return nil

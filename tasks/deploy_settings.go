@@ -9,7 +9,9 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// A version inherits no setting, so a forgotten flag changes all calls. This file refuses that.
+// A new version of a deployment inherits no setting from the present one, so a forgotten flag would
+// change all calls. This file refuses a version that drops a setting on which calls can depend.
+// Each setting is named like its flag, as in "--arg rate".
 
 // maxDroppedSettings is the number of settings that the warning names.
 const maxDroppedSettings = 20
@@ -23,7 +25,8 @@ func (v version) hasUnnamedFiles() bool {
 
 func isFileFlag(flag string) bool { return strings.HasPrefix(flag, "--file ") }
 
-// hiddenFlags returns schema.Description.Flags.
+// hiddenFlags returns the settings that the farm's record of a version does not show: the names of
+// the files, and the build tags. The description of the program keeps them.
 func (d *Deployment) hiddenFlags(tags []string) []string {
 	flags := slices.Concat(flagsForKeys("--file", d.Shared), flagsForKeys("--file", d.Files), flagsFor("--tags", tags))
 	return slices.Sorted(slices.Values(flags))

@@ -18,7 +18,8 @@ import (
 )
 
 // This file checks the new versions of a deployment or rollback against the present ones, and asks
-// the farm to switch.
+// the farm to switch. A service is the patterns that switch together. A refusal is a finding that
+// stops the switch, unless the user accepts it by its name or forces the switch.
 
 const (
 	// searchedNamespaces is the number of names among which a new pattern looks for namespaces that
@@ -181,6 +182,7 @@ func (v version) undoes(present *api.Deployment) bool {
 	if v.Restores == 0 || present == nil {
 		return false
 	}
+	// origin follows rollbacks to the version that first had the code.
 	origin := func(number uint64) uint64 {
 		for _, kept := range append([]*api.Deployment{present}, present.Earlier...) { // the newest first
 			if kept.Version == number && kept.Restores != 0 {
@@ -220,8 +222,8 @@ func compareVersions(present *api.Deployment, next version, readers func() paylo
 	return msg, v, err
 }
 
-// checkUndeployed checks the namespaces that exist before their first deployment. before is the
-// pattern so far, or empty.
+// checkUndeployed checks the namespaces that exist before their first deployment. The last argument
+// is the pattern of the present version, or empty.
 func (c *Client) checkUndeployed(ctx context.Context, next version, before string) (refusals, warnings []string) {
 	if next.Pattern == before {
 		return nil, nil

@@ -16,23 +16,26 @@ import (
 	"farm/internal/value/gotypes"
 )
 
+// Variables travel as JSON or as a unit, which is a value in farm's own binary encoding together
+// with its types. A unit can hold several values, and a root is the index of one of them.
+
 // sentValue is a value on its way to one or more variables. Their sets can run at the same time.
 type sentValue struct {
 	data     []byte // JSON or a unit
 	elements []byte // unless it is nil: the rest of the unit, in the memory of the caller
 	unit     bool
 	mode     gotypes.Mode
-	strict   bool // see api.SetKey
+	strict   bool // each number must fit the type of the variable exactly
 	isShared bool // it goes to several namespaces
 
 	mu       sync.Mutex
-	prepared map[string]*preparedItem // by form
+	prepared map[string]*preparedItem // the converted value, for each type that its variables have
 	joined   sync.Once
 	copied   []byte // data and elements
 	hashed   sync.Once
 	hash     []byte // for a set with an ID
 	split    sync.Once
-	asGiven  upload // if the leader converts it
+	asGiven  upload // the unconverted value, for the leader to convert
 }
 
 func (x *sentValue) size() int { return len(x.data) + len(x.elements) }
@@ -96,6 +99,7 @@ func encode(v reflect.Value, mode gotypes.Mode) (*sentValue, error) {
 // the unit, and can be nil.
 func decode(unit []byte, stored *api.Variable, to any, mode gotypes.Mode) error {
 	root := int(stored.GetRoot())
+	// A part of a gathered slice can be decoded later, straight into the whole slice.
 	if p, ok := to.(*slicePart); ok {
 		p.encoded, p.fill = mode.Elements(unit, root, p.decoded.Type(), marshalOptions(stored))
 		if p.fill != nil {

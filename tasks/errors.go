@@ -66,7 +66,8 @@ var (
 
 // ReplayError is the refusal of a script that starts again, and that would not end as it does in an
 // empty farm: other work has changed its variables, or a command has other code under its old ID.
-// It matches ErrConflict. Its text names the cause and the ways on, and its fields have them too.
+// It matches ErrConflict. Its text names the cause and the ways to proceed, and its fields have
+// them too.
 type ReplayError = warning.RerunError
 
 // TaskError is the reason why a task failed or was cancelled. errors.Is matches it with
@@ -124,7 +125,7 @@ func (e *MapError) Error() string { return fmt.Sprintf("map %s: %v", e.Job, e.Er
 // Unwrap returns the reason.
 func (e *MapError) Unwrap() error { return e.Err }
 
-// exported returns the error of a stage of a job in the types of this package.
+// exported converts an error of the internal job packages to the types of this package.
 func exported(err error) error {
 	if failure, ok := errors.AsType[*record.TaskError](err); ok {
 		return newInfo(failure.Task).Err()

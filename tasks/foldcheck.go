@@ -11,6 +11,10 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
+// The fold of a map adds each result to variables in a namespace, which a first task resets. If two
+// maps use the same variables at the same time, both totals are wrong. The farm detects that from
+// feature level 5. For older jobs, this file compares the times of the folds.
+
 // maxComparedJobs is the number of the newest jobs that checkFoldAlone looks at.
 const maxComparedJobs = 1000
 
@@ -49,8 +53,8 @@ func (c *Client) foldUseOf(ctx context.Context, j *Job) (*foldUse, error) {
 }
 
 // checkFoldAlone returns ErrConflict if another map has reset the variables of a job's fold, or has
-// folded its own results into them. For a job that will fold more, it covers the time until now.
-// The farm decides that, unless the job began below feature level 5.
+// folded its own results into them. For a job that will fold further results, it covers the time
+// until now.
 func (c *Client) checkFoldAlone(ctx context.Context, stored record.Job, more bool) error {
 	job := newJob(stored.Job)
 	if stored.FoldGuarded {
@@ -95,5 +99,6 @@ func (c *Client) sameFold(ctx context.Context, a, b *foldUse) (bool, error) {
 			return false, err
 		}
 	}
-	return in[0].Source == in[1].Source || in[2].Call != "" && in[2].Call == in[3].Call, nil
+	beginA, beginB, lastA, lastB := in[0], in[1], in[2], in[3]
+	return beginA.Source == beginB.Source || lastA.Call != "" && lastA.Call == lastB.Call, nil
 }

@@ -37,7 +37,7 @@ type handler struct {
 	call       HandlerFunc
 	resultType string        // Go type of the result
 	maxSilence time.Duration // longest silence, from StuckAfter; 0 for no limit
-	stage      stageInput    // how it takes the products of earlier jobs
+	stage      stageInput    // how it takes the results of earlier jobs in a pipeline
 
 	lastFailure func(ctx context.Context, input json.RawMessage, err error) // function from OnLastFailure, or nil
 	logLoss     func(ctx context.Context, result any)                       // of a declared handler, or nil

@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// After a conflict of its transaction, a handler runs again, and this time holds the namespaces
+// that it uses. Other work in these namespaces waits until the attempt has ended.
+
 // refuseIfHeld returns ErrInvalid if ctx belongs to an attempt that holds a namespace of the
 // client's farm. A call that waits for its turn there would wait until the timeout of the attempt.
 //

@@ -423,7 +423,7 @@ type Info struct {
 	encoded []byte // exact result of a call with encoded arguments
 	exact   []byte // exact value of a cell, if its JSON lacks something
 
-	sentUnordered bool // see partTimes
+	sentUnordered bool // it has sent a message that no recorded step holds back until all parts have ended
 	sentNothing   bool // if false, the task may have sent messages
 }
 

@@ -13,11 +13,11 @@ import (
 // JobWait is the reason why a job waits. The zero value means that it does not, or that the farm
 // cannot tell.
 type JobWait struct {
-	// Cause is a code. A worker with other properties would end no-worker, kind, handler, label,
-	// arch, grant, folder, level, token, cpus, memory, resource, lifetime and draining. The others
-	// are busy, paused, queue-limit, key-limit, job-limit, disk, node-memory, failures, turn,
-	// condition, deadlock, dependency, earlier-job, backoff, start-time, input and retry. Later
-	// versions can add causes.
+	// Cause is a code. A worker with other properties would end these waits: no-worker, kind,
+	// handler, label, arch, grant, folder, level, token, cpus, memory, resource, lifetime and
+	// draining. The other codes are busy, paused, queue-limit, key-limit, job-limit, disk,
+	// node-memory, failures, turn, condition, deadlock, dependency, earlier-job, backoff,
+	// start-time, input and retry. Later versions can add causes.
 	Cause  string
 	Text   string // for people; it continues "waits for"
 	Remedy string // empty if nobody needs to act, or if Text contains it

@@ -8,8 +8,8 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// joinedTasks returns the tasks that have joined a finished job, except those that a retry has
-// replaced.
+// joinedTasks returns the tasks that other tasks have submitted into a finished job, except those
+// that a retry has replaced.
 func (c *Client) joinedTasks(ctx context.Context, job record.Job) (joined []*api.Task, err error) {
 	failed := map[string]bool{}
 	for f, err := range c.JobHandle(job.Id).Failures(ctx) {

@@ -14,6 +14,10 @@ import (
 	"farm/tasks/internal/conn"
 )
 
+// A large value does not fit into a request. The client cuts it into chunks and uploads them first,
+// and the request has only their manifest, the list of their hashes. An item is one stored entry of
+// a namespace, such as a variable, whose key then begins with "v/".
+
 // Limits of large values, which travel in chunks.
 const (
 	// MaxSetBytes is the greatest size of the JSON of one Set, in bytes. A Go value can be as large
@@ -166,7 +170,7 @@ func (n *Namespace) getNamespace(ctx context.Context, q *api.GetNamespace) (*api
 }
 
 // readContents reads the items of the namespace and fetches the large ones whose keys are wanted.
-// The receipts count as such an item.
+// The receipts, which record the named work that has run in the namespace, count as such an item.
 func (n *Namespace) readContents(ctx context.Context, wanted func(key string) bool) (*Contents, error) {
 	for try := 1; ; try++ {
 		ns, err := n.getNamespace(ctx, &api.GetNamespace{Name: n.name, Items: true, WholeRound: true, At: n.frozenAt, Receipts: wanted(receiptsItem)})

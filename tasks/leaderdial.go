@@ -14,7 +14,9 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// leaderDialer opens streams to the leader. Only one goroutine uses it.
+// leaderDialer opens the streams of a worker with handlers, which must lead to the leader. Any
+// other node ends the stream, and names the leader's address in its trailer. If that address is out
+// of reach, package relay connects through another node. Only one goroutine uses it.
 type leaderDialer struct {
 	conn  *conn.Conn
 	relay *relay.Dialer

@@ -12,6 +12,9 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
+// A node can list tasks in two ways: it reads their records one by one, or it searches its index.
+// The index is faster and supports more filters, but a node builds it only after its start.
+
 // maxPage is the greatest number of tasks in one answer.
 const maxPage = record.MaxPage
 
@@ -21,8 +24,9 @@ const indexPoll = 200 * time.Millisecond
 // errIndexing means that a node is still building its index.
 var errIndexing = errors.New("the leader is still building its index")
 
-// list calls fn once for each task that matches a filter, until it returns false. It makes as many
-// requests as necessary. Filter.Limit is the number of tasks that fn wants, or 0 for all.
+// list calls fn once for each task that matches a filter, until fn returns false. It makes as many
+// requests as necessary. Filter.Limit is the number of tasks that fn wants, or 0 for all. Brief
+// tasks lack their results and output.
 func (c *Client) list(ctx context.Context, f Filter, brief bool, fn func(*api.Task) bool) error {
 	wanted := f.Limit
 	if f.Limit <= 0 || f.Limit > maxPage {
@@ -47,7 +51,7 @@ func (c *Client) list(ctx context.Context, f Filter, brief bool, fn func(*api.Ta
 		return repeated || fn(t)
 	}
 	err := c.listIndexed(ctx, f, brief, once)
-	if !f.needsIndex() && (errors.Is(err, errIndexing) || errors.Is(err, ErrInvalid)) { // a search is stricter
+	if !f.needsIndex() && (errors.Is(err, errIndexing) || errors.Is(err, ErrInvalid)) { // a search refuses some filters that the records accept
 		err = c.listRecords(ctx, f, brief, once)
 	}
 	if err != nil {

@@ -28,9 +28,9 @@ type Loop struct {
 	Started, Changed time.Time
 	// Failed has up to 100 failed or cancelled parts and messages, each with a *TaskError.
 	Failed []*NamespaceError
-	// Steerable means that the loop runs, and that other work in its namespaces waits for the end
-	// of a round. Steering has a sentence for each of the last 8 changes by such work, with the
-	// variables and the round.
+	// Steerable means that the loop runs, and that other work can change its variables: such work
+	// waits for the end of a round. Steering has a sentence for each of the last 8 changes by such
+	// work, with the variables and the round.
 	Steerable bool
 	Steering  []string
 	// RoundWarnings has the first occurrence of each warning of the loop's tasks.
@@ -71,7 +71,7 @@ func newLoop(x *api.Step) *Loop {
 		l.FailedRound = int(cmp.Or(x.FailedRound, x.Done+1))
 	}
 	l.readStores(x)
-	l.readLoopHistoryFields(x)
+	l.readHistory(x)
 	for _, t := range x.Failed {
 		l.Failed = append(l.Failed, failureOf("task", t))
 	}
@@ -221,8 +221,8 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	return report, cmp.Or(report.Loop.Err(), err)
 }
 
-// awaitCatchUp waits while a loop repeats the rounds before its failure. Only then can it be
-// resumed.
+// A failure drops the rounds since the last store, and the loop then repeats those before the
+// failed one. awaitCatchUp waits for that, because only then can the loop be resumed.
 func (c *Client) awaitCatchUp(ctx context.Context, id string) error {
 	catchesUp := func() bool {
 		x, _ := c.findStep(ctx, id, false) // the next request has the better error
@@ -300,9 +300,9 @@ func loopNotices(x *api.Step) []string {
 	return []string{fmt.Sprintf(text, x.Id, x.Done, warning.Date(unixTime(cmp.Or(x.RanAt, x.Active))))}
 }
 
-// deliverRound passes on the parts of the last round of a loop that has succeeded, or its failed
-// parts. If only some results are left, that is an error, unless the user has accepted the present
-// state.
+// deliverRound passes the results of a loop's parts, which are its tasks in the namespaces, to a
+// callback: those of the last round after a success, and otherwise the failed ones. If only some
+// results are left, that is an error, unless the user has accepted the present state.
 func (c *Client) deliverRound(ctx context.Context, x *api.Step, isResumed bool, result func(string, *Info, error)) (err error) {
 	var parts []*stepPart
 	for i, id := range x.Tasks {

@@ -15,6 +15,14 @@ import (
 	"farm/tasks/internal/job/deliver"
 )
 
+// The farm keeps a history of each loop, which protobuf calls its journal. The history has the
+// created files in numbered bundles, and Save downloads them page by page. It then reports them as
+// received. Received files can "give way": the farm removes them when its disks run low. That is no
+// error if this folder has received them, which a memo in the user's cache proves.
+//
+// Rounds below feature level 10 have no history. Then only the tasks of the last round, its parts,
+// still hold their files.
+
 // LoopFiles writes the files that the parts and messages of a loop create. Create it with
 // Client.LoopFiles. It is not safe for concurrent use.
 type LoopFiles struct {
@@ -31,8 +39,8 @@ type LoopFiles struct {
 	sizes   map[string]map[string]int64 // of the written files, by namespace and name
 	last    uint64                      // round that saveLastRound has written completely
 
-	loopHistory  []byte              // LoopJournal.id, to which next belongs
-	memo         *deliver.RoundsMemo // for that loop history; nil if it has no ID
+	loopHistory  []byte              // ID of the history whose bundles next counts
+	memo         *deliver.RoundsMemo // for that history; nil if it has no ID
 	gaveWayRound uint64              // the folder lacks files up to this round, because they have given way
 	earlierRound uint64              // files up to this round have given way, but an earlier download has written them
 	conflict     error               // the first ErrFileConflict
@@ -123,7 +131,7 @@ func (f *LoopFiles) savePages(ctx context.Context) error {
 			f.memo.Record(first, f.next)
 		}
 		f.reportReceived(ctx, x.Journal)
-		// If the level has risen in the last round, the loop history has only the parts that ended
+		// If the level has risen in the last round, the history has only the parts that ended
 		// later.
 		mayLackLastRound := x.FilesLostRound > 0 && x.FilesLostRound+1 >= x.Done
 		switch isGone := errors.Is(err, chunk.ErrMismatch); {
@@ -163,7 +171,7 @@ func (f *LoopFiles) miss(round uint64) {
 	f.MissingRound = max(f.MissingRound, int(round))
 }
 
-// readPage returns the loop with the next bundles. A new loop history numbers its bundles anew.
+// readPage returns the loop with the next bundles. A new history numbers its bundles anew.
 func (f *LoopFiles) readPage(ctx context.Context) (*api.Step, error) {
 	x, err := f.c.readLoopHistory(ctx, f.id, &api.JournalQuery{Files: true, FromBundle: f.next, KnowsGaveWay: true})
 	id := x.GetJournal().GetId()
@@ -246,8 +254,8 @@ func (f *LoopFiles) saveParts(ctx context.Context) error {
 	return nil
 }
 
-// write is deliver.FilesOfRounds for the folder of a namespace. A conflict is no error yet, because
-// its file has arrived too.
+// write writes bundles into the folder of a namespace. It only remembers a conflict, because the
+// conflicting file has arrived too, under another name.
 func (f *LoopFiles) write(ctx context.Context, list []*api.LoopFiles, namespace string, written func([]bundle.Entry)) error {
 	err := deliver.FilesOfRounds(ctx, f.c.farm, list, f.Folder(namespace), written)
 	if !errors.Is(err, ErrFileConflict) {

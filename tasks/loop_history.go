@@ -14,6 +14,10 @@ import (
 	"farm/internal/chunk/bundle"
 )
 
+// The farm keeps a history of each loop, which protobuf calls its journal: the end of its output,
+// its values, its warnings and its files. After a crash or a failure, the rounds since the last
+// store are dropped and run again, so the output can have a round twice.
+
 // outputPoll is the interval at which LoopOutput asks a running loop for more.
 const outputPoll = 100 * time.Millisecond
 
@@ -87,8 +91,8 @@ func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions,
 	}
 }
 
-// maxOutputPages ends the reading of a loop that prints faster than the client reads. So many
-// answers hold much more than the farm keeps.
+// maxOutputPages ends the reading of a loop that prints faster than the client reads. This number
+// of answers holds much more than the farm keeps.
 const maxOutputPages = 16
 
 // extendOutput appends the following pages to a page. It stops before a gap.
@@ -184,8 +188,8 @@ func (c *Client) RetryLoop(ctx context.Context, id string) (*Loop, error) {
 	return newLoop(x), nil
 }
 
-// readLoopHistoryFields fills the fields that come from the loop's history.
-func (l *Loop) readLoopHistoryFields(x *api.Step) {
+// readHistory fills the fields that come from the loop's history.
+func (l *Loop) readHistory(x *api.Step) {
 	l.Value, l.ValueRound = x.Value, int(x.ValueRound)
 	l.Steerable, l.Steering = x.Steerable, x.Steering
 	l.KeepFiles, l.FileBytes, l.OutputBytes = x.KeepsFiles, int64(x.FileBytes), int64(x.OutputBytes)

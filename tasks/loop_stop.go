@@ -64,8 +64,8 @@ func (o *StepOptions) stopsLoop(ctx context.Context) bool {
 }
 
 // interruptLoop stops a loop after the end of ctx, and waits for its round and its store. It
-// returns the last known state, or nil. It never cuts the round, even if somebody else has stopped
-// the loop before.
+// returns the last known state, or nil. It never cancels the tasks of the round, even if somebody
+// else has stopped the loop before.
 //
 // A client whose farm ends with it waits without a limit, because the rounds since the last store
 // would be lost.
@@ -90,8 +90,8 @@ func (c *Client) awaitStop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 	ctx, done := context.WithTimeout(ctx, maxStopWait)
 	defer done()
 	limit := stopTimeout + 2*time.Duration(x.GetRoundTime())
-	patience := time.AfterFunc(limit, done)
-	defer patience.Stop()
+	giveUp := time.AfterFunc(limit, done)
+	defer giveUp.Stop()
 	watch = explainingStop(ctx, watch)
 	last := newLoop(x)
 	x, _ = c.awaitLoop(ctx, x, func(l *Loop) {
@@ -100,7 +100,7 @@ func (c *Client) awaitStop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 		case !l.Stopping: // somebody has continued it
 			done()
 		case hasAdvanced, l.Storing && l.Problem == "":
-			patience.Reset(limit)
+			giveUp.Reset(limit)
 		}
 		last = l
 		watch(l)
@@ -108,7 +108,8 @@ func (c *Client) awaitStop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 	return x
 }
 
-// explainingStop extends watch, which can be nil, by a remark about a round that delays the stop.
+// explainingStop wraps a callback for the progress of a loop, which can be nil. The wrapper also
+// tells the user once if a round delays the stop.
 func explainingStop(ctx context.Context, watch func(*Loop)) func(*Loop) {
 	since, round, isTold := time.Now(), 0, false
 	return func(l *Loop) {

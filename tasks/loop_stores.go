@@ -36,7 +36,8 @@ func (l *Loop) readStores(x *api.Step) {
 	l.StoresBecause = x.StoresBecause
 }
 
-// shownRound returns the words that Err adds if the failure has dropped earlier rounds, or "".
+// shownRound returns the words that Err adds if the failure has also dropped the earlier rounds
+// since the last store, or "".
 func (l *Loop) shownRound() string {
 	if l.StoreEvery == 0 || l.FailedRound <= l.Done+1 {
 		return ""

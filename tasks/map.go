@@ -134,9 +134,8 @@ type Map struct {
 	// inputs take. It changes no outcome: farm divides a task whose inputs cannot succeed together.
 	Chunk int
 	// Concurrency is the number of inputs that can run at the same time, on all workers together.
-	// The farm keeps
-	// it with the job, see Client.LimitJob. With 0, a new job has no limit and a continued one keeps its limit;
-	// NoLimit removes that.
+	// The farm keeps it with the job, see Client.LimitJob. With 0, a new job has no limit and a
+	// continued one keeps its limit; NoLimit removes that.
 	Concurrency int
 	// StopAfter stops the job when this many inputs have failed after their retries. The farm then
 	// cancels all inputs behind the last of them, lets the earlier ones finish, and ends the job as
@@ -201,7 +200,7 @@ type MapRun struct {
 	inputs   iter.Seq2[json.RawMessage, error]
 	progress send.Progress
 	findings describe.Findings
-	mayJoin  bool // see joinRunning
+	mayJoin  bool // the map takes the ID of a running job with the same work, if there is one
 }
 
 // Map prepares a map over inputs. Range over Results to execute it:
@@ -358,7 +357,7 @@ func (r *MapRun) Submit(ctx context.Context) (*Job, error) {
 	return jobOrError(sealed, r.explain(err))
 }
 
-// explain returns the error of a stage as a *MapError, and nil for nil.
+// explain returns an error of the map as a *MapError, and nil for nil.
 func (r *MapRun) explain(err error) error {
 	if err == nil {
 		return nil

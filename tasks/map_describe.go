@@ -13,8 +13,8 @@ import (
 	"farm/tasks/internal/payload"
 )
 
-// describe is the first stage of a job: it translates the map for the others. Package internal/job
-// has them in order.
+// describe translates the map into the description from which the internal job packages check it,
+// submit it and read its results.
 func (r *MapRun) describe() *describe.Map {
 	s := &r.spec
 	m := &describe.Map{

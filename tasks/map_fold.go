@@ -7,9 +7,9 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// beginFold lets the farm execute the program in the fold's namespace, so that its variables have
-// their initial values. If the map continues an earlier one with the same ID, beginFold changes
-// nothing. It is describe.Map.BeginFold.
+// beginFold lets the farm execute the source of the fold in its namespace, so that its variables
+// have their initial values. If the map continues an earlier one with the same ID, beginFold
+// changes nothing. isNew reports that the job does not exist yet.
 func (r *MapRun) beginFold(ctx context.Context, source string) (isNew bool, err error) {
 	s := &r.spec
 	resets := !s.Continue && (source != "" || len(s.Command) == 0)
@@ -23,7 +23,9 @@ func (r *MapRun) beginFold(ctx context.Context, source string) (isNew bool, err 
 		r.dropFailedBegin(ctx)
 	case err != nil:
 		return false, err
-	case resets && job.Total > 0: // the ID of the task below protects the variables only as long as farm keeps that task
+	case resets && job.Total > 0:
+		// The job has begun. The ID of the resetting task prevents a second reset only as long as
+		// farm keeps that task, so do not submit it again.
 		return false, r.c.checkFoldAlone(ctx, job, job.Incomplete != "" || job.Resumable())
 	}
 	if !resets {

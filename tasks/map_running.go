@@ -7,8 +7,9 @@ import (
 	"farm/tasks/internal/job/send"
 )
 
-// joinRunning gives a map with Here and without an ID of its own the ID of the running job that it
-// repeats, if there is one.
+// joinRunning lets a map continue a running job with the same work, instead of writing the same
+// files a second time. It applies to a map with Here and without an ID, and gives it that job's ID.
+// The inputs that it reads for the comparison are kept for the submission.
 func (r *MapRun) joinRunning(ctx context.Context) error {
 	if !r.mayJoin || r.spec.Supplied != nil {
 		return nil

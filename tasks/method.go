@@ -20,10 +20,12 @@ import (
 // bytes.
 const maxPlainArguments = 128 << 10
 
-// arguments are the encoded arguments of a method.
+// arguments are the encoded arguments of a method. Small ones travel in the request. Large ones
+// travel as an attachment, which the client uploads in chunks. A subtask cannot have attachments,
+// so large arguments also keep their plain form as long as a subtask could carry it.
 type arguments struct {
-	plain [][]byte        // nil if they are too large even for a subtask
-	large *payload.Parcel // travels instead of plain, unless it is nil
+	plain [][]byte        // one value for each parameter; nil beyond the size limit of a subtask
+	large *payload.Parcel // the attachment; nil for small arguments
 }
 
 // Method returns a task that calls a deployed method, such as "Account.Deposit". Set Task.Namespace
@@ -47,8 +49,10 @@ func Method(name string, args ...any) Task {
 // its namespace.
 func (t *Task) callsDeployment() bool {
 	hasOtherCode := t.Source != "" || t.Handler != "" || len(t.Command) > 0
-	needsNamespace := t.Namespace != "" || t.arguments != nil // addMethod explains a missing namespace, and refuses a job
-	return t.Program == nil && kinds.CallsMethod(kinds.Target{Call: t.Call, HasOtherCode: hasOtherCode, InNamespace: needsNamespace})
+	// A task from Method counts even without a Namespace or in a job, so that the user gets an
+	// error about that mistake.
+	meantForNamespace := t.Namespace != "" || t.arguments != nil
+	return t.Program == nil && kinds.CallsMethod(kinds.Target{Call: t.Call, HasOtherCode: hasOtherCode, InNamespace: meantForNamespace})
 }
 
 // Method returns a task that calls a method of the program, such as "Shard.Assign". Each field of
@@ -92,12 +96,16 @@ func encodeArguments(args []any) (*arguments, error) {
 	return &arguments{plain: list}, nil
 }
 
-// addMethod completes the submission of a program if it calls a method.
+// addMethod adds the arguments of a method to a submission, and checks the call. The method belongs
+// to the task's Program, or to the deployment of its namespace. For other tasks, addMethod does
+// nothing.
+//
+// Work.IsMessage means that the method is called once with the encoded arguments, as for a message.
 func (t *Task) addMethod(s *api.Submit) error {
 	switch {
-	case t.arguments == nil && t.Namespace == "":
+	case t.arguments == nil && t.Namespace == "": // a function or a command
 		return nil
-	case t.arguments == nil:
+	case t.arguments == nil: // the user has set Call, and any arguments are JSON in Inputs
 	case t.Namespace == "":
 		return fmt.Errorf("the method %s needs a Namespace for its fields", t.Call)
 	case len(t.Inputs) > 0:
@@ -106,12 +114,15 @@ func (t *Task) addMethod(s *api.Submit) error {
 		s.Work.IsMessage = true
 	default:
 		s.Work.IsMessage, s.Work.Encoded = true, t.arguments.plain
+		// Inputs has the JSON of each encoded argument, which stays empty here.
 		s.Work.Inputs = make([][]byte, len(s.Work.Encoded))
 	}
 	if t.Program == nil && t.content().Arguments == nil {
-		s.Kind = "" // the leader adds it. A submission without a kind has no attachments, so it takes the short way of a cell
+		// A deployed call with small arguments has nothing to upload. Without a kind of work, the
+		// client skips the handling of attachments. The leader fills the kind in.
+		s.Kind = ""
 	}
-	s.Needs = kinds.WithLevel(s.Needs, kinds.MethodsLevel)
+	s.Needs = kinds.WithLevel(s.Needs, kinds.MethodsLevel) // the worker must support methods
 	return kinds.CheckMethod(t.Call, t.Job, len(t.Inputs))
 }
 

@@ -11,6 +11,9 @@ import (
 	"farm/internal/work/warning"
 )
 
+// A named set assigns a variable under an ID of the user. The namespace remembers that ID, so a
+// program that starts again skips the set instead of overwriting later results.
+
 // WithID returns a view for the setup of a program that may start again. Each variable that the
 // view sets, as with [Var.Push] and [Var.Scatter], is set only once under that ID, even if it has
 // changed since. The same ID with another value is ErrConflict. A call that is skipped says so with
@@ -40,8 +43,9 @@ func (n *Namespace) nameChange(q *api.SetKey, x *sentValue) {
 }
 
 // gatherSets returns a context that collects the outcomes of a named set in one or several
-// namespaces. The caller must call tell after the last set, to print one notice for all of them. If
-// ctx already collects outcomes, tell does nothing, because the creator of ctx tells the user.
+// namespaces. The caller must call the returned function after the last set, to print one notice
+// for all of them. If ctx already collects outcomes, that function does nothing, because the
+// creator of ctx tells the user.
 func gatherSets(ctx context.Context, id, key string) (_ context.Context, tell func()) {
 	if id == "" || warning.NamedSetsOf(ctx) != nil {
 		return ctx, func() {}

@@ -33,11 +33,11 @@ type Namespace struct {
 	c        *Client
 	name     string
 	stale    bool
-	id       string    // see WithID
+	id       string    // from WithID: names each set, so that it happens only once
 	snapshot *snapshot // if set, it has the variables to read
 
-	guest    *rendezvousGuest // see View.Together
-	frozenAt uint64           // see View.Frozen
+	guest    *rendezvousGuest // in View.Together: its first change waits for the other namespaces
+	frozenAt uint64           // from View.Frozen: the log index at which it is read, or 0
 }
 
 // Namespace returns the namespace with the given name.
@@ -475,6 +475,7 @@ func (n *Namespace) change(ctx context.Context, verb string, msg *api.Call) (*ap
 	}
 	r, err := n.sendChange(ctx, msg)
 	if err == nil {
+		// A notice without a receiver is logged, unless the caller has asked to cancel the timers.
 		isAskedFor := msg.GetDrop().GetCancel()
 		if notice := r.GetTask().GetNotice(); !warning.Tell(ctx, notice) && !isAskedFor {
 			warnOnce(notice)

@@ -39,8 +39,8 @@ type panicError struct{ what string }
 
 func (e *panicError) Error() string { return e.what }
 
-// callHandler calls the handler of an attempt. It stores the outcome in out, because there is no
-// return if the handler ends the goroutine.
+// callHandler calls the handler of an attempt. It stores the outcome through a pointer, because it
+// never returns if the handler calls runtime.Goexit.
 func callHandler(a *assignment, out *outcome) {
 	returned := false
 	defer func() {
@@ -118,6 +118,7 @@ func (o outcome) report(a *assignment) *api.Complete {
 		out.Error = e
 		c.Ending, c.Cause = o.ending(a), text.Clip(e.Kind+": "+e.Message, maxCause)
 	}
+	// A handler that has not returned may still use its transaction.
 	if o.waited == 0 {
 		live.addAccess(c)
 	}

@@ -14,6 +14,9 @@ import (
 	"farm/tasks/internal/conn"
 )
 
+// A parked task has failed for good or was cancelled. The farm keeps it, so that an operator can
+// retry or remove it. This file changes such tasks, one at a time or by a filter.
+
 // Retry runs a failed or cancelled task again, under the same ID. Its attempts keep counting, and
 // it has all its Retries again. It goes to the end of its queue. A deadline from Within starts
 // again; a Deadline in the past no longer applies. The timer of an object keeps a
@@ -215,11 +218,11 @@ type parkedTask struct {
 	finished     int64
 	order        uint64
 	after        []string
-	heard, final bool // see RetriedAnswers
+	heard, final bool // its client may know of the failure; the farm lets nobody retry it
 	keepsStart   bool // its start time has not come, and a retry waits for it
 	cautions     []string
 	unique       string
-	keyIsUnused  bool // see caution.KeyUnused
+	keyIsUnused  bool // no task with its unique key has succeeded since
 	hasRun       bool
 	source       source.Source
 }

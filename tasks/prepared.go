@@ -15,8 +15,10 @@ import (
 	"farm/internal/value/gotypes"
 )
 
-// The client makes the stored item of a large value itself, and only once for all namespaces that
-// need the same form. Package form explains the division of the work.
+// A value must be converted to the type of its variable before it is stored as an item. The leader
+// does that for small values. For a large value, the client asks the leader for the variable's
+// form, which describes the conversion, and makes and uploads the item itself. It does so only once
+// for all namespaces with the same form.
 
 const (
 	// preparedLevel is the feature level from which every node answers with forms, and accepts long
@@ -43,6 +45,7 @@ func (otherFormError) Error() string { return "the type of the variable has chan
 // doChange makes a call that changes the namespace. Its error can be otherFormError.
 func (n *Namespace) doChange(ctx context.Context, msg *api.Call) (*api.Reply, error) {
 	r, err := n.c.conn.Do(ctx, msg, true)
+	// An answer with a variable refuses the item, and has the present form.
 	if answer := r.GetVariable(); answer != nil {
 		return nil, otherFormError{answer.Unit}
 	}

@@ -9,11 +9,13 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// receiptsItem is the key of the receipts in Contents.Items, as in package namespace. The farm has
-// them beside the items.
+// A namespace keeps a receipt of each named task that has run in it, so that a repeated script
+// skips the task. The farm stores receipts apart from the variables, but an export has them as one
+// more item, with the key receiptsItem.
 const receiptsItem = "h/receipts"
 
-// withReceipts adds the receipts that begin in the answer with the items.
+// withReceipts adds the receipts to the contents of a namespace. The given answer has their first
+// page.
 func (n *Namespace) withReceipts(ctx context.Context, c *Contents, page *api.Namespace) (_ *Contents, err error) {
 	receipts := page.GetReceipts()
 	for len(page.GetNextReceiptsPage()) > 0 {

@@ -23,7 +23,9 @@ const (
 	minHold = 10 * time.Second
 )
 
-// reservation holds namespaces for one try of Update. A nil reservation holds nothing.
+// reservation holds namespaces for one try of Update, so that no other task can change them. In the
+// farm it is a task, which the client keeps alive by repeating its request. A nil reservation holds
+// nothing.
 type reservation struct {
 	c         *Client
 	request   *api.Commit
@@ -87,7 +89,8 @@ func (r *reservation) cancel(ctx context.Context) {
 	_, _ = r.c.conn.Do(ctx, &api.Call{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: r.request.Id}}}, false)
 }
 
-// commitID returns the ID for the commit.
+// commitID returns the ID for the commit: that of the reservation while it holds, and otherwise a
+// new one.
 func (r *reservation) commitID() string {
 	if r == nil || r.holding.Err() != nil {
 		return NewID()

@@ -9,6 +9,9 @@ import (
 	"farm/internal/work/warning"
 )
 
+// A script that starts again skips the work that has already run under its IDs. Each namespace
+// keeps a receipt of such work, which outlasts the task, but has only a small part of its result.
+
 // HasRun reports whether the task, step or loop with an ID has taken effect in the namespace, so
 // that the farm would skip it. The ID of a set has the form ID=VARIABLE.
 //
@@ -31,7 +34,8 @@ func (i *Info) goneError(part string) error {
 	return fmt.Errorf("%w: task %s has succeeded on %s, but farm no longer keeps %s", ErrNotFound, i.ID, warning.Date(i.RanAt), part)
 }
 
-// confirmSkip corrects stepPart.ranAt by the result of the part.
+// confirmSkip decides from the result of a part whether an earlier call has really run it. ranAt is
+// then the time of that run, and otherwise 0.
 func (p *stepPart) confirmSkip() {
 	switch i := p.info; {
 	case i == nil, i.State != Succeeded:

@@ -63,8 +63,9 @@ func (e *routine) wakeAt(deadline time.Time) {
 	e.timer.Reset(time.Until(deadline))
 }
 
-// checkDeadline interrupts the current attempt if its time is over, and detaches it if its grace is
-// over. The timer may have fired for an earlier deadline. The caller must hold the lock.
+// checkDeadline interrupts the current attempt if its time is over, and stops waiting for its
+// handler if the grace period after the interruption is over too. The timer may have fired for an
+// earlier deadline. The caller must hold the lock.
 func (r *runner) checkDeadline(e *routine) {
 	switch a := e.attempt; {
 	case a == nil || a.detached || time.Now().Before(e.deadline):
@@ -77,8 +78,8 @@ func (r *runner) checkDeadline(e *routine) {
 	}
 }
 
-// execute calls the handler of a, and then of each further attempt. If a handler ends the goroutine
-// with runtime.Goexit, a new goroutine continues.
+// execute calls the handler of the given attempt, if any, and then of each further one. If a
+// handler ends the goroutine with runtime.Goexit, a new goroutine continues.
 func (r *runner) execute(e *routine, a *assignment) {
 	var out outcome
 	defer func() {

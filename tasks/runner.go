@@ -22,12 +22,15 @@ const (
 	// expirySlack is how much earlier than the worker the farm can notice the deadline of a task.
 	// The worker counts the time from the arrival of the attempt.
 	expirySlack = time.Second
-	// awayLeases is the number of leases after which a worker without a leader considers its
-	// attempts lost. An election and a new connection can take one lease.
+	// A lease is the time for which the farm waits for a silent worker. awayLeases is the number of
+	// leases after which a worker without a leader considers its attempts lost. An election and a
+	// new connection can take one lease.
 	awayLeases = 2
 )
 
-// runner is the agent's executor for handlers.
+// runner runs the handlers of a worker. The agent keeps the connection to the leader, and decides
+// which attempts start. The runner is its executor: it calls each handler on a goroutine, ends its
+// context when necessary, and reports the outcome.
 type runner struct {
 	id          timeskip.ID
 	agent       *agent.Agent
@@ -54,7 +57,7 @@ type assignment struct {
 	cause       error // reason why the worker ended the context; nil if it has not
 	handler     *handler
 	input       json.RawMessage
-	lacksInput  bool            // the products of earlier jobs have not become its input, so the handler has not run
+	lacksInput  bool            // the results of earlier jobs have not become its input, so the handler has not run
 	visible     *Attempt        // the attempt as the handler sees it
 	interrupted time.Time       // when the worker ended the context; zero if it has not
 	seenIdle    bool            // a test has seen that the handler only waits, see mayCompute

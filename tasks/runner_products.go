@@ -15,6 +15,9 @@ import (
 	"farm/internal/work/mapjob"
 )
 
+// In a stage of a pipeline, a handler gets the products of earlier jobs, which are their results,
+// in place of an input. This file fetches them and converts them to the handler's input type.
+
 // stageInput describes the input of a handler, for the products of earlier jobs. The zero value
 // belongs to a handler that reads JSON itself, and gets the results as their jobs have stored them.
 type stageInput struct {

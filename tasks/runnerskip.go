@@ -7,6 +7,10 @@ import (
 	"farm/tasks/internal/timeskip"
 )
 
+// Package taskstest moves the clock of a farm in memory forward. These methods let a worker in the
+// same process follow: they tell when its handlers have come to rest and when its next timeout is
+// due, and they move its deadlines by the skipped time.
+
 // IsQuiescent implements timeskip.Worker.
 func (r *runner) IsQuiescent(farm timeskip.View) bool {
 	r.agent.Lock()
@@ -74,8 +78,8 @@ func (r *runner) Skip(d time.Duration) {
 	}
 }
 
-// mayReturnSoon reports whether the handler has not had its timeskip.Wait yet. Skipped time does
-// not count for it.
+// mayReturnSoon reports whether the handler has had less than timeskip.Wait of real time to return.
+// Skipped time does not count for such a handler.
 func (a *assignment) mayReturnSoon() bool { return a.isWithin(timeskip.Wait) }
 
 // isWithin reports whether the handler has started, or its context has ended, less than d ago.
@@ -83,8 +87,8 @@ func (a *assignment) isWithin(d time.Duration) bool {
 	return time.Since(a.Started) < d || time.Since(a.interrupted) < d
 }
 
-// mayCompute reports whether the process has been busy at each look since the handler's
-// timeskip.Wait, and timeskip.BusyWait is not over.
+// mayCompute reports whether the handler may be slow only because the process is busy. It reports
+// false once the process was seen idle, or after timeskip.BusyWait.
 func (a *assignment) mayCompute() bool {
 	if !a.seenIdle && a.isWithin(timeskip.BusyWait) {
 		a.seenIdle = !timeskip.Busy()

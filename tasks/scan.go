@@ -16,9 +16,9 @@ import (
 // ScanOptions says what [View.Scan] reads.
 type ScanOptions struct {
 	Variables []string
-	// Pages lets a scan that has lost its moment go on at a new one. Each row still belongs to one
-	// moment, but a sum over the rows can be wrong, and a namespace that was removed meanwhile has
-	// no values.
+	// Pages lets a scan go on at a new moment if the farm can no longer provide the old values.
+	// Each row still belongs to one moment, but a sum over the rows can be wrong, and a namespace
+	// that was removed meanwhile has no values.
 	Pages bool
 	// Repeatable promises that the function never calls NoRestart. A small scan then costs the farm
 	// less.
@@ -74,9 +74,9 @@ const (
 var errMomentLost = fmt.Errorf("%w: the farm could not keep the moment of the read, because its leader has changed, or because the read "+
 	"was too slow for the changes: try again, or accept values from different moments with --pages (ScanOptions.Pages)", ErrConflict)
 
-// Scan calls read with a scan of the view. A view from [Client.Select] matches its patterns again
-// at the moment of the scan. The members of a running loop have their values after the same round.
-// Calls and loops do not wait for a scan.
+// Scan calls the function read with a scan of the view. A view from [Client.Select] matches its
+// patterns again at the moment of the scan. The members of a running loop have their values after
+// the same round. Calls and loops do not wait for a scan.
 //
 //	err := view.Scan(ctx, tasks.ScanOptions{Variables: []string{"Money"}}, func(s *tasks.Scan) error {
 //		sum = 0
@@ -112,11 +112,13 @@ func (v *View) Scan(ctx context.Context, o ScanOptions, read func(*Scan) error) 
 	}
 }
 
-// run makes one try.
+// run makes one try. A moment is a log index. The node can hold it, which means keeping the old
+// values for the scan. The first try of a small, repeatable scan does without that.
 func (s *Scan) run(ctx context.Context, isFirst bool, read func(*Scan) error) error {
 	hasPatterns := isPattern(s.view.selection)
 	isSmall := len(s.names)*len(s.options.Variables) <= keysPerPage && !hasPatterns
-	s.begin(s.view.stale && isFirst, !(isFirst && isSmall && s.options.Repeatable))
+	needsHold := !(isFirst && isSmall && s.options.Repeatable)
+	s.begin(s.view.stale && isFirst, needsHold)
 	defer s.end(ctx)
 	if hasPatterns {
 		if err := s.matchPatterns(ctx); err != nil {
@@ -191,8 +193,8 @@ func (s *Scan) end(ctx context.Context) {
 // Names returns the namespaces of the scan in their order. The caller must not change the list.
 func (s *Scan) Names() []string { return s.names }
 
-// NoRestart says that results have left for good, so that the function of the scan must not run
-// again.
+// NoRestart declares that results were passed on and cannot be taken back, so that the function of
+// the scan must not run again.
 func (s *Scan) NoRestart() { s.hasDelivered = true }
 
 // Rows returns a pass over the namespaces in their order. An error is its last element.

@@ -133,10 +133,10 @@ type gathering struct {
 	kind      partKind // of the first part that is not null
 	first     string   // the namespace of that part
 	firstType string
-	nulls     int // parts that wait for the kind
+	nulls     int // null parts so far; they become elements only among single values
 }
 
-// check returns an error if only one of a part and the earlier ones is a list.
+// check returns an error if some parts are lists, and others are single values.
 func (g *gathering) check(namespace string, part gatheredPart) error {
 	if g.kind == nullPart {
 		g.kind, g.first, g.firstType = part.kind, namespace, part.typ

@@ -15,6 +15,9 @@ import (
 // A pass of a scan has three stages, which work at the same time. One goroutine fetches the next
 // page. Others prepare the rows of the page before, which includes the download of large values.
 // The caller's goroutine emits the rows in order.
+//
+// All rows belong to one moment, which is a log index. The moment is lost if the farm no longer has
+// the values of that index.
 
 const (
 	// keysPerPage is the greatest number of variables in a page, unless one row has more.
@@ -25,7 +28,7 @@ const (
 
 type passOptions struct {
 	typesOnly bool
-	downloads bool  // fill StoredValue.Unit before prepare; otherwise each read of a large value downloads it
+	downloads bool  // fetch large values before the callback gets the row, and not at each read
 	share     int64 // the most that one row counts towards viewReadBytes
 }
 
@@ -162,6 +165,7 @@ func (s *Scan) fetchPage(ctx context.Context, from int, typesOnly bool) (page []
 			}
 			row := page[len(page)-1]
 			row.snapshot.values[variableName{row.Namespace, keys[done].Key}] = replyOf(r, v)
+			// A stamp is protobuf's name for the content version of a namespace.
 			if i < len(list.Stamps) && list.Stamps[i].Namespace != "" {
 				row.Exists, row.snapshot.contentVersions[row.Namespace] = list.Stamps[i].Version > 0, list.Stamps[i]
 			}

@@ -33,8 +33,9 @@ func (c *Client) Select(ctx context.Context, selection string) (*View, error) {
 	return &View{c: c, names: names, selection: selection}, nil
 }
 
-// selectNames returns the names of a selection, at the moment that a snapshot holds. For nil, it
-// matches patterns in the present.
+// selectNames returns the names of a selection. Without a snapshot, patterns match the namespaces
+// that exist now. A scan passes its snapshot, so that they match those that existed at the log
+// index from which it reads the variables.
 func (c *Client) selectNames(ctx context.Context, selection string, at *snapshot) (names []string, err error) {
 	parts, err := patterns(selection)
 	if err != nil {
@@ -65,9 +66,14 @@ func isPattern(text string) bool { return strings.ContainsAny(text, "*?[") }
 // namesPerPage is the greatest number of names in one answer.
 const namesPerPage = 10_000
 
-// matchingNames is selectNames for one pattern.
+// matchingNames returns the sorted names that match one pattern. The snapshot can be nil.
+//
+// The pages have two cursors. One passes over the existing namespaces. With a snapshot, the other
+// passes over those that were removed after its index, and so still belong to the list.
 func (c *Client) matchingNames(ctx context.Context, pattern string, at *snapshot) (names []string, err error) {
-	for from, removedFrom, more := "", uint64(0), true; more; {
+	var from string
+	var removedFrom uint64
+	for more := true; more; {
 		q := &api.ListNamespaces{Pattern: pattern, Limit: namesPerPage, NamesOnly: true, From: from, RemovedFrom: removedFrom}
 		call := &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: q}}
 		if at != nil {
@@ -75,8 +81,10 @@ func (c *Client) matchingNames(ctx context.Context, pattern string, at *snapshot
 		}
 		r, err := c.conn.Do(ctx, call, false)
 		list := r.GetNamespaces()
-		isLost := errors.Is(err, ErrConflict) || (err == nil && list.GetAt() != q.At)
-		if at != nil && isLost {
+		// The node refuses an index whose state it no longer keeps, or answers for another index.
+		// The scan must then start again.
+		isOutdated := errors.Is(err, ErrConflict) || (err == nil && list.GetAt() != q.At)
+		if at != nil && isOutdated {
 			return nil, at.lose()
 		}
 		if err != nil {

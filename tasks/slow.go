@@ -18,8 +18,8 @@ type SlowStep struct {
 	Text                string // a sentence for people
 }
 
-// warnIfSlow logs the notice of a task with slow steps. Only one task of a namespace gets that
-// warning.
+// warnIfSlow logs the warning of a task that has loaded or encoded a whole large variable. The farm
+// gives that warning to only one task of a namespace.
 func warnIfSlow(t *api.Task) {
 	if len(t.GetSlow()) > 0 {
 		warnOnce(strings.TrimPrefix(t.Notice, "warning: "))

@@ -22,13 +22,15 @@ type variableName struct{ namespace, key string }
 // namespaces of the earlier ones are unchanged. If they have changed, the node answers from the
 // index that it has pinned for the snapshot; without one, the snapshot is outdated.
 //
-// The snapshot of a scan can instead hold its index. Its requests then need no content versions.
+// The check uses content versions, which protobuf calls stamps. Each identifies one content of a
+// namespace. The snapshot of a scan can instead hold its index: the node keeps the old values until
+// the scan releases them, so the requests need no check.
 type snapshot struct {
 	c               *Client
 	task            string // ID of the task whose handler reads, or empty
-	denied          bool   // the token of that task does not apply to a namespace in content versions
+	denied          bool   // the token of that task does not apply to a namespace that it has read
 	stale           bool
-	mayHold         bool   // the reader can hold the namespaces
+	mayHold         bool   // the reader may have reserved the namespaces, so that their tasks wait for it
 	pin             bool   // ask the node to keep the index; that costs more, so first tries do not
 	pinned          bool   // the node keeps it
 	scan            uint64 // with pin: ask the node to hold the index for the scan with this random number
@@ -70,8 +72,8 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 	return nil
 }
 
-// fetch makes one request for variables. The answer has the first of them, and at least one if
-// there are any.
+// fetch makes one request for variables. The answer can lack the later ones, but has at least one
+// if any are wanted.
 func (s *snapshot) fetch(ctx context.Context, keys []*api.GetKey, typesOnly bool) (*api.Reply, error) {
 	q := &api.ReadVariables{Keys: keys[:min(len(keys), api.MaxReadVariables)], Task: s.task, TypesOnly: typesOnly}
 	advances := false

@@ -10,6 +10,9 @@ import (
 	"farm/internal/work/warning"
 )
 
+// The source of a task is the reason why it exists, such as a client, a timer or a reply. An object
+// relies on its timers and replies, so the user gets a warning when one is cancelled or removed.
+
 // checkSourceFilter checks Filter.Source.
 func checkSourceFilter(name string) error {
 	if name == "" {
@@ -36,8 +39,8 @@ func warnAboutCancelled(ctx context.Context, cancelled map[source.Source]int) {
 	}
 }
 
-// warnAboutLoss names the loss of an object after the cancellation or removal of a task, which can
-// be nil.
+// warnAboutLoss warns if a cancelled or removed task, which can be nil, is a timer or a reply that
+// its object will miss. The last argument ends the sentence, as in " unless you retry it".
 func warnAboutLoss(ctx context.Context, t *api.Task, condition string) {
 	if State(t.GetState()) == Succeeded || t.GetFinalAnswer() { // its object has got it, or has ended it
 		return

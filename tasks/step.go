@@ -141,8 +141,8 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 	if kinds.ReceiverOf(t.Call) == "" {
 		return nil
 	}
-	// The role call cannot read messages. After the call, that refusal would look as if nothing had
-	// happened.
+	// A token with RoleCall cannot read messages. After the method has run, that refusal would look
+	// as if nothing had happened.
 	if _, err := v.c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMessages{ListMessages: &api.ListMessages{}}}, false); err != nil {
 		return fmt.Errorf("ask for messages: %w", err)
 	}

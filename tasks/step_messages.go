@@ -11,6 +11,9 @@ import (
 	"farm/internal/api"
 )
 
+// A step runs one task, its part, in each namespace of a view. The parts can send messages, which
+// are tasks too. This file waits for those messages, and reports their failures and files.
+
 // messageChoice says whether the steps of a view include their messages.
 type messageChoice int
 
@@ -26,9 +29,9 @@ const (
 // cancelled. They wait neither for timers, which are subtasks with a delay or a start time, nor for
 // the messages of other steps.
 //
-// A step cannot wait if it is detached, belongs to a job, or has a token with the role call. By
-// default, it then ends with its tasks. This view refuses such a step instead, and also one with a
-// Keep below 7 days.
+// A step cannot wait if it is detached, belongs to a job, or has a token with RoleCall. By default,
+// it then ends with its tasks. This view refuses such a step instead, and also one with a Keep
+// below 7 days.
 func (v *View) WithMessages() *View {
 	w := *v
 	w.messages = withMessages

@@ -15,6 +15,14 @@ import (
 	"farm/tasks/internal/conn"
 )
 
+// A step runs one task, its part, in each namespace of a view. Before it submits the parts, the
+// client opens a record of the step in the farm. With it, the farm holds back messages until the
+// parts have run, and a repeated command learns where the step has already succeeded. The record
+// expires, but each namespace keeps a receipt of a named step.
+//
+// There are four cases: a step with a generated ID is new, a named step may exist, a resumed step
+// must exist, and some steps, such as those of a job, do without a record.
+
 // opening is the request that creates the record of a step.
 type opening struct {
 	answered chan struct{}
@@ -80,8 +88,8 @@ func (s *step) submitPart(ctx context.Context, t *Task, msg *api.Submit) (*api.R
 	return s.c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
 }
 
-// refusesRecord reports whether a step must do without a record: its token has the role call, or
-// does not apply to all names, or a name is invalid. Each part then gets its own answer.
+// refusesRecord reports whether a step must do without a record: its token has RoleCall, or does
+// not apply to all names, or a name is invalid. Each part then gets its own answer.
 func refusesRecord(err error) bool { return errors.Is(err, ErrDenied) || errors.Is(err, ErrInvalid) }
 
 // openNamed opens a step that may exist.
@@ -217,14 +225,15 @@ func (s *step) takeIDs(x *api.Step) {
 	}
 }
 
-// farmTimeout is the time for which messages wait for a part that the client has not submitted.
-const farmTimeout = time.Minute
+// missingPartTimeout is the time for which messages wait for a part that the client has not
+// submitted.
+const missingPartTimeout = time.Minute
 
 // warnIfOvertaken adds a notice if messages have run before a part. The farm permits that only
-// after a failure, or after its patience has ended. A step with receipts holds its messages back
+// after a failure, or after missingPartTimeout. A step with receipts holds its messages back
 // instead.
 func (s *step) warnIfOvertaken(ctx context.Context, began time.Time) {
-	isLate := s.isRepeated || time.Since(began.Round(0)) >= farmTimeout // the wall clock includes a suspension
+	isLate := s.isRepeated || time.Since(began.Round(0)) >= missingPartTimeout // the wall clock includes a suspension
 	if !s.isRecorded || !isLate {
 		return
 	}
@@ -286,8 +295,8 @@ func (s *step) checkEarlierTasks(ctx context.Context, v *View) error {
 }
 
 // checkEarlierTask returns an error if the positions in the view have moved, which would give a
-// namespace a second task. It also does if Resume leaves out a part whose task has not succeeded.
-// With a short Keep, that task can have expired.
+// namespace a second task. It also returns one if Resume leaves out a part whose task has not
+// succeeded. A missing task passes if a short Keep can have let it expire.
 func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
 	isLeftOut := p.outcome == partChanged
 	t, err := s.c.findTask(ctx, p.id)

@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-// partTimes finds out whether a message can have overtaken a part in a step without a record. The
-// farm buffers no message of such a step. But a message enters its line when its sender ends, so it
-// is behind all parts that were due before.
+// partTimes finds out whether a message can have overtaken a part, which is the task of a step in
+// one namespace. The farm usually holds messages back until all parts have run, but it cannot for a
+// step of which it has no record. A message then enters the queue of its receiver when its sender
+// ends. So it is only safe if all parts were due before the first sender ended.
 type partTimes struct {
-	firstSent, lastDue   time.Time
-	sender, deferredTask string // the namespaces with these times
+	firstSent, lastDue    time.Time
+	sender, lastNamespace string // the namespaces with these times
 }
 
 // add takes the outcome of a part, which can be nil.
@@ -19,7 +20,7 @@ func (c *partTimes) add(part *Info, delay time.Duration) {
 		return
 	}
 	if due := part.Submitted.Add(delay); due.After(c.lastDue) {
-		c.lastDue, c.deferredTask = due, part.Namespace
+		c.lastDue, c.lastNamespace = due, part.Namespace
 	}
 	isFirst := c.sender == "" || part.Finished.Before(c.firstSent)
 	if part.sentUnordered && isFirst {
@@ -29,10 +30,10 @@ func (c *partTimes) add(part *Info, delay time.Duration) {
 
 // warnings returns a notice if a part has sent messages before the last part was due.
 func (c *partTimes) warnings() []string {
-	if c.sender == "" || c.sender == c.deferredTask || c.firstSent.After(c.lastDue) {
+	if c.sender == "" || c.sender == c.lastNamespace || c.firstSent.After(c.lastDue) {
 		return nil
 	}
 	const text = "warning: %s has sent messages before the step reached %s, so a task may have seen messages of its own step; " +
 		"the farm cannot prevent that in a job, with the role call, or in a step that a single task or an earlier release has begun"
-	return []string{fmt.Sprintf(text, c.sender, c.deferredTask)}
+	return []string{fmt.Sprintf(text, c.sender, c.lastNamespace)}
 }

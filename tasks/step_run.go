@@ -31,7 +31,7 @@ const (
 // idle, and fetching all results at once could exhaust the client's memory. So each part of the
 // step passes three stages, and each stage runs ahead of the next one:
 //
-//	submitAll  submits the task, and often gets the result with the answer (step_submit.go)
+//	submitAll  submits the task, and often gets the result with the answer
 //	collect    starts a reader, which waits for the result if it is still missing
 //	deliver    passes the result to the caller, and forgets it
 //
@@ -53,8 +53,8 @@ type step struct {
 	times      partTimes
 
 	roomTurn chan struct{} // has a token while a refused submission tries again
-	isPaced  bool          // see pacedParallel
-	isSlow   atomic.Bool   // see takeCredit
+	isPaced  bool          // the tasks have deadlines, so only a few are submitted at a time
+	isSlow   atomic.Bool   // a submission has waited in vain for credit, so later ones do not wait
 
 	mu      sync.Mutex
 	drained sync.Cond // wakes awaitCaller when held changes
@@ -65,10 +65,10 @@ type step struct {
 // stepPart is the part of a step in one namespace.
 type stepPart struct {
 	namespace, id string
-	reader        func()        // see startReader
+	reader        func()        // waits for its result
 	handover      atomic.Bool   // it has a submission, and neither startReader nor endSubmission was called
 	read          chan struct{} // closed when its reader has ended
-	mayBeLive     atomic.Bool   // a guess for hasLiveTask
+	mayBeLive     atomic.Bool   // the farm may have its task, unfinished
 	ranAt         int64         // when an earlier call has run its task with success, or 0
 	earlierOrder  uint64        // Info.Order of that task, if the step has no record
 	sentNothing   bool          // as in Info; deliver sets it
@@ -176,9 +176,10 @@ func (s *step) readers() int {
 	return stepParallel
 }
 
-// collect calls read for several parts at once, and delivers their results in order. It stops
-// delivering at the first undecided part, and returns that part and all later ones. If the user
-// interrupts a step in a, b and c while only b still runs, collect delivers a and returns b and c.
+// collect fetches the results of several parts at once with a callback, and delivers them in order.
+// It stops delivering at the first undecided part, and returns that part and all later ones. If the
+// user interrupts a step in a, b and c while only b still runs, collect delivers a and returns b
+// and c.
 func (s *step) collect(parts []*stepPart, read func(*stepPart)) (undelivered []*stepPart) {
 	for _, p := range parts {
 		p.read = make(chan struct{})

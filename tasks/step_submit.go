@@ -14,9 +14,10 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// One call can both submit a task and wait for its result, which saves the farm a read. But the
-// connection keeps such a call in memory until the task ends, and it limits the size of its pending
-// calls. A large step could use up that limit, and block all other calls of the client.
+// A step submits one task, its part, for each namespace. One call can both submit a task and wait
+// for its result, which saves the farm a read. But the connection keeps such a call in memory until
+// the task ends, and it limits the size of its pending calls. A large step could use up that limit,
+// and block all other calls of the client.
 //
 // So a submission waits for its result only if it gets credit from a smaller budget, which all
 // steps of the client share. The budget suffices for about 4,000 small tasks. A submission without

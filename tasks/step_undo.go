@@ -25,7 +25,7 @@ import (
 // The last 8 steps can be undone, the newest first, and a loop counts as one step. Undo removes the
 // waiting and failed tasks of the step, so only its running tasks are an obstacle. It keeps the
 // messages of senders that it does not restore, and logs a warning with their number. It also takes
-// back the cells and sets that have repaired a failed loop.
+// back the changes, by cells or by setting variables, with which a user has repaired a failed loop.
 func (v *View) Undo(ctx context.Context, step string) (restored []string, err error) {
 	x, err := v.c.findStep(ctx, step, true)
 	if whole := stepOfTask(step); whole != "" && x == nil && err == nil { // a history shows only the IDs of tasks

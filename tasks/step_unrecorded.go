@@ -13,9 +13,11 @@ import (
 	"farm/internal/work/group"
 )
 
-// A step has no record if it belongs to a job, if release 0.8 or an earlier one has begun it, or if
-// the farm refuses the record (see refusesRecord). The client then finds the step by the IDs of its
-// tasks. All of that is in this file, which gets no new rules.
+// A step runs one task, its part, in each namespace of a view, and the farm usually keeps a record
+// of it. A step has no record if it belongs to a job, if release 0.8 or an earlier one has begun
+// it, or if the farm refuses the record, for example to a token with RoleCall. The client then
+// repeats, resumes and undoes the step by the IDs of its tasks. All of that is in this file, which
+// gets no new rules.
 
 // beginUnrecorded prepares a step that has no record.
 func (s *step) beginUnrecorded(ctx context.Context, v *View) error {
@@ -48,8 +50,8 @@ func (s *step) recall(ctx context.Context, v *View) error {
 	return s.checkEarlierTasks(ctx, v)
 }
 
-// wasUndone reports whether the farm has the mark of View.Undo. The submissions report a farm that
-// does not answer.
+// wasUndone reports whether the farm has the task with which View.Undo marks an undone step. It
+// ignores errors, because the submissions report a farm that does not answer.
 func (s *step) wasUndone(ctx context.Context) bool {
 	mark, _ := s.c.findTask(ctx, undoMark(s.task.ID))
 	return mark != nil
@@ -69,8 +71,8 @@ func (s *step) adoptSingleTask(ctx context.Context) error {
 	return err
 }
 
-// hasBegun reports whether the farm has the first task of the step. The submissions report a farm
-// that does not answer.
+// hasBegun reports whether the farm has the first task of the step. It ignores errors, like
+// wasUndone.
 func (s *step) hasBegun(ctx context.Context) bool {
 	first, _ := s.c.findTask(ctx, s.all[0].id)
 	return first != nil
@@ -143,7 +145,7 @@ func (u *undoing) findTasks(ctx context.Context) error {
 	err := u.view.each(func(i int, n *Namespace) error {
 		id := group.TaskID(u.step, i)
 		t, err := c.farm.TaskWithOptions(ctx, id)
-		if errors.Is(err, ErrNotFound) && len(u.view.names) == 1 { // see adoptSingleTask
+		if errors.Is(err, ErrNotFound) && len(u.view.names) == 1 { // a single task can have the ID of the step
 			id = u.step
 			t, err = c.farm.TaskWithOptions(ctx, id)
 		}
@@ -197,6 +199,7 @@ func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace,
 		return nil, fmt.Errorf("%w: it has unfinished tasks: wait for them, or cancel them", ErrConflict)
 	}
 	prefix := undoMark(u.step)
+	// The newest version comes first. The undo restores the newest one that the step has not made.
 	versions := r.GetHistory().GetVersions()
 	before := slices.IndexFunc(versions, func(v *api.Version) bool { return !u.owns(v) })
 	if before < 0 {

@@ -337,6 +337,7 @@ func (l *liveAttempt) addAccess(c *api.Complete) {
 		return
 	}
 	switch a, outdated := tx.close(); {
+	// A read was outdated, so the handler must run again, and nothing of this attempt counts.
 	case outdated && c.Ending != api.Ending_STOPPED:
 		c.Ending, c.Access, c.Submits, c.Outcome = api.Ending_INCOMPLETE, a, nil, &api.Outcome{}
 	case c.Ending == api.Ending_SUCCESS && len(a.Reads)+len(a.Sets) > 0, c.Ending == api.Ending_BLOCKED:

@@ -14,11 +14,11 @@ import (
 	"farm/internal/api"
 )
 
-// A running loop must get the sets of a view between the same two rounds. So the client first
-// submits a rendezvous, which is a task that does nothing, and then all sets as tasks that depend
-// on it. The loop runs on meanwhile. When the farm has all sets, the client commits the rendezvous,
-// and they wait together for the end of the round. If the client dies before, the rendezvous
-// expires, and no namespace changes.
+// A running loop must get the sets of a view, which each change a variable in one namespace,
+// between the same two rounds. The client first submits a rendezvous, which is a task that does
+// nothing, and then all sets as tasks that depend on it. The loop runs on meanwhile. When the farm
+// has all sets, the client commits the rendezvous, and they wait together for the end of the round.
+// If the client dies before, the rendezvous expires, and no namespace changes.
 
 // Together is like Each, but if a loop runs in the view, the first variable that each call of fn
 // sets or removes reaches the loop between the same two rounds. If one call fails before that, none
@@ -164,6 +164,7 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 		return r, err
 	}
 	g.arrive(n.name, nil)
+	// Free the turn during the wait, or the later namespaces could never send their sets.
 	<-g.r.turns
 	<-g.r.ended
 	g.r.turns <- struct{}{}

@@ -70,6 +70,7 @@ func (a *assignment) checkSnooze(e *snoozeError) error {
 		return DoNotRetry(fmt.Errorf("%w: WaitForChange would discard %s: wait first, or succeed and submit a task that waits", ErrInvalid, changes))
 	case limited && !e.until.After(time.Unix(0, a.Assign.Now)):
 		return DoNotRetry(errors.New("the handler waits for a change until " + e.until.UTC().Format(time.RFC3339) + ", but that time has passed"))
+	// Without a read, only the time can end the wait.
 	case !hasRead && limited:
 		return Snooze(e.until.Sub(now))
 	case !hasRead:

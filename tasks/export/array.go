@@ -15,8 +15,8 @@ import (
 	"farm/tasks"
 )
 
-// writeArray writes a .npy file. Its header comes last, so a pipe or a compressor gets a copy of
-// the finished file.
+// writeArray writes a .npy file. Its header is only known at the end, so a pipe or a compressor
+// gets a copy of the finished file.
 func (r *Request) writeArray(ctx context.Context, out *tablefile.Output, inPlace bool) error {
 	if inPlace {
 		return r.buildArray(ctx, out.File)

@@ -8,9 +8,9 @@
 // The name of the file chooses the format: .parquet, .csv, .tsv, .xlsx, .json, or .npy for an array
 // of NumPy. Other names get JSON Lines, and a further .gz or .zst compresses the file.
 //
-// All values belong to one moment. They come from their stored form, so NaN, negative zero, bytes,
-// times and 64-bit integers arrive exactly. The process holds about one namespace in memory, and
-// the others in temporary files.
+// All values belong to one moment, as in a snapshot of the farm. They come from their stored form,
+// so NaN, negative zero, bytes, times and 64-bit integers arrive exactly. The process holds about
+// one namespace in memory, and the others in temporary files.
 package export
 
 import (
@@ -153,9 +153,9 @@ func (r *Request) write(ctx context.Context, out *tablefile.Output, content reco
 	return notes, out.Finish()
 }
 
-// scan calls add for each namespace, whose values either exist or have tasks.ErrNotFound. It calls
-// begin before the first one, and again whenever the farm has lost the moment. mayLack means that a
-// namespace need not have each variable.
+// scan calls add for each namespace, whose values either exist or have tasks.ErrNotFound. If the
+// farm can no longer provide the values of one moment, the scan starts over. The callback begin
+// runs before each such pass. mayLack means that a namespace need not have each variable.
 func (r *Request) scan(ctx context.Context, mayLack bool, begin func() error, add func(*tasks.Row) error) error {
 	return r.view.Scan(ctx, tasks.ScanOptions{Variables: r.variables, Pages: r.Pages, Repeatable: true}, func(s *tasks.Scan) error {
 		if err := begin(); err != nil {

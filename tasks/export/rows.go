@@ -169,7 +169,8 @@ func appendKey(object []byte, before byte, key string) []byte {
 	return append(plainjson.AppendText(append(object, before), key), ':')
 }
 
-// writeValue calls each with the rows or the cell of a variable, unless the namespace lacks it.
+// writeValue passes the rows or the table cell of a variable to a callback, unless the namespace
+// lacks the variable.
 func (f *rowFile) writeValue(row *tasks.Row, variable int, each func([]byte) error) error {
 	x := row.Values[variable]
 	if len(x.Unit) == 0 {

@@ -13,11 +13,12 @@ import (
 )
 
 // spool keeps the stored values of a scan in a temporary file. The types of the columns are known
-// only after the last namespace, and the farm can release its moment before the slow work on the
+// only after the last namespace, and the farm can release its snapshot before the slow work on the
 // rows begins.
 //
-// The file has the name of each namespace, and then the root and the unit of each variable. Roots
-// and lengths are varints.
+// The file has the name of each namespace, and then the root and the unit of each variable. A unit
+// is the encoded value, and the root is the index of the variable in it. Roots and lengths are
+// varints.
 type spool struct {
 	file       *os.File
 	out        *bufio.Writer // keeps an error for the next call

@@ -10,6 +10,10 @@ import (
 	"farm/tasks/internal/timeskip"
 )
 
+// A worker is quiescent if it has all attempts that the farm has assigned to it, and each of its
+// handlers has had enough real time to return. The clock moves only then, so that a quick handler
+// does not seem to run throughout the skipped time.
+
 const (
 	// quiescencePoll is the time between two looks at workers that are not quiescent.
 	quiescencePoll = time.Millisecond

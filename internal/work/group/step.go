@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// The tasks of a step without an ID of its user have IDs like other generated ones. The ID of such
-// a step is a stem and blanks, in which each task has its position.
+// A step runs one task in each namespace of a group. If the user gives the step no ID, its
+// generated ID is a stem followed by StepBlanks. Each task replaces the blanks with its position in
+// base 32, so that its ID looks like any other generated ID.
 const (
 	StepBlanks     = "___"
 	StepStemLength = 23

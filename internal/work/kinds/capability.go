@@ -79,9 +79,10 @@ func LevelCapability(level uint64) string { return levelPrefix + strconv.FormatU
 
 const levelPrefix = "level:"
 
-// Some work has the need level:N, which every worker meets below level 12. Such needs are a part of
-// stored tasks, schedules and deployments: nodes recognize work by some of them, and compare the
-// others when a request is repeated. So these numbers never change.
+// Work that uses a feature has the need level:N, with N from this list. Every worker meets the
+// needs below level 12, but they cannot be dropped: stored tasks, schedules and deployments contain
+// them, nodes recognize work by some of them, and nodes compare them when a request is repeated. So
+// these numbers never change.
 const (
 	FirstNeededLevel = 3  // no task needs a lower level
 	AttributesLevel  = 4  // a bundle whose files have their modes
@@ -132,8 +133,9 @@ func WithLevel(needs []string, level uint64) []string {
 // sandbox. No task needs it.
 const noSandboxPrefix = "no-sandbox:"
 
-// WithOutsider follows the token in the assignment of a task that another token has started or
-// chosen. No token has such an ID, so a worker of any release keeps the task in the sandbox.
+// WithOutsider is appended to the token's ID in the assignment of a task that another token has
+// started or chosen. The result matches no token, so a worker of any release keeps the task in the
+// sandbox.
 const WithOutsider = "+outsider"
 
 // NoSandboxCapability returns the capability of a worker without the sandbox. owner is the only

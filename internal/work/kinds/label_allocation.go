@@ -7,14 +7,14 @@ import "strings"
 // they run no other job. A worker without a mark serves all jobs with its hash.
 const AllocationLabel = "slurm-options"
 
-// jobMark is part of a rule of the scheduler, see its file internal/placement/allocation.go.
+// jobMark separates the hash from the mark of a job. The scheduler's placement depends on it.
 const jobMark = ".job-"
 
 // AllocationOfJob returns the value of AllocationLabel for the allocations of one job.
 func AllocationOfJob(hash, mark string) string { return hash + jobMark + mark }
 
-// SharedAllocation returns the other value of a label with which a worker also meets the need for a
-// value. It reports false if there is none.
+// SharedAllocation returns the hash without the mark, if the label names the allocations of one
+// job. A worker with only that hash also meets the need. It reports false for any other label.
 func SharedAllocation(key, value string) (string, bool) {
 	hash, _, hasMark := strings.Cut(value, jobMark)
 	return hash, hasMark && key == AllocationLabel

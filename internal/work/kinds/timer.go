@@ -16,8 +16,8 @@ func TimerTitle(id, method string) string {
 	return fmt.Sprintf("%s (%.200s)", id, method)
 }
 
-// TimerList returns a text such as "7 timers: a, b and 5 more", from their number and the first
-// titles. The scheduler stores it.
+// TimerList returns a text such as "7 timers: a, b and 5 more", from the number of timers and the
+// titles of the first few. The scheduler stores the text, so the wording must not change.
 func TimerList(count int, titles []string) string { return list("timer", count, titles) }
 
 // RequestTitle names a request for people, with the method that gets its reply.

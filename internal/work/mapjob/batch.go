@@ -52,8 +52,8 @@ func YieldAfter(a *api.Assign, w *api.Work) time.Duration {
 	return 0
 }
 
-// InPart reports whether the input of a batch with this index belongs to a part of its fold. nil is
-// the whole batch.
+// InPart reports whether the input with this index in a batch lies in a range. A nil range stands
+// for the whole batch.
 func InPart(part *api.InputRange, index int) bool {
 	return part == nil || part.First <= uint64(index) && uint64(index) < part.First+part.Count
 }
@@ -66,8 +66,8 @@ func GivenInputs(w *api.Work) [][]byte {
 	return w.GetInputs()
 }
 
-// CutInputs removes the inputs from a batch. The returned function gives the batch a range of these
-// inputs.
+// CutInputs removes the inputs from a batch, so that it can be divided. The returned function puts
+// a range of these inputs back, and adjusts the position of the first one.
 func CutInputs(w *api.Work) (keep func(from, to int)) {
 	first, inputs, originals := w.First, w.Inputs, w.Originals
 	w.Inputs, w.Originals = nil, nil

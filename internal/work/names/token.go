@@ -5,11 +5,12 @@ import (
 	"strings"
 )
 
-// tokenIDDigits is the number of hexadecimal digits behind the last dot of a scheduler.TokenID.
+// tokenIDDigits is the number of hexadecimal digits after the last dot of a TokenID.
 const tokenIDDigits = 8
 
-// CheckTokenFilter refuses the name of a token in a filter. It would select nothing, as if the
-// token had no tasks. The text of the error continues a sentence that begins with the value.
+// CheckTokenFilter returns an error unless a filter is empty or the ID of a token. A token's mere
+// name would select nothing, as if the token had no tasks. The text of the error continues a
+// sentence that begins with the value.
 func CheckTokenFilter(s string) error {
 	dot := strings.LastIndexByte(s, '.')
 	digits := s[dot+1:]

@@ -7,6 +7,11 @@ import (
 	"strings"
 )
 
+// Many tasks can wait for the same thing, such as a value in an empty channel. If one of them has
+// to wait, running the others is useless. This file recognizes such tasks by the first wait in
+// their code, the guard. For example, all cells in one namespace that begin with "farm.Wait(ready)"
+// have the same guard. The search gives up at any branch or assignment before the wait.
+
 // Condition describes for what a run waits, and how it has used channels. See api.Condition.
 type Condition struct {
 	Guard                       uint64
@@ -55,7 +60,7 @@ type search struct {
 	imported bool            // the task does not run in the scope
 }
 
-// first reads straight code up to the first call that can wait.
+// first reads code without branches up to the first call that can wait, and returns its guard.
 func (s search) first(list []lexeme) (Guard, bool) {
 	var open []int // positions of open parentheses
 	statement := 0 // position of the current statement
@@ -86,8 +91,8 @@ func (s search) first(list []lexeme) (Guard, bool) {
 	return Guard{}, false
 }
 
-// pass records the names that a statement defines, and reports whether the search can continue
-// after it.
+// pass marks the names that a statement defines as private, and reports whether the search can
+// continue after the statement.
 func (s search) pass(statement []lexeme) bool {
 	defines := slices.IndexFunc(statement, func(l lexeme) bool { return l.kind == token.DEFINE })
 	if kindAt(statement, 0) == token.VAR {
@@ -118,13 +123,15 @@ func insideWait(list []lexeme, open []int) bool {
 	return slices.Equal(callee, waitCall)
 }
 
-var waitCall = []string{"farm", "Wait"}
+const farmPackage, waitFunction = "farm", "Wait"
+
+var waitCall = []string{farmPackage, waitFunction}
 
 // maxSelectors is the greatest number of names in the callee of a guard.
 const maxSelectors = 8
 
 // calleeBefore returns the names in "a.b.c(" for the parenthesis at a position, and none if it only
-// groups. plain is false for other calls.
+// groups. plain is false if the callee is not such a list of names, as in "f()(" or "a[i](".
 func calleeBefore(list []lexeme, at int) (names []string, plain bool) {
 	if k := kindAt(list, at-1); k != token.IDENT {
 		return nil, k != token.RPAREN && k != token.RBRACK && k != token.RBRACE
@@ -177,6 +184,7 @@ func (s search) guardOf(callee []string, arguments []lexeme) (Guard, bool) {
 	return Guard{}, false
 }
 
+// inFunction continues the search in the source of a called function, whose parameters are private.
 func (s search) inFunction(src string) (Guard, bool) {
 	list := scan(src)
 	body := slices.IndexFunc(list, func(l lexeme) bool { return l.kind == token.LBRACE })

@@ -1,6 +1,10 @@
 // Package nsimport finds the namespaces that a cell imports, those that it writes, and the
 // condition for which it waits first. It reads tokens and builds no syntax tree, so its time is
 // linear, and nodes can use it for source that they do not trust.
+//
+// A cell is a piece of Go code that runs in a namespace. With the import path "ns/NAME" it reaches
+// the variables and functions of another namespace. "The library" is package farm/coord, whose
+// channels, barriers and semaphores can make a task wait.
 package nsimport
 
 import (

@@ -12,12 +12,13 @@ import (
 // checkpointCall is the function of package farm that saves a checkpoint.
 const checkpointCall = "SaveCheckpoint"
 
-// NeedsStores reports whether a cell, or a declaration of its namespace, names farm.Wait or another
-// namespace, or can use the library. A task with such code can end without a result, and then runs
-// again. With forCheckpoints, farm.SaveCheckpoint counts too. imports has the paths that the
-// namespace has imported, by their aliases.
+// NeedsStores reports whether a loop with this cell must store its state after each round. That is
+// so if the cell, or a declaration of its namespace, names farm.Wait or another namespace, or can
+// use the library: a task with such code can end without a result, and then runs again. With
+// forCheckpoints, farm.SaveCheckpoint counts too. imports has the paths that the namespace has
+// imported, by their aliases.
 func NeedsStores(cell string, imports map[string]string, declarations iter.Seq[string], forCheckpoints bool) bool {
-	calls := []string{waitCall[1]}
+	calls := []string{waitFunction}
 	if forCheckpoints {
 		calls = append(calls, checkpointCall)
 	}
@@ -56,7 +57,7 @@ func selects(src string, imports map[string]string, calls []string) bool {
 			continue
 		}
 		imported := imports[t.older.text]
-		isCall := imported == waitCall[0] && slices.Contains(calls, t.now.text)
+		isCall := imported == farmPackage && slices.Contains(calls, t.now.text)
 		if isCall || strings.HasPrefix(imported, Prefix) {
 			return true
 		}

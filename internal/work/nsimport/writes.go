@@ -32,8 +32,9 @@ type Members struct {
 	UsesLibrary bool
 }
 
-// WrittenByCalls returns the imports in which a cell calls code that seems to change them. It calls
-// members once for each namespace in which the cell calls anything.
+// WrittenByCalls returns the imports in which a cell calls code that seems to change them. The
+// callback describes a namespace, and is used once for each namespace in which the cell calls
+// anything.
 func WrittenByCalls(src string, members func(namespace string) *Members) (namespaces []string) {
 	names, checks := map[string]string{}, map[string]*callCheck{}
 	for _, im := range List(src) {
@@ -48,7 +49,7 @@ func WrittenByCalls(src string, members func(namespace string) *Members) (namesp
 			checks[name] = &callCheck{Members: members(name), seen: map[string]bool{}}
 		}
 		k := checks[name]
-		unknown := !k.Variables[c.member] && k.Sources[c.member] == nil // an earlier task in the line may declare it
+		unknown := !k.Variables[c.member] && k.Sources[c.member] == nil // a task that runs earlier may declare it
 		if !k.written && (unknown || c.method == "" && k.writes(c.member) || c.method != "" && k.writes("."+c.method)) {
 			k.written, namespaces = true, append(namespaces, name)
 		}
@@ -131,12 +132,13 @@ func (c call) last() string {
 
 var changingBuiltins = map[string]bool{"delete": true, "clear": true, "copy": true}
 
+// sideEffectsOf finds the assignments and calls in a list of tokens.
 func sideEffectsOf(list []lexeme) sideEffects {
 	e := sideEffects{locals: map[string]bool{}}
 	closing := closingBrackets(list)
-	origins := map[string]call{}
-	var pending []assignment // operands before a comma
-	next := -1               // position of the operand that follows them
+	origins := map[string]call{} // after "x := a.b", the local x refers to a.b
+	var pending []assignment     // operands before a comma
+	next := -1                   // position of the operand that follows them
 	for i, l := range list {
 		before := kindAt(list, i-1)
 		if l.kind != token.IDENT || before == token.PERIOD {

@@ -14,7 +14,7 @@ import (
 //
 // This code knows nothing about the scheduler, and never ends a process.
 
-// BugExitCode is the exit code of a node or tool that ends with an BugError.
+// BugExitCode is the exit code of a node or tool that ends with a BugError.
 const BugExitCode = 73
 
 // ErrBugExit means that the process of a node has ended with BugExitCode.
@@ -29,9 +29,9 @@ type BugError struct {
 	Entry uint64 // index of the log entry that cannot be applied; 0 if no entry is the cause
 	Cause any    // the value of the panic
 	Stack []byte
-	// Late marks a panic while the scheduler stored its changes. A node does that some time after
-	// it has answered their commands, so a backup that ends before the cause can lack acknowledged
-	// changes.
+	// Late marks a panic while the scheduler stored its changes. A node stores changes some time
+	// after it has answered the commands that made them, so a backup that ends before the cause can
+	// lack acknowledged changes.
 	Late bool
 }
 
@@ -88,8 +88,8 @@ func LastBugEntry(dir string) (last uint64, err error) {
 	return last, err
 }
 
-// ProvokeBug lets a test panic in the middle of a log entry. A machine calls it with its
+// ProvokeBug lets a test panic in the middle of a log entry. The state machine calls it with its
 // *scheduler.State after each command, and with a nil command after it has advanced the clock or
-// stored its changes. Only test files may set it, before they open a machine, so no released
+// stored its changes. Only test files may set it, before they open a state machine, so no released
 // program can.
 var ProvokeBug func(state, command any)

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Caller is a token with the role call. A service holds it, so no person sees its expiry coming.
+// Caller is a token with the role "call", which can only call deployed objects. A service holds it,
+// so no person sees its expiry coming.
 type Caller struct {
 	Token    string
 	Expires  int64

@@ -9,6 +9,9 @@ import (
 	"farm/internal/api"
 )
 
+// The farm stores files and large values in chunks, of which the nodes keep copies. Each node
+// reports how many chunks it lacks, with a digest of them, so equal digests mean the same chunks.
+
 // maxLackTime is the time for which a node can lack a chunk before that is a problem.
 const maxLackTime = 10 * time.Second
 

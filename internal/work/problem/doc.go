@@ -1,4 +1,4 @@
-// Package problem words what is wrong with a farm as a whole, each time with its cause and its
+// Package problem describes what is wrong with a farm as a whole, each time with its cause and its
 // remedy. Package warning does the same for one request.
 //
 // [Find] is the one definition of a farm's problems: work that fails, has stopped or is about to

@@ -72,11 +72,11 @@ type Facts struct {
 	// ExpiredFailures has the failed tasks that their own retention period has removed early, by
 	// queue.
 	ExpiredFailures map[string]ExpiredFailures
-	// SlotOccupants has a list for the ID of each worker.
+	// SlotOccupants has, by worker ID, the deployments that fill slots for which other calls wait.
 	SlotOccupants map[string][]SlotOccupant
-	// Shortages has a list for the ID of each worker.
+	// Shortages has, by worker ID, the deployments whose slots the worker cannot fill.
 	Shortages map[string][]*api.SlotShortage
-	// Reads has the methods without a worker first.
+	// Reads has the methods whose reads get no answer. Those without a worker come first.
 	Reads []FailingReads
 	// LostUsers names what has lost chunks, as in "job render".
 	LostUsers []string
@@ -135,7 +135,7 @@ type finder struct {
 // Near reports whether the usage of a limit is a problem.
 func Near(used, limit uint64) bool { return used*100 > limit*NearPercent }
 
-// lowFactor times the space that a node needs is the free space below which its disk is low.
+// A disk is low if its free space is less than lowFactor times the space that its node needs.
 const lowFactor = 2
 
 func hasLowDisk(n *api.NodeInfo) bool { return n.Room < lowFactor*n.LeastRoom }

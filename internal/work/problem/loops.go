@@ -8,7 +8,8 @@ import (
 	"farm/internal/api"
 )
 
-// problemLosses is the number of lost store intervals in a row that are a problem.
+// A store interval is the rounds of a loop between two stores. If it is lost, those rounds run
+// again. problemLosses is the number of such losses in a row that are a problem.
 const problemLosses = 3
 
 // loops finds the loops that do not continue by themselves, or only when a limit has passed, the

@@ -10,11 +10,15 @@ import (
 	"farm/internal/api"
 )
 
+// The farm keeps failed messages, timers and subtasks until somebody retries or removes them. Their
+// number is limited for each destination, and at the limit the farm holds back the work that sends
+// more. This file reports these limits, and failed tasks that were removed early.
+
 // keptFailureUnits has the units of the limits of kept failures, by the names of these limits.
 var keptFailureUnits = map[string]string{"kept_failures": "failed tasks", "kept_failure_bytes": "bytes of failed tasks"}
 
-// endKeptFailures is the one remedy that names a change of a selection, because only such a change
-// lets held work go on. Its command still only lists the tasks: the filter can match further
+// endKeptFailures is the only remedy that advises changing many tasks at once, because nothing else
+// lets the held work go on. Its command still only lists the tasks: the filter can match further
 // failures, and farm cannot know which ones are wanted.
 const endKeptFailures = `Use these flags with "farm task retry" or "farm task remove"`
 

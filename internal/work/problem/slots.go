@@ -17,7 +17,7 @@ const (
 // SlotOccupant is a deployment whose calls have slots for which other calls wait.
 type SlotOccupant struct {
 	Deployment string
-	Slots      uint32 // its own ones on each worker, or 0
+	Slots      uint32 // the slots that the deployment has for itself on each worker, or 0
 }
 
 // heldSlots finds the deployments whose calls keep others waiting, and use hardly any processor
@@ -46,8 +46,8 @@ func (f *finder) heldSlots() {
 
 func showDeployment(pattern string) string { return "farm deployment show '" + pattern + "'" }
 
-// unfilledSlots finds and returns the deployments whose slots a worker cannot fill. It names one
-// such worker for each of them.
+// unfilledSlots adds a problem for each deployment whose slots a worker cannot fill, with one such
+// worker as the example. It returns the set of these deployments.
 func (f *finder) unfilledSlots() map[string]bool {
 	const lack = "calls of the deployment %s wait, because worker %s has too "
 	found := map[string]bool{}

@@ -12,6 +12,11 @@ import (
 	"farm/internal/work/warning/waiting"
 )
 
+// This file finds the problems of tasks, schedules and jobs. Failed tasks are told apart by who
+// knows of them. A failure is unheard if nobody has waited for the task, and unconfirmed if a
+// client may have seen it. It is an answer if a method has returned an error to its waiting caller,
+// which is no problem.
+
 // tasksThat returns a number of tasks with the fitting form of a verb.
 func tasksThat(n uint64, singular, plural string) string {
 	if n == 1 {
@@ -22,6 +27,8 @@ func tasksThat(n uint64, singular, plural string) string {
 
 func date(t int64) string { return time.Unix(0, t).UTC().Format(time.RFC3339) }
 
+// waitingTasks adds a problem for each group of waiting tasks that is stuck, or has waited for a
+// condition for longer than MaxWait.
 func (f *finder) waitingTasks() {
 	paused := map[string]bool{}
 	for _, q := range f.Overview.GetQueues() {
@@ -107,7 +114,8 @@ func (f *finder) jobs() {
 	}
 }
 
-// stalledJobs leaves out the values of inputs, because the log has the messages.
+// stalledJobs adds a problem for each job that waits only for an old straggler. It leaves out the
+// values of inputs, because the node also logs these messages.
 func (f *finder) stalledJobs() {
 	for _, s := range f.Overview.GetStalling() {
 		if age := time.Duration(s.Age); age >= MaxStall {

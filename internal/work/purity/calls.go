@@ -6,6 +6,10 @@ import (
 	"slices"
 )
 
+// This file interprets calls. A value is the set of references that a Go value can hold, and a
+// place is the part of an object to which a reference leads. A function is an object too, so a call
+// runs each function that the called value can be, and unites the results.
+
 // call is a call of a function value. The arguments of a variadic parameter are in one slice.
 type call struct {
 	site   ast.Node
@@ -46,7 +50,7 @@ func (a *analysis) mayVisit(v visit) bool {
 	return a.visits[v] <= limit
 }
 
-// newFunction returns a function value that keeps the given references.
+// newFunction returns a function value that holds the given references, as a closure does.
 func (a *analysis) newFunction(kept value, run func(call) value) value {
 	places := a.allocate(kept.under(hiddenStep))
 	places[0].call = run
@@ -174,7 +178,8 @@ func hasPointerReceiver(fn *types.Func) bool {
 	return ok
 }
 
-// dispatch is method for the value in an interface.
+// dispatch returns the methods that a call through an interface can reach, one for each dynamic
+// type of the value.
 func (a *analysis) dispatch(v value, iface types.Type, m *types.Func, depth int) (methods value) {
 	seen := map[dynamicType]bool{}
 	for _, r := range v {
@@ -258,6 +263,7 @@ func (f *frame) callBuiltin(x *ast.CallExpr, c call) value {
 			f.store(inside(c.arg(0).targets(), elementStep), f.elements(c.arg(1), f.typeOf(x.Args[0])))
 		}
 	case "append":
+		// Appending to a slice such as s[:n] overwrites the array behind it.
 		f.change(c.arg(0).without(func(r reference) bool { return !r.short }).targets())
 		var added value
 		for i := 1; i < len(c.args); i++ {

@@ -6,6 +6,10 @@ import (
 	"go/types"
 )
 
+// This file evaluates expressions. A value is the set of references that a Go value can hold, and a
+// place is the part of an object to which a reference leads, such as a field. Each lookup returns
+// all places that are possible.
+
 var invalid = types.Typ[types.Invalid]
 
 // typeOf returns the type of an expression, without the "ok" of an assertion, a look-up or a
@@ -144,8 +148,8 @@ func (f *frame) unary(x *ast.UnaryExpr) value {
 	return f.load(inside(channels, elementStep), f.typeOf(x))
 }
 
-// assert returns the value in an interface as a t. An opaque interface has one reference, whereas a
-// struct has one for each field.
+// assert returns the value in an interface as a t. If a library has filled the interface, only one
+// reference stands for its content, so a struct gets a new reference for each field.
 func (a *analysis) assert(v value, t types.Type) value {
 	if _, isStruct := t.Underlying().(*types.Struct); !isStruct {
 		return v

@@ -9,6 +9,10 @@ import (
 	"sync"
 )
 
+// The analysis does not read the code of libraries. This file models their functions by name: which
+// ones change their receiver or an argument, and which ones return memory that they share with
+// these. To draw is to take a number from a random generator, which changes the generator.
+
 // The patterns match names such as "sort.Ints" and "math/big.Int.Add". They list the state that
 // later calls can see. So they lack locks, pools, loggers, clients, and the writers of files.
 var (

@@ -27,6 +27,8 @@ func Marked(source string) (marked []string) {
 		line       int      // of these names
 		above, all bool     // the mark is above the statement, or above its group
 	)
+	// A mark at the end of a line applies to the names before it. Any other mark applies to the
+	// next statement, or to all of "var ( … )".
 	for pos, t, text := s.Scan(); t != token.EOF; pos, t, text = s.Scan() {
 		switch {
 		case t == token.COMMENT:

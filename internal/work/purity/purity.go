@@ -8,8 +8,8 @@
 //
 // The analysis follows the order of statements, and reads a function anew for each call. So it
 // accepts a function that clones a table before sorting it, and a helper that fills a table in init
-// and a local slice later. It does not read libraries: library.go lists what they change, and all
-// else counts as harmless.
+// and a local slice later. It does not read libraries: a list of patterns says what they change,
+// and all else counts as harmless.
 package purity
 
 import (
@@ -36,7 +36,7 @@ type Package struct {
 	Types     *types.Package
 	Files     []*ast.File
 	InitOrder []*types.Initializer
-	Caches    []string // names of the variables with the mark; see Marked
+	Caches    []string // names of the variables with the comment //farm:cache
 }
 
 // analysis is the state of the interpreter.
@@ -50,7 +50,7 @@ type analysis struct {
 	steps   int                   // number of the statements so far, and of the possible targets of calls
 	objects int                   // number of objects so far
 	branch  *branch               // the innermost one that runs, or nil
-	visits  map[visit]int         // see maxVisits
+	visits  map[visit]int         // how often each visit has happened
 	active  map[visit]bool        // calls that have not returned
 	current string                // name of the function that runs
 	once    bool                  // the code runs once in a process, so its writes are no changes

@@ -9,6 +9,9 @@ import (
 	"slices"
 )
 
+// This file interprets statements. Conditions are usually unknown, so the analysis runs every
+// branch from the same state, and continues with the union of the outcomes.
+
 // frame is one call of a function.
 type frame struct {
 	*analysis

@@ -118,7 +118,8 @@ func (a Amounts) Check() error {
 }
 
 // CheckCount returns an error unless name and n are a valid amount of a counted resource. Names
-// have one spelling in upper case, so that they can be part of the name of an environment variable.
+// have only lower-case letters, so that their upper-case form is unique in the name of an
+// environment variable.
 func CheckCount(name string, n int64) error {
 	invalid := func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '_' }
 	switch {

@@ -11,9 +11,9 @@ type Capacity struct {
 	Memory int64 // bytes
 }
 
-// Share returns the CPUs and the memory with which an attempt counts that does not ask for them: an
-// equal part for each slot, but at most one CPU and 1 GiB. Attempts that ask for nothing therefore
-// fill all slots.
+// Share returns the CPUs and the memory that are charged to an attempt which does not ask for them:
+// an equal part of the offer for each slot, but at most one CPU and 1 GiB. Attempts that ask for
+// nothing can therefore fill all slots.
 func Share(offer Amounts, slots int) Capacity {
 	n := int64(max(slots, 1))
 	return Capacity{min(WholeCPU, int64(offer.CPUs)*WholeCPU/n), min(GiB, offer.Memory/n)}
@@ -22,7 +22,7 @@ func Share(offer Amounts, slots int) Capacity {
 // Sum adds up the requirements of the attempts on one worker. The zero value has no attempts.
 type Sum struct {
 	asked            Amounts
-	noCPUs, noMemory int64 // attempts that count with the share
+	noCPUs, noMemory int64 // numbers of attempts that ask for none, and are charged the Share
 }
 
 // Add adds an attempt. Its requirement may be empty.

@@ -1,8 +1,9 @@
-// Package round carries the place of a task in a step from the leader to the running code.
+// Package round carries the place of a task in a step from the leader to the running code. A step
+// runs one task in each namespace of a group, in one or several rounds.
 //
 // Each task of a step can ask for the whole group. If each request contained it, a round over n
-// namespaces would move n² names. So both ends of a connection remember it: a worker's stream keeps
-// GroupSlots groups, and the pipe to a process keeps the last one.
+// namespaces would move n² names. So both ends of a connection remember the group: a worker's
+// stream keeps GroupSlots groups, and the pipe to a process keeps the last one.
 package round
 
 import (

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Counts has a number of tasks for each result of Named.
+// Counts has the number of tasks from each source. Named timers count as timers.
 type Counts map[Source]int
 
 // Removal returns the remark about the removal of the tasks, or "" if there are none.

@@ -1,6 +1,7 @@
 // Package source has the reasons for which tasks exist, and their rules. The scheduler records the
-// source of each task and the kind of its failure. It, the index and the clients then look their
-// rules up in the table of this package, so a new source needs one row, and a new rule one column.
+// source of each task and the kind of its failure. The scheduler, the task index and the clients
+// then look their rules up in the table of this package, so a new source needs one row, and a new
+// rule one column.
 package source
 
 import (

@@ -25,7 +25,8 @@ var (
 	unconfirmed = hearings{Unconfirmed, Unconfirmed}
 )
 
-// row has the rules of one source. The methods below explain its columns.
+// row has the rules of one source. The methods of Source explain its columns. awaited applies if
+// somebody has waited for the task, and alone if nobody has.
 type row struct {
 	name           string
 	awaited, alone hearings
@@ -78,9 +79,9 @@ func (s Source) Answers() bool { return table[s].awaited.returned == Answer }
 // at once.
 func (s Source) KeepsStart() bool { return table[s].keepsStart }
 
-// Bound reports whether the task is a part of its object. The removal of the object ends it. Until
-// the object ends it, a failed task stays beyond its retention period, and afterwards nobody can
-// retry it.
+// Bound reports whether the task is a part of its object, the namespace whose method it calls. The
+// removal of the object ends it. Until the object ends it, a failed task stays beyond its retention
+// period, and afterwards nobody can retry it.
 func (s Source) Bound() bool { return table[s].bound }
 
 // Owed reports whether the object of a Bound task waits for it even after an operator has cancelled

@@ -8,24 +8,24 @@ import (
 	"farm/internal/base/wire/frame"
 )
 
-// Sizes that a direct message and an argument have without their content. They are about the memory
-// after decoding.
+// The sizes that count for a direct message and for an argument, besides their content. They
+// approximate the memory after decoding.
 const (
 	directMessageBytes = 80
 	argumentBytes      = 24
 )
 
-// minSharedBytes is the size from which a copy of an argument costs more than two further messages
-// of the stream.
+// minSharedBytes is the size from which the encoding refers to an argument instead of copying it. A
+// copy would then cost more than the two further messages of the stream.
 const minSharedBytes = 256 << 10
 
-// trustedDirectMessages is the number of direct messages for which a decoder takes memory before it
-// has seen them.
+// trustedDirectMessages limits the memory that a decoder allocates in advance for an announced
+// count.
 const trustedDirectMessages = 1 << 14
 
 // DirectMessage is a message without options between two members of a group.
 type DirectMessage struct {
-	From, To        int // positions
+	From, To        int // positions in the group
 	Call            string
 	Inputs, Encoded [][]byte // as in api.Work; direct messages share them, so nobody changes them
 }
@@ -125,8 +125,8 @@ func (e *encoder) addArguments(list [][]byte) {
 // ReadDirectMessages is the opposite of encodeDirectMessages. The arguments share the memory of the
 // input. The caller must check the positions.
 //
-// Three bytes can decode to a hundred. So it leaves the direct messages beyond MaxDirectMessages
-// unread, which wire.Reader.Done refuses.
+// Three bytes of input can need a hundred in memory. So at most MaxDirectMessages are read, and
+// wire.Reader.Done refuses an input with more.
 func ReadDirectMessages(r *wire.Reader) []DirectMessage {
 	n := min(r.Count(), MaxDirectMessages)
 	list := slices.Grow([]DirectMessage(nil), min(n, trustedDirectMessages))

@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// A batch or an answer can be far larger than one message of a worker's stream, so it travels in
+// pieces. The protobuf messages and the error call a superstep a wave.
+
 const (
 	// PieceBytes is the greatest size of a piece. Heartbeats and other messages can pass between
 	// two pieces.
@@ -45,8 +48,8 @@ type Joiner struct {
 	rest uint64
 }
 
-// Add returns the whole after its last piece, and nil before. It refuses a whole of more than limit
-// bytes at its first piece.
+// Add takes a piece, and the number of bytes that follow it. It returns the joined bytes after the
+// last piece, and nil before. If they would exceed the limit, it refuses the first piece.
 func (j *Joiner) Add(piece []byte, rest, limit uint64) ([]byte, error) {
 	size := uint64(len(piece))
 	switch {

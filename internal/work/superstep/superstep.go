@@ -1,5 +1,10 @@
-// Package superstep has the messages of a fast-path run, in which the rounds of a store interval
-// run outside the log.
+// Package superstep has the messages that the leader and the workers exchange on the fast path of a
+// loop. There, rounds run without tasks and outside the Raft log, until the loop next stores its
+// state.
+//
+// A loop runs in a group of namespaces, its members. In each round, each member runs its part,
+// which can send direct messages: messages without options to other members. When the fast path
+// ends, one reporting task for each member brings its outcome into the log.
 //
 // For each superstep, the leader sends a [Batch] to each worker that has calls in it, and awaits
 // one [Answer] from each. Superstep 0 of a round runs the parts. Each further superstep delivers
@@ -7,8 +12,8 @@
 // the senders' positions, and then in the order of sending.
 //
 // A worker keeps all that its members have sent in a superstep until it gets a later superstep. So
-// the leader can end the fast-path run with any superstep, and forget the direct messages that it
-// has: the tasks that report the fast-path run submit them to the log.
+// the leader can end the run with any superstep, and forget the direct messages that it has: the
+// reporting tasks submit them to the log.
 package superstep
 
 import (
@@ -37,7 +42,7 @@ const (
 
 // Place names one superstep of a fast-path run.
 type Place struct {
-	FastPath  uint64 // as in api.StepPlace
+	FastPath  uint64 // identifies the run, which protobuf messages call a sprint
 	Round     uint64
 	Superstep uint64 // 0 for the parts
 }
@@ -65,8 +70,8 @@ const (
 	// the reporting tasks wait for them. End has no answer. It precedes the first reporting task on
 	// each stream, so it can come twice.
 	End
-	// Abandon means that the store interval is lost. The worker stops its calls, and does not
-	// answer.
+	// Abandon means that the rounds since the last store are lost. The worker stops its calls, and
+	// does not answer.
 	Abandon
 	// Repeat is like Run, but a worker that has begun the superstep ignores it. It precedes End on
 	// a new stream.
@@ -115,13 +120,12 @@ type Exit byte
 // Reasons to end a fast-path run.
 const (
 	NoExit Exit = iota
-	// AfterRound asks for a store: a call has created files, or the working copies have no room to
-	// grow, or the worker will stop.
+	// AfterRound asks for a store: a call has created files, or the members' unstored state has no
+	// room to grow, or the worker will stop.
 	AfterRound
 	// FullSuperstep means that the answer would exceed Batch.Room, or that the direct messages
-	// which stay on the worker are too large. With this reason and all later ones, the fast-path
-	// run ends after the present superstep, and the answer has neither direct messages nor call
-	// outputs.
+	// which stay on the worker are too large. With this reason and all later ones, the run ends
+	// after the present superstep, and the answer has neither direct messages nor call outputs.
 	FullSuperstep
 	// OtherSubtask means that a call has done something that only the log can continue, such as a
 	// message with options.

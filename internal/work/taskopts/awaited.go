@@ -7,8 +7,9 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// This file lets an interface of farm say that it waits for the tasks which it submits. Without
-// that mark, the library takes each task for detached unless the same request waits for it.
+// This file lets the command, the notebook and the HTTP API declare that they will wait for the
+// tasks which they submit. Without that, the library takes a task for detached unless the same
+// request waits for it. The farm uses the difference to decide whether anybody knows of a failure.
 
 type awaitedKey struct{}
 
@@ -16,7 +17,8 @@ type awaitedKey struct{}
 // its user.
 func Awaited(ctx context.Context) context.Context { return Lingering(ctx, 0) }
 
-// MaxLinger is far below the time after which a client takes an unanswered submission for lost.
+// MaxLinger is the longest time for which a submission waits for the end of its task. It is far
+// below the time after which a client takes an unanswered submission for lost.
 const MaxLinger = 500 * time.Millisecond
 
 // Lingering is like Awaited, but lets Client.Submit wait up to d for the end of the task.
@@ -37,7 +39,8 @@ func IsAwaited(ctx context.Context) bool { return ctx.Value(awaitedKey{}) != nil
 // leaveTimeout limits the last request of a caller that stops waiting.
 const leaveTimeout = 2 * time.Second
 
-// LeaveTask calls detach for a task whose call names a method, even if the context has ended.
+// LeaveTask tells the farm that the caller has stopped waiting for the call of a method, even if
+// the context has ended. It does nothing for other tasks.
 func LeaveTask(ctx context.Context, id, call string, detach func(context.Context, string) error) {
 	if kinds.ReceiverOf(call) == "" {
 		return

@@ -15,8 +15,9 @@ func IsChecked(ctx context.Context) bool { return ctx.Value(checkedKey{}) != nil
 
 type noReceiptKey struct{}
 
-// WithoutReceipt returns a context for submissions whose IDs are only idempotency keys. They leave
-// no receipt in their namespace, so they never count as the commands of a script.
+// WithoutReceipt returns a context for submissions whose IDs are only idempotency keys. A namespace
+// usually keeps a receipt of each named task, so that a script which starts again can skip it.
+// These submissions leave none.
 func WithoutReceipt(ctx context.Context) context.Context {
 	return context.WithValue(ctx, noReceiptKey{}, true)
 }

@@ -12,12 +12,13 @@ import (
 // This file has the setting FARM_ENGINE, which chooses the engine of new work.
 //
 // A client cannot decide whether a namespace is new, because another client can create it at any
-// moment. So each request carries the setting as its default engine, beside an explicit engine.
-// The default engine applies only if the namespace is empty when the request takes effect: the
-// worker decides that for a cell, and the leader for a set.
+// moment. So each request carries the setting as its default engine, beside an explicit engine. The
+// default engine applies only if the namespace is empty when the request takes effect: the worker
+// decides that for a cell, and the leader for a request that sets a variable.
 //
-// A set gives no engine to an object of a deployment. yaegi refuses some types, such as
-// "type Tree map[string]Tree", so all methods of an object with such a field would fail for ever.
+// Setting a variable gives no engine to an object of a deployment. yaegi refuses some types, such
+// as "type Tree map[string]Tree", so all methods of an object with such a field would fail for
+// ever.
 
 // EngineVariable is the environment variable of the setting.
 const EngineVariable = "FARM_ENGINE"

@@ -97,7 +97,7 @@ func fieldOf(t reflect.Type, name string) (reflect.StructField, bool) {
 	return t.FieldByName(name[:1] + strings.ToLower(name[1:]))
 }
 
-// Copy overwrites the options in to. Both structs share lists and maps afterwards.
+// Copy overwrites the options in its first argument. Both structs share lists and maps afterwards.
 func (c Copier[To, From]) Copy(to *To, from *From) {
 	copyFields(unsafe.Pointer(to), unsafe.Pointer(from), c.steps)
 }

@@ -5,6 +5,10 @@ import (
 	"sync"
 )
 
+// Some warnings need a question to the farm after a request, such as whether failed messages to a
+// removed namespace remain. A command for a thousand namespaces should ask once, and not a thousand
+// times.
+
 // Inquiry asks the farm about some subjects, such as namespaces, and tells its warnings about them.
 type Inquiry func(ctx context.Context, subjects []string)
 

@@ -1,6 +1,6 @@
-// Package warning words what farm tells a user about one request: warnings, refusals and the
-// failures of tasks, each with its cause and its remedy. The library, the command, the notebook and
-// the nodes share these texts. Package problem does the same for the farm as a whole.
+// Package warning has the texts for what farm tells a user about one request: warnings, refusals
+// and the failures of tasks, each with its cause and its remedy. The library, the command, the
+// notebook and the nodes share these texts. Package problem does the same for the farm as a whole.
 //
 //	files         subject
 //	tell, batch   the way of a warning from a request to the interface that shows it

@@ -7,8 +7,8 @@ import (
 	"farm/internal/api"
 )
 
-// This file has the codes of the refusals and warnings that the check of a job returns.
-// Package jobcode makes that check.
+// This file has the codes of the refusals and warnings that the check of a job returns. A finding
+// is either of them.
 
 // The codes of refusals. The first four are also the kinds of the errors that the tasks would have.
 const (
@@ -58,8 +58,8 @@ func Refusal(code, function, format string, args ...any) *api.Finding {
 	return f
 }
 
-// RefusalOfNew returns a finding that refuses the job, unless the job exists already: a job that a
-// release has begun must finish.
+// RefusalOfNew returns a finding that refuses the job, unless the job exists already: a job that an
+// earlier release has accepted must be able to finish.
 func RefusalOfNew(code, function, format string, args ...any) *api.Finding {
 	f := Finding(code, function, format, args...)
 	f.RefusesNew = true

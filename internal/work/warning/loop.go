@@ -20,7 +20,8 @@ func UnfinishedLoop(id string, storedRounds map[string]int, remedy string) strin
 	return fmt.Sprintf("warning: loop %s has not ended, so the values can be from different rounds; %s", id, remedy)
 }
 
-// FilesGaveWay describes the gap in the files of a loop. Nodes and clients use the same words.
+// FilesGaveWay explains that the farm has removed the early files of a loop to free space. Nodes
+// and clients use the same words.
 func FilesGaveWay(loop string, round uint64) string {
 	const format = "farm has removed the files that loop %s has created up to round %d, because its disks were low " +
 		"and an earlier request had received these files: look for them in the folder of that request"

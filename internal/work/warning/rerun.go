@@ -7,7 +7,8 @@ import (
 )
 
 // This file has the messages for a script that starts again: the line for a command that is
-// skipped, and the refusal with its ways on. The library, the command and the notebook share them.
+// skipped, and the refusal with the ways to proceed. The library, the command and the notebook
+// share them.
 
 // Date returns a time as the lines about a repeated script show it.
 func Date(t time.Time) string { return t.Local().Format("2006-01-02 15:04 MST") }

@@ -8,7 +8,10 @@ import (
 	"farm/internal/work/group"
 )
 
-// RerunError is the refusal of a script that starts again. Package tasks exports it as ReplayError.
+// RerunError is the refusal of a script that starts again. Commands with IDs that have already run
+// are usually skipped. The farm refuses if the script would then end differently than in an empty
+// farm, for example because other work has changed its variables. The user can begin anew, or go on
+// with the present values. Package tasks exports the type as ReplayError.
 type RerunError struct {
 	Err error // the conflict, with its cause
 
@@ -19,13 +22,13 @@ type RerunError struct {
 	// Loop is set, that loop must be removed too. Other work needs a new ID.
 	KeepsID bool
 	Loop    string
-	// NeedsNewIDs means that any ID of the script can stay taken, as by the original of a fork. It
-	// takes precedence over KeepsID.
+	// NeedsNewIDs means that any ID of the script can stay taken after the removal, for example by
+	// the namespace from which a fork was made. It takes precedence over KeepsID.
 	NeedsNewIDs bool
 
 	// Edited means that the ID has run with other code, or has set another value. Otherwise the
-	// same call goes on with the present values, if its StepOptions.Resume has the namespaces of
-	// Resume.
+	// user can go on with the present values, by repeating the call with the namespaces of Resume
+	// in StepOptions.Resume.
 	Edited bool
 	Resume []string
 
@@ -33,13 +36,13 @@ type RerunError struct {
 	GoOn string
 }
 
-// Error returns the conflict, and each way on in a line of its own.
+// Error returns the conflict, and each way to proceed in a line of its own.
 func (e *RerunError) Error() string { return e.Err.Error() + "\n" + strings.Join(e.Advice(), "\n") }
 
 // Unwrap returns the conflict.
 func (e *RerunError) Unwrap() error { return e.Err }
 
-// Advice returns a line for each way on.
+// Advice returns a line for each way to proceed.
 func (e *RerunError) Advice() []string {
 	lines := []string{"to begin anew: " + e.anew()}
 	if e.Edited {

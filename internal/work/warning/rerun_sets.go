@@ -11,6 +11,10 @@ import (
 	"time"
 )
 
+// A named set assigns a variable under an ID, so that a script can repeat it. A namespace in which
+// the ID has already set the same value is skipped, and one in which it has set another value
+// refuses. This file turns the outcomes in many namespaces into one notice and one error.
+
 // NamedSets gathers the outcomes of one named set or scatter in its namespaces. Several goroutines
 // can call Skip, Refuse and Refuses. The other methods follow when all have returned.
 type NamedSets struct {

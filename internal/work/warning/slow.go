@@ -9,10 +9,10 @@ import (
 // This file tells users why a task has loaded or encoded a whole large variable, and suggests a
 // remedy.
 //
-// The process of a task records each such step as a changes.Whole. Its worker adds why the process
-// lacked a value, and puts the records into the outcome. The leader counts them in a [SlowWatch],
-// and gives one task a notice if they repeat. The scheduler never reads an outcome, so none of this
-// depends on the feature level.
+// The process of a task records each such load or encoding, a slow step, as a changes.Whole. Its
+// worker adds why the process lacked a value, and puts the records into the outcome. The leader
+// counts them in a [SlowWatch], and gives one task a notice if they repeat. The scheduler never
+// reads an outcome, so none of this depends on the feature level.
 
 // The causes of a load that a worker or the leader knows. They replace changes.Decoded.
 const (

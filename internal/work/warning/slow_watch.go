@@ -10,8 +10,9 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
-// A step repeats if the same variable has had one with the same cause shortly before, in time and
-// in versions of its namespace.
+// A slow step is the load or the encoding of a whole large variable. It repeats if the same
+// variable has had one with the same cause at most maxPause, and at most maxVersions versions of
+// its namespace, before.
 const (
 	// SlowRepeats is the number of such steps in a row that cause a warning.
 	SlowRepeats = 5

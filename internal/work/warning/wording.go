@@ -18,14 +18,15 @@ import (
 //
 // The scheduler writes the texts that this file reads, and its TestStoredText keeps them unchanged.
 
-// SplitCause splits an element of TaskRecord.Causes into the number of the attempt and the cause.
+// SplitCause splits a stored cause of a task, "attempt 2: …", into the number of the attempt and
+// the cause.
 func SplitCause(stored string) (attempt uint32, cause string) {
 	head, cause, _ := strings.Cut(stored, ": ")
 	n, _ := strconv.ParseUint(strings.TrimPrefix(head, "attempt "), 10, 32) // the scheduler wrote it
 	return uint32(n), cause
 }
 
-// LastCause returns the newest cause in TaskRecord.Causes without the number of its attempt, or "".
+// LastCause returns the newest stored cause of a task without the number of its attempt, or "".
 func LastCause(stored []string) string {
 	if len(stored) == 0 {
 		return ""

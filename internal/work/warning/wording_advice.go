@@ -2,8 +2,9 @@ package warning
 
 import "strings"
 
-// selectionAdvice replaces the advice to change a selection of tasks. The scheduler stores these
-// refusals, so all nodes must keep their words.
+// Some refusals of the scheduler advise cancelling or removing many tasks, which can lose work. The
+// scheduler stores these texts, so all nodes must keep their words. selectionAdvice therefore
+// replaces the advice on its way to the user.
 var selectionAdvice = strings.NewReplacer(
 	"cancel tasks other than timers, remove namespaces, or give the nodes more memory", freeMemory,
 	"cancel tasks, remove namespaces, or give the nodes more memory", freeMemory,

@@ -66,7 +66,7 @@ func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, er
 }
 
 // DoAll makes many short calls and waits for all answers. Submissions to the same namespace keep
-// their order. It calls each for every successful answer, one at a time, on any goroutine. The
+// their order. The callback gets every successful answer, one at a time, on any goroutine. The
 // error is a *CallError for the first failed call.
 func (c *Conn) DoAll(ctx context.Context, calls []*api.Call, each func(i int, r *api.Reply)) error {
 	if shareNamespace(calls) {
@@ -116,7 +116,7 @@ func (c *Conn) doAtOnce(ctx context.Context, calls []*api.Call, each func(i int,
 	return failed[:min(len(started)+1, len(calls))]
 }
 
-// firstError returns a *CallError for the first error of so many calls, or nil.
+// firstError returns a *CallError for the first error in the list, or nil.
 func firstError(failed []error, calls int) error {
 	for i, err := range failed {
 		if err != nil {
@@ -167,9 +167,9 @@ func submissionIn(msg *api.Call) *api.Submit {
 	return cmp.Or(msg.GetSubmit(), msg.GetPutSchedule().GetSchedule().GetTask(), msg.GetOpenStep().GetTask())
 }
 
-// RoomRound is how long a node may keep a submission that waits for room, until the client repeats
-// it. So it is also the longest time for which a farm can still accept a submission that the client
-// has abandoned.
+// A submission can wait for room if its queue or the farm is full. RoomRound is how long a node may
+// keep such a submission, until the client repeats it. So it is also the longest time for which a
+// farm can still accept a submission that the client has abandoned.
 const RoomRound = 10 * time.Second
 
 // waitForRoom prepares the next round of a submission that may wait for room. The round ends before

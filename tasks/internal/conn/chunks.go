@@ -45,9 +45,8 @@ func (p pacedUploads) Put(ctx context.Context, q *api.PutParts, opts ...grpc.Cal
 	return p.PartsClient.Put(ctx, q, opts...)
 }
 
-// WithChunkClient calls do with a client for the transfer of chunks. If no node can serve it,
-// WithChunkClient calls do again, until that has lasted for the client's timeout. So do must be
-// repeatable.
+// WithChunkClient passes a client for the transfer of chunks to a callback. While no node can serve
+// the transfer, it repeats the callback, for at most the client's timeout.
 func (c *Conn) WithChunkClient(ctx context.Context, do func(ctx context.Context, pc api.PartsClient) error) error {
 	var failing time.Time
 	for try := 0; ; try++ {

@@ -5,8 +5,8 @@
 // breaks, the connection opens one to another node, and sends all pending calls again in their
 // order. That is safe, because each call has an ID that the client chose. The connection asks its
 // node for the members each second. So it learns their addresses, moves to the leader, and notices
-// a node that has stalled. The first answer also tells whether the farm is too old for this client
-// (floor.go).
+// a node that has stalled. The first answer also tells whether the farm is too old for this client,
+// which needs the feature level api.FloorLevel. Until then, calls are held back.
 //
 // Do, DoAll and Start make calls. Watches, backups, chunks and workers have streams of their own,
 // for which Current, Dial, WithCluster and WithChunkClient provide the nodes and the token.
@@ -96,7 +96,7 @@ type Conn struct {
 	pendingCredit *semaphore.Weighted
 	uploadCredit  *semaphore.Weighted // see maxUploading
 	wake          chan struct{}       // holds a token when queue has grown
-	active        chan struct{}       // holds a token when a call has ended the rest of checkTimeouts
+	active        chan struct{}       // holds a token when a new call must wake the dormant checkTimeouts
 
 	mu            sync.Mutex
 	closed        bool
@@ -105,7 +105,7 @@ type Conn struct {
 	answeredSeq   uint64 // highest number that the node of the session has answered
 	pending       map[uint64]*Call
 	queue         []*Call
-	abandoned     []uint64      // for the next api.Calls of the session
+	abandoned     []uint64      // numbers of abandoned reads, which the next message tells the node
 	session       *session      // current session; nil while there is no stream
 	changed       chan struct{} // closed and replaced when session changes
 	downSince     time.Time     // when the client last lost its connection; zero when a node answers
@@ -117,20 +117,20 @@ type Conn struct {
 	addrs         []string      // givenAddrs, and the members' addresses from the newest answer
 	nextAddr      int           // index in addrs of the next address to try
 	membersCall   *Call         // newest call that asks for the members
-	askAfter      time.Duration // see askInterval
-	stalls        int           // see answerTimeout
+	askAfter      time.Duration // pause between questions for the members that the farm asks of idle clients
+	stalls        int           // number of times that answerTimeout doubles
 	dormant       bool          // checkTimeouts waits for the next question, or for a token in active
 	preferredAddr string        // address to try first, or empty
 	movedTerm     uint64        // Raft term in which the client last moved to the leader
 	cluster       string        // ID of the cluster, from the first node that answered; the client accepts no other cluster
 
-	level      uint64 // the highest that a node has stated
+	level      uint64 // the highest feature level that a node has stated
 	hasFloor   bool   // a node has stated a level of at least api.FloorLevel
 	asksLeader bool   // followLeaderLevel has started
 	refusal    error  // ends the calls that would be held back, or nil
 
 	successor credential.Successor
-	slowDials int // see connectLimit
+	slowDials int // number of times that connectLimit doubles
 }
 
 // Open connects to the farm that has a node at one of the addresses, and returns when a node has

@@ -58,7 +58,9 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 	_, err := healthpb.NewHealthClient(channel).Check(ctx, &healthpb.HealthCheckRequest{})
 	err = channel.Explain(err)
 	c.mu.Lock()
-	first := c.cluster == "" // later, another farm may have taken the port of a single node
+	// Only the first connection can prove that the token is wrong. Later, another farm may have
+	// taken the port of a single node.
+	first := c.cluster == ""
 	if !first && slices.Contains(c.givenAddrs, addr) {
 		c.successor.Record(addr, err)
 		if c.successor.Err() != nil && c.session == nil {
@@ -79,8 +81,8 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 	return err
 }
 
-// CheckSuccessor returns ErrDenied if another farm has taken the place of the client's. A worker
-// must end then.
+// CheckSuccessor returns ErrDenied if another farm now answers at the addresses of the client's
+// farm. A worker must end then.
 func (c *Conn) CheckSuccessor() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

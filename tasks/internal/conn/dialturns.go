@@ -10,7 +10,8 @@ import (
 // again.
 const maxDials = 32
 
-// dialLines holds a line for each address to which a client of this process is connecting.
+// dialLines holds a queue of dials for each address to which a client of this process is
+// connecting.
 var dialLines = struct {
 	sync.Mutex
 	byAddress map[string]*dialLine

@@ -36,7 +36,7 @@ func (c *Conn) Download(ctx context.Context, m *api.Manifest) (b []byte, err err
 	return b, err
 }
 
-// GetChunks is a transfer.Get.
+// GetChunks downloads chunks, and passes each to the callback. It implements transfer.Get.
 func (c *Conn) GetChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	return c.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Download(ctx, pc, hashes, have) })
 }

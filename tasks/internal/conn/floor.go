@@ -11,10 +11,11 @@ import (
 	"farm/internal/api"
 )
 
-// A farm below api.FloorLevel would ignore or misread parts of a request. So a connection holds its
-// calls back until a node has stated a sufficient level, which the answer to its first question for
-// the members does. The level of a farm never falls, so that happens once. Questions for the status
-// are never held back, because an operator needs them for the upgrade.
+// The floor, api.FloorLevel, is the lowest feature level with which this client works. A farm below
+// the floor would ignore or misread parts of a request. So a connection holds its calls back until
+// a node has stated a sufficient level, which the answer to its first question for the members
+// does. The level of a farm never falls, so that happens once. Questions for the status are never
+// held back, because an operator needs them for the upgrade.
 //
 // A lower level in that answer proves nothing. The node can be behind, and a farm that is new or
 // has just been upgraded raises its level a moment after its start. The connection then asks the

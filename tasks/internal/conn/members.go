@@ -10,6 +10,9 @@ import (
 	"farm/internal/api"
 )
 
+// A connection regularly asks its node for the members of the cluster. The answer has the addresses
+// of the nodes and names the leader, and a late answer reveals a stalled node.
+
 // membersQuestion returns a call that asks a node for the members and the leader.
 func membersQuestion() *api.Call {
 	return &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{Members: true}}}
@@ -49,8 +52,8 @@ func (c *Conn) idle() bool {
 	return len(c.pending) == 0 || len(c.pending) == 1 && c.membersCall != nil && c.pending[c.membersCall.msg.Seq] == c.membersCall
 }
 
-// crowded reports whether the farm has so many workers that each handshake counts. The caller must
-// hold mu.
+// crowded reports whether the farm has so many workers that clients should avoid needless
+// handshakes. The caller must hold mu.
 func (c *Conn) crowded() bool { return c.askAfter > memberInterval }
 
 // askInterval returns the time between two questions for the members. A farm with many workers
@@ -65,10 +68,10 @@ func (c *Conn) askInterval() time.Duration {
 // slowness returns the factor by which askInterval is longer than usual. The caller must hold mu.
 func (c *Conn) slowness() int { return int(c.askInterval() / memberInterval) }
 
-// answerTimeout returns the time that a node has to answer that question. It grows with the
-// interval, so that many idle clients do not leave a busy node together. For an idle client it also
-// doubles with each node that was too slow, because further handshakes would make a busy farm
-// slower. The caller must hold mu.
+// answerTimeout returns the time that a node has to answer the question for the members. It grows
+// with the interval, so that many idle clients do not leave a busy node together. For an idle
+// client it also doubles with each node that was too slow, because further handshakes would make a
+// busy farm slower. The caller must hold mu.
 func (c *Conn) answerTimeout() time.Duration {
 	if !c.idle() {
 		return memberTimeout

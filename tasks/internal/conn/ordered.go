@@ -10,8 +10,8 @@ import (
 
 // Unanswered calls can overtake each other when the leader changes or is overloaded, but a
 // namespace runs its tasks in the order of their submission. So each submission names the task that
-// it follows (ordered_chain.go), and the farm refuses one that comes too early. A further round
-// repeats those.
+// it follows, and the farm refuses a submission that arrives before that task. The client sends the
+// submissions in rounds, and each round repeats those that came too early.
 
 // sequence is a list of submissions of which some share a namespace.
 type sequence struct {
@@ -81,7 +81,7 @@ func (s *sequence) send(ctx context.Context, round []*link) []error {
 	})
 }
 
-// findOld marks the submissions whose ID the farm or an earlier one of them has.
+// findOld marks the submissions whose ID is in use, in the farm or by an earlier call of the list.
 func (c *Conn) findOld(ctx context.Context, calls []*api.Call, old []bool) error {
 	seen := make(map[string]bool, len(calls))
 	questions := make([]*api.Call, len(calls))
@@ -97,23 +97,23 @@ func (c *Conn) findOld(ctx context.Context, calls []*api.Call, old []bool) error
 	return nil
 }
 
-// settle records the errors of a round, and returns the indexes of the calls that need another one.
-// The first call never does.
+// settle records the errors of a round, and returns the indexes of the calls that need another
+// round. The first call of a round never does, so each round makes progress.
 func (s *sequence) settle(round []*link, errs []error) (again []int) {
 	for k, err := range errs {
 		l, task := round[k], round[k].call.GetSubmit()
 		needsOthers := task.Follows != "" || len(task.After) > 0
 		isEarly := k > 0 && needsOthers && errors.Is(err, ErrNotFound)
-		isPassing := RefusedFor(err, api.Reason_NO_ROOM) || RefusedFor(err, api.Reason_MISSING_CHUNKS)
+		isTemporary := RefusedFor(err, api.Reason_NO_ROOM) || RefusedFor(err, api.Reason_MISSING_CHUNKS)
 		isDuplicate := l.original != nil && l.original.task != ""
 		switch {
-		case isDuplicate && (isEarly || isPassing):
+		case isDuplicate && (isEarly || isTemporary):
 			s.each(l.index, &api.Reply{Result: &api.Reply_Task{Task: &api.Task{Id: l.original.task}}})
 		case isEarly:
 			again = append(again, l.index)
 		default:
 			s.failed[l.index] = err
-			if isPassing && task.Namespace != "" {
+			if isTemporary && task.Namespace != "" {
 				s.halted[task.Namespace] = true
 			}
 		}

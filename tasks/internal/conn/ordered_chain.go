@@ -12,10 +12,10 @@ import (
 //
 // A submission that repeats the unique key of an earlier one is expected to create none. In the
 // list A, B, C, where A and B share a key, C therefore follows A. But A can end before B arrives,
-// and B would then join the line behind C. To prevent that, B follows itself: the farm checks it
-// and can call it a duplicate, but never creates its task. If the key is free again, B still counts
-// as a duplicate of A, as if both had arrived at the same moment. If the farm refuses A, it also
-// refuses C, and B takes the place of A in the next round.
+// and B would then enter the namespace queue behind C. To prevent that, B follows itself: the farm
+// checks it and can call it a duplicate, but never creates its task. If the key is free again, B
+// still counts as a duplicate of A, as if both had arrived at the same moment. If the farm refuses
+// A, it also refuses C, and B takes the place of A in the next round.
 
 // sharedChain names the chain of all namespaces that have a unique key in common with another one.
 // It lets the tasks behind a duplicate depend on an original in another namespace.

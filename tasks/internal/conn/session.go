@@ -126,8 +126,8 @@ var dialOptions = []grpc.DialOption{
 // openAny opens a stream to the next node. If that node neither accepts nor refuses for a while,
 // openAny tries the other nodes at the same time, and returns the first stream that opens. It also
 // returns the number of known nodes. An error means that no node accepted. While some addresses
-// stay silent, openAny repeats the given ones that have failed, because the client may reach no
-// others.
+// stay silent, openAny retries those addresses from the caller of Open that have failed, because
+// the members' own addresses may be out of the client's reach.
 func (c *Conn) openAny() (s *session, round int, err error) {
 	type opened struct {
 		s    *session
@@ -151,9 +151,9 @@ func (c *Conn) openAny() (s *session, round int, err error) {
 	defer AwaitDialTurn(c.ctx, first)()
 	next(first, known)
 	c.mu.Lock()
-	patience := time.NewTicker(parallelDialDelay * time.Duration(c.slowness()))
+	dialNext := time.NewTicker(parallelDialDelay * time.Duration(c.slowness()))
 	c.mu.Unlock()
-	defer patience.Stop()
+	defer dialNext.Stop()
 	fastest := time.Duration(math.MaxInt64)
 	defer func() { c.recordDials(s != nil, fastest) }()
 	for pending := 1; pending > 0; {
@@ -185,7 +185,7 @@ func (c *Conn) openAny() (s *session, round int, err error) {
 					again = append(again, a.s.addr)
 				}
 			}
-		case <-patience.C:
+		case <-dialNext.C:
 			if len(again) > 0 && len(tried) >= round && len(tried) < MaxNodes {
 				next(again[0], round)
 				again = again[1:]
@@ -390,6 +390,7 @@ func (c *Conn) read(s *session) error {
 		c.mu.Lock()
 		now := time.Now()
 		c.downSince = time.Time{}
+		// A node sends empty messages while it receives a large one.
 		s.nodeReceives = s.nodeReceives || len(replies.Replies) == 0
 		for _, r := range replies.Replies {
 			c.answeredSeq = max(c.answeredSeq, r.Seq)
@@ -404,6 +405,7 @@ func (c *Conn) read(s *session) error {
 				c.retryLater(s, cl, r.Error, now)
 				continue
 			}
+			// One round of waiting for room has ended. Keep the reason, and submit again.
 			if r.GetError().GetCode() == api.Code_TIMEOUT && cl.msg.GetSubmit().GetRoomWait() > 0 {
 				cl.noRoom, cl.sent = ReplyError(&api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: r.Error.Message}), time.Time{}
 				cl.msg = proto.CloneOf(cl.msg) // gRPC may still read the old message

@@ -60,6 +60,7 @@ func (c *Conn) timedOut(cl *Call, now time.Time) bool {
 		cl.refusedSince = time.Time{} // the farm works again, and the repeated call waits behind other inputs
 	}
 	refusedTooLong := !cl.refusedSince.IsZero() && now.Sub(cl.refusedSince) > c.timeout
+	// A slow transfer is making progress, and this call's answer may be waiting behind it.
 	if !refusedTooLong && now.Sub(c.lastTransfer) <= c.timeout && now.Sub(since) < slowlink.Allowance(maxPending) {
 		return false
 	}

@@ -11,6 +11,9 @@
 //   - [read.Reader] turns finished tasks into the results of inputs.
 //   - [deliver.Delivery] writes the created files, and hands each result to the consumer.
 //
+// A map is one run of a tasks.Map by a client, and its job is the record in the farm. Several maps
+// can continue one job. A map with Here runs its commands in the client's own folder (--here).
+//
 // The stages use the messages of package api, and package record has the calls that they share.
 // Package tasks translates between them and its own types.
 package job
@@ -78,9 +81,10 @@ func Run(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.
 		if err != nil && ctx.Err() != nil { // joined tasks can still run
 			return job.Abandon(ctx, err)
 		}
+	// The farm has stopped the job, so there is nothing to cancel.
 	case limit.ByFarm:
 	case limit.Reached != nil || !more:
-		_ = job.Abandon(ctx, nil) // it returns its cause
+		_ = job.Abandon(ctx, nil) // without a cause, it returns nil
 	default:
 		return job.Abandon(ctx, err)
 	}

@@ -22,7 +22,7 @@ import (
 type Content struct {
 	Program   *Program
 	Command   string   // first word of the command line
-	Scripted  []string // see ScriptPrograms
+	Scripted  []string // programs that a shell script calls by a relative path
 	Shared    map[string]string
 	Files     map[string][]byte
 	Grants    []string
@@ -134,7 +134,9 @@ func (f Content) sources() ([]bundle.Source, error) {
 	return sources, nil
 }
 
-// provides reports whether a granted folder or one of the sources contains a program.
+// provides reports whether a granted folder or one of the sources contains a program. A program of
+// a Python virtual environment that is shared by itself does not count, because its packages would
+// be missing.
 func (f Content) provides(sources []bundle.Source, program string) bool {
 	name := nameInFolder(program)
 	inside := func(folder string) bool { return name == folder || strings.HasPrefix(name, folder+"/") }

@@ -7,6 +7,9 @@ import (
 	"farm/internal/work/kinds"
 )
 
+// The attributes of files are their modes and the order of their times. Only the second format of
+// bundles has them, so such a task needs a worker of kinds.AttributesLevel.
+
 // NeedAttributes marks a task whose bundles have the modes of their files.
 func NeedAttributes(msg *api.Submit) {
 	msg.Needs = kinds.WithLevel(msg.Needs, kinds.AttributesLevel)

@@ -13,7 +13,7 @@ import (
 	"farm/internal/tables/records"
 )
 
-// Built returns the program with the executables that a package has given.
+// Built returns the program with the executables that were built from a package.
 func Built(ctx context.Context, source *gobuild.Package, built []gobuild.Executable) (*Program, error) {
 	return loadedSource{Package: source, signatures: new(sync.Map), refusals: new(sync.Map)}.program(ctx, built)
 }
@@ -103,7 +103,7 @@ func (s loadedSource) asReleased(ctx context.Context, p *Program) *Program {
 	return earlier
 }
 
-// stillGives reports whether the folder has not changed since it gave a program.
+// stillGives reports whether building the folder again yields the same executables as p has.
 func (s loadedSource) stillGives(ctx context.Context, p *Program) bool {
 	built, err := s.Build(ctx, p.Archs())
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"farm/tasks/internal/conn"
 )
 
+// These methods of Program inspect its source for the checks that precede a deployment.
+
 // Origin has the facts about a program that only its source tells. gobuild.Package explains them.
 type Origin struct {
 	Commit     string
@@ -52,7 +54,7 @@ func (p *Program) MarkSpareTypes(ctx context.Context, d *schema.Description) err
 	return s.MarkSpareTypes(ctx, p.Archs()[0], d)
 }
 
-// Readers is gobuild.Readers.
+// Readers tells what the source of a program can read. It has the methods of gobuild.Readers.
 type Readers interface {
 	MayReadArg(name string) bool
 	Mentions(text string) bool

@@ -4,7 +4,7 @@
 // Each executable and each bundle of files is a [Parcel]. A [Carrier] makes the calls that refer to
 // parcels, and uploads only the chunks that the farm lacks.
 //
-// In the farm, tasks, jobs and schedules hold their attachments while they can still run
-// (scheduler/blob.go), and a task holds its output files until it is removed
-// (scheduler/internal/blobs/files.go).
+// A bundle is an archive of files. The farm stores a parcel in chunks, which a manifest lists by
+// their hashes. Tasks, jobs and schedules hold their attachments while they can still run, and a
+// task holds its output files until it is removed.
 package payload

@@ -10,7 +10,8 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// SuppliedFile is tasks.SuppliedFile.
+// SuppliedFile is a file that the caller provides in place of one on this machine, as a server does
+// for the files of a request.
 type SuppliedFile struct {
 	Content    *io.SectionReader
 	Executable bool

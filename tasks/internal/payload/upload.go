@@ -29,8 +29,8 @@ const (
 	// maxUploadWait is how long an upload waits while the unused chunks of others fill the farm's
 	// limit. It is longer than the farm keeps those.
 	maxUploadWait = 11 * time.Minute
-	// largeParcel is the size in bytes from which the client asks for a parcel before it reads it
-	// again.
+	// largeParcel is the size in bytes from which the client asks whether the farm has a parcel,
+	// before it reads the files a second time for the upload.
 	largeParcel = 1 << 20
 )
 
@@ -269,7 +269,7 @@ func (c *Carrier) selectLacking(ctx context.Context, parcels []*Parcel, progress
 }
 
 // checkKept returns ErrNotFound if the farm lacks a parcel that the client cannot send. It reads
-// the parcel, because a deposed leader can answer an offer.
+// the parcel, because a deposed leader can have wrongly reported chunks as missing.
 func (c *Carrier) checkKept(ctx context.Context, p *Parcel) error {
 	r := transfer.NewReader(ctx, c.conn.GetChunks, p.Manifest)
 	defer r.Close()
@@ -310,7 +310,7 @@ func (c *Carrier) CheckSpace(ctx context.Context, bytes int64) error {
 	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
 	switch s := r.GetStatus(); {
-	case errors.Is(err, conn.ErrDenied): // the role call cannot ask, and learns of a lack of space with its submission
+	case errors.Is(err, conn.ErrDenied): // a token with the role "call" cannot ask, and learns of a lack of space with its submission
 	case err != nil:
 		return fmt.Errorf("status: %w", err)
 	case s.GetFull() != "":
@@ -366,7 +366,8 @@ func (c *Carrier) Do(ctx context.Context, call *api.Call, parcels []*Parcel) (r 
 	return r, err
 }
 
-// DoAll is like Conn.DoAll for calls that refer to parcels. It can call each repeatedly for a call.
+// DoAll is like Conn.DoAll for calls that refer to parcels. The callback can get several answers to
+// one call, because an upload repeats all calls.
 func (c *Carrier) DoAll(ctx context.Context, calls []*api.Call, parcels []*Parcel, each func(i int, r *api.Reply)) error {
 	return c.withParcels(ctx, parcels, func() error {
 		copies := make([]*api.Call, len(calls)) // the connection changes a call, and may still read an earlier one

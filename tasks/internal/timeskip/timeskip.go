@@ -49,8 +49,8 @@ type View struct {
 
 // Worker is a worker with handlers.
 type Worker interface {
-	// IsQuiescent reports whether the worker agrees with the farm, and each of its handlers has had
-	// its Wait.
+	// IsQuiescent reports whether the worker has the attempts that the farm expects, and each
+	// running handler has had the time Wait to return.
 	IsQuiescent(View) bool
 	// NextDue returns the time until the worker must next act on a handler. It returns false if it
 	// never must.

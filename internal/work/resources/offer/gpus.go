@@ -53,7 +53,8 @@ func (l deviceList) has(devices []string) bool {
 	return !slices.ContainsFunc(devices, func(d string) bool { return !slices.Contains(l.devices, d) })
 }
 
-// at returns the devices at the positions in inner. It reports false if l lacks one of them.
+// at treats the entries of inner as positions in l, and returns the devices there. It reports false
+// if l lacks one of the positions.
 func (l deviceList) at(inner deviceList) (deviceList, bool) {
 	if !l.set || slices.Equal(l.devices, inner.devices) { // batch systems give all variables the same value
 		return inner, true
@@ -97,8 +98,9 @@ func describeGPUs(env LookupEnv) string {
 	return strings.Join(set, " ")
 }
 
-// gpusOf is unitsOf for GPUs. It returns only devices of the allocation, and a count stands for the
-// first of these.
+// gpusOf returns the GPUs that the value of "gpu=" offers. fields are the parts of that value
+// between commas. Only GPUs that the process may use are valid, and a count stands for the first of
+// these.
 func gpusOf(fields []string, env LookupEnv) ([]string, error) {
 	own, consistent := allocatedGPUs(env)
 	isCount := len(fields) == 1

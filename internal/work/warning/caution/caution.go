@@ -1,6 +1,6 @@
 // Package caution has the codes and the texts of the facts that speak against the retry of a failed
-// or cancelled task. scheduler.State.Cautions and apiconv.Cautions derive them. The retry of a
-// selection leaves such tasks out, see tasks.Client.RetryAll.
+// or cancelled task. The nodes derive them from the state. The retry of a selection leaves such
+// tasks out, see tasks.Client.RetryAll.
 package caution
 
 import (

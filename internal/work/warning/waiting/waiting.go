@@ -79,9 +79,9 @@ var lacks = []lack{
 	{"level:", Level, "upgrade a worker to a version of farm with feature level %s"},
 }
 
-// Lacking returns the cause and the remedy for needs that no worker has together. missing has those
-// of them that no worker has at all. allowed is a word such as "commands" if workers must allow the
-// kind of work.
+// Lacking returns the cause and the remedy for a task whose needs no single worker meets. Its first
+// argument lists the needs that no worker has at all. Its second is a word such as "commands" if
+// workers must allow the kind of work.
 func Lacking(missing []string, allowed string) (cause Cause, remedy string) {
 	flag := ""
 	if allowed != "" {

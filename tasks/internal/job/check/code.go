@@ -35,6 +35,8 @@ func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 		case !f.Refuses:
 			warnings = append(warnings, f)
 		case f.Code == warning.FoldTypes && m.continuesJob(ctx): // release 0.11 has accepted more folds
+		// With UnlessDeclared, a declaration in the namespace of the fold could make the code
+		// valid.
 		case !f.UnlessDeclared || m.foldNamespaceStaysEmpty(ctx):
 			return nil, &RefusalError{f}
 		}

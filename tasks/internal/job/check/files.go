@@ -114,13 +114,15 @@ func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*payload.Parce
 }
 
 // checkSpace returns ErrLimit if the farm cannot store the files that the job does not have yet.
+// The files of a map with Reuse do not count, because a reused input sends none. A stage sends them
+// anyway.
 func (m *Plan) checkSpace(ctx context.Context) error {
 	if m.Listed == nil && len(m.Attachments.Parcels) == 0 {
 		return nil
 	}
 	var bytes int64
 	var stored []int64
-	if m.Listed != nil && (!m.Reuse || m.Spec.IsStage()) { // a reused input needs no space, unless it must wait for that decision
+	if m.Listed != nil && (!m.Reuse || m.Spec.IsStage()) {
 		stored = m.Listed.stored
 	}
 	switch job, err := m.farm.Job(ctx, m.ID); {

@@ -21,8 +21,9 @@ import (
 )
 
 // A map fits each input to the parameters of its function, as the command does when it reads a JSON
-// file: the key unit_price fills the field UnitPrice, and "7" becomes the number 7. All stages pass
-// on the original inputs. Only a submission has the fitted ones too.
+// file: the key unit_price fills the field UnitPrice, and "7" becomes the number 7. The client
+// passes the original inputs around, and keeps the fitted forms aside until it builds the
+// submission, which has both.
 
 // prepareFit finds the types of the function. Handlers and commands have none.
 func (m *Plan) prepareFit(ctx context.Context) error {

@@ -12,8 +12,9 @@ import (
 // lineMaker returns the arguments for the input at a position.
 type lineMaker func(input json.RawMessage, position uint64) ([]string, error)
 
-// setTemplate lets Submission make command lines, and refuse those that would not do what the user
-// has meant. An existing job that has such a line keeps it, because any other would be a conflict.
+// setTemplate sets the template from which Submission makes command lines. A line that would not do
+// what the user has meant is refused, unless the continued job already has it: any other line would
+// conflict with the job.
 func (m *Plan) setTemplate(ctx context.Context, t *argv.Template) {
 	if len(m.Spec.From) > 0 { // the command works on the earlier output
 		t.Close()

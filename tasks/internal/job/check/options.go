@@ -111,7 +111,7 @@ func (m *Plan) checkTasks() error {
 	return checkQueue(msg)
 }
 
-// maxKeyBytes is scheduler.MaxKeyBytes.
+// maxKeyBytes is the greatest length of a task's key. It repeats the limit of the scheduler.
 const maxKeyBytes = 256
 
 // checkQueue returns the error with which a node would refuse the queue or the key of a task. By
@@ -140,7 +140,7 @@ func (m *Plan) checkRightToQueue(ctx context.Context) error {
 	return err
 }
 
-// MaxFiles is tasks.MaxFiles.
+// MaxFiles is the greatest size of the files of a cell, with their names, in bytes.
 const MaxFiles = 768 << 10
 
 // CellFiles returns an error if the files of a cell are too large.

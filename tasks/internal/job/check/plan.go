@@ -1,5 +1,10 @@
 // Package check is the second stage of a job: it refuses a map that cannot work, before anything
 // runs.
+//
+// A map is one run of a tasks.Map by a client, and its job is the record in the farm. A map with
+// the ID of an existing job continues that job. A map with Here runs its commands in the client's
+// own folder (--here). Elsewhere in this package, a stage is a stage of a pipeline: a job that
+// follows earlier jobs. To fit an input is to convert its JSON to the parameters of the function.
 package check
 
 import (
@@ -36,7 +41,7 @@ type Plan struct {
 	signature     records.Signature
 	fitted        fittedInputs // the converted inputs that are not yet submitted
 	anyFitted     atomic.Bool  // fitted has had an entry
-	staysUnfitted atomic.Bool  // see MatchTask
+	staysUnfitted atomic.Bool  // the continued job has begun with unconverted inputs
 
 	commandLine lineMaker // nil without Template
 
@@ -186,8 +191,8 @@ func (m *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
 // MaxTaskBytes is the size that the inputs and the arguments of a task can have together.
 const MaxTaskBytes = 1<<20 - 8<<10
 
-// Submission returns the submission of some consecutive inputs, or the reason why the first one can
-// have none.
+// Submission returns the submission of some consecutive inputs, or the reason why the first of them
+// cannot be submitted.
 func (m *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (msg *api.Submit, err error) {
 	if len(inputs) == 1 && len(inputs[0]) > MaxTaskBytes {
 		return nil, fmt.Errorf("%w: input %d has %d bytes as JSON, the limit is %d", conn.ErrLimit, first, len(inputs[0]), MaxTaskBytes)

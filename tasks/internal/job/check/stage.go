@@ -15,13 +15,17 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// MaxEarlierJobs is scheduler.MaxEarlierJobs.
+// A stage of a pipeline names earlier jobs in three ways. With From, it takes their results item by
+// item. With FromAll, it takes all their results together. With After, it only waits for them.
+
+// MaxEarlierJobs is the greatest number of earlier jobs of a stage. It repeats the limit of the
+// scheduler.
 const MaxEarlierJobs = 16
 
 // earlierJobs has the jobs that a stage of a pipeline names, as they were at its check.
 type earlierJobs struct {
 	from, fromAll, after []record.Job
-	cuts                 map[uint64]bool // see WaitsApart
+	cuts                 map[uint64]bool // positions at which an unfinished task of an earlier job begins or ends
 }
 
 // findEarlier reads the earlier jobs of a stage, and gives it its inputs if it has none of its own.
@@ -71,8 +75,8 @@ func mayCreateFiles(job record.Job) bool {
 	return job.Spec.GetKeepFiles() || (job.Spec.KeepsFiles() && len(job.Spec.Argv) > 0)
 }
 
-// mayInherit reports whether a stage must get a program from an earlier job, which can have built
-// it, because this machine lacks it.
+// mayInherit reports whether a stage may get a program from an earlier job: this machine lacks the
+// file, and an earlier job can have built it.
 func (m *Plan) mayInherit(program string) bool {
 	if m.Supplied != nil || !filepath.IsLocal(program) || !slices.ContainsFunc(slices.Concat(m.earlier.from, m.earlier.fromAll), mayCreateFiles) {
 		return false

@@ -27,9 +27,9 @@ const bytesPerInput = 32
 // oneRun is the inputs of a stage that has none.
 func oneRun(yield func(json.RawMessage, error) bool) { yield(json.RawMessage("null"), nil) }
 
-// inputsOf yields the inputs of an earlier job. A list of arguments gets the names of the
-// parameters, because the stage has another function. It records where the unfinished tasks of that
-// job begin and end.
+// inputsOf yields the inputs of an earlier job. An input that is a list of arguments gets the names
+// of that job's parameters, because the stage has another function. If cuts is not nil, it receives
+// the positions at which the unfinished tasks of that job begin and end.
 func (m *Plan) inputsOf(ctx context.Context, job record.Job, cuts map[uint64]bool) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
 		for t, err := range m.farm.InputTasks(ctx, job) {

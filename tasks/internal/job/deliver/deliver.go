@@ -52,17 +52,18 @@ type Files struct {
 	FailedFolder string // has the files of a failed input
 }
 
-// Conflict is tasks.FileConflict.
+// Conflict describes a created file whose name another file has taken. tasks.FileConflict describes
+// the fields.
 type Conflict struct {
 	Name, Path, Holder string
 	Existing           bool
 }
 
-// ErrFileConflict is tasks.ErrFileConflict.
+// ErrFileConflict means that a delivery has had conflicts. Package tasks exports it.
 var ErrFileConflict = fmt.Errorf("%w: different files have the same name", conn.ErrConflict)
 
-// Open prepares a delivery. keeps says whether the tasks keep their files. The caller must close
-// the delivery.
+// Open prepares a delivery. It fails if the options ask for files, but the tasks keep none. The
+// caller must close the delivery.
 func Open(ctx context.Context, farm record.Farm, o Options, keeps bool) (*Delivery, error) {
 	switch {
 	case !o.WantsFiles():

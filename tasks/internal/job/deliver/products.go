@@ -13,6 +13,10 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
+// A created file must not overwrite a file of the user, but it may replace a product: a file that
+// an earlier task has created. This file lets a bundle.OutDir search the stored bundles of earlier
+// tasks for such files.
+
 // openOutDir opens a folder for created files. The caller must close it.
 func openOutDir(ctx context.Context, farm record.Farm, path string) (*bundle.OutDir, error) {
 	dir, err := bundle.OpenOutDir(path, credential.PossiblePlaces()...)
@@ -31,7 +35,7 @@ func openOutDir(ctx context.Context, farm record.Farm, path string) (*bundle.Out
 
 // productSearch implements bundle.Products. It skips whatever it cannot read, for example for lack
 // of a right. A file that it misses is a conflict, which loses nothing. Its methods return false
-// when yield has.
+// once the consumer wants no more bundles.
 type productSearch struct {
 	farm   record.Farm
 	wanted func([]bundle.Entry) bool

@@ -10,10 +10,11 @@ import (
 	"farm/internal/base/wire"
 )
 
-// The received files of a loop give way when the farm's disks are full. A script that repeats or
-// extends its loop then asks for files that the farm no longer has, but that its folder still has.
-// So the user's cache keeps a memo of what a folder has received. Without the memo such a command
-// fails, so a missing or damaged memo causes no wrong result.
+// When its disks are full, the farm removes those files of a loop that a client has already
+// received. A script that repeats or extends its loop then asks for files that the farm no longer
+// has, but that its folder still has. So the user's cache keeps a memo of what a folder has
+// received. Without the memo such a command fails, so a missing or damaged memo causes no wrong
+// result.
 //
 // A memo is a list of records, and each page of bundles appends one: the numbers of its first and
 // next bundle, and the name, size and time of each written file.
@@ -34,7 +35,7 @@ type RoundsMemo struct {
 // fileStamp changes when somebody writes a file. It is zero for a missing file.
 type fileStamp struct{ size, modified int64 }
 
-// NewRoundsMemo returns the memo of a folder. The source must identify the farm, the journal of the
+// NewRoundsMemo returns the memo of a folder. The source must identify the farm, the history of the
 // loop and the layout of the folder.
 func NewRoundsMemo(dir, source string) *RoundsMemo {
 	absolute, _ := filepath.Abs(dir) // the stamps tell two folders with one key apart

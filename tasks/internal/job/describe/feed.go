@@ -12,7 +12,7 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// maxFed is the number of inputs that can wait in a feed. They also end at MaxChunkBytes.
+// maxFed is the number of inputs that can wait in a feed. A feed is also full at MaxChunkBytes.
 const maxFed = 1024
 
 type mapInput struct {
@@ -90,8 +90,8 @@ func (f *Feed) add(in mapInput) (full bool) {
 
 func (f *Feed) full() bool { return len(f.waiting) >= maxFed || f.bytes >= MaxChunkBytes }
 
-// Next returns the next input. It returns nil if the inputs have ended, or if late fires first.
-// late can be nil.
+// Next returns the next input. It returns nil if the inputs have ended, or if the timer channel,
+// which can be nil, fires first.
 func (f *Feed) Next(ctx context.Context, late <-chan time.Time) (json.RawMessage, error) {
 	if f.used == len(f.taken) {
 		if len(f.filled) > 0 {

@@ -32,7 +32,7 @@ type Map struct {
 
 	// Spec and Task have all that the farm needs to know. An option that only the farm reads is in
 	// them, and nowhere else.
-	Spec *api.JobSpec                     // without the parts that stage check finds out
+	Spec *api.JobSpec                     // without the parts that package check finds out
 	Task func(Batch) (*api.Submit, error) // returns the submission of a batch, likewise
 
 	// The options that decide what the client itself does.
@@ -60,7 +60,7 @@ type Map struct {
 	// that the job of a fold does not exist.
 	BeginFold func(ctx context.Context, source string) (isNew bool, err error)
 
-	GetsFiles  bool   // each input gets the files of an earlier job; stage check sets it in a copy
+	GetsFiles  bool   // each input gets the files of an earlier job; package check sets it in a copy
 	Detached   bool   // the client reads no results
 	KeepInputs bool   // each result comes with its input
 	OutDir     string // folder that gets the created files, or empty

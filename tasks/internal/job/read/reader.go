@@ -39,7 +39,7 @@ type Reader struct {
 
 	joined *joined // nil before the end of the inputs
 
-	sawPrints bool // see warnAboutPrints
+	sawPrints bool // the user has been told that the function prints
 
 	last, lastBatch string // the tasks whose standard error has had its turn; retries interrupt the inputs of a batch
 }
@@ -179,8 +179,8 @@ func (r *Reader) readFailure(ctx context.Context) error {
 	return nil
 }
 
-// addStderr gives the result the standard error of its task, unless an earlier result has it. Lists
-// of tasks lack it.
+// addStderr gives the result the standard error of its task, unless an earlier result has it. That
+// can take a request, because the tasks in a list come without it.
 func (r *Reader) addStderr(ctx context.Context) error {
 	x := &r.result
 	lacksIt := x.hasStderr && (x.Stderr == "" || x.StderrCut)
@@ -193,6 +193,7 @@ func (r *Reader) addStderr(ctx context.Context) error {
 		x.StderrInputs = len(t.Results)
 	}
 	r.last = x.Task
+	// The IDs of retries and of joined tasks have a slash, and those of batches have none.
 	if !strings.Contains(x.Task, "/") {
 		r.lastBatch = x.Task
 	}

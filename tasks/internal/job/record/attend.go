@@ -8,11 +8,11 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// The attendances of a job in the API.
+// The attendance of a job with --here says whether a client waits for it.
 const (
-	Attended = "attended"
-	Detached = "detached"
-	Held     = "held"
+	Attended = "attended" // a client waits for the job
+	Detached = "detached" // the job runs without a client
+	Held     = "held"     // the job has lost its client, and starts no further inputs
 )
 
 // AttendJob sets the attendance of a job.

@@ -10,6 +10,9 @@ import (
 	"farm/tasks/internal/conn"
 )
 
+// Job.Incomplete and Job.Stopped are sentences from the farm. They explain that a job lacks the end
+// of its input, and why the farm has stopped it. This file turns them into errors.
+
 // Errors about jobs. Package tasks exports and describes them.
 var (
 	ErrIncomplete = errors.New("incomplete job")

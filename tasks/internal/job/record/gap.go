@@ -10,10 +10,10 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// A map has a gap where a task has expired or was removed. Readers continue behind a gap, and
-// report it after the last result.
+// A map has a gap where a task has expired or was removed. Readers continue after a gap, and report
+// it after the last result.
 
-// BehindGap returns the position of the first task that a map still has behind a missing one. It
+// BehindGap returns the position of the first task that a map still has after a missing one. It
 // returns 0 if there is no such task, or if the token may not search for it.
 func (f Farm) BehindGap(ctx context.Context, job string, missing uint64) (uint64, error) {
 	for from := missing; ; {

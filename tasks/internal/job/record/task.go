@@ -152,7 +152,8 @@ func (f Farm) ReadResult(ctx context.Context, t *api.Task) error {
 	return nil
 }
 
-// EndAfter returns the end of a stream with total bytes, without those that its beginning has.
+// EndAfter returns the kept end of an output, without the bytes that overlap with its kept
+// beginning. total is the length of the whole output.
 func EndAfter(beginning, end []byte, total uint64) string {
 	rest := total - min(uint64(len(beginning)), total)
 	return string(end[uint64(len(end))-min(uint64(len(end)), rest):])

@@ -6,8 +6,9 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// attend tells the farm whether a map with Here waits for its job, which ends a hold. It must
-// precede the first input, and each wait for the job.
+// attend tells the farm whether a map with Here waits for its job or is detached. A local farm that
+// starts again holds a job whose client was waiting, and either answer lets the job go on. Call
+// attend before the first input, and before each wait for the job.
 func (j *Job) attend(ctx context.Context) error {
 	attendance := record.Attended
 	if j.plan.Detached {

@@ -35,14 +35,14 @@ type batcher struct {
 	first      uint64          // position of the current batch
 	tasks      int             // number of earlier batches
 
-	continuing  bool          // the job has decided the size of the current batch
+	continuing  bool          // the continued job dictates the size of the current batch
 	found       bool          // the job already has the task of the current batch
 	foundTasks  uint64        // number of tasks that the job already had
 	foundInputs uint64        // number of their inputs
 	pages       *record.Pages // finds these tasks if there are many; can be nil
 }
 
-// An outlet takes the batches of a map. submit.go and files.go have the three that submit them.
+// An outlet takes the batches of a map. The types streaming, handing and fileSender implement it.
 type outlet interface {
 	// await waits until the outlet would take a new batch. The batch is cut afterwards, so it has
 	// the newest size.

@@ -20,15 +20,18 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// A map stops before it opens its job if it would reuse or keep a result, and a file has changed
-// that the run can have read. Package named has the rule for the files. This file finds the
-// results.
+// A map refuses to start if it would reuse or keep a result, although a file that the result's run
+// can have read has changed since. For example, the user has edited a module that the command's
+// script imports. Package named decides which files count. This file finds the results, in the
+// donors: the jobs from which the map can get results.
 //
-// Most maps are done at once, because nothing has changed since any earlier job of their command.
-// The others read their inputs in advance, because a change matters only for a result that they
-// would really get: after an edit of both a script and its module, all inputs run again anyway.
+// For most maps this check ends at once, because nothing has changed since any earlier job of their
+// command. The others read their inputs in advance, because a change matters only for a result that
+// they would really get: after an edit of both a script and its module, all inputs run again
+// anyway.
 
-// checkChanges returns ErrConflict for such a change.
+// checkChanges returns ErrConflict if the map would get a result that a changed file can have made
+// stale.
 func (j *Job) checkChanges(ctx context.Context) error {
 	if err := j.recordContinuedTasks(ctx); err != nil {
 		return err

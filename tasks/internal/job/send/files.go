@@ -14,7 +14,8 @@ import (
 )
 
 // A group is the tasks whose files travel together. It has at most groupBytes, unless one input has
-// more. A continued map finds the tasks after a gap of at most MaxChunk inputs.
+// more. It has at most MaxChunk tasks, so that a later map finds the tasks behind the gap that an
+// interrupted group leaves.
 const (
 	GroupTasks = describe.MaxChunk
 	groupBytes = 64 << 20
@@ -184,8 +185,8 @@ func (s *fileSender) explain(calls []*api.Call, err error) error {
 	return fmt.Errorf("input %d (%.100s): %w", position, s.plan.Listed.Inputs[position], failed.Err)
 }
 
-// offer submits the calls of a group without sending files. It returns the calls that the farm has
-// not accepted, with their parcels.
+// offer submits the calls of a group without sending files, which a reused result does not need. It
+// returns the calls that the farm has not accepted, with their parcels.
 func (s *fileSender) offer(ctx context.Context) (calls []*api.Call, parcels []*payload.Parcel, err error) {
 	copies := make([]*api.Call, len(s.calls))
 	for i, call := range s.calls {

@@ -20,11 +20,12 @@ type flow struct {
 	submitted     int // number of tasks
 	ended         int // number of tasks that are known to have ended
 	read          int // number of tasks whose results the consumer has taken
-	unreadBytes   int // size of the inputs of the others
+	unreadBytes   int // size of the inputs of the unread tasks
 	wake          chan struct{}
 }
 
-// newFlow returns a flow that allows window tasks.
+// newFlow returns a flow whose window, the number of results that the client awaits at once, is
+// also its first limit for unfinished tasks.
 func newFlow(window int) *flow {
 	return &flow{maxAwaited: window, maxUnfinished: window, maxUnread: MaxUnread, wake: make(chan struct{}, 1)}
 }

@@ -14,6 +14,10 @@ import (
 	"farm/tasks/internal/conn"
 )
 
+// A command such as "convert a.png out/a.jpg" expects the folder out, but it runs in an empty
+// private folder. So the worker creates each folder that the command line names and that the user's
+// output folder has.
+
 // maxKnownFolders is the number of folders whose existence an outFolders remembers.
 const maxKnownFolders = 10_000
 
@@ -22,7 +26,7 @@ const maxKnownFolders = 10_000
 // continued.
 type outFolders struct {
 	dir     string
-	program string          // see programOf
+	program string          // the words that say what runs, such as "python train.py"
 	exists  map[string]bool // the first look counts, so that the files of early inputs do not change later runs
 	own     *ownFolders     // nil before a command has named a folder itself
 }

@@ -16,7 +16,9 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// The parts of a map with Here. Package here explains the mark.
+// A map with Here runs its commands in the client's own folder. The client leaves a mark there, a
+// small file by which a worker proves that it sees the same folder. The mark stays as long as an
+// input of the job can run again.
 
 const (
 	// maxTidied is the number of marks of other jobs about which one map asks the farm.

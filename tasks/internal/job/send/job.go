@@ -1,5 +1,14 @@
 // Package send is the third stage of a job: it opens the job, submits its inputs in batches, and
-// seals it.
+// seals it, which tells the farm that no further inputs come.
+//
+// A map is one run of a tasks.Map by a client, and its job is the record in the farm. A map with
+// the ID of an existing job continues that job. A detached map reads no results. A map with Here
+// runs its commands in the client's own folder (--here), and one with Reuse takes the results of
+// earlier jobs for equal work (--reuse).
+//
+// Reused and continued results can be stale, so the package follows files with package named. A
+// named file is a file that a command line mentions. A visit compares the client's folder with its
+// state at earlier jobs. A doubt is a warning to the user that a result can be out of date.
 package send
 
 import (
@@ -49,7 +58,7 @@ type Job struct {
 	opened       record.Job        // the job at that time; it has tasks if this map continues an earlier one
 	resumed      bool              // the job was cancelled, and this map has resumed it
 	received     []*api.InputRange // inputs that the job had, if it knows them
-	keptSettings []string          // see api.Job.KeptSettings
+	keptSettings []string          // warnings about settings that the continued job has kept
 	here         *api.Here         // with Map.Here
 	folderNeed   string            // likewise
 	finder       *named.Finder     // nil unless the work is a command from this machine
@@ -57,9 +66,9 @@ type Job struct {
 	visit        *named.Visit      // can be nil
 	earlier      earlierTasks      // those that have written a file which all inputs name
 	knownInputs  atomic.Uint64     // number of the inputs that have succeeded among earlier
-	replaced     string            // see named.Visit.Replaced
+	replaced     string            // why no result of an earlier job can be reused, or empty
 
-	donors []record.Job                         // see findDonors
+	donors []record.Job                         // the jobs whose results the map can get
 	ahead  *lookahead.Sequence[json.RawMessage] // has the inputs if checkChanges has read them
 
 	folderDoubts []string // LeaveFolder sets them
@@ -110,8 +119,8 @@ func (j *Job) Open(ctx context.Context) error {
 	return j.resume(ctx)
 }
 
-// speculate turns the second attempts of the job on or off. Without a wish, a continued job keeps
-// its choice.
+// speculate turns the second attempts of the job on or off. If the map does not choose, a continued
+// job keeps its choice.
 func (j *Job) speculate(ctx context.Context) error {
 	if on := j.plan.Speculate; on != nil {
 		return j.farm.Speculate(ctx, j.plan.ID, *on && !kinds.AsksToWrite(j.plan.Grants))
@@ -145,8 +154,8 @@ func (j *Job) open(ctx context.Context) (err error) {
 	return j.checkReceived(ctx)
 }
 
-// adviceForOtherProgram returns the way on for a job whose program the map does not have. That
-// happens to the same source if a release before the last one has built the program.
+// adviceForOtherProgram returns advice on how to continue a job whose program the map does not
+// have. That happens to the same source if a release before the last one has built the program.
 func (j *Job) adviceForOtherProgram(ctx context.Context) string {
 	if job, err := j.farm.Job(ctx, j.plan.ID); err == nil && job.Incomplete != "" {
 		return fmt.Sprintf(`"farm job retry" cannot continue the job, which lacks the end of its input. The same source continues it only with `+
@@ -297,8 +306,9 @@ func (j *Job) mayBeStopped(err error) bool {
 // cancelTimeout limits the attempt to cancel the job of an abandoned map.
 const cancelTimeout = 5 * time.Second
 
-// cancel cancels the job. The end of the context is the wish of the user, unless its cause is a
-// pipe without a reader. In all other cases the job stays with a map that has continued it.
+// cancel cancels the job. If the user has ended the context, it does so unconditionally. Otherwise,
+// as after a broken pipe, the request names this run, and the farm ignores it if another map has
+// continued the job since.
 func (j *Job) cancel(ctx context.Context) {
 	q := &api.CancelJob{Id: j.plan.ID}
 	if ctx.Err() == nil || errors.Is(context.Cause(ctx), syscall.EPIPE) {

@@ -14,6 +14,9 @@ import (
 
 // A map begins with small batches and few tasks. Both grow with what the ended tasks tell about the
 // inputs, whether or not the consumer has taken their results.
+//
+// The window is the number of tasks whose results the map awaits at once. A trial is a batch of
+// more than describe.MaxChunk inputs, which farm divides if its inputs turn out to be slow.
 
 const (
 	// A map awaits the results of windowPerSlot tasks for each slot of the farm at once, but at
@@ -80,7 +83,7 @@ func (p *pacer) awaitResults() {
 // its batch size.
 const growEvery = 4
 
-// growBlindly lets the batches of such a map grow with the number of its tasks.
+// growBlindly lets the batches of a map that reads no results grow with the number of its tasks.
 func (p *pacer) growBlindly(tasks int) {
 	if p.chunk == 0 && tasks%(growEvery*int(cmp.Or(p.slots.Load(), comingSlots))) == 0 {
 		p.batchSize.Store(min(2*p.batchSize.Load(), int64(p.largestBatch())))
@@ -201,6 +204,8 @@ func (p *pacer) adaptBatchSize() {
 			proven = max(proven, min(fitting, p.largestBatch()))
 		}
 	}
+	// Usually the size at most doubles in each adaptInterval. It changes earlier if many tasks have
+	// ended in this round, or if the proven size permits a leap.
 	old := int(p.batchSize.Load())
 	target := min(max(aim, 1), 2*old, p.largestBatch())
 	early := target == 2*old && g.round.tasks >= roundWindows*max(minWindow, windowPerSlot*int(slots))
@@ -222,8 +227,9 @@ func (p *pacer) adaptBatchSize() {
 	}
 }
 
-// provenSize returns the size to which batches can grow at once if the map uses trials: a window of
-// tasks has as many inputs as are done. Beyond the usual size a wrong guess costs only a trial.
+// provenSize returns the size to which batches can grow at once if the map uses trials. It is
+// chosen so that a window of tasks has as many inputs as are already done. Once that reaches
+// MaxChunk, it is the largest size, because a wrong guess then costs only a trial.
 func (p *pacer) provenSize(done, slots int64) int {
 	if !p.growth.trials {
 		return 0

@@ -13,8 +13,8 @@ import (
 // slow input nor a slow consumer leaves workers idle.
 
 const (
-	// A map reads its job every shortestLook while it has few tasks and these end, and else up to
-	// every longestLook.
+	// The pause between two reads of the job's record is shortestLook while tasks keep ending and
+	// the map may have only a few unfinished ones. Otherwise it doubles up to longestLook.
 	shortestLook, longestLook = 25 * time.Millisecond, time.Second
 	// slowAfter is the time without an ended task after which a map takes its inputs for slow. It
 	// then submits them without waiting for their results, so that the job soon needs no client.

@@ -25,7 +25,7 @@ const (
 	comingSlots = 1024
 )
 
-// countSlots updates the number of slots in the farm, and returns that of the workers.
+// countSlots updates the number of slots in the farm, and returns the number of workers.
 func (p *pacer) countSlots(ctx context.Context) (workers int, err error) {
 	r, err := p.farm.Conn.Do(ctx, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}, false)
 	if err != nil {

@@ -22,15 +22,16 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
-// The farm decides which results a map can reuse. The client describes the files that do not
-// travel, and numbers equal inputs. It does so without Reuse too, because a later map can reuse
-// these results or continue the job.
+// The farm decides which results a map can reuse. For that, the client describes the named files,
+// which a command reads in place, and numbers equal inputs, so that each repetition gets a result
+// of its own. It does so without Reuse too, because a later map can reuse these results or continue
+// the job.
 
 // maxCounted is the number of different inputs whose repetitions a map counts. Repetitions of
 // further ones run again.
 const maxCounted = 1 << 20
 
-// maxUnfollowed is the number of paths or programs in a doubt.
+// maxUnfollowed is the number of paths or programs that a warning lists.
 const maxUnfollowed = 5
 
 // repeats counts the inputs of a job that have the same work.
@@ -65,8 +66,8 @@ func (j *Job) prepareReuse() {
 	}
 }
 
-// namedJob describes the map for package named. The line of a map without a command only tells it
-// from other maps.
+// namedJob describes the map for package named. The line of a map without a command is the name of
+// its function, which only serves to tell maps apart.
 func (j *Job) namedJob() named.Job {
 	p := j.plan
 	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, Visit: j.visit,

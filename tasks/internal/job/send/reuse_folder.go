@@ -16,6 +16,9 @@ import (
 	"farm/tasks/internal/job/record"
 )
 
+// Before and after its job, a map looks at the client's current folder. It thereby tells the files
+// that jobs have written from those that the user has changed, which can make a result stale.
+
 // Arrive looks through the current folder before the job runs, if that folder matters. It returns
 // ErrConflict if a result that the map would get can be stale.
 func (j *Job) Arrive(ctx context.Context) (err error) {

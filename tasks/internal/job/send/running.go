@@ -131,6 +131,7 @@ func (j *Job) hasSameInputs(ctx context.Context) (same bool, err error) {
 				return false, err
 			}
 		}
+		// The job can have gaps, so skip the map's inputs up to the position of this task.
 		var input json.RawMessage
 		for ; count <= task.position; count++ {
 			var more bool

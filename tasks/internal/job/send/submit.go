@@ -31,18 +31,18 @@ func (s streaming) add(ctx context.Context) error {
 		return record.ErrStopped
 	}
 	task := s.newMapTask()
-	now := s.pace.flow.add(task.size)
-	msg, err := s.request(ctx, now)
+	awaitsResult := s.pace.flow.add(task.size)
+	msg, err := s.request(ctx, awaitsResult)
 	if err != nil {
 		return err
 	}
 	then := s.window.onResult(task)
-	if !now {
+	if !awaitsResult {
 		task.acked = make(chan error, 1)
 		then = func(_ *api.Reply, err error) { task.acked <- err }
 	}
-	call, err := s.farm.Conn.Start(ctx, conn.SubmitCall(ctx, msg), now, func(r *api.Reply, err error) {
-		if s.refusedAsStopped(err) && !now {
+	call, err := s.farm.Conn.Start(ctx, conn.SubmitCall(ctx, msg), awaitsResult, func(r *api.Reply, err error) {
+		if s.refusedAsStopped(err) && !awaitsResult {
 			err = nil // the reader must first get the earlier results, and ends with them
 		}
 		then(r, err)
@@ -50,7 +50,7 @@ func (s streaming) add(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if now {
+	if awaitsResult {
 		task.call = call
 	}
 	s.nextBatch()

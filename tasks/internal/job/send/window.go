@@ -115,7 +115,8 @@ func (w *window) takeOldest(ctx context.Context, end mapTaskEnd) (read.Task, err
 	return t, w.farm.ReadResult(ctx, end.task)
 }
 
-// leaveCurrent ends the current task, whose results have reached up to the input at a position.
+// leaveCurrent is called when the reader has taken all results of the current task. position is
+// that of the next input, and reveals whether farm has divided the task.
 func (w *window) leaveCurrent(ctx context.Context, position uint64) error {
 	task := w.current
 	if task == nil {
