@@ -96,7 +96,7 @@ func (m Message) send(function string, method any, args []any) string {
 	message := host.DirectMessage{Namespace: m.task.Namespace, Call: host.Call{Method: method, Arguments: args}, Timer: m.timer, Reply: m.reply}
 	options := description{Task: m.task, Needs: m.needs}
 	options.Namespace, options.Call = "", ""
-	if !reflect.ValueOf(options).IsZero() { // a message without options needs no description
+	if !reflect.ValueOf(options).IsZero() { // only a message without options can take a loop's fast path
 		message.Options = options
 	}
 	id, err := host.CurrentSender(function).Send(message)

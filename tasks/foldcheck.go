@@ -100,5 +100,5 @@ func (c *Client) sameFold(ctx context.Context, a, b *foldUse) (bool, error) {
 		}
 	}
 	beginA, beginB, lastA, lastB := in[0], in[1], in[2], in[3]
-	return beginA.Source == beginB.Source || lastA.Call != "" && lastA.Call == lastB.Call, nil
+	return beginA.Source == beginB.Source || (lastA.Call != "" && lastA.Call == lastB.Call), nil
 }
