@@ -11,20 +11,22 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file checks that farm's advice is safe: no heard failure runs again, no timer fires early,
-// and no object waits unseen.
+// This file checks that the advice in "farm status" is safe to follow. A failure is heard if a
+// client or the sender of the task may know of it. Farm must not advise a retry of such a task,
+// because its client may have repeated the work already. Each unheard failure, in contrast, must
+// show in the status. Besides, a retry must not let a timer fire early.
 
 // likeScheduled is a part of the IDs that schedules give to their tasks. Clients use it too.
 const likeScheduled = ".run-"
 
 // expectedHearing says whether a client has waited for a task.
 type expectedHearing struct {
-	isRelied bool // its sender counts on it, so no client's wait makes it heard
+	isRelied bool // its sender relies on it, so a client's wait leaves it unheard
 	awaited  bool // farm knows that a client has waited
-	replaced bool // by a retry of its job
+	replaced bool // a retry of its job has replaced the task
 }
 
-// hasCaller reports whether a client has made the call for now.
+// hasCaller reports whether a client has made the call, and without a delay.
 func (k *expectedTask) hasCaller() bool {
 	return k.call.sender == "" && !k.call.isTimer
 }
@@ -38,7 +40,8 @@ func (k *expectedTask) isHeard() bool {
 	return k.call.isFront || k.call.replied || k.awaited || k.hasCaller() || isDeclinedRequest
 }
 
-// hearCommands returns what a client sends after it has waited for one of the failed tasks.
+// hearCommands picks one of the unheard failed tasks, and returns the command that a client sends
+// after it has waited for that task.
 func (c *checker) hearCommands(e *Event) []record.Command {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(c.tasks)), func(id string) bool {
 		k := c.tasks[id]
@@ -87,8 +90,9 @@ func (o *operator) checkOwed(problems []*api.Problem) {
 	}
 }
 
-// checkSeen checks that the status shows each failure that nobody has heard.
-// An outdated change is no failure, because its client plans it again. Nor is a replaced task.
+// checkSeen checks that the status shows each failure that nobody has heard. Two kinds of failed
+// tasks do not count: an outdated change, which its client computes again, and a task that a retry
+// of its job has replaced.
 func (o *operator) checkSeen(problems []*api.Problem) {
 	o.checkOwed(problems)
 	o.checkWaitsSeen(problems)
@@ -119,8 +123,8 @@ func (k *expectedTask) dueAfterRetry() int64 {
 	return 0
 }
 
-// checkRequestsNamed checks the remark of a task that removes or restores an object, before its
-// replies end.
+// checkRequestsNamed checks a task that removes or restores an object. If the object still waits
+// for a reply, the remark in the task's result must mention the open request.
 func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
 	if strings.Contains(remark, "open request") {
 		return
@@ -132,7 +136,8 @@ func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
 	}
 }
 
-// checkAftermath changes the checker's state, so it is the last check of a history.
+// checkAftermath removes all failed tasks, and checks that the status then reports no failure. It
+// changes the checker's state, so it is the last check of a history.
 func (o *operator) checkAftermath() {
 	o.checkSeen(o.problems())
 	o.checkRetriesWithoutCautions()
@@ -157,8 +162,9 @@ func (o *operator) checkRemovedFailures(list []*expectedTask) {
 	}
 }
 
-// checkWeeksLater lets the retention period pass. Each failed timer or reply that an object wants
-// must still be a problem, and at the newest level so must each other unheard message of an object.
+// checkWeeksLater lets the retention period pass. The status must still show each failed timer or
+// reply for which an object waits. At the newest feature level it must also show each other unheard
+// message that an object has sent.
 func (o *operator) checkWeeksLater() {
 	if len(o.calls) == 0 {
 		return

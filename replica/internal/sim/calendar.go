@@ -21,7 +21,8 @@ func (n *node) logTime() int64 {
 	return n.clock.Now(logtime.Reading{Wall: n.wall(), Elapsed: n.w.elapsed()})
 }
 
-// today returns the calendar time as this node computes it when it leads.
+// today returns the calendar time as this node computes it when it leads: the log time, which never
+// runs backwards, plus a correction. Schedules use the calendar time.
 func (n *node) today() int64 { return n.logTime() + n.clock.Shift() }
 
 // calendarBeats is the number of ticks between two comparisons of the clocks with the

@@ -13,6 +13,11 @@ import (
 
 // This file checks the calls of methods: their answers, timers and replies, and what removals and
 // operators do to them.
+//
+// A request is a message for which its sender wants a reply. The reply is a second call, in the
+// sender's object, that runs when the request has ended. If a request fails without an outcome for
+// its reply, it is parked: the reply waits until an operator retries, cancels or removes the
+// request.
 
 // expectedObjects is the part of the checker for plans with objects.
 type expectedObjects struct {
@@ -32,11 +37,11 @@ type expectedCall struct {
 	method    string
 	sender    string     // namespace of the method that has sent it; empty for the call of a client
 	inherited chunk.Hash // program of that method, which runs where nothing is deployed
-	isFront   bool
+	isFront   bool       // a web front has made the call, with a token of the role call
 	isTimer   bool
 	name      string        // of a named timer
-	request   *expectedTask // of a reply
-	reply     *expectedTask // of a request
+	request   *expectedTask // in a reply: the request that it answers
+	reply     *expectedTask // in a request: the reply that waits for it
 
 	declined bool   // its last attempt has returned an error
 	replied  bool   // of a request: its end is the outcome for its reply
@@ -46,9 +51,11 @@ type expectedCall struct {
 	stopped  bool   // the operator has cancelled it since its submission or retry
 	mustEnd  string // the reason why it cannot be live any longer, or empty
 
-	saysFinal bool // what farm has said at its end
+	saysFinal bool // at the end of the call, farm has marked its answer as final
 }
 
+// isBound reports whether the call is a named timer or a reply. Farm binds these to their object,
+// so they end when the object is removed.
 func (x *expectedCall) isBound() bool { return x.name != "" || x.request != nil }
 
 // canStillRun reports whether a call is live, or could be after a retry. k can be nil.
@@ -233,14 +240,15 @@ func (c *checker) checkReply(k *expectedTask, told *api.RequestEnd) {
 	}
 }
 
-// callEnded checks who hears of the end of a call.
+// callEnded checks a call that has ended. After a failure or cancellation, farm must know whether
+// somebody has heard of it, and must park a failed call unless its error is an answer.
 func (c *checker) callEnded(k *expectedTask, t *record.Task) {
 	call := k.call
 	if k.final == record.Cancelled {
 		c.cancelled = append(c.cancelled, k)
 	}
-	// The removal of its object ends a reply at once, even if only a later portion cancels its
-	// task.
+	// The removal of its object ends a reply at once, even if only a later log entry cancels the
+	// task of the reply.
 	if call.reply != nil && call.reply.final == 0 && !call.reply.call.unwanted {
 		expired := k.deadline > 0 && c.clock >= k.deadline
 		call.replied = k.final != record.Failed || call.declined || call.stopped || expired
@@ -262,7 +270,9 @@ func (c *checker) callEnded(k *expectedTask, t *record.Task) {
 	}
 }
 
-// followObjectChange follows a successful task if it has removed or restored an object.
+// followObjectChange follows a successful task if it has removed or restored an object. It marks
+// the timers and replies that must end now, and checks that the task's remark mentions the timers
+// that remain.
 func (c *checker) followObjectChange(by *expectedTask, t *record.Task) {
 	closes := by.work.op == opClose
 	removes := closes || by.kind == record.Drop
@@ -302,7 +312,7 @@ func (c *checker) namesLiveCall(text string) bool {
 	return slices.ContainsFunc(c.calls, func(k *expectedTask) bool { return k.final == 0 && strings.Contains(text, k.id) })
 }
 
-// checkCancellations checks after a step that it has cancelled all calls that must end, and no
+// checkCancellations checks after a command that farm has cancelled all calls that must end, and no
 // others.
 func (c *checker) checkCancellations() {
 	for _, k := range c.cancelled {

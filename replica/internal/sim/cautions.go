@@ -8,7 +8,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// The operator retries each failed task without a caution, as "farm task retry --all
+// A caution is a warning on a failed task that its retry could do harm, for example by running it
+// twice. The operator retries each failed task without a caution, as "farm task retry --all
 // --without-cautions" does. This file checks against the model that this does no harm, and that the
 // cautions do not keep ordinary messages from their retry.
 
@@ -62,10 +63,10 @@ func (o *operator) isOrdinaryMessage(k *expectedTask) bool {
 	return standsAlone && !k.call.orphaned && o.isServed(k)
 }
 
-// hasLaterEvent reports whether the model can explain the cautions of a failed task. It checks the
-// three cautions that need a later event: a retry, a namespace that was created again, or a later
-// message that has succeeded. It finds only cautions without a reason. The generated histories of
-// package scheduler find the missing ones.
+// hasLaterEvent reports whether the model can explain all cautions of a failed task. Three cautions
+// are justified only by something that has happened after the submission: a retry, a namespace that
+// was created again, or a later message that has succeeded. So this function finds cautions without
+// a reason. The generated histories of package scheduler find missing cautions.
 func (o *operator) hasLaterEvent(k *expectedTask, codes []string) bool {
 	isUnfounded := func(code string) bool {
 		switch code {
@@ -105,7 +106,8 @@ func (o *operator) checkCautions() {
 	}
 }
 
-// checkRetriesWithoutCautions retries these tasks in a copy of the state. Each must be live again.
+// checkRetriesWithoutCautions retries the failed tasks without a caution in a copy of the state.
+// Farm must accept each retry, unless its memory is full.
 func (o *operator) checkRetriesWithoutCautions() {
 	_, without := o.failedTasks()
 	if len(without) == 0 {

@@ -38,14 +38,14 @@ type checker struct {
 	effects         []byte
 	queues          expectedQueues
 	lastTicks       map[string]int64  // newest time of each schedule for which it submitted a task
-	changes         []namespaceChange // namespaces that must be compared
+	changes         []namespaceChange // namespaces to compare with the model after this command
 	bank            bank
 	waits           expectedWaits
 	returns         expectedReturns
 	checkpoints     expectedCheckpoints
-	asking          []*expectedTask // tasks with requirements
-	entryBytes      int             // that the present entry has changed
-	idleSeconds     int             // in which memory was free, and no wait for it has ended
+	asking          []*expectedTask // tasks that ask for resources or state a duration
+	entryBytes      int             // bytes of records that the present entry has changed
+	idleSeconds     int             // seconds in which tasks have waited for memory that was free
 	expectedObjects
 	expectedSteps
 	stages map[string]*expectedStage // the newest job with each ID
@@ -79,29 +79,31 @@ type expectedTask struct {
 	givenUp   bool       // a client or the operator has cancelled it at some time
 	retries   int        // number of retries of the final task
 	discarded uint32     // its last attempt that farm has discarded for lack of memory
-	isDropped bool       // with an ordinary round that had not started
-	meetsLoop bool       // see hasUnfinishedLoop
-	joinsLate bool       // a later entry may have given it its position
+	isDropped bool       // a stopping loop has cancelled it with a round that had not begun
+	meetsLoop bool       // a loop was unfinished in its namespace at its submission
+	joinsLate bool       // it may have joined its namespace queue only in a later entry
 
 	isFromOutside bool // a task outside the group of its step has sent it
-	lostReceiver  bool // it has been for the group of a step that was undone
+	lostReceiver  bool // it is addressed to a member of a step that was undone
 	needs         []string
 	requires      record.Requirements
 	unique        *record.UniqueKey
 	number        int // position in the order of submissions and retries
 	timing
-	waitingAfter uint32 // 1 + its last attempt if it could start after the last step but for capacity, see checkPassing
+	// waitingAfter is 1 + the number of the task's last attempt if only a lack of capacity has kept
+	// the task from starting after the previous command, and otherwise 0. See checkPassing.
+	waitingAfter uint32
 	expectedSharing
 	expectedFailedAttempts
 	expectedRace
 	expectedHearing
-	step   *expectedStep // nil unless it is a part or message
+	step   *expectedStep // nil unless it is a part or message of a step
 	call   *expectedCall // nil unless it calls a method
 	pool   *expectedPool // whose slot its last attempt has used; nil for an ordinary slot
 	final  record.TaskState
 	result string // outcome and causes after the end
 
-	batchOrder uint64 // of a part: the Order of the batch that has yielded first
+	batchOrder uint64 // in the rest of a batch that has yielded: the Order of that batch
 }
 
 // expectedNamespace is the expected content of a namespace, with its history.
@@ -531,7 +533,8 @@ func (c *checker) checkSuspects(worker string) {
 }
 
 // checkLosses checks which tasks lose an attempt with a worker, and ends all attempts of the
-// worker.
+// worker. guess is true if the leader did not know which attempts had started. what describes the
+// event, for messages.
 func (c *checker) checkLosses(b priorState, guess bool, what string) {
 	charged, started, suspects := 0, 0, 0
 	slots, pools := int(b.slots), map[*expectedPool]bool{}
@@ -720,6 +723,8 @@ func (c *checker) checkDuplicate(cmd record.Command, r record.Result) {
 	}
 }
 
+// checkAssignment checks an attempt that farm has given to a worker, and makes it the current
+// attempt of its task.
 func (c *checker) checkAssignment(e *record.Effect) {
 	k := c.tasks[e.Task.ID]
 	switch {
@@ -860,7 +865,7 @@ func (c *checker) addFold(j *expectedJob, k *expectedTask) {
 // addReplacements adds the tasks that a retry of a job creates in place of another task.
 func (c *checker) addReplacements(x *record.Replace) {
 	j, k := c.jobs[x.Job], c.tasks[x.Task]
-	if k == nil || k.final == 0 || k.final == record.Succeeded && !j.owed[k.id] {
+	if k == nil || k.final == 0 || (k.final == record.Succeeded && !j.owed[k.id]) {
 		c.w.fail("job", "a retry replaced task %s, which had not failed", x.Task)
 	}
 	if x.Round != j.round {
@@ -992,7 +997,7 @@ func (c *checker) jobEnded(x *record.Job) {
 func (c *checker) checkAnswer(cmd record.Command, r record.Result) {
 	cmd, _ = withoutToken(cmd)
 	x, ok := cmd.(*record.Submit)
-	if !ok || r.Code != record.OK && r.Code != record.Duplicate {
+	if !ok || (r.Code != record.OK && r.Code != record.Duplicate) {
 		return
 	}
 	isUndone := x.Step != "" && c.steps[x.Step].undone

@@ -14,8 +14,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// The attempts of some tasks load their checkpoint, and then save new ones until they end. Each
-// checkpoint begins with everything that its attempt has read.
+// This file covers checkpoints. The attempts of some tasks load their checkpoint, and then save new
+// ones until they end. Each checkpoint begins with a description of everything that its attempt has
+// read. So an attempt notices if it gets a checkpoint that is based on other data.
 
 // savesPerAttempt is the greatest number of checkpoints that an attempt saves.
 const savesPerAttempt = 3
@@ -31,8 +32,8 @@ func (k *worker) useCheckpoints(x *execution) {
 	if hashOf("checkpoint "+x.Task)%3 > 0 || x.OnFastPath {
 		return
 	}
-	// A round with a checkpoint is followed by an ordinary one, so only few of that loop's calls
-	// save one.
+	// After a round with a checkpoint, a loop stores the next round at once. So that the interval
+	// loop still has store intervals, only few of its calls save a checkpoint.
 	if x.work.isOfIntervalLoop() && (k.w.plan.undisturbed || hashOf("rare "+x.Task)%30 > 0) {
 		return
 	}
@@ -76,8 +77,8 @@ func (x *execution) seen() (b []byte) {
 	return append(b, '|')
 }
 
-// save saves checkpoint n of an attempt, and then the further ones. After each, it repeats the
-// request for the one before, as if a lost leader had delayed it.
+// save saves checkpoint n of an attempt, and then the further ones. After each save it sends the
+// previous request again, as if a lost leader had delayed that request.
 func (k *worker) save(x *execution, seen []byte, n int, previous *api.CheckpointRequest) {
 	data := fmt.Appendf(slices.Clone(seen), "%s attempt %d step %d at %d", x.Task, x.Number, n, k.w.now)
 	var c *attempts.CheckpointCall
@@ -94,7 +95,8 @@ func (k *worker) save(x *execution, seen []byte, n int, previous *api.Checkpoint
 	})
 }
 
-// ask saves or loads a checkpoint, and calls done in a later step if that succeeds.
+// ask saves data as a checkpoint, or loads the checkpoint if data is nil. If that succeeds, it
+// calls done in a later step of the simulation.
 func (k *worker) ask(x *execution, data []byte, done func(loaded []byte)) *attempts.CheckpointCall {
 	return k.tracker.AskCheckpoint(x.Attempt, 0, data, nil, func(r *api.CheckpointReply) {
 		switch {
@@ -135,15 +137,21 @@ func (n *node) handleCheckpoints(l *link, requests []*api.CheckpointRequest) {
 type expectedCheckpoints struct {
 	newest    map[string]*record.SaveCheckpoint // by task
 	committed map[string]bool                   // data of all that were accepted
-	// Progress is the number of saves that lead to a state. An attempt starts with the progress of
-	// the stored checkpoint.
-	stored  map[string]int // by task
-	reached map[attemptID]int
+	// The next two maps count progress: the number of saves that have led to a checkpoint. An
+	// attempt starts with the progress of the stored checkpoint.
+	stored  map[string]int       // progress of the stored checkpoint, by task
+	reached map[attemptID]int    // progress of each attempt
 	numbers map[attemptID]uint64 // of the last accepted command
 }
 
 func newExpectedCheckpoints() expectedCheckpoints {
-	return expectedCheckpoints{map[string]*record.SaveCheckpoint{}, map[string]bool{}, map[string]int{}, map[attemptID]int{}, map[attemptID]uint64{}}
+	return expectedCheckpoints{
+		newest:    map[string]*record.SaveCheckpoint{},
+		committed: map[string]bool{},
+		stored:    map[string]int{},
+		reached:   map[attemptID]int{},
+		numbers:   map[attemptID]uint64{},
+	}
 }
 
 // follow records an accepted save of one of the attempts of a task. The checkpoint with the
@@ -197,6 +205,7 @@ func (c *checker) checkCheckpoints() {
 			delete(c.checkpoints.newest, id)
 			want = nil
 		}
+		// Read the scheduler's record of the checkpoint directly. The data follow its first byte.
 		stored := c.records["d/"+id+"/\x00\x00\x00\x00\x00\x00\x00\x00"]
 		if size, _ := c.state.CheckpointsOf(id); size != uint64(len(want)) || !bytes.Equal(stored[min(len(stored), 1):], want) {
 			c.w.fail("progress", "task %s has the checkpoint %q and counts %d bytes, want %q", id, stored, size, want)

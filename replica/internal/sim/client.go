@@ -11,6 +11,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file turns the events of a plan into faults and into calls of clients. Messages between
+// clients and nodes can be lost or duplicated, so a client repeats its call until it gets an
+// answer.
+
 // clientCall is a call that a client repeats until it gets an answer.
 type clientCall struct {
 	name     string
@@ -220,6 +224,7 @@ func (w *world) callFarm(name string, command func() record.Command) {
 // retryAfter is the time that a client waits for an answer.
 const retryAfter = 700 * time.Millisecond
 
+// try sends a call once, sometimes to a former leader, and schedules the next try.
 func (w *world) try(c *clientCall) {
 	if c.cmd == nil {
 		c.cmd = c.make()

@@ -27,10 +27,11 @@ type expectedVersion struct {
 	pool              *expectedPool
 }
 
-// expectedPool has the slots that the versions from one command share if they have equally many.
+// expectedPool models the slots that a deployment has on each worker. Patterns that one command has
+// deployed with the same number of slots share a pool.
 type expectedPool struct {
 	slots    int
-	measured map[string]bool // workers that have reported one of its calls, and so can get calls in advance
+	measured map[string]bool // workers that have reported a call, and may get more than fit
 }
 
 // covers reports whether a pattern includes a name or another pattern. Each simulated pattern ends
@@ -159,7 +160,7 @@ func (c *checker) poolFor(k *expectedTask) *expectedPool {
 	return v.pool
 }
 
-// usedSlots returns the number of objects that have calls in the slots of a service on a worker.
+// usedSlots returns the number of objects that have calls in the slots of a pool on a worker.
 func (c *checker) usedSlots(worker string, pool *expectedPool) int {
 	busy := map[string]bool{}
 	for _, k := range c.tasks { // the order does not matter

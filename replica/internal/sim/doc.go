@@ -12,11 +12,29 @@
 // pauses, removes and restores. Search.Steps selects steps and loops, whose users cancel, stop,
 // continue, resume, undo and remove them. Search.Pipelines selects chains, joins and reductions of
 // jobs, which fail, are cancelled, retried, edited and removed, and expire. An event can wait for a
-// superstep of a loop (moments.go), so tests can let each planned end meet each superstep. In the
-// first three kinds an operator follows the advice in the status, in refusals and in remarks. A
+// superstep of a loop (see Event.When), so tests can let each planned end meet each superstep. In
+// the first three kinds an operator follows the advice in the status, in refusals and in remarks. A
 // third of the farms have a tiny limit of memory, so that all kinds of work meet refusals and work
 // budgets. Each farm begins at the feature level of the last release, and most rise to the newest
 // level.
+//
+// # Terms
+//
+//   - A plan is a seed and a list of events, and a history is one run of a plan. The constants doX
+//     are the verbs of events, and opX the operations of simulated tasks.
+//   - The world is the simulated farm, and the checker is the model that judges it. A type
+//     expectedX is the model of an X. A method followX updates the model, and checkX ends the
+//     history if farm disagrees. The first argument of world.fail names one of the checks below.
+//   - A step runs one task, its part, in each member of a group of namespaces. A loop repeats a
+//     step in rounds, and a plain step runs once. A superstep is one stage of a round: the parts,
+//     their messages, the messages of those, and so on.
+//   - A store interval is the rounds of a loop between two stores. Meanwhile only the workers have
+//     the members' variables, as working copies. On the fast path, such rounds run without tasks.
+//     The interval loop is the one simulated loop that has store intervals.
+//   - A planned end is a drain, an orderly stop or a handover of the leadership.
+//   - Protobuf names, transcripts and messages say wave for a superstep, sprint for the fast path,
+//     stretch for a store interval, draft for a working copy, and stamp for the version of a
+//     namespace's content.
 //
 // # Real code and models
 //

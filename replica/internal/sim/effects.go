@@ -15,13 +15,14 @@ import (
 	"farm/scheduler/record"
 )
 
-// In a plan with effects, the loop of intervals.go calls methods that do what no drop of a store
-// interval could take back: they set timers, send requests, choose IDs and unique keys, and remove
-// their objects.
+// In a plan with effects, the interval loop calls methods that do things which farm could not take
+// back if it dropped their store interval: they set timers, send requests, choose IDs and unique
+// keys, and remove their objects.
 //
-// The effects are random, so a repeated round has other ones. Each has a random number, which its
-// call adds to the variable sentKey, and its task to gotKey. So the committed variables show
-// whether an effect belongs to a round that counts, and how often it has happened.
+// The effects are random, so a repeated round has other effects. Each effect has a unique number.
+// The call that causes the effect appends this number to the variable sentKey, and the task that
+// the effect creates appends it to gotKey. So the committed variables show whether an effect
+// belongs to a round that counts, and how often it has happened.
 
 // Operations of the tasks that the effects create.
 const (
@@ -42,16 +43,17 @@ const (
 	atEffect = "effect"
 )
 
-// selfCancelRound has a removal that cancels a message of the same superstep, which its member has
-// sent to itself. No store interval can buffer that, so the loop repeats the round as an ordinary
-// one.
+// selfCancelRound is the round in which a member sends a message to itself and then removes itself,
+// which cancels the message. A store interval cannot hold that, so the loop repeats the round as an
+// ordinary round.
 const selfCancelRound = 20
 
-// removalMark follows a deed in deedsIn whose call removes its member.
+// removalMark follows the name of a call in the result of deedsIn if that call removes its member.
 const removalMark = "gone "
 
-// removingDeed returns the call that removes a member in a round, or "". Only the first member
-// removes itself. It has no named timers and no requests, because a removal would cancel them.
+// removingDeed returns the name (see execution.deed) of the call that removes a member in a round,
+// or "". Only the first member removes itself. That member has no named timers and no requests,
+// because a removal would cancel them.
 func (p *Plan) removingDeed(round, position, size int) string {
 	isGreeted := round%size == position
 	switch {
@@ -66,7 +68,7 @@ func (p *Plan) removingDeed(round, position, size int) string {
 	return ""
 }
 
-// afterRemovals returns the deeds that a member still has.
+// afterRemovals returns the names of the calls after the last removal of a member.
 func afterRemovals(deeds string) string {
 	if i := strings.LastIndex(deeds, removalMark); i >= 0 {
 		return deeds[i+len(removalMark):]
@@ -90,7 +92,7 @@ func (d *planner) addCrashesAroundEffects() {
 	}
 }
 
-// methodPart returns the part of a loop with effects.
+// methodPart returns the task that a loop with effects runs in each member. It calls a method.
 func methodPart() *record.Submit {
 	call := message("", effectReceiver, "Plate", work{op: opTurn}) // only a call in some namespace is a method
 	call.Kind = string(kinds.Program)
@@ -114,7 +116,8 @@ func (x *execution) sendInLoop(r *api.Complete, namespace string, k work) *api.S
 	return m
 }
 
-// addEffect sometimes adds an effect to the report of a call. It returns the addition to sentKey.
+// addEffect sometimes adds an effect to the report of a call. It returns the text that the call
+// must append to sentKey.
 func (x *execution) addEffect(r *api.Complete) (sent string) {
 	w, place := x.worker.w, x.Place()
 	luck := hashOf(fmt.Sprint("effect ", x.Task, x.Number, w.now))
@@ -132,6 +135,7 @@ func (x *execution) addEffect(r *api.Complete) (sent string) {
 	}
 	delay := int64(chosenBy(fmt.Sprint(luck), time.Microsecond, w.plan.Task, 20*w.plan.Task))
 	own, mayBind := place.Group[place.Position], place.Position > 0
+	// The five kinds: a named timer, a request with a reply, a chosen ID, a unique key, a timer.
 	switch kind := luck >> 16 % 5; {
 	case kind == 0 && mayBind:
 		timer := send(own)

@@ -8,11 +8,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file lets a call of the loop in intervals.go fail, and checks what the loop then shows and
-// repeats.
+// This file lets a call of the interval loop fail, and checks what the loop then shows and repeats.
 
-// doFail lets the next call that ends in a member fail N times, and for good if Op is opPermanent.
-// The loop has one retry.
+// doFail lets the next call that ends in a member of the loop fail N times. With the Op
+// opPermanent, the failure allows no retry. Otherwise the loop's tasks have one retry.
 const doFail = "fail"
 
 // plannedFailure is the progress of doFail.
@@ -26,7 +25,7 @@ type plannedFailure struct {
 	isFinal           bool // no retry is left, and nobody has resumed the loop
 }
 
-// callName names a call, and is the same if its round runs again.
+// callName returns a name of the call that stays the same if its round runs again.
 func (x *execution) callName() string { return fmt.Sprint(x.deed(), " in ", x.Assign.Namespace) }
 
 // failAsPlanned reports whether a call fails because of doFail, and then completes its report.
@@ -48,7 +47,8 @@ func (x *execution) failAsPlanned(r *api.Complete) bool {
 	return true
 }
 
-// checkFailedRound checks a call that begins for the second time.
+// checkFailedRound checks a call that begins for the second time. After a final failure, neither
+// the failed round nor a later one may run again.
 func (w *world) checkFailedRound(x *execution) {
 	f := &w.failure
 	mayEndRound := !f.isInStoreInterval && x.callName() != f.call // an ordinary round goes on as far as it can

@@ -10,12 +10,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file lets the loop of intervals.go use the fast path. The streams carry the batches and
-// answers, and any of them can be followed at once by a fault. The checks of that loop need not
-// know about the fast path.
+// This file lets the interval loop use the fast path, on which rounds run without tasks in the log.
+// For each superstep the leader sends a batch of calls to each worker, and the worker sends an
+// answer. Both travel in pieces (api.WavePiece), and a fault can follow any piece at once. The
+// checks of the loop need not know about the fast path.
 
 const (
-	// piecesPerFault is the number of batches and answers of which one is followed by a fault.
+	// piecesPerFault is the average number of batches and answers between two such faults.
 	piecesPerFault = 20
 	// longCallTime is more than the leader waits for a superstep.
 	longCallTime = 6 * time.Second
@@ -24,8 +25,8 @@ const (
 	handOverTime = 3 * time.Second
 )
 
-// preventFastPaths gives the queue of the loop a limit in a third of the plans, so that their store
-// intervals stay in the log. No plan reaches that limit.
+// preventFastPaths gives the queue of the loop a limit in a third of the plans. The limit is never
+// reached, but it keeps the loop off the fast path, so that its rounds are tasks in the log.
 func (d *planner) preventFastPaths() {
 	if d.plan.Seed%3 == 1 {
 		d.add(Event{Do: doQueue, ID: record.DefaultQueue, Op: opLimit, N: 1000})
@@ -76,8 +77,8 @@ func (l *link) mayBreakSuperstep() {
 	})
 }
 
-// withoutFastPaths calls a function that ends a leadership. It first lets the fast-path runs return
-// to the log, as a leader does that drains.
+// withoutFastPaths calls end, which ends the leadership of n. Like a leader that drains, it first
+// waits until the loops have left the fast path, or until the deadline.
 func (w *world) withoutFastPaths(n *node, deadline time.Duration, end func()) {
 	if w.leader != n {
 		return
@@ -94,7 +95,7 @@ func (w *world) withoutFastPaths(n *node, deadline time.Duration, end func()) {
 	end()
 }
 
-// workOf returns the work of an attempt. A call of a fast-path run has no encoded one.
+// workOf returns the work of an attempt. On the fast path, the attempt has it only in decoded form.
 func workOf(a *attempts.Attempt) work {
 	if a.OnFastPath {
 		return readWork(mustMarshal(a.Work))
@@ -102,12 +103,14 @@ func workOf(a *attempts.Attempt) work {
 	return readWork(a.Assign.Work)
 }
 
-// isLongCall reports whether an attempt outlasts the leader's patience with a superstep.
+// isLongCall reports whether an attempt is one of the rare calls on the fast path that take
+// longCallTime.
 func (x *execution) isLongCall() bool {
 	return x.OnFastPath && !x.worker.w.plan.undisturbed && hashOf("long "+x.Task)%300 == 0
 }
 
-// stopsCallOf reports whether the worker is stopping the call for which a reporting task stands.
+// stopsCallOf reports whether the worker is stopping a call on the fast path in the namespace of an
+// attempt. The task of that attempt reports the outcome of such calls.
 func (k *worker) stopsCallOf(a *attempts.Attempt) bool {
 	for call := range k.stopping { // the order does not matter
 		if call.OnFastPath && call.Namespace == a.Namespace {

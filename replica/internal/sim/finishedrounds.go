@@ -5,28 +5,28 @@ import (
 	"strings"
 )
 
-// This file has the promise that only a crash costs rounds. Its check asks neither the scheduler
-// nor the log. It watches the calls on the workers: a round is finished when each member has made
-// its last call of that round, and from then on no worker may begin a part of that round. If no
-// event meets the loop at all, no call runs twice, whatever the calls do. Only a failure ends these
-// promises, see failures.go.
+// This file checks the promise that only a crash makes the interval loop repeat rounds. The check
+// asks neither the scheduler nor the log. It watches the calls on the workers: a round is finished
+// when each member has made its last call of that round, and from then on no worker may begin a
+// part of that round. If no event meets the loop at all, no call runs twice, whatever the calls do.
+// Only the failure of a call ends these promises; checkFailedRound covers that case.
 
 // urgentRounds is the number of rounds that may finish before an urgent task starts: the present
 // one, and one that has begun before the leader has heard of the task.
 const urgentRounds = 2
 
-// finishedRounds follows the loop of intervals.go on all workers.
+// finishedRounds follows the interval loop on all workers.
 type finishedRounds struct {
-	count    int
+	count    int                         // rounds that all members have finished
 	byMember [len(intervalLoopGroup)]int // complete rounds in the newest variables
 
-	begun     map[string]bool // see execution.callName
-	mayRepeat bool            // see selfCancelRound
+	begun     map[string]bool // calls that have begun, by execution.callName
+	mayRepeat bool            // the loop has met selfCancelRound, which it must repeat
 
 	urgentBy int // an urgent task must start before count exceeds it; 0 if none waits
 }
 
-// checkRepetition checks a call that a worker begins.
+// checkRepetition checks that a call which a worker begins repeats no finished round.
 func (w *world) checkRepetition(x *execution) {
 	f, round := &w.finishedRounds, x.Place().Round
 	if !w.plan.undisturbed || round == 0 {
@@ -51,7 +51,7 @@ func (w *world) checkRepetition(x *execution) {
 // finished.
 func (e Event) disturbsLoop() bool { return e.When != "" }
 
-// countFinishedRounds follows a successful call.
+// countFinishedRounds updates the counts after a successful call.
 func (w *world) countFinishedRounds(x *execution) {
 	f, place := &w.finishedRounds, x.Place()
 	if place.Position < 0 || x.work.op == opEstate {

@@ -9,7 +9,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file covers tasks that need the folder of their client. All workers but the second see it.
+// This file covers tasks that need the folder of their client. Worker w2 does not see that folder
+// until all faults are over. Its attempts then cost the task nothing, and farm sends it no tasks
+// for that folder for a while.
 
 // ---- generated events ----
 
@@ -43,8 +45,7 @@ func (k *worker) blindAttempt(x *execution) bool {
 
 // ---- checks ----
 
-// shortestUnseen is the time for which a worker gets no tasks for a folder that it has not seen. It
-// ends by longestUnseen.
+// A worker that has not seen a folder gets no tasks for it for a time between these two.
 const (
 	shortestUnseen = int64(300 * time.Second)
 	longestUnseen  = int64(330 * time.Second)
@@ -66,8 +67,8 @@ func (c *checker) followElsewhere(k *expectedTask, x *record.Complete, failures 
 	}
 }
 
-// meets reports whether a worker may get a task with a need. With surely, it reports whether the
-// farm must allow that.
+// meets reports whether a worker may get a task with a need. The end of the pause for an unseen
+// folder is not exact: if surely is true, meets assumes the latest end, and otherwise the earliest.
 func (c *checker) meets(worker, need string, surely bool) bool {
 	w := c.expectedWorkers[worker]
 	if !kinds.IsFolderNeed(need) {

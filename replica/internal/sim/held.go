@@ -9,7 +9,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file covers handlers that meet conflicts while their queue has a pause or limits.
+// This file covers transactions of handlers in a queue that is paused or has limits. After a
+// conflict, a transaction reserves a place in the namespace queue of each namespace that it uses.
+// If its own queue then holds it back, it must stand aside: it gives up these places, so that it
+// does not block the namespaces.
 
 // addContention adds such handlers to the plans that have handlers. It has its own random
 // generator, so that the rest of the plan stays the same.
@@ -36,14 +39,14 @@ func (d *planner) addContention() {
 	}
 }
 
-// reserves reports whether a place of the task in a namespace would be one that a conflict or a
-// wait has given it.
+// reserves reports whether the task can have a place in the queue of a namespace only by
+// reservation, after a conflict or a wait.
 func (k *expectedTask) reserves(name string) bool {
 	written, imported := k.imports[name]
 	return imported && (!written || slices.ContainsFunc(k.needs, isHandler))
 }
 
-// mayStandAside reports whether the queue of a task can have taken its reserved places.
+// mayStandAside reports whether a pause or limit can have made a task give up its reserved places.
 func (c *checker) mayStandAside(k *expectedTask) bool {
 	return c.queues.of(k.queue).wasSet
 }

@@ -13,13 +13,15 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has a loop that stores its variables only now and then, with its program and its
-// checks.
+// This file has the interval loop, which stores its variables only now and then, with its program
+// and its checks. In each round, each member runs a part, which pays one member and greets one
+// member; some greetings are answered. Each call appends its name, a deed such as "pay7", to the
+// variable roundsKey of its member.
 //
 // Deterministic code would hide a mixture of two attempts. So each part pays a random amount to
 // another member, and the total must stay 0. The tasks of such a loop can be repeated and can
-// vanish, so the checker has no model of them. It compares the namespaces with the content that an
-// unbroken loop has.
+// vanish, so the checker has no model of them. It compares the namespaces with the content that
+// they have in an unbroken loop: one that runs without faults.
 
 const (
 	intervalLoopID    = "plate" // no other step shares its namespaces
@@ -30,7 +32,7 @@ const (
 	detourEvery       = 6 // in these rounds a message has an option, so a fast-path run ends and the next one opens on its working copies
 )
 
-// Operations of that loop.
+// Operations of the interval loop.
 const (
 	opTurn  = "turn"  // the part
 	opPay   = "pay"   // adds n to the money
@@ -67,8 +69,9 @@ func (d *planner) addIntervalLoop() {
 	}
 }
 
-// storeEvery returns the interval of the loop. It is a few rounds, or most of them. Among planned
-// ends, it is longer than the loop, so that workers join old store intervals.
+// storeEvery returns the time between two stores of the loop: a few rounds, or most of them. In a
+// plan with only planned ends it is longer than the loop, so that each end meets an open store
+// interval. 0 leaves the choice to farm.
 func (p *Plan) storeEvery() time.Duration {
 	if p.unflagged {
 		return 0
@@ -157,7 +160,8 @@ func (x *execution) runCall(report *attempts.Report, amount int) {
 	addChanges(report, changes)
 }
 
-// deed returns the word that a call adds to the variable roundsKey.
+// deed returns the name that a call appends to the variable roundsKey: its operation and round, and
+// for a greeting also its sender, as in "greet7by2".
 func (x *execution) deed() string {
 	deed := fmt.Sprint(x.work.op, x.Place().Round)
 	if x.work.op == opGreet {
@@ -166,8 +170,8 @@ func (x *execution) deed() string {
 	return deed
 }
 
-// deedsIn returns the calls of a member in one round, with a removalMark after a call that removes
-// it.
+// deedsIn returns the deeds of a member in one round, in order. A removalMark follows the deed of a
+// call that removes the member. size is the number of members.
 func (p *Plan) deedsIn(round, position, size int) (deeds []string) {
 	remover, isRemoved := p.removingDeed(round, position, size), false
 	add := func(op, suffix string) {
@@ -279,8 +283,8 @@ func (c *checker) checkIntervalLoop(x *expectedStep) {
 	}
 }
 
-// compareWithUnbroken checks the namespaces of the loop. They show a round exactly, or a part of
-// the next.
+// compareWithUnbroken checks the namespaces of the loop after done stored rounds. If isExact is
+// false, they may also show some calls of the next round.
 func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool) {
 	compare := func(name string, values []string) {
 		if isExact {
@@ -314,8 +318,9 @@ func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool
 	}
 }
 
-// adoptNamespace takes the version and the variables of the loop from the state, after checking
-// that the variables of other tasks are unchanged.
+// adoptNamespace copies the version and the variables of a namespace from the state into the model,
+// which cannot predict them. It first checks that the loop has not changed the item "log", which
+// only other tasks write.
 func (c *checker) adoptNamespace(name string) {
 	d, n := c.namespace(name), c.state.Namespace(name)
 	items, version := namespaceItems(c.state, name), uint64(0)

@@ -11,6 +11,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file covers maps that stop after a number of failed inputs. Such a job must stop at the same
+// input as a plain loop would, and must finish all inputs before that one.
+
 // addStoppedMap adds a map with a limit of failed inputs to every fourth plan. It has its own
 // random generator, so that the rest of the plan stays the same.
 func (d *planner) addStoppedMap() {

@@ -9,8 +9,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// Some tasks have a large result. Each consists of two chunks: one that all large results
-// share, and one of its own.
+// This file covers large results, which farm stores as chunks beside their task. Each simulated
+// large result has two chunks: one that all of them share, and one of its own. So the checks notice
+// if farm removes a chunk that another task still needs.
 
 // sharedChunk is an encoded message with only a field that resultOf ignores.
 var sharedChunk = mustMarshal(&api.Outcome{Type: "large"})

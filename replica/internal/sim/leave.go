@@ -13,6 +13,8 @@ import (
 )
 
 // This file has workers and nodes that leave on purpose, as after SIGTERM, and join again later.
+// Such a planned end lets loops store first, so it must cost no store interval, unless it runs out
+// of time.
 
 // Verbs of planned ends.
 const (
@@ -30,7 +32,8 @@ const (
 	returnTime = 100 * time.Millisecond
 )
 
-// byOwner opens a step with a token of its own, which doToken creates.
+// byOwner is the value of Event.Who for a step that is opened with a token of its own. doToken
+// creates that token, and doRevoke removes it.
 const byOwner = "owner"
 
 var ownerGrant = record.Grant{Name: byOwner, Key: record.Fingerprint{4}, Role: record.RoleRun,
@@ -73,6 +76,8 @@ func (k *worker) leave(back time.Duration) {
 
 func (k *worker) announceEnd() { k.addMessage(func(m *api.FromWorker) { m.Draining = true }) }
 
+// endWhenDrained ends the worker as soon as it has no work and no working copies. At the time over,
+// it gives up both. The worker starts again after the duration back.
 func (k *worker) endWhenDrained(over, back time.Duration) {
 	isBusy := k.tracker.Count(attempts.Running)+k.tracker.Count(attempts.Reported) > 0 || k.tracker.HasWorkingCopies()
 	switch {
@@ -89,7 +94,7 @@ func (k *worker) endWhenDrained(over, back time.Duration) {
 	}
 }
 
-// retire is the operator of doRetire.
+// retire drains the worker as an operator would, and kills it when it is empty.
 func (k *worker) retire(back time.Duration) {
 	k.isRetiring = true
 	k.w.send(drainCommand(k.id, true))
@@ -150,13 +155,14 @@ func (w *world) isInPlannedEnd() bool {
 	return slices.ContainsFunc(w.workers, isEnding) || slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.up })
 }
 
-// continuesWorkingCopy reports whether a draining or silent worker may get a task.
+// continuesWorkingCopy reports whether a task runs on a working copy that its worker already has. A
+// draining or silent worker may get only such tasks.
 func (c *checker) continuesWorkingCopy(task string) bool {
 	return c.workingCopyOf(task).Count > 0
 }
 
 // checkNewLoss checks that no planned end has caused the newest loss of a loop. Undisturbed plans
-// have the stricter check of finishedrounds.go.
+// have the stricter check in checkRepetition.
 func (c *checker) checkNewLoss(x *record.StepInfo) {
 	causes := []string{"takes no more tasks", "has stopped", "leader has changed", "out of turn", "the sprint", "a sprint"}
 	blamesEnd := slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(x.LastLoss, cause) })

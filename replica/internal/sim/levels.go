@@ -31,7 +31,8 @@ func (d *planner) addRaise() {
 	}
 }
 
-// raiseToFloor commits the entry after which a new farm serves.
+// raiseToFloor commits the entry after which a new farm serves. It sets record.FloorLevel, the
+// level of the last release, or the newest level if the plan needs that.
 func (w *world) raiseToFloor() {
 	commands := []record.Command{&record.RaiseLevel{Level: record.FloorLevel}}
 	if w.plan.effects || w.plan.pipelines { // the last release refuses them

@@ -164,7 +164,7 @@ func (n *node) receive(l *link, m *api.FromWorker) {
 }
 
 // admitWorker registers a worker. If the node knows an older incarnation of the worker, it first
-// declares that one lost.
+// declares that incarnation lost.
 func (n *node) admitWorker(l *link, h *api.Hello) {
 	if !n.leading {
 		l.End(nil)
@@ -178,7 +178,7 @@ func (n *node) admitWorker(l *link, h *api.Hello) {
 			if r.Code == record.Conflict {
 				err = leases.ErrStopped
 			}
-			if err != nil || r.Code != record.OK && r.Code != record.Duplicate {
+			if err != nil || (r.Code != record.OK && r.Code != record.Duplicate) {
 				l.End(err)
 				return
 			}

@@ -10,18 +10,21 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file compares each loop with an unbroken run.
+// This file checks the loops that store each round. unbrokenRound computes the work that each
+// namespace does in a round without faults. The checker ticks off each successful task in these
+// lists, and the next round may begin only when all lists are empty.
 
 // expectedLoop has the rounds of an expectedStep.
 type expectedLoop struct {
-	rounds  int
+	rounds  int // rounds that the client has asked for
 	stopped bool
-	mayCut  bool              // it was stopped at some time, at a level that gives up rounds
-	round   int               // the newest that has begun
-	seen    int               // round of the newest part; checkLoop lets round follow it
-	left    map[string][]work // of that round by namespace, without empty lists
-	losses  int               // of store intervals
-	agreed  bool              // all members vote to stop in that round
+	// mayCut means that the loop was once stopped at a feature level at which a stop can drop a round.
+	mayCut bool
+	round  int               // the newest round that has begun
+	seen   int               // round of the newest part; checkLoop lets round follow it
+	left   map[string][]work // work that remains in the present round, by namespace
+	losses int               // store intervals that the loop has lost
+	agreed bool              // all members vote to stop in the present round
 
 	unbroken map[int][][]string // by stored rounds and position: the results of Plan.unbrokenMember
 }
@@ -30,9 +33,9 @@ func (l *expectedLoop) isComplete() bool {
 	return len(l.left) == 0 && (l.agreed || l.round == l.rounds)
 }
 
-// hasUnfinishedLoop reports whether a new task in a namespace may have to wait for the end of a
-// round. The later tasks of that round pass it then, and so do those of a step for which the loop
-// pauses.
+// hasUnfinishedLoop reports whether a namespace belongs to an unfinished loop. A new task there may
+// have to wait for the end of a round. Younger tasks can then pass it: those of the round, and
+// those of a step for which the loop pauses.
 func (c *checker) hasUnfinishedLoop(namespace string) bool {
 	return slices.ContainsFunc(c.allSteps, func(x *expectedStep) bool {
 		if x.loop == nil || x.isGivenUp() {
@@ -117,8 +120,9 @@ func (c *checker) checkLoopOrder(k *expectedTask) {
 
 // checkRemains checks at the end of a history that no record is left of earlier rounds.
 func (c *checker) checkRemains() {
-	// A message that an undo has kept has an ID that begins with the ID of its part, and so has a
-	// timer, or a message that a removal has cancelled.
+	// Some tasks outlast the part that has sent them: timers, messages that an undo has kept, and
+	// messages that a removal has cancelled. Their IDs begin with the ID of that part, so their
+	// records must not count as its remains.
 	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.tasks)), func(id string) bool {
 		k := c.tasks[id]
 		isReleased := k.work.op == opEffect || (k.step.hasStoreIntervals() && k.final == record.Cancelled)
@@ -127,7 +131,9 @@ func (c *checker) checkRemains() {
 	for _, key := range slices.Sorted(maps.Keys(c.records)) {
 		path := strings.ReplaceAll(key, ":", "/") + "/" // in the key of an earlier attempt, a colon ends the ID
 		isInKey := func(id string) bool { return strings.Contains(path, id+"/") }
-		isItsRoute := func(id string) bool { // a failed message watches it, and a sender without a namespace has the name of its task
+		// For a failed message, farm keeps a record of its route from sender to receiver. A sender
+		// without a namespace has the ID of its task as its name.
+		isItsRoute := func(id string) bool {
 			sender := id[:max(strings.LastIndex(id, "/"), 0)]
 			return c.tasks[id].endedBadly() && key == "gl/m "+c.tasks[id].namespace+" /"+sender
 		}

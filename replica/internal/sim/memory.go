@@ -13,9 +13,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file gives every third farm so little memory that twenty mails fill it, and that a work
-// budget has one task. All other events of such a plan then meet refusals, waits and pending
-// changes.
+// This file covers farms whose memory budget is full. Every third farm gets so little memory that
+// twenty mails fill it; a mail is a task of 1 KB in the paused queue mailQueue. The work budget of
+// a log entry is then a single task. So all other events of the plan meet refusals, waits for
+// memory, and changes that are spread over several entries.
+//
+// The namespace "model" has a large value. Trials are copies of it, which one entry creates,
+// changes or removes together.
 
 // Verbs of events about memory.
 const (
@@ -39,7 +43,8 @@ const (
 	trials     = 10
 )
 
-// addMemory has its own random generator, so that the other events of the plan stay the same.
+// addMemory adds these events to every third plan. It has its own random generator, so that the
+// other events of the plan stay the same.
 func (d *planner) addMemory() {
 	own := &planner{rnd: rand.New(rand.NewPCG(d.plan.Seed, 101)), plan: d.plan}
 	if own.below(3) > 0 {
@@ -102,7 +107,8 @@ func (w *world) setMemory(bytes uint64) {
 
 // ---- the operator ----
 
-// addMemory follows only the status. If each refusal brought more memory, no farm would stay full.
+// addMemory doubles the memory if the status advises it, but not after a refusal. If each refusal
+// brought more memory, no farm would stay full.
 func (o *operator) addMemory(a advice) {
 	if a.refused == nil {
 		o.w.setMemory(2 * o.state.Memory().Max)
@@ -134,7 +140,7 @@ func (c *checker) enlargeFullFarm() {
 	}
 }
 
-// ---- the model ----
+// ---- checks ----
 
 func percentOf(account record.LimitUsage) uint64 {
 	if account.Max == 0 {
@@ -143,7 +149,8 @@ func percentOf(account record.LimitUsage) uint64 {
 	return account.Used * 100 / account.Max
 }
 
-// owner is equal for the tasks whose backlog may harm each other.
+// owner identifies a backlog: the unfinished tasks with the same queue, handler and deployment. A
+// full farm refuses tasks for a large backlog, and must still serve the other owners.
 type owner struct{ queue, handler, deployment string }
 
 func (c *checker) ownerOf(queue, namespace string, needs []string, isCall bool) owner {
@@ -164,7 +171,8 @@ func (c *checker) liveOf(o owner) (list []*expectedTask) {
 	return list
 }
 
-// hasBacklog reports whether the owner of a submission has other tasks than a few sleeping ones.
+// hasBacklog reports whether the owner of a submission has unfinished tasks, apart from a few that
+// only wait for their time.
 func (c *checker) hasBacklog(x *record.Submit) bool {
 	const largestTask = 3 << 10
 	o := cmp.Or(x.Options, &record.TaskOptions{})
@@ -232,7 +240,8 @@ func (c *checker) countMemoryWaits(now int64) (n int) {
 	return n
 }
 
-// advance begins an entry. While memory is free, each second must end a wait for it.
+// advance moves the scheduler's clock at the start of an entry. It checks that farm releases the
+// tasks that wait for memory: while memory is free, each second must end at least one wait.
 func (c *checker) advance(now int64) {
 	const second = int64(time.Second)
 	waits := c.countMemoryWaits(now)

@@ -42,8 +42,8 @@ func chosenBy[T any](text string, choices ...T) T {
 	return choices[int(hashOf(text)>>8)%len(choices)]
 }
 
-// send adds a message to the report of a method. The ID of the message decides which of the
-// operations it has.
+// send adds a message to the report of a method, and returns it. A hash of the message's ID chooses
+// its operation among ops.
 func send(r *api.Complete, namespace string, ops ...string) *api.Submit {
 	id := fmt.Sprint(r.Task, "/", len(r.Submits)+1)
 	k := work{op: chosenBy(id+" operation", ops...), n: 1}
@@ -100,7 +100,7 @@ func isMethod(x *record.Submit) bool {
 	return x.Options != nil && x.Options.Work == string(kinds.Program)
 }
 
-// dispatchPools is dispatch for the slots of deployments.
+// dispatchPools starts waiting attempts in the slots that deployments have of their own.
 func (k *worker) dispatchPools() {
 	for _, p := range k.tracker.Pools() {
 		for !p.IsFull() {

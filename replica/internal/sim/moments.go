@@ -11,9 +11,9 @@ import (
 )
 
 // A superstep lasts a few milliseconds, so events at random times rarely meet a particular one. An
-// event can therefore wait for a moment of the loop in intervals.go. For example, this worker gets
-// SIGTERM one second after any worker has begun a message of round 8, or of a later round, on the
-// fast path:
+// event can therefore wait for a moment of the interval loop. Event.When has the form MOMENT@ROUND.
+// For example, this worker gets SIGTERM one second after any worker has begun a message of round 8,
+// or of a later round, on the fast path:
 //
 //	1s leave who=w1 when=sprinted-message@8
 
@@ -24,12 +24,13 @@ const (
 	atStore   = "store"
 )
 
-// superstepNames has the moments at which a worker begins a call. Such a name fits each kind of
-// round. With the prefix "sprinted-" it fits only a fast-path run, and with "drafted-" only a task
-// in a store interval.
+// superstepNames maps the operation of a call to the moment at which a worker begins it. The plain
+// name matches in each kind of round. With the prefix "sprinted-" it matches only on the fast path
+// (a sprint in protobuf), and with "drafted-" only for a task in a store interval.
 var superstepNames = map[string]string{opTurn: "part", opPay: "message", opGreet: "message", opThank: "answer"}
 
-// followAssignment reaches the moment of a task that runs no code.
+// followAssignment reports the moment of a task that runs no code, but opens the fast path, reports
+// its rounds, or stores a member.
 func (w *world) followAssignment(place *api.StepPlace) {
 	switch round := int(place.GetRound()); {
 	case place.GetOpensSprint() != 0:
@@ -41,7 +42,7 @@ func (w *world) followAssignment(place *api.StepPlace) {
 	}
 }
 
-// followCall reaches the moments of a call that a worker begins.
+// followCall reports the moments of a call that a worker begins.
 func (w *world) followCall(a *attempts.Attempt, op string) {
 	name, round := superstepNames[op], a.Place().Round
 	w.reach(name, round)

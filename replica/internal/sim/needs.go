@@ -126,7 +126,7 @@ type expectedWorker struct {
 	has    []string
 	drain  bool
 	offer  record.Offer
-	unseen map[string]int64 // log time at which it has not seen the folder of a need
+	unseen map[string]int64 // by need: log time at which the worker did not see that folder
 }
 
 // updateWorker updates the expected state of a worker after an accepted command.
@@ -164,7 +164,9 @@ func (c *checker) checkWorker(k *expectedTask, worker string) {
 	if k.pool != nil {
 		return
 	}
-	const most, long, mostLong = 600, 100e6, 50 // attempts per slot if they are very short; ns of a long attempt; attempts per slot if they are long
+	// A worker can get attempts in advance: up to most for each slot, but only mostLong if its
+	// attempts take more than long nanoseconds on average.
+	const most, long, mostLong = 600, 100e6, 50
 	average := c.state.Worker(worker).Average
 	units, more := c.candidatesOf(worker, k)
 	c.checkBooking(k, worker, units, more)
@@ -173,8 +175,9 @@ func (c *checker) checkWorker(k *expectedTask, worker string) {
 	}
 }
 
-// candidatesOf counts the candidates in the ordinary slots of a worker: private tasks, and
-// namespaces with at least one task. more is true if the given task increased that number.
+// candidatesOf returns the number of ordinary slots that the tasks of a worker would fill: one for
+// each task without a namespace, and one for each namespace with tasks. more is true if the given
+// task has increased that number.
 func (c *checker) candidatesOf(worker string, task *expectedTask) (n int, more bool) {
 	spaces := map[string]int{}
 	for _, k := range c.tasks { // the order does not matter
@@ -198,7 +201,8 @@ func (c *checker) checkSnooze(k *expectedTask, wait int64, failures uint32) {
 	}
 }
 
-// taskRetried updates the checker after the retry of a final task.
+// taskRetried updates the checker after a retry. The retry of a final task makes it live again, and
+// the retry of a waiting task only ends its backoff.
 func (c *checker) taskRetried(id string) {
 	k := c.tasks[id]
 	if k != nil && k.final == 0 {

@@ -62,9 +62,9 @@ type node struct {
 	barrier         uint64 // index that it must apply before it leads; 0 if it was not elected
 	leading         bool   // it considers itself the leader
 	sessionTable    *leases.SessionTable
-	links           []*link // streams to workers, oldest first
-	buffer          []proposal
-	entryScheduled  bool
+	links           []*link          // streams to workers, oldest first
+	buffer          []proposal       // commands that wait for the next log entry
+	entryScheduled  bool             // a call of proposeEntry is scheduled
 	proposedEntries []*proposedEntry // entries without an answer, oldest first
 	ticking         bool             // a Tick command is on its way
 	firing          int              // number of FireSchedule commands on their way
@@ -74,7 +74,7 @@ type node struct {
 
 	leadingSince time.Duration
 	heard        map[string]time.Duration // last message of each worker in this leadership
-	sawEnd       map[workerLife]bool      // the worker has died, and its system has closed a connection without gaps
+	sawEnd       map[workerLife]bool      // dead workers whose end is certain, see link.hangUp
 }
 
 type proposal struct {
@@ -512,6 +512,8 @@ func (n *node) tick() {
 	})
 }
 
+// proposeReviewed checks and proposes a command that the session table has asked for, such as the
+// loss of a worker.
 func (n *node) proposeReviewed(command record.Command) {
 	switch c := command.(type) {
 	case *record.WorkerLost:

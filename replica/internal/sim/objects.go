@@ -16,7 +16,8 @@ import (
 )
 
 // This file generates the histories of a farm with objects, and has their clients and their
-// operator. methods.go has the code of the objects. deployments.go and calls.go have the checks.
+// operator. The objects are orders and seats, whose deployed methods set timers and send requests
+// to each other.
 
 // Verbs of events in plans with objects.
 const (
@@ -157,7 +158,7 @@ func (d *planner) addOperation(at time.Duration, namespace string) {
 
 // ---- commands ----
 
-// front is the grant of a web front.
+// front is the grant of the token of a web front, which can only call methods.
 var front = record.Grant{Name: byFront, Key: record.Fingerprint{2}, Role: record.RoleCall,
 	Namespaces: []string{"*"}, Queues: []string{"*"}, Handlers: []string{"*"}}
 
@@ -283,6 +284,8 @@ func (w *world) deployCommands(versions []record.Deployment, force bool) []recor
 	return []record.Command{&parts[0]}
 }
 
+// operatorCommands returns the commands of a doOperate event. It finds the calls to which the
+// operation applies, and picks one of them unless the operation is for all.
 func (w *world) operatorCommands(e *Event) (list []record.Command) {
 	for _, k := range w.checker.calls {
 		switch endedBadly := k.endedBadly(); {

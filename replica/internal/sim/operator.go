@@ -15,9 +15,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has an operator who reads "farm status" through the real index and package problem.
-// remedies.go has what the operator then does, and advice.go and cautions.go check that this is
-// safe.
+// This file has an operator who reads "farm status", which the real task index and package problem
+// compute. The operator follows the advice there to the letter (see remedies), so bad advice leads
+// to a broken promise.
 
 // addAdvice lets clients read failures, and the operator read the status, often just after a drain
 // or a pause.
@@ -43,7 +43,7 @@ func (d *planner) addOperator() {
 	}
 }
 
-// addMistake sometimes lets the operator cancel all calls, and take that back.
+// addMistake sometimes lets the operator cancel all calls, and then retry them all.
 func (d *planner) addMistake() {
 	if at := d.at(); d.below(4) == 0 {
 		d.add(Event{At: at, Do: doOperate, Op: opCancelAll})
@@ -51,7 +51,7 @@ func (d *planner) addMistake() {
 	}
 }
 
-// operator exists from the first opAdvice of a history on.
+// operator follows farm's advice. It exists from the first opAdvice of a history on.
 type operator struct {
 	*checker
 	index     *taskindex.Index // of the checker's state

@@ -9,6 +9,11 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file covers workers that fall silent during long attempts. When the lease of such a worker
+// ends, farm does not give up its long attempts at once. It waits for each about as long as that
+// attempt has run, up to a limit that the worker can state: its patience. The checks compute bounds
+// for that wait from the age of the attempt, and count only time in which the farm had a leader.
+
 // opLong is the same as append, but takes N seconds.
 const opLong = "long"
 
@@ -77,7 +82,7 @@ type expectedWaits struct {
 	silent   map[string]*expectedSilence
 }
 
-// signOfLife is the last message of a worker that a steady leader has received.
+// signOfLife is the time of a worker's last message to a leader that had worked for steadyAfter.
 type signOfLife struct {
 	logTime int64
 	led     time.Duration
@@ -85,9 +90,9 @@ type signOfLife struct {
 
 // expectedSilence describes the wait for a worker at its start.
 type expectedSilence struct {
-	left    map[string]time.Duration // by task
-	worked  time.Duration
-	leaders int
+	left    map[string]time.Duration // time that farm intends to wait, by task
+	worked  time.Duration            // expectedWaits.worked at the start
+	leaders int                      // number of leaders up to the start
 }
 
 func newExpectedWaits() expectedWaits {
@@ -142,6 +147,7 @@ func (n *node) checkWaits(c *record.WorkerLost, awaited []record.AwaitedAttempt)
 		id := attemptID{c.Worker, c.Incarnation, t.ID, t.Attempt}
 		i := slices.IndexFunc(awaited, func(a record.AwaitedAttempt) bool { return a.Task == t.ID })
 		sign, known := e.signs[life]
+		// least and most are the bounds of the wait that the attempt deserves.
 		least := min(time.Duration(sign.logTime-e.since[id])-ageError, limit)
 		most := min(time.Duration(n.logTime()-e.since[id])-(n.w.now-max(n.heard[c.Worker], n.leadingSince))+ageError, limit)
 		switch silence := e.led - sign.led; {
@@ -281,6 +287,7 @@ func (c *checker) checkPatience() {
 	}
 }
 
+// follows reports whether a worker has got a task in advance, behind another task of its namespace.
 func (c *checker) follows(t *record.Task) bool {
 	if t.InAdvance() {
 		return c.state.Head(t.Namespaces()[0]) != t

@@ -14,13 +14,17 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file checks pipelines: jobs, called stages, whose inputs are the results of earlier jobs.
+// For each stage the checker computes the results with a plain loop, and compares each input that
+// ends. These plans use none of the checks of single tasks.
+
 // expectedStage is the model of a job in a pipeline. It knows inputs, and nothing of batches.
 type expectedStage struct {
-	Event   // that has opened it
+	Event   // the event that has opened the job
 	created int64
 	number  int // position in the order of creation
 	earlier []*expectedStage
-	uses    []record.Use // of each earlier job
+	uses    []record.Use // how the job uses each earlier job
 	inputs  uint64
 	want    []string // results of a plain loop
 
@@ -30,7 +34,7 @@ type expectedStage struct {
 	succeeded   bool
 	wasGivenUp  bool // a user has ever cancelled it
 	isOverdue   bool // its tasks may have expired
-	isGone      bool
+	isGone      bool // the job was removed or has expired
 }
 
 type inputEnd uint8
@@ -42,7 +46,7 @@ const (
 	hasFailed // or was cancelled
 )
 
-// stage returns nil if the farm has no job with that ID.
+// stage returns the model of a job, or nil if the farm has no job with that ID.
 func (c *checker) stage(id string) *expectedStage {
 	if x := c.stages[id]; x != nil && !x.isGone {
 		return x
@@ -192,7 +196,8 @@ func (c *checker) followStageEffects() {
 	}
 }
 
-// stageWent checks that no job can still need one that was removed or has expired.
+// stageWent marks a job that was removed or has expired, and checks that no later job can still
+// need it.
 func (c *checker) stageWent(x *expectedStage) {
 	x.isGone = true
 	for _, later := range c.keptStages() {

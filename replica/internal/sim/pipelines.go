@@ -15,14 +15,16 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has the plans with pipelines, and their clients. pipelinework.go has what the workers
-// do, and pipelinecheck.go the model.
+// This file has the plans with pipelines, and their clients. A pipeline consists of jobs, called
+// stages, that use the results of earlier jobs. A stage takes one result for each of its inputs
+// (each), or all results at once (all), or only waits for the end of the earlier job (after).
 
 // Verbs of events about pipelines.
 const (
 	// doStage submits the job ID. After has its earlier jobs, as in each/a,all/b,after/c. Without
-	// each/ it has N inputs. Key is its code, and only the part before a dot decides the results.
-	// Op is opBatch or opCommand, and NS the namespace of its fold.
+	// each/ it has N inputs. Key stands for its code. Only the part of Key before a dot decides the
+	// results, so an edit can leave them the same. Op is opBatch or opCommand, and NS the namespace
+	// of its fold.
 	doStage     = "stage"
 	doRetryJob  = "retry-job"  // ID: retry the job with its pipeline
 	doRemoveJob = "remove-job" // ID
@@ -65,7 +67,8 @@ func drawPipelines(seed uint64) *Plan {
 	return d.plan
 }
 
-// drawStages returns jobs whose IDs begin with "#".
+// drawStages returns the jobs of a pipeline. Their IDs begin with "#", which addPipeline replaces
+// by the name of a run.
 func (d *planner) drawStages() (stages []Event) {
 	for i := range 2 + d.below(4) {
 		e := Event{Do: doStage, ID: fmt.Sprint("#", i), Key: fmt.Sprint("f", i), Op: oneOf(d, opBatch, opCommand), Try: d.below(2)}
@@ -122,8 +125,8 @@ func (d *planner) addPipeline(at time.Duration, run string, stages []Event) {
 
 // pipelineUsers is the state of the world outside the farm.
 type pipelineUsers struct {
-	breaks     []*Event
-	leapt      time.Duration
+	breaks     []*Event        // the doBreak events so far
+	leapt      time.Duration   // total time that doLeap has skipped
 	submitting map[string]bool // jobs whose client runs
 }
 
@@ -143,8 +146,8 @@ func (w *world) injectForPipelines(e *Event) {
 	}
 }
 
-// askOnce gives a command to the leader, and calls then once: after the answer, or without one when
-// the client gives up.
+// askOnce gives a command to the leader, without repeating it. It calls the function then exactly
+// once: when the answer arrives, or when the client gives up.
 func (w *world) askOnce(cmd record.Command, then func(answered bool)) {
 	isOver := false
 	end := func(answered bool) {
@@ -256,8 +259,8 @@ type pipelineRetry struct {
 	call *api.RetryJob
 	done func()
 
-	jobs  []*apiconv.Retry  // that are left
-	steps []*record.Replace // that the leader has read
+	jobs  []*apiconv.Retry  // jobs that remain to be retried
+	steps []*record.Replace // commands that remain to be proposed
 }
 
 func (r *pipelineRetry) begin() {

@@ -11,6 +11,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file has what workers do in the stages of a pipeline. A task is a batch of inputs. Each
+// input reads its products, which are the results of earlier jobs, and returns a hash of them.
+
 // stageResult is the function of each stage. Its result depends on the code, the position and all
 // products.
 func stageResult(code string, position uint64, products []string) string {
@@ -30,7 +33,8 @@ func (k *worker) startInStage(x *execution) {
 	k.after(k.w.randomDuration(k.rnd, k.w.plan.Task/2, 2*k.w.plan.Task), func() { k.finish(x) })
 }
 
-// runBatch fills the report of an attempt. It can yield after any input.
+// runBatch fills the report of an attempt. If the batch may yield, it stops after a random input
+// and leaves the others unstarted.
 func (k *worker) runBatch(x *execution, t *record.Task) {
 	r, stage, span := x.ofStage, k.w.checker.stage(t.Job), t.InputSpan()
 	if x.Assign.MayYield {

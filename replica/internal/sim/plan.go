@@ -26,14 +26,14 @@ type Plan struct {
 
 	objects bool // the farm is secured, and its workers run methods
 	steps   bool // clients run steps and loops
-	// pipelines means that all work belongs to the stages of pipelines. The model of
-	// pipelinecheck.go replaces that of tasks.
+	// pipelines means that all work belongs to the stages of pipelines. The checker then models
+	// jobs and their inputs (expectedStage), and no single tasks.
 	pipelines bool
-	// In an undisturbed plan, only the events disturb the loop of intervals.go, and no crash comes
-	// before a doFail. Each moment for which an event waits must come.
+	// In an undisturbed plan, only the events disturb the interval loop, and no crash comes before
+	// a doFail. Each moment for which an event waits must come.
 	undisturbed bool
-	unflagged   bool // that loop has no interval of its own
-	effects     bool // see effects.go
+	unflagged   bool // the interval loop leaves its store interval to farm
+	effects     bool // the interval loop also sets timers and sends requests
 }
 
 // Event is one action in a history. Do decides which fields it uses. An event that is
@@ -51,7 +51,7 @@ type Event struct {
 	Try int           // retries of a task
 	For time.Duration // duration or difference
 
-	When     string // a moment of a loop with its earliest round, see moments.go
+	When     string // a moment of the interval loop and its first round, as in store@3
 	Priority int    // of a task
 
 	After           string        // comma-separated dependencies; N decides their condition
@@ -162,11 +162,12 @@ func Draw(seed uint64) *Plan {
 	return d.plan
 }
 
+// planner generates the events of a plan.
 type planner struct {
 	rnd  *rand.Rand
 	plan *Plan
-	ids  int
-	job  int
+	ids  int // number of task IDs so far
+	job  int // number of jobs so far
 }
 
 func (d *planner) below(below int) int { return d.rnd.IntN(below) }

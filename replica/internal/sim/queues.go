@@ -11,6 +11,8 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file covers queues, with their pauses and limits, and unique keys.
+
 // ---- generated events ----
 
 // Operations on queues.
@@ -109,17 +111,19 @@ type expectedQueues struct {
 	owners map[string]*keyOwner // by unique key
 }
 
+// queueLimits has the limits of a queue, and those of each of its keys.
 type queueLimits struct {
 	paused            bool
-	wasSet            bool // it has had a pause or a limit, or may have
-	most, mostKey     uint32
-	every, everyOfKey record.Rate
+	wasSet            bool        // it has had a pause or a limit, or may have
+	most, mostKey     uint32      // attempts at once; 0: no limit
+	every, everyOfKey record.Rate // rates of starts
 }
 
+// keyOwner is the task that has last taken a unique key.
 type keyOwner struct {
 	task  *expectedTask
 	while record.While
-	until int64
+	until int64 // log time at which the period of the key ends
 }
 
 func newExpectedQueues() expectedQueues {
@@ -172,6 +176,8 @@ func (c *checker) checkLimits(k *expectedTask) {
 	}
 }
 
+// checkLimit checks a concurrency limit and a rate after an attempt has started. id names the
+// queue, key or job that has them, and belongs selects its tasks.
 func (c *checker) checkLimit(id string, most uint32, every record.Rate, belongs func(*expectedTask) bool) {
 	n := uint32(0)
 	for _, o := range c.tasks { // the order does not matter

@@ -9,9 +9,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// A step has many numbers that only follow from its records, and most of its phases last for one
-// entry. Crashes are too rare to meet them all. So in plans with steps, a state that has just been
-// loaded also applies some of the entries.
+// This file checks that a restart changes no decision. The scheduler keeps many counts of a step
+// only in memory, and computes them from the records when it loads the state. Most phases of a step
+// last for one entry, so simulated crashes are too rare to meet them all. In plans with steps or
+// pipelines, the checker therefore loads a copy of its state before some entries, applies the entry
+// to both states, and compares them.
 
 const reloadEvery = 5 // entries
 

@@ -11,7 +11,8 @@ import (
 )
 
 // This file has what the operator does about each piece of advice in a status, a refusal or a
-// remark.
+// remark, which is a note in the result of a task. The operator matches the words of the advice, so
+// the history fails if farm advises an action that the table lacks.
 
 // advice is a text of farm, with its subject.
 type advice struct {
@@ -28,8 +29,8 @@ type remedy struct {
 	follow func(*operator, advice)
 }
 
-// remedies returns all that the operator knows. Most problems only show facts, and the operator
-// decides. The remedies are first for problems, then for refusals, then for remarks.
+// remedies returns all remedies that the operator knows: first those for problems in the status,
+// then for refusals, then for remarks. If several match a text, the operator picks one at random.
 func remedies() []remedy {
 	return []remedy{
 		{"farm task list --state failed", (*operator).retryWithoutCautions},
@@ -126,8 +127,8 @@ func (o *operator) removeUnconfirmed(advice) {
 	}
 }
 
-// remove leaves the tasks of clients to checkRemovedFailures, because a repeated call would create
-// them again.
+// remove removes a task if an object has sent it. It spares the tasks of clients, because a
+// repeated call would create them again; checkRemovedFailures removes those at the end.
 func (o *operator) remove(a advice) {
 	if k := o.findCall(a.task); k != nil && k.call.sender != "" {
 		o.send(&record.PurgeTask{ID: a.task})
@@ -136,14 +137,16 @@ func (o *operator) remove(a advice) {
 
 func (o *operator) retry(a advice) { o.send(&record.Retry{ID: a.task, Request: o.nextCallName()}) }
 
-// cancel spares the tasks of effects, because checkEffects expects each of them.
+// cancel cancels a task. It spares the tasks of effects, because checkEffects expects each of them
+// to run.
 func (o *operator) cancel(a advice) {
 	if k := o.tasks[a.task]; k == nil || k.work.op != opEffect {
 		o.send(&record.Cancel{ID: a.task})
 	}
 }
 
-// retryOwnMessage leaves the final answers to clients as they are.
+// retryOwnMessage retries a call only if a removed object had sent it to itself. The final answers
+// to clients stay as they are.
 func (o *operator) retryOwnMessage(a advice) {
 	if k := o.findCall(a.task); k != nil && k.call.orphaned {
 		o.retry(a)

@@ -87,10 +87,12 @@ func (n *node) offerIn(h *api.Hello) record.Offer {
 
 // ---- checks ----
 
+// asks reports whether the task asks for resources or states a duration.
 func (k *expectedTask) asks() bool { return !k.requires.None() || k.requires.Duration > 0 }
 
-// checkBooking checks the lifetime and the resources of a worker that receives a task. The worker
-// now needs units slots, and more is true if the task has added one.
+// checkBooking checks the lifetime and the resources of a worker that receives a task. units is the
+// number of slots that the worker's tasks fill now, and more is true if this task has taken a
+// further slot.
 func (c *checker) checkBooking(k *expectedTask, worker string, units int, more bool) {
 	w := c.expectedWorkers[worker]
 	if d := k.requires.Duration; d > 0 && w.offer.Ends != 0 && c.clock+d > w.offer.Ends {
@@ -107,6 +109,7 @@ func (c *checker) checkBooking(k *expectedTask, worker string, units int, more b
 		return
 	}
 	slots := int64(max(w.slots, 1))
+	// A task that asks for no CPUs or no memory counts with the share of one slot.
 	cpuShare, memoryShare := min(1000, int64(w.offer.CPUs)*1000/slots), min(resources.GiB, w.offer.Memory/slots)
 	others := int64(units - len(asking))
 	milliCPUs, memory, gpus := others*cpuShare, others*memoryShare, uint32(0)
@@ -137,9 +140,9 @@ func (c *checker) suits(w *record.Worker, t *record.Task) bool {
 	return !lacks && slices.ContainsFunc(w.Has, isHandler) == slices.ContainsFunc(o.Needs, isHandler)
 }
 
-// checkPassing checks that later tasks cannot pass the oldest requirement for ever. Among the
-// workers that are large enough, one of those that will be empty first must have got no task in
-// this step. So the time at which its task starts at the latest never rises.
+// checkPassing checks that small tasks cannot starve a task that asks for many resources. Farm must
+// let one worker run empty for the oldest such task: among the workers that are large enough, one
+// that will be empty first. So that worker must have got no further task in this command.
 func (c *checker) checkPassing(effects []record.Effect) {
 	large := c.oldestWithRequirement()
 	if large == nil || c.avoidsWorkers(c.tasks[large.ID]) {

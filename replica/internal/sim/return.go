@@ -12,6 +12,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file covers workers that return after farm has declared them lost. Such a worker still runs
+// its attempts. Each of them must continue if nothing has replaced it meanwhile. The file also
+// follows the orders with which an operator drains and stops workers.
+
 // addLateReturns lets all workers of a third of the plans be away for longer than a lease. They
 // return at almost the same moment, so that old attempts race with new assignments.
 func (d *planner) addLateReturns() {
@@ -70,10 +74,10 @@ type expectedReturns struct {
 // lostAttempt describes an attempt at the loss of its worker.
 type lostAttempt struct {
 	id       attemptID
-	losses   uint32            // of its task, without this one
-	versions map[string]uint64 // of its namespaces
+	losses   uint32            // losses of its task before this one
+	versions map[string]uint64 // versions of its namespaces
 	assigned int               // expectedReturns.assigned of its worker
-	follower bool
+	follower bool              // it was waiting behind another attempt in its namespace
 }
 
 func newExpectedReturns() expectedReturns {
@@ -94,8 +98,8 @@ func (c *checker) recordLost(a *attemptID, b priorState) {
 	c.returns.lost[a.task] = lostAttempt{*a, b.losses[a.task], c.versionsOf(c.tasks[a.task]), c.returns.assigned[a.worker], b.followers[a.task]}
 }
 
-// mustContinue reports whether nothing can stand in the way of a lost attempt. It leaves out the
-// cases that depend on limits and on transactions.
+// mustContinue reports whether farm must let a lost attempt continue when its worker returns. It
+// returns false if that depends on limits or on transactions, which the model does not predict.
 func (c *checker) mustContinue(id attemptID) bool {
 	x, k := c.returns.lost[id.task], c.tasks[id.task]
 	if x.id != id || x.follower || x.assigned != c.returns.assigned[id.worker] || c.returns.stopped[workerLife{id.worker, id.incarnation}] {
@@ -122,7 +126,7 @@ func (c *checker) checkReturn(x *record.WorkerUp, r record.Result) {
 		if t == nil { // its loop has dropped the store interval
 			continue
 		}
-		if id.worker != x.Worker || id.incarnation != x.Incarnation || t.State == record.Running && t.Attempt == id.number {
+		if id.worker != x.Worker || id.incarnation != x.Incarnation || (t.State == record.Running && t.Attempt == id.number) {
 			continue
 		}
 		if !slices.Contains(x.Held, record.AttemptRef{Task: task, Number: id.number}) {
@@ -161,8 +165,8 @@ func (c *checker) checkResumed(e *record.Effect) {
 	c.w.stats.Continued++
 }
 
-// checkVoided checks that a worker is not told to abandon work that could still count. The Hello of
-// a stream names only the attempts that have begun before it.
+// checkVoided checks that a worker is not told to abandon an attempt that must continue. An attempt
+// that has begun after the worker's Hello is exempt, because the leader cannot know of it.
 func (k *worker) checkVoided(l *link, instructions []*api.Instruction) {
 	for _, i := range instructions {
 		v := i.GetVoided()

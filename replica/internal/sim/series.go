@@ -11,7 +11,8 @@ import (
 )
 
 // This file generates and checks series: transactions with the same namespaces that follow each
-// other on a worker.
+// other on a worker. The worker gets each of them in advance, before the previous one has
+// committed, so they share one slot.
 
 // Operations of transfers that disturb a series.
 const (
@@ -115,8 +116,9 @@ func (k *expectedTask) inSeriesWith(o *expectedTask) bool {
 	return k.series != "" && k.series == o.series
 }
 
-// checkAdvanceReport checks that an accepted report of a transaction that was assigned in advance
-// is based on the committed contents. That also holds for a failure.
+// checkAdvanceReport checks an accepted report of a transaction that was assigned in advance. The
+// attempt must have read the committed contents, even if it has failed. Simulated workers put a
+// fingerprint of their reads into the Cause of the report.
 func (c *checker) checkAdvanceReport(k *expectedTask, x *record.Complete) {
 	if !k.inAdvance {
 		return

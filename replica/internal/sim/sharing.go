@@ -13,7 +13,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file generates and runs transactions, waits and messages. sharingcheck.go has their checks.
+// This file generates and runs the tasks that share namespaces: transactions, waits and messages.
+// Each namespace is an account with money, and has a name of one letter. So the string "bd" stands
+// for the namespaces b and d.
 
 // Operations of tasks that share namespaces. Those on workers first fail N times.
 const (
@@ -34,14 +36,15 @@ const accounts = "abcde"
 
 func letters(names string) []string { return strings.Split(names, "") }
 
+// shares reports whether the work is a transaction on accounts.
 func (k work) shares() bool {
 	return k.op == opTransfer || k.op == opWait || k.op == opSend || k.op == opCommit || k.op == opOverdraw || k.op == opStall
 }
 
 // ---- generated events ----
 
-// addSharing adds bursts of tasks that share to most plans. It must be the last user of the random
-// generator, so that the rest of the plan stays the same.
+// addSharing adds bursts of such transactions to most plans. It must be the last user of the plan's
+// main random generator, so that the rest of the plan stays the same.
 func (d *planner) addSharing() {
 	if d.below(4) == 0 {
 		return
@@ -114,8 +117,8 @@ func (e *Event) sharing() *record.Sharing {
 	return x
 }
 
-// messages returns the messages of a task. They have one receiver, which discovers an import in
-// some.
+// messages returns the three messages of a task with opSend. All go to the same receiver. Some of
+// them also write to a second namespace, which they have not declared.
 func messages(sender string) (list []child) {
 	to := int(hashOf(sender) % uint32(len(accounts)-1))
 	for i := range 3 {
@@ -197,7 +200,9 @@ func (k *worker) viewOf(x *execution) view {
 	return v
 }
 
-// reportShared completes the report of an attempt that has not failed.
+// reportShared completes the report of a transaction that has not failed. It ends as incomplete if
+// the attempt needs a namespace that it has not received, and as blocked if it waits for a
+// condition that is false.
 func (x *execution) reportShared(r *attempts.Report) {
 	v := x.view
 	a := &api.Access{Reads: v.contentVersions}

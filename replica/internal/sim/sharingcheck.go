@@ -8,6 +8,11 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file checks transactions: they are serializable, keep the total of the money, and take their
+// turns in order. Each namespace has a queue of its tasks, here called its line. A transaction
+// needs a place in the line of each namespace that it writes. After record.MaxConflicts conflicts,
+// it also needs one where it only reads.
+
 // bank is the checker's knowledge of transactions and money.
 type bank struct {
 	total    int                           // expected money of all accounts
@@ -29,7 +34,7 @@ type clientCommit struct {
 // namespaceChange names a namespace in which a task has succeeded.
 type namespaceChange struct{ task, namespace string }
 
-// expectedSharing is the expected state of a task that shares.
+// expectedSharing is the expected state of a transaction.
 type expectedSharing struct {
 	imports   map[string]bool // imports that the log has named so far; true for written ones
 	conflicts int
@@ -87,8 +92,8 @@ func (c *checker) contentsFor(k *expectedTask) contents {
 	return all
 }
 
-// needsPlace reports whether a task must stand in the line of a namespace. That is not certain for
-// an import that is younger than the task.
+// needsPlace reports whether a task must have a place in the line of a namespace. It returns false
+// for an imported namespace that was created after the task, where the place is not certain.
 func (c *checker) needsPlace(k *expectedTask, name string) bool {
 	written, imported := k.imports[name]
 	if !imported {
@@ -128,7 +133,7 @@ func (c *checker) checkTurn(k *expectedTask) {
 	}
 }
 
-// recordStranded records which transactions later tasks can pass now.
+// recordStranded marks the transactions that no worker can run now. Later tasks may pass them.
 func (c *checker) recordStranded() {
 	for _, k := range c.bank.sharers {
 		k.stranded = k.stranded || k.final == 0 && c.isStranded(c.state.Task(k.id))
@@ -211,7 +216,8 @@ func (c *checker) applyTransfer(k *expectedTask) {
 	}
 }
 
-// followChange follows the success of a task in a namespace that had the version was before.
+// followChange follows the success of a task in a namespace, whose previous version is given. A
+// change wakes the tasks that wait for it, and must not happen under a running transaction.
 func (c *checker) followChange(by *expectedTask, name string, was uint64) {
 	c.changes = append(c.changes, namespaceChange{by.id, name})
 	switch d := c.namespace(name); was {

@@ -22,9 +22,10 @@ func Shrink(p *Plan, limit time.Duration) *Plan {
 	return s.best
 }
 
+// shrinking is the state of Shrink.
 type shrinking struct {
-	best  *Plan
-	check string
+	best  *Plan  // the shortest plan so far that fails
+	check string // name of the check in which it fails
 	until time.Time
 }
 
@@ -51,6 +52,7 @@ func (s *shrinking) try(p *Plan) bool {
 	return true
 }
 
+// with tries a changed copy of the best plan, and reports whether that copy fails too.
 func (s *shrinking) with(change func(p *Plan)) bool {
 	p := *s.best
 	p.Events = slices.Clone(p.Events)

@@ -11,7 +11,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file covers workers on which attempts fail although the tasks are good.
+// This file covers workers on which attempts fail although the tasks are good. If the worker
+// reports that the fault is its own, the attempt must not use a retry of the task, unless no
+// suitable worker is left.
 
 // ---- generated events ----
 
@@ -107,7 +109,7 @@ var mishaps = []record.Status{record.Failure, record.Unfit, record.Disturbed}
 
 // expectedFailedAttempts describes the attempts of a live task that have gone wrong.
 type expectedFailedAttempts struct {
-	hasMishap bool
+	hasMishap bool     // an attempt has ended with one of mishaps
 	unfitOn   []string // workers that could not start the task since the last failure that counted
 }
 
@@ -127,8 +129,8 @@ func (c *checker) followMishap(k *expectedTask, x *record.Complete, failures uin
 	}
 }
 
-// checkFault checks that a fault of a worker counts as a failure exactly if all suitable workers
-// are unfit.
+// checkFault checks a report in which a worker blames itself. It must count as a failure of the
+// task exactly if none of the suitable workers could start the task.
 func (c *checker) checkFault(k *expectedTask, t *record.Task, x *record.Complete, failures uint32) {
 	c.w.stats.Faulted++
 	counts := false

@@ -10,7 +10,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file covers stragglers and their second attempts.
+// This file covers speculation: a task of a job that takes much longer than the others, a
+// straggler, gets a second attempt on another worker. The two attempts race, and the first success
+// counts.
 
 // doSlow makes a worker (Who) slow: each later attempt of a job (Job) takes longer by a time (For).
 // ID limits that to one task.

@@ -9,17 +9,18 @@ import (
 	"farm/scheduler/since"
 )
 
-// This file has the model of steps. Their parts and messages are ordinary tasks for all other
-// checks.
+// This file has the checker's model of steps and loops. All other checks treat their parts and
+// messages as ordinary tasks. A user gives up a step by undoing or removing it, and resumes it by
+// opening it again, which retries its failed tasks.
 
 // expectedSteps is the part of the checker for steps.
 type expectedSteps struct {
 	steps         map[string]*expectedStep // the newest with each ID
 	allSteps      []*expectedStep
-	layers        map[string][]layer // by namespace, see undocheck.go
-	undoes        map[string]*expectedStep
-	storedEffects map[string]bool // see effects.go
-	spent         []string        // IDs of the tasks of loops that farm has forgotten
+	layers        map[string][]layer       // changes that an undo could take back, by namespace
+	undoes        map[string]*expectedStep // by the ID of a task that undoes the step in one member
+	storedEffects map[string]bool          // numbers of the effects whose calls have committed
+	spent         []string                 // IDs of the tasks of loops that farm has forgotten
 }
 
 func newExpectedSteps() expectedSteps {
@@ -37,12 +38,12 @@ type expectedStep struct {
 
 	resumed, undone, removed bool
 	tookBack                 bool // an undo has taken back more than failed parts
-	undoneWithLoop           bool // in a member where it has repaired that loop
-	openings                 int
+	undoneWithLoop           bool // it has repaired a failed loop, whose undo has taken it back too
+	openings                 int  // number of accepted OpenStep commands
 
 	// These lists of a plain step have an element for each member.
 	parts     []*expectedTask
-	excused   []bool // its part has failed, or the client has given up before it
+	excused   []bool // messages need not wait for its part, which failed or never came
 	overtaken []bool // a message has succeeded before its part
 }
 
@@ -149,8 +150,8 @@ func (c *checker) followPart(x *expectedStep, k *expectedTask, code record.Code)
 	}
 }
 
-// placeInLine returns the position of a task. The part of a plain step takes the position of the
-// first message that waits for it, and so passes the tasks behind that message.
+// placeInLine returns the position of a task in its namespace queue. The part of a plain step takes
+// the position of the first message that waits for it, and so passes the tasks behind that message.
 func (k *expectedTask) placeInLine() int {
 	place := k.position
 	if k.step == nil || k.step.loop != nil || k.work.op != opPart {
@@ -164,7 +165,8 @@ func (k *expectedTask) placeInLine() int {
 	return place
 }
 
-// addToStep adds a message, or a part of a loop. The step decides when it enters its line.
+// addToStep adds a message, or a part of a loop. The step decides when the task enters its
+// namespace queue.
 func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
 	c.lastPosition++
 	k := &expectedTask{id: id, namespace: namespace, kind: record.Run, work: w, queue: record.DefaultQueue,
@@ -264,7 +266,8 @@ func (c *checker) forgetLostMessages(ended *expectedTask) {
 	}
 }
 
-// checkPartIsFirst checks a task of a plain step that has succeeded in a member.
+// checkPartIsFirst checks a task of a plain step that has succeeded in a member. A message may run
+// before the member's part only if that part is excused or overdue, and farm must then warn of it.
 func (c *checker) checkPartIsFirst(k *expectedTask, position int) {
 	const clientGracePeriod = int64(time.Minute)
 	x := k.step

@@ -12,8 +12,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file has the plans with steps and loops, and their clients. stepwork.go has the program that
-// they run, and stepcheck.go, loopcheck.go and undocheck.go have the model.
+// This file has the plans with steps and loops, and their clients. Users open, stop, resume, undo
+// and remove them at random times, and meddle with their single tasks. Every second plan also has
+// the interval loop.
 
 // Verbs of events in plans with steps.
 const (
@@ -195,6 +196,7 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 	return c
 }
 
+// meddle cancels an unfinished task of a step, or retries or removes a failed one.
 func (w *world) meddle(x *expectedStep, e *Event) {
 	list := x.failures()
 	if e.Op == opCancel {
@@ -218,7 +220,8 @@ func (w *world) repeatLoop(x *expectedStep, resume bool) {
 	w.send(w.openCommand(x.id, x.group, x.loop.rounds, resume))
 }
 
-// completeSteps is the part of cleanUp for steps. A loop that has only lacked memory gets no help.
+// completeSteps is the part of cleanUp for steps. It seals the steps that lack parts, and continues
+// failed and stopped loops. A loop that has only lacked memory must go on by itself.
 func (c *checker) completeSteps() {
 	for _, x := range c.allSteps {
 		switch {
@@ -237,7 +240,7 @@ func (c *checker) completeSteps() {
 	}
 }
 
-// hasLostOwner reports whether the loop of intervals.go has failed because its token was removed.
+// hasLostOwner reports whether the interval loop has failed because its token was removed.
 func (c *checker) hasLostOwner() bool {
 	x := c.state.StepInfo(intervalLoopID, nil)
 	return x.State == record.Failed && strings.Contains(x.Refusal, ownerID())

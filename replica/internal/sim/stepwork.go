@@ -8,9 +8,10 @@ import (
 	"farm/internal/api"
 )
 
-// This file has the program of all steps. A task behaves according to its work.n, which follows
-// from the step, the round and the position, but from no task ID and no time. So unbrokenRound can
-// compute a round without a farm.
+// This file has the program of all steps except the interval loop. A part sends halo messages, and
+// these send relay messages. work.n is the seed of all choices of a task. It depends on the step,
+// the round and the member, but on no task ID and no time. So unbrokenRound can compute a round
+// without a farm.
 
 // Operations in steps. Each does the same as opAppend, and sends messages with the next operation.
 const (
@@ -52,8 +53,8 @@ func (k work) messagesIn(group []string, sender string) (list []child) {
 	return list
 }
 
-// runInStep completes a report. Messages and votes are also in a failure, where they must not
-// count.
+// runInStep completes the report of a task in a step. A failed attempt reports messages and a vote
+// too, which farm must ignore.
 func (k *worker) runInStep(x *execution, report *attempts.Report) {
 	own, place, r := x.work, x.Place(), report.Complete
 	if place.Round == 0 && own.op != opRelay { // a relay can outlast the undo of its step

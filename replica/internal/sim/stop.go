@@ -6,6 +6,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file checks that attempts really stop: those of cancelled tasks, and void ones, which the
+// farm has taken away from their worker.
+
 // isUpToDate reports whether the worker has received all that the leader has to tell it.
 func (l *link) isUpToDate() bool {
 	isOpen := l.session != nil && !l.ended && !l.broken
@@ -13,8 +16,8 @@ func (l *link) isUpToDate() bool {
 	return isOpen && nodeLeads && len(l.out) == 0 && l.onTheirWay == 0
 }
 
-// checkStopped checks that a worker without outstanding instructions goes on with no attempt that
-// is void or cancelled. The check "live" cannot see that, because each simulated attempt ends by
+// checkStopped checks that a worker that has received all its instructions has stopped its void and
+// cancelled attempts. The check "live" cannot see that, because each simulated attempt ends by
 // itself.
 func (k *worker) checkStopped() {
 	if k.link == nil || !k.link.isUpToDate() {

@@ -8,8 +8,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// This file has the leader that lets loops store before a command or the stop of a node, like
-// package replica.
+// Some commands, and the stop of a node, would cost a loop the rounds since its last store. So a
+// leader first asks these loops to store, and waits for that. This file does the same for the
+// simulated leader.
 
 // Times as in package store.
 const (
@@ -18,8 +19,8 @@ const (
 	storePoll         = 10 * time.Millisecond
 )
 
-// afterStores calls a function when the loops that a command concerns have stored, or after a
-// deadline. nil stands for the stop of a node.
+// afterStores calls the function then when the loops that cmd concerns have stored, or at the
+// deadline. A nil cmd stands for the stop of a node.
 func (n *node) afterStores(cmd record.Command, deadline time.Duration, then func()) {
 	need := n.storesBefore(cmd)
 	if len(need.Loops) == 0 || n.w.now >= deadline {
@@ -35,7 +36,8 @@ func (n *node) afterStores(cmd record.Command, deadline time.Duration, then func
 	})
 }
 
-// awaitStores calls then after the stores, or repeat if they take longer than until.
+// awaitStores polls until the loops have stored, and calls the function then. If the time until
+// comes first, it calls repeat instead.
 func (n *node) awaitStores(cmd record.Command, until time.Duration, repeat, then func()) {
 	switch {
 	case n.storesBefore(cmd).Awaited == "":
@@ -53,8 +55,8 @@ func (n *node) storesBefore(cmd record.Command) (need record.NeededStores) {
 	return need
 }
 
-// runsNoCode reports whether a task only reports what a member of a loop has done. Such a task
-// passes its queue.
+// runsNoCode reports whether a task only reports what a member of a loop has done. The pause and
+// the limits of its queue do not apply to such a task.
 func (c *checker) runsNoCode(id string) bool {
 	d := c.workingCopyOf(id)
 	return c.state.Level >= since.RequestedStores && (d.Stores || d.ReportsFastPath != 0)

@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file covers tasks that pass their unique key to the next link of their chain.
+// This file covers timers that repeat: a task submits its successor with a delay and with its own
+// unique key. The key must pass from each link of this chain to the next.
 
 // opTick is the operation of a task that submits the next link of its chain with a delay, up to
 // maxDepth. All links have the same unique key.
@@ -28,7 +29,8 @@ func (d *planner) addTimers() {
 	}
 }
 
-// keyOfTick returns the unique key of a link. Each link holds it in its own way.
+// keyOfTick returns the unique key of a link in the form of Event.Unique. The key is always the
+// same, but the time for which a link holds it varies.
 func keyOfTick(id string) string {
 	return "timer/" + []string{"queued", "running", "running", "300ms", "2s"}[hashOf(id)%5]
 }

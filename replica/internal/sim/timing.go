@@ -67,6 +67,7 @@ func (c *checker) addTiming(k *expectedTask, x *record.Submit) (ready bool) {
 	return k.mayStart()
 }
 
+// count returns the numbers of the dependencies that are unfinished, have succeeded, and have not.
 func (t *timing) count() (live, good, bad int) {
 	for _, end := range t.after { // the order does not matter
 		switch end {
@@ -96,7 +97,7 @@ func (t *timing) mayStart() bool {
 // cannotStart reports whether the dependencies can no longer permit the task to start.
 func (t *timing) cannotStart() bool {
 	live, good, bad := t.count()
-	return t.when == record.AllSucceeded && bad > 0 || t.when == record.AnySucceeded && good+live == 0
+	return (t.when == record.AllSucceeded && bad > 0) || (t.when == record.AnySucceeded && good+live == 0)
 }
 
 // checkStart checks the dependencies and the deadline of a task that starts.
@@ -109,7 +110,8 @@ func (c *checker) checkStart(k *expectedTask) {
 	}
 }
 
-// addFailure computes the earliest start of the next attempt after a failure.
+// addFailure computes the earliest start of the next attempt after a failure. The backoff doubles
+// up to twice, and farm may shorten it by a quarter.
 func (c *checker) addFailure(k *expectedTask) {
 	k.failures++
 	k.backedOff = k.backedOff || k.backoff > 0 && len(k.imports) > 0

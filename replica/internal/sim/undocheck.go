@@ -8,14 +8,18 @@ import (
 )
 
 // This file checks that an undo takes back a whole step and nothing else.
+//
+// The checker keeps the changes of each namespace as a stack of layers. An undo is possible if the
+// step's layers are on top. The exception is a repair: a change that a user makes to a member while
+// its loop has failed. The undo of that loop takes its repairs back too.
 
-// layer is a series of changes that one step has made to one of its members.
+// layer is one change of a namespace, or consecutive changes that one step has made to a member.
 type layer struct {
 	step   *expectedStep     // nil for any other work
-	before map[string]string // nil if the namespace did not exist
+	before map[string]string // the earlier items; nil if the namespace did not exist
 
-	repairs  *expectedStep // the failed loop whose undo takes this layer with it
-	openings int           // of that loop, at the time of the repair
+	repairs  *expectedStep // in a repair: the failed loop
+	openings int           // expectedStep.openings of that loop at the time of the repair
 }
 
 // addLayer follows a task that has changed its namespace.
@@ -34,7 +38,8 @@ func (c *checker) addLayer(k *expectedTask, before map[string]string) {
 	c.layers[k.namespace] = append(list, added)
 }
 
-// failedLoopBelow returns the failed loop that only repairs have followed in a namespace, or nil.
+// failedLoopBelow returns the failed loop whose layer is on top of a stack, apart from repairs, or
+// nil.
 func failedLoopBelow(list []layer) *expectedStep {
 	for _, l := range slices.Backward(list) {
 		switch x := l.step; {
@@ -48,7 +53,8 @@ func failedLoopBelow(list []layer) *expectedStep {
 	return nil
 }
 
-// isChangeByUser reports whether a task is a set, or a cell outside all loops.
+// isChangeByUser reports whether a task can be a repair: it sets a variable, or runs a cell outside
+// all loops.
 func (k *expectedTask) isChangeByUser() bool {
 	if k.step != nil {
 		return k.step.loop == nil && k.work.op == opPart
@@ -109,8 +115,9 @@ func (c *checker) followUndo(x *expectedStep, r record.Result) {
 	}
 }
 
-// keepMessagesFromOutside makes ordinary tasks of the messages whose senders an undo does not
-// restore. So they must not vanish, and only those for the group may fail.
+// keepMessagesFromOutside handles, at an undo, the messages whose senders are not in the group. The
+// undo does not restore these senders, so their messages become ordinary tasks. They must not
+// vanish, and may fail only if they are addressed to the group.
 func (x *expectedStep) keepMessagesFromOutside() {
 	x.tasks = slices.DeleteFunc(x.tasks, func(k *expectedTask) bool {
 		isKept := k.isFromOutside && k.final != record.Succeeded

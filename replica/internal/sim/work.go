@@ -14,6 +14,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file defines what a simulated task does. Its body is no code but the name of an operation.
+// Its changes and subtasks follow from that operation and a hash of the task's ID, so a worker and
+// the checker can compute them independently.
+
 // work is the operation of a task with its number. Workers and the checker decode it
 // separately from the body of the task.
 type work struct {
@@ -92,6 +96,7 @@ func children(op, name, job string) (list []child) {
 		return []child{mailOf(name + "/1"), mailOf(name + "/2")}
 	}
 	if op == opOverdraw {
+		// Farm refuses this ID, because it is not derived from the ID of the parent.
 		return []child{{id: "not/derived"}}
 	}
 	if op != opSpawn && op != opRefused {

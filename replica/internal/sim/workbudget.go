@@ -6,8 +6,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// This file checks that no log entry changes more than a node can hold. It measures the records,
-// so it covers each command, whatever the scheduler charges for it.
+// This file checks that no log entry changes more than a node can hold. One command can affect any
+// number of tasks, so each kind of such change, a background operation, has a work budget of bytes
+// in each entry. It leaves the rest pending for later entries.
+//
+// The check measures the records, so it covers each command, whatever the scheduler charges for it.
 
 // meteredRecords counts the bytes of written records, and of deleted keys and items.
 type meteredRecords struct {
@@ -37,8 +40,8 @@ func workBudgetOf(account record.LimitUsage) int {
 	return min(int(account.Max/part), most)
 }
 
-// checkEntryBytes checks the changes of an entry with the given size. Each background operation can
-// exceed its work budget by one task or one change of a namespace.
+// checkEntryBytes checks the bytes that an entry has changed. size is the length of the entry. Each
+// background operation can exceed its work budget by one task or one change of a namespace.
 func (c *checker) checkEntryBytes(size, commands, workBudget int) {
 	const backgroundOps, backgroundOpsOfNamespaces, copies, taskBytes = 16, 4, 6, 2 << 10
 	c.state.Settle()

@@ -24,19 +24,19 @@ type worker struct {
 	incarnation uint64
 	life        int // grows with each start and end
 	up          bool
-	stopped     bool // its process is stopped until resume
-	wasPaused   bool // it has ever been stopped
-	isRetiring  bool // see doRetire
-	inbox       []func()
+	stopped     bool     // its process is stopped until resume
+	wasPaused   bool     // it has ever been stopped
+	isRetiring  bool     // an operator is draining it, and will then kill it
+	inbox       []func() // callbacks that wait while the process is stopped
 	cutUntil    time.Duration
 	sick        sickness
-	slowFor     []*Event      // see doSlow
+	slowFor     []*Event      // the doSlow events that make its attempts slow
 	ends        time.Duration // end of this life; 0: none is planned
 
 	link    *link
-	ready   bool // the leader has accepted the worker on this stream
-	resized bool // the number of slots has changed in this life
-	out     *api.FromWorker
+	ready   bool            // the leader has accepted the worker on this stream
+	resized bool            // the number of slots has changed in this life
+	out     *api.FromWorker // the next message to the leader
 	sending bool
 
 	tracker     *attempts.Tracker
@@ -50,9 +50,9 @@ type execution struct {
 	*attempts.Attempt
 	worker   *worker
 	work     work
-	view     view          // of a task that shares
+	view     view          // what a transaction has read
 	sickness string        // of its worker when it started
-	delay    time.Duration // see doSlow
+	delay    time.Duration // time that a slow worker adds
 	slotFree bool
 
 	ofStage *api.Complete // the report of an attempt in a pipeline
@@ -415,6 +415,7 @@ func (k *worker) report(x *execution) attempts.Report {
 		r.Done = 1
 	}
 	report := attempts.Report{Complete: r}
+	// Operations that fail or snooze do so in their first n attempts.
 	again := int(x.Number) <= x.work.n
 	r.Cause = "not yet"
 	if x.work.shares() { // the cause tells the checker what the attempt has read

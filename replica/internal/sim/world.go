@@ -72,25 +72,25 @@ type EventCounts struct {
 	discarded  int // attempts that had to wait for memory
 	divided    int // entries that have left pending changes
 
-	rounds    int // of loops
+	rounds    int // rounds of loops
 	repaired  int // failed tasks that a resumption has run again
 	restored  int // members in which a step was undone
-	stores    int // that have committed several rounds
+	stores    int // stores that have committed several rounds
 	dropped   int // lost store intervals
 	tight     int // rounds that were stored because a worker lacked memory
-	fastPaths int // that have returned to the log
+	fastPaths int // fast-path runs that have returned to the log
 	unheard   int // those that have ended without all answers
 	broken    int // faults directly after a batch or an answer
 
-	stages  int // that have succeeded
-	skipped int // inputs
-	reused  int // inputs of stages
+	stages  int // stages of pipelines that have succeeded
+	skipped int // skipped inputs of stages
+	reused  int // inputs of stages that took an earlier result
 	split   int // batches of stages that were divided or have yielded
-	removed int // jobs of pipelines
-	expired int // the same
+	removed int // removed jobs of pipelines
+	expired int // expired jobs of pipelines
 
-	effects     int // of stored rounds
-	voidEffects int // of rounds that were dropped
+	effects     int // timers, requests and other effects of stored rounds
+	voidEffects int // effects of rounds that were dropped
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -227,14 +227,14 @@ type world struct {
 	trace   []string
 	err     error
 
-	waiting   []*Event      // for their moments
+	waiting   []*Event      // events that wait for a moment of the interval loop
 	faultsEnd time.Duration // time at which all scheduled events are over
 
 	hasHastyEnd    bool // a planned end has run out of time
 	finishedRounds finishedRounds
 	failure        plannedFailure
 	pipelines      pipelineUsers
-	lastEffect     int // number of the newest effect, see effects.go
+	lastEffect     int // number of the newest effect of the interval loop
 }
 
 // epoch is the wall-clock time at the start, in Unix nanoseconds.
@@ -332,11 +332,11 @@ func (w *world) fail(check, format string, args ...any) {
 }
 
 const (
-	// patience is the maximum time without a finished task after all faults are over. The
-	// longest wait is for a task that loses so many workers that farm parks it.
-	patience = 40 * time.Second
-	settling = 200 * time.Millisecond // time between the last event and the end of all faults
-	maxSteps = 400_000                // maximum number of steps; more mean an endless loop
+	// stallLimit is the maximum time without a finished task after all faults are over. The longest
+	// wait is for a task that loses so many workers that farm parks it.
+	stallLimit = 40 * time.Second
+	settling   = 200 * time.Millisecond // time between the last event and the end of all faults
+	maxSteps   = 400_000                // maximum number of steps; more mean an endless loop
 )
 
 func (w *world) run() (err error) {
@@ -392,7 +392,7 @@ func (w *world) healWhenDue() {
 // runUntilFinished handles events until all work is done.
 func (w *world) runUntilFinished() {
 	for !w.finished() {
-		if w.now > max(w.faultsEnd, w.checker.lastEnd)+patience {
+		if w.now > max(w.faultsEnd, w.checker.lastEnd)+stallLimit {
 			w.fail("live", "no task ends any more, although all faults are over: %s", w.checker.unfinished())
 		}
 		w.stats.Events++
@@ -405,6 +405,7 @@ func (w *world) runUntilFinished() {
 	}
 }
 
+// clip returns the first source positions of a stack trace, without those of the runtime.
 func clip(stack []byte) string {
 	var out []string
 	for _, l := range strings.Split(string(stack), "\n") {

@@ -11,7 +11,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// opBatch is an automatic batch with N inputs, which often yields. Its ID is JOB.POSITION. A seal
+// This file covers batches of a map that yield: the worker stops after some of the inputs, and farm
+// creates new tasks, the parts of the batch, for the unstarted ones.
+
+// opBatch is a batch with N inputs whose size farm may change. Its ID is JOB.POSITION. A doSealJob
 // with this operation counts inputs instead of tasks.
 const opBatch = "batch"
 
@@ -75,7 +78,8 @@ func (c *checker) followBatch(k *expectedTask, x *record.Complete) {
 	}
 }
 
-// placeOf returns the Order with which a task waits for a worker. A part has that of its batch.
+// placeOf returns the Order with which a task waits for a worker. A part inherits the Order of its
+// batch.
 func (c *checker) placeOf(t *record.Task) uint64 {
 	return cmp.Or(c.tasks[t.ID].batchOrder, t.Order)
 }
