@@ -14,12 +14,13 @@ import (
 )
 
 const (
-	// A node needs a snapshot after it has missed laggingWrites, which are more than a log keeps,
-	// and has been down for laggingTime, after which its leader holds no entries for it.
+	// Two conditions make a node need a snapshot. It has missed more large writes than the Raft log
+	// usually keeps (laggingWrites). And it has been down for so long that the leader no longer
+	// keeps further entries for it (laggingTime).
 	laggingWrites = 14
 	laggingTime   = 13 * time.Second
-	// slowSnapshotTime is the time for which a snapshot stays slow after the loss: more than ten
-	// election timeouts.
+	// slowSnapshotTime is the time for which a snapshot stays slow after the loss of the other
+	// nodes: more than ten election timeouts.
 	slowSnapshotTime = 8 * time.Second
 )
 
@@ -86,7 +87,7 @@ func (x *run) leaveBehind(ctx context.Context, n *node) error {
 }
 
 // beginSlowSnapshot starts a node, and waits until it receives a snapshot. The node stores that
-// slowly until speedUp is called. from is the size of its log.
+// slowly until speedUp is called. from is the size of the node's log file before the start.
 func (x *run) beginSlowSnapshot(ctx context.Context, n *node, from int64) (speedUp func() error, err error) {
 	slow := n.dir + ".slow"
 	if err := os.WriteFile(slow, nil, 0o600); err != nil {
@@ -113,7 +114,7 @@ func (x *run) awaitWrite(ctx context.Context) error {
 	return err
 }
 
-// choose returns the largest minority of the members without the lagging node.
+// choose returns the nodes to lose: as many as leave a majority, and never the lagging node.
 func (l loss) choose(members []*node, leader, lagging *node) []*node {
 	minority := (len(members) - 1) / 2
 	candidates := slices.DeleteFunc(members, func(n *node) bool { return n == leader || n == lagging })

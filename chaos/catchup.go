@@ -22,12 +22,15 @@ import (
 const (
 	rewrittenBytes = 8 << 20     // size of the variables that outrunNode rewrites
 	rewrittenSpace = "rewritten" // their namespace
-	pieceBytes     = 64 << 10    // size of one of them, which is small enough for the log
-	shrunkState    = 64 << 20    // bytes of a state file after its removal
+	pieceBytes     = 64 << 10    // size of each variable, small enough for the Raft log
+	shrunkState    = 64 << 20    // greatest size of a state file after that namespace is removed
 	folderLimit    = 1 << 30     // bytes that the folder of a node must not reach meanwhile
-	// A node is down for missedWrites, which are more than a leader ever holds for it. During its
-	// snapshot it stands still for pausedWrites, which are more than the leader keeps anyway.
+	// missedWrites is the number of rewrites for which the node is down. They have 384 MiB. A
+	// leader keeps at most 256 MiB of its Raft log for a follower, so the node needs a snapshot.
 	missedWrites = 48
+	// pausedWrites is the number of rewrites for which the node stands still during that snapshot.
+	// They have 192 MiB, and a leader usually keeps only 64 MiB. So it must notice that the node
+	// will need these entries.
 	pausedWrites = 24
 	// A node must catch up with snapshotsPerTerm snapshots for each leader. It needs the second one
 	// only if it gets less processor time than the others.
@@ -106,8 +109,8 @@ func (x *run) startRewriter(ctx context.Context) (w *rewriter, stop func()) {
 	}
 }
 
-// rewritingCell returns a cell that fills the log with random variables. One further variable is
-// large enough for chunks in files.
+// rewritingCell returns a cell that fills the Raft log with random variables. One further variable
+// is large enough for chunks in files.
 func rewritingCell(seed int64) string {
 	var cell strings.Builder
 	var names []string
@@ -153,14 +156,14 @@ func (x *run) awaitCaughtUp(ctx context.Context, n *node) error {
 			if l == nil {
 				return false
 			}
-			goal, err1 := x.cluster.info(ctx, l, false)
+			goal, err1 := x.cluster.info(ctx, l)
 			err2 := sleep(ctx, 4*pollEvery)
-			is, err3 := x.cluster.info(ctx, n, false)
+			own, err3 := x.cluster.info(ctx, n)
 			if errors.Join(err1, err2, err3) != nil {
 				return false
 			}
 			before := closest
-			closest = min(closest, goal.Applied-min(goal.Applied, is.Applied))
+			closest = min(closest, goal.Applied-min(goal.Applied, own.Applied))
 			return closest < before
 		})
 		if err != nil {
@@ -173,15 +176,15 @@ func (x *run) awaitCaughtUp(ctx context.Context, n *node) error {
 // highestTerm returns the highest term of the nodes that answer.
 func (x *run) highestTerm(ctx context.Context) (term uint64) {
 	for _, n := range x.cluster.running() {
-		if i, err := x.cluster.info(ctx, n, false); err == nil {
+		if i, err := x.cluster.info(ctx, n); err == nil {
 			term = max(term, i.Term)
 		}
 	}
 	return term
 }
 
-// snapshotsOf returns the number of snapshots that a node has begun to receive after the first from
-// bytes of its log.
+// snapshotsOf returns the number of snapshots that a node has begun to receive. It counts the
+// messages in the node's log file, starting at the byte offset from.
 func (x *run) snapshotsOf(n *node, from int64) int {
 	b, err := os.ReadFile(x.cluster.logPath(n))
 	if err != nil {

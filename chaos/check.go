@@ -13,6 +13,9 @@ import (
 	"farm/tasks"
 )
 
+// This file has the checks that run after the last fault. They compare the recorded calls (ops)
+// with the final state of each call's task (ends), and with the variables of the namespaces.
+
 const (
 	tailCalls     = 20 // calls through each node after the last fault
 	parallelCalls = 32
@@ -79,6 +82,7 @@ func (x *run) check(ctx context.Context) error {
 	return nil
 }
 
+// count adds the numbers of the calls to the report.
 func (x *run) count(ops []*Op) {
 	for _, o := range ops {
 		if o.acked() {
@@ -227,6 +231,8 @@ func (x *run) checkOutcome(o *Op, i *tasks.Info) bool {
 // checkValues checks that each namespace contains the effects of its successful tasks and no
 // others.
 func (x *run) checkValues(ctx context.Context, cl *tasks.Client, ops []*Op, ends map[string]*tasks.Info) error {
+	// The expected values by namespace. Each case below first creates the entry of its namespace,
+	// so that a namespace without a successful task is checked too.
 	adds, moved, lists := map[string]int{}, map[string]int{}, map[string][]int{}
 	for _, o := range ops {
 		i := ends[o.Task]
@@ -337,7 +343,7 @@ func (x *run) checkReplicas(ctx context.Context) error {
 		hashes = ""
 		same, first := true, ""
 		for _, n := range x.cluster.members() {
-			i, err := x.cluster.info(limited, n, true)
+			i, err := x.cluster.infoWithHash(limited, n)
 			if err != nil {
 				hashes += fmt.Sprintf("%s: %v; ", n.id, err)
 				same = false

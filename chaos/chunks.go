@@ -23,13 +23,18 @@ import (
 	"farm/internal/credential"
 )
 
-// maxCrashJobs is the number of jobs during which a leader must reach its failpoint. A change of
-// the leader can spoil one.
+// This file has the faults of the scenario "chunks". Nodes keep large values and files as chunks in
+// files beside the Raft log. An upload first stores the chunks on a majority of the nodes, and then
+// commits their hashes to the log.
+
+// maxCrashJobs is the number of jobs that crashStored runs at most. One is not enough, because a
+// job misses the failpoint if the leader changes.
 const maxCrashJobs = 5
 
 func armedPath(n *node) string { return n.dir + ".armed" }
 
-// restartArmed restarts a node with a failpoint that counts while armedPath exists.
+// restartArmed restarts a node with a failpoint that is active only while the file armedPath(n)
+// exists.
 func (x *run) restartArmed(ctx context.Context, n *node, setting string) error {
 	return x.restartInTurn(ctx, []*node{n}, failpoint.Variable+"="+setting+":"+armedPath(n))
 }
@@ -186,7 +191,7 @@ func noSpaceForChunks(ctx context.Context, x *run, r *rand.Rand) (string, error)
 	}
 	var lacking uint64
 	err := x.waitUntil(ctx, n.id+" reports that it lacks chunks", func() bool {
-		i, _ := x.cluster.info(ctx, n, false) // a node without an answer is asked again
+		i, _ := x.cluster.info(ctx, n) // a node without an answer is asked again
 		lacking = i.GetCopies().GetLacking()
 		return lacking > 0
 	})
@@ -235,7 +240,8 @@ func backUpRemoval(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	return evidence, os.RemoveAll(j.dir)
 }
 
-// removeAndAwaitSpace removes the oldest job, and waits until a node has removed a file.
+// removeAndAwaitSpace removes the oldest large job, and waits until a node has removed the file of
+// a chunk.
 func (x *run) removeAndAwaitSpace(ctx context.Context) error {
 	all := x.cluster.members()
 	before := map[*node]map[chunk.Hash]bool{}

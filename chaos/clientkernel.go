@@ -17,15 +17,16 @@ import (
 	"github.com/go-zeromq/zmq4"
 )
 
-// throughNotebook runs %map in a Jupyter kernel. Each new kernel runs the notebook from its top.
+// throughNotebook is the jobInterface that runs %map in a Jupyter kernel. Each new kernel runs the
+// notebook from its top.
 type throughNotebook struct {
 	hangUp context.CancelFunc
 	shell  zmq4.Socket
 	key    string
 }
 
-// adapt removes what %map lacks: its first failure ends it, and the variable takes the place of a
-// fold.
+// adapt keeps only the number of inputs. %map ends at its first failure, and stores its results in
+// a variable instead of folding them.
 func (*throughNotebook) adapt(p jobPlan) jobPlan { return jobPlan{Inputs: p.Inputs} }
 
 func (k *throughNotebook) start(ctx context.Context, j *clientJob) error {
@@ -79,7 +80,8 @@ func (k *throughNotebook) awaitReply() error {
 	return nil
 }
 
-// find reads the kernel's memos. The gate of the job is in its copy of the namespace.
+// find reads the notes that the kernel keeps about its maps. %map runs on a copy of the notebook's
+// namespace, so the variable Gate is in that copy.
 func (*throughNotebook) find(ctx context.Context, j *clientJob) (id, gate string) {
 	var text string
 	var notes struct {

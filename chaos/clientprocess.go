@@ -17,7 +17,9 @@ import (
 	"farm/tasks"
 )
 
-// The clients of the library and of HTTP are farm processes too, so that the harness can kill them.
+// This file has two clients of the scenario "clients": one uses the Go library, and the other the
+// HTTP API. The harness must be able to kill them, so it starts them as processes of the farm
+// command. An environment variable passes the job, called its order, to such a process.
 const (
 	orderVariable = "FARM_CHAOS_ORDER" // JSON of a clientOrder
 	webVariable   = "FARM_CHAOS_HTTP"  // HTTP address of a node; without it, the client uses the library
@@ -102,7 +104,8 @@ func (throughHTTP) start(_ context.Context, j *clientJob) error {
 	return j.spawnOrder(webVariable + "=" + string(starts[len(starts)-1][1]))
 }
 
-// kill can also kill the node, which hands the inputs to the farm on behalf of the client.
+// kill kills the client. Sometimes it also kills the node, which submits the inputs on behalf of
+// the client.
 func (throughHTTP) kill(ctx context.Context, j *clientJob, r *rand.Rand) error {
 	if err := j.killProcess(); err != nil || r.IntN(clientKills) > 0 {
 		return err

@@ -14,15 +14,15 @@ import (
 	"farm/tasks"
 )
 
-// The scenario "clients" runs a generated job twice through one interface. The second time it kills
-// the client again and again, and starts it in the same way. Input N waits until the variable Gate
-// is above N, so no kill comes too late.
+// The scenario "clients" runs a generated job twice through one interface: the command, the Go
+// library, HTTP or a notebook. The second time it kills the client again and again, and starts it
+// in the same way. Input N waits until the variable Gate is above N, so no kill comes too late.
 
 // clientKills is the number of kills during one job.
 const clientKills = 3
 
-// stepSource declares the function of the job. Its gaps are the gate and the distance between
-// failing inputs.
+// stepSource declares the function of the job. Its format verbs take the name of the gate variable
+// and the distance between failing inputs.
 const stepSource = `
 func Step(n int) (int, error) {
 	farm.Wait(%s > n)
@@ -244,7 +244,8 @@ func (j *clientJob) await(ctx context.Context, what string, happened func() bool
 	return err
 }
 
-// namedJobs has the methods of the interfaces whose clients get the ID of the job, and end with it.
+// namedJobs has the methods that the command, the library and HTTP share. Their clients are told
+// the ID of the job, and exit when the job ends.
 type namedJobs struct{}
 
 func (namedJobs) adapt(p jobPlan) jobPlan { return p }

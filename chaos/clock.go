@@ -95,13 +95,13 @@ func (x *run) awaitCalendar(ctx context.Context, ahead time.Duration) error {
 	})
 }
 
-// requireSoon waits until is returns true. If that takes longer than healthLimit, it reports a
+// requireSoon waits until a condition is true. If that takes longer than healthLimit, it reports a
 // violation.
-func (x *run) requireSoon(ctx context.Context, what string, is func(context.Context) (bool, error)) error {
+func (x *run) requireSoon(ctx context.Context, what string, condition func(context.Context) (bool, error)) error {
 	limited, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()
 	for {
-		ok, err := is(limited)
+		ok, err := condition(limited)
 		if ok {
 			return nil
 		}

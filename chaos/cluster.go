@@ -40,7 +40,7 @@ type node struct {
 	id        string
 	host      int // number from which its addresses are computed
 	dir       string
-	build     build
+	build     build // the version of farm that it runs
 	proc      *childProcess
 	conn      *credential.Channel // connection to the node itself, not to its proxy
 	smallDisk bool                // its folder is a separate small file system, which a test can fill
@@ -71,7 +71,7 @@ type cluster struct {
 	nodes     []*node         // members
 	workers   []*childProcess // processes that serve handlers
 	machines  []*machine
-	founders  []string
+	founders  []string // addresses of the first nodes
 	nextHost  int
 	nodeByPID map[int]string // names of nodes and machines by process ID, also of ended processes
 }
@@ -200,8 +200,14 @@ func (c *cluster) spawn(n *node, env ...string) error {
 	return nil
 }
 
-func (c *cluster) logPath(n *node) string   { return n.dir + ".log" }
+// logPath returns the file with the output of a node's process. Functions such as logged, logSize
+// and logTail read this log file, and not the Raft log.
+func (c *cluster) logPath(n *node) string { return n.dir + ".log" }
+
+// clockPath returns the file with the duration by which the wall clock of a node is wrong.
 func (c *cluster) clockPath(n *node) string { return n.dir + ".clock" }
+
+// stallPath returns the file whose existence makes writes to the Raft log of a node hang.
 func (c *cluster) stallPath(n *node) string { return n.dir + ".stall" }
 
 // members returns all nodes of the cluster, including those that are down.
@@ -257,13 +263,21 @@ func (c *cluster) dial(ctx context.Context, timeout time.Duration, nodes ...*nod
 	return tasks.Options{Timeout: timeout, Token: c.token.Text()}.Dial(ctx, addrs...)
 }
 
-// info asks a node for its own state. It does not use the proxy. With hash, the answer
-// includes the state hash.
-func (c *cluster) info(ctx context.Context, n *node, hash bool) (*api.NodeInfo, error) {
+// info asks a node for its own state. It does not use the proxy.
+func (c *cluster) info(ctx context.Context, n *node) (*api.NodeInfo, error) {
+	return c.askInfo(ctx, n, &api.InfoRequest{})
+}
+
+// infoWithHash is like info, but the answer includes the hash of the state.
+func (c *cluster) infoWithHash(ctx context.Context, n *node) (*api.NodeInfo, error) {
+	return c.askInfo(ctx, n, &api.InfoRequest{Hash: true})
+}
+
+func (c *cluster) askInfo(ctx context.Context, n *node, request *api.InfoRequest) (*api.NodeInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	n.conn.ResetConnectBackoff()
-	return api.NewPeersClient(n.conn).Info(ctx, &api.InfoRequest{Hash: hash})
+	return api.NewPeersClient(n.conn).Info(ctx, request)
 }
 
 // leader returns the node that a majority of the members names as leader, or nil.
@@ -277,7 +291,7 @@ func (c *cluster) leader(ctx context.Context) *node {
 			continue
 		}
 		wg.Go(func() {
-			if i, err := c.info(ctx, n, false); err == nil && i.Leader != "" {
+			if i, err := c.info(ctx, n); err == nil && i.Leader != "" {
 				mu.Lock()
 				votes[i.Leader]++
 				mu.Unlock()
@@ -408,7 +422,7 @@ func (c *cluster) logTail(n *node) string {
 	return "\n  " + strings.Join(lines[max(0, len(lines)-6):], "\n  ")
 }
 
-// logged reports whether a node's log contains text after its first from bytes.
+// logged reports whether a node's log file contains a text after the byte offset from.
 func (c *cluster) logged(n *node, from int64, text string) bool {
 	b, err := os.ReadFile(c.logPath(n))
 	return err == nil && int64(len(b)) >= from && strings.Contains(string(b[from:]), text)

@@ -32,15 +32,17 @@ const (
 	opDeploy = "deploy" // switch to the edition Arg; Value is the number of the version
 
 	objectBuilds = 2
-	ownSlots     = 4 // of every second edition
+	ownSlots     = 4 // slots of the deployment in every second edition
 )
 
-// service is the deployment of the scenario "objects". An edition is a program with its settings,
-// which a rollback repeats.
+// service is the deployment of the scenario "objects". An edition is a program with its settings.
+// Each deployment creates a new version, and so does a rollback, but that repeats an earlier
+// edition.
 //
-// A phase begins before each deployment, and after it has returned. Each method reads the number of
-// the phase from a file, and commits later. So its log shows without any clock whether an old
-// version has committed after the return.
+// The harness counts phases in a file. One phase begins before each deployment, and the next when
+// the deployment has returned. Each method appends its edition and the present phase to the
+// variable Log of its object. So that variable shows, without any clock, whether an old version has
+// committed after the deployment returned.
 type service struct {
 	programs [objectBuilds]*tasks.Program
 	switches []*Op      // the deployments and rollbacks that have returned
@@ -169,8 +171,8 @@ func whileDeploying(other func(context.Context, *run, *rand.Rand) (string, error
 	}
 }
 
-// startHold starts a call that cannot end before the next deployment has returned. Timers and a
-// reply become due behind it.
+// startHold starts a call that cannot end before the next deployment has returned. Two timers and a
+// reply of the same object become due while it runs, and wait behind it.
 func (x *run) startHold(ctx context.Context, running *sync.WaitGroup) error {
 	const delay = 1000
 	name := fmt.Sprint("probe-", x.lastNumber.Add(1))
@@ -191,8 +193,8 @@ func (x *run) startHold(ctx context.Context, running *sync.WaitGroup) error {
 	})
 }
 
-// removeObjects removes two objects from outside, whose timers must end with them. Their logs are
-// lost, so their calls stay out of the history.
+// removeObjects removes two objects as a client would, and checks that their timers end with them.
+// The removal deletes their variable Log, so these calls stay out of the history.
 func (x *run) removeObjects(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*healthLimit)
 	defer cancel()

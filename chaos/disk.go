@@ -128,9 +128,9 @@ func diskStall(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 
 // ---- damaged files ----
 
-// damage kills a node, damages one of its files, and starts the node again. Either the node
-// or farm verify must find the damage and name it, or the damage must not affect any data. A
-// new node replaces a node with damage that was found.
+// damage kills a node, damages one of its files, and starts the node again. file is "log" for the
+// Raft log, or "state". Either the node or farm verify must find the damage and name it, or the
+// damage must not affect any data. If the damage was found, a new node replaces the old one.
 func (x *run) damage(ctx context.Context, n *node, file string, how func(path string) (string, error)) (string, error) {
 	if err := x.kill(n); err != nil {
 		return "", err
@@ -207,8 +207,8 @@ func (x *run) awaitReadyOrRefusal(ctx context.Context, n *node, from int64) (str
 	return said, err
 }
 
-// damageMessage returns the last message about damage that a node logged after the first from
-// bytes of its log, or an empty string.
+// damageMessage returns the last message about damage in a node's log file after the byte offset
+// from, or "".
 func (x *run) damageMessage(n *node, from int64) (said string) {
 	b, err := os.ReadFile(x.cluster.logPath(n))
 	if err != nil {
@@ -342,13 +342,13 @@ func oldState(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err := x.cluster.awaitHealthy(ctx); err != nil {
 		return "", err
 	}
-	then, err := x.cluster.info(ctx, n, true)
+	then, err := x.cluster.infoWithHash(ctx, n)
 	if err != nil {
 		return "", err
 	}
 	var now uint64
 	err = x.waitUntil(ctx, "the state grows", func() bool {
-		i, err := x.cluster.info(ctx, n, true) // computing the hash flushes the state to disk
+		i, err := x.cluster.infoWithHash(ctx, n) // computing the hash flushes the state to disk
 		if err == nil {
 			now = i.Applied
 		}
@@ -380,7 +380,7 @@ func installSnapshot(ctx context.Context, x *run, r *rand.Rand) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	was, err := x.cluster.info(ctx, n, false)
+	was, err := x.cluster.info(ctx, n)
 	if err != nil {
 		return "", err
 	}
@@ -437,7 +437,7 @@ func (x *run) manyEntries(ctx context.Context, until uint64) error {
 			if leader == nil {
 				return false
 			}
-			if info, err := x.cluster.info(ctx, leader, false); err == nil {
+			if info, err := x.cluster.info(ctx, leader); err == nil {
 				applied = info.Applied
 			}
 			return applied >= goal

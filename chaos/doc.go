@@ -15,6 +15,17 @@
 // and their parameters. If a run finds a violation, its folder stays on disk, with the nodes'
 // data, their logs and the history of all calls.
 //
+// # Conventions
+//
+//   - The harness is this package. Most functions get the state of its present run as x.
+//   - A function that injects a fault returns its evidence: a text for the report that shows the
+//     effect of the fault. Its error means that the harness could not go on. A promise that farm
+//     has broken is recorded with x.violate.
+//   - A machine is a process of "farm worker".
+//   - A gate is a file or variable for which tasks wait until the harness opens it. It keeps a job
+//     from ending before its fault.
+//   - A node has a Raft log, and a log file with the output of its process.
+//
 // The package uses farm only from outside: through its processes, their API and their files.
 // It runs on Linux only.
 package chaos

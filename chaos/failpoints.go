@@ -14,6 +14,9 @@ import (
 	"farm/tasks"
 )
 
+// A failpoint is a named place in farm's code at which an environment variable can make the process
+// die, hang or fail. The setting NAME:N acts when the process passes that place for the Nth time.
+
 // crashAt returns a fault that makes a node die at one of the named failpoints.
 func crashAt(points ...string) func(context.Context, *run, *rand.Rand) (string, error) {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
@@ -22,7 +25,7 @@ func crashAt(points ...string) func(context.Context, *run, *rand.Rand) (string, 
 		n := all[r.IntN(len(all))]
 		at := 1 + r.IntN(20)
 		if point == "snapshot.write" || point == "vote.before-write" {
-			at = 1 + r.IntN(2)
+			at = 1 + r.IntN(2) // a node rarely passes these two
 		}
 		if err := x.kill(n); err != nil {
 			return "", err

@@ -153,8 +153,10 @@ func (x *run) kill(nodes ...*node) error {
 	return nil
 }
 
-// killAndRestart kills nodes and starts them again after a random time. If a majority is
-// left, it first waits until the cluster acknowledges new calls, and has replayed the witness.
+// killAndRestart kills nodes and starts them again after a random time. If a majority is left, it
+// first waits until the cluster acknowledges new calls. If the scenario needs replays, it also puts
+// a long task, the witness, on the first victim, and waits until another node has run that task
+// again.
 func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) (_ string, err error) {
 	keepsMajority := 2*len(nodes) < len(x.cluster.members())
 	var witness *tasks.Submitted
@@ -190,7 +192,7 @@ func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) 
 }
 
 // awaitAcknowledgement waits until the cluster acknowledges a call that began after the fault, and
-// records how long that took. The channel comes from history.next.
+// records how long that took. The channel comes from history.nextAck.
 func (x *run) awaitAcknowledgement(ctx context.Context, acked <-chan time.Duration) error {
 	select {
 	case d := <-acked:
@@ -215,6 +217,7 @@ func processIDs(nodes []*node) string {
 	return strings.Join(s, ",")
 }
 
+// killContext kills a random child process in which a node runs cells.
 func killContext(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	var victim int
 	err := x.waitUntil(ctx, "a child process runs", func() bool {
@@ -423,8 +426,8 @@ func partitionNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	is, err1 := x.cluster.info(ctx, n, false)
-	others, err2 := x.cluster.info(ctx, l, false)
+	is, err1 := x.cluster.info(ctx, n)
+	others, err2 := x.cluster.info(ctx, l)
 	if err := errors.Join(err1, err2); err != nil {
 		return "", err
 	}
@@ -440,14 +443,14 @@ func (x *run) awaitIsolated(ctx context.Context, n *node) (is *api.NodeInfo, err
 	limited, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()
 	err = poll(limited, func() (bool, error) {
-		was, err := x.cluster.info(ctx, n, false)
+		was, err := x.cluster.info(ctx, n)
 		if err != nil {
 			return false, err
 		}
 		if err := sleep(ctx, time.Second); err != nil {
 			return false, err
 		}
-		is, err = x.cluster.info(ctx, n, false)
+		is, err = x.cluster.info(ctx, n)
 		return err == nil && is.Applied == was.Applied, err
 	})
 	return is, err
@@ -463,7 +466,7 @@ func partitionClient(ctx context.Context, x *run, r *rand.Rand) (string, error) 
 	if x.reachable(ctx, x.cluster.net.proxyAddr(n.host, apiPort)) {
 		return "", fmt.Errorf("%s still answers clients", n.id)
 	}
-	if _, err := x.cluster.info(ctx, n, false); err != nil {
+	if _, err := x.cluster.info(ctx, n); err != nil {
 		return "", err
 	}
 	acked := x.history.nextAck()
@@ -549,7 +552,7 @@ func (x *run) handOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	before, err := x.cluster.info(ctx, n, false)
+	before, err := x.cluster.info(ctx, n)
 	if err != nil {
 		return err
 	}
@@ -571,7 +574,7 @@ func (x *run) handOver(ctx context.Context) error {
 		if l == nil {
 			return false
 		}
-		i, err := x.cluster.info(ctx, l, false)
+		i, err := x.cluster.info(ctx, l)
 		return err == nil && i.Term > before.Term
 	})
 }
@@ -659,6 +662,7 @@ func (x *run) restartInTurn(ctx context.Context, nodes []*node, env ...string) e
 	return nil
 }
 
+// addNode adds an empty node. It removes one instead if the cluster is large already.
 func addNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if len(x.cluster.members()) > 5 {
 		return removeNode(ctx, x, r)
@@ -759,6 +763,8 @@ func (x *run) replace(ctx context.Context, n *node) (string, error) {
 // clientRefresh is the time after which all clients know a new member. They ask every second.
 const clientRefresh = 2 * time.Second
 
+// leaveOldest adds nodes to a farm that began with data of the oldest format, and then removes the
+// original node.
 func leaveOldest(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	for len(x.cluster.members()) < 3 {
 		if _, err := x.cluster.addMember(); err != nil {

@@ -10,9 +10,10 @@ import (
 	"strings"
 )
 
-// The two jobs of the scenario "files". Input N writes the first half of the file N.out, waits
-// until the gate of its phase exists, and writes the rest. The file ends with a line that has N and
-// a number that differs for each attempt. That line is also the result.
+// This file has the code of the two jobs of the scenario "files": a compiled program and a shell
+// script. Input N writes the first half of the file N.out, waits at the gate of its phase, and
+// writes the rest. The file ends with a line that has N and a number that differs for each attempt.
+// That line is also the result.
 
 // fileWork describes one of these jobs.
 type fileWork struct {
@@ -158,9 +159,9 @@ func writeFiles(dir string, files map[string][]byte) error {
 	return nil
 }
 
-// outputProblems checks the output files in a folder, and returns a text for each fault. Each file
-// must be whole. lines has the results of the job, or is nil. If it has them, the folder needs
-// exactly the files that they name.
+// outputProblems checks the output files in a folder, and returns a text for each problem. Each
+// file must be whole. lines has the results of the job, or is nil while the job runs. With results,
+// the folder must have exactly one file for each, from the same attempt.
 func (w *fileWork) outputProblems(dir string, lines []string) (problems []string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && (lines != nil || !os.IsNotExist(err)) {

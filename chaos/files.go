@@ -22,6 +22,11 @@ import (
 	"farm/tasks"
 )
 
+// This file runs a job with files while machines, nodes and the client die. The inputs are divided
+// into phases, and the tasks of each phase wait at a gate. The harness opens one gate, kills
+// something while these tasks finish, and goes on to the next gate. So the job cannot end before
+// the last kill, however fast the machine is.
+
 const (
 	fileQueue = "files"
 	// fileSlots is the number of slots that a job with files may use. The others are for the
@@ -185,9 +190,9 @@ func (j *fileJob) clientError() error {
 	return err
 }
 
-// awaitPhase is awaitResults while some gates are closed. A change of the leader can reorder the
-// inputs that are on their way, so inputs of later phases can fill all slots. If the job stands
-// still, they may pass until it has reached the goal.
+// awaitPhase waits for a number of results while some gates are closed. A change of the leader can
+// reorder the inputs, so tasks of later phases can fill all slots and wait there. If the job stands
+// still, awaitPhase therefore opens all gates until the goal is reached.
 func (j *fileJob) awaitPhase(ctx context.Context, goal uint64) error {
 	allGates := filepath.Join(j.x.cluster.gatesPath(), j.id+".all")
 	for done := uint64(0); done < goal; {

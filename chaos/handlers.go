@@ -25,7 +25,7 @@ const (
 	handlerName    = "chaos"
 )
 
-// errAsked is the error of a handler whose order has Fail set.
+// errAsked is the error of a handler whose input has Fail set.
 var errAsked = errors.New("the input asked for a failure")
 
 // handlerInput is the input of the handler.

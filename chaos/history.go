@@ -38,7 +38,7 @@ type Op struct {
 	Failure   string        `json:"failure,omitempty"` // cause of the task's failure
 	Attempt   int           `json:"attempt,omitempty"`
 	Error     string        `json:"error,omitempty"`
-	Line      string        `json:"line,omitempty"` // names the code that has answered the read of an object
+	Line      string        `json:"line,omitempty"` // in a read of an object: names the code that has answered
 }
 
 // acked reports whether farm has acknowledged the call.
@@ -77,6 +77,7 @@ func newHistory(path string) (*history, error) {
 
 func (h *history) now() time.Duration { return time.Since(h.begun) }
 
+// call records a call before it is sent, and returns it.
 func (h *history) call(o *Op) *Op {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -87,6 +88,7 @@ func (h *history) call(o *Op) *Op {
 	return o
 }
 
+// answer records the answer to a call. fill sets the outcome under the lock.
 func (h *history) answer(o *Op, fill func(*Op)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -87,7 +87,7 @@ func hostileCells(t *testing.T, engine string) {
 		t.Errorf("the bystander: %v, %v", i, err)
 	}
 	for _, n := range c.members() {
-		if i, err := c.info(ctx, n, false); err != nil || int(i.Pid) != n.proc.pid() {
+		if i, err := c.info(ctx, n); err != nil || int(i.Pid) != n.proc.pid() {
 			t.Errorf("node %s did not survive: %v", n.id, err)
 		}
 	}

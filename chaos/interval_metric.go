@@ -12,7 +12,8 @@ import (
 	"farm/tasks"
 )
 
-// fastPathSeries finds the rounds that have run in the memory of a node while it was the leader.
+// fastPathSeries matches the metric that counts the rounds on the fast path. These run in the
+// memory of the leader, without tasks in the log.
 var fastPathSeries = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`(?m)^farm_loop_rounds_total\{via="memory"\} (\S+)$`)
 })

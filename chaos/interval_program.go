@@ -6,13 +6,15 @@ import (
 	"strings"
 )
 
-// storeIntervalSource is the program of the scenario "stretches". Its gap is blockWidth.
+// storeIntervalSource is the program of the scenario "stretches", which tests loops that store only
+// every few rounds. Its format verb takes blockWidth.
 //
 // Each round advances the stencil of stencilAlone, and moves a random amount to a random member.
 // The stencil would give the right result even if a store mixed two attempts of a round, but the
 // balances would then lose their sum of zero. The ballast is large enough to travel in chunks.
 //
-// A task that sees a wrong state counts a flaw. After a panic, a retry would hide that state.
+// A task that sees a wrong state counts a flaw. It does not panic, because the retry would then
+// hide the wrong state.
 const storeIntervalSource = `import ("farm"; "math/rand")
 
 const width, stride = %d, 4096

@@ -14,14 +14,16 @@ import (
 	"farm/tasks"
 )
 
-// The scenario "stretches" runs one loop with store intervals, and kills processes, workers and
-// nodes between its stores and during them. The loop must go on by itself after each kill. Its
-// namespaces must show exactly the stored round, both while it runs ahead and when it has stopped.
-// Finally the loop must reach its last round, although no interval lives as long as its interval.
+// A store interval is the rounds of a loop between two stores. Meanwhile the loop runs ahead on
+// working copies, which only the workers have. The scenario "stretches" runs such a loop, and kills
+// processes, workers and nodes between its stores and during them. The loop must go on by itself
+// after each kill. Its namespaces must show exactly the stored round, both while it runs ahead and
+// when it has stopped. Finally the loop must reach its last round, although a kill ends each store
+// interval before its store is due.
 
 const (
-	// With the short interval, stores follow each other. With the long one, a store interval lasts
-	// until its kill, however slow the machine is.
+	// These are values of StoreEvery. With the short one, stores follow each other. With the long
+	// one, a store interval lasts until its kill, however slow the machine is.
 	shortStoreInterval = 300 * time.Millisecond
 	longStoreInterval  = 24 * time.Hour
 	// defaultStoreInterval leaves the interval to farm.
@@ -43,7 +45,7 @@ type storeIntervalRun struct {
 	group *tasks.View
 	task  tasks.Task    // one round, with the ID of the loop
 	seen  *tasks.Loop   // the newest known state
-	every time.Duration // the interval, except while a kill waits for a store
+	every time.Duration // StoreEvery of the loop, except in awaitStore
 	// Numbers of the states that were compared, and of the kills that came upon a store.
 	compared, killedStores int
 }
@@ -113,8 +115,8 @@ func (s *storeIntervalRun) start(ctx context.Context, rounds int, every time.Dur
 	return err
 }
 
-// isAhead reports whether a loop runs on working copies. An ordinary round is only one ahead of the
-// stored one.
+// isAhead reports whether a loop runs on working copies. A loop that stores each round is at most
+// one round ahead of its stored round.
 func isAhead(l *tasks.Loop) bool { return l.RunningRound > l.Done+1 && !l.Storing }
 
 // survive lets the loop meet a kill between two stores, and one during a store. It then stops the
@@ -204,8 +206,8 @@ func (s *storeIntervalRun) awaitProgress(ctx context.Context) error {
 	})
 }
 
-// awaitStore lets the loop store often, and waits for a store. That can be shorter than a pause of
-// waitUntil, so the wait also ends after some missed stores.
+// awaitStore lets the loop store often, and waits until it sees a store in progress. A store can
+// fit between two polls, so the wait also ends after some missed stores.
 func (s *storeIntervalRun) awaitStore(ctx context.Context) error {
 	if err := s.start(ctx, endlessRounds, shortStoreInterval); err != nil {
 		return err
@@ -282,7 +284,7 @@ func (s *storeIntervalRun) read(ctx context.Context) ([]storedPart, error) {
 	return parts, nil
 }
 
-// compare checks that the members show the stored round of seen.
+// compare checks that the variables of all members belong to the stored round in s.seen.
 func (s *storeIntervalRun) compare(parts []storedPart) {
 	s.compared++
 	id, stored := s.task.ID, s.seen.Done

@@ -30,8 +30,9 @@ type largeJob struct {
 	outputs map[string][]byte // expected content by name
 }
 
-// withLargeFiles returns a fault that runs between a job with large files and a check of all such
-// jobs.
+// withLargeFiles wraps a fault. Before the fault, the farm gets a job with large files if it has
+// none. Afterwards, the outputs of all such jobs must be intact, and all nodes must have their
+// chunks.
 func withLargeFiles(inject func(context.Context, *run, *rand.Rand) (string, error)) func(context.Context, *run, *rand.Rand) (string, error) {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		if len(x.largeJobs) == 0 {

@@ -12,6 +12,11 @@ import (
 	"farm/tasks"
 )
 
+// This file checks the calls on ledgers. A ledger is a group of accounts, each in a namespace of
+// its own. Each call returns the accounts as it has found them (Op.Seen), and package porcupine
+// searches for a serial order that explains these answers. Some transfers also send messages to a
+// mailbox, for which other tasks wait.
+
 // ledgerModel describes all accounts of a ledger as one object. The input of an operation is an
 // *Op.
 var ledgerModel = porcupine.Model{
@@ -41,7 +46,7 @@ var ledgerModel = porcupine.Model{
 // onLedger reports whether the call uses a ledger or waits for a call that does.
 func (o *Op) onLedger() bool { return o.Accounts != nil || o.Sender != "" }
 
-// checkLedgers checks the calls of the mix banking.
+// checkLedgers checks the calls on ledgers, if the traffic has made any.
 func (x *run) checkLedgers(ctx context.Context, cl *tasks.Client, ops []*Op, ends map[string]*tasks.Info) error {
 	var effective []*Op
 	names, kinds := map[string]bool{}, map[string]int{}

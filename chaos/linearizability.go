@@ -18,9 +18,9 @@ const linearLimit = 2 * time.Minute
 // counterState is a namespace with a number, and perhaps a large string of equal letters.
 type counterState struct{ number, letter int }
 
-// counterModel describes the calls on a counterState. A write of the string also counts, so that
-// its answer gives its position. Such writes are slow, and the search could not try all orders of a
-// dozen.
+// counterModel describes the calls on a counterState. A write of the string also increases the
+// number, so its answer shows its position among the calls. These writes are slow and overlap, and
+// without that hint the search would have to try all their orders.
 var counterModel = porcupine.Model{
 	Init: func() any { return counterState{} },
 	Step: func(state, input, output any) (bool, any) {
@@ -97,8 +97,9 @@ func (x *run) checkModel(model porcupine.Model, promise, object string, calls []
 	return porcupine.VisualizePath(model, info, path)
 }
 
-// modelOperation converts a call for the model. It returns false if the model does not cover the
-// call, or if the call had no effect.
+// modelOperation converts a call for the model. i is the final state of its task, or nil, and end
+// is the end of the run. It returns false if the model does not cover the call, or if the call had
+// no effect.
 func modelOperation(o *Op, i *tasks.Info, end int64) (porcupine.Operation, bool) {
 	kinds := []string{opAdd, opLong, opDelayed, opTwice, opText, opRead, opSet, opGet, opSwap, opBig, opBigGet, opCount, opPeek}
 	p := porcupine.Operation{ClientId: o.Client, Input: *o, Call: int64(o.Call), Output: o.Value, Return: int64(o.Return)}

@@ -13,9 +13,9 @@ import (
 	"farm/internal/chunk/chunkdir"
 )
 
-// crashStaged kills a command that has staged chunks in the folder of its local farm, and repeats
-// it. Then it damages the chunks of that farm, which must refuse the results until the job has run
-// again.
+// crashStaged tests the local farm that a command starts in its own folder. It kills the command
+// after the command has staged chunks there, in temporary files, and repeats it. Then it damages
+// the chunks of that farm. The farm must report the damage, and a new run of the job must succeed.
 func crashStaged(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	j, err := x.newLargeJob(r)
 	if err != nil {

@@ -3,8 +3,9 @@ package chaos
 import "slices"
 
 // The programs of the scenario "loops" exist twice: as cells for a group, and as plain Go for one
-// process. Both add their numbers in the same order, and round each product, so that no processor
-// fuses it with a sum. Their results must therefore be equal in each bit.
+// process. Both add their numbers in the same order, and convert each product to float64, which
+// keeps the compiler from fusing it with an addition. Their results must therefore be equal in each
+// bit.
 
 // blockWidth is the number of elements of X in one context.
 const blockWidth = 32
@@ -13,11 +14,12 @@ const blockWidth = 32
 type loopProgram struct {
 	name   string
 	source string                            // follows loopLibrary; declares begin and advance
-	alone  func(n, rounds int) (x []float64) // computes all n elements
+	alone  func(n, rounds int) (x []float64) // computes all n elements in this process
 }
 
-// loopLibrary has a halo exchange and an all-reduce. Their receivers overwrite what the cell reads,
-// so a message that overtakes a cell changes the result. Its gap is blockWidth.
+// loopLibrary has a halo exchange and an all-reduce. Their messages overwrite variables that the
+// cell of a round reads, so a message that arrives too early changes the result. The format verb
+// takes blockWidth.
 const loopLibrary = `import ("farm"; "sort")
 
 const width = %d

@@ -11,20 +11,21 @@ import (
 	"farm/tasks"
 )
 
-// The scenario "loops" advances a program by one loop of ordinary rounds for each kind of kill.
-// When a loop has begun, its client dies, and then nodes die. The loop must end without a client.
-// The same command must then find it, and run no further round.
+// The scenario "loops" runs an iterative program in loops that store each round, with one loop for
+// each kind of kill. When a loop has begun, its client dies, and then nodes die. The loop must end
+// without a client. The same command must then find it, and run no further round.
 
 const (
 	// loopParts is the approximate number of parts in one loop. It keeps the loop running until the
 	// kills.
 	loopParts = 200
-	// minLoopIterations times gradientPhases is the least number of rounds of a loop.
+	// minLoopIterations is the least number of iterations in a loop. Each has gradientPhases
+	// rounds.
 	minLoopIterations = 2
 	// endlessRounds is the limit of a loop that ends by a vote.
 	endlessRounds = 1_000_000
-	// eachRound is an interval with which all rounds are ordinary. The variables then show the
-	// round for a kill.
+	// eachRound is a value of --store-every with which the loop stores each round. The variables
+	// then show how far it has come.
 	eachRound = "1ms"
 )
 

@@ -176,11 +176,13 @@ func (x *run) checkMachines(ctx context.Context, ends map[string]*tasks.Info) er
 
 // ---- faults ----
 
-// A mishap takes its marathon from a machine. meanwhile must run while the machine is out of
-// action. The mishap returns its evidence when the farm has as many machines as before.
+// mishap is a fault of the machine that runs a marathon, which is a long task that saves
+// checkpoints. The task must continue on another machine. The mishap calls meanwhile while the
+// machine is out of action, and returns its evidence when the farm has as many machines as before.
 type mishap func(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhile func() error) (string, error)
 
-// onMachine returns the fault in which a mishap strikes a machine during a marathon and a map.
+// onMachine returns the fault in which a mishap strikes a machine during a marathon and a map. If
+// withLeader is true, the leader dies at the same time.
 func onMachine(strike mishap, withLeader bool) func(context.Context, *run, *rand.Rand) (string, error) {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		m, err := x.startMarathon(ctx)
@@ -267,13 +269,14 @@ func cutMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhil
 	return fmt.Sprintf("%s had no network (connections refused: %v)", m.machine.name, bad.refuse), x.awaitMove(ctx, m)
 }
 
-// patientSteps is the number of steps after which a marathon is old enough for a wait of about 15
-// seconds.
+// patientSteps is the number of steps after which farm waits about 15 seconds for a marathon on a
+// silent machine. The wait grows with the age of the attempt.
 const patientSteps = quickSteps + 14
 
 // interruptMachine disconnects a machine only until the farm waits for its marathon, which must
-// then go on in the same attempt. It finally stops the machine, because this attempt never ends.
-// After a kill, the farm would wait again, since the connection leads through a proxy.
+// then go on in the same attempt. The first attempt never ends by itself, so the fault finally
+// stops the machine with SIGTERM. After SIGKILL the farm would wait again, because the proxy hides
+// the death of the process.
 func interruptMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhile func() error) (string, error) {
 	passes := func(steps int) error {
 		return x.waitUntil(ctx, "the long task goes on", func() bool { return m.observe(ctx) && (m.moved() || len(m.saved) >= steps) })

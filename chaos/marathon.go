@@ -12,9 +12,11 @@ import (
 
 // A marathon is a long task that saves a checkpoint after each step. The checkpoint lists the
 // attempt that made each step, and the task returns this list. Its first attempt never ends, so a
-// fault cannot come too late. After each save it reports the step and the attempt as its progress,
-// which tells the harness that farm has acknowledged the step. Before each save it loads the
-// checkpoint again, to notice if another attempt has replaced it.
+// fault cannot come too late.
+//
+// After each save it reports the step and the attempt as its progress, which tells the harness that
+// farm has acknowledged the step. Before each save it loads the checkpoint again, to notice if
+// another attempt has replaced it.
 const marathonSource = `import (
 	"farm"
 	"fmt"
@@ -163,7 +165,7 @@ func stepsProblem(steps, saved []int, last int) string {
 	return ""
 }
 
-// The fold of this map lists the results in the order of the inputs.
+// A map runs beside each marathon. Its fold lists the results in the order of the inputs.
 const (
 	foldedInputs = 24
 	foldedSource = `import "time"

@@ -221,8 +221,8 @@ func (n *network) copy(p *pipe, to io.Writer, from io.Reader, l link) {
 	}
 }
 
-// pass delays a chunk according to the rule of its link. It returns false if the connection
-// is broken or must break.
+// pass delays a chunk, the data of one read from a connection, according to the rule of its link.
+// It returns false if the connection is broken or must break.
 func (n *network) pass(p *pipe, l link, size int) bool {
 	r, changed := n.rule(l)
 	for ; r.cut; r, changed = n.rule(l) {

@@ -12,7 +12,13 @@ import (
 	"farm/tasks"
 )
 
-// The lines in the log of an object that come from messages.
+// This file checks the scenario "objects". Each method appends a line to the variable Log of its
+// object: its name, the number of the client's call, the edition of its code, and the phase that
+// the harness has published (see service). From these logs and the recorded calls follows which
+// methods, timers and replies must have run, and with which code.
+
+// The methods that messages call: Ring by the named timer, Wake by a timer without a name, Serve by
+// a request, and Hear by its reply.
 const (
 	lineRing  = objectType + "Ring"
 	lineWake  = objectType + "Wake"
@@ -92,7 +98,7 @@ func readLiving(ctx context.Context, cl *tasks.Client) (lives []life, err error)
 type objectAudit struct {
 	ops       []*Op // by their numbers
 	succeeded func(*Op) bool
-	phases    [][]string
+	phases    [][]string // the editions that may run in each phase
 	violate   func(promise, format string, args ...any)
 
 	missing map[invocation]string // the calls and requests that no log has had so far, with their namespaces

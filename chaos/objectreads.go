@@ -22,7 +22,8 @@ const (
 	opPeek  = "peek"  // get the sum with a read
 )
 
-// largeCounter is so large that its reads take turns with its calls.
+// largeCounter is an object that is too large for reads to run beside its calls, so they take
+// turns.
 const largeCounter = "object-large"
 
 var counterObjects = []string{"object-small", largeCounter}
@@ -45,7 +46,7 @@ func (l *load) count(ctx context.Context, cl *tasks.Client, o *Op) (worker strin
 	return i.Worker
 }
 
-// peek reads a counter with the role call.
+// peek reads a counter through the client whose token has the role call.
 func (l *load) peek(ctx context.Context, o *Op) {
 	l.history.call(o)
 	t := tasks.Method(objectType+"Peek", o.N)
@@ -92,7 +93,8 @@ func (l *load) answerPeek(o *Op, value []byte, err error) {
 	}
 }
 
-// checkReads checks that each read has run an edition of its phase, and returns their number.
+// checkReads checks that each read has run code that was deployed at its time, and returns their
+// number.
 func (a *objectAudit) checkReads() (reads int) {
 	for _, o := range a.ops {
 		if o.Line != "" {
@@ -103,7 +105,8 @@ func (a *objectAudit) checkReads() (reads int) {
 	return reads
 }
 
-// peekOldLeader is readOldLeader for objects. The state of the old leader still has the old sums.
+// peekOldLeader stops the leader, changes the counters through its successor, and then asks the
+// stopped node to read them. When that node continues, it must not answer with its old sums.
 func peekOldLeader(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	old, err := x.awaitLeader(ctx)
 	if err != nil {
@@ -159,7 +162,7 @@ func moveCounters(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if _, err := admin.DrainWorker(ctx, from, true); err != nil {
+		if _, err := admin.DrainWorker(ctx, from, true); err != nil { // true ends the drain
 			return "", err
 		}
 		x.load.peek(ctx, &Op{Kind: opPeek, Namespace: name})

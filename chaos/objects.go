@@ -19,7 +19,7 @@ const (
 	opSleep   = objectType + "Sleep"   // set a timer without a name, which calls Wake
 	opDecline = objectType + "Decline" // like Arm, but return an error
 	opAsk     = objectType + "Ask"     // send a request to Serve in the object To, whose reply calls Hear
-	opHold    = objectType + "Hold"    // run until the phase Arg
+	opHold    = objectType + "Hold"    // run until the harness begins phase Arg
 	opClose   = objectType + "Close"   // remove the object, and return its log
 )
 
@@ -30,7 +30,7 @@ const (
 	objectDelay = 200
 )
 
-// calling is the mix of the calls of objects.
+// calling is the Traffic.Mix of the calls of objects.
 var calling = map[string]int{opArm: 10, opDisarm: 3, opSleep: 5, opDecline: 3, opAsk: 10, opClose: 2, opCount: 6, opPeek: 12}
 
 func (o *Op) onObject() bool { return strings.HasPrefix(o.Kind, objectType) }
@@ -46,7 +46,7 @@ func (l *load) objectCall(ctx context.Context, o *Op, r *rand.Rand) {
 	l.callMethod(ctx, o)
 }
 
-// callMethod makes a call with the role call, and records it.
+// callMethod calls a method through the client whose token has the role call, and records it.
 func (l *load) callMethod(ctx context.Context, o *Op) {
 	l.history.call(o)
 	args := []any{o.N, o.Arg}

@@ -176,7 +176,7 @@ func pauseWorker(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 // count separately, so only the difference between two calls is useful.
 func (x *run) lateReports(ctx context.Context) (sum uint64) {
 	for _, n := range x.cluster.running() {
-		if i, err := x.cluster.info(ctx, n, false); err == nil {
+		if i, err := x.cluster.info(ctx, n); err == nil {
 			sum += i.Refused + i.Withdrawn
 			x.mostRefused = max(x.mostRefused, i.Refused)
 		}

@@ -22,12 +22,14 @@ const (
 	payRetries = 20 // retries of the task that adds the amount; it should almost never fail
 )
 
-// purseOf returns the series and the initial variables of a namespace for payments.
+// purseOf returns the name of a series of namespaces for payments, and their initial variables. The
+// namespaces of the series "purse-2" are purse-2.1, purse-2.2 and so on.
 func purseOf(n int) (series string, values map[string]any) {
 	return fmt.Sprintf("purse-%d", n), map[string]any{"m": purseTotal}
 }
 
-// pay makes a payment from the namespace of o to another one.
+// pay makes a payment from the namespace of o to another one. prepare limits the creation of the
+// receiver, and ctx the payment itself.
 func (l *load) pay(prepare, ctx context.Context, c *tasks.Client, o *Op, r *rand.Rand) {
 	fromSeries, _, _ := strings.Cut(o.Namespace, ".")
 	series, values := purseOf(r.IntN(purses))
@@ -144,7 +146,8 @@ func (x *run) checkSubmittedTask(ctx context.Context, cl *tasks.Client, o *Op, p
 	return i.State == tasks.Succeeded
 }
 
-// lateCounter is a namespace with a counter. Each of the tasks submits a task that increases it.
+// lateCounter is a namespace with a counter, for the fault pauseWorker. Each of the listed tasks
+// submits a task that increases the counter.
 type lateCounter struct {
 	namespace string
 	tasks     []string

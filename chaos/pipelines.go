@@ -13,10 +13,11 @@ import (
 	"farm/tasks"
 )
 
-// The three stages of the scenario "pipelines". The first one writes half of a file, waits at the
-// gate of its phase, and ends the file and its output with a word that differs for each attempt.
-// The later stages copy all that they get into their products. So the total shows from which
-// attempts its parts come. The last input fails at its gate until it is repaired.
+// The scenario "pipelines" has three stages: clean, square and total. The first stage writes half
+// of a file, waits at the gate of its phase, and ends the file and its output with a word that
+// differs for each attempt. The later stages copy all that they get into their own output. So the
+// total shows from which attempts its parts come. The last input fails at its gate until it is
+// repaired.
 
 const cleanScript = `#!/bin/sh
 echo begun >$1.out
@@ -50,8 +51,8 @@ func totalOf(cleaned string) string {
 	return total.String()
 }
 
-// pipeline is a run of these stages. Its fileJob follows the second stage, and its client waits for
-// the last one.
+// pipeline is a run of these stages. Its embedded fileJob has the ID of the second stage, but the
+// client process of that job waits for the last stage.
 type pipeline struct {
 	*fileJob
 	clean, total string // IDs of the other stages

@@ -12,8 +12,9 @@ import (
 	"farm/tasks"
 )
 
-// The scenarios "ends" and "restarts" run the loop of the scenario "stretches" through planned ends
-// only. Each end meets an open store interval, and the loop must count no loss.
+// A planned end is a drain or a SIGTERM, before which farm lets its loops store. The scenarios
+// "ends" and "restarts" run a loop that stores only rarely through such ends. At each end the loop
+// has rounds that are not stored yet, and it must lose none of them.
 
 // Planned ends of the workers of a loop, on machines and on nodes.
 var (
@@ -21,8 +22,8 @@ var (
 	endsOfNodes    = []faultFunc{rollingRestart, drainNodes, stopNodesTogether}
 )
 
-// throughPlannedEnds returns the fault that runs the loop with some code and an interval through
-// some ends.
+// throughPlannedEnds returns the fault that runs the loop, with every as its StoreEvery, and lets
+// it meet each of the given ends.
 func throughPlannedEnds(code storeIntervalCode, every time.Duration, ends []faultFunc) faultFunc {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		s, err := prepareStoreIntervals(ctx, x, code, every)
@@ -136,7 +137,7 @@ func (x *run) whileDrained(ctx context.Context, name string, restart func() erro
 	if err := restart(); err != nil {
 		return err
 	}
-	if _, err := farm.DrainWorker(ctx, name, true); err != nil {
+	if _, err := farm.DrainWorker(ctx, name, true); err != nil { // true ends the drain
 		return err
 	}
 	return x.cluster.awaitHealthy(ctx)

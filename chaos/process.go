@@ -94,6 +94,7 @@ func readProcessStat(pid int) (s processStat, err error) {
 		return s, err
 	}
 	f := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:])) // the process name before the last parenthesis can contain spaces
+	// The index of the resident set size among the fields after the name.
 	const rss = 21
 	if len(f) <= rss {
 		return s, fmt.Errorf("/proc/%d/stat has %d fields", pid, len(f))

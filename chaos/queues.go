@@ -120,6 +120,7 @@ func scheduleName(k int) string { return fmt.Sprint("ticks-", k) }
 // end a later pause. Therefore it records a pause only if no such copy can be on its way.
 func (l *load) pauseRepeatedly(ctx context.Context, r *rand.Rand) {
 	c := l.clients[0]
+	// Until this time, a late copy of an earlier call can still arrive.
 	var doubtful time.Time
 	for !l.stopped(ctx) {
 		begun := time.Now()
@@ -224,7 +225,7 @@ func handlerTask(o handlerInput, x tasks.Task, r *rand.Rand) tasks.Task {
 		o.Snooze = time.Duration(r.IntN(1000)) * time.Millisecond
 	}
 	x.Handler = handlerName
-	x.Input, _ = json.Marshal(o) // an order can always be encoded
+	x.Input, _ = json.Marshal(o) // a handlerInput can always be encoded
 	return x
 }
 

@@ -9,8 +9,8 @@ import (
 	"farm/tasks"
 )
 
-// witnessSource is the cell of a witness: a task that is certain to run on a node when that node
-// dies.
+// witnessSource is the cell of a witness: a task that is certain to be running on a node when that
+// node dies. Another node must then replay the task, which means running it again.
 //
 // The tasks of the traffic take a millisecond, so a kill can miss all of them, and the run would
 // show nothing about replays. The first attempt of a witness reports that it has begun, and
@@ -24,9 +24,9 @@ if farm.Attempt() == 1 {
 // maxWitnesses limits the tasks with which placeWitness tries to reach one node.
 const maxWitnesses = 200
 
-// placeWitness returns a witness that has begun on the victim. A label would also tie the replay to
-// that node. So witnesses fill the slots of other nodes until one reaches the victim, and the
-// others are then cancelled.
+// placeWitness returns a witness that has begun on the victim. A label cannot send it there,
+// because the label would tie the replay to that node too. So witnesses fill the slots of other
+// nodes until one reaches the victim, and the others are then cancelled.
 func (x *run) placeWitness(ctx context.Context, victim *node) (*tasks.Submitted, error) {
 	var misplaced []*tasks.Submitted
 	for range maxWitnesses {

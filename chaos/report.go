@@ -75,14 +75,14 @@ type Report struct {
 	Engine       string                     `json:"engine,omitempty"` // engine requested for all cells
 	Took         time.Duration              `json:"took"`
 	Faults       []InjectedFault            `json:"faults"`
-	Acknowledged int                        `json:"acknowledged"` // number of acknowledged calls
-	Reads        int                        `json:"reads"`        // number of these that were reads
-	Unknown      int                        `json:"unknown"`      // number of calls without an answer
-	Lost         int                        `json:"lost"`
-	Duplicated   int                        `json:"duplicated"`
-	Stale        int                        `json:"stale"`
-	Refused      uint64                     `json:"refused"` // late reports of replaced attempts that farm refused
-	Unavailable  time.Duration              `json:"unavailable"`
+	Acknowledged int                        `json:"acknowledged"`   // number of acknowledged calls
+	Reads        int                        `json:"reads"`          // number of these that were reads
+	Unknown      int                        `json:"unknown"`        // number of calls without an answer
+	Lost         int                        `json:"lost"`           // violations of promiseDurable
+	Duplicated   int                        `json:"duplicated"`     // violations of promiseOnce
+	Stale        int                        `json:"stale"`          // violations of promiseReads
+	Refused      uint64                     `json:"refused"`        // late reports of replaced attempts that farm refused
+	Unavailable  time.Duration              `json:"unavailable"`    // longest time without an acknowledged call
 	Outages      map[string][]time.Duration `json:"outages"`        // times from a fault until farm acknowledged a new call, by fault
 	Gaps         map[string][]time.Duration `json:"gaps,omitempty"` // longest times without a finished cell in a namespace, by fault
 	Checks       []string                   `json:"checks"`

@@ -47,13 +47,13 @@ type run struct {
 	damagesFound   atomic.Int64 // number of times that farm found damage
 	childrenKilled atomic.Int64 // number of child processes that the harness killed
 
-	ownBefore    Usage // usage without the pools of children, before the first fault
-	mostRefused  uint64
-	lateCounters []*lateCounter
-	largeJobs    []*largeJob // that the farm must still have, the oldest first
-	gaps         *gapMeter   // nil if the scenario does not measure gaps
-	service      service     // empty unless the scenario deploys
-	currentFault string      // name of the present fault
+	ownBefore    Usage          // usage before the first fault, without that for child processes
+	mostRefused  uint64         // greatest number of late reports that one node has refused
+	lateCounters []*lateCounter // counters of pauseWorker, for checkLateCounters
+	largeJobs    []*largeJob    // jobs that the farm must still have, the oldest first
+	gaps         *gapMeter      // nil if the scenario does not measure gaps
+	service      service        // empty unless the scenario deploys
+	currentFault string         // name of the present fault
 
 	mu sync.Mutex // protects report
 }
@@ -218,7 +218,7 @@ func (x *run) testCluster(ctx context.Context) error {
 	return err
 }
 
-// injectFaults injects all faults once and then random ones until o.Duration is over.
+// injectFaults injects all faults once and then random ones until RunOptions.Duration is over.
 func (x *run) injectFaults(ctx context.Context) error {
 	r := rand.New(rand.NewPCG(x.options.Seed, 0))
 	first := slices.Clone(x.scenario.Faults)
@@ -320,7 +320,7 @@ func (x *run) reportUnhealthy(ctx context.Context, when string, err error) error
 }
 
 // tearDown stops all processes. It deletes the run's folder, unless the run has ended with a
-// failure or found a violation, or o.Keep is set.
+// failure or found a violation, or RunOptions.Keep is set.
 func (x *run) tearDown(failure error) error {
 	for _, cl := range x.load.clientsOrNone() {
 		_ = cl.Close()

@@ -15,9 +15,10 @@ import (
 	"farm/tasks"
 )
 
-// The job of the scenario "sick". It runs a tool that each machine has in a folder of its own. The
-// tool waits at a gate until the farm has met each illness, so that the healthy machines cannot
-// finish the job before.
+// In the scenario "sick", each of several machines has an illness: something is wrong with it that
+// makes good commands fail. The job must still give the results of a healthy farm. It runs a tool
+// that each machine has in a folder of its own. The tool waits at a gate until the farm has met
+// each illness, so that the healthy machines cannot finish the job before.
 
 const (
 	toolName    = "shout"
@@ -73,8 +74,9 @@ func (c *cluster) removeWork(m *machine) error {
 	return nil
 }
 
-// hangUp sends SIGHUP to all processes of a machine. Parents come before their children, so the
-// witness comes before the commands.
+// hangUp sends SIGHUP to all processes of a machine. A worker notices such a signal through a child
+// that does nothing (sandbox.Witness). Parents get the signal before their children, so that child
+// gets it before the commands.
 func (c *cluster) hangUp(m *machine) error {
 	all := []int{m.proc.pid()}
 	for i := 0; i < len(all); i++ {

@@ -13,6 +13,10 @@ import (
 	"farm/tasks"
 )
 
+// This file has the faults in which a node stops answering but keeps its connections open: its
+// process is frozen, or all its data is held back. It also has the meter for the pauses that such
+// faults cause.
+
 // gapNamespaces is the number of namespaces that run cells all the time. It is large enough
 // that the workers of all nodes hold some of them.
 const gapNamespaces = 6

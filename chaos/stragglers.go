@@ -13,9 +13,10 @@ import (
 	"farm/tasks"
 )
 
-// The job of the scenario "stragglers". It runs a tool that each machine has in a folder of its
-// own. The tool writes half of its file, and waits at a gate until the slow and the hung machine
-// have inputs. The rest differs between the machines.
+// In the scenario "stragglers", farm gives slow tasks a second attempt, and each result and its
+// file must come from the same attempt. The job runs a tool that each machine has in a folder of
+// its own. The tool writes half of its file, and waits at a gate until the slow and the hung
+// machine have inputs. The rest differs between the machines.
 
 const (
 	stragglerInputs   = 30
@@ -33,7 +34,8 @@ read id </proc/sys/kernel/random/uuid || id=$FARM_WORKER.$FARM_ATTEMPT
 echo $n $id | tee -a $n.out
 `
 
-// midways has what the tool does after the gate on the first machines. The others are healthy.
+// midways has the commands that the tool runs after the gate on the first three machines: one
+// hangs, one is slow and one fails. The other machines are healthy.
 var midways = []string{"sleep 3600", "sleep 4", "exit 1"}
 
 const stragglerFold = `import "fmt"

@@ -81,7 +81,7 @@ type load struct {
 	Traffic
 	history *history
 	clients []*tasks.Client
-	caller  *tasks.Client // has the role call; nil unless the scenario deploys
+	caller  *tasks.Client // its token has the role call; nil unless the scenario deploys
 	violate func(promise, format string, args ...any)
 	seed    uint64
 
@@ -95,8 +95,9 @@ type load struct {
 	requests    requests
 }
 
-// generation is the present namespace of a series. After callsPerNamespace calls, the next
-// generation replaces it.
+// generation is the present namespace of a series. The series "count-0" has the namespaces
+// count-0.1, count-0.2 and so on. After callsPerNamespace calls, the next generation replaces the
+// present one.
 type generation struct {
 	name  string
 	used  int
@@ -348,6 +349,8 @@ func (l *load) checkText(ctx context.Context, c *tasks.Client, i *tasks.Info) {
 	}
 }
 
+// answer records the outcome of a call. i is its task, or nil if it has none or the answer is
+// missing.
 func (l *load) answer(o *Op, err error, i *tasks.Info) {
 	l.history.answer(o, func(o *Op) {
 		var te *tasks.TaskError

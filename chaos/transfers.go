@@ -96,8 +96,9 @@ func accountNames(ledger string, accounts []int) (names []string) {
 	return names
 }
 
-// ledgerCall makes a call of the mix banking. Its cells use the default engine, because yaegi
-// cannot import namespaces.
+// ledgerCall makes a call on a ledger. ctx can have a very short timeout, so the steps that must
+// not be given up use patient. The cells use the default engine, because yaegi cannot import
+// namespaces.
 func (l *load) ledgerCall(patient, ctx context.Context, c *tasks.Client, o *Op, r *rand.Rand) {
 	var err error
 	o.Namespace, err = l.present(fmt.Sprint("ledger-", r.IntN(ledgers)), func(name string) error {

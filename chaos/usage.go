@@ -20,8 +20,8 @@ const (
 	childGoroutines = 4
 )
 
-// usage returns the present resource usage, with the maximum over all nodes. own leaves out their
-// pools of children.
+// usage returns the present resource usage, with the maximum over all nodes. own leaves out the
+// files and goroutines that the nodes need for their pools of child processes.
 func (x *run) usage(ctx context.Context) (all, own Usage) {
 	live := x.cluster.running()
 	for _, n := range live {
@@ -30,7 +30,7 @@ func (x *run) usage(ctx context.Context) (all, own Usage) {
 			u.Memory = s.rss
 		}
 		children := len(childProcesses(n.proc.pid()))
-		if i, err := x.cluster.info(ctx, n, false); err == nil {
+		if i, err := x.cluster.info(ctx, n); err == nil {
 			u.Goroutines = int(i.Goroutines)
 		}
 		all = all.atLeast(u)

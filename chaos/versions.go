@@ -10,6 +10,10 @@ import (
 	"farm/internal/released"
 )
 
+// This file has the faults that change nodes between the last release and this build. Nodes can
+// return to the release only while the farm's feature level is held at the level of that release.
+// Once the level has risen, the release must refuse their data.
+
 // build is the version of farm that a node runs.
 type build int
 
