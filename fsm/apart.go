@@ -12,14 +12,15 @@ import (
 // bbolt writes a whole page again when one of its records changes, and a page has at least two
 // records however large they are. Chunks have random keys, so each new or removed one would cost
 // several of its neighbours, in memory and on disk. A large chunk is therefore stored apart: in a
-// bucket of its own, which has the key of the record. Earlier releases cannot read this.
+// bucket of its own, which has the key of the record. Releases below the feature level apartLevel
+// cannot read this.
 const (
 	apartLevel = since.StatedKinds // feature level from which chunks are stored apart
 	apartBytes = 16 << 10          // least size of such a chunk
 )
 
-// The beginnings of the keys of the bodies and earlier outcomes of tasks, which are stored like
-// chunks.
+// Two further kinds of large records are stored apart: the bodies of tasks, and the outcomes of
+// their earlier attempts. These are the prefixes of their keys.
 const bodyPrefix, earlierPrefix = "z/", "y/"
 
 var apartKey = []byte("v") // of the only value in the bucket
@@ -37,8 +38,9 @@ func putRecord(records *bbolt.Bucket, key, sealed []byte, level uint64) error {
 	return own.Put(apartKey, sealed)
 }
 
-// sealedValue returns the stored form of a record that a cursor has found with the value v, which
-// is nil for a record that is stored apart.
+// sealedValue returns the value, with its checksum, of the record at a cursor. key and v are the
+// results of the cursor. bbolt gives nil for v if the key names a bucket: then the record is stored
+// apart.
 func sealedValue(c *bbolt.Cursor, key, v []byte) []byte {
 	if v == nil && key != nil {
 		if own := c.Bucket().Bucket(key); own != nil {

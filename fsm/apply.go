@@ -27,8 +27,10 @@ type Applied struct {
 // has returned. All replicas have the same entry, so the machine can neither fetch a better copy
 // nor skip it.
 type EntryError struct {
-	Index   uint64
-	Command int    // position of the command in the entry, also 0 for the clock; -1 if the entry cannot be decoded
+	Index uint64
+	// Command is the position of the command in the entry. It is also 0 if the scheduler has
+	// panicked while it advanced the clock, and -1 if the entry cannot be decoded.
+	Command int
 	Cause   any    // an error
 	Stack   []byte // stack of the scheduler's panic
 }

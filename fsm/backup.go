@@ -21,7 +21,7 @@ import (
 //	2 bytes    length of the header, big endian
 //	           the fields of BackupHeader
 //	32 bytes   SHA-256 of all preceding bytes
-//	           a snapshot, with the chunks that it has in files (see backupchunks.go)
+//	           a snapshot, followed by the chunks that its state has in files
 const (
 	backupMagic      = "farmback"
 	backupVersion    = 1

@@ -15,7 +15,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// If a state has chunks in files, the snapshot in its backup continues with:
+// A node keeps large chunks in files beside the state, which has only their hashes and sizes. A
+// backup needs their bytes too. So if there are such chunks, the snapshot in a backup continues
+// with:
 //
 //	           the bytes of those chunks, in the order of their hashes
 //	32 bytes   SHA-256 of the snapshot and the chunks
@@ -88,7 +90,8 @@ func (r *chunkFileReader) nextChunk() ([]byte, error) {
 	return b, nil
 }
 
-// sumReader reads the value that a hash has at the first call of Read.
+// sumReader reads the checksum that follows the data. It computes the sum only at the first Read,
+// when all data has passed through the hash.
 type sumReader struct {
 	sum   hash.Hash
 	value *bytes.Reader
@@ -107,6 +110,8 @@ func (m *Machine) restoreBackup(h *BackupHeader, r io.Reader) error {
 	if h.Level < since.ChunkFiles {
 		return m.Restore(io.NopCloser(r))
 	}
+	// Read the header of the snapshot to learn where the chunks begin. Then read again from the
+	// start.
 	var seen bytes.Buffer
 	header, err := newSnapshotReader(io.TeeReader(r, &seen)).header()
 	if err != nil {

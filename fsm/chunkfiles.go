@@ -13,9 +13,9 @@ import (
 	"farm/scheduler"
 )
 
-// The state names chunks whose bytes are in files beside it. The machine tells a ChunkKeeper which
-// files those are. It never waits for a file, so neither the state nor its hash depends on the
-// files that a node has.
+// A chunk is a piece of a large value. For large chunks the state has only the hash and the size,
+// and the bytes are in files beside it. The machine tells a ChunkKeeper which files those are. It
+// never waits for a file, so neither the state nor its hash depends on the files that a node has.
 
 // chunkFilesPerPage is the number of records of such chunks that are read at a time.
 const chunkFilesPerPage = 1024
@@ -92,14 +92,17 @@ func (m *Machine) EachChunkFile(visit func([]chunk.Hash) error) error {
 
 // UnusedChunkFiles returns the given chunks that this node does not need. A chunk is needed while
 // the state in memory, the state on disk, a pin or an open backup has it. lowWaterMark is the
-// scheduler's UploadLowWaterMark at the same moment.
+// scheduler's UploadLowWaterMark at the same moment: the state refuses the uploads that began
+// before that log index.
 func (m *Machine) UnusedChunkFiles(hashes []chunk.Hash) (unused []chunk.Hash, lowWaterMark uint64) {
 	m.View(func(s *scheduler.State) {
 		lowWaterMark = s.UploadLowWaterMark()
 		streams := m.store.openStreams()
 		for _, h := range hashes {
 			key := overlay.ChunkFileKey(h)
-			_, flushing := m.overlay.Frozen.Get(key) // the disk has either side of this change, and a stream can be opening
+			// While a flush changes the record, the file can have it or not, and a snapshot that is
+			// just being opened can see either state.
+			_, flushing := m.overlay.Frozen.Get(key)
 			inState := m.InChunkFile(h) || flushing || m.store.get(key) != nil
 			if !inState && !slices.ContainsFunc(streams, func(t *snapshotStream) bool { return t.has(key) }) {
 				unused = append(unused, h)

@@ -11,6 +11,9 @@ import (
 // A flush needs far more memory than the changed bytes: the scheduler encodes its tasks only then,
 // and bbolt holds a new copy of each page on which a record changes. The cost of a generation is an
 // estimate of that memory, in bytes.
+//
+// A task or another object is unsettled if it has changed in the scheduler's memory, and the
+// scheduler has not yet written its record to the generation.
 const (
 	recordCopies = 3       // in the overlay, with the checksum, and on a page
 	recordCost   = 256     // the entries of a record in the lists of the overlay and of bbolt
@@ -27,15 +30,16 @@ func flushCostLimit() int { return int(min(maxFlushCost, memory.PartOfLimit(flus
 // costMeter follows the cost of the current generation. Its zero value belongs to an empty
 // generation.
 type costMeter struct {
-	records   int // number of the generation's records that pages has seen
-	tasks     int // the same for the unsettled tasks
+	records   int // records of the generation that are already counted in pages
+	tasks     int // unsettled tasks that are already counted
 	taskBytes int // memory of these tasks
 	logBytes  int // size of the applied entries, which a restart would read all at once
 	pages     touchedPages
 }
 
-// flushCost returns the cost of the current generation. The caller must hold mu. For raft's
-// goroutine a read lock suffices, because no other reader uses the meter.
+// flushCost counts the changes since its last call, and returns the cost of the current generation.
+// The caller must hold mu. For raft's goroutine a read lock suffices, because no other reader uses
+// the meter.
 func (m *Machine) flushCost() int {
 	if !m.dirty { // no flush would come
 		return 0

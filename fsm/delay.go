@@ -9,24 +9,26 @@ import (
 	"farm/internal/base/wire"
 )
 
-// The records of chunks and of many objects have scattered keys, so each flush writes most of their
-// pages again. Besides, many input files are removed after a few seconds. The machine therefore
-// skips periodic flushes while it is busy. The log protects the changes meanwhile, and the limits
-// of a generation still apply. Tasks alone delay nothing: their keys are neighbours, so a later
-// flush would only make a longer pause.
+// The machine skips periodic flushes while many chunks or items of namespaces change. Their keys
+// are scattered, so each flush would write most of their pages again. Besides, the chunks of many
+// input files are removed after a few seconds, and then never reach the file. The log protects the
+// changes meanwhile, and the limits of a generation still apply. Changes of tasks are no reason to
+// skip: their keys are neighbours, so a later flush would save nothing and take longer.
 //
 // A node notices that its log has lost its end because the state file knows a later entry. So in
 // place of a skipped flush, the machine writes the index of the last applied entry.
 const (
-	delayLevel        = 4   // feature level from which flushes are skipped; earlier releases ignore that index
-	busyChunks        = 8   // changes of chunks in one period from which its flush is skipped
-	busyRecords       = 500 // the same for newly changed records of any kind, if as many items await the flush
-	maxSkippedFlushes = 9   // in a row
+	delayLevel = 4 // feature level from which flushes are skipped; earlier releases ignore that index
+	busyChunks = 8 // a period with so many changes of chunks skips its flush
+	// A period also skips its flush if it has changed so many further records, and the generation
+	// has at least as many items of namespaces.
+	busyRecords       = 500
+	maxSkippedFlushes = 9 // in a row
 )
 
 var loggedKey = []byte("logged") // in the meta bucket
 
-// flushDelay describes the periods since the last flush.
+// flushDelay describes the periods of MachineOptions.FlushEvery since the last flush.
 type flushDelay struct {
 	periods int
 	chunks  int // changes of chunks in them

@@ -4,10 +4,11 @@
 // # Writing
 //
 // A log entry carries the leader's time and one or more commands. [Machine.ApplyBatch] gives the
-// commands to the scheduler one by one. When it returns, their effect is in memory. A background
-// goroutine, the flusher, writes the changed records to disk later: it freezes them, writes them
-// in one synced bbolt transaction together with the index that they reach, and starts again. Until
-// then the log protects them. Therefore:
+// commands to the scheduler one by one. When it returns, their effect is in memory. The records
+// that have changed since the last flush are a generation. A background goroutine, the flusher,
+// writes each generation to disk later: it freezes the records, writes them in one synced bbolt
+// transaction together with the index that they reach, and starts again. Until then the log
+// protects them. Therefore:
 //
 //   - The state on disk is always the state at exactly one index. When raft replays an entry at or
 //     below that index, the machine skips it.
@@ -24,10 +25,11 @@
 //
 // # Guarantees
 //
-// The state, its hash, the chain hash and the bytes of a snapshot depend only on the log. They do
-// not depend on the batches in which raft delivers entries, on the times of flushes, on crashes, or
-// on installed snapshots. Each record is stored with a checksum over its key and value, and each
-// read verifies it. The machine writes to a file only after it has checked bbolt's own data in it.
+// The state, its hash, the chain hash (a rolling hash of all applied entries) and the bytes of a
+// snapshot depend only on the log. They do not depend on the batches in which raft delivers
+// entries, on the times of flushes, on crashes, or on installed snapshots. Each record is stored
+// sealed, with a checksum over its key and value, and each read verifies that checksum. The machine
+// writes to a file only after it has checked bbolt's own data in it.
 //
 // # Failures
 //

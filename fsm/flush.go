@@ -78,7 +78,7 @@ func (m *Machine) freeze() (number uint64, p position, pageBytes int) {
 	if !m.dirty || m.failed() != nil {
 		return 0, position{}, 0
 	}
-	m.flushCost() // adds the last entry
+	m.flushCost() // counts the pages of the last entry too
 	pageBytes = m.cost.pages.bytes
 	m.settle()
 	if m.failed() != nil {
@@ -91,8 +91,9 @@ func (m *Machine) freeze() (number uint64, p position, pageBytes int) {
 	return m.generation - 1, m.pos, pageBytes
 }
 
-// commit writes a generation to a store, and ends the process if the disk hangs. A few records can
-// remove many GiB, so the time begins again whenever the store has read some of them.
+// commit writes a generation to a store, and ends the process if the disk hangs. The store must
+// read each value that it removes, which can be many GiB for a few records. So the time limit
+// begins again whenever the store reports progress.
 func (m *Machine) commit(to *store, p position, g *overlay.Generation, pageBytes int) error {
 	stop := m.watchCommit(len(g.Records), g.Bytes+pageBytes)
 	defer func() { stop() }()

@@ -98,7 +98,7 @@ func (o *MachineOptions) setDefaults() {
 type Machine struct {
 	opts     MachineOptions
 	files    chunkFiles
-	inMemory bool          // see Rehearsal
+	inMemory bool          // the machine is a Rehearsal, which never flushes
 	reached  atomic.Uint64 // the state contains all entries up to this index
 
 	applied       progress      // the same index as reached, for callers that wait for it
@@ -109,9 +109,9 @@ type Machine struct {
 	failure       atomic.Pointer[error]
 	reported      chan struct{}      // closed when the failure has been reported
 	hook          func(point string) // for tests: called at points where a crash is interesting
-	commitLimit   time.Duration      // see commitLimit
-	shrinkBytes   uint64             // see shrinkBytes
-	costLimit     int                // see flushCostLimit
+	commitLimit   time.Duration      // the constant, unless a test changes it
+	shrinkBytes   uint64             // the constant, unless a test changes it
+	costLimit     int                // greatest memory of one flush, from flushCostLimit
 
 	checked     chan struct{} // closed when the check of the file's structure has ended
 	cancelCheck context.CancelFunc
@@ -295,9 +295,9 @@ func (m *Machine) View(fn func(*scheduler.State)) {
 	}
 }
 
-// BeginView begins a View, for a caller that uses the machine through an interface, where a
-// function as the argument would cost an allocation. It returns the state with its log index, or
-// nil after Close. The caller must always call EndView.
+// BeginView is View without a callback, which would cost an allocation if the caller uses the
+// machine through an interface. It returns the state with its log index, or nil after Close. The
+// caller must always call EndView.
 func (m *Machine) BeginView() (s *scheduler.State, index uint64) {
 	m.mu.RLock()
 	if m.closed {

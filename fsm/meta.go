@@ -51,8 +51,9 @@ func (p *position) addEntry(index uint64, data, decided []byte) {
 const shortChainLevel = since.StatedKinds
 
 // chainedBytes returns the part of an entry that the rolling hash covers in a state of the given
-// level. cmds must come from DecodeEntry. The rest still has the SHA-256 of each chunk and the
-// checksum of the whole entry, and the state hash covers the stored bytes.
+// level. From shortChainLevel on, that is the entry without the bytes of uploaded chunks. The hash
+// still depends on them, because the entry has the SHA-256 of each chunk and its own checksum. cmds
+// must come from DecodeEntry of the same entry.
 func chainedBytes(entry []byte, cmds []record.Command, level uint64) []byte {
 	if level < shortChainLevel {
 		return entry

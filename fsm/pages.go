@@ -7,8 +7,11 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// The memory, in bytes, with which bbolt describes a changed page and each record on it. A new
-// record doubles the list of records.
+// This file estimates the memory that bbolt needs for a flush. bbolt copies each page on which a
+// record changes, so the estimate finds the page of each changed key, and counts each page once.
+
+// The memory, in bytes, with which bbolt describes a changed page and each record on it. The second
+// number allows for bbolt's list of a page's records, whose capacity doubles when one is added.
 const (
 	pageCost      = 512
 	neighbourCost = 128

@@ -72,7 +72,8 @@ func describePosition(s *scheduler.State, index uint64, cmds []record.Command, a
 	return withWork(position, subjectOf(cmds[at]), s)
 }
 
-// withWork adds the names of some work to a position.
+// withWork appends the names of the work that a command concerns to the description of its
+// position.
 func withWork(position string, work subject, s *scheduler.State) string {
 	work.complete(s)
 	if names := work.String(); names != "" {
@@ -81,7 +82,8 @@ func withWork(position string, work subject, s *scheduler.State) string {
 	return position
 }
 
-// provoke passes a point of an entry to the tests of bugs. c is nil outside a command.
+// provoke calls the hook with which tests make the scheduler panic. c is the command that was just
+// applied, or nil at any other point.
 func (m *Machine) provoke(c record.Command) {
 	if problem.ProvokeBug != nil {
 		problem.ProvokeBug(m.state, c)
@@ -95,8 +97,9 @@ func (m *Machine) stopInStep(p any, index uint64, cmds []record.Command, at int)
 	m.stopAt(&EntryError{Index: index, Command: max(at, 0), Cause: err, Stack: debug.Stack()}, err)
 }
 
-// stopInDecoding stops the machine at an entry that DecodeEntry has refused. The log has checked
-// the entry's seal, so the leader has proposed these very bytes.
+// stopInDecoding stops the machine at an entry that DecodeEntry has refused. The log has verified
+// the entry's checksum, so the leader has proposed these very bytes: the cause is a newer format or
+// a bug, and no damage.
 func (m *Machine) stopInDecoding(index uint64, cause error) {
 	entry := &EntryError{Index: index, Command: -1, Cause: cause}
 	if errors.Is(cause, ErrNewerFormat) {

@@ -129,8 +129,8 @@ func workerOf(command record.Command) string {
 	return ""
 }
 
-// complete adds the names that only the state has. A report comes from a worker, and says nothing
-// about the owner of its task.
+// complete adds the names that the command lacks and the state has. A worker's report, for example,
+// names only a task, and not its namespace, job or token.
 func (x *subject) complete(s *scheduler.State) {
 	defer func() { _ = recover() }() // the state has half of a command, and the first panic is the one to report
 	if schedule := s.Schedule(x.schedule); schedule != nil {

@@ -6,6 +6,11 @@ import (
 	"farm/scheduler/record"
 )
 
+// A reader that needs several calls to read namespaces can pin a log index. The machine then keeps
+// the earlier values of the namespaces in memory while it applies further entries. A pin ends by
+// itself when nobody has used it for a while, or when memory is short. A scan, which reads any
+// number of namespaces at one index, holds its pin and releases it when it is done.
+
 // Pin keeps the namespaces of the current log index readable with Pinned, and returns that index.
 // It returns 0 after Close.
 func (m *Machine) Pin() uint64 {
@@ -42,7 +47,8 @@ func (m *Machine) Release(scan, index uint64) {
 	m.overlay.Release(scan, index)
 }
 
-// Moment returns the moment of a log index, or nil unless a scan holds that index. Call it, and use
+// Moment returns what a scan must know about its log index besides the namespaces, such as the
+// names that were removed since. It returns nil unless a scan holds that index. Call it, and use
 // its result, only inside View.
 func (m *Machine) Moment(index uint64) *record.ScanMoment { return m.overlay.Moment(index) }
 

@@ -72,6 +72,8 @@ func (p *progress) wait(ctx context.Context, n uint64) error {
 	return p.err
 }
 
+// addWaiter registers a wait for n. If the wait is over already, it returns the zero waiter and the
+// result.
 func (p *progress) addWaiter(n uint64) (waiter, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

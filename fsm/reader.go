@@ -8,12 +8,16 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// This file reads records from the state file. The scheduler's reads cannot return an error, so
+// damage stops the machine and ends the read with a panic.
+
 // storeReader is a read transaction. Only one goroutine at a time uses it.
 type storeReader struct {
 	tx      *bbolt.Tx
 	records checkedCursor // one for all searches, because a new one allocates for each level of the tree
 }
 
+// acquire returns a reader of the newest commit. The caller must give it back with release.
 func (s *store) acquire() *storeReader {
 	s.mu.Lock()
 	if n := len(s.idle); n > 0 {
@@ -47,8 +51,8 @@ func (s *store) refresh() {
 	clear(s.lastKeys)
 }
 
-// report passes an error to the machine, which then stops. It does nothing while the store is not
-// live.
+// report passes an error to the machine, which then stops. It does nothing for a store that is
+// still being opened or built.
 func (s *store) report(err error) {
 	if s.live.Load() {
 		s.fail(err)

@@ -19,6 +19,8 @@ type arrival struct {
 	err   error
 }
 
+// beginArrival starts to build the file. c is the position in the log that raft assigns to the
+// snapshot.
 func (m *Machine) beginArrival(c *claim) *arrival {
 	r, w := io.Pipe()
 	a := &arrival{data: w, built: make(chan struct{})}

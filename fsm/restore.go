@@ -114,6 +114,9 @@ func (s *store) fill(r *snapshotReader, c *claim) error {
 	return nil
 }
 
+// fillBatch copies the next records of a snapshot, about restoreBatchBytes, into one transaction.
+// It adds them to t, and keeps the last key in last to check their order. m is the header of the
+// snapshot.
 func fillBatch(records *bbolt.Bucket, r *snapshotReader, t *totals, m *meta, last *string) error {
 	records.FillPercent = restoreFill
 	for limit := t.Bytes + restoreBatchBytes; t.Count < m.Count && t.Bytes < limit; {

@@ -60,7 +60,7 @@ func (m *Machine) RestoreFarm(c *record.FarmRestore, address string) error {
 	index := m.pos.Applied + 1
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(c.Member.Node), Address: raft.ServerAddress(address)}}}
 	m.pos = position{}
-	m.pos.applyClaim(&claim{index, 1, alone, index})
+	m.pos.applyClaim(&claim{index: index, term: 1, configuration: alone, configurationIndex: index})
 	m.advance(&raft.Log{Index: index, Term: 1})
 	return nil
 }

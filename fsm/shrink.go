@@ -71,8 +71,8 @@ func (m *Machine) beginCopy(maxBytes uint64) (*snapshotStream, error) {
 	return from, err
 }
 
-// recordRewritten records the keys of a flushed generation for Shrink. The caller must hold
-// writing.
+// recordRewritten records the keys of a flushed generation for Shrink. The caller must hold the
+// lock m.writing.
 func (m *Machine) recordRewritten(g *overlay.Generation) {
 	if m.rewritten == nil {
 		return
@@ -116,8 +116,8 @@ func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed
 	return old.pageBytes() - min(old.pageBytes(), st.pageBytes()), true, nil
 }
 
-// copyRecords gives the records with the keys, and the position, the same values in one store as in
-// the other. Then both must have the same totals. The caller must hold writing.
+// copyRecords copies the records with the given keys, and the position, from one store to the
+// other. Afterwards both must have the same totals. The caller must hold the lock m.writing.
 func (m *Machine) copyRecords(to, from *store, keys []string) error {
 	want := from.durable.Load()
 	for more := true; more; more = len(keys) > 0 {
@@ -161,8 +161,9 @@ func (c contextReader) Read(p []byte) (int, error) {
 	return c.r.Read(p)
 }
 
-// readPortion reads as many of the first records as one commit to the other store may write. It
-// also returns the size of their pages there. The keys must be distinct.
+// readPortion reads the records of the first keys from the store from, as many as one commit may
+// write. It also returns the size of the pages that they touch in the target store. The keys must
+// be distinct.
 func (m *Machine) readPortion(to, from *store, keys []string) (g *overlay.Generation, pageBytes int) {
 	r := to.acquire()
 	defer r.tx.Rollback() // the commit outdates the reader

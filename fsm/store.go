@@ -64,12 +64,12 @@ var (
 type store struct {
 	db       *bbolt.DB
 	path     string
-	maxBytes int         // greatest size of the file, in bytes
-	fail     func(error) // receives errors of reads while the store is live
-	live     atomic.Bool // the machine uses the store, which is no longer being opened or built
-	durable  atomic.Pointer[meta]
-	logged   atomic.Uint64 // see Machine.writeLogged
-	checked  bool          // openStore has checked the structure of the file
+	maxBytes int                  // greatest size of the file, in bytes
+	fail     func(error)          // receives errors of reads while the store is live
+	live     atomic.Bool          // the machine uses the store, which is no longer being opened or built
+	durable  atomic.Pointer[meta] // the meta record of the newest commit
+	logged   atomic.Uint64        // last applied index that the file records for a skipped flush
+	checked  bool                 // openStore has checked the structure of the file
 
 	mu       sync.Mutex
 	idle     []*storeReader    // unused readers of the newest commit
@@ -270,7 +270,8 @@ func recordCRC[K string | []byte](key K, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum([]byte(key), castagnoli), castagnoli, value)
 }
 
-// progressBytes are few enough for the slowest disk to read them well within commitLimit.
+// progressBytes is the amount of earlier values that a commit reads between two reports of its
+// progress. Even the slowest disk reads it well within commitLimit.
 const progressBytes = 1 << 20
 
 // commit writes changed records and the position that they reach in one synced transaction. After

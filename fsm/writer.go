@@ -78,7 +78,7 @@ func (w *writer) write(key string, head, value []byte) error {
 }
 
 // stored returns the stored value of the current key, or nil if the file does not contain the key.
-// apart reports whether the value is stored apart.
+// apart reports whether the value is in a bucket of its own, as large chunks are.
 func (w *writer) stored() (sealed []byte, apart bool) {
 	if w.nextKnown && (w.next == nil || bytes.Compare(w.key, w.next) < 0) {
 		return nil, false

@@ -9,19 +9,21 @@ import (
 	"farm/scheduler/record"
 )
 
-// A scan reads a group of any size at one log index, for which it holds a pin. That pin ends as
-// soon as its last scan releases it, and it outlasts the other pins when memory is short. It also
-// knows the namespaces that were removed since, so that the node can match a pattern at the index.
+// A pin keeps the namespaces of one log index readable while the state changes. A scan, which reads
+// any number of namespaces at one index, holds its pin. A held pin differs from the others in three
+// ways. It ends as soon as its last scan releases it. It outlasts the other pins when memory is
+// short. And it has a moment (record.ScanMoment) with the namespaces that were removed since, so
+// that the node can match a pattern against the names at that index.
 
 // MaxHold is the longest time for which a scan can hold a log index.
 const MaxHold = time.Hour
 
 // hold is the part of a pin that only scans need.
 type hold struct {
-	scans  map[uint64]bool
+	scans  map[uint64]bool // the scans that have not released the pin
 	moment *record.ScanMoment
 	age    time.Duration // since the start of the newest scan, counted by the sweeps
-	bytes  int
+	bytes  int           // the share of this hold in past.bytes
 }
 
 func (x *pin) moment() *record.ScanMoment {
@@ -55,7 +57,7 @@ func (o *Overlay) Release(scan, index uint64) {
 	delete(x.hold.scans, scan)
 	switch {
 	case len(x.hold.scans) > 0:
-	case x.isShared:
+	case x.isShared: // readers other than scans still use the pin
 		p.endHold(x)
 	default:
 		p.end(at)

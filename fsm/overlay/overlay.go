@@ -9,13 +9,12 @@ import (
 type Base interface {
 	// Get returns the value of a record, or nil if the record does not exist.
 	Get(key string) []byte
-	// Scan is like scheduler.Records.Scan. It reports whether fn always returned true.
+	// Scan is like record.Records.Scan. It reports whether fn always returned true.
 	Scan(prefix, from string, fn func(key string, value func() []byte) bool) bool
 }
 
-// Overlay implements scheduler.Records. It combines the stored records with changed records
-// that are only in memory. Several goroutines can read it at the same time, but not during a
-// write.
+// Overlay implements record.Records. It combines the stored records with changed records that are
+// only in memory. Several goroutines can read it at the same time, but not during a write.
 type Overlay struct {
 	Base    Base        // nil in memory
 	Current *Generation // changed since the last freeze
@@ -50,7 +49,8 @@ type Generation struct {
 	Bytes   int      // size of all keys and values ever put, an upper bound for the size of Records
 	Chunks  int      // number of changes of chunks
 	Items   int      // number of Records that are items of namespaces
-	// Heads has the first byte of each value from PutJoined. Its record has only the rest.
+	// Heads has the first byte of each value from PutJoined, by key. Records has only the rest of
+	// such a value.
 	Heads map[string][]byte
 
 	indexes  map[string]int32    // key → index in Records
@@ -82,6 +82,7 @@ func NewGeneration(like *Generation) *Generation {
 // of the record. Records of one kind are usually almost in order, so it is cheap to sort each kind
 // separately.
 func (g *Generation) Sorted() []Record {
+	// A counting sort by the first byte: ends[b] is the position after the last record of kind b.
 	var ends [1 << 8]int
 	for i := range g.Records {
 		ends[g.Records[i].Key[0]]++
@@ -188,7 +189,7 @@ func (o *Overlay) changed(key string) (value []byte, known bool) {
 	return value, known
 }
 
-// Get implements scheduler.Records.
+// Get implements record.Records.
 func (o *Overlay) Get(key string) []byte {
 	if v, known := o.changed(key); known || o.Base == nil {
 		return v
@@ -196,7 +197,7 @@ func (o *Overlay) Get(key string) []byte {
 	return o.Base.Get(key)
 }
 
-// Put implements scheduler.Records.
+// Put implements record.Records.
 func (o *Overlay) Put(key string, value []byte) {
 	if value == nil {
 		value = []byte{}
@@ -213,14 +214,14 @@ func (o *Overlay) PutJoined(key string, first byte, rest []byte) {
 	o.Current.Heads[key] = []byte{first}
 }
 
-// Delete implements scheduler.Records.
+// Delete implements record.Records.
 func (o *Overlay) Delete(key string) {
 	o.remember(key)
 	o.reportChunkFile(key)
 	o.Current.Put(key, nil)
 }
 
-// Scan implements scheduler.Records. fn must not change records.
+// Scan implements record.Records. fn must not change records.
 func (o *Overlay) Scan(prefix, from string, fn func(key string, value []byte) bool) {
 	keys := o.Frozen.keys(o.Current.keys(nil, prefix, from), prefix, from)
 	slices.Sort(keys)

@@ -19,7 +19,11 @@ import (
 // replaces in the records of namespaces, so that the reader sees one version however long it takes.
 // No writer waits for it. Pins are in the memory of one node, and no part of the state.
 //
-// A scan holds its pin, see hold.go.
+// A replaced value is saved once, for the newest pin. A reader at an older index takes the first
+// saved value at or after its index, or the current value if there is none.
+//
+// Most pins end when nobody has used them for a while. A scan, which reads many namespaces, instead
+// holds its pin until it releases it.
 
 const (
 	// pinIdle is the time after which a pin ends if nobody uses it. It can take up to twice as
@@ -144,8 +148,8 @@ func (p *past) tidy() {
 	p.startTidying()
 }
 
-// forgetOne takes one value away from the first ended pin. The pin before it inherits that value if
-// it has none for the record, because the record has then not changed between the two.
+// forgetOne takes one value away from the first ended pin. The previous pin inherits that value if
+// it has none for the record, because the record has then not changed between the two pins.
 func (p *past) forgetOne() {
 	x := p.ended[0]
 	if len(x.keys) == 0 {

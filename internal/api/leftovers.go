@@ -1,6 +1,7 @@
 package api
 
-// LeftoversOf returns the Leftovers of new work of the kind "program" or "command".
+// LeftoversOf returns the setting that decides about the files which a new task leaves behind. kind
+// is "program" or "command".
 func LeftoversOf(kind string, keepsFiles bool) Leftovers {
 	switch {
 	case keepsFiles:

@@ -1,7 +1,8 @@
 package api
 
-// This file has the feature levels with which this version of farm works, for the packages that do
-// not import the scheduler. A test in tools/layout compares them with the scheduler's.
+// A feature level is a version of the rules that all nodes of a farm apply. This file has the
+// levels with which this version of farm works, for the packages that do not import the scheduler.
+// A test in tools/layout compares them with the scheduler's.
 
 const (
 	// FloorLevel is the level of the last release. Nodes, workers and clients work with no peer

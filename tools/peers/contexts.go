@@ -10,15 +10,16 @@ import (
 	"path/filepath"
 )
 
-// step is a statement or a method that runs repeatedly in some contexts. Statements with the same
-// number of contexts share their variables.
+// step is one measurement: a statement or a method that runs repeatedly in some contexts.
+// Statements with the same number of contexts share their variables. A step sets either Go and
+// Python, or one of Method, Scatter and Loop.
 type step struct {
 	title          string
 	Contexts, Runs int
 	Go, Python     stepCode
-	Method         *methodCall // instead of Go and Python
-	Scatter        int         // random numbers to scatter, instead of all three
-	Loop           *timedLoop  // instead of all four, and of Runs
+	Method         *methodCall // a method to call
+	Scatter        int         // random numbers to scatter over the contexts
+	Loop           *timedLoop  // a loop, which runs for a time and ignores Runs
 }
 
 // stepCode is a step in one language. The expression Check must be true after all runs.

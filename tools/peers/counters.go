@@ -13,6 +13,9 @@ import (
 	"time"
 )
 
+// This file has the HTTP client that measures counters, which are objects in farm and virtual
+// objects in Restate.
+
 // load is a number of calls that go to some counters in turn.
 type load struct {
 	name, method            string

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// job is the same work for farm and for a peer, as scripts for sh. Their output goes to the file
-// "got".
+// job is the same work for farm and for a peer, as scripts for sh. In them, $farm is the path of
+// the farm command. Their output goes to the file "got".
 type job struct {
 	title          string
 	prepare, check string // run before and after each measurement

@@ -25,8 +25,8 @@ var methodSteps = []step{
 type methodCall struct {
 	Setup, Step string
 	Want        int
-	// With Batches, farm deploys the program. Each run then has so many batches, in which each
-	// context gets AtOnce calls.
+	// If Batches is not 0, farm deploys the program. Each run then has that many batches, and each
+	// context gets AtOnce calls in a batch.
 	Batches, AtOnce int
 }
 

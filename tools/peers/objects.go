@@ -10,8 +10,9 @@ import (
 	"strings"
 )
 
-// counterVariable has the path of the compiled command counter. Only the copy of this command that
-// runs in the network namespace has that variable.
+// counterVariable is the environment variable with the path of the program in ./counter.
+// repeatOnLoopback sets it, so it also tells this command that it runs in the network namespace
+// already.
 const counterVariable = "PEERS_COUNTER"
 
 // compareObjects measures deployed objects and the virtual objects of Restate, both over HTTP and

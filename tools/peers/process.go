@@ -70,6 +70,7 @@ func usageOf(pid int) (u usage) {
 	if err != nil {
 		return u // it has just ended
 	}
+	// The fields are utime, stime, cutime and cstime; see proc_pid_stat(5).
 	for _, field := range strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))[11:15] {
 		ticks, _ := strconv.ParseFloat(field, 64)
 		u.seconds += ticks / ticksPerSecond

@@ -38,8 +38,8 @@ const (
 	partitionTime = 5 * time.Second
 )
 
-// measureRestate returns the rates of all loads on a new cluster. counter is the path of that
-// command.
+// measureRestate returns the rates of all loads on a new cluster. counter is the path of the
+// program that serves the object.
 func (s *settings) measureRestate(ctx context.Context, dir, counter string, loads []load) ([]float64, error) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err

@@ -30,8 +30,8 @@ type timedLoop struct {
 	WithoutRay     bool // Ray's figure is 0
 	StoresEachTask bool // as with --store-every 1ms
 
-	// extraTurns adds the time of -loop-seconds so often, for a loop whose first round or store is
-	// slow.
+	// The loop runs for 1+extraTurns times -loop-seconds. A loop whose first round or store is slow
+	// needs more time.
 	extraTurns int
 }
 

@@ -30,16 +30,16 @@ type step struct {
 	Contexts, Runs int
 	Scatter        int // numbers to scatter, instead of a cell
 	Go             struct{ Setup, Step, Check string }
-	// With Rounds, each run repeats the cell with its messages so many times: as a loop of the
-	// farm, or with Driven as a loop of this program.
+	// If Rounds is not 0, each run repeats the cell with its messages that many times. The farm
+	// runs this loop, unless Driven is set: then this program submits each round.
 	Rounds int
 	Driven bool
 	Loop   *timedLoop // instead of a cell or a method
 	Method struct {
 		Setup, Step string
 		Want        int
-		// With Batches, the namespaces have a deployment, and each run calls each of them so many
-		// times from each of AtOnce callers.
+		// If Batches is not 0, the namespaces have a deployment. Each run then has AtOnce callers,
+		// and each caller calls each namespace Batches times.
 		Batches, AtOnce int
 	}
 }

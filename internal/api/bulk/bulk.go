@@ -31,8 +31,8 @@ func Unmarshal(b []byte, m proto.Message) error {
 	return merge(b, m.ProtoReflect(), 0)
 }
 
-// merge decodes lists, and large messages that can contain them. It leaves the fields between them
-// to package proto.
+// merge decodes b into m. It decodes the list of inputs or results itself, and descends into large
+// nested messages, which can have such a list. It leaves all other fields to package proto.
 func merge(b []byte, m protoreflect.Message, depth int) error {
 	usual := proto.UnmarshalOptions{Merge: true}
 	list, listNumber := listOf(m)
@@ -68,7 +68,8 @@ func merge(b []byte, m protoreflect.Message, depth int) error {
 	return usual.Unmarshal(b, m.Interface())
 }
 
-// listOf returns the list of a message and the number of its field, or 0.
+// listOf returns the list of inputs or results in a message, and the number of its field. It
+// returns nil and 0 for a message without such a list.
 func listOf(m protoreflect.Message) (*[][]byte, protowire.Number) {
 	number := func(name protoreflect.Name) protowire.Number { return m.Descriptor().Fields().ByName(name).Number() }
 	switch x := m.Interface().(type) {

@@ -10,6 +10,9 @@ import (
 	"farm/internal/api"
 )
 
+// This file encodes and decodes the messages that carry chunks, the pieces of large values, without
+// copying the chunks.
+
 // chunksNumber is the number of the field with the chunks, in all messages that carry them.
 const chunksNumber = 2
 
@@ -35,8 +38,8 @@ func chunksOf(m proto.Message) *[][]byte {
 // HasChunks reports whether the type of a message carries chunks of large values.
 func HasChunks(m proto.Message) bool { return chunksOf(m) != nil }
 
-// MarshalChunks returns the encoding of such a message in pieces. They share memory with its
-// chunks.
+// MarshalChunks returns the encoding of a message with chunks, as byte slices to be sent in order.
+// They share memory with its chunks.
 func MarshalChunks(m proto.Message) ([][]byte, error) {
 	others := m.ProtoReflect().New()
 	m.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {

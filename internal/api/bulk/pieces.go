@@ -9,9 +9,11 @@ import (
 	"farm/internal/api"
 )
 
-// On the fast path with large letters, most messages of a worker's stream are one api.WavePiece and
-// nothing else. Such a message is encoded as a short head and the data of the piece, so neither
-// side needs a buffer of its own for the data. The encoding is valid for package proto too.
+// On the fast path of a loop, the leader and its workers exchange the calls of a superstep as
+// bytes, cut into pieces (api.WavePiece). If the members send large values, most messages of a
+// worker's stream are one piece and nothing else. Such a message is encoded as a short head and the
+// data of the piece, so neither side needs a buffer of its own for the data. The encoding is valid
+// for package proto too.
 
 // minPieceBytes is the size from which a copy of the data costs more than a second buffer.
 const minPieceBytes = 16 << 10
@@ -76,8 +78,8 @@ func appendLength(b []byte, number protowire.Number, length int) []byte {
 
 // UnmarshalPiece is the opposite of MarshalPiece. It reports whether an encoding consists of one
 // large piece, and if so decodes it into m. It decides that from the first bytes and the size of
-// the encoding. Only then does it call whole for all bytes. The decoded piece shares the memory of
-// these bytes, so nobody may change or reuse them.
+// the encoding. Only then does it call the function whole, which must return all bytes. The decoded
+// piece shares the memory of these bytes, so nobody may change or reuse them.
 func UnmarshalPiece(first []byte, size int, whole func() []byte, m proto.Message) bool {
 	path, _ := firstPiece(m)
 	if path == nil || size < minPieceBytes {
@@ -125,7 +127,8 @@ func (h *pieceHead) readField(number protowire.Number, typ protowire.Type) (valu
 	return value, true
 }
 
-// enter reports whether the given field follows, and has all remaining bytes.
+// enter reads the tag and the length of the given field. It reports whether that field is next, and
+// extends to the end of the encoding.
 func (h *pieceHead) enter(number protowire.Number) bool {
 	length, found := h.readField(number, protowire.BytesType)
 	return found && length == uint64(h.size-h.at)

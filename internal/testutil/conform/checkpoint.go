@@ -35,6 +35,7 @@ func testCheckpoint(t *testing.T, s *suite) {
 		if err := a.SaveCheckpoint(context.WithoutCancel(ctx), p); err != nil {
 			return "", tasks.DoNotRetry(err)
 		}
+		// The four attempts end differently: with an error, a snooze, a cancellation and a success.
 		return fmt.Sprint(p), []error{errors.New("broken"), tasks.Snooze(0), ctx.Err(), nil}[len(p.steps)-1]
 	})
 	s.serve(t, mux, tasks.WorkerOptions{Grace: time.Minute})

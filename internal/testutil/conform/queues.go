@@ -29,8 +29,8 @@ func (s *suite) submit(t *testing.T, handler string, in string, task tasks.Task)
 	return h
 }
 
-// counting counts how many handlers run at the same time. Each handler waits until least of them
-// have done so, and then a moment, so that too many could start.
+// counting counts how many handlers run at the same time. Each handler waits until that number has
+// reached c.least, and then a moment longer, in which a further handler could start.
 type counting struct {
 	now, most atomic.Int32
 	least     int32

@@ -29,23 +29,24 @@ const (
 	freeListKind = 0x10
 )
 
-// The number of other bytes that Copies changes, and of its cuts, in the gate and in the nightly
-// tier.
+// The number of random bytes that Copies changes besides the structure, and the number of its cuts.
+// The nightly tests use the larger numbers.
 const (
 	fewBytes, allBytes = 50, 400
 	fewCuts, allCuts   = 5, 40
 )
 
-// Outside the nightly tier, Copies changes one in so many bytes of the structure: of those that are
-// zero, and of the others.
+// Outside the nightly tests, Copies changes only a sample of the structure: about one in zeroShare
+// of its zero bytes, and one in otherShare of its other bytes.
 const zeroShare, otherShare = 32, 4
 
 // Copies returns damaged copies of a file, each with a description. A copy is valid until the next
 // one.
 //
-// Copies inverts each bit of the bytes at the offsets in structure, but only one bit of a byte that
-// is zero. Outside the nightly tier it inverts one bit in a sample of them. It also inverts bits in
-// a sample of other bytes, and cuts the file at a sample of places.
+// structure has the offsets of the bytes that describe the file's layout, as ReadBolt returns them.
+// Copies inverts each bit of these bytes, but only one bit of a byte that is zero. Outside the
+// nightly tier it inverts one bit in a sample of them. It also inverts bits in a sample of other
+// bytes, and cuts the file at a sample of places.
 func Copies(file []byte, structure []int) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		r := rand.New(rand.NewPCG(seeds.Chosen(), 0))
@@ -104,7 +105,12 @@ func ReadBolt(t *testing.T, path string) (file []byte, structure []int) {
 	return file, structure
 }
 
-// appendPage appends the offsets of the structure of the page at an offset.
+// appendPage appends the offsets of the structure of the page that begins at the offset at.
+//
+// The header of a page has its kind at byte 8, and the number of its elements at byte 10. An
+// element of a branch begins with the distance to its key and the size of that key. An element of a
+// leaf has flags, the distance to its key, and the sizes of key and value. All these have four
+// bytes.
 func appendPage(offsets []int, file []byte, at int) []int {
 	add := func(from, n int) {
 		for i := from; i < min(from+n, len(file)); i++ {
@@ -134,7 +140,7 @@ func appendPage(offsets []int, file []byte, at int) []int {
 				continue
 			}
 			add(key, keyBytes+bucketBytes)
-			if number(e+12) > bucketBytes {
+			if number(e+12) > bucketBytes { // a small bucket has its page inside its value
 				offsets = appendPage(offsets, file, key+keyBytes+bucketBytes)
 			}
 		}

@@ -16,7 +16,7 @@ type Recording struct {
 
 // Cut is a moment at which the process can die or the power can fail.
 type Cut struct {
-	// Marks are the completed calls of mark. The last one can be incomplete.
+	// Marks has the texts that the recorded code has passed to its function mark before the cut.
 	Marks []string
 	// Before describes the next change, which is missing or incomplete.
 	Before string

@@ -13,6 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file records the system calls of a child process with seccomp user notification. The child
+// installs a filter, and passes the filter's listener to the parent. The kernel then stops the
+// child at each call that can change a file, until the parent has read the arguments from /proc.
+
 // reported contains the system calls that Go programs use to change files.
 var reported = []uint32{
 	unix.SYS_OPENAT, unix.SYS_WRITE, unix.SYS_PWRITE64, unix.SYS_FTRUNCATE, unix.SYS_FALLOCATE, unix.SYS_FSYNC,
@@ -137,6 +141,7 @@ func (r *recorder) add(path string, c change) {
 	}
 }
 
+// see records the change that a system call is about to make, if it is inside the folder.
 func (r *recorder) see(call *notification) error {
 	p := processID(call.pid)
 	a := call.parms

@@ -61,7 +61,7 @@ func Record(t testing.TB, prepare func(dir string) error, code func(dir string, 
 	return r
 }
 
-// check returns an error if the recording does not reproduce the folder.
+// check fails the test if the recording does not reproduce the folder.
 func (r *Recording) check(t testing.TB, dir string) {
 	t.Helper()
 	is, err := readDisk(dir)
@@ -82,7 +82,7 @@ func runRecorded(code func(string, func(string)) error) {
 	dir := os.Getenv(folderVariable)
 	marks, err := os.Create(filepath.Join(filepath.Dir(dir), marksFile))
 	if err == nil {
-		err = handOverNotifications(3)
+		err = handOverNotifications(3) // the socket from ExtraFiles
 	}
 	if err == nil {
 		err = code(dir, func(text string) {

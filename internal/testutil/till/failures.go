@@ -18,7 +18,7 @@ func (t *Till) Fail(panics bool) error {
 // FailReply is like Fail for a reply. It panics unless the result of its request is 0.
 func (t *Till) FailReply(r farm.Reply[int]) error { return t.Fail(r.Value != 0) }
 
-// Ignore takes the reply to Fail.
+// Ignore takes the reply to a request for Fail, and does nothing with it.
 func (t *Till) Ignore(farm.Reply[struct{}]) {}
 
 // Spread sends a message, a timer, a named timer and a request that fail, and then a request whose

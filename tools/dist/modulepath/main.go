@@ -87,7 +87,7 @@ func readCheckout(dir string) (map[string][]byte, error) {
 	return files, nil
 }
 
-// cellLibrary is the only folder with a package that cells import.
+// cellLibrary is the only folder below the root with a package that cells import.
 const cellLibrary = "coord"
 
 // renamer finds the old module path. Each pattern has the text before and after it as groups.
@@ -137,9 +137,10 @@ func (r *renamer) rewrite(name string, old []byte) []byte {
 	return text
 }
 
-// rewriteCellImports changes the imports of the packages that cells have too. Cells, which have a
-// build constraint, get both packages from farm. Test programs, which lie in a folder testdata, get
-// only the package in the root from farm.
+// rewriteCellImports changes the imports of farm and farm/coord in a file that the plain go command
+// compiles. A file with a build constraint is a cell, which keeps both old paths. A test program in
+// a folder testdata keeps only the path farm, because farm supplies that package when it builds the
+// program.
 func (r *renamer) rewriteCellImports(name string, text []byte) []byte {
 	if bytes.HasPrefix(text, []byte("//go:build ")) {
 		return text
