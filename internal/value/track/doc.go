@@ -45,5 +45,6 @@
 // The tracker forgets the outline and encodes the whole unit if 3 does not hold, if much of the
 // unit is new, if a type disappears from its interfaces, if a unit with pointers as keys changes,
 // or if anything fails. Only that encoding reports errors. An outline is never stored, and
-// forgetting it is always correct.
+// forgetting it is always correct. A decoded unit with an object or a type that no value uses gets
+// no outline, so its next encoding is complete and restores invariant 1.
 package track

@@ -213,14 +213,41 @@ func (o *outline) overlaps(others []codec.Object) bool {
 }
 
 // decodedOutline returns the outline of a unit that has just been decoded, or nil.
-func decodedOutline(data []byte, roots []codec.Root, engine codec.Engine, placed codec.Placement) *outline {
+func decodedOutline(c codec.Codec, data []byte, roots []codec.Root, placed codec.Placement) *outline {
 	u := codec.Unit{Data: data}
 	for _, r := range roots {
 		u.Names = append(u.Names, r.Name)
 	}
-	o := newOutline(u, engine, placed)
-	if program, ok := engine.(codec.ProgramEngine); ok && o != nil && !program.DeclareHeld(o.heldTypes()) {
+	o := newOutline(u, c.Engine, placed)
+	if o == nil {
+		return nil
+	}
+	if program, ok := c.Engine.(codec.ProgramEngine); ok && !program.DeclareHeld(o.heldTypes()) {
+		return nil
+	}
+	if o.hasUnusedType() || o.hasUnusedObject(c, roots) {
 		return nil
 	}
 	return o
+}
+
+// hasUnusedObject reports whether a decoded unit has an object that its roots cannot reach. No
+// encoder writes such a unit, but a client can send one, and it loads. A patcher looks for garbage
+// only after a change has removed a reference, so it needs a unit that begins without garbage.
+func (o *outline) hasUnusedObject(c codec.Codec, roots []codec.Root) (unused bool) {
+	if _, count := o.reachable(); count == len(o.Objects) {
+		return false
+	}
+	// The other objects can be in use through references to their parts, as with overlapping slices
+	// of limited capacity. Only a walk can tell. If the walk fails, a complete encoding would fail
+	// too, so the outline stays.
+	_ = codec.WalkRoots(c, roots, func(g *codec.Graph) error {
+		used := map[int]bool{}
+		for _, x := range g.Objects() {
+			used[o.overlapping(x.Addr, x.Size())] = true
+		}
+		unused = slices.ContainsFunc(o.index, func(x indexed) bool { return !used[int(x.number)] })
+		return nil
+	})
+	return unused
 }

@@ -39,7 +39,7 @@ func (t *Tracker) Decode(c codec.Codec, data []byte, roots []codec.Root) error {
 	}
 	placed, err := codec.DecodeAndPlace(c, data, roots)
 	if placed != nil {
-		t.keep(decodedOutline(data, roots, c.Engine, *placed))
+		t.keep(decodedOutline(c, data, roots, *placed))
 	}
 	return err
 }
