@@ -51,6 +51,15 @@ func private[V any](v V) any { return struct{ v V }{v} }
 	})
 }
 
+// The table of a unit describes each type once. The type in this interface is there only as a part
+// of the variable's type.
+func TestPartsOfLibraryTypesAreKeptInInterfaces(t *testing.T) {
+	const cell = `import ("fmt"; "gonum.org/v1/gonum/mat")
+d := mat.NewDense(1, 1, nil)
+var raw any = d.RawMatrix()`
+	runKeptCases(t, []keptCase{{"matrix", []string{cell, "d.Set(0, 0, 7)\nfmt.Sprint(raw)"}, `"{1 1 [7] 1}"`}})
+}
+
 // No other process could load these values, so their cells must fail.
 func TestTypesThatCellsCannotImportAreRefused(t *testing.T) {
 	l := newOn(t, ns.EngineVM, LoadOptions{})

@@ -692,7 +692,10 @@ func (d *decoder) box(pl, dyn *Plan, v reflect.Value) reflect.Value {
 	if _, inProgram := d.codec.Engine.(ProgramEngine); inProgram {
 		return v
 	}
-	if d.codec.Engine == nil || dyn.Static == nil {
+	// A type that is also a part of a library's type, as blas64.General is of mat.Dense, can have a
+	// plan without a static type. A FuncEngine needs none, because its values keep their Go types.
+	_, keepsGoTypes := d.codec.Engine.(FuncEngine)
+	if d.codec.Engine == nil || (dyn.Static == nil && !keepsGoTypes) {
 		d.Fail("a value of type %s in an interface, which only an engine can restore", ShortID(dyn))
 	}
 	b, err := d.codec.Engine.Box(pl.Static, pl.Type, dyn.Static, v)
