@@ -117,6 +117,7 @@ func usersOf(items Items, gone map[string]bool, load Loader) ([]string, error) {
 		name := k[len(item.VarPrefix):]
 		match := func(n string) bool { return names[n] || slices.Contains(implements[name], n) }
 		holds, err := valueUses(k, b, match)
+		// If the item is only a head, the types in its interfaces are unknown until it is loaded.
 		if err == nil && !holds && load != nil && removesDeclaration(gone) && len(VariableHead(b)) == len(b) {
 			holds, err = loadedValueUses(k, load, match)
 		}
@@ -141,7 +142,7 @@ func removesDeclaration(gone map[string]bool) bool {
 	return false
 }
 
-// loadedValueUses is valueUses for a variable that it loads first.
+// loadedValueUses loads the complete item of a variable, and calls valueUses for it.
 func loadedValueUses(key string, load Loader, match func(name string) bool) (bool, error) {
 	b, release, err := load(key)
 	if err != nil {

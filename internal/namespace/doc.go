@@ -40,8 +40,18 @@
 // Ordinals keep declarations in the order in which they were written, because constant groups and
 // generic types can depend on it. The type of a variable is a Go type expression in the scope of
 // the namespace: its package qualifiers are the local names of the i/ items.
+// The head of a variable is its item without the encoded unit. A unit is the encoding of a value
+// with the descriptions of its types, and a root is one variable in a unit.
 //
 // Variables that share memory, such as a pointer to another variable or two slices of one array,
 // form one unit. The first of their names in sorted order owns it. Equal namespaces have equal
 // items, except for the numbers of the objects in large variables.
+//
+// # Values and types from Go programs
+//
+// A client sets a variable with a [Given]: JSON, or a unit with the client's own Go types. For a
+// variable that the client has declared, the namespace gains declarations of these types. A
+// deployed program keeps the fields of a struct, its receiver, as variables; [Bind] declares them.
+// A namespace gets the types of a program without their methods. So a type with JSON methods gets a
+// mark, which is a constant such as PriceInGoForm; see gotypes.InGoForm.
 package namespace

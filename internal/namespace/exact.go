@@ -10,14 +10,16 @@ import (
 )
 
 // exactPrefix begins each unit of one variable: the version of the format, and the number of roots.
-// No JSON begins so. Nodes that do not know such values therefore refuse them, while they would
-// convert a Given.Unit through JSON.
+// No JSON begins with these bytes. So a client can send the stored form of a variable in place of
+// JSON, and a node that is too old to know that form refuses it. The same node would convert a
+// Given.Unit through JSON, which can lose data.
 const exactPrefix = "\x01\x01"
 
 // isExact reports whether the value is the stored form of a variable.
 func (x Given) isExact() bool { return !x.Unit && bytes.HasPrefix(x.Value, []byte(exactPrefix)) }
 
-// checkExact returns an error unless a unit is well-formed, and has the type of the stored one.
+// checkExact returns an error unless the sent unit is well-formed, and has the same type as the
+// variable's stored unit.
 func checkExact(stored, unit []byte) error {
 	want, err := codec.TypeString(stored, 0)
 	if err != nil {

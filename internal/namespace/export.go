@@ -31,8 +31,8 @@ const (
 	exportVersion = 2
 )
 
-// ReceiptsItem is the key under which an export has the receipts of the named work in its
-// namespace.
+// ReceiptsItem is the key of the item in an export that has the namespace's receipts. Only the
+// scheduler reads that item.
 const ReceiptsItem = item.ReceiptsKey
 
 // Limits of an exported file.

@@ -12,6 +12,11 @@ import (
 	"farm/internal/value/valuejson"
 )
 
+// This file chooses the type and the bytes that a variable gets from Given.Set. A new variable
+// takes its type from the value. An existing variable keeps its type if that can hold the value.
+// Otherwise the rules try to add fields to the namespace's types, to declare a new version of them,
+// or to widen an inferred type. The "own type" of a value is its type in the client.
+
 // assignment is the new state of a variable.
 type assignment struct {
 	typ      string
@@ -22,7 +27,7 @@ type assignment struct {
 	gaps valuejson.Gaps // of the JSON from which data was made
 }
 
-// first returns the value for a variable that does not exist.
+// first returns the assignment for a variable that does not exist yet.
 func (x Given) first(items Items, name string) (a assignment, err error) {
 	switch {
 	case len(x.Example) > 0:
@@ -53,8 +58,8 @@ func (x Given) first(items Items, name string) (a assignment, err error) {
 	return a, err
 }
 
-// next returns the value for an existing variable. Its type changes only if it cannot hold the
-// value.
+// next returns the assignment for an existing variable. The variable's type changes only if that
+// type cannot hold the value.
 func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	if x.isExact() {
 		return assignment{typ: v.Type, data: x.Value}, checkExact(v.Data, x.Value)
@@ -76,6 +81,8 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	case ownErr == nil && own.typ == v.Type:
 		return own, nil
 	}
+	// err is the error of the conversion to the variable's type, and ownErr is the error of
+	// declaring the value's own types in the namespace.
 	misfits := err != nil || errors.Is(ownErr, errMoved)
 	isNewVersion := x.Mode == gotypes.Exact && misfits && gotypes.IsVersionOf(v.Data, x.Value)
 	switch {
@@ -111,7 +118,8 @@ func withCause(err, ownErr error) error {
 	return err
 }
 
-// afterRefusal is withNewType for a value that the namespace's types have refused.
+// afterRefusal calls withNewType for a value that does not fit the namespace's types. If the types
+// cannot change either, the error has both reasons.
 func (x Given) afterRefusal(refusal error, items Items, name, oldType string) (assignment, error) {
 	a, err := x.withNewType(items, name, oldType)
 	if errors.Is(err, errOldType) {
@@ -136,8 +144,9 @@ func (x Given) withoutFurtherFields(items Items, v item.Var, refusal error) (ass
 	return assignment{typ: v.Type, data: data}, err
 }
 
-// widen returns a struct for a variable with the type of an earlier value's JSON, or else the
-// refusal err.
+// widen handles a struct that no longer fits the type which an earlier value of it has given the
+// variable, such as map[string]int. The variable gets a wider type, unless the namespace has code
+// that may rely on the old one. For all other values widen returns err.
 func (x Given) widen(items Items, v item.Var, err error) (a assignment, _ error) {
 	data, wider, widenErr := x.Mode.Widen(v.Type, x.Value)
 	if headroom.IsRefusal(widenErr) {

@@ -25,13 +25,14 @@ func (e *MissingValuesError) Error() string {
 // ErrWait is returned when the code has called farm.Wait with a false condition.
 var ErrWait = errors.New("the condition of farm.Wait is false")
 
-// ImportedNamespaces describes the imports that have an alias for the compiler. aliases is the
-// result of cell.Env.Aliases, and envOf returns the declarations of a namespace.
+// ImportedNamespaces returns the compiler's description of each namespace that the code imports.
+// aliases is the result of cell.Env.Aliases, and envOf returns the declarations of a namespace.
 func (im Imports) ImportedNamespaces(aliases map[string]string, envOf func(Items) (*cell.Env, error)) (map[string]cell.ImportedNamespace, error) {
 	imported := make(map[string]cell.ImportedNamespace, len(im))
 	for alias, name := range aliases {
 		items, given := im[name]
-		if g, known := imported[name]; !given || known && g.Alias < alias {
+		// A namespace with several aliases is loaded under the first one in sorted order.
+		if g, known := imported[name]; !given || (known && g.Alias < alias) {
 			continue
 		}
 		switch engine, err := EngineOf(items); {

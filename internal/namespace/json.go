@@ -209,7 +209,7 @@ func (x Given) set(items Items, name string) (Delta, error) {
 			err = cmp.Or(x.checkReplacement(items, name, v, a), err)
 		}
 	}
-	if err == nil && x.Prepared == nil && (x.Unit || (x.isExact() && codec.HasOnlyData(a.data))) { // a conversion copies without a look
+	if err == nil && x.Prepared == nil && (x.Unit || (x.isExact() && codec.HasOnlyData(a.data))) { // a conversion copies bytes without checking them
 		err = checkUnit(a.data)
 	}
 	if err != nil {

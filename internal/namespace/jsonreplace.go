@@ -19,7 +19,8 @@ func (x Given) checkReplacement(items Items, name string, v item.Var, a assignme
 	return r.Check(hasMarks(items))
 }
 
-// hasMarks reports whether a namespace holds a type without its JSON methods.
+// hasMarks reports whether a type of the namespace has the mark gotypes.InGoForm, which means that
+// its JSON methods exist only in the program that declared it.
 func hasMarks(items Items) bool {
 	for key := range items {
 		if strings.HasPrefix(key, item.DeclPrefix) && strings.HasSuffix(key, gotypes.InGoForm) {
@@ -29,8 +30,9 @@ func hasMarks(items Items) bool {
 	return false
 }
 
-// MayHaveGaps reports whether JSON can lack a part of a variable. Given.Set then needs its whole
-// item, of which MayHaveGaps needs only the beginning.
+// MayHaveGaps reports whether the JSON of a variable can lack a part of its value, such as a field
+// with the tag `json:"-"`. Given.Set then needs the variable's whole item. MayHaveGaps itself needs
+// only the beginning of the item.
 func MayHaveGaps(variable []byte) bool {
 	return gotypes.MayHaveGaps(variable[len(VariableHead(variable)):])
 }

@@ -187,8 +187,8 @@ type Run struct {
 	Fold bool `json:"fold,omitempty"`
 	// Last keeps only the result of the last input.
 	Last bool `json:"last,omitempty"`
-	// YieldAfter, unless it is 0, lets the run end between two inputs when the calls have taken so
-	// long. It then has results only for the first inputs.
+	// YieldAfter, unless it is 0, lets the run end between two inputs when the calls have taken
+	// this long. It then has results only for the first inputs.
 	YieldAfter time.Duration `json:"yieldAfter,omitempty"`
 	// Engine names the engine to use. If it is empty, the namespace decides. The run fails with
 	// *EngineError if the namespace already uses another engine.
@@ -216,7 +216,7 @@ type RunResult struct {
 	// itself. Shown is then a shortened form for people.
 	Missing string          `json:"missing,omitempty"`
 	Shown   json.RawMessage `json:"shown,omitempty"`
-	// Display is the value for people if JSON hides a part of it; see value.Display.
+	// Display is the value for people if JSON hides a part of it; see valuejson.Display.
 	Display string `json:"display,omitempty"`
 	// Type is the static type of the last expression: "(int, error)" for several values, empty
 	// for none.

@@ -39,8 +39,9 @@ func hasConstantOrAlias(items Items) bool {
 	return false
 }
 
-// convertWhole converts JSON that fits the stored value without a loss. For other JSON it returns
-// an error if the stored value does not fit its own type, and otherwise an empty assignment.
+// convertWhole converts JSON strictly, so that no array is cut. If that fails and the variable's
+// type has changed its length, it returns an error. If it fails for another reason, it returns an
+// empty assignment, and the caller applies the usual rules.
 func (x Given) convertWhole(items Items, name string, v item.Var) (assignment, error) {
 	x.Strict = true
 	if a, err := x.convert(items, v); err == nil {

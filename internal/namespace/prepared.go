@@ -12,6 +12,10 @@ import (
 	"farm/internal/value/valuejson"
 )
 
+// A client can make the item of a large variable itself, so that no node has to convert the value.
+// It asks for a form.Form, which describes the type that the variable needs, converts its value,
+// and sends the item. This file computes forms and checks such items.
+
 // Prepared is an item that a client has made for a form. Given.Set checks only its types, and puts
 // Beginning into its delta. The caller must check the rest with CheckItem.
 type Prepared struct {
@@ -33,7 +37,8 @@ func (x Given) Form(items Items, name string) form.Form {
 	return f
 }
 
-// form also returns the assignment for the form, whose data is only a static header.
+// form implements Form. It also returns the assignment that belongs to the form. The data of that
+// assignment is only a static header: the beginning of a unit, which describes its type.
 func (x Given) form(items Items, name string) (form.Form, assignment) {
 	v, _, err := lookupVariable(items, name)
 	isNew, isDeclared := errors.Is(err, ErrNoVariable), x.Unit && x.Mode == gotypes.Exact
@@ -124,8 +129,8 @@ func CheckItem(size int, first []byte, next func() ([]byte, error)) error {
 	return err
 }
 
-// errDamaged replaces the *codec.CorruptError of a value from a client, which would stand for a
-// damaged namespace.
+// errDamaged is the error for a damaged value from a client. It replaces the *codec.CorruptError,
+// which callers would take for damage in the namespace itself.
 var errDamaged = errors.New("the encoded value is damaged")
 
 // checkUnit is like CheckItem for a whole unit.

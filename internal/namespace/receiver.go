@@ -16,11 +16,11 @@ import (
 	"farm/internal/value/schema"
 )
 
-// Bind returns the changes that declare the fields of a program's struct as variables, as a cell
-// with the same declarations would. It serves farm's worker. Large variables need only their
-// beginning, up to the end of their types. The program itself checks that the values fit its
-// fields. An interface or generic type of the namespace stays if the values of the program fit it,
-// so that cells can still call its methods.
+// Bind returns the changes that declare the fields of a program's struct, its receiver, as
+// variables, as a cell with the same declarations would. It serves farm's worker. Large variables
+// need only their beginning, up to the end of their types. The program itself checks that the
+// values fit its fields. An interface or generic type of the namespace stays if the values of the
+// program fit it, so that cells can still call its methods.
 //
 // The declarations may be hostile, so call Bind in a process that may fail.
 func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
@@ -42,8 +42,8 @@ func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
 	return binding, err
 }
 
-// bindFitting is like Bind, but tries to keep the namespace's own declarations of the types in
-// kept. It replaces each declaration that the values of the program do not fit.
+// bindFitting is like Bind, but tries to keep the namespace's own declarations of the listed types.
+// It replaces each declaration that the values of the program do not fit.
 func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Binding, error) {
 	binding, err := bindKeeping(items, r, kept, kept)
 	if err == nil || len(kept) == 0 {
@@ -60,8 +60,8 @@ func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Bindin
 	return bindKeeping(items, r, fitting, fitting)
 }
 
-// bindKeeping is like Bind, but keeps the namespace's own declarations of all types in kept. It
-// fails if the values of the program do not fit one of the declarations in checked.
+// bindKeeping is like Bind, but keeps the namespace's own declarations of the types in the list
+// kept. It fails if the values of the program do not fit a declaration in the list checked.
 func bindKeeping(items Items, r schema.Receiver, kept, checked []keepable) (_ schema.Binding, err error) {
 	b := binder{Binding: schema.Binding{Types: map[string]string{}}}
 	isOwnName := func(name string) bool {
@@ -94,6 +94,8 @@ func (b *binder) declare(r schema.Receiver, checked []keepable) error {
 		}
 	}
 	b.compareFields(r.Name)
+	// If a guarded program lacks stored fields, the struct keeps its declaration, so that the
+	// namespace still knows these fields.
 	lost := slices.DeleteFunc(slices.Clone(b.Gone), func(name string) bool { return slices.Contains(r.Discards, name) })
 	if r.Guarded && len(lost) > 0 {
 		b.IsPartial, b.Gone = true, lost
@@ -118,7 +120,7 @@ func (b *binder) declare(r schema.Receiver, checked []keepable) error {
 type binder struct {
 	schema.Binding
 	scope   *typeScope
-	cell    []string          // its lines
+	cell    []string          // the lines of a cell that would declare them
 	kept    map[string]bool   // the types of the program for which the namespace keeps its own declarations
 	spelled map[string]string // the kept instances in a cell, such as Series[Point], by their names in the program
 }
@@ -226,8 +228,8 @@ func (b *binder) checkOtherVariables(existing *ast.TypeSpec, given ast.Expr) err
 	return nil
 }
 
-// fieldTexts returns the fields of a struct by their names. The empty name has the word struct, or
-// the text of another type.
+// fieldTexts returns the source of each field of a struct by its name. The key "" has the word
+// "struct". For any other type, that is the only key, and it has the source of the type.
 func fieldTexts(x ast.Expr) map[string]string {
 	s, isStruct := x.(*ast.StructType)
 	if !isStruct {
@@ -242,8 +244,8 @@ func fieldTexts(x ast.Expr) map[string]string {
 	return texts
 }
 
-// compareFields finds the new and the gone fields. The declaration of the struct has the fields of
-// its last call.
+// compareFields finds the new and the gone fields. The namespace's declaration of the struct has
+// the fields of the program that called a method last.
 func (b *binder) compareFields(receiver string) {
 	var before map[string]string
 	if d := b.scope.find(receiver); d != nil {

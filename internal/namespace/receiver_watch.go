@@ -8,9 +8,10 @@ import (
 	"farm/internal/namespace/internal/item"
 )
 
-// WatchFields records the fields that some receivers have in a namespace before a cell. It serves
-// farm's worker. The function that it returns takes the items after the cell, and describes each
-// variable that would let the methods fail.
+// WatchFields records the fields that some receivers have in a namespace before a cell. A receiver
+// is a struct of a deployed program, whose fields are the variables. It serves farm's worker. The
+// function that it returns takes the items after the cell, and describes each variable that would
+// make the program's methods fail.
 func WatchFields(before Items, receivers []string) (warnings func(after Items) []string) {
 	var objects []watchedObject
 	for _, name := range receivers {

@@ -16,15 +16,16 @@ import (
 	"farm/internal/value/codec"
 )
 
-// A declared variable takes a new version of its program's type when the old version cannot hold a
-// value. A declaration changes only if nothing else uses it, because the other variables keep their
-// bytes. Otherwise the new version gets a name of its own, such as Order_2.
+// A client can set a variable with a newer version of a Go type than the namespace has. The
+// variable takes the new version if the old one cannot hold the value. A declaration changes only
+// if nothing else uses it, because the other variables keep their bytes. Otherwise the new version
+// gets a name of its own, such as Order_2.
 
 // errMoved marks a struct that cannot grow, because cells would read a field at its old place.
 var errMoved = fmt.Errorf("it has moved into or out of an embedded struct: %w", errRedeclare)
 
-// errOldType follows the name of a function or constant that keeps a variable from changing its
-// type.
+// errOldType reports a function or constant that keeps a variable from changing its type. Its text
+// follows the name of that declaration.
 var errOldType = errors.New("depends on the old type, so remove it or change both in one cell")
 
 // retyper is a typeScope that gives a variable the present types of its program.
@@ -34,7 +35,8 @@ type retyper struct {
 	avoided     map[string]bool // names of types that must keep another version
 }
 
-// errAvoid ends a declaration after retyper.avoided has grown.
+// errAvoid aborts an attempt to declare the types, after a name was added to retyper.avoided.
+// withNewType then starts again.
 var errAvoid = errors.New("the type needs another name")
 
 // withNewType is withOwnType for types that disagree with the namespace. oldType is empty for a new

@@ -16,6 +16,7 @@ func CheckStorable(u *cell.Unit) error {
 			return &UnserializableError{Variable: l.Name, Path: l.Path, Reason: "a locked mutex", Remedy: codec.RemedyUnlock, Pos: l.Pos}
 		}
 		reason := codec.UnstorableReason(l.Type)
+		// From names the function that has returned the value.
 		if strings.HasPrefix(l.From, "context.With") && l.From != "context.WithValue" && l.From != "context.WithoutCancel" {
 			reason = "part of a context that can be cancelled"
 		}

@@ -7,9 +7,12 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// NeedsStores reports whether a cell, or a message to the namespace, could end with ErrWait or a
-// *MissingImportsError, or with forCheckpoints could save a checkpoint. It reads only tokens, and
-// skips damaged items, for which each run fails.
+// NeedsStores reports whether a loop with the cell src must store its changes in every round. That
+// is so if the cell, or a message to the namespace, could end with ErrWait or a
+// *MissingImportsError, because its task then runs again. If forCheckpoints is set, code that could
+// save a checkpoint counts too.
+//
+// NeedsStores reads only the tokens of the code. It skips damaged items, for which each run fails.
 func NeedsStores(items Items, src string, forCheckpoints bool) bool {
 	imports := map[string]string{}
 	for key, b := range items {

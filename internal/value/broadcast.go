@@ -7,13 +7,13 @@ import (
 	"unsafe"
 )
 
-// This file saves the encoding of large slices of numbers that a task sends again and again.
+// This file avoids encoding a large slice of numbers again when a task sends it many times.
 //
 // The encoding of a slice of bytes or floats is a header and then its memory. The header depends
 // only on the type and the length. So a comparison with the last encoding decides exactly whether a
 // slice is part of a broadcast, and otherwise one copy makes the new encoding.
 
-// minBytes is the size from which a slice is worth this package.
+// minBytes is the size from which a slice is worth the comparison.
 const minBytes = 1 << 10
 
 var isLittleEndian = binary.NativeEndian.Uint16([]byte{1, 0}) == 1

@@ -1,5 +1,5 @@
-// Package value encodes checkpoints, saves the repeated encoding of broadcast numbers, and warns of
-// data that a method leaves unsent.
+// Package value encodes checkpoints, avoids encoding the same slice of numbers for each receiver of
+// a broadcast, and warns of data that a method leaves unsent.
 //
 // The packages below it store the variables of a namespace as canonical, self-describing bytes, and
 // convert these bytes to and from JSON and other Go types. Their documentation has the rules:

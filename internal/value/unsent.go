@@ -91,8 +91,8 @@ func isData(t reflect.Type) bool {
 // suspects has the results of isSuspect by their types.
 var suspects sync.Map
 
-// isSuspect reports whether the values of a type can have tagged data. It saves most values the
-// search.
+// isSuspect reports whether the values of a type can have a tagged field with data. Most types
+// cannot, and their values need no search.
 func isSuspect(t reflect.Type) bool {
 	is, known := suspects.Load(t)
 	if !known {

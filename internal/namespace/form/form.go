@@ -1,10 +1,10 @@
 // Package form lets a client make the stored item of a variable, so that no node has to parse or
 // hold a large value.
 //
-// The rules of a set need the namespace's declarations and the value, and only the leader has the
-// former. So the work is divided: package namespace applies the rules to the types alone, and
-// describes the outcome as a Form. The client converts its value to that form, and the leader
-// checks the result.
+// To set a variable, farm needs the new value and the namespace's declarations. The client has the
+// value, and only the leader has the declarations. So the work is divided: package namespace
+// applies the rules to the types alone, and describes the outcome as a Form. The client converts
+// its value to that form, and the leader checks the result.
 //
 // A form covers a set that simply succeeds. If the value does not fit, or the rules must compare it
 // with the old value, the client sends it unconverted, and the leader finds another type for the
@@ -36,8 +36,9 @@ const (
 // Inferred is the form of a new variable whose type follows from its value.
 func Inferred() Form { return Form{ruleInfer} }
 
-// Typed returns the form of a variable with a type and a static header. hasData means that JSON
-// replaces a value that is not zero.
+// Typed returns the form of a variable whose type is known. typ is that type as Go source, and
+// header is the beginning of a unit that describes it. hasData means that JSON replaces a value
+// that is not zero.
 func Typed(typ string, header []byte, hasData bool) Form {
 	f := Form{ruleConvert}
 	if hasData {
@@ -72,7 +73,7 @@ func (f Form) HeadFor(unit []byte) []byte {
 
 // Make returns the item for a value in two parts: the variable's head, and a unit that can share
 // the memory of the value. Its errors are ErrNeedsLeader, and those of a conversion by package
-// value.
+// gotypes or valuejson.
 func (f Form) Make(x Source) (head, unit []byte, err error) {
 	var v item.Var
 	switch {
@@ -92,6 +93,9 @@ func (f Form) Make(x Source) (head, unit []byte, err error) {
 	return item.Var{Type: v.Type}.Encode(), unit, err
 }
 
+// convert returns the value as a unit with the type that sample describes. If JSON replaces a value
+// with data, only the leader can tell whether that loses something: the JSON may say nothing about
+// a field, or have U+FFFD in place of bytes that are not valid UTF-8.
 func (x Source) convert(sample []byte, hasData bool) ([]byte, error) {
 	opt := valuejson.ReadOptions{Strict: x.Strict}
 	if x.Unit {

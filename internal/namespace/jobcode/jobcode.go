@@ -21,7 +21,7 @@ import (
 // Report is the result of a check.
 type Report struct {
 	Signature *types.Signature // of the function for the inputs; nil if it is not known
-	Warnings  []*api.Finding   // with the findings that refuse only a new job
+	Warnings  []*api.Finding   // also has the findings that refuse a job only if it is new
 	Refusal   *api.Finding     // nil if the job can start
 }
 
@@ -38,8 +38,8 @@ func (r Report) Findings() *api.Findings {
 	return answer
 }
 
-// Check checks the cell of a job. It reads no namespace, so it leaves out what depends on the ones
-// that the cell imports.
+// Check checks the cell of a job. It reads no namespace, so it skips the checks that depend on the
+// namespaces that the cell imports.
 //
 // Hostile source can make the compiler use much time and memory. Call Check only in a process that
 // may fail.
@@ -71,8 +71,8 @@ func Check(q *api.CheckCode) Report {
 	return r
 }
 
-// declarations compiles the cell. It returns neither a package nor a refusal if only the tasks can
-// tell.
+// declarations compiles the cell. Both results are nil if the declarations are unknown until a task
+// runs, for example because their signatures need an imported namespace.
 func declarations(q *api.CheckCode) (*types.Package, *api.Finding) {
 	unit, err := namespace.Imports(nil).Compile(nil, q.Engine, q.Source)
 	if _, imports := errors.AsType[*cell.MissingImportsError](err); imports {
@@ -136,7 +136,7 @@ func OfFold(fold, message string, err error) (warnings []*api.Finding, refusal *
 	return nil, nil
 }
 
-// ofVariables returns the refusal of a function that changes package variables, if it does.
+// ofVariables returns a refusal if the job's function changes package variables.
 func ofVariables(q *api.CheckCode) []*api.Finding {
 	code, err := cell.NewCompilerFor(cell.VM).SyntaxOf(q.Source)
 	if err != nil { // the compiler has reported it

@@ -14,8 +14,9 @@ import (
 // ExportAdvice is the remedy for a result without exported fields.
 const ExportAdvice = "JSON has only the fields whose names begin with a capital letter"
 
-// OfResults returns the findings about what the results of a function lack. Data that their JSON
-// would lose refuses a new job, unless the results are for a fold, which gets them whole.
+// OfResults returns a finding for each kind of data that the JSON of a function's results would
+// lack. Such a finding refuses a new job. It is only a warning if folded is set, because a fold
+// gets the Go values and not their JSON.
 func OfResults(call string, sig *types.Signature, folded bool) (warnings []*api.Finding) {
 	lacks := warning.RefusalOfNew
 	if folded {
@@ -83,8 +84,8 @@ func hasUntaggedField(s *types.Struct) bool {
 	return false
 }
 
-// isHiddenByDeclaration reports whether its own name or tag keeps a field out of JSON. Clashes have
-// another finding.
+// isHiddenByDeclaration reports whether its own name or tag keeps a field out of JSON. A field that
+// is hidden by another field with the same name gets another finding.
 func isHiddenByDeclaration(f jsonfields.Field[types.Type]) bool {
 	return f.Fate == jsonfields.Skipped || f.Fate == jsonfields.Unexported
 }

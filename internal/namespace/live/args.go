@@ -90,6 +90,7 @@ func (t *tx) setJSONArgs(ctx context.Context, u *unit, input json.RawMessage) er
 	return nil
 }
 
+// encodedInput returns input i in the encoding of package codec, or nil if the input is only JSON.
 func (t *tx) encodedInput(i int) []byte {
 	if i < len(t.run.Encoded) {
 		return t.run.Encoded[i]
@@ -154,6 +155,7 @@ func (t *tx) setFromJSON(ctx context.Context, v cell.Var, to reflect.Value, j []
 		if t.run.Strict {
 			d.DisallowUnknownFields()
 		}
+		// In an interface, a number becomes a float64, which would round a long integer.
 		if long := hasLongNumber(j); long {
 			d.UseNumber()
 			defer func() { floatNumbers(into.Elem()) }()

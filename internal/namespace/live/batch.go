@@ -14,15 +14,15 @@ import (
 )
 
 // batch is the calls of one function with the inputs of a run.
-//
-// A run of the engine costs much more than a short call. So the vm stays in one run for as long as
-// calls succeed and leave nothing behind, and package directjson converts their values: see
-// advance. Any other call ends that run as if it had been its only one.
+// Entering the engine costs much more than a short call. So the vm makes one call after another
+// without returning, as long as the calls succeed and package directjson can convert their values:
+// see advance. After any other call the engine returns, and the caller treats that call like a
+// single one.
 type batch struct {
 	*tx
 	unit    *unit
 	calls   int
-	results []ns.CallResult // their number is the index of the current input
+	results []ns.CallResult // of the finished calls; the length is the index of the current input
 	mark    int             // number of tasks that were submitted before the current call
 	yield   yieldTimer
 	product *productInputs // nil unless the run has a Stage
@@ -34,8 +34,8 @@ type batch struct {
 	writer *directjson.Results   // can be nil
 }
 
-// minDirectLimit is a limit for values and results that nothing reaches which package directjson
-// writes.
+// minDirectLimit is far above the size of any result that package directjson writes. That package
+// does not know the run's limits, so it writes results only if the limits are at least this high.
 const minDirectLimit = 16 * directjson.MaxBytes
 
 // errorWithoutText replaces the empty text of an error, because a result without that text is a
@@ -78,7 +78,8 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 		case err == nil:
 			b.results = append(b.results, r)
 			continue
-		case !t.run.Discard || ctx.Err() != nil || errors.Is(err, ns.ErrWait) || t.broken && len(t.live.importedNamespaces.used) > 0:
+		// The whole run fails. A call can fail alone only if the run discards its changes.
+		case !t.run.Discard || ctx.Err() != nil || errors.Is(err, ns.ErrWait) || (t.broken && len(t.live.importedNamespaces.used) > 0):
 			return nil, &ns.CallError{Func: t.run.Call, Input: len(b.results), Err: err}
 		}
 		b.results = append(b.results, ns.CallResult{Error: cmp.Or(err.Error(), errorWithoutText)})

@@ -19,7 +19,8 @@ import (
 // skipped code has had no effect that ended with its attempt. So code cannot save after it has
 // submitted a task, or while a variable that existed before the run has another value.
 
-// noInput is the input of code that has no checkpoint.
+// noInput is the index of the input for the top level of a program whose function is called
+// afterwards. That code has no checkpoint.
 const noInput = -1
 
 // checkpointLink connects the code of a run to its checkpoint. The code uses it from any goroutine.
@@ -48,9 +49,9 @@ func (s checkpointScope) refusal() error {
 	switch t := s.tx; {
 	case t == nil || t.live.opt.SaveCheckpoint == nil:
 		return errors.New("only a running task has a checkpoint")
-	case s.input == noInput: // the number of inputs in a task decides how often this code runs
+	case s.input == noInput: // how often the top level runs depends on how the inputs are divided among tasks
 		return errors.New("the top level of a program whose function is called has no checkpoint: save in the function")
-	case t.run.Call != "" && t.run.Task.Job != "" && t.run.Task.Namespace != "": // it also decides which changes are committed
+	case t.run.Call != "" && t.run.Task.Job != "" && t.run.Task.Namespace != "": // that division also decides which changes are committed
 		return errors.New("a fold, or a map in a namespace, has no checkpoint: do the long work in a map without a namespace")
 	}
 	return nil
@@ -163,7 +164,8 @@ func (s *submissions) scopeForSaving() (checkpointScope, error) {
 }
 
 // checkUnchanged returns an error if a variable that existed before the run has another value now.
-// of follows its name in the error.
+// The parameter of is a text such as " of namespace a", which follows the variable's name in the
+// error.
 func (t *tx) checkUnchanged(of string) error {
 	const remedy = "which a later attempt would not repeat: change variables after the last checkpoint"
 	var roots []codec.Root

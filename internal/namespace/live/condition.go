@@ -13,6 +13,10 @@ import (
 	"farm/internal/work/nsimport"
 )
 
+// Code that calls farm.Wait with a false condition ends its run, and the scheduler runs the task
+// again later. This file records how the code has waited, and computes its guard: a hash that is
+// equal for tasks that wait for the same condition.
+
 // waitState records how the code of a run waits. The code changes it from any goroutine.
 type waitState struct {
 	waits       atomic.Bool // it has waited for a false condition
@@ -20,8 +24,8 @@ type waitState struct {
 	inLibrary   atomic.Bool // package coord has found the false condition
 	channelFull atomic.Bool // that condition is space in a channel
 
-	put, channel, closes atomic.Bool // it has sent a value; used a channel; closed a full one
-	usesTask, usesArgs   atomic.Bool // it has asked for facts that only this task has; for the arguments
+	put, channel, closes atomic.Bool // it has, in this order: sent a value, used a channel, closed a full channel
+	usesTask, usesArgs   atomic.Bool // it has asked for a fact of this task alone, such as its ID; for the task's arguments
 }
 
 // wait is farm.Wait. Like os.Exit, it runs no deferred calls, so the code cannot recover from it.
@@ -63,7 +67,8 @@ func (s *hostPackages) libraryMembers() map[string]any {
 	}
 }
 
-// ownTask returns the task for code that asks for something in which it differs from all others.
+// ownTask returns the running task, and records that the code has used a fact that differs between
+// tasks, such as the ID. Another task with the same code could then take another course.
 func (s *hostPackages) ownTask() *ns.TaskInfo {
 	if x := s.submissions.Load(); x != nil {
 		x.usesTask.Store(true)
@@ -78,7 +83,7 @@ func (s *hostPackages) arguments() map[string]string {
 	return s.task.Load().Args
 }
 
-// Condition describes for the scheduler for what the last run waits, and how it has used channels.
+// Condition tells the scheduler what the last run is waiting for, and how it has used channels.
 func (l *Loaded) Condition() nsimport.Condition { return l.condition }
 
 // condition returns the condition of a run that has ended. main is its cell, or nil.

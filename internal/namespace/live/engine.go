@@ -88,7 +88,7 @@ type instance struct {
 	tracker track.Tracker // finds the changes of large variables
 
 	importedNamespaces map[string]*instance // imported namespaces, by their main alias
-	mainAlias          map[string]string    // as in importedList, for all runs so far
+	mainAlias          map[string]string    // importedList.mainAlias of all runs so far
 	importLoads        int                  // units that the imported namespaces have loaded
 }
 
@@ -188,6 +188,7 @@ func (inst *instance) compatible(u *cell.Unit) bool {
 	return true
 }
 
+// loadAll loads the units, of which each can be nil.
 func (inst *instance) loadAll(units []*unit) error {
 	for _, u := range units {
 		if u == nil {

@@ -12,7 +12,8 @@ import (
 	"farm/internal/tables/records"
 )
 
-// matchResults gives the results for a fold the keys of its parameters: num_reads becomes NumReads.
+// matchResults renames the JSON keys in the inputs of a fold, which are results of other tasks, so
+// that they match the fields of its parameters: num_reads becomes NumReads.
 func (t *tx) matchResults(u *unit) error {
 	keys := records.NewFoldKeys(parametersOf(u))
 	if keys == nil {

@@ -13,9 +13,10 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// An imported namespace is one that a run imports. It shares the machine of the run's instance, but
-// has its own declarations and variables there, under its alias. An empty unit for the members that
-// the code uses decodes and encodes them, just as in the imported namespace's own tasks.
+// importedNamespace is a namespace that a run imports. It shares the virtual machine of the run's
+// instance, but has its own declarations and variables there, under its alias. Its unit has no
+// statements, and only lists the members that the code uses. So its tx decodes and encodes these
+// members just as the namespace's own tasks do.
 //
 // Compiled code depends on the aliases and on the declarations of the imported namespaces, and not
 // on their names. So one unit serves a transfer between any two accounts.
@@ -30,7 +31,7 @@ type importedList struct {
 	byName    map[string]cell.ImportedNamespace
 	mainAlias map[string]string    // alias under which an imported namespace is loaded, by each of its aliases
 	key       string               // identifies the aliases and the declarations behind them
-	nameless  string               // source of a private cell without the names of its namespaces
+	nameless  string               // source of a private cell with the names of its imports blanked, as the key of its unit
 	used      []*importedNamespace // imported namespaces whose members the code can reach
 }
 
@@ -91,13 +92,14 @@ func (l *Loaded) compileImportedNamespaces(r ns.Run, units ...*unit) error {
 		if err != nil {
 			return fmt.Errorf("namespace %s: %w", name, err)
 		}
-		l.importedNamespaces.used = append(l.importedNamespaces.used, &importedNamespace{name, x.Alias, u, tx{live: host, env: x.Env, touched: map[string]cell.Var{}}})
+		used := &importedNamespace{name: name, alias: x.Alias, unit: u, tx: tx{live: host, env: x.Env, touched: map[string]cell.Var{}}}
+		l.importedNamespaces.used = append(l.importedNamespaces.used, used)
 	}
 	return nil
 }
 
-// checkOmitted returns an error if the units or the imported namespaces need values that the run
-// lacks.
+// checkOmitted returns *ns.MissingValuesError if the units or the imported namespaces need large
+// values that the caller has left out of the run.
 func (l *Loaded) checkOmitted(r ns.Run, units ...*unit) error {
 	if len(r.Omitted) == 0 {
 		return nil
@@ -161,7 +163,7 @@ func (inst *instance) loadImportedNamespaces(g *importedList) error {
 	return nil
 }
 
-// loadVars decodes the variables of the imported namespaces.
+// loadVars decodes the variables that the run can reach in the imported namespaces.
 func (g *importedList) loadVars() error {
 	for _, x := range g.used {
 		if err := x.tx.loadVars(x.unit); err != nil {

@@ -12,9 +12,9 @@ import (
 	"farm/internal/value/codec"
 )
 
-// Lists travel between namespaces in parts. A part is a slice in the encoding of package codec, so
-// it keeps all that a variable keeps, except functions and the capacity of slices. Making and
-// reading parts runs no code of the namespace.
+// Scatter and gather move lists between namespaces in parts. A part is a slice in the encoding of
+// package codec, so it keeps all that a variable keeps, except functions and the capacity of
+// slices. Making and reading parts runs no code of the namespace.
 
 // Split divides a variable that is a slice or an array into n parts, of which the first ones are
 // longer by one element if necessary. If n is 0, each element is a part.

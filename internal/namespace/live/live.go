@@ -18,8 +18,31 @@
 // is used.
 //
 // After a run, a track.Tracker encodes the variables that the code could reach, but of a large
-// variable only the parts that may have changed. The rounds of a loop can put that off
-// (workingcopy.go).
+// variable only the parts that may have changed. The rounds of a loop can put that off: see
+// [Loaded.RunKeeping].
+//
+// # Terms
+//
+// A unit is a compiled cell or call. (A codec.Unit is something else: encoded variables.) An
+// instance is one running copy of an engine, with the units that it has loaded. An environment is
+// the imports, declarations and variable types of a namespace. The host is the compiled code that
+// provides package farm and similar functions to cells.
+//
+// # Yaegi
+//
+// Yaegi differs from Go in many ways. Package cell lowers a cell for it: it rewrites the source,
+// and inserts calls of the host. The host corrects a result where it can, and otherwise refuses the
+// cell. Most differences arise because yaegi's run-time types have no names:
+//
+//   - The form of a type is its run-time type. "type ID int" and "type Age int" have the same form.
+//   - A box is yaegi's struct around a value with methods in an interface.
+//   - A wrapper is yaegi's struct that gives a value the methods of a standard interface.
+//   - A tag is the name of a type that the host adds to a value in an empty interface.
+//   - A label is such a name in a wrapper.
+//   - A doubt is a check at run time that refuses the cell if its result could differ from Go's.
+//
+// Workers of earlier releases have no tags, and must still read the variables that this version
+// stores.
 package live
 
 import (
@@ -97,7 +120,7 @@ type Loaded struct {
 	condition          nsimport.Condition       // of the last run
 	patches            map[string]changes.Patch // see Patches
 	workingCopy        *workingCopy             // nil unless the engine has changes that the items lack
-	keeps              bool                     // the present run has come through RunKeeping
+	keeps              bool                     // the current run was started by RunKeeping
 
 	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
 
@@ -105,8 +128,7 @@ type Loaded struct {
 	caches       map[string]*engineCache
 }
 
-// Values that only pass through a run get no further memory, so they have lower defaults than
-// variables.
+// Results and arguments only pass through a run, and have lower default limits than variables.
 const (
 	maxPassedValue  = 64 << 20  // encoded bytes of a result or an argument
 	maxPassedValues = 256 << 20 // of all messages of a run
@@ -195,7 +217,8 @@ func (l *Loaded) Update(d ns.Delta) error {
 	return l.resolveEnv()
 }
 
-// releaseVar drops the decoded value of a removed variable. An array stays, see releaseInvalid.
+// releaseVar drops the decoded value of a removed variable. An array stays, because its zeros would
+// take as much memory.
 func (c *engineCache) releaseVar(name string) {
 	for _, inst := range c.instances {
 		if v := inst.vars[name]; v != nil && v.v.Kind() != reflect.Array {
@@ -322,7 +345,8 @@ func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	return l.runOnce(ctx, r)
 }
 
-// runOnce is Run without the removal of values that do not fit.
+// runOnce runs the cell and the calls of r. Unlike runReplacing, it never removes a variable to
+// make a cell fit.
 func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	l.condition, l.patches = nsimport.Condition{}, nil
 	if err := l.checkRun(r); err != nil {
@@ -370,7 +394,8 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	return res, nil
 }
 
-// cleanUp removes from the engine what the next run must not see.
+// cleanUp removes the values from the engine that the next run must not see, such as the changes of
+// a run that has failed.
 func (t *tx) cleanUp(failed bool) {
 	l := t.live
 	l.importedNamespaces.clearVars()

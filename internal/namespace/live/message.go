@@ -24,11 +24,11 @@ import (
 // large, they lose the JSON that their receivers can write themselves.
 
 const (
-	// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON without a
-	// need.
+	// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON, although
+	// no method writes that JSON.
 	maxTwiceBytes = ns.MaxSubmissionBytes / 2
-	// maxPlainTwiceBytes replaces it for plain data with changes.Storing.OmitsJSON. Writing numbers
-	// as text takes a hundred times as long as encoding them.
+	// maxPlainTwiceBytes is that limit for plain data if changes.Storing.OmitsJSON is set. Writing
+	// numbers as text takes a hundred times as long as encoding them.
 	maxPlainTwiceBytes = 256
 )
 
@@ -70,7 +70,8 @@ type sentNumbers struct {
 	json []byte
 }
 
-// encodeOnce is encodeArgument. The messages of a broadcast of numbers share its results.
+// encodeOnce calls encodeArgument, unless the argument is the same large slice of numbers as last
+// time. So the messages of a broadcast share one encoding.
 func (s *submissions) encodeOnce(arg any) (encoded, j []byte, err error) {
 	if last := s.lastNumbers.Load(); last != nil && last.Is(arg) {
 		return last.Bytes, last.json, nil
@@ -163,8 +164,8 @@ func (s *submissions) sizeWith(next *ns.Submission) (int, error) {
 	return s.bytes + next.Size() - arguments, nil
 }
 
-// dropSecondForm removes the JSON that follows from the encoded values of a message, and returns
-// the number of removed bytes.
+// dropSecondForm removes the JSON of each argument of a message for which the receiver can compute
+// the same JSON from the encoded value. It returns the number of removed bytes.
 func dropSecondForm(x *ns.Submission) (removed int) {
 	for i, encoded := range x.Encoded {
 		if encoded == nil || len(x.Inputs[i]) == 0 {

@@ -16,7 +16,7 @@ type overwrite struct {
 	patch    changes.Patch
 }
 
-// spareShare divides the size of a growing item to give its spare capacity.
+// An item that must grow gets 1/spareShare of its size as spare capacity.
 const spareShare = 64
 
 // patched returns the item of a variable after a patch. Only its header is valid before

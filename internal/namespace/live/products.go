@@ -13,6 +13,9 @@ import (
 	"farm/internal/value/gotypes"
 )
 
+// A stage of a pipeline gets the results of earlier jobs, their products, as its arguments. Package
+// arguments converts them to JSON, and adds the exact encoding where JSON lacks something.
+
 // productInputs converts the inputs of a stage, each when its call begins. The lists that all
 // inputs get would otherwise be in memory once for each input.
 type productInputs struct {
@@ -61,8 +64,8 @@ func (b *batch) setProducts(ctx context.Context, index int) error {
 	return nil
 }
 
-// elementType returns the type of the elements in so many nested lists. An interface holds them as
-// interfaces.
+// elementType returns the type of the elements below depth levels of lists: int for [][]int and
+// depth 2. It follows pointers, and stops at a type without elements, such as an interface.
 func elementType(t types.Type, depth int) types.Type {
 	for depth > 0 {
 		switch u := t.Underlying().(type) {

@@ -14,6 +14,9 @@ import (
 // A cell that declares a variable again makes a new one. If anything can still refer to the old
 // variable, the run decodes it into a variable of the unit, together with all variables that refer
 // to it. After the run it is memory without a name, which the codec stores with these variables.
+//
+// For example, after the cells "x := 1", "p := &x" and "x := 2", *p is still 1. A stored function
+// literal that uses the old x is recaptured: its successor captures the old variable as a closure.
 
 // storage returns the variable into which the stored value of a variable is decoded.
 func (u *unit) storage(name string) cell.Var {
@@ -49,8 +52,9 @@ func (u *unit) changesLiterals() bool {
 	return len(u.Recaptured) > 0
 }
 
-// recapturingVars returns the variables whose functions use variables that the unit declares again,
-// each with these. For variables that share memory, it has only the owner.
+// recapturingVars finds the variables that hold functions which use variables that the unit
+// declares again. It maps each of them to the names of those redeclared variables. Of variables
+// that share memory, it lists only the owner.
 func (l *Loaded) recapturingVars(u *unit) (map[string][]string, error) {
 	if len(u.Recaptured) == 0 {
 		return nil, nil
@@ -122,9 +126,9 @@ func (l *Loaded) neededOldVars(u *unit) (map[string]bool, error) {
 	return needed, nil
 }
 
-// prepareOldVars makes loadVars decode the old variables and all that refers to them, even if the
-// engine holds these values, because there they refer to the places of the new variables. It
-// returns the result of neededOldVars.
+// prepareOldVars makes loadVars decode the old variables and everything that refers to them. The
+// values that the engine already holds are useless, because their references lead to the memory of
+// the new variables. It returns the result of neededOldVars.
 func (t *tx) prepareOldVars(u *unit) (map[string]bool, error) {
 	needed, err := t.live.neededOldVars(u)
 	if err != nil || len(needed) == 0 {
@@ -146,9 +150,9 @@ func (t *tx) prepareOldVars(u *unit) (map[string]bool, error) {
 	return needed, err
 }
 
-// keepUndeclared lets the old variables keep their names if the cell has ended before their
-// declarations. Functions that run after the cell find them only at the new places, so they get
-// copies.
+// keepUndeclared handles a cell that has ended before it has declared a variable again: the name
+// then still means the old variable. Compiled functions use the memory of the new variable, so if
+// functions run after the cell, the old value is copied there.
 func (t *tx) keepUndeclared(u *unit, functionsFollow bool) {
 	for _, r := range u.Redeclared {
 		if r.Done == "" || t.inst.vars[r.Done].v.Bool() {
@@ -185,7 +189,7 @@ type recapturer struct {
 	inst *instance
 }
 
-// MakeFunc implements value.FuncEngine.
+// MakeFunc implements codec.FuncEngine.
 func (r recapturer) MakeFunc(rt reflect.Type, name string, stored []reflect.Value) (unsafe.Pointer, error) {
 	literal, path, _ := strings.Cut(name, "#")
 	next, ok := r.unit.Recaptured[literal]

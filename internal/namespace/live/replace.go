@@ -12,6 +12,9 @@ import (
 	"farm/internal/namespace/internal/item"
 )
 
+// A cell is normally refused if it changes a declaration so that a stored value no longer fits. A
+// notebook sends its cells through cell.Replacing, which asks to remove such variables instead.
+
 // maxRemovedNames is the number of names in the message of a cell that has removed something.
 const maxRemovedNames = 20
 
@@ -26,7 +29,7 @@ type unfitError struct {
 func (e *unfitError) Error() string { return e.refusal.Error() }
 func (e *unfitError) Unwrap() error { return e.refusal }
 
-// unfit returns the refusal of the unit because of the values of vars.
+// unfit returns an *unfitError that refuses the unit because of the values of the given variables.
 func (u *unit) unfit(vars []string, format string, a ...any) error {
 	return &unfitError{
 		refusal:  &ns.CompileError{Msgs: []string{fmt.Sprintf(format, a...)}},
@@ -49,7 +52,7 @@ func (l *Loaded) runReplacing(ctx context.Context, r ns.Run, asked []string) (ns
 	res, err := l.runOnce(ctx, r)
 	if unfit, ok := errors.AsType[*unfitError](err); ok {
 		before, storing := l.items.Clone(), l.opt.Storing
-		l.opt.Storing.InPlace = false // before must keep its bytes
+		l.opt.Storing.InPlace = false // a patch must not overwrite the saved items
 		defer func() { l.opt.Storing = storing }()
 		if res, err = l.runWithoutUnfit(ctx, r, unfit); err != nil {
 			if bad := l.Restore(before); bad != nil {

@@ -24,7 +24,7 @@ type result struct {
 	exact   bool   // json contains the whole value
 	noJSON  string // the reason why json is empty
 
-	reflected []byte // instead of encoded: the value as a message would carry it
+	reflected []byte // set if encoded is nil: the value as a message would carry it
 }
 
 // display returns the form of a result for people, or nil if its JSON shows everything.
@@ -42,6 +42,7 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 		return nil
 	}
 	var list, shown []json.RawMessage
+	// hides records whether the JSON of some value hides a part of that value.
 	hides := false
 	for _, v := range u.Out {
 		r, err := t.encodeResult(ctx, v)
@@ -82,8 +83,8 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 	return nil
 }
 
-// completeJSON returns the JSON of a result with its unexported fields. For a single value, the
-// client adds them.
+// completeJSON returns the JSON of a result with its unexported fields. Only a cell with several
+// values needs it. A client gets a single value encoded too, and adds these fields itself.
 func (t *tx) completeJSON(r *result) json.RawMessage {
 	if r.exact || r.methods || r.encoded == nil {
 		return r.json

@@ -19,10 +19,12 @@ import (
 // Scripts change N in one cell, and declare their grids again in the next one. So a grid that does
 // not fit only gets a warning, if the cell cannot reach it. Its item stays as it is, and describes
 // the old form of the type. Each later run that needs the value compares the two forms and fails,
-// until the variable is declared again or N has its old value.
+// until the variable is declared again or N has its old value. A variable that the cell cannot
+// reach is called a bystander.
 
-// addRetyped adds variables to missing whose values have a type that the unit changes, apart from
-// the ignored types. The run must convert them to the new form of the type.
+// addRetyped finds the variables whose values have a type that the unit changes, and appends them
+// to the list missing. The run must convert them to the new form of the type. The types in the list
+// ignored do not count. needed is the result of neededOldVars.
 func (l *Loaded) addRetyped(u *unit, needed map[string]bool, missing, ignored []string) ([]string, error) {
 	if len(u.TypeChanges) == len(ignored) {
 		return missing, nil
@@ -62,7 +64,8 @@ func (l *Loaded) addRetyped(u *unit, needed map[string]bool, missing, ignored []
 	return missing, nil
 }
 
-// varsBeyond returns the variables of a unit that a smaller unit lacks, or nil if that one is nil.
+// varsBeyond returns the variables of u that a smaller unit lacks. It returns nil if smaller is
+// nil.
 func (u *unit) varsBeyond(smaller *unit) map[string]bool {
 	if smaller == nil {
 		return nil

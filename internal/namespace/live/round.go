@@ -6,7 +6,8 @@ import (
 	"farm/internal/work/round"
 )
 
-// place returns the place of the running task for the named function of package farm.
+// place returns the round, the group and the position of the running task in its step. Outside a
+// step it panics with a message that names the given function of package farm.
 func (s *hostPackages) place(function string) round.Place {
 	t := s.ownTask()
 	p := round.Place{Round: t.Round, Position: t.Position, Group: t.Group}

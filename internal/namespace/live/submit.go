@@ -27,7 +27,7 @@ type submissions struct {
 	closed    bool
 	list      []ns.Submission
 	bytes     int
-	arguments int             // the part of bytes that the arguments of messages have
+	arguments int             // how many of these bytes are arguments of messages
 	shortened int             // number of tasks in list that dropSecondForm has seen
 	err       *ns.SubmitError // the first error; the run fails with it
 }

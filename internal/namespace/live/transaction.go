@@ -28,19 +28,21 @@ type tx struct {
 	env         *cell.Env                // the declarations after the run
 	touched     map[string]cell.Var      // variables that the run can have changed
 	undeclared  map[string]reflect.Value // the old variables whose names the cell has not declared after all
-	moved       bool                     // variables can refer to memory of the unit, which its next run overwrites
+	moved       bool                     // old variables were decoded into memory of the unit, which its next run overwrites
 	delta       ns.Delta
 	overwrites  []overwrite
 	submissions *submissions
-	unfit       []string // bystanders whose values do not fit their new types; see leaveUnfit
-	warnings    string   // about them, for a run that commits
+	unfit       []string // variables that the code cannot reach, and whose values do not fit their new types
+	warnings    string   // about those variables; printed if the run commits
 
-	keeps    bool // its changes can stay in the engine, see workingcopy.go
+	keeps    bool // the changes can stay in the engine as a working copy, without being encoded
 	literals bool // the delta adds or removes function literals
 	broken   bool // the engine instance must not be used again
 	failed   bool // a unit failed before its end
 }
 
+// do runs the cell main and then the calls, and commits the changes. Each of the two units can be
+// nil.
 func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	began := time.Now()
 	var res ns.RunResult
@@ -249,7 +251,7 @@ func (t *tx) decode(name string, u *unit) error {
 	decode := t.inst.tracker.Decode
 	isRedeclared := func(n string) bool { return u.storage(n).Name != n }
 	changesCode := len(u.Recaptured)+len(u.TypeChanges) > 0
-	if changesCode || slices.ContainsFunc(names, isRedeclared) || t.run.Discard { // no later encoding could begin with this item
+	if changesCode || slices.ContainsFunc(names, isRedeclared) || t.run.Discard { // no later encoding can be a patch of this item, so the tracker is not needed
 		decode = codec.Codec.Decode
 	}
 	if err := decode(coder, owner.Data, roots); err != nil {
@@ -315,6 +317,7 @@ func (t *tx) encodeChanges() error {
 		return nil
 	}
 	t.live.opt.Storing.Gauge.BeforeStoring()
+	// The first call of Aliased only clears its flag, so that the second reports on this encoding.
 	t.inst.eng.Aliased()
 	if err := t.inst.tracker.Encode(t.codec(t.env, t.live.lim.variable), roots, t.storeUnit); err != nil {
 		return adviseOnSize(err)

@@ -69,8 +69,9 @@ type unit struct {
 	old       map[string]cell.Var // Redeclared.Old, by the name of the variable
 	changed   map[string]bool     // see changedDecls
 	declares  map[string]bool     // names that its declarations define (f, T, T.M); only for the engine vm
-	// bystanders has the variables that the unit loads only because of its DerivedTypes. Its code
-	// cannot reach them. Loaded.unit sets the field for each run.
+	// bystanders has the variables that the unit loads only to convert their values, because it
+	// changes their types through another declaration (DerivedTypes). The unit's code cannot reach
+	// them. Loaded.unit sets the field for each run.
 	bystanders map[string]bool
 }
 
@@ -78,6 +79,8 @@ type unit struct {
 // share memory with other variables, the unit is compiled again with those variables. extra lists
 // names that the unit must load in any case.
 func (l *Loaded) unit(key unitKey, env *cell.Env, extra ...string) (*unit, error) {
+	// The key in the cache can differ from the code: cells that differ only in the names of their
+	// imported namespaces share a unit.
 	code := key
 	key.importedNamespaces, key.source = l.importedNamespaces.key, cmp.Or(l.importedNamespaces.nameless, key.source)
 	var reachable *unit // the complete unit without bystanders

@@ -54,7 +54,7 @@ type vmEngine struct {
 	importedNamespaces map[string]*vmEngine    // imported namespaces, by alias
 	ownPackages        map[*types.Package]bool // packages of this namespace's loaded units
 
-	again func() bool // lets Run repeat its unit, see batch; can be nil
+	again func() bool // prepares the next call of a batch, and reports whether Run should make it; can be nil
 }
 
 func emptyVMEngine(comp *cell.Compiler) *vmEngine {
@@ -394,7 +394,7 @@ func onlyVMFinds(t types.Type) (own bool, err error) {
 			return true, fmt.Errorf("of type %s, which is declared inside a function", o.Name())
 		}
 		own = o.Pkg().Path() == vm.MainPath || o.Pkg().Path() == nsimport.Library || packages.IsGonum(o.Pkg().Path()) ||
-			o.Exported() && !codec.FindsType(o.Pkg().Path(), o.Name()) && slices.Contains(packages.Allowed, o.Pkg().Path())
+			(o.Exported() && !codec.FindsType(o.Pkg().Path(), o.Name()) && slices.Contains(packages.Allowed, o.Pkg().Path()))
 		for a := range t.TypeArgs().Types() {
 			own = true
 			each(a)

@@ -11,8 +11,9 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// addImportedNamespace returns the engine of the imported namespace that is loaded under the alias
-// main, and lets code also call it alias. That engine only loads declarations and serves the codec.
+// addImportedNamespace returns the engine of an imported namespace. main is the alias under which
+// that namespace is loaded, and alias is another name for it, or the same one. The engine only
+// loads declarations and serves the codec.
 func (m *vmEngine) addImportedNamespace(alias, main string) *vmEngine {
 	if m.importedNamespaces[main] == nil {
 		g := emptyVMEngine(m.comp)

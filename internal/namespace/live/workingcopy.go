@@ -13,8 +13,8 @@ import (
 )
 
 // A run usually ends by encoding the variables that it could reach. RunKeeping leaves them in the
-// engine instead, as a working copy. Several such runs are like one long cell, which ends with
-// EncodeWorkingCopy.
+// engine instead, as a working copy, which the error messages call a draft. Several such runs are
+// like one long cell, which ends with EncodeWorkingCopy.
 //
 // Each variable of the working copy still points to its old item, so that no later run decodes it
 // again. Whatever breaks that link, or closes the instance, destroys the working copy. Such code

@@ -33,7 +33,7 @@ type yaegiEngine struct {
 	broken    bool // a load for boxer failed, or the code called an exit function
 }
 
-// newYaegiEngine creates an instance. closeOutput stops its output.
+// newYaegiEngine creates an instance. The function silence stops its output.
 func newYaegiEngine(opt LoadOptions, silence func(), defs map[string]cell.Hash) (*yaegiEngine, error) {
 	h := newInterpreterHost(opt)
 	h.closeOutput = silence
@@ -119,8 +119,8 @@ func (y *yaegiEngine) TranslateError(err error) error {
 func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus {
 	h := y.host
 	y.unit, y.inCall = u.Number, u.Generated
-	run, cut := context.WithCancel(ctx)
-	defer cut()
+	run, cancelRun := context.WithCancel(ctx)
+	defer cancelRun()
 	declared, err := u.Env.Types()
 	if err != nil {
 		return runStatus{err: err, broken: true}
@@ -128,18 +128,18 @@ func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, 
 	h.declared.Store(declared)
 	h.variables = func() []reflect.Value { return y.variablesOf(u) }
 	h.tracer = tracer{unit: y.unit, generated: y.inCall}
-	h.beginRun(task, s, cut)
+	h.beginRun(task, s, cancelRun)
 	h.withTags(func(t *tagTable) { t.tagged = u.Tagged })
-	returned := h.stopWith(run)
+	afterRun := h.stopWith(run)
 	err = y.yaegi.Run(run, u.Func)
-	returned()
+	afterRun()
 	unfinished := err != nil && run.Err() != nil
 	if e, ok := errors.AsType[*yaegi.CellPanicError](err); ok {
 		h.recordUncaught(e.Value)
 	}
 	code, exited := h.exitCode()
 	switch panicked := h.goroutinePanic(); {
-	case exited && ctx.Err() == nil: // the goroutine that called it blocks forever
+	case exited && ctx.Err() == nil: // the goroutine that called os.Exit blocks forever
 		if err = h.waitExit(); err == nil && code == 0 {
 			err = errExited
 		} else if code != 0 {
@@ -205,8 +205,8 @@ func (y *yaegiEngine) closeForCodec(t types.Type, content reflect.Value, unboxed
 	return reflect.ValueOf(tagged{tag: tag, value: untagged(content.Interface()), form: formOf(unboxed)})
 }
 
-// isUnboxed reports whether a released worker would have the content of an empty interface without
-// a box.
+// isUnboxed reports whether a worker of an earlier release, which has no tags, would hold this
+// content of an empty interface without a box. The codec stores that fact for such workers.
 func isUnboxed(content reflect.Value) bool {
 	t, ok := reflect.TypeAssert[tagged](content)
 	return ok && t.form.isUnboxed()
@@ -247,7 +247,7 @@ func (y *yaegiEngine) donor(t types.Type) (reflect.Value, error) {
 	return v.Index(0), nil
 }
 
-// form returns the run-time type for a declared type. It is loaded for the same reason.
+// form returns the run-time type for a declared type. As in donor, that type is already loaded.
 func (y *yaegiEngine) form(t types.Type) (reflect.Type, error) {
 	text := types.TypeString(t, func(*types.Package) string { return "" })
 	if y.forms[text] == nil {
@@ -280,8 +280,8 @@ func (y *yaegiEngine) namedTypes() (out []*types.Named) {
 	return out
 }
 
-// wrapper is an interpreted function that assigns the variable in to an interface. The
-// result is the only element of the slice out.
+// wrapper is a generated function with the name fn. It converts the value of the variable
+// wrapper.in to an interface, and leaves the result as the only element of the slice wrapper.out.
 type wrapper struct {
 	fn      string
 	in, out reflect.Value
@@ -367,8 +367,8 @@ func (y *yaegiEngine) wrapperFor(iface, t types.Type) (wrapper, error) {
 	return w, nil
 }
 
-// interfaceFor returns the source of an interface in which the interpreter keeps the type t. It
-// compares only the names of methods.
+// interfaceFor returns the source of an interface in which the interpreter keeps the type t. The
+// signature of the method does not matter, because the interpreter compares only names.
 func interfaceFor(t types.Type) string {
 	methods := slices.Collect(types.NewMethodSet(t).Methods())
 	if len(methods) == 0 {

@@ -74,7 +74,8 @@ func nameOfType(t reflect.Value) string {
 	return text
 }
 
-// sameBoxes compares two empty interfaces at a place in the code.
+// sameBoxes implements x == y for two empty interfaces. at is the position of the comparison, for a
+// refusal.
 func (h *interpreterHost) sameBoxes(x, y any, at string) bool {
 	a, _ := openBox(x)
 	b, _ := openBox(y)
@@ -88,7 +89,8 @@ func (h *interpreterHost) sameBoxes(x, y any, at string) bool {
 	return same
 }
 
-// mayShareType reports whether the names of two values allow that they have the same type.
+// mayShareType reports whether two values can have the same type, as far as the names of their
+// types show. A value without a name can have lost it.
 func (h *interpreterHost) mayShareType(a, b box) bool {
 	first, second := h.nameOf(a), h.nameOf(b)
 	switch {
@@ -289,7 +291,7 @@ func (o *boxOpener) openStruct(v reflect.Value, depth int) (any, bool) {
 }
 
 // someType reports whether t, or a type of the namespace inside it, passes a test. It does not
-// enter fields that skip selects.
+// enter the fields for which the function skip returns true.
 func someType(t types.Type, skip func(*types.Struct, int) bool, test func(types.Type) bool) bool {
 	seen := map[types.Type]bool{}
 	var search func(types.Type) bool

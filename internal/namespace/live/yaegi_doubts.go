@@ -12,11 +12,14 @@ import (
 	ns "farm/internal/namespace"
 )
 
-// A value without a tag can have each type of its form. Released workers store such values, and
-// most cells that use them are right. This file refuses the cell only when a result depends on the
-// type of such a value.
+// A value in an empty interface knows the name of its type only through its tag. Without the tag, a
+// 7 can be an int or a "type ID int", because both have the same form, or run-time type. Workers of
+// earlier releases store such bare values, and most cells that use them get the right result. So
+// the functions in this file refuse a cell only when a result depends on the lost name, as with
+// v.(ID) or %T. Their parameter at is the position in the cell, and result describes the operation
+// for the refusal.
 
-// doubtFunctions returns the functions that lowered code calls with an operand and its place.
+// doubtFunctions returns the functions that lowered code calls with an operand and its position.
 func (h *interpreterHost) doubtFunctions() map[string]any {
 	return map[string]any{
 		"DoubtAssertion": h.doubtAssertion,
@@ -39,7 +42,7 @@ func (h *interpreterHost) doubtFunctions() map[string]any {
 }
 
 // refuseUnknown refuses a result that depends on whether a value has the named type. It does
-// nothing for "".
+// nothing if the name is empty, as suspect returns it when there is no doubt.
 func (h *interpreterHost) refuseUnknown(at, result, name string) {
 	if name != "" {
 		h.refuseResult(at, result, whyUnknown(name))
@@ -218,8 +221,8 @@ func comparedParts(v reflect.Value) (list []any) {
 // maxRecordedKeys limits the keys without tags that a run remembers.
 const maxRecordedKeys = 100_000
 
-// meetsTwin records a key without a tag, and reports whether the run has used an equal key that can
-// have another type. It assumes so for a key that it cannot record.
+// meetsTwin records a map key without a tag, and reports whether the run has used an equal key that
+// can have another type. It assumes so for a key that it cannot record.
 func (h *interpreterHost) meetsTwin(key any, name string) (yes bool) {
 	if !isBare(key) {
 		return false
@@ -319,11 +322,13 @@ func (h *interpreterHost) doubtBare(v any, at, result string, u use) {
 	s.search(reflect.ValueOf(&v).Elem(), false)
 }
 
-// use is what code does with a value: one of the constants, or an assertion to an interface with
-// the listed methods.
+// use is an operation on a value. It is one of the constants, or the names of methods separated by
+// spaces for an assertion to an interface. The constants begin with a dot, unlike any method.
 type use string
 
 const (
+	// In this order: any use that depends on the type, a map key, %v, %+v, %#v, and encoding and
+	// decoding JSON.
 	anyUse        use = "."
 	keyUse        use = ".key"
 	printUse      use = ".fmt"
@@ -358,8 +363,8 @@ func (u use) depends(t types.Type) bool {
 	})
 }
 
-// keepsName reports whether a value of type t has its tag, and a variable stores it: if t declares
-// a method.
+// keepsName reports whether the values of type t always have their tags, also after a variable has
+// stored them. That is so if t declares a method.
 func keepsName(t types.Type) bool {
 	n, ok := t.(*types.Named)
 	return ok && slices.ContainsFunc(slices.Collect(n.Methods()), func(m *types.Func) bool { return types.Identical(m.Signature().Recv().Type(), t) })
@@ -370,8 +375,8 @@ type suspectKey struct {
 	use  use
 }
 
-// suspect returns the name of a type that the value v can have although it has no tag, and that
-// matters for a use. It returns "" if there is none.
+// suspect looks for a declared type that the bare value v may have, and for which the use would
+// give another result in Go. It returns the name of that type, or "" if there is no doubt.
 func (h *interpreterHost) suspect(v any, u use) (found string) {
 	if !isBare(v) {
 		return ""

@@ -10,8 +10,10 @@ import (
 	"slices"
 )
 
-// This file refuses results that can be wrong although the type of a value is known, or is known
-// only to the current run.
+// This file refuses results that can be wrong although the type of a value is known. Compiled code,
+// such as package fmt or json, sees only yaegi's run-time type, which can lack methods of the
+// declared type or have others. The file also refuses a run that would store a value without the
+// name of its type, if only this run knows that name.
 
 // refuseHidden refuses a result for which compiled code may see other methods or fields than the
 // named type has.
@@ -95,8 +97,9 @@ var calledMethods = map[use][]reflect.Type{
 	decodeUse:     {reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()},
 }
 
-// borrows reports whether the use finds a method in the run-time type rt that t lacks. Yaegi uses
-// the run-time type time.Duration for "type D time.Duration".
+// borrows reports whether the use would call a method that the run-time type rt has, and the
+// declared type t lacks. For example, yaegi uses the run-time type time.Duration for "type D
+// time.Duration", so package fmt would print a D with Duration.String.
 func (u use) borrows(t types.Type, rt reflect.Type, depth int) bool {
 	n, isNamed := types.Unalias(t).(*types.Named)
 	switch {
@@ -187,8 +190,8 @@ func (h *interpreterHost) keepAllNames(names map[string]bool) bool {
 	return true
 }
 
-// storedWithoutName returns those of the names whose values a variable has in an empty interface. A
-// later cell cannot know that their forms stand for these names.
+// storedWithoutName takes the names of types by their forms, and returns the names of those types
+// whose values a variable holds in an empty interface. A later cell would see only the form.
 func (h *interpreterHost) storedWithoutName(forms map[reflect.Type]map[string]bool) (lost []string) {
 	if len(forms) == 0 {
 		return nil

@@ -31,7 +31,7 @@ type interpreterHost struct {
 
 	mu        sync.Mutex
 	bodyEnded bool // the last statement of the cell was executed
-	bodyLeft  bool // the cell returned or panicked
+	bodyLeft  bool // control has left the cell, by a return or a panic
 	exit      *int // the exit code, if the code called os.Exit or the like
 	blocked   int  // goroutines that called an exit function and now wait forever
 	running   int  // goroutines that the code started
@@ -44,7 +44,7 @@ type interpreterHost struct {
 
 	refused *ns.NotAllowedError // the first operation of the run that yaegi would have got wrong
 
-	table     tagTable
+	table     tagTable               // the names of the types of values in interfaces
 	variables func() []reflect.Value // returns the variables of the run
 	tracer    tracer                 // names the places of the run
 
@@ -59,21 +59,28 @@ func newInterpreterHost(opt LoadOptions) *interpreterHost {
 	return h
 }
 
+// allPackages returns the members of all packages that the host provides, by import path. The
+// package cell.HostPath has the helpers that replace operations which yaegi lacks or gets wrong.
+// The keys are the names under which lowered code calls them.
 func (h *interpreterHost) allPackages() map[string]map[string]any {
 	all := h.packages()
 	all[cell.HostPath] = map[string]any{
+		// The end of the cell, goroutines and select.
 		"End":        h.endBody,
 		"EndProgram": h.endProgram,
 		"Leave":      h.leaveBody,
 		"Go":         h.goFunc,
 		"Select":     h.selectCase,
-		"Starts":     runeStarts,
-		"Runes":      func(s string) []rune { return []rune(s) },
-		"Inner":      func(err error) any { return err },
-		"Value":      unwrapValue,
-		"Links":      wrappedErrors,
-		"SameError":  sameError,
-		"Unwrap":     errors.Unwrap,
+		// The byte offsets and the characters of a string.
+		"Starts": runeStarts,
+		"Runes":  func(s string) []rune { return []rune(s) },
+		// The chain of an error. Inner only passes an error through compiled code as an any.
+		"Inner":     func(err error) any { return err },
+		"Value":     unwrapValue,
+		"Links":     wrappedErrors,
+		"SameError": sameError,
+		"Unwrap":    errors.Unwrap,
+		// Shifts, method values, make and failed assertions, with the panics of Go.
 		"ShiftCount": shiftCount,
 		"Bind":       bindMethod,
 		"CheckMake":  checkMake,
@@ -81,6 +88,8 @@ func (h *interpreterHost) allPackages() map[string]map[string]any {
 		"Missing": func(v any, to, method string) error {
 			return conversionError(fmt.Sprintf("%T is not %s: missing method %s", untagged(v), to, method))
 		},
+		// Built-in functions, and access through pointers. Words marks an operand of print as an
+		// interface.
 		"Recover": h.recovered,
 		"Err":     func(e error) error { return e },
 		"Print":   func(args ...any) { printBuiltin(h.stderr, "", args) },
@@ -91,6 +100,7 @@ func (h *interpreterHost) allPackages() map[string]map[string]any {
 		"Zero":    func(p any) { reflect.ValueOf(p).Elem().SetZero() },
 		"Clear":   func(v any) { reflect.ValueOf(v).Clear() },
 
+		// Comparisons, deferred calls, and the operands of the packages fmt and json.
 		"Equal":          h.equal,
 		"Operands":       h.operands,
 		"RefuseNil":      h.refuseNil,
@@ -107,8 +117,9 @@ func (h *interpreterHost) allPackages() map[string]map[string]any {
 		"OperandFor":     h.operandFor,
 		"Unspaced":       unspaced,
 		"SameBoxes":      h.sameBoxes,
-		"NilPanic":       func() error { return new(runtime.PanicNilError) },
-		"PanicNil":       func() { panic(errNilPointer) },
+		// NilPanic is the value of panic(nil), and PanicNil panics for a nil pointer.
+		"NilPanic": func() error { return new(runtime.PanicNilError) },
+		"PanicNil": func() { panic(errNilPointer) },
 	}
 	maps.Copy(all[cell.HostPath], h.tagFunctions())
 	maps.Copy(all[cell.HostPath], h.doubtFunctions())
@@ -214,6 +225,9 @@ func wrappedErrors(err any) (out []any) {
 // sameError reports whether err, an error of the interpreter, equals target or has a method
 // Is that accepts it.
 func sameError(err any, target error) bool {
+	// An error of a declared type is in a wrapper, whose label has the name of the type and the
+	// whole value. Yaegi itself keeps only one field of a struct there, which the label has as its
+	// part.
 	first, isLabelled := labelOf(err)
 	if second, ok := labelOf(target); isLabelled && ok {
 		return first.name == second.name && reflect.ValueOf(first.whole).Comparable() && first.whole == second.whole
@@ -244,15 +258,17 @@ func unwrapValue(x any) any {
 	return x
 }
 
-// beginRun prepares the host for a run. cancel stops the run after a panic in a goroutine,
+// beginRun prepares the host for a run. The host calls cancelRun after a panic in a goroutine,
 // because other goroutines may wait for that goroutine forever.
-func (h *interpreterHost) beginRun(t *ns.TaskInfo, s *submissions, cut func()) {
+func (h *interpreterHost) beginRun(t *ns.TaskInfo, s *submissions, cancelRun func()) {
 	h.hostPackages.beginRun(t, s)
 	h.stopping, h.stopped = make(chan struct{}), make(chan struct{})
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.bodyEnded, h.bodyLeft, h.exit, h.blocked = false, false, nil, 0
-	h.running, h.panicked, h.cancelRun, h.refused = 0, nil, cut, nil
+	h.bodyEnded, h.bodyLeft = false, false
+	h.running, h.blocked = 0, 0
+	h.exit, h.panicked, h.refused = nil, nil, nil
+	h.cancelRun = cancelRun
 	h.waitingDeferred.Store(0)
 	h.table.beginRun()
 }
@@ -274,27 +290,32 @@ func (h *interpreterHost) endProgram() {
 	}
 }
 
-// stopWith ends the operations on channels that block in selectCase when run ends. Call returned
-// after the interpreter has returned.
-func (h *interpreterHost) stopWith(run context.Context) (returned func()) {
+// stopWith makes the end of a context wake the goroutines that block in selectCase. The caller must
+// call the resulting function after the interpreter has returned. Only then do these goroutines
+// continue.
+func (h *interpreterHost) stopWith(ctx context.Context) (afterRun func()) {
 	stopping, stopped := h.stopping, h.stopped
 	stop := sync.OnceFunc(func() { close(stopping) })
-	forget := context.AfterFunc(run, stop)
+	forget := context.AfterFunc(ctx, stop)
 	return func() {
 		forget()
 		// A context closes its channel before it calls its functions, so forget can prevent a call
 		// that is due.
-		if run.Err() != nil {
+		if ctx.Err() != nil {
 			stop()
 			close(stopped)
 		}
 	}
 }
 
-// selectCase executes a select statement. Each case has three operands: a channel, a
-// pointer to the value, and true for a send or a pointer to the second value for a receive.
-// selectCase returns the index of the selected case, or -1 for the default case. If the run
-// is stopped, it waits until the interpreter has stopped and returns -1.
+// selectCase executes a select statement. Each case has three operands:
+//
+//	case ch <- v:        ch, &v, true
+//	case v, ok = <-ch:   ch, &v, &ok
+//
+// blocks is false if the statement has a default case. selectCase returns the index of the selected
+// case, or -1 for the default case. If the run is stopped, it waits until the interpreter has
+// stopped and returns -1.
 func (h *interpreterHost) selectCase(blocks bool, operands ...any) int {
 	const each = 3
 	cases := make([]reflect.SelectCase, 0, len(operands)/each+1)
@@ -303,7 +324,7 @@ func (h *interpreterHost) selectCase(blocks bool, operands ...any) int {
 		if ch := reflect.ValueOf(operands[i]); ch.IsValid() {
 			c.Chan = ch
 		}
-		if operands[i+2] == true {
+		if isSend := operands[i+2] == true; isSend {
 			c.Dir = reflect.SelectSend
 			if c.Chan.IsValid() {
 				c.Send = reflect.ValueOf(operands[i+1]).Elem()

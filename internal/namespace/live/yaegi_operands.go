@@ -10,8 +10,10 @@ import (
 	"strings"
 )
 
-// This file replaces boxed values by values that the packages fmt and json treat as Go treats the
-// originals.
+// Compiled code cannot call the methods of a value in one of yaegi's boxes. So lowered code passes
+// each operand of the packages fmt and json through this file. It replaces a boxed value by a
+// stand-in that calls the interpreted String, MarshalJSON and so on. If no stand-in would give Go's
+// result, it refuses the cell.
 
 // printed returns an operand for package fmt.
 func (h *interpreterHost) printed(v any, find methodFinder) any {
@@ -285,14 +287,17 @@ func hasOnlyUnexportedFields(t types.Type) bool {
 	return t != nil && someField(t, isUnexported) && !someField(t, func(f *types.Var) bool { return f.Exported() || f.Embedded() })
 }
 
-// refuseMisread refuses a type in which package json would miss one of the methods, or see other
-// fields than in Go.
+// refuseMisread refuses the cell if package json would miss one of the methods in type t, or see
+// other fields than in Go.
 func (h *interpreterHost) refuseMisread(t types.Type, encodes bool, methods ...string) {
 	if isMisread(t, encodes, methods...) {
 		h.refuseBox("package json with", t, "does not show nested methods, embedded fields or unexported fields as Go does")
 	}
 }
 
+// isMisread reports whether package json would treat a value of type t differently than in Go.
+// encodes is true for Marshal and false for Unmarshal, and methods lists the methods that it would
+// look for.
 func isMisread(t types.Type, encodes bool, methods ...string) bool {
 	omitted := func(s *types.Struct, i int) bool { return reflect.StructTag(s.Tag(i)).Get("json") == "-" }
 	misread := func(t types.Type) bool {

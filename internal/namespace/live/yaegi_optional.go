@@ -9,7 +9,8 @@ import (
 )
 
 // This file refuses results for which compiled code misses an optional method of a value, or calls
-// a method that Go would not call.
+// a method that Go would not call. For example, yaegi's wrapper for an error has the method Error,
+// but not the Format of the value inside it.
 
 // doubtMethods examines an operand in which a compiled function looks for the given methods.
 func (h *interpreterHost) doubtMethods(v any, at string, methods ...string) {
@@ -45,8 +46,9 @@ func (h *interpreterHost) doubtPrintedWrapper(v any, at, verb string) {
 	}
 }
 
-// callsSameMethod reports whether a wrapper has one of the methods, and its type t has no earlier
-// one.
+// callsSameMethod reports whether compiled code calls the same method for a wrapper as Go would for
+// the wrapped value of type t. The methods are in the order in which that code looks for them. The
+// result is false if the wrapper has none of them.
 func callsSameMethod(wrapper any, t types.Type, methods ...string) bool {
 	for _, name := range methods {
 		if reflect.ValueOf(wrapper).MethodByName(name).IsValid() {
@@ -59,8 +61,8 @@ func callsSameMethod(wrapper any, t types.Type, methods ...string) bool {
 	return false
 }
 
-// doubtVerb examines a number, a string or a bool in an interface. The note about a wrong verb
-// would lack the name of its type.
+// doubtVerb examines a number, a string or a bool in an interface. For a wrong verb, package fmt
+// prints a note such as %!d(main.Name=x), which would lack the name of the type.
 func (h *interpreterHost) doubtVerb(v any, at, char string) {
 	b, boxed := openBox(v)
 	if !boxed || char == "v" {

@@ -79,7 +79,7 @@ func (h *interpreterHost) refuseNil(typ, iface string) {
 }
 
 // refuseMissed refuses a failed assertion to an interface of the namespace if a value of compiled
-// code has its methods. methods has the name and the type of each one.
+// code has its methods. The list methods has two texts for each method: its name and its type.
 func (h *interpreterHost) refuseMissed(v any, iface string, methods ...string) {
 	content, name := h.content(v)
 	if name != "" || content == nil || !isCompiled(content) {

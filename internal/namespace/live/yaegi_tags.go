@@ -24,8 +24,9 @@ type tagged struct {
 	form  releasedForm
 }
 
-// releasedForm records whether a released worker would have the value in a box. It is a zero that
-// is negative if there would be no box, so that comparisons and maps ignore it.
+// releasedForm records whether a worker of an earlier release would hold the value in a box. The
+// codec stores that fact, so that such workers can read the value. It must not affect == on a
+// tagged value, so it is no bool: it is -0 without a box and +0 with a box, and the two are equal.
 type releasedForm float64
 
 func formOf(unboxed bool) releasedForm {
@@ -50,7 +51,7 @@ func (t tagged) Format(state fmt.State, verb rune) {
 	fmt.Fprintf(state, fmt.FormatString(state, verb), t.tag.host.printed(t, t.tag.host.finder()))
 }
 
-// MarshalJSON implements json.Marshaler, for the same reason.
+// MarshalJSON implements json.Marshaler, for values that lowered code has not opened.
 func (t tagged) MarshalJSON() ([]byte, error) {
 	return json.Marshal(t.tag.host.encoded(t, t.tag.host.finder()))
 }
@@ -131,7 +132,8 @@ func (h *interpreterHost) tagFor(name string, donor reflect.Value, hasText bool)
 	return found
 }
 
-// omits reports whether values of a type get no tags in this run, because others like v have none.
+// omits reports whether the values of the named type get no tags in this run. That is so if other
+// values with the form of v have none, because a value with a tag would not equal them.
 func (h *interpreterHost) omits(name string, v any) (yes bool) {
 	h.withTags(func(t *tagTable) { yes = t.omitted[""] || t.omitted[name] || t.existing.forms[reflect.TypeOf(v)] })
 	return yes
@@ -316,8 +318,10 @@ func (h *interpreterHost) typeNamed(name string) (found types.Type) {
 // empty struct.
 type otherType struct{ _ bool }
 
-// only returns the value in an interface for an assertion to the named type. If the value has
-// another type, it returns otherType, or panics if from has the name of the interface.
+// only prepares the operand of an assertion to the type with the name want. It returns the value in
+// the interface if that can have this type. Otherwise it returns otherType, for which the assertion
+// fails. If from, the name of the interface, is not empty, it panics instead, as a failed assertion
+// does.
 func (h *interpreterHost) only(v any, want, from string) any {
 	content, name := h.content(v)
 	_, inBox := openBox(v)

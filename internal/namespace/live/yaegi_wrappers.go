@@ -24,7 +24,8 @@ func isNil(v reflect.Value) bool {
 }
 
 // holdNil replaces the value in a wrapper by the nil value of its type. The argument points to the
-// interface.
+// interface. Yaegi would make an interface nil that gets a nil pointer, slice or map, so the caller
+// first assigns another value, and then calls holdNil.
 func holdNil(iface any) {
 	slot := reflect.ValueOf(iface).Elem()
 	if !codec.IsWrapper(slot.Elem().Type()) { // the methods are those of an embedded type of the standard library
@@ -62,15 +63,16 @@ func textOfNil(method func() string) func() string {
 	}
 }
 
-// wrapperLabel replaces the value in a wrapper.
+// wrapperLabel takes the place of the value in a wrapper. It adds the name of the type and the
+// whole value, both of which yaegi loses.
 type wrapperLabel struct {
 	name  string // of the value's type, as %T prints it
 	whole any
 	part  any // what yaegi has put there; for a struct, that is its last field
 }
 
-// label puts a label into the wrapper of the value whole. The first argument points to the
-// interface.
+// label puts a label into the wrapper in an interface. iface points to that interface, whole is the
+// value that was assigned to it, and name is the name of the value's type.
 func label(iface, whole any, name string) {
 	slot := reflect.ValueOf(iface).Elem()
 	if isWrapped(slot.Interface()) {

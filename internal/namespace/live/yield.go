@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// Each task that takes over inputs of a batch begins with fresh variables, and repeats the setup.
-// So a run with a slow setup yields later.
+// A run yields when it ends between two inputs, and leaves the remaining inputs to other tasks.
+// Each of these tasks begins with fresh variables, and repeats the setup, which is the top level of
+// the source. So a run with a slow setup yields later.
 //
 // The setup can hide in the first call, for example if sync.OnceValue builds a table. A yield after
 // that call would make every input build the table. If the function uses package variables, the run
 // therefore makes two calls, and the time that only the first one has needed counts as setup.
 
-// setupFactor times the duration of its setup passes before a run yields.
+// A run yields only after its calls have taken setupFactor times as long as its setup.
 const setupFactor = 4
 
 // yieldTimer decides when a run yields. With the zero value it never does.
@@ -33,14 +34,14 @@ func (y *yieldTimer) begin(after, setup time.Duration, usesVariables bool) {
 	y.start(0)
 }
 
-// start sets the timer. The calls have already spent some time beyond the setup.
+// start sets the timer. spent is the time that the calls have taken so far, without the setup.
 func (y *yieldTimer) start(spent time.Duration) {
 	wait := max(y.after, setupFactor*y.setup) - spent
 	y.isLate.Store(wait <= 0)
 	y.timer = time.AfterFunc(wait, func() { y.isLate.Store(true) })
 }
 
-// isDue reports whether the run yields after so many calls, which are at least one.
+// isDue reports whether the run yields now. calls is the number of finished calls, at least 1.
 func (y *yieldTimer) isDue(calls int) bool {
 	if calls == len(y.starts) {
 		y.compareCalls()

@@ -1,9 +1,10 @@
-// Package arguments turns the products of earlier jobs into the arguments of a function, in the
-// same way for cells, programs and handlers.
+// Package arguments turns the results of earlier jobs in a pipeline into the arguments of a
+// function, in the same way for cells, programs and handlers.
 //
 // The agent collects the results as their jobs have stored them, because it does not know the
-// function. It packs those of each input into one value, and the lists that all inputs get into a
-// [Stage]. Whoever knows the parameters then makes JSON of them with a [Converter].
+// function. It packs the results that belong to one input into one value, and the lists that all
+// inputs get into a [Stage]. Whoever knows the parameters then makes JSON of them with a
+// [Converter].
 package arguments
 
 import (
@@ -51,7 +52,8 @@ const (
 	refusalForm        // the text of an error follows, and takes the place of all results
 )
 
-// AppendResult appends a result to those of an input, or to one of Stage.Lists. exact can be nil.
+// AppendResult appends a result to the packed results of an input, or to one of Stage.Lists. exact
+// is the result in the encoding of package codec, or nil if its JSON suffices.
 func AppendResult(b, json, exact []byte, isOutput bool) []byte {
 	form := byte(valueForm)
 	if isOutput {

@@ -19,7 +19,7 @@ import (
 // Input has the arguments of one call.
 type Input struct {
 	JSON  []byte // one value, or an array if there are several arguments
-	Exact []byte // a list of frame.AppendExact; usually nil
+	Exact []byte // the encoded values of which JSON lacks something, from frame.AppendExact; usually nil
 }
 
 // Converter converts the inputs of one task. It is not safe for concurrent use.
@@ -61,6 +61,7 @@ func (c *Converter) Convert(packed []byte) (in Input, err error) {
 	if isArray {
 		in.JSON = append(in.JSON, '[')
 	}
+	// The first arguments belong to this input. The lists, which all inputs share, follow them.
 	for i, t := range c.types[:len(c.types)-len(c.stage.Lists)] {
 		if err := c.add(&in, r, t, i, -1); err != nil {
 			return Input{}, fmt.Errorf("the result of job %s %w", c.stage.Jobs[i], err)
@@ -78,6 +79,7 @@ func (c *Converter) Convert(packed []byte) (in Input, err error) {
 	return in, r.Done()
 }
 
+// convertLists converts the arguments that have all results of a job, each to a JSON array.
 func (c *Converter) convertLists() (*Input, error) {
 	lists := &Input{JSON: make([]byte, 0, c.stage.Size())}
 	for i, packed := range c.stage.Lists {

@@ -164,7 +164,8 @@ type checkedType struct {
 	comparable bool
 	// isUnordered means that the order of the keys of the type does not follow from their bytes.
 	isUnordered bool
-	// hasTwins means that equal keys of the type need not be neighbours with equal bytes.
+	// hasTwins means that two equal keys of the type need not be neighbours with equal bytes, as
+	// with 0 and -0. Only a hash of all keys finds such duplicates.
 	hasTwins bool
 
 	visited bool
@@ -233,6 +234,7 @@ func (c *checker) header() (root int) {
 			c.Fail("a type that cannot exist")
 		}
 	}
+	// Decode compares the header byte by byte, so it must be the one that an encoder would write.
 	planner := NewDescPlanner(&c.Reader, descs)
 	static := planner.PlanOf(roots[0]).SingleTable()
 	dynamic := NewTable(static)

@@ -97,11 +97,11 @@ type decoder struct {
 	static   *TypeTable // of the roots
 	extended bool       // their types include extendedTypes
 	retyped  bool       // the data describes some type or message in an earlier form
-	layouts  layouts    // for mayRefer
+	layouts  layouts    // pairs of old and new types that mayRefer has compared
 
 	recordKeys []string // of the last map[string]any
 
-	blankBytes int // the memory that blank has returned
+	blankBytes int // bytes that the method blank has allocated
 
 	// atEnd has the changes that need the content of all objects. They get the decoder as an
 	// argument, because a closure over it would move each short-lived decoder to the heap.
@@ -120,6 +120,7 @@ func (d *decoder) unit(roots []Root) {
 			pls[i] = ExtendedPlanOf(roots[i].Type, roots[i].Value.Type())
 		}
 		static, header = TableOf(pls)
+		// The encoder needed the types that release 0.1 refuses.
 		d.extended = true
 	}
 	if !bytes.HasPrefix(d.Data, header) {
@@ -258,7 +259,7 @@ func (d *decoder) mapEntries(o *Object) {
 		return
 	}
 	var last []byte
-	twin := 0 // of the last key, see timekeys.go
+	twin := 0 // of the last key; see separateKey
 	for i := range o.Count {
 		key, elem := reflect.New(kp.Type).Elem(), reflect.New(ep.Type).Elem()
 		from := d.Offset
@@ -586,10 +587,11 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 	return nil
 }
 
-// mayBlank reports whether pointers and slices may get new zero values if their struct was empty
-// and has gained a field. The unit does not record which pointers were equal, so each pointer gets
-// a separate value. Only a program accepts that, because it is already deployed. A cell refuses the
-// edit, and keeps its type.
+// mayBlank concerns a struct that was empty when it was stored, and has gained a field since. The
+// unit has no objects for such a struct, and does not record which pointers to it were equal.
+// mayBlank reports whether each pointer and slice may get new zero values of its own. Only a
+// program accepts that, because it is already deployed. A cell refuses the edit, and keeps its
+// type.
 func (d *decoder) mayBlank(pl *Plan) bool {
 	_, inProgram := d.codec.Engine.(ProgramEngine)
 	return inProgram && pl.MinSize == 0

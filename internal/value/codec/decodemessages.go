@@ -15,7 +15,7 @@ import (
 type messageLayout struct {
 	unknown, presence uintptr // offsets
 	singular          []MessageField
-	needBits          []MessageField // fields that count as absent without their presence bit, and are zero if they are absent
+	needBits          []MessageField // fields that the library ignores without their presence bit, and that are zero if absent
 }
 
 // messageLayouts has the results of layoutOfMessage by their types.
@@ -40,9 +40,9 @@ func layoutOfMessage(rt reflect.Type) *messageLayout {
 	return layout
 }
 
-// needsBit reports whether a field belongs to messageLayout.needBits. Only its descriptor has the
-// answer. The names of the methods are constants, because the linker would otherwise keep all
-// methods of the program.
+// needsBit reports whether a field belongs to messageLayout.needBits. Only the field's protobuf
+// descriptor has the answer, and this package can reach that only by reflection. The names of the
+// methods are constants, because the linker would otherwise keep all methods of the program.
 func needsBit(rt reflect.Type, f MessageField) bool {
 	message := reflect.New(rt).MethodByName("ProtoReflect").Call(nil)[0]
 	fields := message.MethodByName("Descriptor").Call(nil)[0].MethodByName("Fields").Call(nil)[0]
@@ -78,7 +78,8 @@ func (d *decoder) finishMessage(pl *Plan, p unsafe.Pointer) {
 	}
 }
 
-// learnFields moves the unknown fields that the code has learned to their places.
+// learnFields parses the unknown fields of a message again. Those that the present code declares
+// become ordinary fields.
 func (d *decoder) learnFields(pl *Plan, p unsafe.Pointer) {
 	layout := layoutOfMessage(pl.Type)
 	for _, f := range layout.singular { // a value that the code has set is newer than an unknown field with its number

@@ -20,7 +20,7 @@ func (m *DescPlanner) PlanOf(number int) *Plan { return m.plan(number, 0) }
 
 func (m *DescPlanner) plan(i, depth int) *Plan {
 	if m.made[i] == nil && depth <= MaxTypeDepth {
-		if named := m.namedWithin(i); named != i { // first, because it can mention type i
+		if named := m.namedWithin(i); named != i { // plan the named type first, because it can mention type i
 			m.plan(named, depth+1)
 		}
 	}

@@ -14,6 +14,9 @@
 // properties of times: a time.Time loses its monotonic reading, and a time in the zone Local of
 // another machine keeps its offset and abbreviation instead of the zone, but is stored as local
 // again.
+// The variables of a unit are its roots. An object is a piece of memory: a root, the target of a
+// pointer, the array behind a slice, or a map. An engine is the interpreter or the compiled program
+// that holds the variables.
 //
 // # Parts
 //
@@ -62,9 +65,9 @@
 // Equal states have equal encodings. The order of the roots, the history of maps and memory
 // addresses do not matter. Objects are numbered in the order in which they are first mentioned. Map
 // entries are ordered by their encoded keys. Pointers as map keys are ordered by the numbers of
-// their objects, or else by the contents that they lead to (see keyorder.go). Encode refuses a map
-// if two of these keys look equal. Only package track numbers objects and types in other orders,
-// and all readers accept them.
+// their objects, or else by the contents that they lead to (see writer.mapByReferences). Encode
+// refuses a map if two of these keys look equal. Only package track numbers objects and types in
+// other orders, and all readers accept them.
 //
 // # Format
 //

@@ -83,7 +83,8 @@ func (c Codec) Encode(roots []Root) ([]Unit, error) {
 	return units, err
 }
 
-// WalkRoots passes the graph of sorted roots to encode, perhaps several times.
+// WalkRoots walks the sorted roots, and calls the given function with their graph, perhaps several
+// times.
 func WalkRoots(c Codec, roots []Root, encode func(*Graph) error) error {
 	// Roots use extendedTypes only if they need them, so that old releases can read the others.
 	// Start without these types, and add them for each refused root.
@@ -219,9 +220,9 @@ type writer struct {
 	static       *TypeTable      // types of the roots
 	dynamic      *TypeTable      // types that occur only in interfaces
 	objs         []*region       // objects by number, from firstNumber on
-	firstNumber  int             // is 0 unless an outline has the earlier objects
+	firstNumber  int             // is 0 except in a PartWriter, whose unit already has the earlier objects
 	out          []byte          // bodies of the objects
-	trialNumbers map[*region]int // object numbers during a trial encoding, see keyorder.go; nil otherwise
+	trialNumbers map[*region]int // object numbers during a trial encoding, see trialEntry; nil otherwise
 	decls        []string        // names of the declarations that functions need
 }
 
@@ -709,7 +710,7 @@ func (w *writer) mapByBytes(pl *Plan, m reflect.Value) error {
 	key, values := reflect.New(pl.Key.Type).Elem(), reflect.MakeSlice(reflect.SliceOf(pl.Elem.Type), n, n)
 	keys := writer{g: w.g, lim: w.lim}
 	encoded := func(i int) []byte { return keys.out[ends[i]:ends[i+1]] }
-	var twins []int // see timekeys.go; nil if the keys have no time
+	var twins []int // twinNumber of each key, which orders equal times; nil if the keys have no time
 	var lastZone *time.Location
 	keyTime := timeIn(pl.Key, key.Addr().UnsafePointer())
 	for i, it := 0, m.MapRange(); it.Next(); i++ {
@@ -762,7 +763,8 @@ func EncodeKey(pl *Plan, p unsafe.Pointer, lim Limits) ([]byte, error) {
 	return w.out, err
 }
 
-// withTypes returns an encoded key with the types that only it mentions before it.
+// withTypes returns the sort key for an encoded map key: the ids of the types that only this key
+// mentions, followed by its bytes.
 func (w *writer) withTypes(key []byte) []byte {
 	var b []byte
 	for _, pl := range w.dynamic.Plans {

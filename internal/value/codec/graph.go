@@ -440,6 +440,7 @@ type content struct {
 // interfaceContent returns the value in the interface at p.
 func (g *Graph) interfaceContent(pl *Plan, p unsafe.Pointer) (content, error) {
 	v := reflect.NewAt(pl.Type, p).Elem()
+	// Yaegi represents some interfaces by a struct, whose zero value is the nil interface.
 	if pl.standIn {
 		if v.IsZero() {
 			return content{}, nil
@@ -495,6 +496,7 @@ func (g *Graph) interfaceContent(pl *Plan, p unsafe.Pointer) (content, error) {
 	c.Elem().Set(v)
 	h.addr = c.UnsafePointer()
 	if pl.Type == reflectType {
+		// A reflect.Type is stored as a sample of the type that it denotes.
 		h.plan, h.boxed = samplePlan(h.plan), false
 	}
 	return h, nil

@@ -28,7 +28,8 @@ func Grow[T any](list []T, n int) []T {
 	return list
 }
 
-// GrowTwice is growIfFull for a node.
+// GrowTwice doubles the capacity of a full list. Unlike growIfFull, it first checks that the node
+// has the memory.
 func GrowTwice[T any](list []T) []T {
 	if len(list) < cap(list) {
 		return list
@@ -45,7 +46,8 @@ func growIfFull[T any](list []T) []T {
 	return slices.Grow(list, max(len(list), 1))
 }
 
-// GrowBuffer prepares a buffer for n more bytes. It leaves a small buffer to append.
+// GrowBuffer prepares a buffer for n more bytes. It returns a small buffer unchanged, because
+// append can safely grow that.
 func GrowBuffer(b []byte, n int) []byte {
 	if len(b)+n < headroom.LargeBytes {
 		return b
@@ -56,7 +58,8 @@ func GrowBuffer(b []byte, n int) []byte {
 // AppendBytes appends bytes of any length.
 func AppendBytes(b, more []byte) []byte { return append(GrowBuffer(b, len(more)), more...) }
 
-// NeedMemory precedes other allocations of about size bytes.
+// NeedMemory panics with a *headroom.Error unless the node can afford the given number of bytes.
+// Call it before a large allocation that does not use Grow.
 func NeedMemory(size int) {
 	if err := headroom.Check(int64(size)); err != nil {
 		panic(err)

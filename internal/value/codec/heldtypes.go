@@ -19,7 +19,7 @@ func HeldTypes(data []byte) (list []reflect.Type, err error) {
 	m := typeMaker{d: &decoder{}, descs: descs, made: make([]*Plan, len(descs))}
 	for i, d := range unit.Descs {
 		if d.IsHeld {
-			_ = Caught(func() { list = append(list, m.plan(i, 0).Type) }) // it needs an engine
+			_ = Caught(func() { list = append(list, m.plan(i, 0).Type) }) // fails for a type that only an engine can find
 		}
 	}
 	return list, nil

@@ -6,15 +6,16 @@ import (
 )
 
 // A unit describes each type once, and so gets one plan for it. But after a change of the
-// declarations, two places that had the same type can have different ones. This file keeps that
-// plan from writing into memory of another type.
+// declarations, two places that had the same type can have different ones. For example, of two
+// fields of the type struct{X int} only one gains a field Y. This file keeps the decoder from using
+// that one plan for memory of another type.
 
 // layouts has the pairs of plans that agree, or whose comparison is under way. It is useless after
 // a pair has disagreed.
 type layouts map[[2]*Plan]bool
 
-// agree reports whether the memory that one plan fills is an equal value for the other. Both can be
-// nil.
+// agree reports whether the memory that the plan old fills is a valid and equal value for the plan
+// now. If one of the plans is nil, both must be.
 func (l layouts) agree(old, now *Plan) bool {
 	pair := [2]*Plan{old, now}
 	if old == now || l[pair] || old.Kind == Refused { // no value of a refused type was stored

@@ -5,7 +5,9 @@ import (
 	"unsafe"
 )
 
-// Object is an object of the unit, in memory.
+// Object is the memory of one object of a unit: a root, the target of a pointer, the array behind
+// slices, or a map. Plan is the type of an element or of the map, and Count is the number of
+// elements or entries.
 type Object struct {
 	Plan  *Plan
 	Form  Form
@@ -23,7 +25,8 @@ const (
 	FormMap    Form = 2
 )
 
-// Size returns the bytes of memory that an object has in the index.
+// Size returns the bytes of memory that an object occupies in an ObjectIndex. A map occupies only
+// the first byte of its header.
 func (x *Object) Size() uintptr {
 	if x.Form == FormMap {
 		return 1

@@ -32,8 +32,9 @@ func NewPartWriter(c Codec, names []string, placed Placement, index ObjectIndex)
 
 var errKeysWithObjects = errors.New("the order of a map's keys depends on the whole unit")
 
-// Walk visits an object or a part of it, and the new objects that it leads to. depth is at least
-// the nesting of the part. admit gets each new object first, and its error ends the walk.
+// Walk visits an object or a part of it, and the new objects that it leads to. depth is an upper
+// bound for the nesting of the part in its object. Walk calls the function admit before it visits a
+// new object, and stops if that returns an error.
 func (p *PartWriter) Walk(x *Object, depth int, admit func(Object) error) (err error) {
 	if x.Form != FormMap && !x.Plan.HasRefs {
 		return nil

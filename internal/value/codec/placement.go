@@ -27,8 +27,8 @@ func DecodeAndPlace(c Codec, data []byte, roots []Root) (*Placement, error) {
 	return &Placement{Objects: d.objs, Types: types, extended: d.extended}, nil
 }
 
-// EachUnit encodes each group of roots that share memory, and passes the unit and its placement to
-// use.
+// EachUnit encodes each group of roots that share memory, and calls the given function with the
+// unit and its placement.
 func (g *Graph) EachUnit(use func(Unit, Placement)) error {
 	sizes := g.leastBytes()
 	for _, roots := range g.rootGroups() {

@@ -68,7 +68,7 @@ type Plan struct {
 	MinSize   int  // least size of an encoded value, in bytes; Decode uses it to limit its allocations
 	Depth     int  // levels of nested arrays and structs
 	HasRefs   bool // values can contain references or can be refused, so Graph.walk must visit them
-	Pins      int  // immutable values whose addresses a value contains, which package track keeps alive
+	Pins      int  // number of strings, interfaces and time zones in a value, which package track keeps alive
 	HasDigits bool // a value contains a big.Int or a big.Rat, whose digits lie outside its memory
 	Len       int  // length of an array type
 	Key       *Plan
@@ -78,7 +78,7 @@ type Plan struct {
 	Reason    string // reason for Refused, see UnserializableError.Reason
 	standIn   bool   // the engine represents this interface type by a struct
 	unnamed   bool   // set while the plan of an unnamed type is being built, before it has an id
-	reshaped  bool   // ID is a struct without a name, and Type is a later form of it
+	reshaped  bool   // ID names an unnamed struct as it was stored, and Type is its changed form
 
 	IsMessage bool // a protobuf message that is stored by its fields, and whose code this process has
 
@@ -268,7 +268,8 @@ type planBuilder struct {
 // types of yaegi do.
 const recursiveID = "recursive"
 
-// WithNamedStructs returns a plan that can encode such types. It returns other plans unchanged.
+// WithNamedStructs returns a plan that can encode the recursive types without names that yaegi
+// makes. It returns other plans unchanged.
 func WithNamedStructs(pl *Plan) *Plan {
 	if !slices.ContainsFunc(pl.SingleTable().Plans, func(p *Plan) bool { return p.ID == recursiveID }) {
 		return pl
@@ -280,7 +281,8 @@ func WithNamedStructs(pl *Plan) *Plan {
 }
 
 // anchorWithin returns the type behind a pointer, slice, array or map type through which that type
-// can mention itself, or nil.
+// can mention itself, or nil. For *Node, where Node has a field of the type *Node, that is Node. It
+// must be planned first, because its name ends the recursion.
 func (b *planBuilder) anchorWithin(t reflect.Type) reflect.Type {
 	for range MaxTypeDepth {
 		k := t.Kind()
@@ -324,8 +326,8 @@ func (b *planBuilder) ofStatic(t types.Type, rt reflect.Type) *Plan {
 	return p
 }
 
-// fillNamed sets the name of a named type. It returns the complete plan if rt is the same type in
-// this process, and nil otherwise.
+// fillNamed sets the name of a named type. It returns the complete plan if p.Type is the compiled
+// type with that name, and nil otherwise.
 func (b *planBuilder) fillNamed(p *Plan, n *types.Named) *Plan {
 	obj := n.Obj()
 	if obj.Pkg() == nil { // error, comparable

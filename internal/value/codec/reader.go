@@ -77,8 +77,7 @@ func (r *Reader) Count(size int) int {
 	return n
 }
 
-// Float reads a float of kind k.
-// float reads a number of the kind Float32 or Float64.
+// Float reads a number of the kind Float32 or Float64.
 func (r *Reader) Float(k Kind) float64 {
 	if k == Float32 {
 		return float64(math.Float32frombits(binary.LittleEndian.Uint32(r.Bytes(4))))

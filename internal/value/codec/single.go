@@ -57,7 +57,8 @@ func encodeFlat(pl *Plan, p unsafe.Pointer, lim Limits) ([]byte, bool) {
 	return w.out, err == nil && len(w.out) <= lim.MaxBytes
 }
 
-// beginFlat writes the bytes of such a unit before its n elements.
+// beginFlat writes the bytes that precede the n elements in a unit of encodeFlat. For a slice,
+// these are the table with its array as the only object, and the root, which refers to object 1.
 func (w *writer) beginFlat(pl *Plan, n int) {
 	table := pl.SingleTable()
 	w.out = append(w.out, table.Header...)

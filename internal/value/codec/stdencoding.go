@@ -57,8 +57,8 @@ var fieldwiseTypes = map[reflect.Type]bool{
 	reflect.TypeFor[json.SyntaxError](): true,
 }
 
-// extendedTypes are further types of this kind. Release 0.1 refuses them, and also
-// describes them as refused inside the description of other types. Variables that contain no
+// extendedTypes are further types that are encoded field by field. Release 0.1 refuses them, and
+// also describes them as refused inside the description of other types. Variables that contain no
 // values of these types keep that description, so that nodes of that release can read them.
 var extendedTypes = func() map[reflect.Type]bool {
 	m := map[reflect.Type]bool{

@@ -30,7 +30,7 @@ var ErrorTypes = sync.OnceValue(func() map[string]reflect.Type {
 		errorOf(time.ParseDuration("")), errorOf(netip.ParseAddr("")), errorOf(netip.ParsePrefix("")), // private types
 		tar.NewWriter(io.Discard).WriteHeader(&tar.Header{Size: -1}),
 	}
-	m := map[string]reflect.Type{StoredID(reflectValue): reflectValue} // so that its fields stay out
+	m := map[string]reflect.Type{StoredID(reflectValue): reflectValue} // keeps addNamedTypes from adding the types of its fields
 	for _, err := range list {
 		addNamedTypes(reflect.TypeOf(err), m)
 	}

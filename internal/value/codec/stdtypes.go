@@ -27,9 +27,9 @@ import (
 	"farm/internal/value/os"
 )
 
-// privateErrors have the private types behind the error constructors of the standard library.
-// These types are encoded field by field, so that errors keep their identity and the errors that
-// they wrap.
+// privateErrors has a value of each private type behind the error constructors of the standard
+// library. These types are encoded field by field, so that errors keep their identity and the
+// errors that they wrap.
 var privateErrors = []error{errors.New(""), fmt.Errorf("%w", io.EOF), fmt.Errorf("%w%w", io.EOF, io.EOF), errors.Join(io.EOF)}
 
 // StdTypes are the named types of the standard library that interfaces may hold, because a

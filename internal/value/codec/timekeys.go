@@ -6,10 +6,10 @@ import (
 	"unsafe"
 )
 
-// Go compares times as keys by the addresses of their zones, which bytes cannot show. So two keys
-// can have equal encodings. Encode refuses such a map. But old releases have stored some, and no
-// entry of those may be lost: Decode gives each repeated key a twin of its zone, and Encode writes
-// the twins in their order again.
+// Go compares times in map keys by the addresses of their zones, which the encoding lacks. So two
+// different keys can have equal encodings. Encode refuses such a map. But old releases have stored
+// some, and no entry of those may be lost: Decode gives each repeated key a twin, which is a
+// numbered copy of its zone, and Encode writes the twins in their order again.
 
 // TimeType is the type time.Time.
 var TimeType = reflect.TypeFor[time.Time]()
@@ -39,8 +39,9 @@ func timeIn(key *Plan, p unsafe.Pointer) *time.Time {
 // twinNumber returns the number of the twin that a time has as its zone, or 0 for any other zone.
 func twinNumber(t time.Time) int { return markOf(t.Location()).twin }
 
-// separateKey changes the time t inside a key until the map lacks that key. It tries the twins
-// after the given number first, and returns the number that it has used.
+// separateKey makes a decoded key differ from all keys in the map m. t points to the time inside
+// the key. If the map has that key, t gets a twin of its zone whose number is greater than after.
+// separateKey returns the twin's number, or 0 if the key was new.
 func (d *decoder) separateKey(m, key reflect.Value, t *time.Time, after int) (twin int) {
 	original := *t
 	for m.MapIndex(key).IsValid() {

@@ -62,7 +62,7 @@ func encodeTime(t time.Time) ([]byte, error) {
 type zoneMark struct {
 	kind byte
 	name string
-	twin int // see timekeys.go
+	twin int // tells apart copies of a zone that keep equal map keys distinct; usually 0
 }
 
 // markOfTime returns the description of a time's zone.
@@ -121,8 +121,8 @@ func markedZone(rules *time.Location, mark zoneMark) *time.Location {
 	return marked.zones[key]
 }
 
-// isFixed reports whether a time's zone has the same offset and abbreviation at all times, as
-// zones of time.FixedZone have.
+// isFixed reports whether a time's zone has the same offset and abbreviation at all times, as zones
+// of time.FixedZone have. It tests other seasons and distant years.
 func isFixed(t time.Time) bool {
 	abbr, off := t.Zone()
 	for _, u := range [...]time.Time{t.AddDate(0, 6, 0), t.AddDate(0, -6, 0), time.Unix(-1<<32, 0).In(t.Location()), time.Unix(1<<30, 0).In(t.Location())} {

@@ -23,7 +23,7 @@ type oldTypePlanner struct {
 	descs []TypeDesc
 	plans map[oldTypeKey]*Plan
 
-	inProgram bool // the caller converts a unit that Decode refuses
+	inProgram bool // the engine is a program, which converts a unit if Decode refuses it
 }
 
 // oldTypeKey identifies a pair of a described type and a current type.
@@ -128,8 +128,8 @@ func (e *oldTypePlanner) needsConversion(i int, now *Plan) bool {
 	return e.inProgram && e.known[i].ID != now.ID
 }
 
-// fieldPlan is plan for a field. A known struct need not fill it, because the outer struct decides
-// the size.
+// fieldPlan is like plan for a field of a struct. If the stored type is a known struct, it may be
+// smaller than the field's present type, because the outer struct decides the size.
 func (e *oldTypePlanner) fieldPlan(i int, now *Plan) *Plan {
 	areStructs := i < len(e.known) && e.known[i].Kind == Struct && now.Kind == Struct
 	mayStay := areStructs && now.Name == "" && !e.needsConversion(i, now)

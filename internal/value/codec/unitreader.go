@@ -11,7 +11,8 @@ type UnitReader struct {
 // ReadHeader reads all type descriptions and the types of the roots.
 func (r *Reader) ReadHeader() (descs []TypeDesc, roots []int) { return r.readHeader(len(r.Data)) }
 
-// readHeader is ReadHeader with the limit of checkTypes.
+// readHeader implements ReadHeader. limit is the greatest size of a value that it computes exactly,
+// in bytes; see checkTypes.
 func (r *Reader) readHeader(limit int) (descs []TypeDesc, roots []int) {
 	if v := r.Byte(); v != formatVersion {
 		r.Fail("it has format version %d, and this farm reads version %d", v, formatVersion)

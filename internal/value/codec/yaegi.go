@@ -33,9 +33,9 @@ type Boxer struct {
 	// an empty interface. Both can be nil.
 	Open  func(content reflect.Value) (_ reflect.Value, differs bool)
 	Close func(t types.Type, content reflect.Value, unboxed bool) reflect.Value
-	// Unboxed reports whether a released worker would have the content of an empty interface
-	// without a box. The encoding then has the type of the value, but does not ask for a box. Close
-	// gets that fact back. Unboxed can be nil.
+	// Unboxed reports whether a worker of an earlier release would hold the content of an empty
+	// interface without a box, which is the struct described above. The encoding then has the type
+	// of the value, but does not ask for a box. Close gets that fact back. Unboxed can be nil.
 	Unboxed func(content reflect.Value) bool
 	// Aliased is set if a value in an interface is also the memory of a variable. The interpreter
 	// does not always copy a value that is assigned to an interface. The encoding has a separate
@@ -94,8 +94,8 @@ func (b *Boxer) Unbox(iface types.Type, v reflect.Value) (t types.Type, inner re
 func (b *Boxer) isUnboxed(content reflect.Value) bool { return b.Unboxed != nil && b.Unboxed(content) }
 
 // storesOnlyForm reports whether an empty interface stores a value of type t without the name of
-// the type. Released workers find a named type only if it declares a method or implements a
-// declared interface.
+// the type. Workers of earlier releases find a named type only if it declares a method or
+// implements a declared interface.
 func (b *Boxer) storesOnlyForm(t types.Type, rt reflect.Type) bool {
 	if p, ok := t.(*types.Pointer); ok {
 		t = p.Elem()

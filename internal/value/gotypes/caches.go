@@ -176,7 +176,7 @@ func (s *cacheSweep) follow(v reflect.Value) {
 		s.visitElements(v)
 	default:
 		for key, element := range v.Seq2() {
-			s.visitCopy(key) // it can be a pointer
+			s.visitCopy(key) // a key can point to a struct with a cache
 			if emptied := s.visitCopy(element); emptied.IsValid() {
 				v.SetMapIndex(key, emptied)
 			}

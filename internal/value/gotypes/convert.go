@@ -94,6 +94,7 @@ func (m Mode) convert(p part, to *codec.Plan) []byte {
 	return (&converter{mode: m}).root(p, to)
 }
 
+// root converts a part to a type, and returns it as a unit with one root.
 func (c *converter) root(p part, to *codec.Plan) []byte {
 	table := to.SingleTable()
 	c.copying = c.mode.needsCopies(p)
@@ -114,7 +115,8 @@ func (c *converter) root(p part, to *codec.Plan) []byte {
 	return unit
 }
 
-// unit returns the unit whose roots are the present objects.
+// unit writes the result. Its roots are the objects that c.objects has at the start; writing them
+// adds the others.
 func (c *converter) unit(table *codec.TypeTable, header []byte) []byte {
 	c.roots, c.dynamic, c.made = len(c.objects), codec.NewTable(table), map[identity]int{}
 	for ; c.current < len(c.objects); c.current++ {
@@ -133,7 +135,7 @@ func (c *converter) unit(table *codec.TypeTable, header []byte) []byte {
 type converter struct {
 	mode    Mode
 	strict  bool // refuse unknown fields even if they are zero, and too few elements for an array
-	bitwise bool // see bitwiseNumber
+	bitwise bool // numbers must keep their binary value, not only their decimal digits
 	dynamic *codec.TypeTable
 	out     []byte
 	objects []convertedObject
@@ -153,7 +155,7 @@ type converter struct {
 	// for a struct has.
 	meetsJSONType bool
 
-	copying bool // see needsCopies
+	copying bool // shared slices or pointers get separate copies, see needsCopies
 	private bool // an unexported field leads to the value that is being written
 
 	evolution *evolution // nil unless the roots are the fields of a receiver
@@ -198,8 +200,9 @@ func (c *converter) fail(format string, args ...any) {
 
 func (c *converter) uint(n int) { c.out = binary.AppendUvarint(c.out, uint64(n)) }
 
-// refer writes the number of an object. It adds the object unless the same value has become one
-// before.
+// refer writes the number of the object for a value. It adds o as a new object, unless the value
+// with this identity already has an object that it may share. References from unexported fields
+// always share.
 func (c *converter) refer(id identity, o convertedObject) {
 	if id.exists() {
 		id.to = cached(&c.types, id.to.ID, func() *codec.Plan { return id.to })
@@ -242,7 +245,7 @@ func (c *converter) body(o convertedObject) {
 	}
 }
 
-// step is value for a part inside the current one.
+// step writes a part inside the current one, and adds s to the path for error messages.
 func (c *converter) step(s pathStep, p part, to *codec.Plan) {
 	if len(c.path) > codec.DefaultMaxDepth {
 		panic(&codec.LimitError{What: "MaxDepth", Limit: codec.DefaultMaxDepth, Got: len(c.path)})
@@ -318,7 +321,7 @@ func (c *converter) withoutPointers(p part) part {
 	return p.resolved()
 }
 
-// direct is value for a part and a type that are neither pointers nor interfaces.
+// direct writes a part as a value of a type. Neither of the two is a pointer or an interface.
 func (c *converter) direct(p part, to *codec.Plan) {
 	isJSON := valuejson.HoldsJSON(p.desc()) || valuejson.IsRawMessage(to) || valuejson.IsNumber(to)
 	switch {

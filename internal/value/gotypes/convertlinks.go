@@ -59,7 +59,8 @@ func (c *converter) askForLinks() {
 	c.needsLinks = true
 }
 
-// linkedUnit is unit for roots whose types are versions of the types in an old unit.
+// linkedUnit converts the roots of an old unit to other versions of their types, and keeps all
+// references into other values.
 func (c *converter) linkedUnit(old *openUnit, roots []convertedObject, table *codec.TypeTable, header []byte) []byte {
 	c.links = &links{unit: old, targets: map[location][]*linkTarget{}, mapTypes: map[int]string{}, rewritten: map[int]string{}}
 	for i, root := range roots {
@@ -150,8 +151,8 @@ func (c *converter) referInto(t *linkTarget, steps []int) {
 	}
 }
 
-// outermost returns the outermost target in which the value of a reference has a type, or nil, and
-// the new steps to that value.
+// outermost returns the outermost target that contains the value of a reference with the wanted new
+// type, and the new steps from that target to the value. The target is nil if there is none.
 func (c *converter) outermost(r codec.Reference, want *codec.Plan) (*linkTarget, []int) {
 	for depth := range len(r.Steps) + 1 {
 		for _, f := range []codec.Form{codec.FormSingle, codec.FormArray} {
@@ -268,8 +269,8 @@ func pathsToEmbedded(pl *codec.Plan, want *codec.Plan) (paths [][]int) {
 	return paths
 }
 
-// keepsLinksOf reports whether a part belongs to a unit whose references the converter keeps.
-// byText reads other units.
+// keepsLinksOf reports whether a part belongs to the unit whose references the converter keeps. The
+// temporary units that byText makes from JSON do not.
 func (c *converter) keepsLinksOf(p part) bool { return c.links != nil && c.links.unit == p.openUnit }
 
 // checkMapType warns if a map gets two new types.

@@ -14,12 +14,12 @@ import (
 // This file converts between two versions of a protobuf message, whose fields match by name or
 // number. A field that has kept its shape stays a field, with all its sharing. Any other one joins
 // the unknown fields in the wire format, from which the decoder takes what the new version knows
-// (see learnFields).
+// (see learnFields in package codec).
 
-// isMessageVersion reports whether a type is another version of a part's message. Each can be the
-// text with which a message stores itself. Two messages with different names can have nothing in
-// common, so their fields must agree. They need not if the user has replaced one by the other in a
-// receiver.
+// isMessageVersion reports whether a type is another version of a part's message. Either side can
+// be the string in which a message stores itself. Two messages with different names may be
+// unrelated, so each stored field must keep its name and its number. With inReceiver, a stored
+// field may also be gone, because the user has replaced one message by the other there.
 func (p part) isMessageVersion(to *codec.Plan, inReceiver bool) bool {
 	if !isNamedString(to) && !to.HasMessageFields() {
 		return false
@@ -47,8 +47,8 @@ func (p part) isMessageVersion(to *codec.Plan, inReceiver bool) bool {
 
 func isNamedString(pl *codec.Plan) bool { return pl.Kind == codec.String && pl.Name != "" }
 
-// haveSameName reports whether two types have the same name, apart from the additions of
-// programTypes.nameOf.
+// haveSameName reports whether two types have the same name, apart from the prefix and the suffix
+// that a namespace can add: Order, shop_Order and OrderType agree.
 func haveSameName(a, b *codec.Plan) bool {
 	x, y := "_"+strings.TrimSuffix(a.Name, "Type"), "_"+strings.TrimSuffix(b.Name, "Type")
 	return strings.HasSuffix(x, y) || strings.HasSuffix(y, x)
@@ -266,7 +266,7 @@ type messageValue struct {
 	target    *codec.MessageField // nil if the other version lacks the field
 	container part                // the field of the struct
 	value     part                // differs from container in a oneof
-	marked    bool                // it gets a presence bit
+	marked    bool                // it gets a presence bit, with which protobuf's Opaque API marks a field as set
 	undecoded []byte              // instead of value: the wire format of a lazy field
 }
 

@@ -103,6 +103,7 @@ func (c *converter) number(p part, to *codec.Plan) {
 	}
 }
 
+// integer writes the bits from asInteger as an integer of a kind.
 func (c *converter) integer(bits uint64, k codec.Kind) {
 	switch {
 	case k == codec.Int8 || k == codec.Uint8:

@@ -10,10 +10,11 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// Without a declaration, exported data travels as a tree, as it would in JSON. So two rows that
-// begin with the same slice can change independently. The mode Loose copies slices, and the mode
-// Plain also copies pointers and maps. A value with a cycle has no tree, and unexported fields have
-// no JSON, so both keep their references. So does a value whose tree is too large.
+// If a client has not declared a variable, the exported data of its value travels as a tree, as it
+// would in JSON: each reference gets its own copy of the target. So two rows that begin with the
+// same slice can change independently. The mode Loose copies slices, and the mode Plain also copies
+// pointers and maps. A value with a cycle has no tree, and unexported fields have no JSON, so both
+// keep their references. So does a value whose tree is too large.
 
 // maxCopiedBytes limits the size that copies add to a value. No release has stored a larger tree.
 const maxCopiedBytes = 128 << 20
@@ -23,7 +24,8 @@ func (m Mode) copiesForm(f codec.Form) bool {
 	return m == Plain || (m == Loose && f == codec.FormArray)
 }
 
-// needsCopies reports whether the exported data of a part has a tree, and reaches an object twice.
+// needsCopies reports whether the exported data of a part reaches an object twice, and can be
+// expanded to a tree.
 func (m Mode) needsCopies(p part) bool {
 	w := m.walkSharing(p, nil)
 	return w.hasTree && w.shares
@@ -94,6 +96,8 @@ func (m Mode) walkSharing(p part, ranges *arrayRanges) (w sharingWalk) {
 	return w
 }
 
+// sharingWalk finds shared objects in the exported data of a unit, and measures the tree that their
+// copies would make.
 type sharingWalk struct {
 	mode      Mode
 	ranges    *arrayRanges     // can be nil
@@ -109,6 +113,8 @@ type sharingWalk struct {
 // openTarget is the size of a target that the walk has not left yet.
 const openTarget = -1
 
+// isAcyclic reports whether the exported data of a part has no cycle, and its tree fits the
+// remaining bytes.
 func (w *sharingWalk) isAcyclic(p part, depth int) bool {
 	p = p.content()
 	switch {

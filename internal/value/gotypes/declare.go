@@ -87,7 +87,8 @@ type declaredType struct {
 	source string
 }
 
-// translate returns the namespace's type for a type, which path leads to.
+// translate returns the namespace's type for a type of the other program. path is the place of that
+// type in the value, for error messages.
 func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 	if t, known := d.named[from]; known {
 		return t

@@ -12,12 +12,13 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// This file describes types for the check before a deployment, which follows the rules of
-// evolve.go.
+// Before a deployment, a client checks that the new version of a program can read the values that
+// the old version has stored. This file describes the program's types for that check, which follows
+// the same rules as part.isVersionOf.
 
 // Describe adds the types of the fields to a description, and sets Fields and Declared of a struct.
-// isOwn reports whether a package belongs to the program's module. Afterwards the receiver serves
-// no namespace.
+// isOwn reports whether a package belongs to the program's module. Afterwards the receiver must not
+// be used for a namespace.
 func (r *Receiver) Describe(to *schema.Description, s *schema.Struct, isOwn func(pkg string) bool) {
 	s.Declared = declaredNames(r.Schema())
 	d := describer{to: to, refs: map[describedKey]schema.Ref{}, receiver: r, isOwn: isOwn}
@@ -62,7 +63,8 @@ type describer struct {
 	isOwn    func(pkg string) bool
 }
 
-// describedKey identifies a type. It can have several plans, because their cache forgets.
+// describedKey identifies a type. A plan cannot serve as the key, because the codec's cache can
+// drop it and make another one for the same type.
 type describedKey struct {
 	rt reflect.Type
 	id string

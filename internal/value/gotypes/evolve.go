@@ -116,15 +116,16 @@ func (p part) placesIn(to *codec.Plan) []place {
 	})
 }
 
+// placeFinder matches the fields of a stored struct with the fields of another version, to.
 type placeFinder struct {
 	to       *codec.Plan
 	taken    [][]int                // paths of the fields that have not moved
-	homeless map[string][]*place    // the other fields, by their names
+	homeless map[string][]*place    // the stored fields that have no place yet, by their names
 	pointers map[string]*codec.Plan // the structs behind the embedded pointers among them
 	visits   int
 }
 
-// visit limits the fields of a struct together with its embedded structs.
+// visit counts a visited field, and panics with a *codec.LimitError if there are too many.
 func (f *placeFinder) visit() {
 	f.visits++
 	if f.visits > codec.MaxTypes {
@@ -132,8 +133,8 @@ func (f *placeFinder) visit() {
 	}
 }
 
-// keep returns the places of the fields that have not moved. in is the struct's other version,
-// which path leads to, or nil.
+// keep returns the places of the fields that have not moved, and records the others as homeless.
+// The plan is the struct's other version, or nil if it has none. path leads from f.to to that plan.
 func (f *placeFinder) keep(p part, in *codec.Plan, path []int) []place {
 	places := make([]place, len(p.desc().Fields))
 	for i, from := range p.plan().Fields {

@@ -16,8 +16,9 @@ type evolution struct {
 	structs map[*codec.Plan]*codec.Plan // results of presentStruct
 }
 
-// evolve returns a unit with the present types of its fields. It has the results of
-// Receiver.convert.
+// evolve converts a stored unit to the present types of the receiver's fields. Like
+// Receiver.convert, it returns neither a unit nor an error if the decoder's error explains the
+// difference better.
 func (r *Receiver) evolve(unit []byte, roots []codec.Root) ([]byte, error) {
 	u := openRoot(unit, len(roots)-1, valuejson.MarshalOptions{}).openUnit
 	if u.roots != len(roots) {

@@ -17,9 +17,10 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// The JSON methods of a type with the mark InGoForm exist only in its program. The JSON that farm
-// writes and reads for such a type is foreign to it: 1200 where the program says 12, or {} for a
-// decimal. This file has the warning for readers of that JSON, and the check for writers.
+// A namespace gets the types of a program without their methods, and marks those that have JSON
+// methods with InGoForm. The JSON that farm writes and reads for a marked type is called foreign,
+// because it differs from the program's: 1200 where the program says 12, or {} for a decimal. This
+// file has the warning for readers of that JSON, and the check for writers.
 
 // hasOwnJSON reports whether a declared type needs the mark InGoForm: it has JSON methods, or
 // stores itself.
@@ -62,8 +63,8 @@ type search struct {
 	fields map[int][]jsonfields.Field[int] // by type number
 }
 
-// findIn is find for a root. It finds nothing in a unit that it cannot read, which whoever writes
-// the JSON reports.
+// findIn is find for a root. It finds nothing in a damaged unit; the code that writes the JSON
+// reports the damage.
 func (s *search) findIn(unit []byte, index int, test func(part) *codec.MismatchError) (found *codec.MismatchError) {
 	_ = codec.Caught(func() { found = s.find(openRoot(unit, index, valuejson.MarshalOptions{}), test, 0) })
 	return found
@@ -73,7 +74,8 @@ func (s *search) fieldsOf(p part) []jsonfields.Field[int] {
 	return cached(&s.fields, p.typ, func() []jsonfields.Field[int] { return valuejson.AllFields(p.typ, p.Shape) })
 }
 
-// find returns the first finding of a test, with its path.
+// find calls test for a part and for all parts inside it. It returns the first result that is not
+// nil, with the path to that part.
 func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *codec.MismatchError {
 	p = p.content()
 	if depth > codec.MaxJSONDepth {
@@ -219,6 +221,8 @@ func openWhole(unit []byte) (p part, err error) {
 	return p, err
 }
 
+// replacementCheck compares the value from JSON with the stored value, to find a change of a marked
+// type.
 type replacementCheck struct {
 	Replacement
 	stored  part

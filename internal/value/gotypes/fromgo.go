@@ -81,13 +81,14 @@ func (m Mode) sentPlan(pl *codec.Plan) *codec.Plan {
 	return cache.Load()
 }
 
-// sentPlanner derives the plans of sentPlan.
+// sentPlanner derives the plan with which a Go type is sent from its ordinary plan. It drops the
+// fields that stay behind, and replaces a type by its JSON if a method writes that.
 type sentPlanner struct {
 	exact     bool
 	onlyPlain bool // leave out the unexported fields that can have values which cannot be stored
 	made      map[sentKey]*codec.Plan
 
-	byFields func(*codec.Plan) bool // see planByFields; can be nil
+	byFields func(*codec.Plan) bool // chooses types that travel by their fields although they could store themselves; can be nil
 }
 
 // finished returns the finished plan for a type.
@@ -103,6 +104,7 @@ func (s *sentPlanner) finished(pl *codec.Plan) *codec.Plan {
 	return sent
 }
 
+// sentKey identifies a plan in sentPlanner.made.
 type sentKey struct {
 	from    *codec.Plan
 	byValue bool // the type has JSON methods that need a pointer, and there is none

@@ -14,8 +14,9 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// This file looks for data in the gaps of a JSON text. Such data would be missing in a file, or
-// would be cleared by a set.
+// A gap is a part of a type about which a JSON text says nothing, such as a field with the tag
+// `json:"-"`. This file looks for data in the gaps. Such data would be missing in a file, or would
+// be cleared by a set.
 
 // MayHaveGaps reports whether JSON can lack a part of a unit. It needs only the beginning of the
 // unit.
@@ -36,8 +37,8 @@ func mayHaveGaps(d codec.TypeDesc) bool {
 	})
 }
 
-// dataIn returns a test for search.find that finds data in a gap. ignores, which can be nil,
-// excludes fields.
+// dataIn returns a test for search.find that finds data in a gap. The test skips the fields for
+// which the function ignores, which can be nil, returns true.
 func dataIn(gaps valuejson.Gaps, ignores func(part, jsonfields.Field[int]) bool) func(part) *codec.MismatchError {
 	type typeGaps struct {
 		fields  []jsonfields.Field[int]
@@ -84,6 +85,8 @@ func CheckShown(unit []byte, index int, j []byte, opt valuejson.MarshalOptions) 
 	if lacking == nil {
 		return "", nil
 	}
+	// Missing data is only a warning, unless the JSON shows nothing at all of the struct that has
+	// it.
 	emptied := lacking
 	if hasValues := len(bytes.Trim(j, "[]{},")) > 0; hasValues {
 		isPartial := func(p part, f jsonfields.Field[int]) bool {

@@ -17,7 +17,7 @@ import (
 // bytes.
 const maxExecutable = 1 << 31
 
-// inExecutable has an address in the data of the executable.
+// inExecutable exists only for its address, which is in the data of the executable.
 var inExecutable byte
 
 // globals has the names of package-level variables by the pointers that they hold.
@@ -32,9 +32,9 @@ func (r *Receiver) RefuseGlobal(name string, pointer reflect.Value) {
 // starts quickly.
 const maxSharedValues = 2000
 
-// WatchGlobal makes the codec warn of the pointers in a package-level variable. Decoded times get
-// the zones in it. With deep, it follows pointers, and nothing may change their targets during the
-// call.
+// WatchGlobal makes the codec warn of the pointers in a package-level variable. If the variable has
+// a time zone, decoded times in that zone get the same *time.Location. If deep is set, WatchGlobal
+// follows pointers, and nothing may change their targets during the call.
 func (r *Receiver) WatchGlobal(name string, variable reflect.Value, deep bool) {
 	queue := []reflect.Value{variable}
 	add := func(v reflect.Value) bool {

@@ -35,6 +35,8 @@ func (u *openUnit) hasJSONForm() bool {
 	return slices.ContainsFunc(u.Descs, func(d codec.TypeDesc) bool { return valuejson.IsMarshaled(&d) })
 }
 
+// hasNoNames reports whether a type consists only of predeclared types, without structs. A variable
+// that has got its type from JSON has such a type.
 func hasNoNames(pl *codec.Plan) bool {
 	return consistsOf(pl, func(*codec.Plan) bool { return false }, false)
 }

@@ -34,6 +34,7 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 		return nil, "", &codec.MismatchError{Reason: "the value has no type in JSON"}
 	}
 	if p.resolved().kind() == codec.Struct {
+		// This mode shows only the exported fields.
 		p.mode = unstated
 		exported := p.resolved().variableType()
 		hasNumbers := exported == valuejson.MapPlans[valuejson.IntPlan] || exported == valuejson.MapPlans[valuejson.FloatPlan]
@@ -101,7 +102,7 @@ func (p part) variableType() *codec.Plan {
 	return pl
 }
 
-// scalarType is valuejson.Document.ScalarType for a resolved part. FitsFloat is false for an
+// scalarType is valuejson.Document.ScalarType for a resolved part. fitsFloat is false for an
 // integer that a float64 cannot hold.
 func (p part) scalarType() (pl *codec.Plan, fitsFloat bool) {
 	switch k := p.kind(); {
@@ -183,8 +184,8 @@ func stdType(pl *codec.Plan) reflect.Type {
 	return cmp.Or(codec.StdTypes[pl.ID], codec.ErrorTypes()[pl.ID])
 }
 
-// consistsOf reports whether a type consists of predeclared types and accepted named ones, and
-// perhaps of structs.
+// consistsOf reports whether a type consists of predeclared types, and of named types for which
+// accept returns true. If structs is set, unnamed structs with exported fields count too.
 func consistsOf(pl *codec.Plan, accept func(*codec.Plan) bool, structs bool) bool {
 	switch {
 	case pl == nil:

@@ -8,8 +8,8 @@ import (
 	"farm/internal/value/codec"
 )
 
-// isPlainList reports whether a type of Numbers consists of nested slices around numbers, or around
-// arrays of numbers.
+// isPlainList reports whether a result of numbersType consists of nested slices around numbers, or
+// around arrays of numbers.
 func isPlainList(rt reflect.Type) bool {
 	if rt.Kind() != reflect.Slice {
 		return false
@@ -24,8 +24,8 @@ func isPlainList(rt reflect.Type) bool {
 	return hasMemory && rt.Kind() <= reflect.Complex128
 }
 
-// listFiller is the short way of Numbers for plain lists. Floats and bytes are stored as they lie
-// in memory, so their rows need no copy.
+// listFiller is the fast path of the function Numbers for nested slices of numbers. Floats and
+// bytes are stored as they lie in memory, so their rows need no copy.
 type listFiller struct {
 	// left is the number of stored bytes that it may still copy. They run out only if many rows
 	// share their memory. Decode keeps such rows shared, where copies could fill the machine.

@@ -138,7 +138,7 @@ func (p part) hasPointee() bool {
 	return p.kind() == codec.Pointer && !p.isNil() && p.read().Byte() != codec.TagStd
 }
 
-// pointee returns the target of such a pointer.
+// pointee returns the target of a pointer for which hasPointee is true.
 func (p part) pointee() part {
 	r := p.ref()
 	switch {
@@ -197,9 +197,9 @@ func (p part) span() (first part, n int) {
 	return p.part(d.Elem, p.Offset), r.Len
 }
 
-// run yields n consecutive values, of which p is the first. The iterators of part avoid iter.Seq2,
-// for which the compiler would repeat the methods of part's embedded field in each package that
-// imports this one.
+// run yields n consecutive values, such as the elements of a slice, of which p is the first. The
+// iterators of part avoid iter.Seq2, for which the compiler would repeat the methods of part's
+// embedded field in each package that imports this one.
 func (p part) run(n int) func(func(int, part) bool) {
 	return func(yield func(int, part) bool) {
 		for i := 0; i < n && yield(i, p); i++ {
@@ -334,6 +334,7 @@ func (p part) named() (list []namedPart) {
 		if !x.exists() || x.isOmittedBy(m) {
 			continue
 		}
+		// In a type such as "type Day time.Time", UTC is a nil pointer in this field.
 		if m.Name == "loc" && x.isUTCZone() {
 			continue
 		}
@@ -381,10 +382,11 @@ func (p part) receivedBy(m *member) part {
 type fieldMatch struct {
 	members  []member // of the receiver
 	direct   bool     // the receiver has each field of a struct under the same Go name
-	targets  []int    // then: for each of these fields, the index of the receiver's field
-	sameTags bool     // then: the fields also have the same names in JSON
+	targets  []int    // if direct: for each of these fields, the index of the receiver's field
+	sameTags bool     // if direct: the fields also have the same names in JSON
 }
 
+// match pairs the fields of a part with the fields of the struct that receives it.
 func (p part) match(to *codec.Plan) *fieldMatch {
 	return cached(&p.matches, typePair{p.typ, to}, func() *fieldMatch {
 		m := &fieldMatch{members: membersOf(to), direct: p.kind() == codec.Struct, sameTags: true}

@@ -12,16 +12,16 @@ import (
 	"farm/internal/value/codec"
 )
 
-// Without a declaration, farm cannot know whether an unexported field is data, or a cache, a secret
-// or a dependency of its process. So it refuses such a field in the user's own types. The user
-// cannot tag the fields of a library, so those travel.
+// Unless a client has declared a variable with tasks.DeclareVar, farm cannot know whether an
+// unexported field is data, or a cache, a secret or a dependency of its process. So it refuses such
+// a field in the user's own types. The user cannot tag the fields of a library, so those travel.
 
 func isPrivateField(name string, embedded bool) bool { return !embedded && !token.IsExported(name) }
 
 // EncodeAndWarn is Encode for a client. Without a declaration, it returns a *codec.MismatchError if
 // an unexported field of the user's own types has data. If such a field of a library has a value
-// that cannot be stored, only plain ones travel, and it calls warn. It also calls warn if the
-// stored value shares less memory than v.
+// that cannot be stored, only the unexported fields with plain data travel, and it calls warn. It
+// also calls warn if the stored value shares less memory than v.
 func (m Mode) EncodeAndWarn(v reflect.Value, warn func(message string)) ([]byte, error) {
 	if m == Exact {
 		return encodeDeclared(v, warn)
@@ -134,6 +134,7 @@ func (s *privateSearch) push(v reflect.Value, sent *codec.Plan) {
 	}
 }
 
+// isSuspect reports whether the values of a type can have a guarded field, also in an interface.
 func (s *privateSearch) isSuspect(sent *codec.Plan) bool {
 	return sent != nil && sent.Kind > codec.String && cached(&s.suspect, sent, func() bool {
 		return slices.ContainsFunc(sent.SingleTable().Plans, func(pl *codec.Plan) bool {
@@ -219,5 +220,5 @@ func isOwnTime(pl *codec.Plan) bool {
 	return pl.Kind == codec.Struct && pl.Type.ConvertibleTo(reflect.TypeFor[time.Time]())
 }
 
-// isUTCZone reports whether a part is the nil zone of such a type.
+// isUTCZone reports whether a part is a nil *time.Location, which stands for UTC in a time.
 func (p part) isUTCZone() bool { return p.isNil() && p.plan().ID == "*time.Location" }

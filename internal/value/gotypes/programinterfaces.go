@@ -14,7 +14,7 @@ import (
 
 // This file lets the interfaces of a program hold the types of all linked packages.
 
-// Unbox implements Engine. It accepts each storable type that a new process would find, and
+// Unbox implements codec.Engine. It accepts each storable type that a new process would find, and
 // declares it.
 func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
 	p, known := t.held[v.Type()]
@@ -82,12 +82,12 @@ func (t *programTypes) clone() *programTypes {
 	}
 }
 
-// Box implements Engine.
+// Box implements codec.Engine.
 func (t *programTypes) Box(_ types.Type, _ reflect.Type, _ types.Type, v reflect.Value) (reflect.Value, error) {
 	return v, nil
 }
 
-// Named implements Engine.
+// Named implements codec.Engine.
 func (t *programTypes) Named(pkg, name string) (types.Type, reflect.Type, error) {
 	if p := t.declared[name]; p != nil && pkg == codec.DeclaredPath {
 		return p.Static, p.Type, nil
@@ -105,8 +105,8 @@ func (t *programTypes) Named(pkg, name string) (types.Type, reflect.Type, error)
 }
 
 // indexLinked returns a function that lists the types of the executable by their ids. A type that
-// cells cannot import has its names in the namespace, and also its own id, because a type of their
-// libraries can contain it.
+// cells cannot import is listed under the names that it can have in the namespace. It is also
+// listed under its own id, because a type that cells can import may contain it.
 func (t *programTypes) indexLinked() func() map[string][]reflect.Type {
 	return sync.OnceValue(func() map[string][]reflect.Type {
 		index := map[string][]reflect.Type{}

@@ -27,13 +27,13 @@ type programTypes struct {
 	globals    globals       // pointers that are refused
 	shared     globals       // pointers that get a warning
 
-	receiver reflect.Type                     // while it is planned
-	onlyCopy bool                             // no type stores itself
-	started  bool                             // further types come from interfaces
+	receiver reflect.Type                     // the receiver's struct while it is being planned, and otherwise nil
+	onlyCopy bool                             // plan every type by its fields, as a trial for canCopy
+	started  bool                             // the receiver is planned, so further types come from values in interfaces
 	atStart  *programTypes                    // the types that every process knows
 	linked   func() map[string][]reflect.Type // see indexLinked
 	held     map[reflect.Type]*codec.Plan     // results of planOfHeld
-	warnings map[string]bool                  // true until they are taken
+	warnings map[string]bool                  // by their texts; true until TakeWarnings has returned them
 }
 
 var _ codec.ProgramEngine = (*programTypes)(nil)
@@ -63,6 +63,7 @@ func (t *programTypes) planOf(rt reflect.Type) *codec.Plan {
 	return p
 }
 
+// build returns the plan of a type, which is unfinished until planOf has built all its components.
 func (t *programTypes) build(rt reflect.Type) *codec.Plan {
 	if p := t.plans[rt]; p != nil {
 		return p

@@ -21,6 +21,7 @@ func (r *Receiver) TakeWarnings() (texts []string) {
 // maxWarnings limits the warnings of a process.
 const maxWarnings = 20
 
+// Warn implements codec.ProgramEngine.
 func (t *programTypes) Warn(text string) {
 	if _, known := t.warnings[text]; !known && len(t.warnings) < maxWarnings {
 		t.warnings[text] = true

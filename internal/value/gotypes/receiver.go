@@ -28,9 +28,9 @@ type Receiver struct {
 	others []reflect.Type  // as in NewReceiver
 }
 
-// NewReceiver returns a zero struct. The other types have priority over linked types with the same
-// name. importable lists the packages of cells. The error is an *codec.UnserializableError for a
-// field whose type no namespace can keep.
+// NewReceiver returns a zero struct. The types in the list others get their names in the namespace
+// before any further type of the executable with the same name. importable lists the packages of
+// cells. The error is an *codec.UnserializableError for a field whose type no namespace can keep.
 func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, lim codec.Limits) (*Receiver, error) {
 	return newReceiver(rt, others, newProgramTypes(importable, nil), lim)
 }
@@ -64,7 +64,7 @@ func newReceiver(rt reflect.Type, others []reflect.Type, t *programTypes, lim co
 		v := settable(r.Pointer.Elem().FieldByIndex(kept[i].Index))
 		r.Roots = append(r.Roots, codec.Root{Name: f.Name, Type: codec.CompiledType{Plan: f.Plan}, Value: v})
 	}
-	r.Roots, _ = codec.SortRoots(r.Roots)  // the names of fields differ
+	r.Roots, _ = codec.SortRoots(r.Roots)  // cannot fail, because the names of fields differ
 	r.schema.Instances = r.findInstances() // only now, because a type in an interface is stored before the namespace learns of it
 	r.schema = r.declarations()
 	return r, nil
@@ -120,8 +120,8 @@ func (r *Receiver) declarations() schema.Receiver {
 	return s
 }
 
-// Decode sets the fields of a unit. Their types can be other versions of the stored types. With
-// adopt, a single field also takes a value of another type that it can hold without a loss.
+// Decode sets the fields of a unit. Their types can be other versions of the stored types. If adopt
+// is set, a single field also takes a value of another type that it can hold without a loss.
 func (r *Receiver) Decode(u codec.Unit, adopt bool) (err error) {
 	defer codec.RecoverError(&err)
 	var roots []codec.Root

@@ -57,6 +57,8 @@ func (r CellResult) Decode(v any) error {
 		}
 		return j
 	})
+	// If the unit gives another JSON than the worker has sent, the cell's methods have written that
+	// JSON.
 	byMethods := len(r.JSON) > 0 && !bytes.Equal(plain, r.JSON) && !bytes.Equal(whole(), r.JSON)
 	wantsTheirForm := byMethods && len(withMethods) == 0 && CheckJSON(r.Unit, 0) == nil
 
@@ -83,7 +85,8 @@ func hasUsersPrivateField(pl *codec.Plan) bool {
 	return !codec.IsLibrary(pl.Pkg) && !isBypassed(pl.Pkg) && slices.ContainsFunc(pl.Fields, isPrivate)
 }
 
-// decodeWithoutUnit takes the unexported fields from the form for people, if the result has some.
+// decodeWithoutUnit decodes a result that has arrived without its unit. JSON lacks unexported
+// fields, so if the result has some, they come from Shown. plans has the types of the variable.
 func (r CellResult) decodeWithoutUnit(to reflect.Value, plans []*codec.Plan) error {
 	for _, pl := range plans {
 		if !hasUsersPrivateField(pl) {
@@ -141,6 +144,7 @@ func checkFilled(unit []byte, rt reflect.Type) (err error) {
 	return nil
 }
 
+// unfilled is the recursive part of checkFilled.
 func (s *search) unfilled(p part, to *codec.Plan, depth int) *codec.MismatchError {
 	p = p.content()
 	isRepeated := func() bool { return valuejson.AcceptsNull(p.kind()) && !s.isNew(p) }

@@ -82,8 +82,8 @@ func (f selfFormat) encoding(rt reflect.Type) *codec.Encoding {
 	}
 }
 
-// encode also decodes its result, because a namespace with bytes that no process can load would be
-// lost.
+// encode returns the stored string for a value. It also decodes that string, because a namespace
+// with bytes that no process can load would be lost.
 func (f selfFormat) encode(pointer reflect.Value) (text []byte, err error) {
 	defer recoverMethod(&err)
 	if pointer.Elem().IsZero() {

@@ -45,7 +45,8 @@ func lostField(before, after reflect.Value) string {
 	return ""
 }
 
-// planByFields is Exact.sentPlan in which the chosen ones of those types travel by their fields.
+// planByFields is like Exact.sentPlan, but a type with an untagged MarshalBinary travels by its
+// fields if isChosen returns true for it.
 func planByFields(pl *codec.Plan, isChosen func(*codec.Plan) bool) *codec.Plan {
 	return (&sentPlanner{exact: true, byFields: isChosen}).finished(pl)
 }
@@ -63,6 +64,8 @@ func encodeByFields(v reflect.Value) ([]byte, error) {
 	if !slices.ContainsFunc(sent.SingleTable().Plans, codec.StoresItself) {
 		return data, nil
 	}
+	// The value mixes the two forms, which release 0.7 cannot read. Use the methods for all types
+	// instead, unless a trial shows that they lose a field.
 	byMethods, refusal := Exact.encode(v, Exact.sentPlan)
 	arrived := reflect.New(v.Type()).Elem()
 	isReadable := refusal == nil && Exact.Decode(codec.Codec{}, byMethods, 0, codec.Root{Value: arrived}) == nil

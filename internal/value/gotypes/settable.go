@@ -13,9 +13,10 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// JSON cannot change a value with the mark InGoForm, because a 13 could be in either form. Many
-// types with JSON methods have no such doubt: an enum writes names, so a number can only be its
-// stored form. Only the program can tell. So it asks for a second mark, such as
+// The mark InGoForm means that a type has JSON methods which only its program can run. JSON cannot
+// change a value of such a type, because a 13 could be the stored number or the output of the
+// method. Many types with JSON methods have no such doubt: an enum writes names, so a number can
+// only be its stored form. Only the program can tell. So it asks for a second mark, such as
 // StatusSettableInGoForm.
 
 // settableSuffix follows the name of a type in that mark.

@@ -9,14 +9,14 @@ import (
 	"farm/internal/value/codec"
 )
 
-// A type that stores itself makes new memory when it is loaded. This file warns if the rest of a
-// receiver or of a declared variable has a pointer that such a value has too, as a map beside a
-// tree of the same items does.
+// A type that stores itself, for example with MarshalBinary, gets new memory when it is loaded.
+// This file warns if the rest of a receiver or of a declared variable has a pointer that such a
+// value has too, as a map beside a tree of the same items does.
 
 // keeper is the part of a receiver or variable that holds a value.
 type keeper struct {
 	field  string
-	number int          // of the value that stores itself; 0 outside such values
+	number int          // counts the enclosing value that stores itself, from 1; 0 outside such values
 	typ    reflect.Type // of that value
 }
 

@@ -18,12 +18,12 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// ToGo sets the Go variable that v points to from root index of a unit. It matches names, calls
-// methods and keeps the parts that the unit does not have as json.Unmarshal does. It also sets all
-// that JSON lacks: unexported fields, NaN, any bytes in strings, and maps with any keys. Pointers
-// with the same target have the same target again, even in a cycle. Exported slices are copies,
-// unless the copies would exceed maxCopiedBytes. ToGo never writes to memory that an unexported
-// field of the variable refers to, except to an embedded struct with exported fields.
+// ToGo sets the Go variable that v points to from the unit's root with the given index. It matches
+// names, calls methods and keeps the parts that the unit does not have as json.Unmarshal does. It
+// also sets all that JSON lacks: unexported fields, NaN, any bytes in strings, and maps with any
+// keys. Pointers with the same target have the same target again, even in a cycle. Exported slices
+// are copies, unless the copies would exceed maxCopiedBytes. ToGo never writes to memory that an
+// unexported field of the variable refers to, except to an embedded struct with exported fields.
 func ToGo(data []byte, index int, v any, opt valuejson.MarshalOptions) error {
 	to := reflect.ValueOf(v)
 	if to.Kind() != reflect.Pointer || to.IsNil() {
@@ -117,7 +117,7 @@ func (g *goSetter) root(data []byte, index int, to reflect.Value, opt valuejson.
 	return g.set(p, to)
 }
 
-// step is set for a part inside the current one.
+// step sets a value from a part inside the current one, and adds s to the path in an error.
 func (g *goSetter) step(s pathStep, p part, to reflect.Value) error {
 	if err := g.set(p, to); err != nil {
 		return fmt.Errorf("%s: %w", s, err)
@@ -167,8 +167,9 @@ func copyWithoutLocks(t *codec.Plan, to, from reflect.Value) {
 	}
 }
 
-// setDependency sets a private interface with methods. Only an error of the standard library can
-// come back from a unit, so any other content of the variable stays.
+// setDependency sets an unexported field whose type is an interface with methods. Such a field
+// usually holds a dependency of its process, such as a logger, and keeps it. Only an error of the
+// standard library is restored from the unit.
 func setDependency(p part, to reflect.Value) error {
 	if to.Type() != codec.ErrorType {
 		return nil
@@ -187,6 +188,7 @@ func (m Mode) decodeCaught(p part, to reflect.Value) (err error) {
 	return m.decode(codec.Codec{}, p, codec.Root{Value: to}, nil)
 }
 
+// set sets the addressable value to from a part.
 func (g *goSetter) set(p part, to reflect.Value) error {
 	g.depth++
 	defer func() { g.depth-- }()
@@ -257,7 +259,7 @@ func precisionFor(j []byte) uint {
 	return uint(digits * bitsPerDigit)
 }
 
-// setContent is set for a part and a type that are neither pointers nor interfaces.
+// setContent sets a value from a part. Neither of the two is a pointer or an interface.
 func (g *goSetter) setContent(p part, t *codec.Plan, to reflect.Value) error {
 	switch {
 	case p.kind() <= codec.String && p.copiesTo(t):

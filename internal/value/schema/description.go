@@ -1,6 +1,7 @@
 package schema
 
-// DescribeCall is the function with which each program that has methods returns its Description.
+// DescribeCall is the name of the function that returns a program's Description. Each program with
+// methods has it.
 const DescribeCall = "farm_describe"
 
 // ReadMark is the line in the comment of a method that permits reads.
@@ -181,9 +182,9 @@ type Field struct {
 	JSON    string `json:",omitempty"` // in a parameter: its tag for JSON
 	Removed bool   `json:",omitempty"` // it only keeps the name of a removed field
 	Number  int    `json:",omitempty"` // in a stored protobuf message
-	// Embedded reports whether fields of an earlier version can move into it.
+	// Embedded marks an embedded struct into which the fields of an earlier version can move.
 	Embedded bool `json:",omitempty"`
-	// Open reports whether its own fields can move out of it in a later version.
+	// Open marks an embedded struct whose fields can move out of it in a later version.
 	Open bool `json:",omitempty"`
 	// EmbedsPointer marks an embedded pointer in a program that follows a new name of its type.
 	EmbedsPointer bool `json:",omitempty"`

@@ -1,6 +1,6 @@
 // Package schema describes the receiver of a program's methods, so that a namespace can declare its
-// fields as variables. The package documentation of internal/worker/internal/program explains the
-// whole mechanism.
+// fields as variables. The receiver is the struct on which the methods are declared. The
+// documentation of the worker's package program explains the whole mechanism.
 //
 // Programs contain this package and send Receiver as JSON to later workers. So its fields keep
 // their names and meanings.

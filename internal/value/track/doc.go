@@ -1,6 +1,8 @@
 // Package track finds what has changed in large variables, and encodes only that, so that a small
 // change costs little. It decides which memory a [codec.PartWriter] encodes again, and knows
 // neither JSON nor the conversion of types.
+// A unit is the encoding of one or more variables, and an object is a piece of their memory: a
+// variable, the target of a pointer, the array behind a slice, or a map.
 //
 // # Outlines
 //

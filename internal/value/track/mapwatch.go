@@ -23,7 +23,7 @@ type tableRecord struct {
 	sum   uint64
 	slots []uint16 // a table has at most 1024
 	sums  []uint64 // of the key and the element
-	keys  []byte   // the memory of the keys, whose strings are among the pins
+	keys  []byte   // a copy of the memory of the keys; the pins keep their strings alive
 	pins  pins
 }
 

@@ -74,8 +74,8 @@ const (
 	maxHashers     = 4
 )
 
-// eachPart calls hash for the numbers below n, perhaps in several goroutines. Each call must take
-// its sum.
+// eachPart calls the function hash for each number below n, perhaps in several goroutines. Each
+// call must end with h.take, so that the next call begins a new sequence.
 func (h *memoryHash) eachPart(n int, hash func(h *memoryHash, i int)) {
 	var taken atomic.Int64
 	work := func(h *memoryHash) {

@@ -27,10 +27,10 @@ type indexed struct {
 	number int32
 }
 
-// stretch is a part of the bytes of a unit.
+// stretch is a range of the bytes of a unit.
 type stretch struct {
 	at, length int    // place in Data; both are 0 if the stretch is new
-	rewritten  bool   // fresh replaces the bytes in Data
+	rewritten  bool   // the field fresh replaces the bytes in Data
 	fresh      []byte // is kept only during an update
 }
 
@@ -55,13 +55,13 @@ type piece struct {
 
 	span codec.Object // in a large object: consecutive values, or a copy of some entries while the piece is stale
 	sum  uint64       // hash of its memory, unless it belongs to a large map
-	pins pins
+	pins pins         // keep the strings and other immutable values alive whose addresses were hashed
 }
 
 // edge is a reference from one object to another.
 type edge struct {
 	from, to int32
-	skipped  int32 // elements of an array before a slice that has all the others; 0 for a whole object, or otherPart
+	skipped  int32 // 0 for a whole object; n for a slice that has an array from element n on; or otherPart
 }
 
 // otherPart marks a reference to a part of an object that is not the end of an array.
@@ -78,6 +78,8 @@ func newOutline(u codec.Unit, engine codec.Engine, placed codec.Placement) *outl
 	}
 	o := &outline{Unit: u, Placement: placed}
 	o.addToIndex(0)
+	// Skip the static header: the version, the numbers of roots and types, the types, and the type
+	// of each root.
 	r := codec.Reader{Data: u.Data, Offset: 1}
 	r.Uint()
 	r.Uint()
@@ -158,7 +160,7 @@ func (o *outline) heldTypes() (held []*codec.Plan) {
 	return held
 }
 
-// addToIndex adds the objects from a number on.
+// addToIndex adds the objects whose numbers are at least first to the index by address.
 func (o *outline) addToIndex(first int) {
 	added := make([]indexed, 0, len(o.Objects)-first)
 	for i := first; i < len(o.Objects); i++ {

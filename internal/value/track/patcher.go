@@ -14,6 +14,9 @@ import (
 
 // patcher encodes the parts of an outline that may have changed. After an error the outline is
 // useless, and the whole unit must be encoded.
+//
+// A stale piece is one whose memory has changed. A volatile piece can change without that, as a
+// function can, so every update encodes it.
 type patcher struct {
 	*outline
 	codec codec.Codec
@@ -29,7 +32,8 @@ var (
 	errNoPatch   = errors.New("no patch can describe the change")
 )
 
-// update returns the changes of the unit, and adapts the outline to them, except for its Data.
+// update returns the changes of the unit since its last store. It adapts the outline to them,
+// except for its Data, which the caller sets after it has applied the patch.
 func (o *outline) update(c codec.Codec) (revision, error) {
 	c.Limits = codec.WithDefaults(c.Limits)
 	p := patcher{outline: o, codec: c}
@@ -215,7 +219,8 @@ func (p *patcher) expectObjects(added []codec.Object) error {
 }
 
 // write encodes an object or a part of it, and appends the new objects that it mentions to the last
-// section. So their numbers do not depend on addresses, and the same steps give the same bytes.
+// section. So the numbers of these objects do not depend on addresses, and the same steps give the
+// same bytes.
 func (p *patcher) write(w *codec.PartWriter, x *codec.Object) error {
 	if err := w.Write(x); err != nil {
 		return err

@@ -80,7 +80,7 @@ func (o *outline) edges(yield func(edge) bool) {
 	}
 }
 
-// markReferrers makes the pieces stale that have one of some edges.
+// markReferrers marks each piece as stale that has an edge for which isOutdated returns true.
 func (o *outline) markReferrers(isOutdated func(edge) bool) {
 	for _, s := range o.sections {
 		for _, x := range s.pieces {
@@ -201,8 +201,8 @@ func (o *outline) isConnected() bool {
 const minDropped = 1000
 
 // dropUnreachable removes the objects that are not reachable, and gives their numbers to the last
-// objects. It encodes all that refers to either kind. That finds the parts of removed objects again
-// that are still in use, as new objects.
+// objects. It then encodes each piece that refers to a removed or a renumbered object. If a part of
+// a removed object is still in use, that encoding finds the part as a new object.
 func (p *patcher) dropUnreachable() error {
 	reached, count := p.reachable()
 	switch dropped := len(p.Objects) - count; {

@@ -24,11 +24,11 @@ type scanner struct {
 	piece   piece // its edges, types and volatility so far
 	pins    pins  // a buffer
 
-	enclosed int // entries of maps and interfaces around the current value; memoryHash.addDigits does not look into them
+	enclosed int // number of map entries and interfaces around the current value; big numbers in these are not hashed
 }
 
-// These numbers divide changes.BlockBytes. Small objects and entries have smaller pieces, because
-// each of them costs a look-up.
+// A piece of a large array has about changes.BlockBytes. Small objects and map entries have pieces
+// that are smaller by these factors, because each of them costs a look-up.
 const (
 	objectPiecesPerBlock = 4
 	mapPiecesPerBlock    = 16

@@ -28,7 +28,7 @@ type revision struct {
 	patch     changes.Patch
 	outline   *outline       // can be nil
 	added     []codec.Object // the objects that the patch adds
-	wholeMaps int            // see patcher
+	wholeMaps int            // bytes of the maps that were encoded as a whole
 }
 
 // Decode is like c.Decode, and lets the next Encode begin with the data instead of encoding the
@@ -85,8 +85,8 @@ func (t *Tracker) Encode(c codec.Codec, roots []codec.Root, store func(codec.Uni
 	return nil
 }
 
-// causes says why variables get no patch. It has all names of a unit, because units can join and
-// split in the same step.
+// causes records by name why variables get no patch. It has an entry for each variable of a unit,
+// because units can join and split in the same step.
 type causes map[string]changes.Cause
 
 func (c causes) set(names []string, cause changes.Cause) {
@@ -103,8 +103,8 @@ func (c causes) of(names []string) (cause changes.Cause) {
 	return cause
 }
 
-// reportWhole tells Notes why all of a revision or a large part of it was encoded. It must precede
-// keep.
+// reportWhole tells Notes why all of a revision or a large part of it was encoded. Call it before
+// keep, because it compares the revision's outline with the previous one.
 func (t *Tracker) reportWhole(r revision, reshaped changes.Cause) {
 	switch name := r.Names[0]; {
 	case r.outline == nil:

@@ -32,7 +32,7 @@ type Builder struct {
 	given   []givenField // stack with the fields of the structs that are being written
 	entries mapEntries
 
-	hasFloatKeys bool // a key of a map may contain NaN, or equal another one with other bytes, as 0 and -0 do
+	hasFloatKeys bool // some map key may contain NaN, or equal another key with other bytes, as 0 and -0 do
 }
 
 // heldType is a type with its number in the unit.
@@ -209,8 +209,7 @@ func DescribeType(pl *codec.Plan) string {
 	return codec.KindNames[pl.Kind]
 }
 
-// IsNumber reports whether a type is json.Number. IsRawMessage reports whether it is
-// json.RawMessage.
+// IsNumber reports whether a type is json.Number.
 func IsNumber(pl *codec.Plan) bool { return pl.ID == "encoding/json.Number" }
 
 // IsRawMessage reports whether a type is json.RawMessage.
@@ -450,8 +449,8 @@ func (b *Builder) mapBody(pl *codec.Plan, n Node) int {
 	return len(e.order)
 }
 
-// mapEntries has the entries of the map that is being written. The maps inside that map come later,
-// so all share its memory.
+// mapEntries has the entries of the map that is being written. The maps inside that map are written
+// after it, so one mapEntries serves all maps.
 type mapEntries struct {
 	keys  []byte // encoded, in the order of the text
 	list  []givenEntry
@@ -646,8 +645,8 @@ func hasUnmarshaler(pl *codec.Plan) bool {
 	return pl.Type != nil && plainjson.ReadsItself(pl.Type)
 }
 
-// structFields encodes a struct with the given fields. The first level steps of their paths lead
-// to this struct.
+// structFields encodes a struct with the given fields. level is the number of steps at the start of
+// each field's path that lead to this struct, which can be embedded.
 func (b *Builder) structFields(pl *codec.Plan, given []givenField, level int) {
 	for i, f := range pl.Fields {
 		isInField := func(g givenField) bool { return g.Path[level] == i }

@@ -50,7 +50,7 @@ type Column struct {
 	depth    int
 	byName   map[string]*Column // Fields
 	first    typeSource         // what has set Kind
-	declared declaration        // the last one, which the next value often repeats
+	declared declaration        // the type that was added last, which the next value often repeats
 
 	number   codec.Kind  // of the first number, or of the keys of a map
 	isMixed  bool        // there are numbers of other kinds too
@@ -72,7 +72,8 @@ const (
 // typeSource is a type in one of the values of a table.
 type typeSource struct{ typ, origin string }
 
-// declaration identifies a type by the number of a surveyed value, and its own number in that unit.
+// declaration identifies a type. value counts the values that Rows.Survey has seen, and typ is the
+// type's number in the unit of that value.
 type declaration struct{ value, typ int }
 
 // numberTypes is a set of the types that a column of mixed numbers can get.
@@ -214,7 +215,8 @@ func (c *Column) addTime(t time.Time) {
 }
 
 // declare adds type t to a column, so that nil and empty values have their types too. An interface
-// adds nothing, because each value in it declares its own type. open has the types around t.
+// adds nothing, because each value in it declares its own type. The list open has the types that
+// enclose t; a type that contains itself becomes JSON.
 func (w *Writer) declare(c *Column, t int, open []int) {
 	d, this := &w.Descs[t], declaration{c.rows.surveyed, t}
 	if c.Kind == JSONColumn || d.Kind == codec.Interface {
@@ -251,7 +253,7 @@ func (w *Writer) declare(c *Column, t int, open []int) {
 	}
 }
 
-// setKind lets a column hold the values of type t, which need a kind.
+// setKind records that a column has values of type t, which need a column of the given kind.
 func (w *Writer) setKind(c *Column, kind ColumnKind, t int) {
 	switch {
 	case c.Kind == kind, c.Kind == JSONColumn:

@@ -12,7 +12,7 @@ import (
 	"farm/internal/value/codec"
 )
 
-// Display returns root index of a unit for people, if its JSON hides a part of it, and nil
+// Display returns a root of a unit in a form for people, if its JSON hides a part of it, and nil
 // otherwise. plain is that JSON, from Marshal. The result has the same notation, with these
 // additions:
 //
@@ -29,6 +29,7 @@ func Display(data []byte, index int, plain []byte, maxBytes int) []byte {
 	}
 	w := &Writer{Options: MarshalOptions{MaxBytes: maxBytes}.withDefaults(), display: true}
 	_, err := w.write(data, index)
+	// Repeat with cycle detection, which is slower.
 	if errors.Is(err, errMaybeCycle) || (err != nil && w.followedRefs >= len(w.Objects)) {
 		w = &Writer{Options: w.Options, display: true, open: map[valueKey]int{}}
 		_, err = w.write(data, index)

@@ -73,8 +73,8 @@ type stringSearch struct {
 	visited  map[openReference]bool
 }
 
-// mayHold reports whether a value of a type can contain such a value. For recursive types it can
-// err towards true.
+// mayHold reports whether the values of a type can contain a value with the method String. For
+// recursive types it can err towards true.
 func (s stringSearch) mayHold(t reflect.Type) bool {
 	may, known := s.possible[t]
 	if known {

@@ -5,7 +5,14 @@
 // [Marshal] writes a value as encoding/json does, [Export] writes it for a data file, and [Rows]
 // writes many values for one table. [View] returns a shortened form for people, and [Display] adds
 // the parts that JSON omits. [FromJSON], [InferJSON] and [DecodeJSON] read JSON. Package gotypes
-// converts single parts of a value with a [Writer], a [Tree] and a [Builder].
+// converts single parts of a value with a [Writer], a [Document] and a [Builder].
+//
+// # Terms
+//
+// A unit is the encoding of one or more variables, which are its roots. It begins with a header,
+// the table of their types, and a function's parameter index selects a root. An object of a unit is
+// the target of pointers or slices, or a map. A plan (codec.Plan) describes a type. A sample is a
+// unit of which only the types matter. An opaque value has an encoding of its own, as a time does.
 //
 // # Invariants
 //
@@ -18,8 +25,8 @@
 //     [MarshalResult] and the functions whose names end with WithMethods call such methods.
 //   - A unit from JSON numbers its objects and types as the codec does.
 //   - Malformed bytes cause a *codec.CorruptError, and JSON that does not fit causes a
-//     *codec.JSONError. Writer, Tree and Builder panic with these errors, so their callers defer
-//     [codec.RecoverError].
+//     *codec.JSONError. Writer, Document and Builder panic with these errors, so their callers
+//     defer [codec.RecoverError].
 //   - Buffers whose size depends on the value grow through [codec.Grow], so a value that is too
 //     large does not end a node.
 package valuejson

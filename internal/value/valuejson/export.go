@@ -116,7 +116,7 @@ type exporter struct {
 	steps       []exportStep // one for each level of the writer
 	interfaces  int          // number of interfaces around the current value
 	types       map[int]*exportedType
-	own, ofCell lossList
+	own, ofCell lossList   // the losses of this JSON, and those that the JSON from a cell would have
 	rows        *rowWriter // nil unless the output is for Rows
 
 	needsJSONMethod, needsError bool
@@ -345,8 +345,8 @@ func (w *Writer) exportValue(t int, addressable bool) bool {
 	return false
 }
 
-// hasOwnForm reports whether the JSON of a result has something else for a value than its fields or
-// its basic value.
+// hasOwnForm reports whether the JSON of a result shows a value in a form of its own, such as the
+// output of a method or the text of an error, instead of its fields or its basic value.
 func (w *Writer) hasOwnForm(t int, addressable bool) bool {
 	d, info := &w.Descs[t], w.typeInfo(t)
 	isEmptied := (d.Kind == codec.Struct || d.Kind == codec.Opaque) && !info.hasExported
@@ -382,8 +382,9 @@ func (w *Writer) exportField(t int, f jsonFieldInfo, addressable bool) bool {
 	return w.field(&f, addressable)
 }
 
-// zeroIsValue reports whether an empty cell would misrepresent the zero value of a type. The cell
-// suits nil, an empty text, list or map, and a value that calls itself zero, such as the zero time.
+// zeroIsValue reports whether an empty cell would misrepresent the zero value of a type. An empty
+// cell suits nil, an empty text, list or map, and a value that calls itself zero, such as the zero
+// time.
 func (w *Writer) zeroIsValue(t int) bool {
 	k := w.Descs[t].Kind
 	isComposite := k == codec.Struct || k == codec.Opaque || k == codec.Array
@@ -404,8 +405,8 @@ func (w *Writer) loseBesideEmbedded(t int, path []int) {
 	}
 }
 
-// needMethod is for a value that needs a method of its type. It panics with a *codec.MethodError,
-// except for Export.
+// needMethod handles a value whose JSON only a method of its type can write. Export and Rows record
+// that. For all other callers it panics with a *codec.MethodError.
 func (w *Writer) needMethod(typeName, method string) {
 	switch e := w.export; {
 	case e == nil:

@@ -15,7 +15,7 @@ type Field[T comparable] struct {
 	OmitZero  bool
 	Quoted    bool // the tag option "string" applies
 
-	fills *gap // for an unexported field: the gap that its key fills
+	fills *gap // for an unexported field: its entry in Gaps, which a key for the field clears
 }
 
 // Shape has the properties of a type that Fields needs.
@@ -56,7 +56,7 @@ func indexOfKey[T comparable](fields []Field[T], key string) int {
 	return best
 }
 
-// AllFields also returns the fields that JSON lacks.
+// AllFields is like Fields, but also returns the fields that JSON lacks.
 func AllFields[T comparable](t T, shape func(T) Shape[T]) []jsonfields.Field[T] {
 	return jsonfields.All(t, forJSON(shape))
 }

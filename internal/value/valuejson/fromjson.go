@@ -32,12 +32,12 @@ func InferJSON(j []byte) (data []byte, typ string, err error) {
 	return b.Unit(pl.SingleTable()), pl.ID, nil
 }
 
-// FromJSON encodes a JSON value as a single root with the type of root index in sample. It reads
-// the JSON as encoding/json does: field names come from tags and match in any case, unknown names
-// are ignored, and null gives the zero value. At the top, null is accepted only if the type has
-// the value nil. FromJSON also reads the notation that Marshal uses for values that encoding/json
-// refuses. A number in an interface is a float64, or a json.Number if an integer would lose
-// digits.
+// FromJSON encodes a JSON value as a unit with a single root. sample is another unit, and the value
+// gets the type of the sample's root with the given index. FromJSON reads the JSON as encoding/json
+// does: field names come from tags and match in any case, unknown names are ignored, and null gives
+// the zero value. At the top, null is accepted only if the type has the value nil. FromJSON also
+// reads the notation that Marshal uses for values that encoding/json refuses. A number in an
+// interface is a float64, or a json.Number if an integer would lose digits.
 //
 // The error is a *JSONError, or a *codec.CorruptError for sample.
 func FromJSON(sample []byte, index int, j []byte) (data []byte, err error) {
@@ -73,6 +73,8 @@ func (opt ReadOptions) FromJSON(sample []byte, index int, j []byte) (data []byte
 	}
 	b := Builder{JSON: t, Options: opt}
 	data = b.Unit(pl.SingleTable())
+	// The builder compares keys by their bytes. Only the codec finds the keys that no Go map could
+	// hold: NaN, or 0 together with -0.
 	if b.hasFloatKeys {
 		err = codec.Check(len(data), func() ([]byte, error) { return data, nil })
 	}
@@ -147,6 +149,7 @@ func (opt ReadOptions) DecodeJSON(typ types.Type, v reflect.Value, j []byte) (er
 func (opt ReadOptions) decodeThroughUnit(pl *codec.Plan, typ types.Type, v reflect.Value, j []byte) error {
 	b := Builder{JSON: Parse(j), Options: opt}
 	data := b.Unit(pl.SingleTable())
+	// The unit is already in memory, so the limit only has to admit it.
 	lim := codec.Limits{MaxBytes: len(data) + 1}
 	return codec.Decode(data, []codec.Root{{Type: typ, Value: v}}, lim)
 }
@@ -165,7 +168,8 @@ func jsonFail(path, format string, args ...any) {
 	panic(&codec.JSONError{Path: path, Reason: fmt.Sprintf(format, args...)})
 }
 
-// Plans of the types that InferJSON chooses from.
+// Plans of the types that a value without a declared type can get. SlicePlans and MapPlans have the
+// plans of []T and map[string]T by the plan of T.
 var (
 	AnyPlan     = codec.PlanOfReflect(codec.AnyType)
 	IntPlan     = codec.PlanOfReflect(reflect.TypeFor[int]())
@@ -272,8 +276,10 @@ func (c *CommonScalar) Plan() *codec.Plan {
 	return c.Found
 }
 
-// FitsFloat reports whether a float64 may keep a number. A JSON method also needs the same digits
-// back, but the JSON of a large float has only 17 of them.
+// FitsFloat reports whether a number can be stored as a float64. An integer can if the float64 has
+// exactly its value. The rule is stricter for a text from ParseFromGo, which a JSON method will
+// read again: the float's JSON must also have the same digits. 2⁶⁰ is an exact float64, but its
+// JSON is rounded to 17 digits.
 func (t *Document) FitsFloat(n Node) bool {
 	text := t.raw(n)
 	if !t.fromGo || !isInteger(text) {
@@ -305,6 +311,7 @@ func (t *Document) InterfaceType(n Node) *codec.Plan {
 		return t.ScalarType(n)
 	}
 	const alwaysFits = 15 // digits
+	// A short number needs no parsing, except for the stricter rule of FitsFloat.
 	if raw := t.raw(n); len(raw) <= alwaysFits && !slices.ContainsFunc(raw, isExponent) && !t.fromGo {
 		return FloatPlan
 	}

@@ -18,8 +18,8 @@ import (
 	"farm/internal/value/codec"
 )
 
-// Marshal returns root index of a unit as JSON. The JSON is complete, and equals the output of
-// encoding/json without HTML escaping for the same value in compiled Go. Values that
+// Marshal returns the root of a unit with the given index as JSON. The JSON is complete, and equals
+// the output of encoding/json without HTML escaping for the same value in compiled Go. Values that
 // encoding/json refuses have a notation of their own: NaN, infinities and complex numbers are
 // strings, a map whose keys have no text is a list of [key, value], and a function is {"$func":
 // name}. A variable of type error is its text.
@@ -87,7 +87,9 @@ const cycleCheckDepth = 200
 // itself.
 var errMaybeCycle = &codec.CycleError{}
 
-// valueKey identifies a value in the data that is being written.
+// valueKey identifies a value in the data that is being written. A map has the typ -1, and its
+// object number as the offset. A slice has a negative len, which sets it apart from a pointer to
+// its first element.
 type valueKey struct{ typ, offset, len int }
 
 // Writer writes one root as JSON.
@@ -109,7 +111,7 @@ type Writer struct {
 	AllDigitsBelow float64 // a large float below this size is written as an exact integer
 }
 
-// write returns the JSON of root index.
+// write returns the JSON of the root with the given index.
 func (w *Writer) write(data []byte, index int) (j json.RawMessage, err error) {
 	defer func() {
 		if err != nil {

@@ -2,9 +2,10 @@ package valuejson
 
 import "farm/internal/value/codec"
 
-// The name of the opaque type whose bytes are the JSON that a method has written. As the key of a
-// map, it has the text without quotes. It has no bytes in a field whose tag omits it. No variable
-// has this type.
+// A client sends a value with a JSON method as the JSON that this method has written. In the unit,
+// that JSON has a made-up opaque type with this import path and name. No variable has this type. As
+// the key of a map, its bytes are the text without quotes. In a field whose tag omits the value,
+// there are no bytes.
 const (
 	StdPath       = "encoding/json"
 	MarshaledName = "marshaled"

@@ -67,6 +67,9 @@ func (w *Writer) readMatrix(t, depth int) (m matrix, ok bool) {
 
 // readBLAS fills m from a structure of BLAS. It reports whether the structure is valid.
 func (w *Writer) readBLAS(d *codec.TypeDesc, m *matrix) bool {
+	// The numeric fields by their names in package blas64. A field that the type lacks is 0. Uplo
+	// tells whether the upper or the lower triangle is stored, and Diag is 'U' if the diagonal has
+	// ones that are not stored.
 	n := map[string]int{}
 	for _, f := range d.Fields {
 		switch field := &w.Descs[f.Type]; field.Kind {

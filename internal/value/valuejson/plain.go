@@ -14,8 +14,8 @@ import (
 	"farm/internal/value/codec"
 )
 
-// Most variables that programs read often are single numbers, texts or booleans. Their units begin
-// with the same bytes, so marshalPlain needs to read only the value.
+// The variables that programs read most often are single numbers, texts or booleans. Their units
+// begin with the same bytes, so marshalPlain needs to read only the value.
 
 // maxPlain is the size in bytes of the largest unit that marshalPlain reads.
 const maxPlain = 256

@@ -62,9 +62,9 @@ func (r *Rows) Survey(data []byte, index int, origin string) error {
 	return err
 }
 
-// Write calls each with the JSON of each row or cell in a root of a unit. The JSON is valid until
-// each returns. If Write returns losses, the JSON lacks data. The error is that of each, or one of
-// those of Export.
+// Write calls the given function with the JSON of every row or cell in a root of a unit. The JSON
+// is valid until that function returns. If Write returns losses, the JSON lacks data. The error is
+// one from the function, or one of the errors of Export.
 func (r *Rows) Write(data []byte, index int, each func(row []byte) error) (losses []Loss, err error) {
 	return r.walk(data, index, &rowWriter{Rows: r, each: each})
 }
@@ -73,7 +73,7 @@ func (r *Rows) Write(data []byte, index int, each func(row []byte) error) (losse
 type rowWriter struct {
 	*Rows
 	each    func(row []byte) error // nil during the survey
-	err     error                  // of each
+	err     error                  // from the function each
 	isList  bool                   // the value is a list whose elements are rows
 	written int                    // number of these rows that are done
 }
@@ -155,7 +155,9 @@ func (w *Writer) columnName(t int, field string) string {
 	return cmp.Or(w.exportedType(t).columns[field], field)
 }
 
-// rowValue is the first part of exportValue for Rows.
+// rowValue handles the value of type t at the current offset for Rows. During the survey it adds
+// the value to its column. It reports whether it has read the value; otherwise the caller writes it
+// in the usual way.
 func (w *Writer) rowValue(t int) bool {
 	e, d, begin := w.export, &w.Descs[t], w.Offset
 	isSurvey := e.rows.each == nil

@@ -56,9 +56,9 @@ func leadsIntoLibrary[T comparable](t T, path []int, shape func(T) Shape[T]) boo
 	return false
 }
 
-// Gaps records the parts of types about which a JSON text says nothing. A field is no gap if any
-// object of its struct has a key for it, because the author of the text then knows the field. A nil
-// Gaps records nothing.
+// Gaps records the parts of types about which a JSON text says nothing. An entry is true for a gap,
+// and false for a field that some key has filled. A field is no gap if any object of its struct has
+// a key for it, because the author of the text then knows the field. A nil Gaps records nothing.
 type Gaps map[gap]bool
 
 // gap is a field of a struct, or a whole value of the standard library.

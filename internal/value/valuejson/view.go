@@ -15,7 +15,8 @@ import (
 	"farm/internal/value/codec"
 )
 
-// View returns root index as JSON for people. Nothing decodes it, because it loses information:
+// View returns the root of a unit with the given index as JSON for people. Nothing decodes it,
+// because it loses information:
 //
 //   - []byte is a base64 string. NaN, infinities and complex numbers are strings.
 //   - Structs are objects with all fields, also private ones, named as in encoding/json.
@@ -145,7 +146,7 @@ func (v *view) showComposite(d *codec.TypeDesc, path string, depth int) {
 	}
 }
 
-// float writes a number as encoding/json does, and NaN and infinities as strings.
+// number writes a float as encoding/json does, and NaN and infinities as strings.
 func (v *view) number(f float64, bits int) {
 	switch {
 	case math.IsNaN(f):

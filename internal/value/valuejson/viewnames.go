@@ -17,8 +17,8 @@ type viewField struct {
 }
 
 // chooseViewNames returns the name of each field in a view. The name is empty for an embedded
-// struct whose fields appear among the fields of the outer struct. all has every name that
-// appears in the object.
+// struct whose fields appear among the fields of the outer struct. The second result has every name
+// that appears in the object.
 func chooseViewNames(fields []viewField) (names, all []string) {
 	names = make([]string, len(fields))
 	taken := map[string]int{}

@@ -3,7 +3,7 @@
 package cases
 
 // Case is a sequence of cells. Want has an answer for each cell: the value of its last expression
-// as fmt.FastPath prints it, "" if the value does not matter, or "ERR:" and a part of the error
+// as fmt.Sprint prints it, "" if the value does not matter, or "ERR:" and a part of the error
 // with which the cell fails.
 type Case struct {
 	Name  string

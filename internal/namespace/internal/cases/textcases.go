@@ -9,7 +9,7 @@ import (
 
 // more.txt has cases in a readable form. A case begins with "## name", and "---" separates its
 // cells. The first cell has declarations and the others have statements. "= a, b" at the end of a
-// cell stands for fmt.FastPath(a, b).
+// cell stands for fmt.Sprint(a, b).
 //
 //go:embed more.txt
 var moreText string
