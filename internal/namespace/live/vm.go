@@ -54,6 +54,10 @@ type vmEngine struct {
 	importedNamespaces map[string]*vmEngine    // imported namespaces, by alias
 	ownPackages        map[*types.Package]bool // packages of this namespace's loaded units
 
+	// storableTypes is the set of types that Unbox has accepted for good. The codec calls
+	// Unbox for each value in an interface, and the checks would be a large part of its work.
+	storableTypes sync.Map
+
 	again func() bool // prepares the next call of a batch, and reports whether Run should make it; can be nil
 }
 
@@ -364,11 +368,21 @@ func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Val
 	if t == nil {
 		return nil, v, nil
 	}
+	if _, ok := m.storableTypes.Load(t); ok {
+		return t, v, nil
+	}
 	own, err := onlyVMFinds(t)
 	if err != nil || !own {
 		return nil, v, err
 	}
-	return t, v, cmp.Or(m.checkOwnType(t), m.checkRestorable(t, v.Type()))
+	if err := m.checkOwnType(t); err != nil {
+		return t, v, err
+	}
+	if m.checkNames(t) != nil { // the verdict can depend on the current namespace
+		return t, v, m.checkRestorable(t, v.Type())
+	}
+	m.storableTypes.Store(t, nil)
+	return t, v, nil
 }
 
 // onlyVMFinds reports whether only a vm instance can find type t again. This is true for
