@@ -1,6 +1,8 @@
 // Package track finds what has changed in large variables, and encodes only that, so that a small
 // change costs little. It decides which memory a [codec.PartWriter] encodes again, and knows
 // neither JSON nor the conversion of types.
+// A unit is the encoding of one or more variables, and an object is a piece of their memory: a
+// variable, the target of a pointer, the array behind a slice, or a map.
 //
 // # Outlines
 //
@@ -45,5 +47,6 @@
 // The tracker forgets the outline and encodes the whole unit if 3 does not hold, if much of the
 // unit is new, if a type disappears from its interfaces, if a unit with pointers as keys changes,
 // or if anything fails. Only that encoding reports errors. An outline is never stored, and
-// forgetting it is always correct.
+// forgetting it is always correct. A decoded unit with an object or a type that no value uses gets
+// no outline, so its next encoding is complete and restores invariant 1.
 package track
