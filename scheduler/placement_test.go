@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
 )
@@ -74,12 +73,6 @@ func candidates(s *State) []*record.Task {
 // isDelayed reports whether a task is in the heap of delayed tasks.
 func (s *State) isDelayed(t *record.Task) bool {
 	return slices.Contains(s.delayed.List(), t)
-}
-
-// inOrder reports whether item i of a heap knows its position and is not before its parent.
-func inOrder[T heap.Item[T]](h heap.Heap[T], i int) bool {
-	x := h[i]
-	return int(*x.Position()) == i+1 && (i == 0 || !x.Before(h[(i-1)/2]))
 }
 
 // checkNeeds checks that the placement knows the needs of exactly the live tasks that need a

@@ -20,7 +20,8 @@ import (
 // large, and CloseInterval counts the rounds as done. A loss before the decision drops the staged
 // deltas.
 
-// StagedPrefix, the number of a store interval and a position make the key of a reported delta.
+// StagedPrefix begins the key of a reported delta. The number of the store interval and the
+// position of the member follow.
 const StagedPrefix = "Ss/"
 
 // StorePortions is the size of the largest store that one entry applies, in portions. No reader can
@@ -147,8 +148,8 @@ type Effects struct {
 // bufferedEffects counts the records of Effects in a store interval, and their bytes.
 type bufferedEffects struct{ count, bytes uint64 }
 
-// EffectsPrefix, the number of a store interval and a counter make the key of the buffered effects
-// of a report.
+// EffectsPrefix begins the key of the buffered effects of a report. The number of the store
+// interval and a counter follow.
 const EffectsPrefix = "Sr/"
 
 // maxBufferedBytes limits the effects of one store interval, because one log entry applies them

@@ -39,6 +39,7 @@ type fastPathRun struct {
 // fastPathPhase is the stage of a fast-path run: opening, on the fast path, or reporting.
 type fastPathPhase uint64
 
+// The phases, in their order.
 const (
 	noFastPath fastPathPhase = iota
 	OpeningFastPath

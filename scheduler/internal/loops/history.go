@@ -299,6 +299,7 @@ type historyExpiry struct {
 	historyID
 }
 
+// Limits of the expiry of loop histories.
 const (
 	maxClosedLoopHistories = 4096 // beyond it, the loop history with the earliest expiry is removed at once
 	SweptRecords           = 1024 // in one log entry

@@ -98,6 +98,7 @@ type Progress struct {
 // MemberFlags records what a step has done in one namespace of its group.
 type MemberFlags = byte
 
+// The bits of MemberFlags.
 const (
 	partExpected  MemberFlags = 1 << iota // the client has yet to submit the part
 	PartSucceeded                         // only in a plain step

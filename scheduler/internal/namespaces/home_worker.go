@@ -20,6 +20,7 @@ import (
 // the next steps will repay the move. Each such move reduces the imbalance, so the namespaces stop
 // moving.
 
+// The bounds for staying on a home worker, and for leaving it.
 const (
 	MaxStays      = 2   // attempts of a task that wait on a busy home worker, without failed attempts
 	repayingSteps = 100 // steps whose saved waits must repay a move
