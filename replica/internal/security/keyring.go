@@ -34,7 +34,7 @@ type Keyring struct {
 	founder   *credential.Authority // authority of a token that can found a farm, or nil
 
 	trust   atomic.Pointer[record.Trust]
-	changed chan struct{} // holds a token when connections may have become invalid
+	changed chan struct{} // signalled when connections may have become invalid
 	// settled is the version of the newest Trust that is on disk, and that all connections satisfy.
 	settled atomic.Uint64
 	conns   gate.Set // connections in both directions
@@ -243,7 +243,7 @@ func (k *Keyring) serverTLS() *tls.Config {
 
 // CheckReplicator checks that a peer may use the raft port.
 func (k *Keyring) CheckReplicator(p *gate.Peer) error {
-	if k.Open() || p.Chain == nil && k.Stage() == record.StageNodes { // the peer may not know of that stage yet
+	if k.Open() || (p.Chain == nil && k.Stage() == record.StageNodes) { // the peer may not know of that stage yet
 		return nil
 	}
 	return k.verifyNode(p.Chain)
