@@ -27,8 +27,8 @@ import (
 	"farm/tasks"
 )
 
-// These tests send each row of taskopts.Table along each path of a task. A new row needs no change
-// here, unless optionSample has no value for its type.
+// These tests send each row of taskopts.Table along each path of a task. A new row needs a change
+// here if optionSample has no value for its type, or if cells cannot set the option.
 
 // sampleOption is an option with a value that no other option has.
 type sampleOption struct {
