@@ -14,7 +14,7 @@ import (
 // map iterations.
 func TestApplyPathIsPure(t *testing.T) {
 	allowed := []string{"bytes", "crypto/sha256", "encoding/binary", "errors", "fmt", "hash/crc32", "runtime/debug", "slices", "strings",
-		"github.com/hashicorp/raft", "farm/internal/base/wire", "farm/scheduler"}
+		"github.com/hashicorp/raft", "farm/internal/base/wire", "farm/scheduler", "farm/scheduler/record", "farm/scheduler/since"}
 	for _, name := range []string{"apply.go", "entry.go", "meta.go", "overlay/overlay.go", "sum.go"} {
 		f, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
 		if err != nil {

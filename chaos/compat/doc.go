@@ -52,6 +52,7 @@
 //  1. Let the released binary write a folder and a backup with its new kinds of records, and a
 //     folder that was killed right after a result. Add them with their tests.
 //  2. Set Last in farm/internal/released.
+//     oracle/examples_test.go names two pages of that release, which may have other names there.
 //  3. Run "go test ./chaos/compat -run WriteAPI -write-api", and read the diff of testdata/api.txt.
 //     With -v the test names a file that shows each name.
 //  4. Empty changedOnPurpose in api_test.go, corrected in uses_test.go and

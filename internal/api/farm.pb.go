@@ -15096,7 +15096,7 @@ func (x *FromWorker) GetProductRequests() []*ProductRequest {
 	return nil
 }
 
-// WavePiece is a part of a batch or an answer of a sprint, see package internal/work/wave. The pieces of one
+// WavePiece is a part of a batch or an answer of a sprint, see package internal/work/superstep. The pieces of one
 // batch or answer follow each other on their stream, with no piece of another one between them.
 type WavePiece struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`

@@ -51,7 +51,7 @@ func TestExport(t *testing.T) {
 		t.Errorf("read back: %+v", got)
 	}
 	// Files of earlier releases must stay readable, so the bytes must not change: see
-	// docs/format.md.
+	// docs/develop/format.md.
 	want := "farmname\x01\x01a\x02\x01\x03v/n\x01z"
 	if b := exported(t, &Export{Name: "a", Version: 2, Items: Items{"v/n": []byte("z")}}); string(b[:len(b)-sha256.Size]) != want {
 		t.Errorf("an export is now %q", b)
