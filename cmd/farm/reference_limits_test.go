@@ -60,6 +60,8 @@ var limitTables = []struct {
 		{"time until a delay or deadline ends", "scheduler/record.MaxHorizon", "time"},
 		{"timeout and expected duration of an attempt", "scheduler/record.MaxAhead", "time"},
 		{"lost workers that a task survives without `--fail-after-losses`; the next loss parks it", "scheduler/record.MaxLosses", "number"},
+		{"attempts in a row that stopping workers return without a checkpoint, before the task is a problem", "scheduler/record.CirclingInVain", "number"},
+		{"the same with checkpoints", "scheduler/record.CirclingAtAll", "number"},
 		{"tasks that one task waits for", "scheduler/record.MaxAfter", "number"},
 		{"their results that a cell gets, together", "replica/internal/leases.MaxDependencyBytes", "bytes"},
 		{"tasks that one request cancels, retries or removes", "replica/apiconv.MaxChanged", "number"},
@@ -81,6 +83,7 @@ var limitTables = []struct {
 		{"time after which it can save one more", "scheduler/internal/blobs.CheckpointInterval", "time"},
 		{"checkpoints in the farm", "scheduler/internal/blobs.MaxCheckpoints", "number"},
 		{"their size together", "scheduler/internal/blobs.MaxTotalCheckpointBytes", "bytes"},
+		{"checkpoints that the farm saves or loads in a second; further ones wait", "replica/internal/dispatch.CheckpointRate", "bytes"},
 	}},
 	{"Transactions", []limit{
 		{"namespaces that one task imports", "scheduler/record.MaxImports", "number"},
@@ -92,7 +95,7 @@ var limitTables = []struct {
 	}},
 	{"Results and retention", []limit{
 		{"output that a waiting client receives, for standard output and for standard error", "internal/worker.maxWaiterOutput", "bytes"},
-		{"finished tasks of one [class](../tasks.md#retention), such as the failed tasks of a queue", "scheduler/record.MaxFinished", "number"},
+		{"finished tasks of one [class](../tasks.md#which-tasks-go-early), such as the failed tasks of a queue", "scheduler/record.MaxFinished", "number"},
 		{"size of the finished tasks of one class", "scheduler/record.MaxFinishedBytes", "bytes"},
 		{"failed tasks of all queues", "scheduler/internal/retention.MaxFailed", "number"},
 		{"size of the failed tasks of all queues", "scheduler/internal/retention.MaxFailedBytes", "bytes"},
@@ -118,6 +121,7 @@ var limitTables = []struct {
 		{"greatest value of `-j`", "scheduler/record.MaxJobConcurrency", "number"},
 		{"failed inputs at which the farm itself stops a job", "scheduler/record.MaxStopAfter", "number"},
 		{"remembered keys of HTTP requests that cancel, retry or remove", "scheduler.MaxReceipts", "number"},
+		{"failed or lost concurrent attempts after which a task gets no further second attempt", "scheduler/internal/active.MaxMishaps", "number"},
 		{"slots that `-j` gives a local farm", "cmd/farm/internal/cli/connect.maxLeastSlots", "number"},
 		{"shortest time of `farm dev --kill-every`", "cmd/farm/internal/cli/dev.minKillEvery", "time"},
 		{"longest time of `farm dev --kill-every`", "cmd/farm/internal/cli/dev.maxKillEvery", "time"},
@@ -148,6 +152,7 @@ var limitTables = []struct {
 		{"name of one of them, with its folders", "internal/chunk/bundle.MaxNameBytes", "bytes"},
 		{"all their names together", "internal/chunk/bundle.MaxIndexBytes", "bytes"},
 		{"inputs of a job with input files", "tasks.MaxFileInputs", "number"},
+		{"uploads that no task uses yet; further ones wait", "scheduler/internal/blobs.MaxLargeUploadBytes", "bytes"},
 		{"programs and shared files that the farm keeps after their last use", "scheduler/record.MaxSpareBytes", "bytes"},
 		{"time for which it keeps them", "scheduler/record.SpareTime", "time"},
 		{"default of what one call writes into its folder", "internal/worker/internal/workdir.DefaultFolderBytes", "bytes"},
@@ -162,6 +167,8 @@ var limitTables = []struct {
 	{"Processes of programs and commands", []limit{
 		{"threads of a program, besides two for each processor", "internal/sandbox.MaxThreads", "number"},
 		{"its open files", "internal/sandbox.MaxOpenFiles", "number"},
+		{"open files at which its process is replaced", "internal/program/host.leakedDescriptor", "number"},
+		{"goroutines left by later calls at which it is replaced", "internal/program/host.maxLeakedGoroutines", "number"},
 		{"time for which a worker keeps an idle process of a program", "internal/worker/internal/program.IdleTime", "time"},
 		{"processes of a command", "internal/sandbox.MaxProcesses", "number"},
 		{"time for which an attempt waits for them after SIGKILL", "internal/sandbox.KillTimeout", "time"},
@@ -169,6 +176,7 @@ var limitTables = []struct {
 		{"its command line", "internal/command/argv.MaxBytes", "bytes"},
 		{"its variables", "internal/command/argv.MaxEnv", "bytes"},
 		{"time for which a worker gets no tasks of a job with `--here` whose folder it has not seen", "scheduler/internal/workers.UnseenFor", "time"},
+		{"such jobs that the farm remembers for one worker", "scheduler/internal/workers.maxUnseen", "number"},
 		{"time between SIGTERM and SIGKILL", "internal/worker/internal/command.Grace", "time"},
 	}},
 	{"Methods and deployments", []limit{
@@ -268,6 +276,7 @@ var limitTables = []struct {
 		{"gRPC streams at a node of tokens that may only read", "replica/internal/route.MaxReaderStreams", "number"},
 		{"open calls in those streams; a large call counts once more for each KiB", "replica/internal/route.MaxReaderCalls", "number"},
 		{"memory for those streams and their incoming messages; the node closes a connection that sends more, and its client connects again", "replica/internal/route.MaxReaderIncomingBytes", "bytes"},
+		{"metadata of one of those streams", "replica/internal/route.MaxReaderMetadata", "bytes"},
 		{"estimated memory for the elements of one gRPC message of calls", "replica/internal/route.MaxDecodedBytes", "bytes"},
 	}},
 	{"Jupyter", []limit{
@@ -291,6 +300,7 @@ var limitTables = []struct {
 	{"Workers and nodes", []limit{
 		{"file with the settings of a node", "cmd/farm/internal/cli/node.maxSettingsBytes", "bytes"},
 		{"stack of a goroutine in a cell", "internal/worker.DefaultStackBytes", "bytes"},
+		{"names of drained or stopped workers that farm remembers", "scheduler/internal/workers.MaxOrders", "number"},
 		{"slots of a worker", "scheduler/record.MaxSlots", "number"},
 		{"labels of a worker machine", "cmd/farm/internal/cli/node.maxWorkerLabels", "number"},
 		{"longest lifetime and idle time of a worker machine", "cmd/farm/internal/cli/node.maxWorkerTime", "time"},
@@ -314,6 +324,7 @@ var limitTables = []struct {
 		{"silence after which a worker loses its short attempts; longer in a [large farm](../workers.md#heartbeats)", "replica/internal/dispatch.LeaseTime", "time"},
 		{"wait for a long attempt of a silent worker, by default", "scheduler/record.DefaultPatience", "time"},
 		{"greatest patience of a worker", "scheduler/record.MaxPatience", "time"},
+		{"time that a node holds a call while there is no leader", "replica/internal/route.HoldTime", "time"},
 		{"connections to the API of a node; fewer with a low limit of open files", "replica.MaxConnections", "number"},
 		{"workers that a node relays to the leader, or a 32nd of the limit of open files", "internal/base/process/openfiles.MaxRelays", "number"},
 		{"state of a farm", "fsm.MaxStateBytes", "bytes"},
