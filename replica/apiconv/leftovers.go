@@ -13,6 +13,10 @@ import (
 
 // Leftovers are the files that a task creates. A request can ask to keep them, ask to discard them,
 // or leave that to the default. Files that are kept only by default get limited space.
+//
+// Two fields of api.Work hold this choice. KeepFiles is set if the request asks to keep the files.
+// Otherwise Leftovers is LEFTOVERS_KEEP if they are kept by default. The method KeepsFiles is true
+// in both cases.
 
 // sameFileChoice reports whether two requests agree about the created files. The default suits both
 // other choices.
@@ -20,7 +24,9 @@ func sameFileChoice(a, b *api.Work) bool {
 	if a.KeepFailedFiles != b.KeepFailedFiles {
 		return false
 	}
-	return a.KeepFiles == b.KeepFiles || (a.KeepsFiles() && b.KeepsFiles())
+	bothOrNeitherAsk := a.KeepFiles == b.KeepFiles // the default agrees with discarding
+	bothKeep := a.KeepsFiles() && b.KeepsFiles()   // the default agrees with a request to keep
+	return bothOrNeitherAsk || bothKeep
 }
 
 // differsOnlyInDefault reports whether two encoded Work messages are equal, except that one has the
@@ -41,14 +47,18 @@ func MarkDefaultFiles(s *scheduler.State, c *record.Complete, space uint64) {
 	if t == nil || t.State != record.Running || s.Level < since.DefaultFiles {
 		return
 	}
+	// Lent has the fields of Work that a message inherits from its step or loop. Concatenated
+	// protobuf messages decode as one, in which the later fields win.
+	merged := slices.Concat(s.WorkingCopyOf(t).Lent, t.ReadBody())
 	var work api.Work
-	if proto.Unmarshal(slices.Concat(s.WorkingCopyOf(t).Lent, t.ReadBody()), &work) == nil && !work.KeepFiles {
+	if proto.Unmarshal(merged, &work) == nil && !work.KeepFiles {
 		c.DefaultSpace = space
 	}
 }
 
 // AskForDefaultFiles returns the body of a task for a worker of release 0.11, which keeps files
-// only on request.
+// only on request. It turns the default into such a request, except for a task in a namespace and
+// for a batch of several inputs. A batch cannot have KeepFiles.
 func AskForDefaultFiles(s *scheduler.State, t *record.Task, body []byte) []byte {
 	var work api.Work
 	if t.Namespace != "" || proto.Unmarshal(body, &work) != nil || len(work.Inputs) > 1 {
@@ -62,5 +72,6 @@ func AskForDefaultFiles(s *scheduler.State, t *record.Task, body []byte) []byte 
 		return body
 	}
 	request, _ := proto.Marshal(&api.Work{KeepFiles: true}) // a bool always has an encoding
+	// The worker decodes the two concatenated messages as one.
 	return slices.Concat(body, request)
 }

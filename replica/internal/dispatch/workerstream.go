@@ -131,7 +131,7 @@ func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 		return status.Error(codes.Unavailable, err.Error())
 	case r.Code == record.Denied:
 		return security.DeniedError(r)
-	case r.Code == record.Conflict:
+	case r.Code == record.Conflict: // an operator has stopped the worker
 		return leaderstream.StopError(h.Worker)
 	case r.Code == record.Stale:
 		return status.Error(codes.Aborted, r.Detail)
@@ -169,6 +169,8 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	if err := x.receivePieces(m.Pieces, now); err != nil {
 		return err
 	}
+	// Calls of read-only methods bypass the log. TakeReports consumes their reports, and returns the
+	// reports of tasks.
 	m.Completes = d.Reads.TakeReports(x.reader, m.Completes)
 	x.dropForeignOutput(m)
 	for _, o := range m.Outputs {
@@ -188,37 +190,14 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	if err != nil {
 		return err
 	}
+	// While the sender waits, the node reads no further messages of this worker. Errors end the
+	// stream, and the worker repeats its report on the next one.
 	for i, cmd := range cmds {
-		done := func(_ record.Result, err error) { x.endIfFailed(err) }
-		if c, ok := cmd.(*record.Complete); ok {
-			done = func(r record.Result, err error) { x.handleRefusal(c, r, err) }
-			if len(c.Submits) > 0 {
-				d.values.AddWritingCalls(c.Submits...)
-				d.store.FSM.View(func(s *scheduler.State) {
-					if apiconv.OnlyAccessesVariable(s.Task(c.Task)) {
-						c.Submits = nil
-					}
-					apiconv.ReuseBodies(s, c.Submits)
-					d.traceChildren(s, c)
-				})
-			}
-			if c.Files != nil {
-				d.store.FSM.View(func(s *scheduler.State) { apiconv.MarkDefaultFiles(s, c, d.DefaultSpace().Load()) })
-			}
-			if apiconv.MayDivide(c) {
-				d.store.FSM.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
-			}
-			cmd = record.WithToken(x.token, c)
-			if err := x.proposeBundle(m.Completes[i]); err != nil { // the commands of the reports come first
-				return err
-			}
-			failpoint.Here("complete.before-propose")
-		}
-		// While the sender waits, the node reads no further messages of this worker. Errors
-		// end the stream, and the worker repeats its report on the next one.
-		err := x.sender.Propose(d.life.Ctx, cmd, done)
-		if c, ok := cmds[i].(*record.Complete); ok && errors.Is(err, logtypes.ErrTooLarge) {
-			err = x.sender.Propose(d.life.Ctx, record.WithToken(x.token, d.oversizedReport(c)), done)
+		if report, ok := cmd.(*record.Complete); ok {
+			// cmds begins with one command for each element of m.Completes, so the indexes agree.
+			err = x.proposeReport(report, m.Completes[i])
+		} else {
+			err = x.sender.Propose(d.life.Ctx, cmd, func(_ record.Result, err error) { x.endIfFailed(err) })
 		}
 		if err != nil {
 			return err
@@ -228,7 +207,51 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	return x.handleCheckpoints(m.Checkpoints)
 }
 
-// answerProductRequests sends a page for each request. Log entries can pass between two pages.
+// proposeReport proposes c, the command for the report that the worker has sent. If c is too large
+// for the log, it proposes a failure instead.
+func (x *session) proposeReport(c *record.Complete, sent *api.Complete) error {
+	d := x.d
+	d.completeReport(c)
+	cmd := record.WithToken(x.token, c)
+	if err := x.proposeBundle(sent); err != nil {
+		return err
+	}
+	failpoint.Here("complete.before-propose")
+	done := func(r record.Result, err error) { x.handleReportResult(c, r, err) }
+	err := x.sender.Propose(d.life.Ctx, cmd, done)
+	if errors.Is(err, logtypes.ErrTooLarge) {
+		return x.sender.Propose(d.life.Ctx, record.WithToken(x.token, d.oversizedReport(c)), done)
+	}
+	return err
+}
+
+// completeReport adds the facts that the leader computes to a report, before it enters the log.
+func (d *Dispatcher) completeReport(c *record.Complete) {
+	if len(c.Submits) > 0 {
+		// Mark the imported namespaces that the submitted cells seem to change through calls.
+		d.values.AddWritingCalls(c.Submits...)
+		d.store.FSM.View(func(s *scheduler.State) {
+			// A task that only reads or sets a variable can still run the JSON methods of its type.
+			// The author of those methods must not submit tasks with the rights of that task.
+			if apiconv.OnlyAccessesVariable(s.Task(c.Task)) {
+				c.Submits = nil
+			}
+			apiconv.ReuseBodies(s, c.Submits)
+			d.traceChildren(s, c)
+		})
+	}
+	if c.Files != nil {
+		d.store.FSM.View(func(s *scheduler.State) { apiconv.MarkDefaultFiles(s, c, d.DefaultSpace().Load()) })
+	}
+	// The scheduler may divide a batch of inputs that has failed or stopped early into smaller
+	// tasks. It cannot decode the batch, so the report must bring these parts.
+	if apiconv.MayDivide(c) {
+		d.store.FSM.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
+	}
+}
+
+// answerProductRequests sends a page of products, the results of earlier jobs in a pipeline, for
+// each request. Log entries can be applied between two pages.
 func (x *session) answerProductRequests(requests []*api.ProductRequest) {
 	for i, q := range requests {
 		reply := &api.ProductReply{Number: q.Number}
@@ -239,8 +262,9 @@ func (x *session) answerProductRequests(requests []*api.ProductRequest) {
 	}
 }
 
-// dropForeignOutput removes output and progress of tasks that a worker with a token does not have.
-// It also removes those of second attempts, so that watchers follow one attempt at a time.
+// dropForeignOutput removes the output and progress that watchers must not get. From a worker with
+// a token, it keeps only those whose task names that worker. From any other worker, it removes
+// those of second (speculative) attempts, so that watchers follow one attempt at a time.
 func (x *session) dropForeignOutput(m *api.FromWorker) {
 	if len(m.Outputs)+len(m.Progress) == 0 {
 		return
@@ -258,8 +282,8 @@ func (x *session) dropForeignOutput(m *api.FromWorker) {
 	})
 }
 
-// isSecondAttempt reports whether a number is that of a second attempt of a live task. It can have
-// been revoked.
+// isSecondAttempt reports whether attempt numbers a second attempt of a live task. That attempt may
+// have been revoked since.
 func isSecondAttempt(s *scheduler.State, task string, attempt uint32) bool {
 	return s.IsLive(task) && attempt > s.Task(task).Attempt
 }
@@ -290,10 +314,12 @@ func (x *session) endIfFailed(err error) {
 	}
 }
 
-// handleRefusal tells the worker if its report was refused.
-func (x *session) handleRefusal(c *record.Complete, r record.Result, err error) {
+// handleReportResult receives the result of every proposed report. It asks the worker to send the
+// report again if chunks are missing, and tells the worker if the attempt was superseded.
+func (x *session) handleReportResult(c *record.Complete, r record.Result, err error) {
 	x.endIfFailed(err)
 	if err == nil && r.Code == record.Missing {
+		// Passing means that no chunk is missing, but the report must come again in a later entry.
 		if !r.Passing {
 			x.d.log.Info("chunks of a report are missing", "task", c.Task, "attempt", c.Attempt, "worker", x.Worker(), "reason", r.Detail)
 		}
@@ -356,8 +382,7 @@ func (x *session) receiveMessages(g streams.Worker) error {
 			x.endIfFailed(x.sender.Flush(g.Context()))
 		}
 		if returned && errors.Is(err, io.EOF) {
-			_, err := x.d.store.ProposeWait(g.Context(), &record.Tick{})
-			x.endIfFailed(err)
+			x.endIfFailed(x.d.awaitCommit(g.Context()))
 		}
 		if err != nil {
 			return err
@@ -370,6 +395,13 @@ func (x *session) receiveMessages(g streams.Worker) error {
 			return status.Error(codes.Unavailable, err.Error())
 		}
 	}
+}
+
+// awaitCommit waits until the commands that were proposed before are committed. It proposes a Tick,
+// which only advances the clock and follows them in the log.
+func (d *Dispatcher) awaitCommit(ctx context.Context) error {
+	_, err := d.store.ProposeWait(ctx, &record.Tick{})
+	return err
 }
 
 // sendInstructions sends instructions until the session ends. If echo is true, it also sends an
