@@ -32,7 +32,7 @@ func (n *Node) openData() (err error) {
 	if n.folder, err = folder.Open(n.cfg.Data, n.cfg.ID, n.cfg.fileSystem); err != nil {
 		return err
 	}
-	if n.folder.Starts != (folder.Starts{}) {
+	if n.folder.Starts != (folder.Starts{}) { // the folder has recorded a start before
 		n.restarted = time.Now()
 	}
 	n.log = n.cfg.Logger.With("node", n.folder.ID)
@@ -50,6 +50,7 @@ func (n *Node) openData() (err error) {
 	if n.observer.Tracer, err = monitor.NewTracer(n.cfg.Traces, n.store.ID, n.cfg.Version, n.store.Clock.LogTime, n.log); err != nil {
 		return err
 	}
+	// The keeper gets a second pool, for the transfers of chunks.
 	if n.copies, err = copies.New(n.store, n.folder, n.peers, peers.NewPool(n.store.Cluster, n.keys.Handshake), n.life, n.log); err != nil {
 		return err
 	}
@@ -58,6 +59,7 @@ func (n *Node) openData() (err error) {
 	}
 	n.store.FSM.View(n.store.Clock.FollowState)
 	n.keys.Learn(n.store.Trust())
+	// The node has a token that cannot found a farm, and does not know the keys of one yet.
 	if n.keys.Newcomer() && n.keys.Founding() == nil && len(n.cfg.Join) == 0 {
 		return fmt.Errorf(`%w: this token is for a farm that exists: name its nodes with --join, or start a new farm with a file from "farm secret create"`, ErrConfig)
 	}
@@ -81,7 +83,7 @@ func (n *Node) createParts() {
 		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	})
-	var tracer dispatch.Tracer
+	var tracer dispatch.Tracer // a nil *monitor.Tracer would not be a nil interface
 	if n.observer.Tracer != nil {
 		tracer = n.observer.Tracer
 	}
@@ -146,7 +148,7 @@ func (n *Node) openRaft() error {
 
 		HeartbeatTimeout:   n.cfg.Heartbeat,
 		ElectionTimeout:    n.cfg.Heartbeat,
-		LeaderLeaseTimeout: n.cfg.Heartbeat * 4 / 7,
+		LeaderLeaseTimeout: n.cfg.Heartbeat * 4 / 7, // the ratio of the defaults, 400 ms to 700 ms
 
 		OnWrite: n.observer.Metrics.LogWritten,
 		Logger:  n.log,

@@ -87,7 +87,7 @@ type Config struct {
 	// still wait for its cluster.
 	OnListen func()
 
-	level uint64 // highest feature level that the node agrees to, see HoldLevel
+	level uint64 // highest feature level that the node agrees to; set by HoldLevel
 	// fileSystem returns the free space and the size of a folder's file system, in bytes. Tests
 	// replace it.
 	fileSystem func(dir string) (free, size uint64, err error)
@@ -171,8 +171,8 @@ func (c *Config) allowance() worker.Allowance {
 	return a
 }
 
-// secured reports whether the node has keys. It reads the data folder only if the answer matters
-// for Allow.
+// secured reports whether the node belongs to a secured farm, or has a token to join one. It reads
+// the data folder only if the answer matters for Allow.
 func (c *Config) secured() bool {
 	if c.Token != nil || len(c.Allow.Kinds) == 0 {
 		return c.Token != nil

@@ -37,7 +37,7 @@ func refuseOlderNodes(ctx context.Context, cfg Config) (err error) {
 	switch {
 	case errors.Is(err, folder.ErrDataInUse):
 		return err
-	case errors.Is(err, folder.ErrNoNode) && cfg.Token == nil:
+	case errors.Is(err, folder.ErrNoNode) && cfg.Token == nil: // a new node of an open farm
 		return askForOlderNodes(ctx, security.EmptyKeyring(), cfg.ID, nil, cfg.Join)
 	case err != nil: // also for a new node of a secured farm, which gets answers only when it has enrolled its key
 		return nil
@@ -55,7 +55,8 @@ func refuseOlderNodes(ctx context.Context, cfg Config) (err error) {
 }
 
 func askForOlderNodes(ctx context.Context, keys *security.Keyring, self string, members []logtypes.Server, join []string) error {
-	ask := peers.NewPool(func() string { return "" }, keys.Handshake) // the instances of the members identify the cluster
+	// The pool names no cluster, because the instances of the members identify the cluster.
+	ask := peers.NewPool(func() string { return "" }, keys.Handshake)
 	defer ask.Close()
 	return membership.RefuseOlder(ctx, ask, self, members, join)
 }

@@ -30,7 +30,9 @@ const (
 // checkLimits returns ErrLimits if a node with this data folder could later fail to open a file
 // or to get memory.
 func checkLimits(dir string) error {
-	furtherSegments := max(logSegments(dir)-1, 0) // a new node creates the first one, and must be able to start again
+	// A new node creates the first segment of the log, and must be able to start again. So only
+	// further segments raise the need.
+	furtherSegments := max(logSegments(dir)-1, 0)
 	var low []string
 	check := func(name string, is, need uint64) {
 		if is < need {

@@ -73,14 +73,14 @@ type Node struct {
 	restarted time.Time // zero if this is the first start from the data folder
 
 	webAddr string
-	probes  singleflight.Group // see ready
+	probes  singleflight.Group // lets simultaneous readiness probes share one question to the leader
 	serving atomic.Bool        // the node has started, and is not stopping
 	commits atomic.Uint64      // entries that were applied since the process started
 
 	listener net.Listener
 	server   *grpc.Server
-	readers  *route.ReaderServer
-	refusals *grpc.Server // explains why connections are refused
+	readers  *route.ReaderServer // serves the tokens that may only read
+	refusals *grpc.Server        // explains why connections are refused
 	health   *health.Server
 	worker   *worker.Worker // nil with Config.NoWork
 
@@ -225,7 +225,7 @@ func (n *Node) serve() {
 	}
 	port := n.guard.ProtectAPI(n.listener)
 	n.startServer(n.server.Serve, port)
-	n.startServer(n.readers.Serve, port.Apart())
+	n.startServer(n.readers.Serve, port.Apart()) // the connections of tokens that may only read
 	n.startServer(n.refusals.Serve, port.Refused())
 }
 
@@ -240,7 +240,7 @@ func (n *Node) startServer(serve func(net.Listener) error, l net.Listener) {
 // startWorker starts the node's own worker. It gets its tasks from the leader, like every other
 // worker.
 func (n *Node) startWorker() error {
-	incarnation := uint64(clock.Now())
+	incarnation := uint64(clock.Now()) // numbers this start of the worker, and must rise with each one
 	n.store.FSM.View(func(s *scheduler.State) {
 		if w := s.Worker(n.store.ID); w != nil && w.Incarnation >= incarnation {
 			incarnation = w.Incarnation + 1 // the wall clock was set back since the last start
@@ -307,12 +307,13 @@ func (n *Node) stopFor(ctx context.Context, reason error) error {
 func (n *Node) stop(ctx context.Context) error {
 	wasServing := n.serving.Swap(false)
 	if n.store != nil && n.store.Raft != nil {
-		n.store.Raft.Leave()
+		n.store.Raft.Leave() // from now on, a leader without a majority steps down at once
 	}
 	if n.health != nil {
 		n.health.Shutdown()
 	}
 	began := time.Now()
+	// The context storing ends when the loops have committed their rounds, or after the timeout.
 	storing, release := context.WithTimeout(ctx, store.StoreTimeout)
 	defer release()
 	if wasServing {
@@ -332,7 +333,9 @@ func (n *Node) stop(ctx context.Context) error {
 		n.awaitStoresOfPeers(ctx, began)
 	}
 	if n.store != nil && n.store.Leads() {
-		n.copies.TidyAlone(ctx)
+		n.copies.TidyAlone(ctx) // lets the only node of a farm remove its unused files
+		// Rounds on the fast path are not in the log, so they must return to it before the
+		// hand-over.
 		if err := n.dispatch.WithoutFastPaths(ctx, n.store.Raft.Transfer); err != nil && !errors.Is(err, consensus.ErrNoPeer) {
 			n.log.Warn("could not hand over the leadership", "error", err)
 		}

@@ -67,9 +67,9 @@ func (n *metrics) collectRaft(s monitor.Scrape) {
 }
 
 func (n *metrics) collectResources(s monitor.Scrape) {
-	if d := n.folder.ReadDisk(n.store.FSM, n.log); d.Needed > 0 {
+	if d := n.folder.ReadDisk(n.store.FSM, n.log); d.Needed > 0 { // Needed is 0 if the space is unknown
 		n.store.FSM.View(func(state *scheduler.State) {
-			if state.Full() != "" {
+			if state.Full() != "" { // a farm that refuses work needs more space to take work again
 				d.Needed = store.SpaceToResume(d.Needed)
 			}
 		})
@@ -96,7 +96,7 @@ func (n *Node) memoryShare() func() uint64 {
 	// The nodes of a local farm share the machine's memory, unless the limit is their own.
 	isOwn := strings.HasPrefix(machine.MemorySource, "ulimit") || machine.MemorySource == offer.OwnSource
 	return func() uint64 {
-		if isOwn || !n.copies.Report().GetShared() {
+		if isOwn || !n.copies.Report().GetShared() { // Shared is true in a local farm
 			return uint64(machine.Memory)
 		}
 		return uint64(machine.Memory) / uint64(max(len(n.store.Raft.Servers()), 1))

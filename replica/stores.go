@@ -37,7 +37,7 @@ func (n *Node) holdLoops(release func()) {
 		awaited, err := n.askToStoreLoops()
 		pause = storePoll
 		switch {
-		case err == nil && awaited == "":
+		case err == nil && awaited == "": // no loop has anything left to store
 			n.letWorkersHear()
 			release()
 			answered, pause = time.Now(), store.StoreRequestEvery
@@ -51,7 +51,7 @@ func (n *Node) holdLoops(release func()) {
 
 // letWorkersHear delays the stop until the workers of loops know that their stores are accepted.
 func (n *Node) letWorkersHear() {
-	if len(n.store.StoresBefore(nil).Loops) > 0 {
+	if len(n.store.StoresBefore(nil).Loops) > 0 { // nil stands for the stop of a node
 		background.Sleep(n.life.Ctx, answerTime)
 	}
 }
@@ -59,7 +59,7 @@ func (n *Node) letWorkersHear() {
 // askToStoreLoops returns a loop that has yet to store, or "". A farm without loops gets no
 // request.
 func (n *Node) askToStoreLoops() (awaited string, err error) {
-	if len(n.store.StoresBefore(nil).Loops) == 0 {
+	if len(n.store.StoresBefore(nil).Loops) == 0 { // nil stands for the stop of a node
 		return "", nil
 	}
 	return n.members.AskToStoreLoops(n.life.Ctx)
@@ -83,7 +83,7 @@ func (n *Node) peerPatience() (patience time.Duration) {
 				continue
 			}
 			patience = max(patience, peerSignalTime)
-			if w.Drain {
+			if w.Drain { // that node is stopping too, or is being drained
 				patience = worker.DefaultDrainTimeout
 			}
 		}

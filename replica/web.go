@@ -66,6 +66,7 @@ func (n *Node) ready() bool {
 		ctx, cancel := context.WithTimeout(n.life.Ctx, readyTimeout)
 		defer cancel()
 		goal := n.peers.LeaderApplied(ctx, &n.store.Store)
+		// The goal is 0 without a leader.
 		return goal > 0 && n.store.FSM.WaitApplied(ctx, goal) == nil && n.awaitVote(ctx), nil
 	})
 	return ready.(bool)

@@ -34,10 +34,10 @@ func Code(c record.Code) api.Code {
 // Refusal returns the error for a result with which the scheduler has refused a command.
 func Refusal(r record.Result) *api.Error {
 	e := &api.Error{Code: Code(r.Code), Message: r.Detail}
-	if r.Passing {
+	if r.Passing { // the state is the reason, and not the command
 		e.Reason = api.Reason_NO_ROOM
 	}
-	if r.Anew != nil { // for clients of release 0.11
+	if r.Anew != nil { // a step or loop does not fit its receipts; the advice is for clients of release 0.11
 		e.Message += "; to begin anew, remove the namespaces of the script; to go on with the present values, add --resume '{}' (Resume)"
 	}
 	return e

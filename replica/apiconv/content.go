@@ -34,7 +34,7 @@ func OtherTask(t *record.Task, c *record.Submit) string {
 // taskDifferences returns the names of the properties in which a submission differs from a task.
 func taskDifferences(t *record.Task, c *record.Submit) []string {
 	switch {
-	case (t.Kind == record.Run) != (c.Kind == record.Run):
+	case (t.Kind == record.Run) != (c.Kind == record.Run): // only tasks of the kind Run need a worker
 		return []string{"work"}
 	case t.Namespace != c.Namespace:
 		return []string{"namespace"}
@@ -44,7 +44,8 @@ func taskDifferences(t *record.Task, c *record.Submit) []string {
 		return nil
 	}
 	had, asked := attachedTo(t.Options), attachedTo(c.Options)
-	if t.Namespace != "" && hasProgram(had) != hasProgram(asked) { // one of the calls is for a deployment, which chooses the code
+	// If only one call has a program, the other is for a deployment, which chooses the code.
+	if t.Namespace != "" && hasProgram(had) != hasProgram(asked) {
 		had, asked = onlyInput(had), onlyInput(asked)
 	}
 	return append(otherWork(t.ReadBody(), c.Body), otherAttachments(had, asked)...)
@@ -110,6 +111,7 @@ func otherSchedule(old *record.Schedule, c *record.PutSchedule) string {
 		difference{"kind", kindOf(old.Task.Options).Stated() != kindOf(c.Task.Options).Stated()},
 		difference{"namespace", old.Task.Namespace != c.Task.Namespace})
 	what = slices.Concat(what, otherWork(old.Task.Body, c.Task.Body), otherAttachments(attachedTo(old.Task.Options), attachedTo(c.Task.Options)))
+	// Compare the options in the form in which clients see them.
 	a, b := schedule(old).Task, schedule(&record.Schedule{Task: c.Task}).Task
 	options := differing(
 		difference{"catch-up", old.CatchUp != c.CatchUp},
@@ -205,6 +207,7 @@ func sameInputs(a, b *api.Work) bool {
 	if a.First != b.First || len(a.Inputs) > len(b.Inputs) || lacksInputs {
 		return false
 	}
+	// The inputs of a message can exist only in farm's own encoding, which Encoded has.
 	lacksJSON := slices.ContainsFunc(a.Inputs, func(j []byte) bool { return len(j) == 0 })
 	if lacksJSON && !slices.EqualFunc(a.Encoded, b.Encoded, bytes.Equal) {
 		return false

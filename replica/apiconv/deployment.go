@@ -66,12 +66,13 @@ func deployPattern(q *api.Deploy) (*record.Deploy, error) {
 		return nil, err
 	}
 	o := task.Options
+	// The levels become capabilities that a worker must have.
 	needs := kinds.WithLevel(kinds.WithLevel(o.Needs, kinds.MethodsLevel), kinds.DeploymentsLevel)
 	if v.Slots > 0 {
 		needs = kinds.WithLevel(needs, kinds.OwnSlotsLevel)
 	}
 	if a := o.Attached; a != nil {
-		a.PlainShared = nil // no worker reads a plain twin
+		a.PlainShared = nil // the copy of the bundle without file attributes, which no worker reads
 		if len(a.Program) == 1 {
 			needs = append(needs, kinds.ArchCapability(a.Program[0].Arch))
 		}
@@ -109,7 +110,7 @@ func getDeployment(q *api.GetDeployment, by string) View {
 		if len(versions) == 0 {
 			return Failure(api.Code_NOT_FOUND, "there is no deployment %.200s", q.GetPattern())
 		}
-		slices.Reverse(versions)
+		slices.Reverse(versions) // the newest comes first, and the version 0 asks for it
 		at := slices.IndexFunc(versions, func(d *record.Deployment) bool { return q.Version == 0 || d.Version == q.Version })
 		if at < 0 {
 			oldest := versions[len(versions)-1].Version
@@ -118,7 +119,7 @@ func getDeployment(q *api.GetDeployment, by string) View {
 		v := deployment(versions[at], Attachments)
 		v.Description, v.Signatures = versions[at].Description, signatures(versions[at])
 		if q.Version == 0 {
-			v.Together = s.ServiceOf(versions[at])
+			v.Together = s.ServiceOf(versions[at]) // the patterns that switch versions together
 		}
 		for _, d := range versions[at+1:] {
 			v.Earlier = append(v.Earlier, deployment(d, attachedSizes))
@@ -171,6 +172,7 @@ func asDeployedCall(s *api.Submit) *api.Submit {
 	if !callsMethod(s) || len(s.Attached.GetProgram()) > 0 {
 		return s
 	}
+	// WithLevel adds a capability only if the list lacks it.
 	needs := kinds.WithLevel(s.Needs, kinds.MethodsLevel)
 	if s.Kind != "" && len(needs) == len(s.Needs) { // the usual call needs no copy
 		return s

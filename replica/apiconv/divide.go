@@ -26,8 +26,8 @@ func MayDivide(c *record.Complete) bool {
 	return c.Yield != nil || mayFail(c)
 }
 
-// mayFail reports whether a report can end its attempt with a failure that divides the task. A
-// success can if the scheduler refuses its effects.
+// mayFail reports whether a report can end its attempt with a failure that divides the task. Even a
+// success can, because the scheduler may refuse the tasks that it submits or its writes.
 func mayFail(c *record.Complete) bool {
 	switch c.Status {
 	case record.Failure, record.Permanent, record.Blocked:
@@ -40,17 +40,18 @@ func mayFail(c *record.Complete) bool {
 }
 
 // AddParts adds to a report the parts into which the scheduler may divide its task, which is a
-// batch of a map or a fold task. It adds none if the report has the final outcome of each input. A
-// trial is an early attempt of an unusually large batch. A failed trial becomes a report that puts
-// the task off, so that no input fails even if the scheduler cannot divide the task now. AddParts
-// also adds the failed inputs, and the parts of a batch that has yielded.
+// batch of a map or a fold task. It adds none if the report has the final outcome of each input. It
+// also adds the failed inputs, and the parts of a batch that has yielded (given back the inputs
+// that it has not started). A trial is an early attempt of an unusually large batch. AddParts
+// changes the failure of a trial to the status Snoozed, which only delays the task. So no input
+// fails, even if the scheduler cannot divide the task now.
 func AddParts(s *scheduler.State, c *record.Complete) {
 	t := s.Task(c.Task)
 	if t == nil || t.Job == "" || t.State != record.Running {
 		return
 	}
 	j := s.Job(t.Job)
-	if t.FoldOf != "" {
+	if t.FoldOf != "" { // only a fold task has a FoldOf
 		addFoldFailure(s, j, t, c)
 		return
 	}
@@ -73,10 +74,12 @@ func AddParts(s *scheduler.State, c *record.Complete) {
 func addPartsForFailure(j *record.Job, t *record.Task, work *api.Work, c *record.Complete) {
 	var o api.Outcome
 	trial := mapjob.IsTrial(work, c.Attempt)
+	// A batch needs no parts if its outcome names the failed inputs and no retry is left.
 	if !trial && (proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries && !mayStopWithin(j, &o, len(work.Inputs))) {
 		return
 	}
 	inputs := work.Inputs
+	// CutInputs empties work. keep(from, to) then puts that range of the inputs back.
 	keep := mapjob.CutInputs(work)
 	most := mostParts(work)
 	if trial {

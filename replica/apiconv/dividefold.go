@@ -22,8 +22,9 @@ const (
 	foldParts = 16
 )
 
-// addFoldFailure completes the report of a fold task. A fold without its results gets work that no
-// worker can decode, so the report lacks the real cause.
+// addFoldFailure completes the report of a fold task with its parts. If the results to fold are
+// gone, the leader has sent work that no worker can decode, and the attempt has failed permanently
+// for that. addFoldFailure then puts the real cause into the report instead.
 func addFoldFailure(s *scheduler.State, j *record.Job, t *record.Task, c *record.Complete) {
 	if c.Status != record.Permanent || s.InputOf(t, t.FoldOf) != nil {
 		c.Parts = partsOfFold(s, j, t)
@@ -39,6 +40,7 @@ func addFoldFailure(s *scheduler.State, j *record.Job, t *record.Task, c *record
 // The first element is the task itself, with the last results.
 func partsOfFold(s *scheduler.State, j *record.Job, t *record.Task) (parts []record.Part) {
 	from := s.Task(t.FoldOf)
+	// The fold is so broken that each part would only fail again.
 	if j == nil || from == nil || s.FoldIsGivenUp(t) {
 		return nil
 	}
@@ -70,6 +72,7 @@ func nameFoldedInput(s *scheduler.State, t *record.Task, f *api.Failure) {
 	if err != nil {
 		return
 	}
+	// Joined means that another task has submitted from into the job.
 	f.Position, f.Input, f.Joined = batch.First, batch.Input, from.Parent != ""
 	if _, indexes := foldedInputs(t, from); len(indexes) > 0 {
 		f.Position, f.Input = batch.First+indexes[0], mapjob.GivenInputs(batch)[indexes[0]]

@@ -22,7 +22,7 @@ func hideEnvironment(w *api.Work, reader *record.Token, owner string, o *record.
 		return
 	}
 	named.HideValues(w)
-	w.Declared, w.Purpose = nil, nil // these hashes include the paths, so they could confirm a guess
+	w.Declared, w.Purpose = nil, nil // these hashes include the paths of files, so they could confirm a guess
 	for i, text := range w.Env {
 		name, _, _ := strings.Cut(text, "=")
 		w.Env[i] = name + "=" + hiddenValue

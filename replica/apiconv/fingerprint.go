@@ -26,7 +26,7 @@ func AddFingerprint(s *scheduler.State, c *record.Submit, q *api.Submit) error {
 	switch {
 	case err == nil:
 		f.Reuse, c.Options.Fingerprint = q.Reuse, f
-	case q.Reuse:
+	case q.Reuse: // without a request for reuse, the task simply has no fingerprint
 		return err
 	}
 	return nil
@@ -41,6 +41,8 @@ func fingerprintOf(s *scheduler.State, c *record.Submit, q *api.Submit) (*record
 	if err := proto.Unmarshal(job.Body, &spec); err != nil {
 		return nil, fmt.Errorf("cannot read job %s: %w", job.ID, err)
 	}
+	// Here is set if the commands run in the folder of their client (--here). Declared is a hash of
+	// the files on which the result depends.
 	if spec.Here != nil && q.Reuse && len(w.Declared) == 0 {
 		return nil, errors.New("a command in the folder of its client can reuse a result only if it declares files")
 	}
@@ -81,7 +83,7 @@ func reuseTerms(q *api.Submit) record.ReuseTerms {
 // rely on it.
 func NamedFilesLeft(c *api.Complete) chunk.Hash {
 	left := c.Outcome.GetLeft()
-	if left.GetUnsteady() != "" {
+	if left.GetUnsteady() != "" { // names a file for which another run could have another effect
 		return chunk.Hash{}
 	}
 	return hashOfStates(left.GetStates())
@@ -109,7 +111,7 @@ func hashOfStates(states []uint64) chunk.Hash {
 func comparedWork(w *api.Work) *api.Work {
 	w = proto.CloneOf(w)
 	w.First, w.KeepFiles, w.Declared, w.Originals = 0, false, nil, nil
-	w.Named, w.Host, w.Repeat = nil, "", 0 // see record.ReuseTerms
+	w.Named, w.Host, w.Repeat = nil, "", 0 // record.ReuseTerms has them, apart from the fingerprint
 	w.Folders = nil                        // the first job can have created them
 	w.Exported = nil                       // it only decides whether the command starts
 	return w

@@ -102,6 +102,7 @@ func incomplete(j *record.Job) string {
 	case !j.LacksEnd():
 		return ""
 	case j.Cancelled:
+		// The flag tells whether it is certain that the end was missing at the cancellation.
 		return warning.CancelledJob(j.ID, j.AtCancel == record.EndMissing)
 	}
 	return warning.OpenJob(j.ID)
@@ -183,6 +184,7 @@ func retryTasks(t *record.Task, round uint64) ([]record.Replacement, error) {
 	if err != nil {
 		return nil, err
 	}
+	// DividedAfter is 0 unless the farm has divided the task.
 	if len(work.Inputs) <= 1 && work.DividedAfter == 0 {
 		return []record.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.ReadBody()}}, nil
 	}
@@ -247,25 +249,29 @@ func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, over boo
 		return nil, true, Failure(api.Code_INVALID, "%v", resources.Amounts{CPUs: q.Cpus, Memory: q.Memory}.Check()).Error
 	case q.Timeout < 0:
 		return nil, true, Failure(api.Code_INVALID, "the timeout %v is negative", time.Duration(q.Timeout)).Error
-	case q.Round <= j.Round: // the request repeats or continues a round
+	case q.Round <= j.Round: // the request repeats or continues a round, and goes on below
 	case j.LacksEnd() && !q.Resume:
 		return nil, true, Failure(api.Code_CONFLICT, "%s", incomplete(j)).Error
+	// The job is cancelled, or an earlier retry is still bringing back its cancelled tasks. The
+	// first command, without a task, begins the round.
 	case j.Cancelled || j.Resuming:
 		steps = append(steps, &record.Replace{Job: q.Id, Round: q.Round})
 		for _, t := range s.CancelledFolds(j) {
 			steps = append(steps, raiseTimeout(q, t, withoutItems(q, t)))
 		}
 		return steps, false, nil
-	case q.Resume:
+	case q.Resume: // the request only asks to continue a cancelled job, and this one is not cancelled
 		return nil, true, nil
 	}
 	list, over := r.nextTasks(s, j)
 	for _, t := range list {
 		// A task with dependencies is replaced, because it cannot always wait for them again.
 		asItIs := j.Resuming && t.State == record.Cancelled && (t.Options == nil || len(t.Options.After) == 0) && !resizes(q, t)
-		// A skipped batch is not divided, unless a fold has passed it: the fold knows only the
-		// positions of replacements.
+		// A skipped batch never ran, because earlier jobs lack results. It is not divided, unless
+		// its job has a fold. That fold has passed the batch, and knows only the positions of
+		// replacements.
 		staysBatch := t.WasSkipped() && j.Fold == "" && !resizes(q, t)
+		// OnlyUnfolded means that t lacks nothing but the fold of its results.
 		if asItIs || staysBatch || s.OnlyUnfolded(t) {
 			steps = append(steps, raiseTimeout(q, t, withoutItems(q, t)))
 			continue
@@ -340,7 +346,7 @@ func jobFailures(s *scheduler.State, q *api.ListFailures) *api.FailureList {
 			continue
 		}
 		for _, f := range failures(t) {
-			f.Joined = t.Parent != ""
+			f.Joined = t.Parent != "" // another task has submitted t into the job
 			if f.Fold {
 				nameFoldedInput(s, t, f)
 			}

@@ -18,6 +18,7 @@ import (
 func showRules(v *api.Job, j *record.Job) {
 	v.StopAfter, v.KnowsInputs = j.Stop.After, j.Inputs > 0 && j.KnowsInputs()
 	switch {
+	// Begin is the state of the task that resets the variables of the fold.
 	case j.Begin == record.BeginFailed:
 		v.BeginFailed, v.Stopped = true, warning.FoldNotBegun(j.ID, names.BeginID(j.ID))
 	case j.Stop.Reached:
@@ -33,8 +34,8 @@ func JobStopped(r record.Result) *api.Error {
 // maxCheckedTasks is the number of tasks that one call of checkMapTasks reads.
 const maxCheckedTasks = 2_000
 
-// checkMapTasks returns a view of the inputs that a map has received. It is an error if the task of
-// such an input is gone.
+// checkMapTasks returns a view of the inputs that a map has received. The view answers with an
+// error if the task of such an input is gone.
 func checkMapTasks(q *api.ListMapTasks) View {
 	return func(s *scheduler.State) *api.Reply {
 		j := s.Job(q.Job)
@@ -72,6 +73,7 @@ const (
 // the position of the first input with a result. The worker names that input if the fold fails.
 // from is the task of the batch, and o is its outcome.
 func WithFirstResult(work []byte, from *record.Task, o *api.Outcome) []byte {
+	// o.Failed is in the order of the inputs, so the loop skips the failed inputs at the start.
 	index := uint32(0)
 	for _, f := range o.Failed {
 		if f.GetIndex() == index {

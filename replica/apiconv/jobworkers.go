@@ -7,7 +7,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// JobWorkers describes what each worker has done for a job.
+// JobWorkers describes what each worker has done for a job. A worker "rests" if inputs keep failing
+// there, so that it gets only one now and then.
 func JobWorkers(s *scheduler.State, j *record.Job) (list []*api.JobWorker) {
 	for _, x := range j.Tallies {
 		list = append(list, &api.JobWorker{Id: x.Worker, Done: x.Done, Failures: x.Failures, Mean: x.Mean(), Rests: s.Rests(x.Worker, j.ID)})

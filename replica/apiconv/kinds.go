@@ -43,7 +43,7 @@ func checkKind(s *api.Submit) error {
 		return errors.New("only the commands of a job can run in the folder of their client")
 	case w.Handler != "":
 		return names.Name.Check("handler name", w.Handler)
-	case kinds.Hosted(s.Needs):
+	case kinds.Hosted(s.Needs): // Hosted reports whether the needs name a handler
 		return errors.New("the task needs a worker with a handler, but does not call that handler")
 	case k.Has(kinds.Argv):
 		return checkProcess(k, s)
@@ -78,6 +78,7 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 // checkMethod is checkProcess for a program with a namespace.
 func checkMethod(s *api.Submit) error {
 	w, need := s.Work, kinds.LevelCapability(kinds.MethodsLevel)
+	// The inputs of a message are the arguments of one call.
 	calls := len(w.Inputs)
 	if w.IsMessage {
 		calls = 1

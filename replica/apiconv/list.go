@@ -53,6 +53,7 @@ func (l *lister) run(s *scheduler.State) (err error) {
 	queued, running := record.Queued.String(), record.Running.String()
 	liveOnly := l.q.State == queued || l.q.State == running
 	from := l.q.From
+	// An empty position begins with the unfinished tasks.
 	if rest, live := strings.CutPrefix(from, livePrefix); live || from == "" {
 		from = ""
 		if liveOnly || l.q.State == "" {
@@ -65,7 +66,7 @@ func (l *lister) run(s *scheduler.State) (err error) {
 		return nil
 	}
 	maxRead := maxFinishedRead
-	if l.full() {
+	if l.full() { // read nothing, and only get the position for the next request
 		maxRead = 0
 	}
 	l.list.Next, err = s.FinishedFrom(from, maxRead, func(t *record.Task) bool {
@@ -113,6 +114,9 @@ func (l *lister) matches(t *record.Task) bool {
 		return false
 	case t.Outdated(): // another task replaced it, because its change no longer fit
 		return false
+	// Some tasks show only in lists that select a job or a state. A task that was skipped because
+	// earlier jobs lack results has not failed itself, so a list by state shows it only with its
+	// job.
 	case !t.Handling.ListedFor(q.Job != "", q.State != ""), t.OnlySkipped() && q.State != "" && q.Job == "":
 		return false
 	case q.Key == "" && len(q.Needs) == 0:

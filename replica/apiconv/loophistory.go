@@ -20,13 +20,14 @@ import (
 
 // addLoopHistory adds the output, values and files of a loop's rounds. The query can be nil.
 func addLoopHistory(v *api.Step, s *scheduler.State, token *record.Token, q *api.JournalQuery) {
-	if v.Rounds == 0 {
+	if v.Rounds == 0 { // a step that is no loop
 		return
 	}
 	j := s.LoopHistory(v.Id, token, record.LoopHistoryQuery{
 		Output: q.GetOutput(), FromEntry: q.GetFromEntry(), LastEntries: q.GetLastEntries(),
 		Series: q.GetSeries(), Files: q.GetFiles(), FromBundle: q.GetFromBundle(),
 	})
+	// Such an entry describes a change of the loop's namespaces by other work.
 	isChange := func(e record.LoopHistoryEntry) bool { return e.Kind == record.EntryChanged }
 	for _, e := range j.Warnings {
 		if isChange(e) {
@@ -47,9 +48,9 @@ func addLoopHistory(v *api.Step, s *scheduler.State, token *record.Token, q *api
 		NextBundle: j.NextBundle, MoreFiles: j.MoreBundles, LacksFiles: j.LacksFiles && v.KeepsFiles,
 		Id: []byte(j.Space.ID), ReceivedBundles: j.Space.Received, GaveWay: j.Space.GaveWay,
 	}
-	// The output of rounds without a loop history counts as a dropped entry, for which clients show
-	// a note. A client that follows a loop asks from 0 until it has an entry, and must get the note
-	// only once.
+	// If the first rounds have no history (BeginsLate), a FirstEntry of at least 1 tells the client
+	// that output was dropped, and the client shows a note. A client that follows a loop asks from
+	// entry 0 until it gets an entry, and must show that note only once.
 	asksAgain := len(j.Output) == 0 && v.State == record.Running.String()
 	if q.Output && q.FromEntry == 0 && j.BeginsLate && !asksAgain {
 		v.Journal.FirstEntry = max(j.FirstEntry, 1)

@@ -32,6 +32,7 @@ func listMessages(q *api.ListMessages, by string) View {
 			live, failed, expired := s.MessagesFrom(id, maxFailedMessages-len(list.Failed))
 			list.Due += uint64(live)
 			addFailedMessages(list, failed, token)
+			// The farm has failed messages of this task that it no longer keeps.
 			if expired && len(list.Failed) < maxFailedMessages {
 				list.Failed = append(list.Failed, namelessFailure("the farm no longer keeps this failed message of task "+id))
 			}
@@ -44,6 +45,7 @@ func listMessages(q *api.ListMessages, by string) View {
 			if s.PermitsNamespace(by, name).Code != record.OK {
 				continue
 			}
+			// Readers see no effect of the unfinished tasks of this namespace.
 			if hidesTasks := addSteps(list, s, name); hidesTasks {
 				continue
 			}
@@ -78,7 +80,8 @@ func addMessagesWithFiles(list *api.MessageList, q *api.ListMessages, queries sc
 		}
 		list.WithFiles = append(list.WithFiles, v)
 	}
-	if len(list.WithFiles) > 0 { // the cursor names a namespace
+	// The cursor names a namespace, which a token that sees no task must not learn.
+	if len(list.WithFiles) > 0 {
 		list.NextFiles = []byte(next)
 	}
 }

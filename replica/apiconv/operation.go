@@ -222,6 +222,7 @@ func ShowJob(id string) View {
 		}
 		v := JobWithWork(j)
 		v.Unseen = Unseen(s, v)
+		// Tell if the job's fold cannot be continued, because its total would be wrong.
 		ForeseeDisturbance(s, j, v)
 		return &api.Reply{Result: &api.Reply_Job{Job: v}}
 	}
@@ -242,10 +243,13 @@ func openJob(q *api.OpenJob) *Operation {
 		}
 		spec := q.Spec
 		c.Work = kinds.Of(spec.Kind, spec.Handler).Stated()
+		// Below that feature level, the farm keeps files only on request.
 		lacksDefault := spec.Leftovers == api.Leftovers_LEFTOVERS_KEEP && s.Level < since.DefaultFiles
 		if spec.Attached != nil || c.Fold != "" || lacksDefault {
 			spec = proto.CloneOf(spec)
 			spec.Attached = nil // the state has the manifests only once
+			// A job of release 0.11 lacks this flag, so its fold keeps its old way of matching
+			// keys.
 			spec.FoldMatchesKeys = c.Fold != ""
 		}
 		if lacksDefault { // the job must not claim to keep files

@@ -105,7 +105,7 @@ func PipelineRetries(s *scheduler.State, q *api.RetryJob, limited *record.Token)
 			continue
 		case member.LacksEnd(): // only its client can continue it
 			continue
-		case member.Precedes:
+		case member.Precedes: // an earlier job, which gets the new limits too
 			request = proto.CloneOf(q)
 		}
 		request.Id, request.Round = member.ID, member.Round+1

@@ -48,6 +48,7 @@ const maxLifetime = 10 * record.MaxAhead
 func Offer(h *api.Hello, logTime int64) (o record.Offer) {
 	o.Amounts = resources.Of(h.Offers)
 	if h.Lifetime != 0 {
+		// A worker whose time is over gets at least 1, because 0 means that it never ends.
 		o.Ends = max(logTime+min(max(h.Lifetime, 0), maxLifetime), 1)
 	}
 	return o

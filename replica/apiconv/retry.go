@@ -26,7 +26,7 @@ type Retry struct {
 
 	from   uint64 // Order at which the reading of the list continues
 	read   []listedTask
-	sorted []listedTask // those that are left after the whole list was read
+	sorted []listedTask // the tasks that are left to handle, after the whole list was read
 }
 
 // listedTask is an unfinished task with its inputs. Folds and subtasks have none.

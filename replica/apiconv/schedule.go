@@ -73,11 +73,11 @@ func (p schedulePlan) count(first, end int64) uint64 {
 func (p schedulePlan) due(policy record.CatchUp, first, now int64) (times []int64, next int64) {
 	recent := now - int64(missedAfter)
 	switch {
-	case first > recent || policy == record.CatchUpAll:
+	case first > recent || policy == record.CatchUpAll: // nothing was missed, or each missed time fires
 	case policy == record.CatchUpOne:
 		last := p.lastBefore(first, now)
 		return []int64{last}, p.after(max(last, now))
-	default:
+	default: // CatchUpNone skips the missed times
 		first = p.after(recent)
 	}
 	for t := first; ; t = p.after(t) {
@@ -224,11 +224,14 @@ func putSchedule(q *api.PutSchedule, old *record.Schedule, now int64) (*record.P
 		task.Options.Attached = old.Task.Options.Attached // the program can be for further architectures
 	}
 	if old != nil && old.Task.Options != nil && task.Options != nil && bytes.Equal(old.Task.Body, task.Body) {
-		task.Options.Sharing = old.Task.Options.Sharing // another release can have guessed other writes
+		// Sharing marks the imports that a cell seems to write, and another release can guess
+		// otherwise.
+		task.Options.Sharing = old.Task.Options.Sharing
 	}
 	return c, nil
 }
 
+// changes has the values of api.ChangeSchedule.Change.
 var changes = map[string]record.ScheduleChange{"pause": record.Pause, "resume": record.Resume, "remove": record.Remove, "run": record.RunNow,
 	"hand-over": record.HandOver}
 
@@ -268,8 +271,8 @@ func schedule(x *record.Schedule) *api.Schedule {
 		Skipped: x.Skipped, LastSkip: x.LastSkip}
 }
 
-// ownedSchedule is schedule with the expiry of the token. The end of that token is a problem at
-// once, and not only at the next time.
+// ownedSchedule is like schedule, but adds the expiry of the schedule's token. A token that has
+// ended shows as a problem at once, and not only when the schedule next fires.
 func ownedSchedule(s *scheduler.State, x *record.Schedule) *api.Schedule {
 	v := schedule(x)
 	if owner := s.Token(x.By); owner != nil {

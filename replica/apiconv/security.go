@@ -42,8 +42,8 @@ func securityOperation(c *api.Call) *Operation {
 	return nil
 }
 
-// viewer returns the token of a request, or nil if it has none. A token that has just ended applies
-// to nothing.
+// viewer returns the token of a request, or nil if it has none. For a token that has just ended, it
+// returns one without any rights.
 func viewer(s *scheduler.State, by string) *record.Token {
 	if by == "" {
 		return nil
@@ -93,7 +93,7 @@ func token(s *scheduler.State, t *record.Token) *api.Token {
 		if logTime == 0 {
 			return 0
 		}
-		return logTime + s.Shift
+		return logTime + s.Shift // Shift converts log time to calendar time
 	}
 	return &api.Token{Id: t.ID, Name: t.Name, Role: string(t.Role), Namespaces: t.Namespaces, Queues: t.Queues, Handlers: t.Handlers,
 		Allow: t.Allow, Once: t.Once, Used: t.Used, Created: calendar(t.Created), Expires: calendar(t.Expires), Expired: t.Expired(s.Clock), By: t.By}
@@ -115,6 +115,7 @@ var stageNames = [...]string{record.StageOpen: "open", record.StageNodes: "open"
 func Security(s *scheduler.State, id string) *api.Security {
 	trust := s.Trust()
 	v := &api.Security{Mode: stageNames[trust.Stage], Generation: trust.Generation}
+	// Generation counts the farm's authorities, and the chain begins with the newest.
 	if trust.Generation > 0 {
 		v.Authority = (&credential.Authority{Chain: trust.Chain[:1]}).Fingerprints()[0][:]
 	}
@@ -132,5 +133,6 @@ func OnlyAccessesVariable(t *record.Task) bool {
 		return false
 	}
 	w, err := Work(t)
+	// A source that is a single identifier only reads that variable.
 	return err == nil && (w.Set != nil || gotoken.IsIdentifier(w.Source))
 }

@@ -72,7 +72,8 @@ var stepChanges = map[api.ChangeStep_Change]record.StepChange{
 	api.ChangeStep_SKIP:      record.SkipMessage,
 }
 
-// stopLoop returns the command for a stop, which may also cut the present round short.
+// stopLoop returns the command for a stop. If the loop is stopping already, and has reached the
+// round q.CutRound, the command also gives up the present round.
 func stopLoop(s *scheduler.State, q *api.ChangeStep) *record.ChangeStep {
 	c := &record.ChangeStep{ID: q.GetId(), Change: record.StopStep}
 	if q.GetCutRound() == 0 || s.Level < since.CutRounds {
@@ -95,7 +96,7 @@ func openStep(s *scheduler.State, q *api.OpenStep, by string) (c *record.OpenSte
 		return nil, errors.New("the task of a step has no job, and names the first namespace of the group")
 	}
 	x := s.StepInfo(c.ID, s.Token(by))
-	hasLoop := x != nil && x.Task != nil
+	hasLoop := x != nil && x.Task != nil // the loop exists already
 	if hasLoop {
 		task = withEngineOf(x.Task, task)
 	}
@@ -122,11 +123,15 @@ func showStep(q *api.GetStep, by string) View {
 		} else if x := s.StepDetails(id, token); x != nil {
 			v = stepWithDetails(x, token)
 		}
-		if v.Problem == "" { // not in listLoops, because the status reports such tasks by their queue
+		// listLoops leaves this reason out, because the status reports waiting tasks by their
+		// queue.
+		if v.Problem == "" {
 			v.Problem = s.LoopWaitsFor(v.Id, token)
 		}
 		addLoopHistory(v, s, token, q.GetJournal())
-		if v.Journal.GetGaveWay() && !q.GetJournal().GetKnowsGaveWay() { // the client would succeed with fewer files
+		// Files give way when the farm removes them for lack of space. A client that does not know
+		// this would succeed with fewer files.
+		if v.Journal.GetGaveWay() && !q.GetJournal().GetKnowsGaveWay() {
 			return Failure(api.Code_NOT_FOUND, "%s; a newer client can write the later files", warning.FilesGaveWay(id, v.FilesGaveWayRound))
 		}
 		return &api.Reply{Result: &api.Reply_Step{Step: v}}
@@ -136,7 +141,7 @@ func showStep(q *api.GetStep, by string) View {
 func step(x *record.StepInfo) *api.Step {
 	v := &api.Step{Id: x.ID, Undone: x.Undone, Began: x.Began, Active: x.Active, Cells: uint64(x.Cells), Messages: uint64(x.Messages)}
 	v.RemovedMessages, v.KeptMessages = x.Removed, x.Kept
-	if x.Rounds == 0 {
+	if x.Rounds == 0 { // a step that is no loop
 		return v
 	}
 	v.State, v.Rounds, v.Done, v.Agreed = x.State.String(), x.Rounds, x.Done, x.Agreed
@@ -173,6 +178,7 @@ func step(x *record.StepInfo) *api.Step {
 func stepWithDetails(x *record.StepDetails, token *record.Token) *api.Step {
 	v := step(&x.StepInfo)
 	v.Namespaces, v.Tasks = x.Group, x.CellIDs
+	// Overtaken has the members in which a message has succeeded before the step's own task.
 	v.Succeeded, v.Overtaken = positions(x.Succeeded), positions(x.Overtaken)
 	v.Changed, v.Repaired, v.RanAt = positions(x.Changed), x.Repaired, x.RanAt
 	v.Obstacles = map[uint32]string{}
@@ -211,14 +217,16 @@ func listLoops(by string) View {
 	}
 }
 
-// addSteps adds the unfinished steps of a namespace to a list. It reports whether its readers see
-// no effect of unfinished tasks.
+// addSteps adds the unfinished steps of a namespace to a list. It reports whether the readers of
+// the namespace see no effect of its unfinished tasks.
 func addSteps(list *api.MessageList, s *scheduler.State, namespace string) (hidesTasks bool) {
-	hasPart, loops := s.StepsIn(namespace)
+	hasPart, loops := s.StepsIn(namespace) // a part is the task of a step in one namespace
 	m := s.Membership(namespace)
 	if hasPart && !m.HidesTasks {
 		list.Cells++
 	}
+	// Steerable lists the running loops that let other work wait for the end of a round.
+	// WholeRounds lists those whose readers see the end of a round.
 	if m.Loop != "" && !slices.Contains(list.Steerable, m.Loop) {
 		list.Steerable = append(list.Steerable, m.Loop)
 		if m.WholeRounds {

@@ -44,7 +44,9 @@ func Submit(s *api.Submit) (*record.Submit, error) {
 	}
 	c := &record.Submit{ID: s.Id, Namespace: s.Namespace, Job: s.Job, Kind: record.Run, Body: body, Options: optionsOf(s)}
 	toCommand.Copy(c, s)
-	if attachedParts(s.Attached) != 0 { // then the options state its kind, or the level of a large message
+	// c.Options is not nil here: a submission with attachments states its kind, or needs the
+	// feature level for large messages.
+	if attachedParts(s.Attached) != 0 {
 		if c.Options.Attached, err = attachmentsOf(s.Attached); err != nil {
 			return nil, err
 		}
@@ -59,6 +61,7 @@ func Submit(s *api.Submit) (*record.Submit, error) {
 // or if its job folds results in the order of the inputs.
 func AddMapSpan(s *scheduler.State, c *record.Submit, work *api.Work) {
 	j, n := s.Job(c.Job), len(mapInputs(work))
+	// The IDs of a map's tasks begin with the ID of the job.
 	hasPositions := j != nil && (j.Ordered || strings.HasPrefix(c.ID, c.Job))
 	if !hasPositions || n == 0 {
 		return
@@ -67,7 +70,9 @@ func AddMapSpan(s *scheduler.State, c *record.Submit, work *api.Work) {
 		c.Options = &record.TaskOptions{}
 	}
 	c.Options.Span = record.Span{First: work.First, Count: uint64(n)}
-	if j.Stage != nil && j.Stage.Earlier[0].Use != record.AfterAll { // an earlier worker would run the task with its bare inputs
+	// A stage that takes the results of earlier jobs needs a worker that knows pipelines. An older
+	// worker would run the task with its bare inputs.
+	if j.Stage != nil && j.Stage.Earlier[0].Use != record.AfterAll {
 		c.Options.Needs = kinds.WithLevel(c.Options.Needs, kinds.ProductsLevel)
 	}
 }
@@ -141,5 +146,5 @@ func conditionOf(s *api.Submit) record.When {
 	if len(s.After) > 0 && s.AfterWhen == "" {
 		return record.AllSucceeded
 	}
-	return record.When(slices.Index(conditionNames, s.AfterWhen))
+	return record.When(slices.Index(conditionNames, s.AfterWhen)) // the name "" has the index 0
 }

@@ -24,6 +24,7 @@ func Task(t *record.Task) *api.Task {
 	v := &api.Task{Id: t.ID, Namespace: t.Namespace, Job: t.Job, State: t.State.String(), Attempt: t.Attempt, Worker: t.Worker,
 		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent, By: t.By}
 	showOptions(v, t)
+	// Heard reports whether the client may know of a failure, and whether that answer is final.
 	v.Heard, v.FinalAnswer = t.Heard()
 	v.Source, v.SentUnordered, v.SentNothing = t.Source().String(), t.SentUnordered(), t.SentNothing
 	if t.State.Final() && t.Attempt == 0 {
@@ -37,6 +38,7 @@ func Task(t *record.Task) *api.Task {
 	}
 	// The scheduler may have refused a successful result. Then the task failed, and clients
 	// must not see that result.
+	// A failed batch with o.Failed still has the results of its other inputs.
 	if t.State != record.Failed || len(o.Failed) > 0 {
 		v.Value, v.Type, v.Results, v.Failed = o.Value, o.Type, o.Results, o.Failed
 		v.ValueMissing, v.ValueShown, v.Missing = o.ValueMissing, o.ValueShown, o.Missing
@@ -51,10 +53,12 @@ func Task(t *record.Task) *api.Task {
 	v.StdoutEnd, v.StderrEnd = o.StdoutEnd, o.StderrEnd
 	v.Slow = o.Slow
 	v.Error, v.Took, v.Notice, v.Left = o.Error, o.Took, o.Notice, o.Left
+	// Unfollowed names a file that the worker and the client see differently.
 	if path := o.Left.GetUnfollowed(); path != "" && v.ReusedFrom != "" {
 		v.Notice = fmt.Sprintf("--reuse cannot follow %.200q, because the worker has another file of that name than this machine", path)
 	}
 	v.Notice = warning.Join(v.Notice, t.TimerRemark())
+	// A task is revived from its receipt, the record of named work, after the original has expired.
 	revival := t.Revival()
 	v.RanAt, v.ResultGone, v.FilesGone = revival.RanAt, revival.LacksResult, revival.LacksFiles
 	if v.ResultGone { // for clients of release 0.11, and for lists
@@ -77,6 +81,7 @@ func Cautions(s *scheduler.State, t *record.Task, now int64) *api.Cautions {
 	if forbidsRetry(t) {
 		c.Codes = append(c.Codes, caution.NoRetry)
 	}
+	// For a task with a unique key, tell what has become of that key since the task ended.
 	switch hasSucceeded, isKnown := s.KeyHasSucceeded(t); {
 	case !isKnown:
 	case hasSucceeded:
@@ -100,9 +105,9 @@ func forbidsRetry(t *record.Task) bool {
 	return o.Permanent && o.Error.GetKind() != "limit"
 }
 
-// Outcome returns the stored form of a report's outcome, with further fields if there is space. A
-// batch gets its duration, because a map chooses the size of its next batches by it. A failure gets
-// its ending, for forbidsRetry.
+// Outcome returns the stored form of a report's outcome, with two further fields if there is space.
+// A batch gets its duration (Took), because a map chooses the size of its next batches by it. A
+// permanent failure gets the flag Permanent, which forbidsRetry reads.
 func Outcome(c *api.Complete) ([]byte, error) {
 	const fieldBytes = 16 // bytes for the fields
 	isPermanent, took := c.Ending == api.Ending_PERMANENT && c.Outcome != nil, int64(0)
@@ -114,6 +119,7 @@ func Outcome(c *api.Complete) ([]byte, error) {
 	if err != nil || !hasFurther || len(b)+fieldBytes > record.MaxOutcome {
 		return b, err
 	}
+	// Concatenated messages decode as one.
 	return proto.MarshalOptions{}.MarshalAppend(b, &api.Outcome{Took: took, Permanent: isPermanent})
 }
 
@@ -191,7 +197,8 @@ func withEnd(beginning, end []byte, total uint64) []byte {
 	return append(beginning, end...)
 }
 
-// Discarded returns the number of files that the results of a report have lost.
+// Discarded returns the number of created files that the attempt of a report has discarded. More
+// means that the true number can be higher.
 func Discarded(c *api.Complete) record.DiscardedFiles {
 	switch o := c.Outcome; {
 	case o.GetDiscarded() == "":
@@ -310,7 +317,7 @@ func Worker(w *record.Worker, up bool, isolation string) *api.WorkerInfo {
 	v := &api.WorkerInfo{Id: w.ID, Node: w.Node, Slots: w.Slots, Busy: uint32(w.Busy()), State: state, Assigned: uint32(w.Assigned()), Isolation: isolation, Has: w.Has}
 	v.Offers, v.Booked, v.Ends = amounts(w.Offer.Amounts), amounts(w.Booked()), w.Offer.Ends
 	v.LoneTask = w.LoneTask()
-	if w.Silent() {
+	if w.Silent() { // the farm waits for the worker to connect again
 		v.Awaited = v.Assigned
 	}
 	return v

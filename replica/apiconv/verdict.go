@@ -15,13 +15,14 @@ func showVerdict(v *api.Job, j *record.Job) {
 		v.Disturbed = warning.DisturbedFold(j.ID, j.Guard.Job, j.Fold)
 	}
 	v.State = jobState(j)
+	// OutOfOrder means that a retried result was folded after later ones.
 	v.OutOfOrder = v.State == "succeeded" && j.Progress.OutOfOrder
 }
 
 // jobState returns the state of a job as the API names it.
 func jobState(j *record.Job) string {
 	switch {
-	case j.Finished == 0 && j.Sealed:
+	case j.Finished == 0 && j.Sealed: // a sealed job gets no further tasks from its client
 		return "running"
 	case j.Finished == 0:
 		return "open"
@@ -33,8 +34,8 @@ func jobState(j *record.Job) string {
 	return "succeeded"
 }
 
-// ForeseeDisturbance tells in the description of an interrupted job that its fold cannot be
-// continued. A fold is disturbed if its total is known to be wrong.
+// ForeseeDisturbance sets v.Disturbed if the job is open or cancelled, and continuing it would
+// disturb its fold. A fold is disturbed if its total is known to be wrong.
 func ForeseeDisturbance(s *scheduler.State, j *record.Job, v *api.Job) {
 	if j.Sealed && !j.Cancelled {
 		return

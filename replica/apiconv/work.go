@@ -70,7 +70,7 @@ func workView(t *record.Task, job *record.Job) (*api.TaskWork, error) {
 	}
 	v := &api.TaskWork{Kind: string(kindOf(t.Options).Name), Work: w, Files: map[string]uint64{}}
 	switch {
-	case w.Set != nil:
+	case w.Set != nil: // a worker sets a variable
 		return &api.TaskWork{Kind: "change"}, nil
 	case !kindOf(t.Options).Has(kinds.Code):
 		spec.Files = nil // they are for the fold
@@ -88,7 +88,7 @@ func workView(t *record.Task, job *record.Job) (*api.TaskWork, error) {
 	if kindOf(t.Options).Has(kinds.KeptFiles) {
 		w.Leftovers = cmp.Or(w.Leftovers, spec.Leftovers)
 	}
-	w.Inputs, w.Originals = mapjob.GivenInputs(w), nil
+	w.Inputs, w.Originals = mapjob.GivenInputs(w), nil // show the inputs as the user gave them
 	return v, nil
 }
 
@@ -102,6 +102,7 @@ func listMapTasks(q *api.ListMapTasks, by string) View {
 		}
 		list, first, size := &api.TaskList{}, q.First, 0
 		t, work := mapTask(s, q.Job, first)
+		// A sealed job has all its tasks, so one that is missing within its inputs is gone.
 		if t == nil && job.Sealed && (first < job.Inputs || first == 0 && job.Total > 0) {
 			return Failure(api.Code_NOT_FOUND, "farm does not have the task of input %d: it has expired, or the job is not a map", first)
 		}
@@ -128,7 +129,7 @@ func listMapTasks(q *api.ListMapTasks, by string) View {
 // showInputs adds the inputs of a task to its description.
 func showInputs(v *api.Task, w *api.Work) {
 	v.Inputs, v.First = mapInputs(w), w.First
-	if len(w.Originals) > 0 {
+	if len(w.Originals) > 0 { // the client has fitted the inputs to the function's parameters
 		v.Inputs, v.Fitted = mapjob.GivenInputs(w), w.Inputs
 	}
 }

@@ -25,6 +25,7 @@ const maxYieldingAttempts = 20
 
 // MayYield reports whether the present attempt of a task may yield.
 func MayYield(t *record.Task) bool {
+	// A task without a namespace is private.
 	isPrivateBatch := t.Job != "" && t.Namespace == "" && t.InputSpan().Count > 1
 	return isPrivateBatch && t.Attempt <= maxYieldingAttempts
 }
@@ -47,7 +48,9 @@ func addYieldedParts(s *scheduler.State, j *record.Job, work *api.Work, y *recor
 	}
 	started := inputs - int(y.Unstarted)
 	work.Yielded = true
+	// CutInputs empties work. keep(from, to) then puts that range of the inputs back.
 	keep := mapjob.CutInputs(work)
+	// One part is the batch itself, with its started inputs.
 	bounds := yieldBounds(started, inputs, min(missingTasks(s, j), mostParts(work)-1))
 	for i, from := range bounds[:len(bounds)-1] {
 		keep(from, bounds[i+1])

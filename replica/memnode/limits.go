@@ -27,7 +27,7 @@ func (s limitedService) Write(c *route.Call) {
 	job := c.GetOpenJob().GetSpec()
 	kind := kinds.Of(cmp.Or(c.GetSubmit().GetKind(), job.GetKind(), c.GetPutSchedule().GetSchedule().GetTask().GetKind()), "")
 	switch {
-	case kind.Has(kinds.Bundles):
+	case kind.Has(kinds.Bundles): // programs and commands can have bundles of files
 		c.Fail(api.Code_INVALID, "a farm in memory runs no %s: %s", kind.Name.Plural(), remedy)
 	case job.GetFoldNamespace() != "":
 		c.Fail(api.Code_INVALID, "a farm in memory runs no folds: %s", remedy)

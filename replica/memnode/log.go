@@ -21,7 +21,7 @@ const term = 1
 type memoryLog struct {
 	store    *store.Store
 	machine  *machine
-	proposed chan struct{} // holds a token while commands wait
+	proposed chan struct{} // signalled when commands wait
 
 	mu      sync.Mutex
 	waiting []proposal

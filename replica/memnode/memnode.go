@@ -64,7 +64,7 @@ func Start(l net.Listener) (*Node, error) {
 	err = errors.Join(
 		n.store.Commit(n.life.Ctx, &record.FoundCluster{Cluster: nodeID}),
 		n.store.Commit(n.life.Ctx, &record.RaiseLevel{Level: record.NewestLevel}),
-		n.store.Commit(n.life.Ctx, &record.AdoptWork{}))
+		n.store.Commit(n.life.Ctx, &record.AdoptWork{})) // lets the namespaces keep receipts
 	if err != nil {
 		n.Stop()
 		return nil, err
@@ -85,6 +85,7 @@ func (n *Node) startParts(m *machine) *route.Router {
 		n.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	})
+	// The dispatcher gets no tracer, and the default heartbeat.
 	n.dispatch = dispatch.New(n.store, guard, vals, hub, nil, 0, n.life, silent)
 	router := route.New(n.store, guard, n.peers, vals, files, n.life)
 	n.service = service.New(n.store, router, vals, hub, alone{n.store.APIAddr}, n.dispatch, false, n.life, silent)
@@ -137,7 +138,7 @@ func (n *Node) Stop() {
 // View calls fn with the state, which does not change meanwhile.
 func (n *Node) View(fn func(*scheduler.State)) { n.store.FSM.View(fn) }
 
-// Changed returns a channel that holds a token after a change of the state.
+// Changed returns a channel that receives a value after a change of the state.
 func (n *Node) Changed() <-chan struct{} { return n.changed }
 
 // Attached reports whether a worker is connected.

@@ -47,9 +47,10 @@ func (a *activity) add(at int64, scope *record.Scope, series int) {
 	number := at / intervalTime
 	in := &a.ring[number%intervals]
 	switch {
+	// The task needs no worker, or its interval has left the ring.
 	case scope.Queue == "" || number < in.number:
 		return
-	case number > in.number || in.byQueue == nil:
+	case number > in.number || in.byQueue == nil: // begin a new interval in this element of the ring
 		*in = interval{number, map[string]*tally{}, map[string]*tally{}}
 	}
 	queue := in.byQueue[scope.Queue]

@@ -33,7 +33,7 @@ type span struct {
 	assigned, started, ended int64
 	outcome, cause           string
 	rerunBy                  string // namespace that is the reason for the outcome rerun
-	answered                 bool   // the cause is no problem, see record.Task.Answered
+	answered                 bool   // the failure is a result for which a caller has waited, and no problem
 	usage                    record.AttemptUsage
 }
 
@@ -119,13 +119,13 @@ func (d *contents) Unassigned(t *record.Task) {
 			a.outcome = blocked
 		case record.Incomplete:
 			a.outcome = rerun
-		case record.Unfit, record.Disturbed, record.Elsewhere: // the attempt is returned
+		case record.Unfit, record.Disturbed, record.Elsewhere: // the outcome stays "returned"
 		case record.Success:
 			a.outcome = record.Succeeded.String()
 			l.add(&a)
 			return
 		default:
-			a.outcome = postponed
+			a.outcome = postponed // an attempt that has failed gets that outcome later, in settleAttempts
 		}
 	}
 	l.ending = append(l.ending, endingSpan{a, t})

@@ -102,6 +102,8 @@ func (p *spanPicker) trim() {
 // addRunning adds the attempts that have a slot of a worker. The worker has received the others in
 // advance.
 func (p *spanPicker) addRunning(w *record.Worker, assigned []*record.Task) {
+	// Only the first task of a namespace can run. A deployment with slots of its own has a pool,
+	// and the other tasks share the worker's slots.
 	busy := map[string]bool{}
 	taken := map[string]uint32{} // by pool
 	for _, t := range assigned {

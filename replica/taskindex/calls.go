@@ -31,7 +31,7 @@ type callPeriod struct {
 type deployedMethod struct{ pattern, name string }
 
 type callTally struct {
-	calls, errors, failures uint64
+	calls, errors, failures uint64 // errors were answers to a caller, unlike failures
 	attempts, took, longest int64
 }
 
@@ -53,7 +53,8 @@ func (d *contents) tallyOf(t *record.Task, at int64) *callTally {
 	tally := period.methods[deployedMethod{deployment.Pattern, method}]
 	if tally == nil && len(period.methods) < maxCountedMethods {
 		tally = &callTally{}
-		period.methods[deployedMethod{deployment.Pattern, strings.Clone(method)}] = tally // so the usual call keeps its name on the stack
+		// The key gets a copy, so that method does not escape to the heap in the usual call.
+		period.methods[deployedMethod{deployment.Pattern, strings.Clone(method)}] = tally
 	}
 	return tally
 }
@@ -67,7 +68,7 @@ func (d *contents) countCall(t *record.Task) {
 	tally.calls++
 	switch {
 	case t.State == record.Succeeded:
-	case t.Answered():
+	case t.Answered(): // the method has returned an error to a caller that has waited for it
 		tally.errors++
 	default:
 		tally.failures++
@@ -96,7 +97,9 @@ func (r *reader) countCalls(pattern string) *api.Reply {
 			}
 			counts.Partial = counts.Partial || len(period.methods) == maxCountedMethods
 			for method, tally := range period.methods {
-				if included, _ := path.Match(pattern, method.pattern); included { // the deployment may have been widened
+				// The pattern of the deployment may have been widened since these calls, so match
+				// it as a pattern.
+				if included, _ := path.Match(pattern, method.pattern); included {
 					sums[method.name] = sums[method.name].plus(*tally)
 				}
 			}

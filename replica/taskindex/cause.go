@@ -11,10 +11,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxGeneralBytes is the greatest length of the cause of a group.
+// maxGeneralBytes is the greatest length of a result of generalize.
 const maxGeneralBytes = 120
 
-// splitCause splits an element of TaskRecord.Causes into the number of the attempt and the text.
+// splitCause splits an element of record.Task.Causes into the number of the attempt and the text.
 // The scheduler may have cut the text in the middle of a character.
 func splitCause(stored string) (attempt uint32, cause string) {
 	attempt, cause = warning.SplitCause(stored)
@@ -90,7 +90,8 @@ func nextPart(s string) (part string, detail bool) {
 	return part, detail
 }
 
-// nextWord returns the quoted text, word or other character with which s begins.
+// nextWord returns the quoted text, word or other character with which s begins. detail is true for
+// quoted text and for a word with a digit.
 func nextWord(s string) (part string, detail bool) {
 	if s[0] == '"' {
 		if quoted, err := strconv.QuotedPrefix(s); err == nil {

@@ -11,7 +11,7 @@ type caveat uint8
 const (
 	noCaveat caveat = iota
 	owed            // a cancelled reply for which its object still waits
-	caveats
+	caveats         // number of values
 )
 
 func (d *contents) caveatOf(t *record.Task) caveat {
@@ -28,6 +28,7 @@ func (o *overviewer) addCaveats(tasks [caveats]uint64) {
 			return nil
 		}
 		g := &api.FailureGroup{Count: tasks[c]}
+		// The newest task becomes the example of the group.
 		o.findNewest(g, o.selectClasses(&filter{token: o.token, caveat: c}))
 		return g
 	}

@@ -24,7 +24,7 @@ const (
 type census struct {
 	taken   int64  // log time
 	last    uint64 // tasks with a higher Order are missing
-	partial bool   // timers are missing; see reader.skipsTimers
+	partial bool   // the tasks that wait for their first start time are missing
 	rows    []liveRow
 	names   []name
 	classes classes
@@ -51,10 +51,11 @@ func (r *reader) census() *census {
 	switch {
 	case c == nil || r.now-c.taken >= censusGrace*lifetime:
 		return r.renewCensus()
-	case r.now-c.taken >= lifetime && !r.skipsTimers: // Run would count the timers
+	// Run would count the timers, which this reader does not need.
+	case r.now-c.taken >= lifetime && !r.skipsTimers:
 		select {
 		case r.index.recount <- r.now:
-		default:
+		default: // a count is requested already
 		}
 	}
 	return c
@@ -65,6 +66,7 @@ func (r *reader) census() *census {
 func (r *reader) lastCensus() (c *census, lifetime int64) {
 	r.step(func(s *scheduler.State) {
 		if old := r.data.census.Load(); old != nil && (r.skipsTimers || !old.partial) {
+			// A census of fewer tasks is not shared, but taken anew for each query.
 			if n := min(liveTasks(s), len(old.rows)); n > stepTasks {
 				c, lifetime = old, int64(n)*censusAgePerTask
 			}
@@ -125,7 +127,7 @@ func (c *census) add(t *record.Task, wait record.WaitReason) {
 		c.jobs[t.Job].add(t, class)
 	}
 	switch {
-	case int(id) == len(c.oldest):
+	case int(id) == len(c.oldest): // the first task of a new class
 		c.oldest = append(c.oldest, submission{t.Submitted, t.ID})
 	case t.Submitted < c.oldest[id].at:
 		c.oldest[id] = submission{t.Submitted, t.ID}

@@ -15,16 +15,16 @@ import (
 type traits struct {
 	scope    record.Scope
 	state    record.TaskState
-	troubled bool   // the task has an error or a cause, in which a search can find text
-	cause    string // of a failed or retrying task, see generalize
-	retrying bool   // the task is unfinished, and an attempt has failed or it is circling
-	answered bool   // the error of the failed or retrying task is no problem, see record.Task.Answered
-	skipped  bool   // the task has failed only because an earlier job lacks results, and that job has the problem
-	source   source.Source
-	hearing  source.Hearing
+	troubled bool           // the task has an error or a cause, in which a search can find text
+	cause    string         // of a failed or retrying task, without details; a result of generalize
+	retrying bool           // the task is unfinished, and an attempt has failed or several of its workers have ended
+	answered bool           // the error is a result for which a caller has waited, and no problem
+	skipped  bool           // the task has failed only because an earlier job lacks results, and that job has the problem
+	source   source.Source  // why the task exists, such as a client or a schedule
+	hearing  source.Hearing // whether a client knows of the failure
 	caveat   caveat
 	handling record.Handling
-	pooled   bool // the scope lacks the names of the namespaces, see traits.pool
+	pooled   bool // the scope has "*" in place of the names of the namespaces
 	wait     record.WaitReason
 }
 
@@ -50,7 +50,7 @@ func traitsOf(t *record.Task, wait record.WaitReason) traits {
 	}
 	x.source, x.hearing = t.Source(), t.Hearing()
 	x.handling, x.skipped = t.Handling, t.OnlySkipped()
-	if x.answered { // its texts would use up the classes
+	if x.answered { // the many texts of such errors would use up the classes
 		x.cause = kinds.ReturnedError
 	}
 	return x
@@ -95,7 +95,7 @@ func (cs *classes) find(x *traits) *class {
 func (cs *classes) add(x *traits) *class {
 	c := cs.find(x)
 	switch {
-	case c != nil:
+	case c != nil: // the class exists
 	case x.cause != "" && cs.causes == maxCauses:
 		x.cause = ""
 		return cs.add(x)
@@ -165,7 +165,7 @@ const (
 	methodName
 	concernName // a namespace whose activity lists the task as a failed or undelivered message
 
-	maxNames = 9 // a failed task can have two concernNames, and has two causeNames: the cause and its kind
+	maxNames = 9 // names of one task at most; a failed task has two causeNames, and can have two concernNames
 )
 
 var nameSeed = maphash.MakeSeed()

@@ -32,6 +32,8 @@ type endedTasks struct {
 // endedCursor is the format of a cursor with endedTasks, up to the dot before the ID.
 const endedCursor = "e%d-%d-%d-%d-%d"
 
+// String encodes the cursor. The first letter is "f" among the finished tasks, "u" among the
+// unfinished ones, and "e" among the unfinished ones if the search also tracks ended tasks.
 func (c cursor) String() string {
 	switch e := c.ended; {
 	case c.finished.id != "":

@@ -18,12 +18,13 @@ import (
 // has space.
 func (q *searcher) searchLiveAndEnded() {
 	e := &q.cursor.ended
-	if e.at.id != "" {
+	if e.at.id != "" { // the previous page has ended in the middle of the ended tasks
 		q.passEnded()
 	}
 	if !q.open() {
 		return
 	}
+	// The time is at least 1, because 0 stands for the time before the first page.
 	q.step(func(s *scheduler.State) { e.until = max(s.Clock, 1) })
 	if e.begun == 0 {
 		e.begun, e.passed = e.until, e.until
@@ -36,7 +37,7 @@ func (q *searcher) searchLiveAndEnded() {
 	after, first := q.cursor.order, len(q.list.Tasks)
 	q.searchLive()
 	q.addMissed(after, first)
-	q.cursor.finished.finished = e.begun + 1
+	q.cursor.finished.finished = e.begun + 1 // the second part has the tasks that had ended at the first page
 }
 
 // eachEnded visits the tasks that have ended after cursor.ended.passed and before a place, the
@@ -63,6 +64,7 @@ func (q *searcher) passEnded() {
 		if t == nil {
 			return 1, true
 		}
+		// List the task if it existed at the first page, and the cursor had not reached it.
 		if t.Order > q.cursor.order && t.Submitted <= e.begun {
 			q.add(s, t)
 		}

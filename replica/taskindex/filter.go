@@ -19,7 +19,8 @@ import (
 // MaxFilterBytes is the greatest size of the cause, the text, and the labels of a search together.
 const MaxFilterBytes = 32 << 10
 
-// filter has the conditions of a search. A zero field is no condition, except for until.
+// filter has the conditions of a search. A zero field is no condition. The exception is until,
+// which is then math.MaxInt64.
 type filter struct {
 	token         *record.Token
 	scope         record.Scope // without a namespace
@@ -30,11 +31,11 @@ type filter struct {
 	caveat        caveat
 	hasSource     func(source.Source) bool
 	skipsTimers   bool
-	hasJob        bool // the names include a job
-	onlyUnhandled bool // see record.Handling
-	otherThan     record.TaskState
-	cause         string // a kind, or the cause of a group
-	details       string // pattern for matchesCause, if the request asks for only a part of the group
+	hasJob        bool             // the names include a job
+	onlyUnhandled bool             // leave out tasks that have been dealt with, for example replaced by a retry
+	otherThan     record.TaskState // a state to leave out
+	cause         string           // a kind, or the cause of a group
+	details       string           // pattern for matchesCause, if the request asks for only a part of the group
 	waiting       string
 	text          string // in lower case
 	names         []name
@@ -68,6 +69,7 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 	if f.hearing != 0 {
 		f.state = record.Failed
 	}
+	// Search the state with the requested name. The state 0 has the empty name.
 	for !f.retrying && f.hearing == 0 && f.state.String() != l.GetState() {
 		f.state++
 		if f.state > record.Cancelled {
@@ -115,10 +117,13 @@ func (f *filter) hasAllButNamespaces(x *traits) bool {
 		return false
 	case !x.handling.ListedFor(f.hasJob, f.state != 0), f.onlyUnhandled && x.handling != record.Unhandled:
 		return false
-	case x.skipped && f.state != 0 && !f.hasJob: // a list of failures has each bad input once
+	// An earlier job has the failure, and a list of failures has each bad input once.
+	case x.skipped && f.state != 0 && !f.hasJob:
 		return false
 	case f.caveat != noCaveat && f.caveat != x.caveat:
 		return false
+	// A cause matches as a whole or by its kind. A class without a cause can still match, because
+	// the rows have the causes as names.
 	case f.cause != "" && ((x.state != record.Failed && !f.retrying) || (x.cause != "" && f.cause != x.cause && f.cause != warning.KindOfCause(x.cause))):
 		return false
 	}
@@ -133,7 +138,9 @@ func (f *filter) hasLive(t *record.Task, reasons scheduler.WaitReasons) bool {
 		return false
 	}
 	wait := reasons.Of(t)
-	if !accepts(f.waiting, wait.Text) || (f.text != "" || f.retrying) && len(t.Causes) == 0 { // first, because no census spares this check
+	// These cheap conditions come first, because they can change and so the census cannot rule out
+	// a task by them.
+	if !accepts(f.waiting, wait.Text) || (f.text != "" || f.retrying) && len(t.Causes) == 0 {
 		return false
 	}
 	var buffer [maxNames]name

@@ -10,7 +10,7 @@ import (
 // waited for it, and unconfirmed if a client may know of the failure and may have repeated the
 // work. The overview counts these groups separately.
 
-// hearings has the parts of the failed tasks that a search takes as its state.
+// hearings has the hearings that a search accepts in place of a state.
 var hearings = map[string]source.Hearing{"unheard": source.Unheard, "unconfirmed": source.Unconfirmed}
 
 // Heard moves a finished task to the class of its new hearing, handling or caveat. The scheduler
@@ -20,8 +20,8 @@ func (d *contents) Heard(t *record.Task) {
 	d.insert(t)
 }
 
-// addHearings describes the parts of the failed tasks, given the numbers of unconfirmed calls and
-// of other unconfirmed tasks.
+// addHearings describes the failed tasks by their hearing. calls and awaited are the numbers of
+// unconfirmed calls and of other unconfirmed tasks.
 func (o *overviewer) addHearings(calls, awaited uint64) {
 	describe := func(tasks uint64, part source.Hearing, hasSource func(source.Source) bool) *api.FailureGroup {
 		g := &api.FailureGroup{Count: tasks}

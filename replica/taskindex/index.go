@@ -79,6 +79,7 @@ func (x *Index) Applied(s *scheduler.State) {
 // follow returns the contents for a state. It begins to observe a state that is new.
 func (x *Index) follow(s *scheduler.State) *contents {
 	if x.data == nil || x.data.state != s {
+		// A state with the Order 0 has never had a task.
 		x.data = &contents{state: s, maxNamed: x.maxNamed, jobBytes: map[name]uint64{}, complete: s.Order == 0}
 		x.data.attempts.complete = s.Clock
 		s.Observe(x.data)
@@ -107,7 +108,7 @@ func (d *contents) Retained(t *record.Task) {
 
 // insert adds a finished task to the table. It returns its class, or nil if it has added nothing.
 func (d *contents) insert(t *record.Task) *class {
-	if t.Outdated() {
+	if t.Outdated() { // a change of a variable that its client has planned again as another task
 		return nil
 	}
 	var buffer [maxNames]name
@@ -124,7 +125,7 @@ func (d *contents) insert(t *record.Task) *class {
 		return nil
 	}
 	if size > 0 {
-		d.countBytes(names[0], size.bytes())
+		d.countBytes(names[0], size.bytes()) // the first name of a job's task is its job
 	}
 	return c
 }
@@ -163,6 +164,7 @@ func (x *Index) Build(ctx context.Context) {
 	if !r.indexing {
 		return
 	}
+	// The scheduler keeps finished tasks in three kinds of lists. Read each of them.
 	var ids []string
 	for below := uint64(math.MaxUint64); below > 0 && r.err == nil; {
 		r.step(func(s *scheduler.State) { ids, below = s.ListedBefore(below) })
@@ -278,7 +280,7 @@ func (r *reader) step(fn func(*scheduler.State)) {
 	}
 	r.index.mu.Lock()
 	defer r.index.mu.Unlock()
-	r.err = errInterrupted
+	r.err = errInterrupted // stays unless the step runs
 	r.index.view(func(s *scheduler.State) {
 		if d := r.index.follow(s); r.ctx.Err() == nil && (r.data == nil || r.data == d) {
 			r.data, r.err = d, nil

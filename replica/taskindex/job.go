@@ -23,14 +23,14 @@ type liveJob struct {
 
 // queuedGroup has the queued tasks of a job that are in one class.
 type queuedGroup struct {
-	class *class
+	class *class // the tasks fold results
 	fold  bool
 	tasks uint64
 	first string // ID of the first one
 }
 
-// maxQueuedGroups is the number of groups of a job that are not stuck. A job can have a class for
-// each task.
+// maxQueuedGroups limits the groups of a job, which could have a class for each task. Groups of
+// stuck tasks can exceed it, up to twice that number.
 const maxQueuedGroups = 16
 
 func (j *liveJob) add(t *record.Task, c *class) {
@@ -88,7 +88,8 @@ func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *record.Tok
 	return r.err
 }
 
-// nameWorkAhead adds to the wait for a busy worker which work the job cannot pass. w can be nil.
+// nameWorkAhead replaces the text of a wait for a busy worker by one that names the work ahead of
+// the job. w can be nil.
 func nameWorkAhead(w *api.JobWait, s *scheduler.State, token *record.Token) {
 	if w.GetCause() != string(waiting.Busy) || !s.IsLive(w.Task) {
 		return
@@ -115,8 +116,8 @@ func recentRate(pace float64, running uint64, typical time.Duration) float64 {
 	return pace
 }
 
-// queuedBegin returns a group for the task that begins the fold of a job, if the job waits for it.
-// That task is not in the job.
+// queuedBegin returns a group for the task that resets the variables of a job's fold, if the job
+// waits for it. That task is not in the job.
 func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) []queuedGroup {
 	if j := s.Job(job); j == nil || j.Begin != record.BeginLive {
 		return nil
@@ -125,6 +126,7 @@ func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) 
 	if t == nil || t.State != record.Queued {
 		return nil
 	}
+	// The group has one task, which counts as a fold.
 	return []queuedGroup{{&class{traits: traitsOf(t, reasons.Of(t))}, true, 1, t.ID}}
 }
 

@@ -30,7 +30,7 @@ func appendConcerns(names []name, t *record.Task) []name {
 	if t.State != record.Failed || t.Answered() { // everyday answers would push the real failures out of the list
 		return names
 	}
-	if t.Parent != "" || t.Method() != "" {
+	if t.Parent != "" || t.Method() != "" { // a message from another task, or the call of a method
 		names = appendName(names, concernName, t.Namespace)
 	}
 	return appendName(names, concernName, t.SentFrom())
@@ -60,7 +60,8 @@ func (r *reader) namespaceActivity(q *api.GetActivity) *api.Reply {
 		own := r.firstTasks(filter{namespaces: only, skipsTimers: true}, (*searcher).searchLive)
 		a.Unfinished = slices.Concat(own, r.firstTasks(filter{names: concerned}, (*searcher).searchLive))
 		a.Failed = r.firstTasks(filter{names: concerned, state: record.Failed}, (*searcher).searchFinished)
-		// Each move of a named timer cancels a task, and these would crowd out the calls.
+		// Setting a named timer to another time cancels its task, and these tasks would crowd out
+		// the calls.
 		a.Latest = r.firstTasks(filter{namespaces: only, otherThan: record.Cancelled}, (*searcher).searchFinished)
 		slices.SortFunc(a.Latest, func(x, y *api.Task) int { // the table orders the calls of one commit by their IDs
 			return cmp.Or(cmp.Compare(y.Finished, x.Finished), cmp.Compare(y.Order, x.Order))

@@ -30,7 +30,7 @@ type overviewer struct {
 }
 
 func (r *reader) overview() *api.Overview {
-	first := r.now/intervalTime - intervals + 1
+	first := r.now/intervalTime - intervals + 1 // number of the oldest interval in the series
 	o := overviewer{reader: r, queues: map[string]*api.QueueActivity{}, hidden: newQueueActivity(""),
 		out: &api.Overview{Time: r.now, Start: first * intervalTime, Interval: intervalTime, Tasks: map[string]uint64{}, Indexing: r.indexing}}
 	var queues []*api.Queue
@@ -43,7 +43,7 @@ func (r *reader) overview() *api.Overview {
 	live := r.census()
 	o.addLive(live)
 	o.addRetrying(live)
-	o.addStalling(live)
+	o.addStalling(live) // jobs that only wait for unusually slow attempts
 	r.eachTally(first, func(i int, t *tally) {
 		q := o.queue(t.scope.Queue)
 		q.Succeeded[i] += t.counts[seriesSucceeded]
@@ -100,6 +100,7 @@ func (o *overviewer) addLive(live *census) {
 		}
 	}
 	o.out.Waiting = slices.SortedFunc(maps.Values(groups), func(a, b *api.WaitingGroup) int {
+		// Paused queues come last.
 		return cmp.Or(trueFirst(a.Stuck, b.Stuck), trueFirst(o.isPaused(b.Queue), o.isPaused(a.Queue)),
 			cmp.Compare(b.Count, a.Count), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Reason, b.Reason))
 	})[:min(len(groups), MaxGroups)]
@@ -121,7 +122,7 @@ func (o *overviewer) addRetrying(live *census) {
 		groups[c.cause].Count += c.tasks
 		o.out.RetryingTasks += c.tasks
 	}
-	delete(groups, "")
+	delete(groups, "") // tasks without a cause form no group
 	o.out.Retrying = largest(groups)
 	o.step(func(s *scheduler.State) {
 		for _, g := range o.out.Retrying {
@@ -152,10 +153,10 @@ func trueFirst(a, b bool) int {
 
 func (o *overviewer) addFinished() {
 	groups := map[string]*api.FailureGroup{}
-	var calls, awaited uint64
+	var calls, awaited uint64 // numbers of unconfirmed calls, and of other unconfirmed tasks
 	var withCaveat [caveats]uint64
 	o.eachVisible(func(c *class, tasks uint64) {
-		if c.handling != record.Unhandled {
+		if c.handling != record.Unhandled { // for example, a retry has replaced the task
 			return
 		}
 		if c.skipped {
@@ -168,7 +169,7 @@ func (o *overviewer) addFinished() {
 			return
 		}
 		switch {
-		case c.hearing != source.Unconfirmed:
+		case c.hearing != source.Unconfirmed: // not counted separately
 		case c.source.Answers():
 			calls += tasks
 		default:

@@ -57,7 +57,7 @@ func (d *contents) addFinished(x *traits) (c *class, namespaces string) {
 // eachVisible calls fn with numbers of finished tasks that the reader sees, and their class. A
 // class can occur several times.
 func (r *reader) eachVisible(fn func(c *class, tasks uint64)) {
-	doubtful := &selection{byRow: true}
+	doubtful := &selection{byRow: true} // pooled classes, of which the token may see some tasks
 	r.eachClass(func(c *class) {
 		if r.sees(&c.scope) {
 			fn(c, c.tasks)

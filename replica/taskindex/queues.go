@@ -18,6 +18,7 @@ func (x *Index) Recount(ctx context.Context, v *api.Status, token *record.Token,
 	var byState [record.Cancelled + 1]uint64
 	queues := map[string]*queueCount{}
 	for _, q := range v.Queues {
+		// Parked tasks are those that have finally failed.
 		q.Waiting, q.Running, q.Delayed, q.Limited, q.Parked, q.Busiest = 0, 0, 0, 0, new(uint64), nil
 		queues[q.Name] = &queueCount{Queue: q, keys: map[string]*api.QueueKey{}}
 	}
@@ -57,7 +58,8 @@ func (x *Index) Recount(ctx context.Context, v *api.Status, token *record.Token,
 	return r.err
 }
 
-// permanent reports whether a queue is listed even without tasks.
+// permanent reports whether a queue is listed even without tasks: the default queue, and each queue
+// with settings.
 func permanent(q *api.Queue) bool {
 	return q.Name == record.DefaultQueue || q.Paused || max(q.Concurrency, q.KeyConcurrency, q.Rate.GetCount(), q.KeyRate.GetCount()) > 0
 }

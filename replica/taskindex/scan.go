@@ -11,6 +11,7 @@ type selection struct {
 }
 
 func (sel *selection) add(c *class) {
+	// Grow the slice up to the ID.
 	sel.byID = append(sel.byID, make([]*class, max(int(c.id)+1-len(sel.byID), 0))...)
 	sel.byID[c.id] = c
 	setBit(sel.bits[:], uint64(c.id))
@@ -25,7 +26,7 @@ func (r *reader) selectClasses(f *filter) *selection {
 	sel := &selection{}
 	r.eachClass(func(c *class) {
 		switch {
-		case !f.hasAllButNamespaces(&c.traits):
+		case !f.hasAllButNamespaces(&c.traits): // no task of the class can match
 		case c.pooled:
 			sel.add(c)
 			sel.byRow = sel.byRow || f.namespaces != nil || !f.hasNamespaces(c.scope)
@@ -57,6 +58,7 @@ func (sc *scan) run(r *reader) {
 	if sc.below.finished >= sc.filter.until {
 		sc.below = place{finished: sc.filter.until}
 	}
+	// paused is true as long as the scan needs another step.
 	for sc.paused = sc.selection.tasks > 0; sc.paused && r.err == nil; {
 		sc.work, sc.paused = 0, false
 		r.step(func(*scheduler.State) {
@@ -72,6 +74,7 @@ func (sc *scan) readBlock(d *contents, b *block, rows []row) bool {
 	}
 	names, since := sc.filter.names, sc.filter.since
 	countsClasses := sc.visit == nil && !sc.selection.byRow
+	// To count a whole block whose rows all have the names and times, its totals suffice.
 	if countsClasses && len(rows) == len(b.rows) && rows[0].finished >= since && containsAll(b.totals().common, names) {
 		for _, t := range b.totals().classes {
 			if sc.selection.has(d, t.class) {
@@ -85,8 +88,8 @@ func (sc *scan) readBlock(d *contents, b *block, rows []row) bool {
 		switch {
 		case row.finished < since:
 			return false
-		case !sc.selection.has(d, row.class) || !containsAll(b.namesOf(row), names):
-		case sc.selection.byRow && !sc.hasNamespaces(b, row):
+		case !sc.selection.has(d, row.class) || !containsAll(b.namesOf(row), names): // the row does not match
+		case sc.selection.byRow && !sc.hasNamespaces(b, row): // its namespaces do not match
 		case sc.visit == nil:
 			sc.count++
 			if sc.counted != nil {

@@ -24,8 +24,8 @@ import (
 // MaxExamined is the number of tasks in which one request looks for a text.
 const MaxExamined = 2000
 
-// maxPageWork limits the records that one request reads, see recordWork. It ends pages of very
-// large tasks early.
+// maxPageWork limits the records that one request reads, in the unit of recordWork: rows of the
+// table. It ends pages of very large tasks early.
 const maxPageWork = 64 * stepWork
 
 // searcher creates one page of a search, or counts its tasks.
@@ -52,6 +52,7 @@ func (r *reader) search(request *api.SearchTasks) *api.Reply {
 		return apiconv.Failure(api.Code_INVALID, "%v", err)
 	}
 	q := &searcher{reader: r, request: request, filter: f, limit: int(limit), cursor: from, list: &api.TaskList{}, listed: map[string]bool{}}
+	// Which of the two parts can have matching tasks? The state 0 stands for all states.
 	live := from.finished.id == "" && !f.state.Final() && (f.cause == "" || f.retrying)
 	finished := (f.state == 0 || f.state.Final()) && f.waiting == "" && !f.retrying
 	switch {
@@ -82,7 +83,7 @@ func (q *searcher) fitsOnPage() bool {
 	return q.open()
 }
 
-// add lists or counts a task if its error matches. It matches the other conditions.
+// add lists or counts a task if its error matches. The caller has checked the other conditions.
 func (q *searcher) add(s *scheduler.State, t *record.Task) {
 	if q.filter.readsErrors() {
 		q.list.Examined++
@@ -109,6 +110,7 @@ func (q *searcher) searchFinished() {
 	switch f := q.filter; {
 	case q.needsTasks():
 		sc.visit = q.visitFinished
+	// All tasks of the selected classes match, so their counts suffice.
 	case !sc.selection.byRow && len(f.names) == 0 && f.since == 0 && min(f.until, sc.below.finished) == math.MaxInt64:
 		q.list.Count += sc.selection.tasks
 		return
@@ -131,8 +133,8 @@ func (q *searcher) visitFinished(s *scheduler.State, p place) (work int, more bo
 	return recordWork(t), true
 }
 
-// searchLive searches the unfinished tasks. Most pages are full after one step. For the others, the
-// census tells which tasks are worth a look.
+// searchLive searches the unfinished tasks, in their Order (the number of their submission). Most
+// pages are full after one step. For the others, the census tells which tasks are worth a look.
 func (q *searcher) searchLive() {
 	switch {
 	case q.filter.state == record.Running || q.request.Worker != "":
@@ -146,13 +148,14 @@ func (q *searcher) searchLive() {
 	if more {
 		after = q.visitCensus(after)
 	}
-	for more && q.open() {
+	for more && q.open() { // the tasks that are newer than the census
 		after, more = q.visitAfter(after)
 	}
 }
 
-// countLive counts the unfinished tasks of the census. A count up to a time also has the tasks that
-// have arrived since, because it announces how many a change of all matching tasks affects.
+// countLive counts the unfinished tasks of the census. If the request has an end time (Until),
+// countLive also counts the tasks that have arrived since the census. Such a count tells the user
+// how many tasks a change of all matching ones will affect.
 func (q *searcher) countLive() {
 	c := q.census()
 	c.each(q.filter, q.cursor.order, func(uint64) bool {

@@ -20,7 +20,7 @@ const (
 	// leastStraggle is the age below which no attempt is a straggler.
 	leastStraggle = int64(10 * time.Second)
 	// enoughResults is the number of successful attempts from which a job has a typical duration. A
-	// job that runs fewer attempts at once needs only as many.
+	// job that runs fewer attempts at once needs only that smaller number.
 	enoughResults = 5
 
 	maxStragglers     = 10  // that a job names
@@ -30,7 +30,7 @@ const (
 // stragglers has the stragglers of a job in a census.
 type stragglers struct {
 	finished *record.Tally // of all workers together; nil until an attempt is old enough
-	typical  int64         // see record.Job.TypicalInput
+	typical  int64         // typical time of one input of the job, in nanoseconds
 	count    uint64
 	oldest   []straggler // the oldest first
 }
@@ -57,6 +57,7 @@ func (l *stragglers) add(s *scheduler.State, t *record.Task, now int64) {
 		return
 	}
 	// A small batch has the same fixed costs as a large one.
+	// So a batch counts as at least the mean size of the finished ones.
 	inputs = max(inputs, l.finished.Done/l.finished.Attempts)
 	if age/stragglerFactor/int64(inputs) < l.typical {
 		return

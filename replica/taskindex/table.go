@@ -25,7 +25,7 @@ type block struct {
 	rows    []row
 	ids     []byte
 	names   []name
-	added   int // number of rows that it ever had; the other fields keep the data of removed ones
+	added   int // number of rows that it ever had; ids and names keep the data of removed ones
 	summary summary
 	cached  *blockTotals // nil after a change
 }
@@ -95,6 +95,7 @@ func (b *block) isAt(i int, p place) bool {
 }
 
 func (b *block) insert(i int, p place, class uint32, size rowSize, names []name, namespaces string) {
+	// A row shares the names at the end of b.names if they are the same.
 	if !slices.Equal(b.names[max(len(b.names)-len(names), 0):], names) {
 		b.names = append(b.names, names...)
 		for _, n := range names {
@@ -152,12 +153,13 @@ func (t *table) insert(p place, class uint32, size rowSize, names []name, namesp
 	switch half := len(b.rows) / 2; {
 	case b.isAt(i, p):
 		return false
-	case b.added < blockRows:
+	case b.added < blockRows: // the block has space
 	case i == len(b.rows) || k == 0 && i == 0 || half == 0: // the table grows at an end
 		b = &block{rows: make([]row, 0, len(b.rows)), ids: make([]byte, 0, len(b.ids))}
+		// The new block goes before block k if the row comes first, and otherwise behind it.
 		t.blocks = slices.Insert(t.blocks, k+min(i, 1), b)
 		i = 0
-	default:
+	default: // split the block
 		t.blocks = slices.Replace(t.blocks, k, k+1, new(block).appendRows(b, b.rows[:half]), new(block).appendRows(b, b.rows[half:]))
 		return t.insert(p, class, size, names, namespaces)
 	}
@@ -180,7 +182,7 @@ func (t *table) remove(p place) (r row, job name, found bool) {
 	if r.size > 0 {
 		job = b.names[r.nameStart]
 	}
-	copy(b.rows[1:], b.rows[:i]) // i is usually 0
+	copy(b.rows[1:], b.rows[:i]) // close the gap from the front, because i is usually 0
 	b.rows = b.rows[1:]
 	if len(b.rows) == 0 {
 		t.blocks = slices.Delete(t.blocks, k, k+1)

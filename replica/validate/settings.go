@@ -37,6 +37,7 @@ func rate(r *record.Rate) *Refusal {
 	); refusal != nil {
 		return refusal
 	}
+	// interval is the time between two attempts in nanoseconds, rounded up.
 	interval := (r.Period + int64(r.Count) - 1) / int64(r.Count)
 	if interval < int64(time.Microsecond) {
 		return invalid("the rate %d/%v is too high; the limit is 1000000/s", r.Count, time.Duration(r.Period))
@@ -86,6 +87,7 @@ func token(c *record.CreateToken) *Refusal {
 		return overLimit("the token has %d patterns of one kind; the limit is %d", most, record.MaxPatterns)
 	}
 	for _, p := range patterns {
+		// The pattern must be a valid name if "*" counts as a letter.
 		if !names.Name.Valid(strings.ReplaceAll(p, "*", "x")) {
 			return invalid("%s is not a valid pattern: use 1 to %d ASCII letters, digits, '_', '.' and '-', with '*' for any text, and do not begin with '.' or '-'",
 				names.Quote(p), names.MaxBytes)
@@ -106,7 +108,7 @@ func callerGrant(g *record.Grant) *Refusal {
 	case len(g.Allow) > 0:
 		return invalid("a token with the role call brings no code, so it needs no allowance")
 	}
-	for _, method := range g.Handlers {
+	for _, method := range g.Handlers { // for this role, Handlers has patterns of methods
 		if !strings.ContainsAny(method, ".*") {
 			return invalid("%s matches no method: write the type too, as in Account.Pay or Account.*", names.Quote(method))
 		}
@@ -117,6 +119,7 @@ func callerGrant(g *record.Grant) *Refusal {
 func allowances(g *record.Grant) *Refusal {
 	for i, kind := range g.Allow {
 		switch {
+		// The kinds must be sorted and distinct.
 		case kinds.Of(kind, "").Right != kinds.ByAllowance || i > 0 && g.Allow[i-1] >= kind:
 			return invalid("the token cannot allow %s: use command and program, sorted, each once", names.Quote(kind))
 		case g.Role == record.RoleWorker:

@@ -17,7 +17,8 @@ import (
 
 // child checks a subtask. parent is the ID of the task that submits it.
 func child(parent string, c *record.Submit, now Clock) *Refusal {
-	if root, _, _ := strings.Cut(parent, "/"); strings.HasPrefix(c.ID, root+"/") { // farm has derived the ID
+	// An ID that farm has derived from the parent's need not follow the rules for users' IDs.
+	if root, _, _ := strings.Cut(parent, "/"); strings.HasPrefix(c.ID, root+"/") {
 		return task(c, now)
 	}
 	return Command(c, now)
@@ -29,6 +30,7 @@ func task(c *record.Submit, now Clock) *Refusal {
 	case c.Timeout < 0:
 		return invalid("the timeout %v is negative: use a positive time, or 0 for the default", time.Duration(c.Timeout))
 	case c.Namespace == "" && c.Kind != record.Run && c.Kind != record.Commit:
+		// This kind of task needs a namespace, so return the error for an empty name.
 		return name(names.Name, "namespace name", "")
 	}
 	return cmp.Or(
@@ -155,6 +157,7 @@ func times(t *record.Timing, now Clock) *Refusal {
 		duration("backoff", t.Backoff, 0, record.MaxBackoff),
 		duration("longest backoff", t.BackoffMax, t.Backoff, record.MaxBackoff),
 		duration("deadline", t.Within, 0, int64(taskopts.MaxHorizon)),
+		// 0 stands for the default, and is valid.
 		duration("retention", cmp.Or(t.Keep, record.MinKeep), record.MinKeep, record.MaxKeep),
 		date("deadline", t.Deadline, now),
 		date("start time", t.At, now))

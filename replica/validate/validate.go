@@ -132,7 +132,7 @@ func Reports(x *leases.Session, m *api.FromWorker, now Clock) ([]record.Command,
 		return nil, err
 	}
 	refused := false
-	for i, report := range m.Completes { // their commands come first
+	for i, report := range m.Completes { // cmds begins with one command for each report
 		c := cmds[i].(*record.Complete)
 		for n, s := range c.Submits {
 			if r := child(c.Task, s, now); r != nil && c.Status == record.Success {
@@ -143,7 +143,7 @@ func Reports(x *leases.Session, m *api.FromWorker, now Clock) ([]record.Command,
 		}
 	}
 	if refused {
-		return x.Commands(m)
+		return x.Commands(m) // convert again, with the failures in place of the reports
 	}
 	return cmds, nil
 }

@@ -6,7 +6,7 @@ import "sync"
 // clock of testing/synctest advances while goroutines wait for it. The zero value is unlocked.
 type Mutex struct {
 	once sync.Once
-	held chan struct{} // has a token while the lock is held
+	held chan struct{} // has an element while the lock is held
 }
 
 // Lock waits until the lock is free, and takes it.

@@ -74,7 +74,9 @@ func (n *Sender) Backup(who security.Caller, s api.Farm_BackupServer) error {
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	defer snapshot.Close()
-	if h.Secured && who == (security.Caller{}) { // the key of the authority must not travel in plain text
+	// The caller has neither a token nor a key, so its connection is plain. The backup has the key
+	// of the authority, which must not travel in plain text.
+	if h.Secured && who == (security.Caller{}) {
 		return security.ErrNoToken
 	}
 	h.Version, h.Taken = n.version, n.store.Clock.PeekCalendarTime()
@@ -111,6 +113,7 @@ func (n *Sender) backupSpace(h *fsm.BackupHeader) uint64 {
 // SendBackup sends data in pieces. It gives up if one piece takes longer than the given time, or if
 // the backup occupies more than maxBytes of the state file. send must return when the stream ends.
 func (n *Sender) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, maxBytes uint64) error {
+	// PinnedBytes is the space that open backups keep in the state file.
 	limit := n.store.FSM.PinnedBytes() + maxBytes
 	var idleChecks atomic.Int64
 	done := make(chan error, 1)

@@ -103,9 +103,11 @@ func copyBolt(to, from string) error {
 	if err != nil {
 		return errors.Join(err, source.Close())
 	}
+	// The argument 0 sets no limit for the size of the transaction.
 	return errors.Join(bbolt.Compact(target, source, 0), target.Close(), source.Close())
 }
 
+// IsMonotonic implements raft.MonotonicLogStore. The store permits gaps between indexes.
 func (s *boltStore) IsMonotonic() bool { return false }
 
 func (s *boltStore) Get(key []byte) ([]byte, error) {

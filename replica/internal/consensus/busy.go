@@ -14,10 +14,10 @@ import (
 // receives and restores a snapshot. A leader that needs this follower for its majority would step
 // down after its lease. So inbound answers heartbeats while raft is busy with such a message.
 //
-// That is not raft's fast path, which changes the term and the role beside the main loop. inbound
-// changes nothing, and accepts only heartbeats of the term that raft has stored. Such an answer
-// confirms no entry. It says that this node was in no later term when the heartbeat arrived, which
-// is true, and is all that a read barrier needs (see reads).
+// That is not the shortcut for heartbeats that raft offers, which changes the term and the role
+// beside the main loop. inbound changes nothing, and accepts only heartbeats of the term that raft
+// has stored. Such an answer confirms no entry. It tells the leader that this node was in no later
+// term when the heartbeat arrived, which is true, and is all that a read barrier needs.
 
 const (
 	// busyAfter is the time for which heartbeats wait for raft. Most messages take less.
@@ -44,7 +44,7 @@ func (in *inbound) passLong(rpc raft.RPC, stuck func(begun time.Time) bool) {
 			sender <- answer
 			return
 		case <-in.busy.C:
-			arrived = in.outbound.Consumer()
+			arrived = in.outbound.Consumer() // the channel of all incoming messages
 		case other := <-arrived:
 			if stuck(begun) || !in.answerHeartbeat(other) {
 				in.postpone(other)

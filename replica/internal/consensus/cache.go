@@ -47,6 +47,7 @@ func (c *cache) StoreLogs(logs []*raft.Log) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, l := range logs {
+		// The entry leaves a gap, or replaces a kept one.
 		if _, follows := c.entries[l.Index-1]; !follows || c.entries[l.Index] != nil {
 			c.clear()
 		}

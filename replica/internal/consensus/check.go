@@ -26,6 +26,7 @@ func Check(dir string, state raft.SnapshotStore, fn func(*raft.Log) error) (err 
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	g := newGuard(f.store, StallLimit)
+	// Read the term and the vote only to verify their checksums.
 	_, err1 := g.GetUint64(currentTermKey)
 	_, err2 := g.GetUint64(voteTermKey)
 	_, err3 := g.Get(voteKey)
@@ -48,7 +49,7 @@ func missingIsCorrupt(err error) error {
 
 func readEntries(g *guard, fn func(*raft.Log) error) error {
 	first, err := g.FirstIndex()
-	if err != nil || first == 0 {
+	if err != nil || first == 0 { // the first index of an empty log is 0
 		return err
 	}
 	last, err := g.LastIndex()

@@ -32,8 +32,8 @@ const (
 	cutStep  = 4 << 20
 	cutShare = 4
 
-	// The rest of a snapshot moves to a file when 1/spoolShare of its size, or of keptBytes if that
-	// is more, has been written to the log since the snapshot began: see transfer.
+	// The unsent rest of a snapshot moves to a file ("is spooled") when 1/spoolShare of its size,
+	// or of keptBytes if that is more, has been written to the log since the snapshot began.
 	spoolShare = 8
 
 	// A bbolt file shrinks when it has boltFactor times the kept bytes plus boltSlack. New entries
@@ -69,7 +69,8 @@ func (r *Raft) limitLog() {
 		case <-r.stopping:
 			return
 		}
-		if err := r.cutLog(); err != nil { // the guard has reported an error of the store as fatal
+		// If the store has failed, the guard has already reported that as fatal.
+		if err := r.cutLog(); err != nil {
 			r.config.Logger.Warn("could not delete old log entries", "error", err)
 		}
 	}
@@ -78,23 +79,25 @@ func (r *Raft) limitLog() {
 // cutLog deletes the entries that the state on disk contains and that the limits do not keep.
 func (r *Raft) cutLog() error {
 	state, err := newestSnapshot(r.config.Snapshots)
-	base, last := r.log.bounds()
+	base, last := r.log.bounds() // base is the index before the first entry
 	if err != nil || state.Index == 0 || last == 0 {
 		return err
 	}
 	free, reserve := r.config.Space()
-	spare := max(free+r.log.bytes(base, last), reserve) - reserve
+	spare := max(free+r.log.bytes(base, last), reserve) - reserve // the log's own bytes count as free
 	limits := limitsFor(r.config.hooks.keptBytes, uint64(state.Size), spare)
 	r.releaseFollowers(limits.hold)
 	r.spoolTransfers(spare / heldSpareShare)
 	// The entry at the index of the state stays, because the message after a snapshot names its
 	// term.
-	allowed := min(state.Index, last, r.outbound.oldestNeeded()) - 1
+	allowed := min(state.Index, last, r.outbound.oldestNeeded()) - 1 // the last entry that may be deleted
 	if s, ok := r.folder.store.(*boltStore); ok && s.fileBytes() > boltFactor*limits.keep+boltSlack {
+		// unread is the size of the entries that the copy must take over.
 		if unread := r.log.bytes(allowed, math.MaxUint64); unread <= boltCopy && free > unread+boltCopy {
 			return r.shrinkBolt(s, allowed)
 		}
 	}
+	// before returns the last index outside the newest limits.keep bytes.
 	if through := min(allowed, r.log.before(limits.keep)); r.log.bytes(base, through) >= limits.keep/cutShare {
 		return r.log.cut(through)
 	}
@@ -108,7 +111,7 @@ func (r *Raft) cutLog() error {
 // receivers, which do not vote before the end.
 func (r *Raft) releaseFollowers(hold uint64) {
 	if leader, _, _ := r.Leader(); leader != "" && leader != r.config.ID {
-		r.outbound.release(math.MaxUint64)
+		r.outbound.release(math.MaxUint64) // releases all followers
 		return
 	}
 	for _, id := range r.outbound.release(r.log.before(hold)) {

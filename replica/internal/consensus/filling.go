@@ -40,17 +40,21 @@ func (f *forecast) observe(commands int) {
 	}
 }
 
+// expected returns the number of commands that are worth a wait.
 func (f *forecast) expected() int { return min(int(f.peak*0.9), maxAwaited) }
 
+// patience returns the longest wait for them.
 func (f *forecast) patience() time.Duration { return min(f.commitTime, maxFillTime) }
 
 // fill waits for further commands if a fuller entry is likely to be worth the delay. The caller
 // must hold the lock.
 func (p *proposer) fill() {
 	f := &p.forecast
+	// After a pause, earlier counts predict nothing.
 	if len(p.inFlight) == 0 && time.Since(f.lastCommit) >= 2*f.patience() {
 		f.peak = 0
 	}
+	// busy reports whether the processors lack spare time.
 	if f.expected() >= minAwaited && f.patience() > 0 && !p.full() && p.busy() {
 		p.awaitFull(f.patience())
 	}
@@ -81,6 +85,6 @@ func (p *proposer) awaitFull(limit time.Duration) {
 		p.arrived.Wait()
 	}
 	p.mu.Unlock()
-	runtime.Gosched() // the message with the last command usually has more
+	runtime.Gosched() // the client message that has brought the last command usually has more
 	p.mu.Lock()
 }

@@ -182,6 +182,7 @@ func (g *guard) DeleteRange(from, to uint64) error {
 		if err := errors.Join(err1, err2); err != nil {
 			return err
 		}
+		// Use steps only for a long range at the start of the log that leaves the last entry.
 		if from > first || to >= last || to < first+deleteStep {
 			break
 		}
@@ -194,6 +195,7 @@ func (g *guard) DeleteRange(from, to uint64) error {
 }
 
 func (g *guard) deleteAtOnce(from, to uint64) error {
+	// A range can be too long to multiply.
 	entries := min(max(to, from)-from, uint64(maxDeleteTime/deleteTimePerEntry))
 	return g.write(time.Duration(entries)*deleteTimePerEntry, func() error { return g.store.DeleteRange(from, to) }, "deleting entries %d to %d", from, to)
 }

@@ -35,8 +35,8 @@ type inbound struct {
 	spawn     func(func()) // starts a goroutine for which Shutdown waits
 	stop      <-chan struct{}
 
-	delayed  chan raft.RPC
-	prepared chan raft.RPC
+	delayed  chan raft.RPC // messages that had to wait, and that run receives again
+	prepared chan raft.RPC // messages for raft
 
 	// passLong uses these for one message after the other.
 	answers chan raft.RPCResponse
@@ -114,7 +114,7 @@ func (in *inbound) passEntries(rpc raft.RPC, req *raft.AppendEntriesRequest) {
 		})
 		return
 	}
-	base, _ := in.log.bounds()
+	base, _ := in.log.bounds() // all entries up to base have been cut from the log
 	skipCommitted(req, base)
 	in.passLong(rpc, entriesStuck)
 }
@@ -131,7 +131,7 @@ func skipCommitted(req *raft.AppendEntriesRequest, base uint64) {
 		return
 	}
 	req.Entries = req.Entries[min(base-req.PrevLogEntry, uint64(len(req.Entries))):]
-	req.PrevLogEntry, req.PrevLogTerm = 0, 0 // raft compares nothing
+	req.PrevLogEntry, req.PrevLogTerm = 0, 0 // so that raft compares no previous entry
 }
 
 // passSnapshot passes a snapshot to raft if this node needs it and has space for it. A node that
@@ -139,8 +139,9 @@ func skipCommitted(req *raft.AppendEntriesRequest, base uint64) {
 func (in *inbound) passSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	free, _ := in.space()
 	switch {
-	// A heartbeat lets raft store the sender's term, which answerHeartbeat needs. raft would also
-	// refuse the snapshot of an earlier term, but read all of it first.
+	// Send raft a made-up heartbeat first. It lets raft store the sender's term, which
+	// answerHeartbeat needs. If raft refuses it, the snapshot is of an earlier term. raft would
+	// refuse that too, but read all of it first.
 	case !in.accepts(&raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}):
 		in.skipSnapshot(rpc, false, nil)
 	case in.hasEntry(req):
@@ -155,7 +156,8 @@ func (in *inbound) passSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) 
 	}
 }
 
-// skipSnapshot answers a snapshot that raft does not get.
+// skipSnapshot answers a snapshot that raft does not get. confirmed tells the leader that this node
+// has the snapshot's content. refusal can be nil.
 func (in *inbound) skipSnapshot(rpc raft.RPC, confirmed bool, refusal error) {
 	in.spawn(func() {
 		_, _ = io.Copy(io.Discard, rpc.Reader) // the leader reads the answer when it has sent all data

@@ -95,7 +95,7 @@ func (r *Raft) barrier() chan barrier {
 		}
 		b := barrier{readiness{term: term}, err}
 		if f, ok := f.(raft.IndexFuture); ok {
-			b.index = f.Index()
+			b.index = f.Index() // the future of a barrier has an index, although its interface does not
 		}
 		answer <- b
 	})
@@ -158,7 +158,7 @@ func (r *Raft) observeLeaders() {
 			default:
 			}
 		}
-		return false
+		return false // drop the observation
 	}))
 }
 

@@ -36,7 +36,8 @@ func (s sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 		case fmt.Stringer, raft.Server: // keeps the value a string in JSON logs
 			args[i] = fmt.Sprintf("%+v", a)
 		case string:
-			if i%2 == 0 && a == slog.TimeKey { // each line has this key already
+			// Rename raft's key "time", which slog already puts into each line.
+			if i%2 == 0 && a == slog.TimeKey {
 				args[i] = "duration"
 			}
 		}

@@ -121,7 +121,7 @@ func (o *outbound) release(oldest uint64) (behind []string) {
 	defer o.needsMu.Unlock()
 	for id, n := range o.needs {
 		switch {
-		case n.snapshot == nil && o.isSilent(id):
+		case n.snapshot == nil && o.isSilent(id): // forget a silent follower, without reporting it
 		case n.index >= oldest:
 			continue
 		default:

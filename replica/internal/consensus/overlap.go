@@ -75,8 +75,8 @@ func (o *overlap) durable(index uint64) uint64 {
 func (o *overlap) StoreLog(l *raft.Log) error { return o.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs implements raft.LogStore. Only raft's main loop calls it, and only that loop changes
-// the role of the node. raft acts on other entries than commands without the state machine, so
-// StoreLogs waits for them.
+// the role of the node. raft acts on entries that are no commands, such as configurations, without
+// the state machine. So StoreLogs waits until those are written.
 func (o *overlap) StoreLogs(logs []*raft.Log) error {
 	if err := o.wait(); err != nil {
 		return err
@@ -196,5 +196,6 @@ func (p overlapPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raf
 // replicates reports whether this node leads and has followers. Without them it has nothing to do
 // during a write.
 func (r *Raft) replicates() bool {
+	// oldestNeeded returns MaxUint64 if no follower is known.
 	return r.raft.State() == raft.Leader && r.outbound.oldestNeeded() != math.MaxUint64
 }

@@ -21,7 +21,7 @@ type pipeline struct {
 	raft.AppendPipeline
 	accepted func(*raft.AppendEntriesRequest) // called for messages that the follower has accepted
 
-	answered, newest exchange
+	answered, newest exchange // the last two messages; the answer to the older one is complete
 }
 
 // exchange is a message and the place for its answer.

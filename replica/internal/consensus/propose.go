@@ -45,7 +45,7 @@ type proposer struct {
 	waiting      int                  // commands in both buffers
 	waitingBytes int                  // bytes of these commands
 	inFlight     map[*flight]struct{} // entries whose callbacks have not been called
-	forecast     forecast
+	forecast     forecast             // predicts how many commands the next entry is worth waiting for
 	closed       bool
 	entries      uint64 // proposed so far
 	commands     uint64 // in these entries
@@ -119,7 +119,7 @@ func (p *proposer) propose() {
 		if sending.len() == 0 {
 			sending = p.swapBuffers(sending)
 		}
-		if sending.len() == 0 {
+		if sending.len() == 0 { // the proposer is closed
 			break
 		}
 		body, done := sending.take(p.maxEntryBytes)
@@ -193,7 +193,7 @@ func (p *proposer) complete() {
 	for f := range p.flights {
 		err := f.future.Error()
 		<-p.slots
-		if !p.removeFlight(f) {
+		if !p.removeFlight(f) { // abandon has already called the callbacks
 			continue
 		}
 		if err != nil {
@@ -258,8 +258,9 @@ func (p *proposer) abandon() {
 	}
 }
 
-// maxEntryCommands is the greatest number of commands in an entry. A flush cannot divide an entry,
-// and a command of a few bytes can change several pages of the state file.
+// maxEntryCommands is the greatest number of commands in an entry. The state machine writes an
+// entry to disk as a whole, and a command of a few bytes can change several pages of the state
+// file.
 const maxEntryCommands = 2048
 
 // keptBuffer is the size of the largest buffer, in bytes, that is reused. It has space for all

@@ -43,7 +43,7 @@ type Raft struct {
 	tracker     *tracker
 	proposals   *proposer
 	reads       *reads
-	leaderMoved chan struct{} // see LeaderChanged
+	leaderMoved chan struct{} // receives a value when the known leader changes
 	changes     chan logtypes.LeadershipChange
 	ready       atomic.Pointer[readiness]
 	fatalOnce   sync.Once
@@ -87,7 +87,7 @@ func start(c Config, f *folder, log hclog.Logger) (*Raft, error) {
 	if err != nil {
 		return nil, fmt.Errorf("consensus: listening on %s: %w", c.Bind, err)
 	}
-	r.ready.Store(&readiness{})
+	r.ready.Store(&readiness{}) // not ready to lead
 	if err := r.connect(net); err != nil {
 		return nil, errors.Join(err, net.Close())
 	}
@@ -106,7 +106,8 @@ func start(c Config, f *folder, log hclog.Logger) (*Raft, error) {
 	return r, nil
 }
 
-// connect determines this node's address and adds acks to the transport.
+// connect determines this node's address, and wraps the transport in the layers that observe the
+// answers of followers.
 func (r *Raft) connect(t *tcpTransport) error {
 	address := r.config.Address
 	if address == "" {
@@ -170,7 +171,7 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 	if r.log, err = openSizedLog(cached, state, r.config.hooks.keptBytes); err != nil {
 		return err
 	}
-	r.log.needed = r.outbound.oldestNeeded
+	r.log.needed = r.outbound.oldestNeeded // the log keeps the entries that a follower needs
 	r.inbound = r.newInbound(state.Index)
 	defer func() {
 		if p := recover(); p != nil {
@@ -242,6 +243,7 @@ func (r *Raft) Stats() Stats {
 	s.AppliedIndex = r.tracker.applied.Load()
 	s.ReadRounds = r.reads.rounds.Load()
 	s.LogStore = r.folder.kind
+	// raft offers this index only as text.
 	_, _ = fmt.Sscan(r.raft.Stats()["last_snapshot_index"], &s.LastSnapshotIndex)
 	return s
 }

@@ -21,7 +21,7 @@ import (
 // heartbeat to a peer is still on its way, raft sends another one afterwards.
 type reads struct {
 	leads          func() (term uint64, ok bool)
-	ready          func() readiness
+	ready          func() readiness // the term and index at which this leader became ready
 	commitIndex    func() uint64
 	applied        func() uint64
 	sendHeartbeats func() // sends a heartbeat to every peer
@@ -95,6 +95,7 @@ func (r *reads) runRound() error {
 	if err := r.await(term, func() bool { return r.majority(term, round) }); err != nil {
 		return err
 	}
+	// The barrier entry of this term never reaches the state machine, so applied does not count it.
 	floor := r.ready().index
 	return r.await(term, func() bool { return max(floor, r.applied()) >= index })
 }

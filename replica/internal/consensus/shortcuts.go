@@ -18,7 +18,8 @@ const leaveEvery = 5 * time.Millisecond
 func (r *Raft) Campaign() {
 	r.campaigning.Lock()
 	defer r.campaigning.Unlock()
-	// A follower checks its contact whenever the timeout becomes shorter.
+	// raft has no method for this. But a follower checks its contact whenever the timeout becomes
+	// shorter, so raise the timeout by a nanosecond and lower it again.
 	usual := r.raft.ReloadableConfig()
 	longer := usual
 	longer.HeartbeatTimeout++

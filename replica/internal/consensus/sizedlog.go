@@ -54,10 +54,13 @@ func openSizedLog(s store, state *raft.SnapshotMeta, keep uint64) (*sizedLog, er
 		return l, nil
 	}
 	var sizes []uint64
+	// Read backwards from the last entry: down to the index of the state in any case, and further
+	// while the entries fit into keep.
 	for bytes := uint64(0); l.base >= first && (l.base >= state.Index || bytes < keep); l.base-- {
 		var e raft.Log
 		err := s.GetLog(l.base, &e)
 		gap := errors.Is(err, raft.ErrLogNotFound) && l.base <= state.Index
+		// This entry and the older ones are left from before a snapshot.
 		if gap || err == nil && e.Index == state.Index && e.Term != state.Term {
 			break
 		}
@@ -70,7 +73,7 @@ func openSizedLog(s store, state *raft.SnapshotMeta, keep uint64) (*sizedLog, er
 	for _, size := range slices.Backward(sizes) {
 		l.add(size)
 	}
-	if l.base < first {
+	if l.base < first { // there is nothing to delete
 		return l, nil
 	}
 	return l, s.DeleteRange(first, l.base)
@@ -151,7 +154,7 @@ func (l *sizedLog) StoreLogs(logs []*raft.Log) error {
 // entries after a snapshot. Of these, DeleteRange keeps those that a follower needs.
 func (l *sizedLog) DeleteRange(from, to uint64) error {
 	base, last := l.bounds()
-	if to <= base || to < last {
+	if to <= base || to < last { // old entries, and not the end of the log
 		return l.cut(min(to, l.needed()-1))
 	}
 	l.cutting.Lock()

@@ -43,7 +43,7 @@ func newTransfer(source io.Reader, size int64) *transfer {
 func (t *transfer) Read(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.read == t.written {
+	if t.read == t.written { // the file has no unread bytes
 		return t.readSource(p)
 	}
 	n, err := t.file.ReadAt(p[:min(int64(len(p)), t.written-t.read)], t.read)

@@ -40,7 +40,7 @@ func (f *leanFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) 
 	f.newest = w
 	if cap(spare) <= maxPassedBuffer {
 		buffer := bufferOf(w)
-		*buffer = append(spare, *buffer...) // the header of the segment
+		*buffer = append(spare, *buffer...) // the new buffer already has the header of the segment
 	}
 	return w, nil
 }

@@ -24,6 +24,7 @@ type leanCodec struct {
 // Encode implements raftwal.Codec.
 func (c *leanCodec) Encode(l *raft.Log, w io.Writer) error {
 	if b, ok := w.(*bytes.Buffer); ok && b.Len() == 0 {
+		// Make the empty buffer use the borrowed memory.
 		*b = *bytes.NewBuffer(c.space.Take(len(l.Data) + len(l.Extensions) + entryOverhead))
 	}
 	return c.BinaryCodec.Encode(l, w)

@@ -59,7 +59,8 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 		return nil, errors.Join(err, meta.Close())
 	}
 	s := walStore{w, meta, &leanCodec{}, dir, map[string]bool{}}
-	raftwal.WithCodec(s.codec)(w) // Open accepts only codecs of other formats
+	// Set the codec only now, because Open refuses one with the ID of a built-in format.
+	raftwal.WithCodec(s.codec)(w)
 	if err := s.trim(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -93,6 +94,7 @@ func (s walStore) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
+	// Only a deletion at the end of the log needs a trim.
 	if err := s.WAL.DeleteRange(from, to); err != nil || to < last {
 		return err
 	}

@@ -34,7 +34,7 @@ func repairTail(dir string, meta *metadb.BoltMetaDB, segmentSize int) error {
 		return err
 	}
 	last := &log.Segments[len(log.Segments)-1]
-	if !last.SealTime.IsZero() {
+	if !last.SealTime.IsZero() { // the segment is already recorded as sealed
 		return nil
 	}
 	f, err := os.OpenFile(filepath.Join(dir, segment.FileName(*last)), os.O_RDWR, 0)
@@ -49,9 +49,10 @@ func repairTail(dir string, meta *metadb.BoltMetaDB, segmentSize int) error {
 	if err != nil {
 		return err
 	}
-	if tail.index == 0 {
+	if tail.index == 0 { // the segment is not sealed: the second case
 		return clearAfter(f, tail.end)
 	}
+	// The first case: record the seal, and add the next segment.
 	last.MaxIndex = last.BaseIndex + tail.entries - 1
 	last.IndexStart = uint64(tail.index)
 	last.SealTime = time.Now()
@@ -94,7 +95,7 @@ func readTail(f io.ReaderAt) (segmentTail, error) {
 		at += frameHeader
 		switch head[0] {
 		case segment.FrameCommit:
-			if sum.Sum32() == uint32(size) {
+			if sum.Sum32() == uint32(size) { // in this frame, size is the checksum
 				reading.end = at
 				complete = reading
 			}
@@ -105,7 +106,7 @@ func readTail(f io.ReaderAt) (segmentTail, error) {
 			reading.entries++
 		case segment.FrameIndex:
 			reading.index = at
-		default:
+		default: // zeros, or the remains of an incomplete write
 			return complete, nil
 		}
 		_, _ = sum.Write(head[:])
@@ -129,6 +130,7 @@ func clearAfter(f *os.File, from int64) error {
 	if err != nil || content <= from {
 		return err
 	}
+	// Cutting the file and extending it again fills it with zeros.
 	return errors.Join(f.Truncate(from), f.Truncate(info.Size()), f.Sync())
 }
 

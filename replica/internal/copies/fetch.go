@@ -55,7 +55,7 @@ func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
 		return nil, fmt.Errorf("%w, or cannot read it now: %w", errs.ErrUnreachable, err)
 	}
 	if err != nil {
-		k.inventory.hint(true, h)
+		k.inventory.hint(true, h) // true: the file may be damaged
 	}
 	return b, nil
 }

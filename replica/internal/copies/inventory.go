@@ -25,9 +25,9 @@ type inventory struct {
 	hints     map[chunk.Hash]bool // chunks to examine; true if the file may be damaged
 	outdated  bool                // all chunks must be examined
 	examining bool                // hints were taken and are not examined yet
-	doubted   bool                // a hint may change lacking, or nothing was examined yet
-	clearing  bool                // such hints are being examined
-	checked   uint64              // lacking is complete for the log up to this index
+	doubted   bool                // a waiting hint may change the field lacking, or nothing was examined yet
+	clearing  bool                // hints that had set doubted are being examined
+	checked   uint64              // the field lacking is complete for the log up to this index
 	lacking   map[chunk.Hash]lack
 	digest    chunk.Hash // exclusive or of the keys of lacking
 	oldest    time.Time  // earliest lack.since at the last call of due; zero if there was none
@@ -41,6 +41,7 @@ type lack struct {
 	sought  bool // a search on the other nodes has failed
 }
 
+// hint asks for chunks to be examined. suspect is true if their files may be damaged.
 func (v *inventory) hint(suspect bool, hashes ...chunk.Hash) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -125,7 +126,8 @@ func (v *inventory) remove(h chunk.Hash) {
 	delete(v.lacking, h)
 	subtle.XORBytes(v.digest[:], v.digest[:], h[:])
 	if len(v.lacking) == 0 {
-		v.lacking, v.oldest = map[chunk.Hash]lack{}, time.Time{} // a map keeps its memory
+		// Make a new map, because an empty one keeps its memory.
+		v.lacking, v.oldest = map[chunk.Hash]lack{}, time.Time{}
 	}
 }
 
@@ -143,6 +145,7 @@ func (k *Keeper) takeInventory(ctx context.Context, survey bool) error {
 	}
 	err := examine(slices.Collect(maps.Keys(hints)))
 	if survey || outdated {
+		// Examine the chunks that were lacking, those of the state, and those in the folder.
 		err = errors.Join(err, examine(k.inventory.all()), k.store.FSM.EachChunkFile(examine), k.dir.List(examine))
 	}
 	if found { // the writer of a file may not have synced its name yet
@@ -169,7 +172,7 @@ func (k *Keeper) examine(hashes []chunk.Hash, suspects map[chunk.Hash]bool) (fou
 	for i, wanted := range k.fileSizes(hashes) {
 		h := hashes[i]
 		size, exists := k.dir.Size(h)
-		if wanted == 0 {
+		if wanted == 0 { // the state has no file for this chunk
 			k.inventory.remove(h)
 			if exists {
 				k.unused[h] = struct{}{}

@@ -88,7 +88,7 @@ func (k *Keeper) tend(ctx context.Context) {
 	var nextSurvey, nextSweep time.Time
 	for {
 		begun := time.Now()
-		survey := !begun.Before(nextSurvey)
+		survey := !begun.Before(nextSurvey) // a survey compares all files with the state
 		err := k.takeInventory(ctx, survey)
 		if survey {
 			err = errors.Join(err, k.dir.RemoveStaged(stagedTime))
@@ -190,8 +190,8 @@ func (k *Keeper) Close() {
 	k.closed = true
 	k.writing.Unlock()
 	k.bulk.Close()
-	_ = k.dir.RemoveStaged(0) // the next start tries again
-	if !k.promises.knowsEarlier() {
+	_ = k.dir.RemoveStaged(0)       // staged files of any age; after an error, the next start tries again
+	if !k.promises.knowsEarlier() { // the node has never learned which files earlier uploads may still need
 		return
 	}
 	limit := closeTime
@@ -200,7 +200,9 @@ func (k *Keeper) Close() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	_, _, err := k.store.FSM.Hash(ctx) // it flushes the state, whose version on disk keeps files too
+	// Hash flushes the state. The state on disk must be current, because files that it needs also
+	// stay.
+	_, _, err := k.store.FSM.Hash(ctx)
 	if err == nil {
 		err = errors.Join(k.takeInventory(ctx, false), k.sweep(ctx))
 	}

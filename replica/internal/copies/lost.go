@@ -46,6 +46,8 @@ func (k *Keeper) holds(h chunk.Hash, wanted uint64, distrust bool) bool {
 		return true
 	}
 	b, _ := k.readOwn(h) // a chunk that is sent needlessly does no harm
+	// If this leader cannot write, another upload is useless, unless no other node has the chunk
+	// either.
 	return b != nil || (k.unwritable.Load() && !known.sought)
 }
 
@@ -63,6 +65,7 @@ func (k *Keeper) ReadOrLost(ctx context.Context, h chunk.Hash) ([]byte, error) {
 	if err := k.store.Barrier(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %w", errs.ErrUnreachable, err)
 	}
+	// The list has one size, or none if the node stops.
 	needed := func() bool { return cmp.Or(k.fileSizes([]chunk.Hash{h})...) > 0 }
 	if !needed() {
 		return nil, nil

@@ -48,7 +48,7 @@ func (k *Keeper) CheckBackupSource(ctx context.Context) error {
 	if nearlyComplete(own) {
 		return nil
 	}
-	c := k.census(ctx, 0)
+	c := k.census(ctx, 0) // 0: accept reports for any log index
 	for _, s := range c.voters {
 		if r := c.reports[s]; r != nil && s.ID != k.store.ID && nearlyComplete(r) {
 			return fmt.Errorf("node %s lacks %d chunks, so the backup must come from another node, such as %s", k.store.ID, own.Lacking, s.ID)
@@ -60,7 +60,7 @@ func (k *Keeper) CheckBackupSource(ctx context.Context) error {
 // Promote runs the callback at a moment at which a new member is complete. report is the member's
 // latest report. This node must lead.
 func (k *Keeper) Promote(ctx context.Context, member logtypes.Server, report *api.CopiesReport, promote func() error) error {
-	if !nearlyComplete(report) && !k.census(ctx, 0).complete(member) {
+	if !nearlyComplete(report) && !k.census(ctx, 0).complete(member) { // 0: accept reports for any log index
 		return fmt.Errorf("%w: node %s lacks %d", ErrIncomplete, member.ID, report.GetLacking())
 	}
 	return k.changeVoters(ctx, func() ([]logtypes.Server, int) { return []logtypes.Server{member}, 1 }, promote)
@@ -85,6 +85,8 @@ func (k *Keeper) changeVoters(ctx context.Context, nodes func() (list []logtypes
 	if err := k.store.Barrier(ctx); err != nil {
 		return err
 	}
+	// Raise the low-water mark above all upload indexes so far, so that no earlier upload can
+	// commit.
 	if err := k.store.Commit(ctx, &record.FenceUploads{Below: k.store.FSM.Applied() + 1}); err != nil {
 		return err
 	}
@@ -101,8 +103,9 @@ func (k *Keeper) changeVoters(ctx context.Context, nodes func() (list []logtypes
 // awaitComplete waits until the needed number of nodes has all chunks of the present state.
 func (k *Keeper) awaitComplete(ctx context.Context, nodes []logtypes.Server, needed int) error {
 	index := k.store.FSM.Applied()
+	// The callback fails for any chunk, so nil means that there is none.
 	if k.store.FSM.EachChunkFile(func([]chunk.Hash) error { return ErrIncomplete }) == nil {
-		return nil // there are no chunks in files
+		return nil // the state has no chunks in files
 	}
 	for end := time.Now().Add(completeWait); ; {
 		c := k.census(ctx, index)

@@ -42,6 +42,7 @@ func (c *checkedFiles) add(h chunk.Hash, modified time.Time) {
 func (k *Keeper) Wanted(ctx context.Context, hashes []chunk.Hash) []chunk.Hash {
 	return k.without(hashes, func(h chunk.Hash, wanted uint64) bool {
 		info, err := os.Stat(k.dir.Path(h))
+		// The file is missing, or has not changed since it was read.
 		if err != nil || k.checked.has(h, info.ModTime()) {
 			return k.holds(h, wanted, k.hasRecentDamage())
 		}

@@ -27,6 +27,7 @@ func (k *Keeper) scrub(ctx context.Context) {
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				k.inventory.hint(true, h)
 			}
+			// A small file counts as chunk.MinBytes.
 			if !background.Sleep(ctx, time.Duration(max(len(b), chunk.MinBytes))*time.Second/scrubRate) {
 				return ctx.Err()
 			}

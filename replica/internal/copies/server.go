@@ -44,7 +44,7 @@ func (s server) Store(_ context.Context, q *api.StoreCopies) (*api.CopiesStored,
 		return nil, status.Error(codes.FailedPrecondition, "another node or data folder has its address")
 	}
 	failpoint.At("chunk.before-store", me.ID)
-	if q.LinkFrom != "" {
+	if q.LinkFrom != "" { // a node of a local farm links the sender's files
 		return &api.CopiesStored{}, s.link(q, hashes)
 	}
 	if len(q.Parts) != len(hashes) {

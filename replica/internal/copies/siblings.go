@@ -29,7 +29,7 @@ func (k *Keeper) sibling(id string) *chunkdir.Dir {
 
 // link shares files that the caller has checked.
 func (k *Keeper) link(from *chunkdir.Dir, hashes []chunk.Hash) error {
-	return k.write(hashes, 0, func() error { return k.dir.Link(from, hashes) })
+	return k.write(hashes, 0, func() error { return k.dir.Link(from, hashes) }) // 0: a link needs no space
 }
 
 // linkFromSiblings shares the intact files that siblings have of the chunks, and returns the other

@@ -106,7 +106,7 @@ func (k *Keeper) sweep(ctx context.Context) (failure error) {
 		}
 	}
 	if len(k.unused) == 0 {
-		k.unused = map[chunk.Hash]struct{}{} // a map keeps its memory
+		k.unused = map[chunk.Hash]struct{}{} // a new map, because an empty one keeps its memory
 	}
 	return failure
 }
@@ -145,7 +145,9 @@ func (k *Keeper) requestLowWaterMark(ctx context.Context) error {
 // raiseLowWaterMark raises the low-water mark above an upload index, as far as the running uploads
 // of this leader allow.
 func (k *Keeper) raiseLowWaterMark(ctx context.Context, uploadIndex uint64) error {
-	for range 2 { // if the upload index is the newest index, only the first command lets the second one pass
+	// The mark can only rise to the applied index. If uploadIndex equals that index, the first
+	// command is needed to advance the log, and only the second one passes uploadIndex.
+	for range 2 {
 		below := k.uploads.lowestUploadIndex(k.store.FSM.Applied)
 		if lowWaterMark := k.lowWaterMark(); lowWaterMark > uploadIndex || lowWaterMark >= below {
 			return nil

@@ -146,6 +146,7 @@ func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 			continue
 		}
 		k.life.Go(func() {
+			// A node of the same local farm can link the files, once this node has written them.
 			if k.sibling(s.ID) != nil {
 				<-u.written
 				if ownErr == nil && k.send(ctx, s, u, true) == nil {
@@ -182,7 +183,7 @@ func (k *Keeper) awaitMajority(ctx context.Context, members []logtypes.Server, a
 			return errDeposed
 		case a := <-answers:
 			switch {
-			case !a.member.Voter:
+			case !a.member.Voter: // a node that does not vote does not count
 			case a.err == nil:
 				stored++
 			default:
@@ -207,7 +208,7 @@ func majorityOf(voters int) int { return voters/2 + 1 }
 // after the majority has answered.
 func (k *Keeper) send(ctx context.Context, to logtypes.Server, u *upload, link bool) error {
 	window, weight := k.uploads.windowOf(to.ID, u.members), int64(min(u.size, memberWindow))
-	if !window.TryAcquire(weight) {
+	if !window.TryAcquire(weight) { // take a free window even if ctx has ended
 		if err := window.Acquire(ctx, weight); err != nil {
 			return err
 		}

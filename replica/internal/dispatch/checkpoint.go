@@ -41,6 +41,8 @@ func (p *checkpointPace) admit(size int, now time.Time) time.Duration {
 	}
 	wait := min(later(p.promised, p.admitted).Sub(now), maxCheckpointWait)
 	p.promised = now.Add(wait + cost)
+	// After this wait, the request is within checkpointLead of its turn, with half of that to
+	// spare.
 	return wait - checkpointLead/2
 }
 
@@ -80,7 +82,7 @@ func (x *session) admitCheckpoint(q *api.CheckpointRequest) (reply *api.Checkpoi
 	d := x.d
 	now := d.store.Clock.LogTime()
 	d.store.FSM.View(func(s *scheduler.State) { reply, c = x.Checkpoint(s, q, now) })
-	if c == nil && reply.Data == nil {
+	if c == nil && reply.Data == nil { // a refusal, or a load that has found no checkpoint
 		return reply, nil
 	}
 	d.mu.Lock()

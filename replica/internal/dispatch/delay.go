@@ -22,8 +22,8 @@ const suspendedAfter = 500 * time.Millisecond
 // leaseClock decides when the leases are checked, and measures how late the ticks are. Only run
 // uses it.
 type leaseClock struct {
-	last  time.Time     // of the newest call of tick
-	delay time.Duration // of this leader since the last check
+	last  time.Time     // time of the newest call of tick
+	delay time.Duration // how late the ticks were since the last check
 	wait  int           // ticks until the next check
 }
 
@@ -47,7 +47,7 @@ func (d *Dispatcher) checkLeases(c *leaseClock) (out []record.Command) {
 		defer d.mu.Unlock()
 		now := time.Now()
 		if c.tick(now) {
-			d.leadingSince = now
+			d.leadingSince = now // after a suspension, the silence of nodes counts from now
 		}
 		c.wait--
 		if c.wait > 0 {
@@ -56,6 +56,7 @@ func (d *Dispatcher) checkLeases(c *leaseClock) (out []record.Command) {
 		if c.delay > 0 {
 			d.sessionTable.AddSuspension(c.delay)
 		}
+		// Pace is the factor by which heartbeats slow down with many workers.
 		c.delay, c.wait = 0, leaderstream.Pace(len(s.Workers()))
 		out = d.sessionTable.Review(s, now, d.store.Clock.LogTime())
 	})
@@ -78,7 +79,8 @@ func (d *Dispatcher) arrive(worker string) (answered func()) {
 	return func() { time.AfterFunc(Grace, func() { count(-1) }) }
 }
 
-// delays implements leases.SessionTable.Delays. The caller must hold mu.
+// delays implements leases.SessionTable.Delays: it reports whether the leader itself keeps a worker
+// waiting. link is nil for a worker without a session. The caller must hold mu.
 func (d *Dispatcher) delays(worker string, link leases.Link) bool {
 	if x, ok := link.(*session); ok {
 		return x.handling.Load() || x.sender.HasQueued()

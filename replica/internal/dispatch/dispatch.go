@@ -59,7 +59,7 @@ type Dispatcher struct {
 
 	nextDeadline      atomic.Int64    // log time of the next event in the state; 0: none
 	nextSchedule      atomic.Int64    // calendar time at which the next schedule fires; 0: none
-	lackedRoom        atomic.Int64    // log time at which a schedule has last found no room
+	lackedRoom        atomic.Int64    // log time at which a schedule last found the farm too full for its task
 	proposedSchedules atomic.Int32    // number of proposed schedule commands without a result
 	calendarMoved     atomic.Bool     // the calendar may have changed, so rewindSchedules must run
 	full              atomic.Bool     // the farm refuses new work because disks are full
@@ -69,7 +69,7 @@ type Dispatcher struct {
 	sessionTable *leases.SessionTable
 	pace         checkpointPace
 	leadingSince time.Time      // start of this leadership
-	arriving     map[string]int // number of Hellos of each worker, see arrive
+	arriving     map[string]int // number of Hellos of each worker that are handled now, or were within Grace
 	handOvers    int            // running calls of WithoutFastPaths
 
 	senders map[string]*store.Sender // of the newest stream of each worker; mu guards it
@@ -116,14 +116,14 @@ func (d *Dispatcher) followLeadership(ctx context.Context) {
 // Applied follows a log entry: it updates the clock of the store and the next deadlines. The apply
 // path calls it, and holds the lock of the state.
 func (d *Dispatcher) Applied(a store.Applied) {
-	if a.State.Shift != d.store.Clock.Shift() {
+	if a.State.Shift != d.store.Clock.Shift() { // Shift is the distance from log time to calendar time
 		d.calendarMoved.Store(true)
 	}
 	d.store.Clock.FollowState(a.State)
 	d.Reads.Applied(a.Effects)
 	d.nextDeadline.Store(a.State.NextDeadline())
 	d.nextSchedule.Store(a.State.NextSchedule())
-	d.full.Store(a.State.Full() != "")
+	d.full.Store(a.State.Full() != "") // Full is the reason for refusing work, or ""
 	for i, c := range a.Commands {
 		if _, report := record.WithoutToken(c).(*record.Complete); report && a.Results[i].Code == record.Stale {
 			d.refused.Add(1)
@@ -169,7 +169,7 @@ const (
 func (d *Dispatcher) run(ctx context.Context) {
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
-	var ticking atomic.Bool
+	var ticking atomic.Bool // a proposed Tick has no result yet
 	checks := leaseClock{last: time.Now()}
 	for n := 1; ; n++ {
 		select {
@@ -219,7 +219,9 @@ func (d *Dispatcher) Attached() map[string]leases.Connection {
 // WorkerView describes a worker and its connection.
 func WorkerView(s *scheduler.State, w *record.Worker, a leases.Connection) *api.WorkerInfo {
 	v := apiconv.Worker(w, a.Up, a.Isolation)
-	if w.Drain { // each working copy needs one more attempt at least, and a client waits for the last one
+	// A working copy holds a loop's uncommitted changes. Each one needs at least one more attempt
+	// to be stored, and a client that drains the worker waits until Assigned is 0.
+	if w.Drain {
 		v.Assigned = max(v.Assigned, uint32(s.UnstoredWorkingCopies(w)))
 	}
 	if a.Up {

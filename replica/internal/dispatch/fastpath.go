@@ -20,7 +20,8 @@ const (
 	handOverEcho = time.Second
 )
 
-// receivePieces passes the answers of the fast path in a message to the session table.
+// receivePieces passes the pieces in a worker's message to the session table. They are parts of the
+// worker's answers to supersteps, the stages of a fast-path run.
 func (x *session) receivePieces(pieces []*api.WavePiece, now time.Time) error {
 	if len(pieces) == 0 {
 		return nil
@@ -30,7 +31,8 @@ func (x *session) receivePieces(pieces []*api.WavePiece, now time.Time) error {
 	return err
 }
 
-// proposeForSessionTable proposes commands of the session table, and gives it their outcomes.
+// proposeForSessionTable proposes commands of the session table, and gives it their outcomes. The
+// success of a fast-path command can make further commands due, which it proposes too.
 func (d *Dispatcher) proposeForSessionTable(commands []record.Command) {
 	for _, command := range commands {
 		d.store.Propose(command, func(_ record.Result, err error) {
@@ -53,6 +55,7 @@ func (d *Dispatcher) WithoutFastPaths(ctx context.Context, handOver func(context
 	defer func() { time.AfterFunc(handOverEcho, func() { d.addHandOvers(-1) }) }()
 	patience, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
+	// Poll until the runs have ended or the time is over.
 	for d.runsFastPaths() && background.Sleep(patience, handOverPoll) {
 	}
 	return handOver(ctx)

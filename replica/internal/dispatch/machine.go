@@ -20,6 +20,7 @@ const maxWorkerLevel = 255
 // understands to its capabilities. It does nothing for the workers of nodes and for those with
 // handlers.
 func (d *Dispatcher) acceptMachine(h *api.Hello, token string) error {
+	// A hosted worker has handlers. The worker of a node states no level and has no token.
 	if kinds.Hosted(h.Has) || h.Level == 0 && token == "" {
 		return nil
 	}

@@ -47,9 +47,10 @@ func firstMisfit(s *scheduler.State, c *api.Complete) error {
 	return nil
 }
 
-// firstStray returns the error of the first message of a deployed method that neither a deployment
-// nor a cell can take. A payment to the mistyped acc-8 would otherwise leave its sender, and open
-// an account outside the service.
+// firstStray returns the error of the first stray message: one that a deployed method has sent to a
+// namespace in which neither a deployment nor a cell can take it. Without this check, a payment to
+// a mistyped namespace such as "acc-8" would leave its sender, and open an account outside the
+// service.
 func (d *Dispatcher) firstStray(s *scheduler.State, c *api.Complete) error {
 	if !s.IsLive(c.Task) {
 		return nil
@@ -61,6 +62,7 @@ func (d *Dispatcher) firstStray(s *scheduler.State, c *api.Complete) error {
 	for i, m := range c.Submits {
 		call := m.GetWork().GetCall()
 		switch {
+		// The task is no message, or a deployment takes it.
 		case m.GetNamespace() == "" || s.DeploymentOf(m.Namespace) != nil:
 		case kinds.Name(m.Kind) == kinds.Program:
 			return fmt.Errorf(`namespace %.200s has no deployment that could run %.200s: correct the name, or give "farm deploy" a pattern for it`, m.Namespace, call)
@@ -74,8 +76,10 @@ func (d *Dispatcher) firstStray(s *scheduler.State, c *api.Complete) error {
 // mayHaveFunction reports whether the receiver of a message has its function, or can get it before
 // the message arrives. earlier has the earlier submissions of the same report.
 func mayHaveFunction(s *scheduler.State, m *api.Submit, earlier []*api.Submit) bool {
+	// Items with the prefix "d/" are declarations, and items with "v/" are variables.
 	_, _, isDeclared := s.Stored(m.Namespace, "d/"+m.Work.Call)
 	_, _, isVariable := s.Stored(m.Namespace, "v/"+m.Work.Call)
+	// The message has a start time or dependencies, or an earlier task waits in the namespace.
 	waits := m.Delay > 0 || m.At > 0 || len(m.After) > 0 || s.Head(m.Namespace) != nil
 	isCellThere := func(other *api.Submit) bool {
 		return other.GetNamespace() == m.Namespace && other.GetWork().GetSource() != ""

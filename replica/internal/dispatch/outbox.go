@@ -17,9 +17,9 @@ type outbox struct {
 	isFilled chan struct{} // signalled while there are instructions to take
 
 	mu     sync.Mutex
-	quick  []*api.Instruction
-	slow   []slowItem
-	fences int // items in slow that nothing may pass
+	quick  []*api.Instruction // instructions that may pass the slow items
+	slow   []slowItem         // batches, and the instructions behind a fence
+	fences int                // items in slow that nothing may pass
 
 	pieces []*api.Instruction // the rest of the batch that has left slow; only take uses it
 }
@@ -83,8 +83,9 @@ func (o *outbox) take() []*api.Instruction {
 	return out
 }
 
-// dequeue removes the quick instructions. With takesSlow, it also removes the slow items up to the
-// first batch. A fence has only one piece, so it is on the stream before any later result.
+// dequeue removes the quick instructions. With takesSlow, it also removes the slow items up to and
+// including the first batch. A batch that is a fence has only one piece, so take returns it whole
+// before any later instruction.
 func (o *outbox) dequeue(takesSlow bool) (out []*api.Instruction, batch *superstep.Batch) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -55,7 +55,7 @@ type nodeProbe struct {
 	life  *background.Group
 
 	mu      sync.Mutex
-	refused map[string]bool // has the addresses with a recent or running probe
+	refused map[string]bool // result of the recent probe of each address; false while the probe runs
 }
 
 func newNodeProbe(st *store.Store, life *background.Group) *nodeProbe {
@@ -68,7 +68,7 @@ func (p *nodeProbe) ended(node string) bool {
 	servers := p.store.Log.Servers()
 	i := slices.IndexFunc(servers, func(s logtypes.Server) bool { return s.ID == node })
 	if i < 0 {
-		return len(servers) > 0
+		return len(servers) > 0 // it was removed, unless this node knows no members at all
 	}
 	_, address, _ := logtypes.SplitAddress(servers[i].Address)
 	p.mu.Lock()

@@ -28,13 +28,15 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	c.Shortage = text.Clip(c.Shortage, maxShortage)
 	c = x.checkMessages(c)
 	x.d.warnIfSlow(c)
-	if c.Undraftable { // a node of the last release could not read such a command
+	// Undraftable means that the task has done something that a loop cannot keep uncommitted. A
+	// node of the last release could not read a command with that flag.
+	if c.Undraftable {
 		x.d.store.FSM.View(func(s *scheduler.State) { c.Undraftable = s.Level > record.FloorLevel })
 	}
 	if c.Access == nil {
 		return c, nil
 	}
-	var refusal, denial error
+	var refusal, denial error // of a report that is invalid, and of one that lacks a right
 	var owner string
 	x.d.store.FSM.View(func(s *scheduler.State) {
 		switch t := s.Task(c.Task); {
@@ -42,7 +44,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 			refusal = errors.New("only handlers and clients can remove a namespace")
 		case len(c.Access.GetWrites()) > 0 && apiconv.OnlyAccessesVariable(t):
 			refusal = errors.New("a method that converts JSON cannot change namespaces")
-		case apiconv.ReadAt(t) != 0:
+		case apiconv.ReadAt(t) != 0: // the task reads an earlier version, so it must change nothing
 			c.Access.Writes, c.Submits = nil, nil
 			if c.Ending != api.Ending_SUCCESS {
 				refusal = errors.New("a task that reads an earlier version cannot wait or run again")
@@ -81,7 +83,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 
 // checkConfinement returns an error if a subtask has tried to read a namespace that is forbidden to
 // the worker of one of its ancestors. The scheduler would refuse the report too, but the task would
-// keep the kind of its own error.
+// then fail with the kind of its own error instead of "denied".
 func (x *session) checkConfinement(s *scheduler.State, t *record.Task, a *api.Access) error {
 	for _, read := range a.GetReads() {
 		if r := s.PermitsSubtask(t, x.token, read.Namespace); r.Code != record.OK {
@@ -100,6 +102,7 @@ func (x *session) proposeBundle(c *api.Complete) error {
 	}
 	upload := &record.Upload{Owner: x.Worker(), Hash: chunk.HashOf(c.Bundle), Bytes: c.Bundle}
 	wanted := false
+	// Needed reports whether the chunk must be uploaded.
 	x.d.store.FSM.View(func(s *scheduler.State) { wanted = x.mayUpload(s) && s.Needed(upload.Hash) })
 	if !wanted {
 		return nil

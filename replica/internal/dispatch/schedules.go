@@ -33,7 +33,7 @@ func (d *Dispatcher) RunDue(ctx context.Context) error {
 	case schedule != 0 && schedule <= today:
 		d.fireDue(today)
 	case deadline == 0 || deadline > now:
-		return nil
+		return nil // nothing is due
 	}
 	return d.store.Commit(ctx, &record.Tick{})
 }
@@ -76,6 +76,7 @@ func (d *Dispatcher) fireDue(now int64) {
 		level = s.Level
 		for _, x := range s.Schedules() {
 			isDue := !x.Paused && x.Next <= now
+			// A schedule has a Problem if its last task could not be submitted.
 			if isDue && (x.Problem == "" || !pausing) {
 				due = append(due, *x)
 			}

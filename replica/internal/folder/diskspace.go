@@ -117,7 +117,7 @@ func (f *Folder) ShrinkState(ctx context.Context, state *fsm.Machine, log *slog.
 			wait = shrinkEvery
 			continue
 		}
-		freed, err := state.Shrink(ctx, free/2)
+		freed, err := state.Shrink(ctx, free/2) // the copy may use half of the free space
 		wait = shrinkPause
 		switch {
 		case err != nil && ctx.Err() == nil:
@@ -133,7 +133,7 @@ func (f *Folder) ShrinkState(ctx context.Context, state *fsm.Machine, log *slog.
 // FileSystem returns the free space and the size of a folder's file system, in bytes.
 func FileSystem(dir string) (free, size uint64, err error) {
 	if errors.Is(failpoint.Err("disk.free"), syscall.ENOSPC) {
-		return 0, neededShare * neededSpace, nil
+		return 0, neededShare * neededSpace, nil // a full disk that is large enough to need neededSpace
 	}
 	return statFileSystem(dir)
 }

@@ -28,7 +28,8 @@ type folderLock struct {
 
 // lockDir locks a data folder for this process.
 func lockDir(dir string) (*folderLock, error) {
-	l := &folderLock{Dir: dir, owner: disk.OwnerOf(dir, identityPath(dir))} // a mount point can belong to root
+	// The owner of node.json counts too, because a mount point can belong to root.
+	l := &folderLock{Dir: dir, owner: disk.OwnerOf(dir, identityPath(dir))}
 	var err error
 	if l.file, err = os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR|syscall.O_CLOEXEC, 0o600); err != nil {
 		return nil, err
@@ -46,6 +47,7 @@ func lockDir(dir string) (*folderLock, error) {
 // KeepOwner gives the files that root has written to the owner of the folder, who runs the node.
 func (l *folderLock) KeepOwner() error {
 	return l.owner.Give(l.Dir, func(name string) bool {
+		// Only the files that belong to farm get the owner.
 		return isRestored(name) || name == lockFile || name == restoringFile || name == "raft"
 	})
 }

@@ -25,7 +25,7 @@ func OpenReadOnly(dir string) (*ReadOnly, error) {
 		return nil, err
 	}
 	lock, err := os.Open(filepath.Join(dir, lockFile))
-	if errors.Is(err, fs.ErrNotExist) { // a running node has that file
+	if errors.Is(err, fs.ErrNotExist) { // a running node would have that file
 		return &ReadOnly{identity: me, Dir: dir}, nil
 	}
 	if err != nil {

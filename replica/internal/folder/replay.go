@@ -33,6 +33,7 @@ func mayLackLog(m *fsm.Machine) bool {
 	restored := false
 	m.View(func(s *scheduler.State) { restored = s.RestoredFrom() != 0 })
 	lastCommand, _ := m.Chain()
+	// A restored state has applied no command from a log.
 	return m.Applied() == 0 || (lastCommand == 0 && restored)
 }
 

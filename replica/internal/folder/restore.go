@@ -31,7 +31,7 @@ type Restoration struct {
 }
 
 // Restore fills a data folder from the snapshot of a backup. After an error the folder has no data.
-// Each schedule that skips runs gets a remark.
+// Restore gives a warning for each schedule that skips runs.
 func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Restoration) error {
 	var skipped skippedRuns
 	err := fillFolder(c.Data, func() error {
@@ -81,6 +81,8 @@ func (c *Restoration) restoreFarm(m *fsm.Machine, h *fsm.BackupHeader, skipped *
 func knowsSecret(m *fsm.Machine, secret *credential.Token) (known bool) {
 	m.View(func(s *scheduler.State) {
 		a := security.AuthorityOf(s.Trust())
+		// A secret has belonged to the farm if it is the farm's first token, or has founded its
+		// authority.
 		first, _ := s.ValidToken(record.TokenID(record.FirstToken, secret.Secret.Fingerprint()))
 		known = first != nil || a != nil && slices.Contains(a.Fingerprints(), secret.Authority)
 	})

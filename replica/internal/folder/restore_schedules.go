@@ -21,7 +21,7 @@ func (r *skippedRuns) skip(x *record.Schedule, after int64) (next int64, runs ui
 	switch runs {
 	case 1:
 		number = "1 run"
-	case cron.MaxCounted:
+	case cron.MaxCounted: // the count has stopped at its limit
 		number = "at least " + number
 	}
 	const text = `schedule %s skips %s from %s until the restore; for each one that is missing, "farm cron run-now %[1]s" submits its task`

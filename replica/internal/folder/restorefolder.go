@@ -34,7 +34,7 @@ func fillFolder(dir string, fill func() error) error {
 	if err := disk.MkdirAllSynced(dir); err != nil {
 		return err
 	}
-	if err := checkEmpty(dir); err != nil { // before the lock, which leaves a file
+	if err := checkEmpty(dir); err != nil { // before the lock, which leaves a file behind
 		return err
 	}
 	lock, err := lockDir(dir)
@@ -42,6 +42,7 @@ func fillFolder(dir string, fill func() error) error {
 		return err
 	}
 	defer lock.Close()
+	// Check again, because another process may have filled the folder before the lock.
 	if err := checkEmpty(dir); err != nil {
 		return err
 	}
@@ -70,6 +71,7 @@ func checkEmpty(dir string) error {
 	unfinished := checkRestored(dir) != nil
 	for _, f := range files {
 		switch name := f.Name(); {
+		// Such files are no data.
 		case name == lockFile, name == restoringFile, name == "lost+found", strings.HasPrefix(name, "."):
 		case !unfinished || !isRestored(name):
 			return fmt.Errorf("%w, but %s contains %s: stop its node and move the data away, or choose another folder", ErrNotEmpty, dir, name)

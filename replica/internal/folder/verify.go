@@ -37,6 +37,7 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 		return nil, err
 	}
 	quiet := slog.New(slog.DiscardHandler)
+	// With a Fatal that returns, failures become errors.
 	m, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet, Fatal: func(error) {}})
 	if err != nil {
 		return nil, err
@@ -61,7 +62,7 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = cmp.Or(err, replayed.Close()) }() // Close repeats the failure of an entry
+	defer func() { err = cmp.Or(err, replayed.Close()) }() // Close would only repeat the failure of an entry
 	if err := v.read(ctx, f.RaftDir(), m, replayed); err != nil {
 		return v, err
 	}
@@ -98,7 +99,7 @@ func (v *Verified) compare(ctx context.Context, m, replayed *fsm.Machine) error 
 	if err != nil {
 		return err
 	}
-	_, was := m.Chain()
+	_, was := m.Chain() // hashes over all applied entries
 	_, is := replayed.Chain()
 	if applied != v.Applied || hash != v.Hash || was != is {
 		return fmt.Errorf("%w: the state has the hash %.12s at entry %d, but the replay has %.12s at entry %d", ErrReplay, v.Hash, v.Applied, hash, applied)

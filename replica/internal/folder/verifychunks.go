@@ -65,6 +65,7 @@ func chunksOfMembers(dir string, m *fsm.Machine) (list []*chunkdir.Dir, allKnown
 	}
 	members := states[0].Configuration.Servers
 	parent := filepath.Join(dir, "..")
+	// A single node has no other copies, and the folders of a remote farm are unknown.
 	if len(members) == 1 || !datafolder.OfLocalFarm(parent) {
 		return nil, len(members) == 1, nil
 	}

@@ -65,7 +65,8 @@ type Settings struct {
 	Explain bool
 	// Apart reports whether an admitted connection goes to Gate.Apart. It can be nil.
 	Apart func(p *Peer) bool
-	// Crowds means that thousands of callers can arrive at once, see MaxHandshakes.
+	// Crowds means that thousands of callers can arrive at once. The limit of strangers is then
+	// MaxHandshakes.
 	Crowds bool
 
 	strangerTime time.Duration // 0: StrangerTime; tests change it
@@ -145,7 +146,7 @@ func (g *Gate) next(from <-chan net.Conn) (net.Conn, error) {
 	}
 }
 
-// run accepts connections. Each one is a stranger until handle returns.
+// run accepts connections. Each one is a stranger until handle admits it or returns.
 func (g *Gate) run(handle func(context.Context, *socket)) {
 	for number := uint64(0); g.ctx.Err() == nil; number++ {
 		g.waitWhileFull()
@@ -170,8 +171,8 @@ func (g *Gate) run(handle func(context.Context, *socket)) {
 }
 
 // waitWhileFull leaves new connections in the queue of the operating system while the gate is full
-// of callers that wait for their turns. It does not wait for strangers that are silent or are all
-// refused.
+// of callers that wait for their turns. It waits only while handshakes are queued, and a caller was
+// admitted recently. So strangers that are silent or are all refused cannot block the port.
 func (g *Gate) waitWhileFull() {
 	for g.turns.queued() {
 		g.mu.Lock()
@@ -194,6 +195,8 @@ func (g *Gate) examine(ctx context.Context, s *socket) {
 	defer cancel()
 	timeout := time.AfterFunc(limit, cancel)
 	defer timeout.Stop()
+	// The end of ctx closes the connection. A call of keep prevents that, and fails if it is too
+	// late.
 	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
 	withTLS, err := s.beginsWithTLS()
 	if err != nil {
@@ -209,6 +212,7 @@ func (g *Gate) examine(ctx context.Context, s *socket) {
 	}
 	c.peer.Refusal = g.config.Admit(ctx, c.peer)
 	switch {
+	// The stranger is admitted, and was neither replaced nor timed out meanwhile.
 	case c.peer.Refusal == nil && g.removeStranger(s) && keep():
 		s.admitted.Store(true)
 		g.mu.Lock()
@@ -222,7 +226,7 @@ func (g *Gate) examine(ctx context.Context, s *socket) {
 	case c.peer.Refusal != nil && g.config.Explain:
 		g.addTo(&g.costly, s)
 		g.pass(ctx, g.refused, c)
-		<-ctx.Done()
+		<-ctx.Done() // it stays a stranger until it is closed, or its time is over
 	}
 }
 
@@ -250,7 +254,7 @@ func (g *Gate) handshake(c *peerConn) error {
 func (g *Gate) addTo(c *crowd, s *socket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if c == &g.costly && !g.strangers.has(s) {
+	if c == &g.costly && !g.strangers.has(s) { // it has been removed meanwhile
 		return
 	}
 	c.add(s)
@@ -309,7 +313,7 @@ func (s *socket) Read(b []byte) (int, error) {
 	case s.received >= StrangerBytes:
 		return 0, errTooManyBytes
 	}
-	s.gate.turns.end(s)
+	s.gate.turns.end(s) // no turn is held while the connection waits for data
 	n, err := s.Conn.Read(b[:min(len(b), StrangerBytes-s.received)])
 	s.received += n
 	if s.received > handshakeBytes {

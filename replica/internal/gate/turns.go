@@ -15,7 +15,7 @@ type turns struct {
 	order   []string // the hosts of waiting, the next one first
 }
 
-func newTurns(n int) *turns { return &turns{free: n, waiting: newCrowd(0)} }
+func newTurns(n int) *turns { return &turns{free: n, waiting: newCrowd(0)} } // waiting needs no limit
 
 // await waits for the turn of s, or until s is closed. In both cases, end must follow.
 func (t *turns) await(s *socket) error {
@@ -42,10 +42,10 @@ func (t *turns) end(s *socket) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case !t.waiting.remove(s):
+	case !t.waiting.remove(s): // s has had the turn, which is now free
 		t.free++
 		t.grant()
-	case len(t.waiting.hosts[s.host]) == 0:
+	case len(t.waiting.hosts[s.host]) == 0: // s was the last waiting connection of its host
 		t.order = slices.DeleteFunc(t.order, func(host string) bool { return host == s.host })
 	}
 	s.turn = nil

@@ -28,10 +28,10 @@ func (g *Gate) passWeb(ctx context.Context, s *socket) {
 	context.AfterFunc(ctx, func() { s.Conn.Close() })
 	silent := time.AfterFunc(StrangerTime, s.cancel)
 	secured, err := s.beginsWithTLS()
-	if !silent.Stop() || err != nil {
+	if !silent.Stop() || err != nil { // the connection was silent for too long
 		return
 	}
-	s.admitted.Store(true)
+	s.admitted.Store(true) // lifts the limit of bytes, although the connection still counts at the port
 	var c net.Conn = s
 	if secured {
 		c = tls.Server(s, g.config.TLS)

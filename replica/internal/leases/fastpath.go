@@ -58,7 +58,7 @@ const (
 
 // fastPath is the leader's side of a fast-path run.
 type fastPath struct {
-	record.FastPathInfo // from the last look at the state
+	record.FastPathInfo // as the state had it at the last call of fastPathTable.follow
 	table               *fastPathTable
 	stage               fastPathStage
 
@@ -66,9 +66,9 @@ type fastPath struct {
 	homeWorkerOf []*homeWorker // by the member's position in the group
 	byWorker     map[string]*homeWorker
 
-	place                      superstep.Place
+	place                      superstep.Place // the present round and superstep
 	roundBegan, superstepBegan time.Time
-	awaited                    int            // answers
+	awaited                    int            // number of missing answers
 	exit                       superstep.Exit // the strongest reason to end the fast-path run so far
 
 	// fastPathTable.used includes these bytes.
@@ -76,7 +76,7 @@ type fastPath struct {
 	receivedBytes int // for its answers
 
 	news    fastPathNews
-	toldEnd map[*Session]bool
+	toldEnd map[*Session]bool // sessions that have been told of the end
 }
 
 // homeWorker is a worker with members of a fast-path run.
@@ -84,8 +84,8 @@ type homeWorker struct {
 	worker      string
 	incarnation uint64
 	members     []string
-	hasBegun    bool
-	isAwaited   bool
+	hasBegun    bool             // it has got its first batch, which names its members
+	isAwaited   bool             // its answer to the present superstep is missing
 	unheard     *superstep.Batch // its last batch, until the leader has the call outputs of that superstep
 
 	votes, local   uint64                    // of its last answer: votes to stop, messages that stay on it
@@ -118,6 +118,7 @@ func (p *fastPath) begin(s *scheduler.State, now time.Time) {
 func (p *fastPath) sendSuperstep(now time.Time) {
 	p.stage, p.superstepBegan = inSuperstep, now
 	for _, h := range p.homeWorkers {
+		// In superstep 0 every member makes its call. Later, only workers with messages have calls.
 		if p.place.Superstep > 0 && h.local == 0 && len(h.directMessages) == 0 {
 			continue
 		}
@@ -151,9 +152,11 @@ func (p *fastPath) takeAnswer(h *homeWorker, a *superstep.Answer, size int, now 
 		return
 	}
 	h.isAwaited, h.votes, h.local = false, a.Votes, a.Local
-	p.exit = max(p.exit, a.Exit)
+	p.exit = max(p.exit, a.Exit) // the reasons are ordered by strength
 	p.news.directMessages += min(a.Delivered, maxSuperstepDirectMessages)
-	if !a.Exit.EndsSuperstep() { // otherwise the worker keeps its call outputs for the reporting tasks
+	// Call outputs are what the calls have printed or returned. If the answer ends the run, the
+	// worker keeps them instead, and reports them in tasks.
+	if !a.Exit.EndsSuperstep() {
 		h.unheard = nil
 		p.keepCallOutputs(a.CallOutputs)
 	}
@@ -198,28 +201,30 @@ func (p *fastPath) endSuperstep(now time.Time) {
 	p.stage = betweenSupersteps
 	p.table.release(&p.sentBytes)
 	var votes, messages uint64
-	copies := 0 // each stream encodes its batch
+	copies := 0 // bytes of the direct messages in the next batches, which the streams encode again
 	for _, h := range p.homeWorkers {
 		votes += h.votes
 		messages += min(h.local, maxSuperstepDirectMessages+1) + uint64(len(h.directMessages))
 		copies += superstep.SizeOf(h.directMessages)
 	}
-	delaysStop := p.Stops && now.Sub(p.roundBegan) >= longSuperstep // only tasks can be cancelled
+	// A user has stopped the loop and waits for a long round. Only tasks can be cancelled.
+	delaysStop := p.Stops && now.Sub(p.roundBegan) >= longSuperstep
 	mustEnd := p.exit.EndsSuperstep() || p.EndsWithSuperstep || p.table.isHeld || p.place.Superstep == lastSuperstep || delaysStop
+	// The worker asks for the end, all members have voted to stop, or the run is over anyway.
 	isLastRound := p.exit == superstep.AfterRound || votes == uint64(len(p.Group)) || p.isDue(now)
 	switch {
 	case mustEnd, messages == 0 && isLastRound:
 		p.end(now)
 		return
-	case p.news.isBacklogged():
+	case p.news.isBacklogged(): // checkSuperstep tries again
 		return
 	case messages > maxSuperstepDirectMessages, !p.table.reserve(&p.sentBytes, copies):
 		p.refuseAnswer(now)
 		return
-	case messages > 0:
+	case messages > 0: // the next superstep of this round
 		p.place.Superstep++
 		p.sentBytes, p.receivedBytes = p.sentBytes+p.receivedBytes, 0 // the direct messages point into the answers
-	default:
+	default: // the next round
 		p.table.release(&p.receivedBytes)
 		p.news.slowest = max(p.news.slowest, now.Sub(p.roundBegan))
 		p.place.Round, p.place.Superstep, p.roundBegan = p.place.Round+1, 0, now
@@ -229,6 +234,7 @@ func (p *fastPath) endSuperstep(now time.Time) {
 
 // isDue reports whether the present round must be the last one of the fast-path run.
 func (p *fastPath) isDue(now time.Time) bool {
+	// Last is the last round of the run, and Until the log time from which no round begins.
 	return p.EndsWithRound || p.place.Round >= p.Last || p.table.logTimeAt(now) >= p.Until
 }
 

@@ -33,7 +33,7 @@ type arrivingAnswer struct {
 func (r *SessionTable) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]record.Command, error) {
 	var out []record.Command
 	for _, piece := range pieces {
-		if piece.GetRest() > maxAnswer {
+		if piece.GetRest() > maxAnswer { // Rest is the size of the following pieces
 			return out, superstep.ErrPieces
 		}
 		if piece.GetRest() > 0 && !x.arriving.isPartial {
@@ -69,7 +69,7 @@ func (r *SessionTable) ReceivePieces(x *Session, pieces []*api.WavePiece, now ti
 func (in *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
 	in.isPartial = piece.GetRest() > 0
 	if in.isSkipped {
-		in.isSkipped = in.isPartial
+		in.isSkipped = in.isPartial // the skipping ends with the last piece
 		return nil, nil
 	}
 	return in.joiner.Add(piece.GetData(), piece.GetRest(), maxAnswer)

@@ -29,11 +29,11 @@ const (
 // fastPathNews has the facts about a fast-path run that the log lacks.
 type fastPathNews struct {
 	callOutputs     []record.FastPathOutput
-	callOutputBytes int // a part of fastPathTable.used; includes the call outputs in command
-	directMessages  uint64
-	slowest         time.Duration
-	end             *record.FastPathEnd
-	lost            string
+	callOutputBytes int                 // a part of fastPathTable.used; includes the call outputs in command
+	directMessages  uint64              // number that were delivered since the last command
+	slowest         time.Duration       // longest round since the last command
+	end             *record.FastPathEnd // nil until the run has ended
+	lost            string              // reason why the run is lost, or empty
 
 	command    *record.AdvanceFastPath // the last one, until the log has it
 	isProposed bool
@@ -53,10 +53,11 @@ func sizeOfCallOutput(n record.FastPathOutput) int {
 func (p *fastPath) keepCallOutputs(outputs []superstep.CallOutput) {
 	n := &p.news
 	for _, output := range outputs {
-		outcome := bytes.Clone(output.Outcome) // or it would keep the direct messages in memory
+		// A slice of the answer would keep all its direct messages in memory.
+		outcome := bytes.Clone(output.Outcome)
 		n.callOutputs = append(n.callOutputs, record.FastPathOutput{Round: p.place.Round, Position: uint64(output.Position), IsPart: p.place.Superstep == 0, Outcome: outcome})
 		n.callOutputBytes += output.Size()
-		p.receivedBytes -= output.Size()
+		p.receivedBytes -= output.Size() // the bytes move to callOutputBytes, so the budget stays the same
 	}
 }
 
@@ -91,7 +92,7 @@ func (p *fastPath) takeNews(now time.Time) *record.AdvanceFastPath {
 			break
 		}
 	}
-	c.Notes = slices.Clone(n.callOutputs[:count])
+	c.Notes = slices.Clone(n.callOutputs[:count]) // Notes are the call outputs
 	n.callOutputs = slices.Delete(n.callOutputs, 0, count)
 	if len(n.callOutputs) == 0 {
 		c.End, c.Lost = n.end, n.lost

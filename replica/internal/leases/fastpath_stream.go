@@ -24,8 +24,8 @@ func (x *Session) sendBatch(b *superstep.Batch) {
 }
 
 // repeatBatches sends a new session the batches whose answers are missing, and ends their fast-path
-// runs. The earlier stream may have swallowed the batch or the answer. The worker makes no call
-// twice.
+// runs. The earlier stream may have lost the batch or the answer. The order Repeat lets the worker
+// recognise a batch that it has run, so that it makes no call twice.
 func (x *Session) repeatBatches(now time.Time) {
 	for _, p := range x.fastPaths.all() {
 		h := p.byWorker[x.worker]

@@ -23,7 +23,7 @@ type fastPathTable struct {
 	fastPathBudget
 	sessions map[string]*Session // shared with the SessionTable
 	byNumber map[uint64]*fastPath
-	isHeld   bool
+	isHeld   bool // the leader is about to hand over, so no run may begin
 
 	now     time.Time // of the newest event
 	zero    time.Time // a moment whose log time is logTime
@@ -63,6 +63,7 @@ func (t *fastPathTable) follow(s *scheduler.State) {
 		p.FastPathInfo = info
 		if p.stage == awaitingWorkers {
 			p.place = superstep.Place{FastPath: info.Number, Round: info.Round}
+			// Told is the serial number of the last command of this run that the log has accepted.
 			p.news.serial, p.news.round, p.news.toldAt = info.Told, info.Round, t.now
 		}
 		switch {
@@ -72,7 +73,7 @@ func (t *fastPathTable) follow(s *scheduler.State) {
 			p.lose(info.Lost)
 		// A run that this leader has begun or ended needs nothing here.
 		case p.stage != awaitingWorkers:
-		case info.Told > 0:
+		case info.Told > 0: // an earlier leader has run supersteps
 			p.lose("the leader has changed")
 		case !t.isHeld:
 			p.begin(s, t.now)

@@ -18,6 +18,7 @@ func (x *Session) permitDefaultFiles(s *scheduler.State, t *record.Task, a *api.
 	if s.Level < since.DefaultFiles || !kinds.Of(a.Kind, "").Has(kinds.KeptFiles) {
 		return
 	}
+	// The room is at least 1, because 0 means that no files are kept by default.
 	a.DefaultFileRoom = max(s.FileSpace().DefaultRoom(x.defaultSpace.Load()), 1)
 	// An older worker machine does not know this default, so the work must ask for it.
 	if w := s.Worker(x.worker); w != nil && w.Node == "" && !slices.Contains(w.Has, knowsDefaultFiles) {

@@ -11,7 +11,7 @@ import (
 	"farm/scheduler/record"
 )
 
-// unreadableWork is no valid message, so every worker lets its attempt fail.
+// unreadableWork is not a valid protobuf message, so every worker fails an attempt with this work.
 const unreadableWork = "\xff"
 
 // addFoldInputs gives the assignment of a fold task its work and the results that it folds. A fold
@@ -22,6 +22,7 @@ func addFoldInputs(s *scheduler.State, t *record.Task, a *api.Assign) {
 	var o api.Outcome
 	from := s.InputOf(t, t.FoldOf)
 	readable := from != nil && bulk.Unmarshal(from.Outcome, &o) == nil
+	// Without a FoldPart, the task folds all results of its batch.
 	if readable && own.GetFoldPart() == nil && from.InputSpan().Count > 0 {
 		a.Work = apiconv.WithFirstResult(a.Work, from, &o)
 	}
@@ -31,7 +32,7 @@ func addFoldInputs(s *scheduler.State, t *record.Task, a *api.Assign) {
 	case from.LargeResult != nil:
 		a.LargeResult = transfer.EncodeManifest(from.LargeResult)
 	case readable:
-		if valueIsResult(s, from) {
+		if valueIsResult(s, from) { // the task has a single value instead of a list of results
 			o.Results = [][]byte{plainjson.OrNull(o.Value)}
 			if from.ReusedFrom() != "" { // the command may have run in a job without a fold
 				o.ResultType = argv.OutputType

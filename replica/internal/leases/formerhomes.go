@@ -30,6 +30,7 @@ func (r *SessionTable) recordHomeWorker(homeWorker *Session, n *record.Namespace
 		_, hasCopy := x.versions[n.Name]
 		_, isRecorded := x.formerCopies[n.Name]
 		if x != homeWorker && hasCopy && !isRecorded {
+			// The time of the worker's last message stands for the present time.
 			x.formerCopies[n.Name] = x.lastMessage
 		}
 	}
@@ -55,7 +56,7 @@ func (x *Session) forgetCopy(name string) {
 }
 
 // answerIdleWorkingCopies tells the worker to drop those of its idle working copies that no task
-// will continue.
+// will continue. The worker has listed them in a message.
 func (x *Session) answerIdleWorkingCopies(s *scheduler.State) {
 	for _, d := range x.idleWorkingCopies {
 		if s.WorkingCopyHomeWorker(d.GetNamespace(), d.GetStretch()) != x.worker {

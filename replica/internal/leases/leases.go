@@ -77,7 +77,8 @@ type SessionTable struct {
 	// Delays reports whether the leader is still handling a message of a worker, and so hears no
 	// further one. link is nil for a worker without a session. Delays can be nil.
 	Delays func(worker string, link Link) bool
-	// DefaultSpace is the newest result of blobs.FileSpace.ForDefault. It needs no lock.
+	// DefaultSpace is the disk space in bytes for the files that tasks keep by default: the newest
+	// result of blobs.FileSpace.ForDefault. It needs no lock.
 	DefaultSpace atomic.Uint64
 
 	patience    patience
@@ -110,6 +111,7 @@ func (r *SessionTable) WatchNodes(silent func(node string) bool) { r.nodeSilent 
 func (r *SessionTable) AddSuspension(d time.Duration) {
 	r.leadingSince = r.leadingSince.Add(d)
 	if d > r.times.Lease {
+		// The workers have left this leader meanwhile, and need time to find it again.
 		r.patience.awakeAt = r.patience.now + r.pace.firstTime
 	}
 	for _, x := range r.sessions { // the order does not matter
@@ -138,7 +140,7 @@ func (r *SessionTable) SendEffects(s *scheduler.State, effects []record.Effect) 
 	for i := range effects {
 		e := &effects[i]
 		if e.Kind == record.FastPathDropped {
-			r.fastPaths.drop(e.Version)
+			r.fastPaths.drop(e.Version) // this effect has the number of the run in Version
 			continue
 		}
 		if e.Kind == record.FastPathBegan {
@@ -196,7 +198,7 @@ func (r *SessionTable) LostWorkers(s *scheduler.State, now time.Time) []*record.
 	var out []*record.WorkerLost
 	r.adjustPace(s, now)
 	for _, w := range s.Workers() {
-		if w.Silent() { // see Review
+		if w.Silent() { // the farm already waits for this worker, and Review handles it
 			continue
 		}
 		x := r.sessions[w.ID]
@@ -214,6 +216,7 @@ func (r *SessionTable) LostWorkers(s *scheduler.State, now time.Time) []*record.
 				if nodeDead {
 					cause = "its node does not answer"
 				}
+				// Guess lets the scheduler guess which attempts had begun.
 				out = append(out, &record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Guess: true, Cause: cause})
 			}
 			continue
@@ -245,6 +248,7 @@ func (r *SessionTable) HandleOutcome(c *record.WorkerLost, err error) {
 // had that session, EndPreviousSession returns the command that reports the incarnation as lost.
 // The caller must propose it before the new incarnation. Otherwise EndPreviousSession returns nil.
 func (r *SessionTable) EndPreviousSession(h *api.Hello) *record.WorkerLost {
+	// A worker that has greeted this leader does not count as lost while it connects.
 	r.patience.greet(incarnation{h.Worker, h.Incarnation})
 	x := r.sessions[h.Worker]
 	if x == nil {
@@ -327,7 +331,7 @@ type Session struct {
 	lastMessage       time.Time         // time of the worker's last message
 	brokenSince       time.Time         // time when the stream ended; zero while it is open
 	reportedLost      bool              // LostWorkers has returned the command that reports the worker as lost
-	givenUp           bool              // see giveUp
+	givenUp           bool              // the leader has ended the stream because the worker has lost attempts
 	isolation         string
 	use               *api.Use
 	usedMilliCPUs     uint32
@@ -336,16 +340,16 @@ type Session struct {
 	revokedAtStart    int  // number of attempts that the worker held without right when it connected
 
 	offer *sessionOffer // nil if the state is known to have it
-	host  uint64        // see api.Hello.Host
+	host  uint64        // identifies the worker's machine, as in api.Hello
 
-	drainTimeout int64 // see record.Worker.DrainTimeout
+	drainTimeout int64 // the value for record.Worker.DrainTimeout
 
 	defaultSpace *atomic.Uint64 // SessionTable.DefaultSpace
 
 	fastPaths *fastPathTable // shared with the SessionTable
 	arriving  arrivingAnswer
 
-	formerCopies map[string]time.Time // when other workers got the large namespaces among versions
+	formerCopies map[string]time.Time // for a large namespace in versions: when another worker got it
 
 	sessionPatience
 }
@@ -369,13 +373,13 @@ const maxIsolation = 256
 // RecordMessage records the facts in a message of the worker. Commands returns the commands for it.
 func (x *Session) RecordMessage(m *api.FromWorker, now time.Time) {
 	x.lastMessage = now
-	x.recordTrouble(now, m.Unanswered)
+	x.recordTrouble(now, m.Unanswered) // Unanswered: the leader's messages do not reach the worker
 	x.recordBegun(m.Began)
 	for _, ns := range m.Forgot {
 		delete(x.versions, ns)
 	}
 	x.forgetFormerCopies(now)
-	if m.IdleDrafts != nil {
+	if m.IdleDrafts != nil { // drafts are working copies
 		x.idleWorkingCopies = m.IdleDrafts
 	}
 	if m.Isolation != "" && len(m.Isolation) <= maxIsolation {
@@ -436,6 +440,7 @@ func (x *Session) completeCommand(c *api.Complete) (*record.Complete, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The task will run again, so this outcome does not count.
 	if c.Ending == api.Ending_BLOCKED || c.Ending == api.Ending_INCOMPLETE {
 		outcome = nil
 	}
@@ -460,7 +465,7 @@ func (x *Session) completeCommand(c *api.Complete) (*record.Complete, error) {
 	}
 	cmd.Submits, cmd.Condition = submits, apiconv.Condition(c.Condition)
 	copyBindings(cmd, c)
-	if c.Unstarted > 0 {
+	if c.Unstarted > 0 { // the batch has stopped early, and gives these inputs back
 		cmd.Yield = &record.Yield{Unstarted: c.Unstarted}
 	}
 	return cmd, nil
@@ -542,14 +547,14 @@ func (x *Session) settle(e *record.Effect) {
 	ref := &api.AttemptRef{Task: e.Task.ID, Attempt: e.Attempt}
 	if e.Namespace != "" {
 		x.versions[e.Namespace] = e.Version
-		ref.Version = e.Version + 1
+		ref.Version = e.Version + 1 // plus 1, because 0 means unknown
 	}
 	x.forgetAttempt(e.Task.ID, e.Attempt)
 	x.link.Push(&api.Instruction{Do: &api.Instruction_Settled{Settled: ref}})
 }
 
 // revoke tells the worker to abandon an attempt. The worker then also drops its copy of the
-// namespace.
+// attempt's namespace. space names that namespace, or is empty.
 func (x *Session) revoke(task string, attempt uint32, space string) {
 	delete(x.versions, space)
 	x.forgetAttempt(task, attempt)
@@ -570,14 +575,16 @@ func (x *Session) stop(task string, attempt uint32) {
 
 // assign sends a task to the worker, with all data that the worker needs and does not have.
 func (x *Session) assign(s *scheduler.State, t *record.Task) {
+	// Home is empty unless the task is placed on a worker together with its namespace.
 	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Home(), Epoch: t.Epoch, Work: t.ReadBody(), Timeout: t.Timeout, Job: t.Job, Order: t.Order}
-	a.Last = t.Failures >= t.Retries
+	a.Last = t.Failures >= t.Retries // no retry is left
 	a.RunAt = s.RunAt(t)
 	isCommand := t.Options != nil && t.Options.Work == string(kinds.Command)
 	if !isCommand { // a command has no subtasks, and the search reads the state file
 		a.SubtaskBase = s.SubtaskBase(t)
 	}
 	if x.hasHandlers {
+		// Holds has the namespaces that no other task can change during the attempt.
 		a.Now, a.Holds = s.Today(), t.QueuedIn()
 	}
 	a.HasCheckpoint, a.MayYield = s.HasCheckpoint(t.ID), apiconv.MayYield(t)
@@ -592,6 +599,8 @@ func (x *Session) assign(s *scheduler.State, t *record.Task) {
 		}
 		a.Step.MayRepeat, a.Step.FallsBack, a.Step.HasDefaultInterval = d.Cell != nil, d.FallsBack, d.IsDefault
 		a.Step.SurvivesDrain = d.StoreInterval != 0
+		// Lent has the fields of Work that a message inherits from its step or loop. Concatenated
+		// messages decode as one, in which the task's own fields win.
 		if len(d.Lent) > 0 {
 			a.Work = slices.Concat(d.Lent, a.Work)
 		}
@@ -599,7 +608,7 @@ func (x *Session) assign(s *scheduler.State, t *record.Task) {
 	if t.Options != nil {
 		a.Kind, a.Folder = t.Options.Work, kinds.FolderIn(t.Options.Needs)
 		a.Attached = apiconv.Attachments(t.Options.Attached)
-		if a.Kind != "" {
+		if a.Kind != "" { // neither a cell nor a handler
 			a.By, a.Grants = t.Requester(), kinds.GrantsIn(t.Needs())
 			a.Cluster = s.Cluster()
 			x.permitDefaultFiles(s, t, a)
@@ -614,7 +623,7 @@ func (x *Session) assign(s *scheduler.State, t *record.Task) {
 	x.permitFeatures(t, a)
 	a.MayCutLong = a.MayRenumber && s.Level >= since.LongChunks
 	if d := t.Deadline(); d > 0 {
-		a.Left = max(d-s.Clock, 1)
+		a.Left = max(d-s.Clock, 1) // time until the deadline; 0 would mean none
 	}
 	if t.Job != "" && !x.hasHandlers && !x.knownJobs[t.Job] { // handlers need no program
 		x.knownJobs[t.Job] = true
@@ -623,11 +632,11 @@ func (x *Session) assign(s *scheduler.State, t *record.Task) {
 			a.Spec.Attached = apiconv.Attachments(j.Attached)
 		}
 	}
-	if t.FoldOf != "" {
+	if t.FoldOf != "" { // only a fold task has a FoldOf
 		addFoldInputs(s, t, a)
 	}
-	a.Feeds = feedsOf(s, t)
-	if !x.hasHandlers { // handlers read results and variables through the API
+	a.Feeds = feedsOf(s, t) // results of earlier jobs in a pipeline
+	if !x.hasHandlers {     // handlers read results and variables through the API
 		a.After = dependencies(s, t)
 		if t.IsTransaction() {
 			a.Shared = x.sharedNamespaces(s, t)
@@ -635,7 +644,7 @@ func (x *Session) assign(s *scheduler.State, t *record.Task) {
 	} else if x.traceOf != nil {
 		a.Trace = x.traceOf(s, t)
 	}
-	if t.Home() != "" && s.Head(t.Namespace) == t {
+	if t.Home() != "" && s.Head(t.Namespace) == t { // only the first task of a namespace brings its content
 		a.Load = x.namespaceUpdate(s, t.Namespace)
 	}
 	x.assigned[t.ID] = t.Attempt
@@ -749,6 +758,8 @@ func (x *Session) namespaceUpdate(s *scheduler.State, space string) *api.Load {
 	}
 	x.versions[space] = n.Version
 	l := &api.Load{Version: n.Version}
+	// Changes alone cannot express a removal, so they suffice only if the worker's copy is not
+	// older than Cleared, the version in which an item was last removed.
 	if ok && have < n.Version && have >= n.Cleared && have > 0 {
 		l.Since = have
 	}
@@ -763,8 +774,9 @@ func (x *Session) RevokedAtStart() int { return x.revokedAtStart }
 // resync compares the attempts of a worker that has just connected with the state. It revokes the
 // attempts that the worker holds without right, and then sends the tasks that it lacks.
 //
-// The order matters. A namespace that is in use ignores the content that comes with a task. So that
-// task could run on the changes of a revoked attempt, and report before the revocation arrives.
+// The order matters. A worker ignores the content that comes with a task while that namespace is in
+// use. If the new task came first, it could run on the changes of a revoked attempt, and report
+// before the revocation arrives.
 func (x *Session) resync(s *scheduler.State, hello *api.Hello) {
 	held := map[record.AttemptRef]bool{} // a stream can break between a new attempt of a task and the end of the old one
 	for _, h := range hello.Holds {

@@ -26,6 +26,7 @@ func addMethod(s *scheduler.State, t *record.Task, a *api.Assign) {
 	addBindings(s, t, a)
 	d := t.Deployment()
 	if d == nil {
+		// OtherCode names a message with another program that waits in the namespace.
 		a.OtherCode, a.HasNewCode = s.OtherCode(t), t.StartsInOrder() && a.Step.GetRound() <= 1
 		return
 	}

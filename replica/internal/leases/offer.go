@@ -43,6 +43,7 @@ func (v *review) stateOffer(w *record.Worker, x *Session) {
 	if x.offer == nil || x.offer.proposed {
 		return
 	}
+	// A lifetime counts from the log time at which the Hello arrived.
 	o := apiconv.Offer(x.offer.hello, v.logTime-int64(v.now.Sub(x.offer.received)))
 	if o.Check() != nil || o.Equal(w.Offer.Amounts) && max(o.Ends-w.Offer.Ends, w.Offer.Ends-o.Ends) <= endTolerance {
 		x.offer = nil

@@ -47,7 +47,9 @@ type sessionPace struct {
 // followWorkers adapts the factor to the number of workers.
 func (r *SessionTable) followWorkers(s *scheduler.State) {
 	workers := len(s.Workers())
-	if r.pace.firstTime == 0 { // a worker needs half of its lease to leave a silent leader
+	// firstTime is computed once for each leadership. A worker needs half of its lease to leave a
+	// silent leader.
+	if r.pace.firstTime == 0 {
 		r.pace.firstTime = r.times.Lease*time.Duration(leaderstream.SlowestPace(workers)) + queueTime(workers)
 	}
 	r.pace.factor = leaderstream.NextPace(r.pace.factor, workers)
@@ -95,7 +97,7 @@ func (r *SessionTable) adjustSession(x *Session, now time.Time) {
 		p.factor, p.lease, p.shortenAt = r.pace.factor, max(p.lease, lease), now.Add(p.lease)
 		x.link.Push(&api.Instruction{Do: &api.Instruction_Pace{Pace: r.timesWith(p.factor)}})
 	case p.lease > lease && now.After(p.shortenAt) && now.Sub(x.lastMessage) <= p.lease:
-		p.lease, x.lastMessage = lease, now
+		p.lease, x.lastMessage = lease, now // the shorter lease counts from now
 	}
 }
 
@@ -107,7 +109,7 @@ func (r *SessionTable) timesOf(w *record.Worker, x *Session) Times {
 		t.Lease = r.pace.firstTime
 	case x.brokenSince.IsZero():
 		t.Lease = x.pace.lease
-	default:
+	default: // the stream has broken
 		x.pace.grace = max(x.pace.grace, r.pace.grace) // the last of many to return has waited longest
 		t.Lease, t.Grace = x.pace.lease+x.pace.grace-r.times.Grace, x.pace.grace
 	}

@@ -40,9 +40,9 @@ type patience struct {
 	inherited int64                    // log time of the last entry before this leadership
 	now       time.Duration            // time of the last review
 	workers   map[incarnation]*contact // only workers about which there is something to know
-	awakeAt   time.Duration            // see justWoke
+	awakeAt   time.Duration            // until this time, a leader that has woken up gives up no worker
 	ticking   bool                     // a Tick is on its way
-	searchAt  int64                    // log time of the next search for an attempt that needs one
+	searchAt  int64                    // log time of the next search for an attempt that needs a Tick
 }
 
 // incarnation identifies one life of a worker's process.
@@ -76,7 +76,8 @@ func (p *patience) greet(id incarnation) {
 	c.greeted, c.greetedAt = true, p.now
 }
 
-// Inherit passes the state that the leaders before this one have left. Call it after Lead.
+// Inherit records the log time at which the earlier leaders have left the state. Call it after
+// Lead.
 func (r *SessionTable) Inherit(s *scheduler.State) { r.patience.inherited = s.Clock }
 
 // review is one call of Review.
@@ -102,7 +103,7 @@ func (r *SessionTable) Review(s *scheduler.State, now time.Time, logTime int64) 
 			v.connected(w, x)
 			v.stateOffer(w, x)
 			x.answerIdleWorkingCopies(s)
-		case w.Silent():
+		case w.Silent(): // the farm waits for the worker to connect again
 			v.stillSilent(w, x)
 		}
 	}
@@ -124,7 +125,8 @@ func (r *SessionTable) Reviewed(command record.Command, err error) {
 	case *record.Tick:
 		r.patience.ticking = false
 	case *record.Speculate, *record.WorkerHost:
-		r.speculation.proposed = max(r.speculation.proposed-1, 0) // the command can be that of an earlier leadership
+		// The command can stem from an earlier leadership.
+		r.speculation.proposed = max(r.speculation.proposed-1, 0)
 	case *record.WorkerLost:
 		r.patience.contact(incarnation{c.Worker, c.Incarnation}).proposed = false
 		r.HandleOutcome(c, err)
@@ -179,7 +181,7 @@ func (v *review) leaseEnded(w *record.Worker, lost *record.WorkerLost) {
 		return
 	}
 	var awaited []record.AwaitedAttempt
-	if !w.EndsWait() && !v.dead(w, x) {
+	if !w.EndsWait() && !v.dead(w, x) { // EndsWait: a drain rules out a wait for this worker
 		for _, t := range v.s.Assigned(w.ID) {
 			if left := v.timeLeft(w, x, k, t); left > 0 {
 				awaited = append(awaited, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: t.ID, Number: t.Attempt}, Left: int64(left)})
@@ -251,6 +253,7 @@ func (v *review) awaitedStoreIntervals(w *record.Worker, x *Session, k *contact)
 	began := v.s.StoreIntervalsOn(w)
 	for _, loop := range slices.Sorted(maps.Keys(began)) {
 		if wait, silence := v.earnedWait(w, x, k, began[loop], shortSilence); wait > silence {
+			// A wait with the attempt number 0 stands for the store interval of the loop in Task.
 			list = append(list, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: loop}, Left: int64(wait - silence)})
 		}
 	}
@@ -314,6 +317,8 @@ func (v *review) connected(w *record.Worker, x *Session) {
 		x.granted = true
 		x.link.Push(&api.Instruction{Do: &api.Instruction_Patience{Patience: w.Patience}})
 	}
+	// The state must learn of resent attempts, because their age begins again. Drop those that are
+	// no longer assigned, and those too young to matter.
 	x.resent = slices.DeleteFunc(x.resent, func(a record.AttemptRef) bool {
 		return x.assigned[a.Task] != a.Number || !v.s.IsLive(a.Task) || v.logTime-v.s.Task(a.Task).Began() <= int64(minEntryGap)
 	})
@@ -372,7 +377,7 @@ type sessionPatience struct {
 	granted     bool                // the worker knows that the state has its patience
 	resent      []record.AttemptRef // attempts that the worker lacked when it connected
 	lastContact time.Time           // like lastMessage, but a suspension does not move it
-	troubledAt  time.Time           // see recordTrouble
+	troubledAt  time.Time           // last time at which messages were missing, in either direction
 	hungUp      bool                // the worker's process has ended
 }
 

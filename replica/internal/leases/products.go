@@ -41,7 +41,7 @@ func feedsOf(s *scheduler.State, t *record.Task) (feeds []*api.Feed) {
 	t = s.Task(t.ID) // the record of a second attempt does not tell a subtask from an input
 	for i, earlier := range s.Pipelines.EarlierOf(t) {
 		if earlier.Use == record.AfterAll {
-			break
+			break // such a job is only awaited and gives no products; these come last in the list
 		}
 		feed := describeFeed(s, t, earlier)
 		// The worker keeps the pages of a shared feed, so the leader need not read them for each
@@ -58,10 +58,11 @@ func feedsOf(s *scheduler.State, t *record.Task) (feeds []*api.Feed) {
 func describeFeed(s *scheduler.State, t *record.Task, earlier record.EarlierJob) *api.Feed {
 	span := t.InputSpan()
 	feed := &api.Feed{Job: earlier.ID, Created: earlier.Created, First: span.First, Count: span.Count}
-	if earlier.Use != record.FromAll {
+	if earlier.Use != record.FromAll { // the task gets only the products at the positions of its own inputs
 		return feed
 	}
 	stage, j := s.Job(t.Job), s.Job(earlier.ID)
+	// Shared means that other inputs of the stage may get the same feed.
 	feed.All, feed.Shared, feed.First = true, stage.Total > 1 || span.Count > 1 || !stage.Sealed, 0
 	feed.Count = j.Inputs
 	return feed
@@ -90,6 +91,7 @@ func (x *Session) Products(s *scheduler.State, q *api.ProductRequest) []*api.Pro
 func readPage(s *scheduler.State, t *record.Task, index int, feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
 	p := page{left: limits}
 	next, end := first, feed.First+feed.Count
+	// Spawned counts the tasks that other tasks have submitted into the job.
 	if feed.All && s.Job(feed.Job).Spawned > 0 && next < end {
 		const text = "job %s has tasks that its inputs have submitted, and their results would be missing: combine all results with a fold instead"
 		p.addError(mapjob.InputErrorf(mapjob.Unusable, text, feed.Job).TaskError)
@@ -138,13 +140,13 @@ const rangeBytes = 24
 func (p *page) add(x record.Product) {
 	o := p.read(x.Task)
 	switch {
-	case x.Skip != "":
+	case x.Skip != "": // the earlier job has no result for this input
 		p.addError(&api.TaskError{Kind: mapjob.Skipped, Message: x.Skip})
 		return
 	case o == nil:
 		p.addError(mapjob.InputErrorf(mapjob.Unusable, "the farm cannot read the outcome of task %s: repeat the pipeline without --reuse", x.Task.ID).TaskError)
 		return
-	case x.Task != p.last:
+	case x.Task != p.last: // a product of the same task extends the last range
 		p.begin(x, o)
 	}
 	r := p.ranges[len(p.ranges)-1]

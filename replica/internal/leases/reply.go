@@ -15,6 +15,7 @@ import (
 
 // addBindings tells the worker of a method whether its task is a request or a reply.
 func addBindings(s *scheduler.State, t *record.Task, a *api.Assign) {
+	// request is set if t is a reply, and reply is set if t is a request.
 	_, request, reply := t.Bindings()
 	a.IsRequest = reply != ""
 	if request != "" {
@@ -25,7 +26,7 @@ func addBindings(s *scheduler.State, t *record.Task, a *api.Assign) {
 // requestEnd returns the outcome of a request, without its result.
 func requestEnd(s *scheduler.State, id string) *api.RequestEnd {
 	switch t := s.Task(id); {
-	case t == nil: // the scheduler keeps any other request for its reply
+	case t == nil: // the scheduler keeps a successful request for its reply
 		return &api.RequestEnd{Request: id, Error: "it did not succeed, and was removed", Unanswered: true}
 	case t.State == record.Succeeded:
 		return &api.RequestEnd{Request: id}

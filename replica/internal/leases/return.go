@@ -50,8 +50,9 @@ func (x *Session) followRevocation(e *record.Effect) {
 	x.revoke(e.Task.ID, e.Attempt, e.Namespace)
 }
 
-// justWoke reports whether the leader has slept until less than a lease ago. Workers have left it
-// meanwhile, and need as much time to find it again as they have for a new leader.
+// justWoke reports whether the leader has recently woken from a suspension that was longer than a
+// lease. Workers have left it meanwhile, and need as much time to find it again as they have for a
+// new leader.
 func (v *review) justWoke() bool {
 	return v.patience.now < v.patience.awakeAt
 }

@@ -25,6 +25,8 @@ type PinnedFunc func(index uint64, names []string) *scheduler.State
 // sharedNamespaces returns the content of the namespaces of a transaction, or names the attempt
 // from which the worker gets it.
 func (x *Session) sharedNamespaces(s *scheduler.State, t *record.Task) *api.Shared {
+	// InAdvance means that t was assigned while an earlier transaction with the same namespaces
+	// ran. That is its predecessor, from whose result the worker continues.
 	out := &api.Shared{Own: t.Namespace, InAdvance: t.InAdvance()}
 	if before := t.Predecessor(); before != nil {
 		out.Follows = &api.AttemptRef{Task: before.ID, Attempt: before.Attempt}
@@ -36,6 +38,7 @@ func (x *Session) sharedNamespaces(s *scheduler.State, t *record.Task) *api.Shar
 		present := s
 		s = nil
 		if x.pinned != nil {
+			// A member of a running loop shows its last whole round.
 			s = x.pinned(index, names).AfterRounds(names, present.Membership)
 		}
 		if s == nil {
@@ -45,6 +48,7 @@ func (x *Session) sharedNamespaces(s *scheduler.State, t *record.Task) *api.Shar
 	}
 	for _, name := range names {
 		if n := s.Namespace(name); n != nil {
+			// A large value travels only as the hashes of its chunks.
 			size += n.Bytes - n.ChunkedBytes + n.Items*itemBytes + n.ChunkedBytes/chunk.MinBytes*chunk.HashBytes
 		}
 	}

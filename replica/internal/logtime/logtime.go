@@ -23,7 +23,7 @@ type Reading struct {
 type Clock struct {
 	shift   int64 // nanoseconds from log time to calendar time
 	newest  int64 // log time of the newest known state
-	last    int64 // log time when the elapsed time was at
+	last    int64 // log time at the moment when Reading.Elapsed had the value of the field at
 	at      int64
 	running bool // last and at are set
 	// certain is true if last came from a leader, or if this node computed it as the leader.
@@ -94,6 +94,7 @@ func Correction(differences []int64) int64 {
 		return 0
 	}
 	sorted := slices.Sorted(slices.Values(differences))
+	// low and high are the medians, which are the same for an odd number of clocks.
 	low, high := sorted[(len(sorted)-1)/2], sorted[len(sorted)/2]
 	switch {
 	case low > Tolerance:

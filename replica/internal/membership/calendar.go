@@ -108,11 +108,13 @@ func (n *Members) readClocks(ctx context.Context) map[string]int64 {
 		}
 		wg.Go(func() {
 			before := n.store.Clock.CalendarTime()
+			// The request also tells the node the log time, and how wrong its clock is.
 			i, err := n.peers.Ask(ctx, peers.Member(s), &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
 			if err != nil {
 				n.disks.forget(s.ID)
 				return
 			}
+			// Room is the free space, and LeastRoom the space that the node needs.
 			n.disks.set(s.ID, folder.Disk{Path: i.Data, Free: i.Room, Needed: i.LeastRoom})
 			n.memories.set(s.ID, i.Memory)
 			mu.Lock()
@@ -128,7 +130,7 @@ func (n *Members) readClocks(ctx context.Context) map[string]int64 {
 func (n *Members) reportClock(ahead int64) {
 	wrong := isWrong(ahead)
 	switch {
-	case wrong == n.clockWrong.Swap(wrong):
+	case wrong == n.clockWrong.Swap(wrong): // nothing has changed
 	case wrong:
 		n.log.Warn("the clock of this machine is wrong: it differs from the clocks of most nodes", "ahead", time.Duration(ahead))
 	default:

@@ -28,7 +28,7 @@ type disks struct {
 	byNode map[string]folder.Disk
 
 	checking background.Mutex // held during CheckDisks; guards updated and freed
-	updated  time.Time        // when the state last got a reason; only CheckDisks uses it
+	updated  time.Time        // when the reason for refusing work was last written to the state
 	freed    time.Time        // when files last gave way
 }
 
@@ -64,7 +64,7 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	var before string
 	usable := n.usableByMajority()
 	n.store.FSM.View(func(s *scheduler.State) {
-		before = s.Full()
+		before = s.Full() // the reason why the farm refuses work, or ""
 		n.DefaultSpace.Store(s.FileSpace().ForDefault(usable))
 	})
 	reason := n.describeFullDisks(before != "")
@@ -74,6 +74,7 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	switch {
 	case reason == before, before == "" && n.awaitsFreedSpace():
 		return
+	// Only the figures in the reason have changed.
 	case before != "" && reason != "" && time.Since(n.disks.updated) < updateSpaceEvery:
 		return
 	}
@@ -89,8 +90,9 @@ func (n *Members) CheckDisks(ctx context.Context) {
 	}
 }
 
-// freeFiles lets received files give way on full disks, until the farm could take work again. They
-// stay as long as possible, because a script can fetch them a second time.
+// freeFiles removes files that clients have already downloaded, as many as the farm needs to take
+// work again. It is called only for full disks, because a script can fetch such files a second
+// time.
 func (n *Members) freeFiles(ctx context.Context) {
 	shortage := n.lackOfMajority(store.SpaceToResume)
 	if shortage == 0 || time.Since(n.disks.freed) < freeFilesEvery {
@@ -137,7 +139,7 @@ func (n *Members) lackOfMajority(wanted func(needed uint64) uint64) uint64 {
 		return 0
 	}
 	slices.Sort(lacks)
-	return lacks[voters/2]
+	return lacks[voters/2] // the least amount that suffices for a majority
 }
 
 // usableByMajority returns the bytes that most voters can still store before the farm refuses work.

@@ -57,8 +57,8 @@ func describesMember(i *api.NodeInfo, members []logtypes.Server) bool {
 	})
 }
 
-// refuseOlder returns ErrJoin if a probed node supports less than the floor. Each release has the
-// number of its level, and release 0.1 states none.
+// refuseOlder returns ErrJoin if a probed node supports less than the floor. Release 0.N has the
+// level N, and release 0.1 states no level.
 func refuseOlder(found []peers.Probe) error {
 	for _, p := range found {
 		if p.Err != nil || p.Info.Level >= record.FloorLevel {
@@ -98,7 +98,7 @@ func (n *Members) PrepareToLead(log *consensus.Raft) error {
 		return nil
 	}
 	if err := RefuseOlder(ctx, n.peers, n.store.ID, log.Servers(), n.cfg.Join); err != nil {
-		return err // awaitFloor finds that node too, and ends the start
+		return err // awaitFloor finds the older node too, and makes the start fail
 	}
 	if _, err := log.Propose(ctx, store.Encode(&record.RaiseLevel{Level: record.FloorLevel})); err != nil {
 		return err

@@ -21,6 +21,7 @@ var ErrNoSecret = fmt.Errorf(`%w: a new farm needs a secret: run "farm secret cr
 // FarmAnswers reports whether a node at one of the addresses is secured, or is a member of a farm.
 func FarmAnswers(ctx context.Context, ask *peers.Pool, addresses []string) bool {
 	return slices.ContainsFunc(ask.Probe(ctx, addresses), func(p peers.Probe) bool {
+		// Only a secured node refuses a key.
 		return p.UnknownKey() || p.Info.GetCluster() != "" || p.Info.GetLeader() != ""
 	})
 }

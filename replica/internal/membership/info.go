@@ -25,7 +25,7 @@ func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 			return nil, err
 		}
 	}
-	if q.LogTime != 0 {
+	if q.LogTime != 0 { // only the leader sends its log time
 		n.leaderLink.recordQuestion()
 		n.store.Clock.FollowLeader(q.LogTime)
 		if q.ClockAhead != nil {
@@ -48,11 +48,11 @@ func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 	v.Data, v.Room, v.LeastRoom = d.Path, d.Free, d.Needed
 	n.store.FSM.View(func(s *scheduler.State) {
 		v.Cluster = s.Cluster()
-		if q.Node != "" {
+		if q.Node != "" { // the asking node wants to know its own newest recorded start
 			v.Newest = startView(s.StartOf(q.Node, q.Instance))
 		}
 	})
-	_, chain := n.store.FSM.Chain()
+	_, chain := n.store.FSM.Chain() // the hash of all applied entries
 	v.LogHash = fmt.Sprintf("%x", chain[:8])
 	v.Marks = markViews(n.store.FSM.Marks())
 	if q.Hash {
@@ -102,7 +102,7 @@ func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 // describeWithHash is describeMember with the hash of the member's state, unless its disk is too
 // slow for that.
 func (n *Members) describeWithHash(ctx context.Context, s logtypes.Server) *api.NodeInfo {
-	plain := n.describeMember(ctx, s) // only this question tells whether the node runs
+	plain := n.describeMember(ctx, s) // a plain request is quick, so only it tells whether the node runs
 	if plain == nil {
 		return nil
 	}

@@ -89,8 +89,8 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 		switch {
 		case p.Err != nil:
 			silent = append(silent, p.String())
-		case p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance:
-		case p.Info.Cluster != "" || p.Info.Leader != "":
+		case p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance: // this node itself
+		case p.Info.Cluster != "" || p.Info.Leader != "": // a member of an existing farm
 			if err := n.guard.FetchTrust(ctx, p); err != nil {
 				return false, err
 			}
@@ -99,7 +99,7 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 				return false, err
 			}
 			return n.askToJoin(ctx, member, me)
-		default:
+		default: // another new node
 			s := logtypes.Server{ID: p.Info.Id, Address: consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance)}
 			if !slices.Contains(servers, s) { // two names can lead to one node
 				servers = append(servers, s)
@@ -109,7 +109,7 @@ func (n *Members) tryJoinOrFound(ctx context.Context) (done bool, err error) {
 	if n.cfg.BootstrapExpect == 0 {
 		return false, fmt.Errorf("no node of --join is a member of a farm, and without --bootstrap-expect this node founds none%s", noAnswer(silent))
 	}
-	if n.lacksSecret() { // it waits, because its farm may return
+	if n.lacksSecret() { // not ErrJoin: the node keeps trying, because its farm may return
 		return false, fmt.Errorf("no node of --join is a member of a farm%s; %w", noAnswer(silent), ErrNoSecret)
 	}
 	if len(servers) < n.cfg.BootstrapExpect {

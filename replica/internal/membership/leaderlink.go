@@ -36,8 +36,8 @@ func (l *leaderLink) recordQuestion() {
 	l.asked = time.Now()
 }
 
-// recordTry records the result of a try. A node that knows no leader has failed only if there is
-// one.
+// recordTry records the result of a try. A node that knows no leader has failed only if a leader
+// has called it recently.
 func (l *leaderLink) recordTry(leader string, reached bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -57,7 +57,8 @@ func (l *leaderLink) isCutOff(leader string) bool {
 	return leader == l.tried && !l.failingSince.IsZero() && time.Since(l.failingSince) >= cutOffAfter
 }
 
-// watchLeader tries to reach the leader on the channel of forwarded calls, until ctx ends.
+// watchLeader tries to reach the leader, on the connection that also carries forwarded calls, until
+// ctx ends.
 func (n *Members) watchLeader(ctx context.Context) {
 	failing := background.NewReminder(n.log, "this node cannot reach its leader")
 	for background.Sleep(ctx, contactEvery) {

@@ -45,6 +45,7 @@ func (n *Members) followLevel(ctx context.Context) {
 // receipts if that level has them. withEarlier also asks for the receipts of the stored work.
 func (n *Members) isUpToDate(withEarlier bool) (is bool) {
 	n.store.FSM.View(func(s *scheduler.State) {
+		// AreKept reports whether new work gets receipts, and whether earlier work has them.
 		forNew, forEarlier := s.Ledgers().AreKept()
 		hasReceipts := forEarlier || (forNew && !withEarlier)
 		is = s.Level >= n.cfg.Level && (hasReceipts || s.Level < since.NamespaceReceipts)
@@ -52,7 +53,8 @@ func (n *Members) isUpToDate(withEarlier bool) (is bool) {
 	return is
 }
 
-// adoptWork proposes record.AdoptWork until it has no more to do, or this node cannot commit it.
+// adoptWork proposes record.AdoptWork, which adds receipts for stored work, until that has no more
+// to do, or this node cannot commit it.
 func (n *Members) adoptWork(ctx context.Context) {
 	for n.store.Level() >= since.NamespaceReceipts && !n.isUpToDate(true) {
 		if err := n.store.Commit(ctx, &record.AdoptWork{}); err != nil {
@@ -104,7 +106,7 @@ func (n *Members) commonLevel(ctx context.Context) uint64 {
 			continue
 		}
 		wg.Go(func() {
-			level := n.MemberInfo(ctx, s).GetLevel()
+			level := n.MemberInfo(ctx, s).GetLevel() // 0 if the member does not answer
 			mu.Lock()
 			defer mu.Unlock()
 			common = min(common, level)

@@ -33,8 +33,11 @@ func (n *Members) reconcileKeys(ctx context.Context) {
 		switch {
 		case !n.store.Leads() || len(servers) == 0:
 			return
-		case !m.Joined && at >= 0 && (instanceOf(servers[at]) == m.Instance || m.Key == n.keys.Key): // Recover changes the instance
+		// The node has entered raft's configuration. Recover changes the instance, so this node
+		// also knows itself by its key.
+		case !m.Joined && at >= 0 && (instanceOf(servers[at]) == m.Instance || m.Key == n.keys.Key):
 			c.Change = record.MemberJoined
+		// The node was removed, or has not joined in time.
 		case m.Joined && at < 0, !m.Joined && n.store.Clock.LogTime() > m.Enrolled+int64(enrolmentTime):
 			c.Change = record.MemberLeft
 		default:

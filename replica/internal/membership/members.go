@@ -136,7 +136,9 @@ func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 		return refuseMember(api.Code_UNAVAILABLE, "the farm does not know the key of node %s", q.Id)
 	case q.Level < level:
 		code := api.Code_CONFLICT
-		if q.Start != nil { // the member would take a conflict for an outdated folder, and advise its removal
+		// A request with Start comes from a member that records its start. That member would take a
+		// conflict for an outdated folder, and advise its removal.
+		if q.Start != nil {
 			code = api.Code_INVALID
 		}
 		return refuseMember(code, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes",
@@ -150,7 +152,7 @@ func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply,
 	}
 	for _, s := range servers {
 		switch {
-		case s.ID != q.Id:
+		case s.ID != q.Id: // another member
 		case s.Address == q.Address && q.Start != nil:
 			return n.recordMemberStart(ctx, q)
 		case s.Address == q.Address:

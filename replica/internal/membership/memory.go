@@ -15,8 +15,9 @@ import (
 const otherMemory = 448 << 20
 
 // accountLimit returns the limit of the scheduler's memory budget for a node with this much memory.
-// Half of the rest stays free for garbage, for the reserve above the limit, and for a second state
-// while a snapshot is installed. The scheduler has the inverse of this rule.
+// The budget gets half of the memory beyond otherMemory, but at least a fifth of all. The other
+// half stays free for garbage, for the reserve above the limit, and for a second state while a
+// snapshot is installed. The scheduler has the inverse of this rule.
 func accountLimit(memory uint64) uint64 {
 	const smallNodePart = 5
 	return max((memory-min(memory, otherMemory))/2, memory/smallNodePart)
@@ -57,6 +58,7 @@ func (n *Members) checkMemory(ctx context.Context) {
 	}
 	var current record.SetMemory
 	n.store.FSM.View(func(s *scheduler.State) {
+		// Object names the node that sets the limit.
 		current = record.SetMemory{Bytes: s.Memory().Max, Node: s.Memory().Object}
 	})
 	lowest := lowestLimit(members, n.memories.take(), current)
@@ -79,7 +81,7 @@ func lowestLimit(members []string, answers map[string]uint64, current record.Set
 		}
 		staysLowest := limit == lowest.Bytes && id == current.Node // among equal nodes, a change would only cost a log entry
 		isLowest := lowest.Bytes == 0 || limit < lowest.Bytes || staysLowest
-		if limit > 0 && isLowest {
+		if limit > 0 && isLowest { // the limit is 0 for a member whose memory is unknown
 			lowest = record.SetMemory{Bytes: limit, Node: id}
 		}
 	}

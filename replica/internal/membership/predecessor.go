@@ -58,10 +58,11 @@ func (n *Members) findPredecessors(ctx context.Context, newcomer logtypes.Server
 	for i, p := range n.peers.Probe(ctx, addresses) {
 		s, answering := others[i], p.Info.GetId()
 		switch {
-		case answering == s.ID:
+		case answering == s.ID: // the member still answers at its address
 		case sharesAddress(s, newcomer):
 			found = append(found, s)
-		case answering != newcomer.ID:
+		case answering != newcomer.ID: // nobody or another node answers
+		// The name has led to the newcomer for longer than a name server could be outdated.
 		case n.takeovers.observe(takeover{s, newcomer}) >= outdatedFor(p.Address):
 			found = append(found, s)
 		default:

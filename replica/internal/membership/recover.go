@@ -124,7 +124,7 @@ func isGone(ctx context.Context, s logtypes.Server, ask *peers.Pool) error {
 	p := ask.Probe(ctx, []string{address})[0]
 	info, err := p.Info, p.Err
 	switch {
-	case err == nil && info.Id != s.ID, p.Foreign():
+	case err == nil && info.Id != s.ID, p.Foreign(): // Foreign: the node belongs to another farm
 		return nil // another node uses the address now
 	case err == nil && info.Cluster == "" && info.Instance != instance:
 		return nil // a replacement with the same ID waits for the farm

@@ -24,6 +24,7 @@ func (n *Members) rejoin(ctx context.Context) error {
 	if err := n.checkJoin(ctx); err != nil {
 		return err
 	}
+	// A newcomer has a token, but does not know the keys of a secured farm yet.
 	if n.keys.Newcomer() && slices.ContainsFunc(n.peers.Probe(ctx, n.memberAddresses()), func(p peers.Probe) bool { return errors.Is(p.Err, credential.ErrOpenFarm) }) {
 		return fmt.Errorf(`%w: node %s is a member of a running open farm: start it without --secret and --token, and run "farm secure"`, errs.ErrJoin, n.store.ID)
 	}
@@ -69,7 +70,7 @@ func (n *Members) keepContact(ctx context.Context) {
 	disk := background.NewReminder(n.log, "the disk is getting full")
 	tick := time.NewTicker(contactEvery)
 	defer tick.Stop()
-	for unwanted := 0; ; {
+	for unwanted := 0; ; { // number of checks in which the farm has refused this node
 		select {
 		case <-ctx.Done():
 			return
@@ -131,7 +132,7 @@ func (n *Members) CheckContact(ctx context.Context) (bool, error) {
 	if servers[at].Address == me.Address {
 		return true, nil
 	}
-	if leader != n.store.ID {
+	if leader != n.store.ID { // the configuration has an old address of this node
 		return n.askToJoin(ctx, peers.Leader(&n.store.Store), me)
 	}
 	if n.runsElsewhere(ctx, servers[at], me.Address) {
@@ -157,7 +158,7 @@ func (n *Members) findLeader(ctx context.Context, me logtypes.Server) error {
 	found := n.peers.Probe(ctx, n.otherAddresses())
 	var silent []string
 	for _, p := range found {
-		if p.UnknownKey() && !n.keys.Open() {
+		if p.UnknownKey() && !n.keys.Open() { // a secured farm has forgotten the key of this node
 			return fmt.Errorf("%w: the node at %s no longer accepts the key of node %s. To add this machine again, start it with an empty data folder, --join and --token", ErrRemoved, p.Address, n.store.ID)
 		}
 		if p.Err == nil {
@@ -251,7 +252,7 @@ func (n *Members) askLeader(ctx context.Context, found []peers.Probe) (leader *a
 			continue
 		}
 		leader, members = p.Info, n.askMembers(ctx, n.peers.Locate(ctx, p))
-		if leader.Id != leader.Leader {
+		if leader.Id != leader.Leader { // the node is a follower, so ask its leader
 			at := slices.IndexFunc(members, func(m *api.NodeInfo) bool { return m.Id == leader.Leader })
 			if at < 0 {
 				continue
@@ -296,8 +297,9 @@ func (n *Members) checkJoin(ctx context.Context) error {
 	var foreign *peers.Probe
 	for _, p := range n.peers.Probe(ctx, n.cfg.Join) {
 		switch {
+		// The address leads to this node itself.
 		case p.Err == nil && p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance:
-		case p.Err == nil:
+		case p.Err == nil: // a node of this farm
 			return nil
 		case p.Foreign() && !slices.Contains(members, p.Address):
 			foreign = &p

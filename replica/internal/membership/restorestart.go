@@ -14,6 +14,7 @@ import (
 
 // justRestored reports whether Restore has created this node, and no start has succeeded since.
 func (n *Members) justRestored() bool {
+	// A restored node is in the configuration with a placeholder for its address.
 	return n.IsConfigured(logtypes.Server{ID: n.store.ID, Address: folder.UnknownAddress(n.store.Instance)})
 }
 

@@ -29,7 +29,8 @@ func (n *Members) awaitSecured(ctx context.Context) error {
 	waiting := background.NewReminder(n.log, "the farm is not secured yet: all nodes must run with the same --secret")
 	for n.keys.AwaitsTrust() {
 		err := errNoLeader
-		if c := n.keys.Founding(); n.store.Leads() && c != nil { // the nodes have started with the same secret
+		// The nodes have started with the same secret, and c secures the farm with it.
+		if c := n.keys.Founding(); n.store.Leads() && c != nil {
 			err = n.LeaveOpenStage(ctx, c)
 		} else if n.store.LeaderAPI() != "" {
 			err = errors.New("the leader waits for another node")

@@ -43,8 +43,9 @@ func (n *Members) outdatedError(running string) error {
 // before this node votes. It does not detect all copies, because some nodes may not answer or
 // be behind. recordStart detects the rest.
 func (n *Members) CheckOutdated(ctx context.Context) error {
+	// Pending is a start that the state may not have recorded yet.
 	known := max(n.folder.Starts.Recorded.Number, n.folder.Starts.Pending.Number)
-	if known == 0 {
+	if known == 0 { // the folder has never recorded a start
 		return nil
 	}
 	old, running := false, ""
@@ -93,6 +94,7 @@ func (n *Members) recordStart(ctx context.Context) error {
 // folder and records it first.
 func (n *Members) tryRecordStart(ctx context.Context) (done bool, err error) {
 	for again := true; again; {
+		// A start that is left from an earlier attempt comes first, and this one follows.
 		again = n.folder.Starts.Pending != (record.Start{})
 		if !again {
 			if err := n.folder.BeginStart(); err != nil {

@@ -15,7 +15,7 @@ func (n *Members) StoreLoops(ctx context.Context, _ *api.StoreLoopsRequest) (*ap
 	if !n.store.Leads() {
 		return &api.StoreLoopsReply{Error: &api.Error{Code: api.Code_NOT_LEADER, Message: "this node does not lead"}}, nil
 	}
-	need, err := n.store.RequestStores(ctx, nil)
+	need, err := n.store.RequestStores(ctx, nil) // without a command, the request applies to all loops
 	if err != nil {
 		return &api.StoreLoopsReply{Error: &api.Error{Code: api.Code_UNAVAILABLE, Message: err.Error()}}, nil //nolint:nilerr // the reply has the error
 	}

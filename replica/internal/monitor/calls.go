@@ -31,7 +31,7 @@ type deployedMethod struct{ pattern, name string }
 type methodCounters struct {
 	used     int64 // log time of the last event
 	finished [record.Cancelled + 1]prometheus.Counter
-	answered prometheus.Counter
+	answered prometheus.Counter // calls whose error was an answer for which the caller has waited
 	run      prometheus.Observer
 }
 
@@ -89,7 +89,8 @@ func (c *callCounters) methodOf(s *scheduler.State, t *record.Task) *methodCount
 	if len(c.methods) == maxCountedMethods || !utf8.ValidString(name) { // an invalid label would panic
 		return c.other
 	}
-	key := deployedMethod{d.Pattern, strings.Clone(name)} // the copy lets name stay on the stack in the usual case
+	// The key gets a copy, so that name does not escape to the heap in the usual case.
+	key := deployedMethod{d.Pattern, strings.Clone(name)}
 	c.methods[key] = c.newMethod(key)
 	return c.methods[key]
 }

@@ -71,7 +71,8 @@ func (c *taskCounters) count(now int64, events []taskEvent) {
 		switch {
 		case e.kind == attemptAssigned:
 			q.wait.Observe(seconds(now - e.since))
-		case e.kind == taskEnded && e.task.IsDropped(): // nobody has cancelled it, and its round runs again
+		// A loop has dropped this task. Nobody has cancelled it, and its round runs again.
+		case e.kind == taskEnded && e.task.IsDropped():
 		case e.kind == taskEnded && e.result == skipped:
 			c.finished.WithLabelValues(q.label, skipped).Inc()
 		case e.kind == taskEnded:
@@ -116,7 +117,8 @@ func (c *taskCounters) newQueue(label string) *queueCounters {
 	for state := record.Succeeded; state <= record.Cancelled; state++ {
 		q.finished[state] = c.finished.WithLabelValues(label, state.String())
 	}
-	for _, cause := range append([]string{lost, otherCause}, causes...) { // a rise needs a sample before it
+	// Create the series at 0, because a rise needs a sample before it.
+	for _, cause := range append([]string{lost, otherCause}, causes...) {
 		c.failures.WithLabelValues(label, cause)
 	}
 	q.reruns = map[string]prometheus.Counter{}

@@ -60,8 +60,9 @@ func (c *TraceConfig) AdoptEnvironment(keepSample bool, log *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {})) // loggingExporter reports lost spans
 }
 
-// batching returns the size of the queue of spans, and the options of the SDK that empty it. The
-// SDK would use negative numbers, also in a program that does not call AdoptEnvironment.
+// batching returns the size of the queue of spans, and the options of the SDK that empty it. It
+// checks the variables itself, because the SDK would accept negative numbers. That also protects a
+// program that does not call AdoptEnvironment.
 func (e environment) batching() (queue int, options []sdktrace.BatchSpanProcessorOption) {
 	number := func(name string, least, most, otherwise int) int {
 		if n, err := strconv.Atoi(e.read(wholeNumber(least, most), name)); err == nil {
@@ -110,6 +111,7 @@ func (e environment) endpoint() string {
 	own, base := e.read(anyText, otlpPrefix+"TRACES_ENDPOINT"), e.read(anyText, otlpPrefix+"ENDPOINT")
 	exporters := strings.Fields(e.read(parseExporters, "OTEL_TRACES_EXPORTER"))
 	otlp := slices.Contains(exporters, "otlp")
+	// No variable asks for traces, or one of them turns traces off.
 	if own == "" && base == "" && !otlp || e.read(oneOf("true", "false"), "OTEL_SDK_DISABLED") == "true" || slices.Contains(exporters, "none") {
 		return ""
 	}

@@ -60,12 +60,13 @@ type Observer struct {
 	Tracer  *Tracer
 	Log     *TaskLog
 
-	order  uint64      // State.Order after the previous entry
+	order  uint64      // State.Order after the previous entry; newer tasks have a higher Order
 	events []taskEvent // reused memory
 }
 
 // Observe reports the events in an entry. Call it from fsm.MachineOptions.OnApply.
 func (o *Observer) Observe(a fsm.Applied, leads bool) {
+	// Followers also take these counts out of the state, and then drop them.
 	lostAttempts, before := a.State.TakeLost(), o.order
 	loopCounts := a.State.TakeLoopCounts()
 	o.order = a.State.Order
@@ -102,14 +103,15 @@ func appendEvents(events []taskEvent, a fsm.Applied) []taskEvent {
 	for i := range a.Effects {
 		effect := &a.Effects[i]
 		t := effect.Task
-		if t == nil || t.Kind != record.Run {
+		if t == nil || t.Kind != record.Run { // only tasks of the kind Run need a worker
 			continue
 		}
 		e := taskEvent{task: t, attempt: effect.Attempt, worker: effect.Worker}
 		switch effect.Kind {
 		case record.Assigned:
 			e.kind, e.since = attemptAssigned, min(t.WaitingSince(), a.State.Clock)
-			if second := t.SecondAttempt(); second != nil && second.Attempt == effect.Attempt { // it has not waited
+			// A second, speculative attempt has not waited.
+			if second := t.SecondAttempt(); second != nil && second.Attempt == effect.Attempt {
 				e.since = a.State.Clock
 			}
 		case record.ReportAccepted:
@@ -120,7 +122,7 @@ func appendEvents(events []taskEvent, a fsm.Applied) []taskEvent {
 			}
 			e.describeReport(c, a.State.Clock)
 		case record.Revoked:
-			e.cause, _ = t.Verdict()
+			e.cause, _ = t.Verdict() // the kind of the error, if the scheduler itself has ended the task
 			if e.cause == "" {
 				continue
 			}
@@ -131,7 +133,7 @@ func appendEvents(events []taskEvent, a fsm.Applied) []taskEvent {
 			}
 			e.kind, e.attempt, e.worker, e.result = taskEnded, t.Attempt, t.Worker, t.State.String()
 			switch {
-			case t.OnlySkipped():
+			case t.OnlySkipped(): // it has failed only because an earlier job lacks results
 				e.result = skipped
 			case t.State == record.Failed:
 				e.cause = causeOf(t)
@@ -173,7 +175,7 @@ func (e *taskEvent) describeReport(c *record.Complete, now int64) {
 		e.result = workerFault
 	case c.Status == record.Blocked:
 		e.result = blocked
-	case c.Status == record.Success: // but the task is not final
+	case c.Status == record.Success: // but the task is not final, so it runs again
 		e.result = outdated
 	case c.Status == record.Incomplete:
 		e.result = incomplete

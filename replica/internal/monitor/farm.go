@@ -33,7 +33,7 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		full = full || memoryIsFull
 		retention = state.RealRetention(now)
 		if taken := state.LastBackup(); taken != 0 {
-			backupAge = seconds(now + state.Shift - taken)
+			backupAge = seconds(now + state.Shift - taken) // now+Shift is the calendar time
 		}
 		for _, l := range state.Loops(nil) {
 			loops[l.State]++
@@ -91,9 +91,11 @@ const tasksPerView = 2048
 // longestWaits returns the longest wait of a task in each queue, in nanoseconds. The search ends at
 // about the given Order, so that new tasks cannot keep it busy.
 //
-// A task gets its Order when it begins to wait for its first attempt. So no task behind such a task
-// has waited for longer, and the search usually ends after a few tasks.
+// A task gets its Order, a rising number, when it begins to wait for its first attempt. So once the
+// search has found a task that waits for its first attempt, no later task of that queue has waited
+// for longer. The search usually ends after a few tasks.
 func longestWaits(view ViewFunc, queues []record.QueueInfo, newest uint64, now int64) map[string]int64 {
+	// unseen counts the waiting tasks of each queue that are not found yet.
 	ages, unseen := map[string]int64{}, map[string]int{}
 	for _, q := range queues {
 		if q.Waiting > 0 {

@@ -24,6 +24,7 @@ type scrapers struct {
 // server. Its next scrape has their values. Other clients always get the values.
 func (s *scrapers) startAtZero(q *http.Request, families []*dto.MetricFamily) {
 	host, _, err := net.SplitHostPort(q.RemoteAddr)
+	// Only Prometheus sends this header.
 	if err != nil || q.Header.Get("X-Prometheus-Scrape-Timeout-Seconds") == "" {
 		return
 	}
@@ -36,7 +37,8 @@ func (s *scrapers) startAtZero(q *http.Request, families []*dto.MetricFamily) {
 			if m.Counter == nil || subject == "" {
 				continue
 			}
-			// In the first scrape, the events can be of any age.
+			// before is nil at a server's first scrape. That scrape gets the true values, because
+			// the events can be of any age.
 			now[subject] = true
 			if before != nil && !before[subject] {
 				m.Counter.Value = new(0.0)

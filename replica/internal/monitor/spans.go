@@ -53,7 +53,7 @@ func (t *Tracer) origin(s *scheduler.State, task *record.Task) trace.SpanContext
 			return submitter
 		}
 	}
-	if task.FoldOf != "" {
+	if task.FoldOf != "" { // a fold task continues the trace of the task whose results it folds
 		if from := s.Task(task.FoldOf); from != nil {
 			return spanOf(t.origin(s, from), from, opRun, from.Attempt)
 		}
@@ -75,7 +75,8 @@ func (t *Tracer) RunSpan(s *scheduler.State, task *record.Task) string {
 	return traceparent.Format(spanOf(t.origin(s, task), task, opRun, task.Attempt))
 }
 
-// record exports the spans that an entry ends. before is State.Order before the entry.
+// record exports the spans that an entry ends. before is State.Order before the entry, so the tasks
+// with a higher Order are new.
 func (t *Tracer) record(s *scheduler.State, before uint64, events []taskEvent) {
 	now, wall := max(t.logTime(), s.Clock), time.Now()
 	// One entry can end all tasks of a job. The state must not stay locked for spans that the
@@ -125,7 +126,8 @@ func (t *Tracer) export(origin trace.SpanContext, e *taskEvent, op string, from,
 		parent, options = origin, append(options, trace.WithSpanKind(trace.SpanKindProducer))
 	case op == opRun:
 		options = append(options, trace.WithSpanKind(trace.SpanKindConsumer), trace.WithLinks(trace.Link{SpanContext: parent}))
-	case e.kind == taskEnded: // can happen again after a retry, which changes the Order
+	// A task can end again after a retry. The retry changes its Order, so the span gets another ID.
+	case e.kind == taskEnded:
 		id = spanOf(origin, e.task, "end", uint32(e.task.Order))
 	}
 	ctx := context.WithValue(context.Background(), givenIDs{}, id)

@@ -63,8 +63,9 @@ func (l *TaskLog) add(now int64, events []taskEvent) {
 	}
 	for i := range events {
 		switch e := &events[i]; {
-		case e.cause == "" && !debug:
-		case e.kind == attemptEnded && (e.result == succeeded || e.result == failed || e.result == cancelled): // the end of the task follows
+		case e.cause == "" && !debug: // only failures are logged at the level info
+		// The event for the end of the task follows, and has the same result.
+		case e.kind == attemptEnded && (e.result == succeeded || e.result == failed || e.result == cancelled):
 		case l.logged >= MaxTaskLines && !debug, len(l.lines) == cap(l.lines):
 			l.omitted.Add(1)
 		default:

@@ -33,7 +33,7 @@ type TraceConfig struct {
 	// Sample is the share of the tasks without a trace that begin one, from 0 to 1.
 	Sample float64
 
-	env inherited // see AdoptEnvironment
+	env inherited // set by AdoptEnvironment
 }
 
 // Validate completes the endpoint, and returns an error if a setting is invalid.
@@ -128,7 +128,7 @@ type loggingExporter struct {
 func (e *loggingExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(e.running, cancel)()
+	defer context.AfterFunc(e.running, cancel)() // ends the export when Tracer.abort is called
 	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil && time.Since(e.complained) > complainEvery {
 		e.complained = time.Now()
 		e.log.Warn("cannot export traces, so some are lost", "error", e.conceal(err))

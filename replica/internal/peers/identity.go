@@ -45,7 +45,7 @@ type identityCheck struct {
 type connection struct {
 	net.Conn
 	confirmed atomic.Bool   // the intended node has answered
-	turn      chan struct{} // holds a token while a call asks for the ID; guards wrong
+	turn      chan struct{} // has an element while a call asks for the ID; guards wrong
 	wrong     error         // not nil if somebody else has answered
 }
 
@@ -70,7 +70,8 @@ func (k *identityCheck) GetRequestMetadata(ctx context.Context, _ ...string) (ma
 	c := credential.ConnOf(ctx).(*connection)
 	checked, isQuestion := ctx.Value(questionKey{}).(*connection)
 	switch {
-	case isQuestion && checked != c: // an answer on this connection says nothing about that one
+	// gRPC has chosen another connection, whose answer would prove nothing about checked.
+	case isQuestion && checked != c:
 		return nil, status.Error(codes.Unavailable, "the connection has ended")
 	case isQuestion || c.confirmed.Load():
 		return nil, nil

@@ -156,7 +156,9 @@ func (p *Pool) Ask(ctx context.Context, to Peer, q *api.InfoRequest) (*api.NodeI
 
 // ask sends a request for a description on the channel to an address.
 func ask(ctx context.Context, c *credential.Channel, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
-	hosts.Await(ctx, addr) // callers conclude from silence that a node is down
+	// Wait for the lookup of the name first, because callers take a timeout for a node that is
+	// down.
+	hosts.Await(ctx, addr)
 	limit := Timeout
 	if q.Hash {
 		limit = hashTimeout

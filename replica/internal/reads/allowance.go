@@ -12,8 +12,8 @@ const (
 // Objects can use only the first half of the reserve, so the many objects of one deployment cannot
 // keep out another deployment.
 //
-// For example, acct-7 has all 2,048 reads of a token. Its next read is refused, but acct-8 can
-// still have 256 reads, and another deployment then 384.
+// For example, the object "acct-7" has all 2,048 reads of a token. Its next read is refused, but
+// "acct-8" can still have 256 reads, and another deployment then 384.
 
 // use is an amount of reads and bytes, which counts towards the limits.
 type use struct{ reads, bytes int }

@@ -37,6 +37,8 @@ func (t *Table) choose(s *scheduler.State, n *record.Namespace, r *read) *Worker
 	if !isTiny && isChanging {
 		return home
 	}
+	// Prefer the other worker if it has less than half as many reads for each slot. lastNumber only
+	// varies the start of the search.
 	if other := t.firstSuited(s, t.lastNumber, r); 2*len(other.reads)*home.slots < len(home.reads)*other.slots {
 		return other
 	}
@@ -70,7 +72,7 @@ func (t *Table) suited(s *scheduler.State, entry *record.Worker, r *read) *Worke
 
 // connected returns the stream of a worker that still answers, or nil. The record can be nil.
 func (t *Table) connected(entry *record.Worker) *Worker {
-	if entry == nil || entry.Silent() {
+	if entry == nil || entry.Silent() { // a silent worker has lost its lease
 		return nil
 	}
 	if w := t.workers[entry.ID]; w != nil && w.incarnation == entry.Incarnation {

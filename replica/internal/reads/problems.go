@@ -104,6 +104,7 @@ func (t *Table) Problems(s *scheduler.State, limited *record.Token, now time.Tim
 	defer t.mu.Unlock()
 	for _, key := range t.unplaced.current(s, limited, now) {
 		x := t.unplaced[key]
+		// A made-up read shows whether a suitable worker has connected since.
 		next := &read{Request: Request{ReadObject: x.last}, version: &version{Deployment: s.DeploymentOf(x.last.Namespace)}}
 		if t.firstSuited(s, 0, next) != nil {
 			delete(t.unplaced, key)

@@ -13,7 +13,7 @@ import (
 
 // descriptionOf returns the description of a present version.
 func descriptionOf(s *scheduler.State, d *record.Deployment) (*schema.Description, error) {
-	kept := s.Versions(d.Pattern) // only these have descriptions
+	kept := s.Versions(d.Pattern) // the records from Versions have descriptions, but d has none
 	return deploycheck.Decode(kept[len(kept)-1].Description)
 }
 
@@ -53,7 +53,7 @@ func (r *Receivers) Zero(s *scheduler.State, namespace, field string) (schema.Ze
 	}
 	for _, receiver := range r.of(s, d) {
 		zero, hasField := receiver.Zeros[field]
-		_, _, isDeclared := s.Stored(namespace, "d/"+receiver.Name)
+		_, _, isDeclared := s.Stored(namespace, "d/"+receiver.Name) // "d/" begins the key of a declaration
 		isUsed := receiver.Name == d.Type || (isDeclared && !receiver.Nested)
 		if hasField && isUsed {
 			return zero, true

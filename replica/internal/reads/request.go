@@ -23,6 +23,7 @@ func encodeWork(q *api.ReadObject) ([]byte, *api.Error) {
 	if err := names.Name.Check("namespace", q.GetNamespace()); err != nil {
 		return nil, errs.API(api.Code_INVALID, "%v", err)
 	}
+	// Exact means that the arguments are in farm's own encoding.
 	w := &api.Work{Call: q.Method, IsMessage: q.Exact, Encoded: q.Encoded}
 	hasInput := len(q.Input) > 0
 	switch size := proto.Size(&api.ReadObject{Input: q.Input, Encoded: q.Encoded}); {

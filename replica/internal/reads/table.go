@@ -39,8 +39,8 @@ type Table struct {
 	allowance  allowance
 	workers    map[string]*Worker
 	versions   map[string]*version // by pattern
-	lastNumber uint64
-	ended      []*read // their Done follows when the locks are free
+	lastNumber uint64              // number of the read that was sent last
+	ended      []*read             // their Done follows when the locks are free
 
 	late     missesByMethod // reads that a worker has not answered in time
 	unplaced missesByMethod // reads for which there was no worker
@@ -56,12 +56,12 @@ type read struct {
 	used     use
 	version  *version // nil unless it permits the read
 
-	worker *Worker // nil while the read waits for one
-	number uint64  // as in api.Assign.Read
-	chunks []*chunk.Manifest
+	worker *Worker           // nil while the read waits for one
+	number uint64            // as in api.Assign.Read
+	chunks []*chunk.Manifest // the large values of the object, which the worker may fetch
 
 	avoided  []*Worker // workers that have given the read back
-	unfit    *api.Task // the failure on the last of them, if it would recur
+	unfit    *api.Task // the failure on the last of these workers, if another try would repeat it
 	obstacle string    // for the error after the timeout
 
 	lacksWorker bool // no worker could run it at the last try
@@ -134,7 +134,7 @@ func (t *Table) place(s *scheduler.State, r *read) {
 	switch w := t.choose(s, n, r); {
 	case w != nil:
 		t.send(s, n, r, w)
-	case r.unfit != nil:
+	case r.unfit != nil: // no other worker is left, so that failure is the answer
 		t.answer(r, r.unfit)
 	// All suitable workers have given the read back. The next Review tries them again.
 	case len(r.avoided) > 0:

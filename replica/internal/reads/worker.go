@@ -44,7 +44,7 @@ func (t *Table) Connect(h *api.Hello, push func(*api.Instruction)) *Worker {
 	w := &Worker{id: h.Worker, incarnation: h.Incarnation, slots: int(h.ReadSlots), push: push, reads: map[uint64]*read{}, copies: map[string]sentCopy{}}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if w.slots > 0 {
+	if w.slots > 0 { // a worker without slots for reads gets none
 		t.workers[w.id] = w
 	}
 	return w
@@ -91,7 +91,7 @@ func (t *Table) send(s *scheduler.State, n *record.Namespace, r *read, w *Worker
 		Read:       r.number,
 		Namespace:  n.Name,
 		Load:       load,
-		Work:       slices.Concat(r.work, v.Body),
+		Work:       slices.Concat(r.work, v.Body), // concatenated messages decode as one
 		Timeout:    int64(r.timeout + loadingTime),
 		Kind:       string(kinds.Program),
 		Deployment: v.Pattern,
@@ -118,6 +118,8 @@ func (w *Worker) updateCopy(s *scheduler.State, n *record.Namespace) *api.Load {
 		return nil
 	}
 	load, sent := &api.Load{Version: n.Version}, sentCopy{version: n.Version}
+	// Changes alone cannot express a removal, so they suffice only if the copy is not older than
+	// Cleared, the version in which an item was last removed.
 	if had.version >= n.Cleared {
 		load.Since = had.version
 	}
@@ -164,13 +166,13 @@ func (t *Table) takeReport(s *scheduler.State, r *read, c *api.Complete) {
 	r.worker, r.unfit = nil, nil
 	switch c.Ending {
 	case api.Ending_SUCCESS, api.Ending_FAILURE, api.Ending_PERMANENT:
-		if !r.hasOldCode(s) { // old code could have seen the fields of new code
+		if !r.hasOldCode(s) { // otherwise read again: old code could have seen the fields of new code
 			t.answer(r, r.outcomeOf(c, w.id))
 			return
 		}
-	case api.Ending_INCOMPLETE:
+	case api.Ending_INCOMPLETE: // the worker lacks the content, so the next try sends all of it
 		delete(w.copies, r.Namespace)
-	case api.Ending_UNFIT:
+	case api.Ending_UNFIT: // this worker cannot run the read
 		r.avoided, r.unfit = append(r.avoided, w), r.outcomeOf(c, w.id)
 	default:
 		r.avoided, r.obstacle = append(r.avoided, w), fmt.Sprintf("worker %s has returned it: %.500s", w.id, c.Cause)

@@ -94,6 +94,7 @@ func (n *Router) admitLargeCall(c *Call) bool {
 	if release == nil {
 		return false
 	}
+	// The cleanup releases the credit of a call that is dropped without an answer.
 	runtime.AddCleanup(c.Call, func(release func()) { release() }, release)
 	reply := c.Reply
 	c.Reply = func(r *api.Reply) {
@@ -148,6 +149,8 @@ func (c callCodec) Marshal(v any) (mem.BufferSlice, error) {
 	}
 	defer data.Free()
 	whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	// gRPC returns the buffer to its pool when it has sent the bytes. The pool, a lender, then
+	// releases the credit.
 	content := new(whole.ReadOnlyData())
 	runtime.AddCleanup(content, func(release func()) { release() }, r.release) // gRPC does not free all buffers of a broken connection
 	return mem.BufferSlice{mem.NewBuffer(content, lender{whole, r.release})}, nil

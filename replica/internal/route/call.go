@@ -15,13 +15,13 @@ import (
 type Call struct {
 	*api.Call
 	Stream        *Stream       // the client's stream; nil if the call does not depend on one
-	Limited       *record.Token // token of the call if it has patterns; set by authorize
+	Limited       *record.Token // token of the call if it applies only to some names; set by authorize
 	Reply         func(*api.Reply)
 	waitsUntil    time.Time // end of the wait for a leader; zero before that wait
 	RoomWait      *RoomWait // of a submission that may wait for room; set by the leader
-	doubt         doubt
-	releaseCredit func() // nil unless the call counts in the budget of requests
-	keptBytes     int64  // its part of leaderLink.keptBytes
+	doubt         doubt     // decides whether a refusal must be confirmed after a barrier
+	releaseCredit func()    // nil unless the call counts in the budget of requests
+	keptBytes     int64     // its part of leaderLink.keptBytes
 }
 
 // Fail answers a call with an error. If the error is final and the state may be behind, the call

@@ -21,7 +21,8 @@ const (
 	// The estimates for a call with its reply, for another message, and for an element of another
 	// list.
 	callMemory, messageMemory, elementMemory = 1 << 10, 256, 32
-	// uncheckedBytes is the size of a message that cannot reach the limit.
+	// uncheckedBytes is the size up to which a message cannot reach the limit, because each call in
+	// it needs at least two bytes.
 	uncheckedBytes = MaxDecodedBytes / callMemory * 2
 	// maxNesting is more than the depth of the messages in any call.
 	maxNesting = 32

@@ -24,7 +24,9 @@ func (d doubt) covers(code api.Code) bool {
 		return false
 	case code == api.Code_UNAVAILABLE, code == api.Code_NOT_LEADER, code == api.Code_TIMEOUT:
 		return false
-	case d.proposed: // the log has refused the command, unless package validate has, which reads the feature level
+	// The log has refused the command, which is final. But package validate can refuse it before,
+	// by the feature level in this node's state.
+	case d.proposed:
 		return d.lowLevel && code == api.Code_INVALID
 	}
 	return true

@@ -18,8 +18,9 @@ import (
 // for a leader: up to HoldTime, after which its sender is told to try again. Package membership
 // explains how the state reaches the floor.
 
-// membersHoldTime replaces HoldTime for a client's regular question for the members. After a longer
-// silence the client would take the node for hung, and leave before it has learned the reason.
+// membersHoldTime replaces HoldTime when a client asks for the list of members, as it does
+// regularly. After a longer silence the client would take the node for hung, and leave before it
+// has learned the reason.
 const membersHoldTime = time.Second
 
 // awaitFloor lets the request for a gRPC method wait until the node serves it.
@@ -48,9 +49,10 @@ func needsFloor(method string) bool {
 }
 
 // holdForFloor passes calls to the forwarder, which keeps them until the state has reached the
-// floor. It returns the questions for this node's own view, with which "farm status" explains a
-// farm without a leader, and with which nodes find each other. A client's regular question for the
-// members must wait, because the client would mistake the level in the answer for the farm's level.
+// floor. It returns the calls that need not wait: requests for this node's own status, with which
+// "farm status" explains a farm without a leader, and with which nodes find each other. A client's
+// regular request for the members must wait, because the client would mistake the level in the
+// answer for the farm's level.
 func (n *Router) holdForFloor(calls []*Call) []*Call {
 	var views []*Call
 	for _, c := range calls {

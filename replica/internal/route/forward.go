@@ -124,6 +124,7 @@ func (h *forwarder) forward(ctx context.Context, calls []*Call) {
 		return
 	}
 	leader := peers.Leader(h.n.store)
+	// No leader is known, or this node is not ready to lead yet.
 	if leader.Address == "" || leader.Address == h.n.store.APIAddr {
 		h.putBack(calls)
 		return
@@ -200,6 +201,8 @@ func (l *leaderLink) send(calls []*Call) {
 		l.seq++
 		x := proto.CloneOf(c.Call)
 		x.Seq, x.Forwarded = l.seq, true
+		// The call counts in this node's budget of requests. Ask the leader for a notice if the
+		// call begins a long wait.
 		if c.releaseCredit != nil {
 			x.Seq |= wantsNotice
 		}

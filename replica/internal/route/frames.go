@@ -45,6 +45,8 @@ func (s *frameScanner) scan(b []byte) (f frame, complete bool) {
 		return f, false
 	}
 	h := s.header[:]
+	// The header has 24 bits of length, the kind, the flags, one reserved bit and 31 bits of
+	// stream.
 	f = frame{length: int(binary.BigEndian.Uint32(h) >> 8), kind: h[3], flags: h[4], stream: binary.BigEndian.Uint32(h[5:]) &^ (1 << 31)}
 	s.filled, s.skip = 0, f.length
 	return f, true

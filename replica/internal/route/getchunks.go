@@ -20,6 +20,7 @@ func (n *Router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, err
 	if err != nil {
 		return nil, err
 	}
+	// The caller runs on the machine of a local farm, and can read the chunk files itself.
 	if q.Local && worker == "" && n.copies.LocalFolder() != "" {
 		return n.pointToFiles(ctx, hashes)
 	}
@@ -40,7 +41,7 @@ func (n *Router) pointToFiles(ctx context.Context, hashes []chunk.Hash) (*api.Pa
 	if err != nil {
 		return nil, err
 	}
-	if found.Error != nil { // the chunks before a lost one must still arrive
+	if found.Error != nil { // ask for bytes instead, so that the chunks before a lost one still arrive
 		return n.Get(ctx, &api.GetParts{Hashes: chunk.Hashes(hashes)})
 	}
 	found.InFiles = chunk.Hashes(inFiles)
@@ -79,7 +80,7 @@ func (n *Router) findCurrentChunks(ctx context.Context, worker string, hashes []
 
 // getFromLeader forwards a request for chunks.
 func (n *Router) getFromLeader(ctx context.Context, q *api.GetParts) (*api.PartsFound, error) {
-	c, fault := n.leaderChunks(false)
+	c, fault := n.leaderChunks(false) // false: no other node has forwarded this request
 	if fault != nil {
 		return &api.PartsFound{Error: fault}, nil
 	}

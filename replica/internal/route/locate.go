@@ -20,7 +20,9 @@ type locator struct {
 func (n locator) Locate(_ context.Context, _ *api.LocateRequest) (*api.Location, error) {
 	leads := n.store.Leads()
 	l := &api.Location{Cluster: n.store.Cluster(), Level: n.store.Level(), Leads: leads, Leader: n.store.LeaderAPI()}
-	if !leads && l.Leader == n.store.APIAddr { // a worker would conclude that it has reached another node
+	// This node is elected, but not ready to lead. A worker would conclude from the address that it
+	// has reached another node.
+	if !leads && l.Leader == n.store.APIAddr {
 		l.Leader = ""
 	}
 	for _, s := range n.store.Log.Servers() {

@@ -30,6 +30,7 @@ func (n *Router) attachInProcess(ctx context.Context) leaderstream.Stream {
 	n.life.Go(func() {
 		defer stop()
 		defer cancel()
+		// The worker gets the error of Attach after the last message.
 		down.close(n.local.Attach(leaderEnd{ctx: served, in: up, out: down}))
 		up.close(nil)
 	})

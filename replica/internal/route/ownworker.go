@@ -50,7 +50,7 @@ func (p WorkerChunks) Put(ctx context.Context, owner string, parts []chunk.Chunk
 	if p.n.store.Leads() {
 		return transfer.UploadTo(ctx, ownLeader{p.n.values, owner}, parts)
 	}
-	c, fault := p.n.leaderChunks(false)
+	c, fault := p.n.leaderChunks(false) // false: no other node has forwarded this request
 	if fault != nil {
 		return &transfer.RefusedError{Err: fault}
 	}

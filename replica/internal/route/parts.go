@@ -34,6 +34,8 @@ func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded
 	}
 	needed, err := n.values.Offer(ctx, hashes)
 	answer := &api.PartsNeeded{Hashes: chunk.Hashes(needed), Error: toAPIError(err)}
+	// A caller on this machine may stage its chunks: write them as files into the node's folder,
+	// and send only their names.
 	if q.Local && n.copies.PrepareStaging() {
 		answer.Node = n.store.ID
 	}

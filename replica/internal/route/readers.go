@@ -123,7 +123,7 @@ func (r *ReaderServer) RegisterService(service *grpc.ServiceDesc, implementation
 				return nil, err
 			}
 			in := r.newInbox(ctx, receive)
-			defer in.hold(nil)
+			defer in.hold(nil) // gives back the credit of the message
 			return m.Handler(srv, ctx, in.receive, check)
 		}
 	}
@@ -132,7 +132,9 @@ func (r *ReaderServer) RegisterService(service *grpc.ServiceDesc, implementation
 
 func (r *ReaderServer) meterStream(srv any, s grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	in := r.newInbox(s.Context(), s.RecvMsg)
-	context.AfterFunc(s.Context(), func() { in.hold(nil) }) // a goroutine of the handler can receive until then
+	// Give back the credit only at the end of the stream, because a goroutine of the handler can
+	// receive until then.
+	context.AfterFunc(s.Context(), func() { in.hold(nil) })
 	return handle(srv, inboxStream{s, in})
 }
 

@@ -28,11 +28,11 @@ func (n *Router) Relay() api.RelayServer {
 type relayServer struct {
 	api.UnimplementedRelayServer
 	n    *Router
-	open chan struct{} // holds a token for each relayed connection
+	open chan struct{} // has one element for each relayed connection
 }
 
-// Carry implements api.RelayServer. The connection to the leader has no key of this node, and ends
-// when another node leads.
+// Carry implements api.RelayServer. It opens a connection to the leader that does not identify this
+// node, and ends it when another node leads.
 func (r relayServer) Carry(g api.Relay_CarryServer) error {
 	leader, err := r.destination(g.Context())
 	if err != nil {
@@ -52,6 +52,7 @@ func (r relayServer) Carry(g api.Relay_CarryServer) error {
 		return status.Errorf(codes.Unavailable, "node %s cannot reach the leader: %s", r.n.store.ID, errs.Reason(err))
 	}
 	context.AfterFunc(ctx, func() { conn.Close() })
+	// An empty piece tells the worker that the connection is open.
 	if err := g.Send(&api.Piece{}); err != nil {
 		return err
 	}

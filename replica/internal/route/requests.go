@@ -98,7 +98,7 @@ func (n *Router) takeRequestCredit(ctx context.Context, token string, size int64
 	}
 	held := size
 	if s != nil {
-		held += streams.Window
+		held += streams.Window // gRPC can buffer this much of the stream meanwhile
 	}
 	if !n.budgets.waiting.TryAcquire(held) {
 		return nil, errNoCreditForRequest
@@ -158,8 +158,8 @@ func (c *Call) DropIfAbandoned() bool {
 	return true
 }
 
-// handlePutParts refuses the chunks of a client if too many requests wait. The other chunks wait
-// for the leader's window of uploads.
+// handlePutParts refuses the chunks of a client if too many requests wait. It never refuses those
+// of a worker. Accepted chunks then wait until the leader has space in store.UploadWindow.
 func (n *Router) handlePutParts(ctx context.Context, q *api.PutParts, handle grpc.UnaryHandler) (any, error) {
 	size := int64(proto.Size(q))
 	if len(q.Staged) > 0 {

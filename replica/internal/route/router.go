@@ -68,7 +68,7 @@ type Router struct {
 	budgets       budgets
 	forwarder     *forwarder
 	leaderStreams leaderStreams
-	clients       atomic.Int64 // see Clients
+	clients       atomic.Int64 // number of open streams of calls
 	// again is handleAgain. A direct call would make Handle recursive, and move its argument to the
 	// heap.
 	again func(*Call)
@@ -142,7 +142,9 @@ func (n *Router) Do(g api.Farm_DoServer) error {
 	}
 	ctx, cancel := context.WithCancel(g.Context())
 	var wg sync.WaitGroup
-	defer s.release() // write holds replies until it ends
+	// The deferred calls run in reverse order. release comes last, because write holds replies
+	// until it ends.
+	defer s.release()
 	defer wg.Wait()
 	defer n.local.Calls.StreamEnded(s)
 	defer s.close()
@@ -183,13 +185,14 @@ func (n *Router) receive(g api.Farm_DoServer, s *Stream) error {
 		if err != nil {
 			break // the client learns the reason on its next connection
 		}
-		s.abandon(m.Abandoned)
+		s.abandon(m.Abandoned) // reads of objects whose callers have left
 		if !s.admitCalls(len(m.Calls)) {
 			return errTooManyCalls
 		}
 		calls := make([]*Call, 0, len(m.Calls))
-		ok := s.countCalls(len(m.Calls))
+		ok := s.countCalls(len(m.Calls)) // the number of calls within the limit; the rest are refused below
 		for i, x := range m.Calls {
+			// By is the token of the call. Only a call that a node has forwarded can name its own.
 			x.By = who.OnBehalf(x.Forwarded, x.By)
 			c := &Call{Call: x, Stream: s, Reply: reply}
 			if isRead(x) {
@@ -198,7 +201,7 @@ func (n *Router) receive(g api.Farm_DoServer, s *Stream) error {
 			if x.GetReadObject() != nil {
 				s.expectRead(x.Seq)
 			}
-			if s.calls != nil && !n.admitLargeCall(c) {
+			if s.calls != nil && !n.admitLargeCall(c) { // only a token that may only read has s.calls
 				return errTooManyCalls
 			}
 			if i >= ok {
@@ -254,7 +257,7 @@ func (n *Router) Handle(calls []*Call) {
 	if level < record.FloorLevel {
 		calls = n.holdForFloor(calls)
 	}
-	n.beginDoubt(calls, leads, level)
+	n.beginDoubt(calls, leads, level) // from now on, a refusal from a state that may be behind is held back
 	for _, c := range n.authorize(calls, leads) {
 		switch {
 		case c.Stale && isRead(c.Call):
@@ -324,7 +327,7 @@ func (n *Router) answerReads(calls []*Call) {
 		return
 	}
 	for _, c := range calls {
-		c.doubt.current = true
+		c.doubt.current = true // after the barrier, a refusal is final
 		n.local.Calls.Read(c)
 	}
 }
@@ -348,7 +351,7 @@ func (n *Router) answerStale(c *Call) {
 // Forward forwards a call to the leader. If another node has already forwarded it to this one,
 // Forward refuses it, and the other node looks for the leader again.
 func (n *Router) Forward(c *Call) {
-	c.doubt.again = nil
+	c.doubt.again = nil // this node no longer handles the call again after a refusal
 	if c.Forwarded {
 		c.Fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.ID)
 		return
@@ -399,7 +402,7 @@ func (n *Router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	if err != nil {
 		return err
 	}
-	q.By = who.OnBehalf(q.By != "", q.By)
+	q.By = who.OnBehalf(q.By != "", q.By) // only a watch that another node has forwarded names a token
 	g = reservingWatch{g, n.budgets.answers, q.By}
 	if !n.store.Leads() {
 		return n.watchLeader(q, g)
@@ -435,7 +438,7 @@ func (n *Router) watchLeader(q *api.WatchRequest, g api.Farm_WatchServer) error 
 		if err != nil {
 			return err
 		}
-		if err := g.Send(e); err != nil || e.GetTask() != nil {
+		if err := g.Send(e); err != nil || e.GetTask() != nil { // the event with the task is the last one
 			return err
 		}
 	}

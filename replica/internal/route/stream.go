@@ -215,7 +215,7 @@ func (s *Stream) write(ctx context.Context, send func(any) error) error {
 		for len(out) > 0 {
 			n := streams.BatchLength(out)
 			release := s.handOver(out[:n])
-			if n == 1 {
+			if n == 1 { // a reply that is too large is always alone in its batch
 				out[0] = orTooLarge(out[0])
 			}
 			if err := sendWithCredit(send, &api.Replies{Replies: out[:n]}, release); err != nil {

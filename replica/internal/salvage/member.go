@@ -54,6 +54,7 @@ func (m *member) continues(other *member) bool {
 	if other.applied > m.last().index {
 		return false
 	}
+	// The other's state must end at an entry that this log has with the same term.
 	return other.state.index <= m.state.index || m.pending[other.state.index-m.state.index-1] == other.state.term
 }
 
@@ -77,6 +78,7 @@ func (m *member) inspect(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	// A node that has panicked at an entry has applied the one before it.
 	m.applied = max(stored.Index, max(panicked, 1)-1)
 	if logged, ok := machine.Snapshots().(interface{ Logged() uint64 }); ok {
 		m.applied = max(m.applied, logged.Logged())

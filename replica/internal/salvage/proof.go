@@ -47,7 +47,7 @@ func checkPair(a, b *member) error {
 }
 
 // server returns a node of the member's newest configuration, and the instance of that node's
-// folder. Early releases have recorded no instance.
+// folder. The instance can be empty, because early releases have recorded none.
 func (m *member) server(id string) (s raft.Server, instance string, found bool) {
 	at := slices.IndexFunc(m.servers, func(s raft.Server) bool { return string(s.ID) == id })
 	if at < 0 {

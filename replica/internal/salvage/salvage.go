@@ -89,7 +89,7 @@ func (f *Farm) load(ctx context.Context, dirs []string) error {
 		founded = s.Cluster() != ""
 		f.Doubt = doubt(f.members, newest, s, replayed)
 	})
-	if f.Panic != nil && f.Panic.Late {
+	if f.Panic != nil && f.Panic.Late { // Late: the panic came only when the state stored the changes
 		f.Doubt = fmt.Sprintf("the nodes can have answered entry %d and later ones before they tried to store them", f.Panic.Entry)
 	}
 	if !founded {

@@ -60,6 +60,8 @@ func (n *Guard) admit(ctx context.Context, identify func() (Caller, error)) (Cal
 		n.keys.Learn(n.store.Trust())
 		who, err := identify()
 		switch {
+		// The decision is final, unless this node is still starting, or lacks the key and may be
+		// behind.
 		case !errors.Is(err, errFounding) && (current || !errors.Is(err, errUnknownKey)):
 			return who, err
 		case goal == 0 && errors.Is(err, errUnknownKey):

@@ -53,10 +53,12 @@ func (n *Guard) identify(p *gate.Peer) (who Caller, err error) {
 		return who, nil
 	case p.Self:
 		return Caller{true, record.NodePrefix + n.store.ID}, nil
+	// A connection without TLS has no chain.
 	case p.Chain == nil && (n.keys.Newcomer() || n.keys.Stage() == record.StageSecured):
 		return who, ErrNoToken
 	case p.Chain == nil:
-		return who, nil
+		return who, nil // the farm still accepts callers without a token
+	// The caller is another node, which this one knows only by the authority in its token.
 	case n.keys.Newcomer() && n.keys.verifyNode(p.Chain) == nil:
 		return Caller{node: true}, nil
 	case n.keys.Newcomer():

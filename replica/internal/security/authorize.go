@@ -144,9 +144,9 @@ func (n *Guard) CheckMethod(ctx context.Context, method string) error {
 	switch {
 	case err != nil:
 		return err
-	case !known, r.right == 0 && !who.node && who.By != "":
+	case !known, r.right == 0 && !who.node && who.By != "": // a rule without a right is only for nodes
 		return status.Error(codes.PermissionDenied, "only the nodes of the farm can use this method")
-	case who == Caller{} && r.needsKey && !n.keys.Open():
+	case who == Caller{} && r.needsKey && !n.keys.Open(): // a caller without a token or key
 		return ErrNoToken
 	case who.node || who.By == "":
 		return nil
@@ -172,6 +172,7 @@ func (n *Guard) ReaderAt(p *gate.Peer) (token string, onlyReads bool) {
 	}
 	n.store.FSM.View(func(s *scheduler.State) {
 		t, result := s.ValidToken(who.By)
+		// A token that has ended also counts as one that only reads.
 		onlyReads = result.Code != record.OK || t.May(anyRight&^record.MayRead).Code != record.OK
 	})
 	return who.By, onlyReads
@@ -207,6 +208,7 @@ func (r rule) check(s *scheduler.State, by string) (limited *record.Token, resul
 		result = t.CoversSchedule(s.Schedule(r.schedule))
 	case r.task != "":
 		result = t.CoversTask(s.Task(r.task))
+		// A worker's token may read a task whose result one of its handlers needs.
 		if result.Code != record.OK && s.FeedsHandlerOf(t, r.task) {
 			return nil, record.Result{Code: record.OK}
 		}
@@ -224,7 +226,8 @@ func CheckCall(s *scheduler.State, c *api.Call) (limited *record.Token, refusal 
 		return nil, errs.API(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
 	case c.By == "" && r.needsKey:
 		return nil, errs.API(api.Code_DENIED, "%s", errs.Reason(ErrNoToken))
-	case c.By == "" && stage == record.StageSecured: // the call arrived earlier; its client may have a token by now
+	// The call has arrived before the farm was secured; its client may have a token by now.
+	case c.By == "" && stage == record.StageSecured:
 		return nil, errs.API(api.Code_UNAVAILABLE, "%s", errs.Reason(ErrNoToken))
 	case c.By == "":
 		return nil, nil

@@ -35,7 +35,7 @@ func (n *Guard) CheckPages(r *http.Request) error {
 // CheckBearer returns an error unless the sender of a request may read the whole farm.
 func (n *Guard) CheckBearer(r *http.Request) error {
 	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	_, anonymous := n.identify(&gate.Peer{})
+	_, anonymous := n.identify(&gate.Peer{}) // nil if the farm accepts a caller without a token
 	switch {
 	case n.keys.Open(), scheme == "" && anonymous == nil:
 		return nil

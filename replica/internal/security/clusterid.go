@@ -22,7 +22,9 @@ func (n *Guard) CheckCluster(ctx context.Context) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	mine := n.store.Cluster()
 	for _, c := range md.Get(api.ClusterKey) {
-		if mine == "" && carriesWork(ctx) { // a stream would still be open when the node has joined another cluster
+		// Refuse work until the cluster is known. A stream would otherwise still be open when the
+		// node has joined another cluster.
+		if mine == "" && carriesWork(ctx) {
 			return status.Error(codes.Unavailable, "this node does not know its cluster yet")
 		}
 		if mine != "" && c != mine {

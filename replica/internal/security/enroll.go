@@ -103,6 +103,7 @@ func (n *Guard) CheckNoOtherFarm(ctx context.Context, addr string) error {
 	token := n.keys.token
 	if a := AuthorityOf(n.store.Trust()); a != nil {
 		all := a.Fingerprints()
+		// The last fingerprint belongs to the oldest authority in the chain.
 		token = &credential.Token{Authority: all[len(all)-1], Secret: n.keys.secret}
 	}
 	c, err := credential.Dial(addr, token.Handshake, peers.NameCluster(n.store.Cluster)...)

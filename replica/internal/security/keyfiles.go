@@ -51,7 +51,7 @@ func ReadKeys(dir string) (*credential.Secret, *record.Trust, error) {
 		return nil, nil, err
 	case len(key) == len(credential.Secret{}):
 		return (*credential.Secret)(key), trust, nil
-	case entry != nil:
+	case entry != nil: // the folder has a trust, but no key
 		return nil, nil, fmt.Errorf("%s is missing: remove the node, and let it join again with an empty folder", filepath.Join(dir, KeyFile))
 	}
 	return nil, trust, nil

@@ -202,7 +202,7 @@ func (k *Keyring) verifyNode(chain []*x509.Certificate) error {
 	case t.Generation > 0:
 		authorities := AuthorityOf(t).Fingerprints()
 		if err := credential.VerifyFarm(chain, authorities[len(authorities)-1]); err != nil {
-			return err // a more helpful reason
+			return err // the key is refused in any case, but this reason is more helpful
 		}
 	}
 	return ErrNotMember
@@ -243,7 +243,8 @@ func (k *Keyring) serverTLS() *tls.Config {
 
 // CheckReplicator checks that a peer may use the raft port.
 func (k *Keyring) CheckReplicator(p *gate.Peer) error {
-	if k.Open() || (p.Chain == nil && k.Stage() == record.StageNodes) { // the peer may not know of that stage yet
+	// A peer without TLS may not have learned yet that the nodes use TLS.
+	if k.Open() || (p.Chain == nil && k.Stage() == record.StageNodes) {
 		return nil
 	}
 	return k.verifyNode(p.Chain)
@@ -270,7 +271,9 @@ func (n *Guard) FollowTrust(ctx context.Context) {
 	defer tick.Stop()
 	var settled uint64 // log index of the last successful check; 0 if one is due
 	for {
-		if applied := n.store.FSM.Applied(); settled == 0 || applied != settled { // only log entries end rights, and an idle leader may have thousands of connections
+		// Check only after new log entries, because only these end rights. An idle leader may have
+		// thousands of connections.
+		if applied := n.store.FSM.Applied(); settled == 0 || applied != settled {
 			n.keys.Learn(n.store.Trust())
 			settled = applied
 			if err := n.keys.Settle(); err != nil {

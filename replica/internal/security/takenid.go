@@ -29,6 +29,7 @@ func ExplainTakenID(s *scheduler.State, limited *record.Token, c *api.Call, r re
 		access = limited.CoversJob(s.Job(id))
 	case *api.Call_OpenStep:
 		id, holder = c.GetOpenStep().GetId(), "a step or loop"
+		// Any change of the step will do to test the access.
 		access = s.Permits(limited.ID, &record.ChangeStep{ID: id, Change: record.SealStep})
 	case *api.Call_PutSchedule:
 		if name := c.GetPutSchedule().GetSchedule().GetName(); limited.CoversSchedule(s.Schedule(name)).Code == record.Denied {

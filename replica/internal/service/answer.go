@@ -16,7 +16,7 @@ import (
 // answer sends a result from this node's state, and converts its times to calendar time. Results
 // from other nodes are converted already, so they go to reply directly.
 func (n *Service) answer(c *route.Call, r *api.Reply) {
-	if c.Limited != nil {
+	if c.Limited != nil { // the token of the call applies only to some names
 		n.answerLimited(c, r)
 		return
 	}
@@ -26,7 +26,7 @@ func (n *Service) answer(c *route.Call, r *api.Reply) {
 // send is answer for a result that the token may see completely.
 func (n *Service) send(c *route.Call, r *api.Reply) {
 	if t := r.GetTask(); t.GetLargeResult() != nil && !c.LargeResults {
-		n.inTurn(c, func() {
+		n.inTurn(c, func() { // inlineResult clears LargeResult, so send does not come here again
 			n.inlineResult(t)
 			n.send(c, r)
 		})

@@ -36,10 +36,10 @@ type change struct {
 	c      *route.Call
 	q      *api.SetKey // a removal uses only ID, namespace and key
 	remove bool
-	try    int    // number of tries that came too late
-	again  func() // starts the next try
-	naming record.Naming
-	notice string // about the fields that the last try has ignored
+	try    int           // number of tries that came too late
+	again  func()        // starts the next try
+	naming record.Naming // the name under which the set gets its receipt
+	notice string        // about the fields that the last try has ignored
 }
 
 func (n *Service) changeItem(c *route.Call, q *api.SetKey, remove bool) {
@@ -62,18 +62,20 @@ func (x *change) start() {
 	var other string
 	n.store.FSM.View(func(s *scheduler.State) {
 		ranAt, other = x.findReceipt(s.Ledgers()), x.otherContent(s)
-		_, _, exists = s.Stored(x.q.Namespace, "v/"+x.q.Key)
+		_, _, exists = s.Stored(x.q.Namespace, "v/"+x.q.Key) // "v/" begins the key of a variable
 		ns := s.Namespace(x.q.Namespace)
 		manyItems = ns != nil && ns.Items > maxItemsForLoneSet
 		largeNamespace = ns != nil && (ns.ChunkedBytes > 0 || ns.Bytes > chunk.CrowdedBytes/2)
 	})
 	switch {
-	case ranAt != 0:
+	case ranAt != 0: // the set has a receipt, so it has taken effect before
 		x.skip(ranAt)
 	case other != "":
 		x.refuseOtherContent(other)
+	// The change opens a queue if it creates a variable or the namespace has many items. A set with
+	// a rendezvous waits for the other sets of its group, and never joins a queue.
 	case !x.remove && !largeRequest && x.q.Rendezvous == "" && n.setQueues.join(x, !exists || manyItems):
-		x.c.ReleaseCredit() // the queue can wait for a long task
+		x.c.ReleaseCredit() // take the call out of the budget of requests: the queue can wait for a long task
 	case largeRequest || largeNamespace:
 		n.life.Go(func() { x.submit(x.plan()) })
 	default:
@@ -82,12 +84,13 @@ func (x *change) start() {
 }
 
 // otherContent describes a task that has made another change for the caller's request, or returns
-// "".
+// "". The ID of a set begins with SetKey.Request, and its rest stands for the content.
 func (x *change) otherContent(s *scheduler.State) string {
 	if x.q.Request == "" {
 		return ""
 	}
 	t := s.TaskWithPrefix(x.q.Namespace, x.q.Request)
+	// Governs means that only the receipts tell whether the set of t still counts.
 	if t == nil || strings.HasPrefix(t.ID, x.q.Id) || s.Ledgers().Governs(t) {
 		return ""
 	}
@@ -117,7 +120,7 @@ func (x *change) repetition() *record.Submit {
 }
 
 // skip answers a set that has a receipt, without changing the variable. It still proposes the
-// repetition, because the state follows the replay of a script.
+// repetition, because the state tracks how far a script that runs again has come.
 func (x *change) skip(ranAt int64) {
 	n := x.n
 	n.store.Propose(x.c.Request(x.repetition()), func(r record.Result, err error) {
@@ -126,7 +129,7 @@ func (x *change) skip(ranAt int64) {
 			n.router.Retry(x.c, err)
 		case r.Code == record.Duplicate:
 			n.answerTask(x.c, &api.Task{Id: x.q.Id, Namespace: x.q.Namespace, State: record.Succeeded.String(), RanAt: ranAt})
-		case r.Code == record.Stale:
+		case r.Code == record.Stale: // the receipt has changed meanwhile: start again
 			n.router.Forward(x.c)
 		case r.Code == record.Conflict:
 			x.refuseOtherContent(warning.ExistingID("task", x.q.Id, record.Succeeded.String()))
@@ -170,6 +173,7 @@ func (x *change) submit(task *record.Submit, err error) {
 	if headroom.IsRefusal(err) && x.awaitEarlierCall(id) {
 		return
 	}
+	// The client must encode the value for this type, and call again.
 	if a, ok := errors.AsType[otherFormError](err); ok {
 		n.answer(x.c, &api.Reply{Seq: x.c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Unit: a.form}}})
 		return
@@ -242,6 +246,7 @@ func (x *change) finish(t *record.Task) {
 	isOfOtherRendezvous := t.Rendezvous() != "" && t.Rendezvous() != x.q.Rendezvous
 	wasAbandoned := isOfOtherRendezvous && t.State == record.Failed && t.Started == 0
 	switch {
+	// An outdated task was planned for an older version of the namespace.
 	case !t.Outdated() && !wasAbandoned:
 		v := apiconv.Task(t)
 		v.Id, v.Notice = x.q.Id, x.notice
@@ -257,7 +262,7 @@ func (x *change) finish(t *record.Task) {
 // refuse returns the final error for a change that package namespace does not allow.
 func (x *change) refuse(err error) error {
 	if headroom.IsRefusal(err) {
-		return err // see submit
+		return err // submit must still recognise the refusal for lack of memory
 	}
 	return &transfer.RefusedError{Err: values.NamespaceError(x.q.Namespace, x.q.Key, err)}
 }
@@ -305,6 +310,6 @@ func (x *change) planRemoval() (*record.Submit, error) {
 		return nil, x.refuse(err)
 	}
 	delta := values.DeltaOf(d)
-	delta.At = version + 1
+	delta.At = version + 1 // the change fits only this version; At counts from 1, because 0 means any
 	return n.patchTask(x.q.Namespace, &delta)
 }

@@ -18,7 +18,7 @@ func (n *Service) changeTasks(c *route.Call, q *api.ChangeTasks) {
 	}
 	for i, cmd := range cmds {
 		if retry, ok := cmd.(*record.Retry); ok {
-			retry.Selected = true // clients use this call only for selections
+			retry.Selected = true // clients use this call only for tasks that a filter has chosen
 		}
 		cmds[i] = c.Request(cmd)
 	}

@@ -14,12 +14,14 @@ import (
 
 // commitSets answers the call that ends a client's transaction.
 func (n *Service) commitSets(c *route.Call, q *api.Commit) {
-	if len(q.GetReserve()) > 0 {
+	if len(q.GetReserve()) > 0 { // the call only reserves namespaces
 		n.reserve(c, q)
 		return
 	}
 	task, notice, err := n.planCommit(c.By, q)
-	if err != nil { // a refusal is final only if an earlier try of this call has not reached the log
+	// The refusal is final only if an earlier try of this call has not reached the log. So plan
+	// again on a state that is current.
+	if err != nil {
 		if !n.router.AwaitCurrent(c) {
 			return
 		}
@@ -28,6 +30,7 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 	repeated := false
 	n.store.FSM.View(func(s *scheduler.State) {
 		t := s.Task(q.GetId())
+		// Reserves is true for a reservation with this ID whose commit has not arrived.
 		repeated = t != nil && t.Kind == record.Commit && t.By == c.By && !t.Reserves()
 	})
 	switch {

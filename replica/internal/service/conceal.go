@@ -60,12 +60,15 @@ func (n *Service) answerLimited(c *route.Call, r *api.Reply) {
 // limitStatus removes foreign handlers, queues, keys and tasks from a status.
 func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
 	t := c.Limited
-	if len(t.Allow) == 0 { // it cannot store files, so it need not learn how much others have stored
+	// Allow lists the rights to run programs and commands. A token without them cannot store files,
+	// so it need not learn how much others have stored.
+	if len(t.Allow) == 0 {
 		v.FileRoom = record.MaxFileBytes
 	}
 	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
 		w.SetAside = slices.DeleteFunc(w.SetAside, func(a *api.SetAside) bool { return !t.SeesJob(a.By) })
-		if !kinds.Hosted(w.Has) && len(w.Has) > 0 { // it can run the cells of any token
+		// A worker without handlers can run the cells of any token, so it stays, without its owner.
+		if !kinds.Hosted(w.Has) && len(w.Has) > 0 {
 			w.By = ""
 			return false
 		}
@@ -76,7 +79,9 @@ func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
 	if r := v.Retention; r != nil {
 		r.Queues = slices.DeleteFunc(r.Queues, func(q *api.QueueRetention) bool { return q.Queue != "" && t.CoversQueue(q.Queue).Code != record.OK })
 	}
-	if c.Stale && c.GetStatus() != nil && !c.GetStatus().Own { // each client asks for the members every second
+	// Each client asks for the members every second, with a stale read. That answer is not worth a
+	// recount.
+	if c.Stale && c.GetStatus() != nil && !c.GetStatus().Own {
 		v.Queues, v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = nil, 0, 0, 0, 0, 0
 		return nil
 	}

@@ -53,7 +53,7 @@ func (n *Service) openJob(c *route.Call, q *api.OpenJob) {
 		n.operate(c, o)
 		return
 	}
-	continuing := ""
+	continuing := "" // stays empty for a new job, which makes record forget an earlier job with this ID
 	n.store.FSM.View(func(s *scheduler.State) {
 		if s.Job(q.Id) != nil {
 			continuing = q.Run

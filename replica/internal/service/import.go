@@ -28,6 +28,7 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		level = s.Level
 		keepsReceipts, _ = s.Ledgers().AreKept()
+		// The namespace exists, and the call is no repetition.
 		if versionOf(s, q.GetNamespace()) > 0 && s.Task(q.GetId()) == nil {
 			loop = s.Membership(q.GetNamespace()).Loop
 		}
@@ -41,7 +42,7 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	change := record.Delta{At: 1}
+	change := record.Delta{At: 1} // At is the required version plus 1
 	for _, it := range q.GetItems() {
 		m, err := transfer.DecodeManifest(it.GetParts())
 		if err != nil {
@@ -52,7 +53,7 @@ func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
 		if m == nil {
 			x.Value = it.GetValue()
 		}
-		if x.Key != record.ReceiptsItem {
+		if x.Key != record.ReceiptsItem { // the receipts come only from their own field
 			change.Put = append(change.Put, x)
 		}
 	}

@@ -49,7 +49,7 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 			add(jobs)
 			more = len(jobs) == jobsPerRead
 			if more {
-				from = jobs[len(jobs)-1].ID + "\x00"
+				from = jobs[len(jobs)-1].ID + "\x00" // the first possible ID after the last one
 			}
 		})
 	}
@@ -107,6 +107,7 @@ func (n *Service) removeJob(c *route.Call, id string) {
 		return
 	}
 	cmd = c.Request(cmd)
+	// After the command itself, each Tick is a further log entry that removes a part.
 	for more := true; more; cmd = new(record.Tick) {
 		if err := n.store.Commit(n.life.Ctx, cmd); err != nil {
 			n.router.Retry(c, err)
@@ -114,7 +115,7 @@ func (n *Service) removeJob(c *route.Call, id string) {
 		}
 		n.store.FSM.View(func(s *scheduler.State) { more = s.BeingRemoved(id) })
 	}
-	r := o.Reply(nil)
+	r := o.Reply(nil) // this reply does not read the state
 	r.Seq = c.Seq
 	n.send(c, r)
 }
@@ -172,7 +173,7 @@ const retriesPerRead = 64
 // retry.
 func (n *Service) mayRetry(c *route.Call, job string) bool {
 	verdict := record.Result{Code: record.OK}
-	for from, more := uint64(0), c.By != ""; more; {
+	for from, more := uint64(0), c.By != ""; more; { // a call without a token needs no check
 		n.store.FSM.View(func(s *scheduler.State) {
 			page := s.Unfinished(job, from, retriesPerRead)
 			more = len(page) == retriesPerRead

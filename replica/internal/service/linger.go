@@ -21,7 +21,7 @@ func (n *Service) answerNewTask(c *route.Call, s *api.Submit, order uint64) {
 		n.answerTask(c, queued)
 		return
 	}
-	c.ReleaseCredit()
+	c.ReleaseCredit() // take the call out of the budget of requests while it waits
 	forgetWork(c)
 	answerEnded := func(t *record.Task) {
 		if t.Order != order { // another task with this ID has ended

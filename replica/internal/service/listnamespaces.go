@@ -32,7 +32,7 @@ func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 	}
 	isLost := false
 	readPage := func(s *scheduler.State) {
-		if q.At != 0 {
+		if q.At != 0 { // the log index that a scan holds
 			l.moment = n.store.FSM.Moment(q.At)
 			isLost = l.moment == nil
 			l.existed = func(name string) bool { return n.shownAt(s, q.At, []string{name}).ContentVersion(name).Version > 0 }
@@ -121,7 +121,7 @@ func (l *listing) readPage(s *scheduler.State) {
 			l.finish()
 			return
 		}
-		l.next = page[size-1].Name + "\x00"
+		l.next = page[size-1].Name + "\x00" // the first possible name after the last one
 		left -= size
 	}
 }
@@ -158,7 +158,9 @@ func (l *listing) add(s *scheduler.State, n *record.Namespace) bool {
 	switch {
 	case !strings.HasPrefix(n.Name, l.wanted.Prefix()):
 		return false
-	case !l.accepts(n.Name):
+	case !l.accepts(n.Name): // skip it, but continue
+	// Skip a namespace that did not exist at the moment. Follows is a shortcut: the namespace has
+	// not changed since before the moment.
 	case l.moment != nil && !l.moment.Follows(n) && !l.existed(n.Name):
 	case len(l.list.Namespaces) == l.limit:
 		l.list.More = true

@@ -23,7 +23,7 @@ func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 	inlineBytes, isGone := uint64(0), false
 	n.store.FSM.View(func(now *scheduler.State) {
 		s := n.contentAt(now, q.At, []string{q.Name})
-		if q.WholeRound {
+		if q.WholeRound { // a member of a running loop shows its last whole round
 			s = s.AfterRounds([]string{q.Name}, now.Membership)
 		}
 		if s == nil {
@@ -81,7 +81,7 @@ func (n *Service) getReceiptsPage(c *route.Call, q *api.GetNamespace) {
 // variables and declarations. It reads only the beginning of large variables.
 func (n *Service) showNamespace(c *route.Call, q *api.GetNamespace, v *api.Namespace, list values.ItemList, versions []uint64) {
 	items, version := namespace.Items{}, map[string]uint64{}
-	inParts := map[string]uint64{}
+	inParts := map[string]uint64{} // bytes of each large variable that LoadHead has not read
 	for i, it := range list {
 		b, err := n.values.LoadHead(it)
 		if err != nil {
@@ -159,6 +159,7 @@ func restoreBody(q *api.RestoreNamespace) []byte {
 	}
 	body := record.RestoreBody(q.GetVersion())
 	if q.GetExpected() != 0 {
+		// The expected version follows in the same encoding.
 		body = append(body, record.RestoreBody(q.Expected)...)
 	}
 	return body
@@ -169,6 +170,7 @@ func restoreBody(q *api.RestoreNamespace) []byte {
 func variablesWithFunctions(s *scheduler.State, ns, except string) values.ItemList {
 	list := values.ItemList{}
 	s.StoredItems(ns, 0, func(it record.Item, _ uint64) {
+		// The value of a large variable is not here, so it may hold functions too.
 		if namespace.IsVariable(it.Key) && it.Key != "v/"+except && (it.Manifest != nil || namespace.HoldsFunctions(it.Value)) {
 			list = append(list, it)
 		}

@@ -37,6 +37,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *record.Token) e
 		f.Limits = NearLimits(s.LimitUsagesSeenBy(limited))
 		f.Backlog = s.LargestBacklog() // a limited token does not see the limit of memory
 		f.ExpiredFailures = expiredFailures(s.ExpiredFailures(n.indexTime()), limited)
+		// f.Now is calendar time, and f.Now-s.Shift is the log time.
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
 		f.SlotOccupants = slotOccupants(s, limited, f.Now-s.Shift)
 		f.Shortages = shortages(s, limited, attached)
@@ -55,7 +56,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *record.Token) e
 			if t := s.Token(id); t != nil && t.Expires != 0 && !t.Renewable(s.Clock) {
 				f.Expiry[id] = t.Expires + s.Shift
 			} else if t, _ := s.ValidToken(id); t != nil {
-				f.Expiry[id] = 0
+				f.Expiry[id] = 0 // the token is valid, and its end is no concern
 			}
 		}
 		for _, x := range f.Schedules {
@@ -136,6 +137,7 @@ func expiredFailures(list []record.ExpiredFailures, limited *record.Token) map[s
 // NearLimits returns the limits at which the farm will soon refuse requests.
 func NearLimits(all []record.LimitUsage) (near []*api.LimitUsage) {
 	for _, l := range all {
+		// With Expires, the farm removes old objects instead of refusing new ones.
 		if !l.Expires && problem.Near(l.Used, l.Max) {
 			near = append(near, &api.LimitUsage{Name: l.Name, Object: l.Object, Used: l.Used, Max: l.Max})
 		}
@@ -146,10 +148,10 @@ func NearLimits(all []record.LimitUsage) (near []*api.LimitUsage) {
 // ProblemWatch is the leader's memory of problems.
 type ProblemWatch struct {
 	mu        sync.Mutex
-	current   map[problemKey]bool
+	current   map[problemKey]bool   // the problems of the last search
 	idleSince map[jobProgress]int64 // log time
 
-	LostChunks atomic.Uint64 // at the last search
+	LostChunks atomic.Uint64 // number of lost chunks at the last search
 }
 
 type problemKey struct{ kind, subject string }
@@ -170,6 +172,8 @@ func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *record.Token, now i
 	before := w.idleSince
 	w.idleSince = map[jobProgress]int64{}
 	for _, j := range s.OpenJobs() {
+		// Skip a job that gets no more input or still has unfinished tasks, unless a retry is
+		// bringing back its tasks.
 		if !j.Resuming && (j.Sealed || j.Succeeded+j.Failed < j.Total) {
 			continue
 		}

@@ -14,13 +14,14 @@ func (n *Service) readObject(c *route.Call, q *api.ReadObject) {
 		c.Fail(api.Code_INVALID, "the read of an object cannot be stale")
 		return
 	}
-	if security.OnlyCalls(c.Limited) {
+	if security.OnlyCalls(c.Limited) { // a token with the role "call" can be limited to some methods
 		if r := c.Limited.CoversMethod(q.GetMethod()); r.Code != record.OK {
 			c.Refuse(r)
 			return
 		}
 	}
-	c.ReleaseCredit() // reads have limits of their own, and must not keep calls out
+	// Free the budget of requests: reads have limits of their own, and must not keep calls out.
+	c.ReleaseCredit()
 	done := func(outcome *api.Task, refusal *api.Error) {
 		switch {
 		case refusal == nil:

@@ -71,8 +71,8 @@ func (n *Service) inTurn(c *route.Call, read func()) {
 	})
 }
 
-// indexTime returns the log time for a query of the index. Only the leader knows it between two
-// entries.
+// indexTime returns the log time for a query of the index, or 0 on a follower. Only the leader
+// knows that time between two entries.
 func (n *Service) indexTime() int64 {
 	if !n.store.Leads() {
 		return 0
@@ -88,7 +88,7 @@ func (n *Service) askIndex(c *route.Call) {
 }
 
 func (n *Service) wait(c *route.Call, q *api.Wait) {
-	c.ReleaseCredit()
+	c.ReleaseCredit() // take the call out of the budget of requests while it waits
 	done := func(t *record.Task) { n.answerTask(c, apiconv.Task(t)) }
 	w := n.waiters.add(q.Id, c.Stream, func(e ending) { done(e.task) })
 	known := false
@@ -116,6 +116,7 @@ func (n *Service) getJob(c *route.Call, q *api.GetJob) {
 		n.show(c, apiconv.ShowJob(q.Id))
 		return
 	}
+	// Register first, so that the job cannot end unnoticed after the look at the state.
 	w := n.waiters.add(jobKey(q.Id), c.Stream, func(e ending) { n.answerJob(c, apiconv.JobWithWork(e.job)) })
 	open := false
 	n.store.FSM.View(func(s *scheduler.State) {

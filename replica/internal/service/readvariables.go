@@ -46,7 +46,8 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 	n.store.FSM.ViewAt(func(now *scheduler.State, index uint64) {
 		names := namesOf(q)
 		stateAt := func(index uint64) *scheduler.State {
-			if q.GetTask() != "" { // the report of the task must name the present versions
+			// A handler reads, and the report of its task must name the present versions.
+			if q.GetTask() != "" {
 				return n.contentAt(now, index, names)
 			}
 			return n.shownAt(now, index, names)

@@ -20,6 +20,8 @@ func (n *Service) refuseConflict(c *route.Call, r record.Result) {
 	e := apiconv.Refusal(r)
 	n.store.FSM.View(func(s *scheduler.State) {
 		a := r.Anew
+		// Anew tells how to begin anew. The scheduler sets it for a step or loop that does not fit
+		// its receipts. For other named work, the script has been edited.
 		if id, namespaces := namedWork(c.Call); a == nil && id != "" {
 			a = s.Ledgers().AnewAfterEdit(id, namespaces)
 		}

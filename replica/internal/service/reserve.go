@@ -26,13 +26,14 @@ func (n *Service) reserve(c *route.Call, q *api.Commit) {
 		return
 	}
 	for _, name := range q.Reserve {
+		// Without tokens, CheckNamespace checks only the name and needs no state.
 		if e := values.CheckNamespace(nil, name); e != nil {
 			c.FailWith(e)
 			return
 		}
 	}
 	task := record.Reserve(q.Id, q.Reserve)
-	if q.Rendezvous {
+	if q.Rendezvous { // a rendezvous lets the sets of a group take effect together
 		task = record.Rendezvous(q.Id, q.Reserve[0])
 	}
 	n.store.Propose(c.Request(task), func(r record.Result, err error) {
@@ -60,7 +61,7 @@ func (n *Service) awaitGrant(c *route.Call, id string) {
 		waits = false
 		n.store.FSM.ViewAt(func(s *scheduler.State, index uint64) {
 			switch t := s.Task(id); {
-			case t == nil:
+			case t == nil: // the reservation is gone, and the answer stays "queued"
 			case t.Granted():
 				task.State = record.Running.String()
 			case t.State.Final():
@@ -69,7 +70,7 @@ func (n *Service) awaitGrant(c *route.Call, id string) {
 				waits, applied = true, index
 			}
 		})
-		waits = waits && n.store.FSM.WaitApplied(ctx, applied+1) == nil
+		waits = waits && n.store.FSM.WaitApplied(ctx, applied+1) == nil // look again after the next log entry
 	}
 	n.answerTask(c, task)
 }

@@ -45,7 +45,7 @@ func (n *Service) serveScan(c *route.Call, q *api.ReadVariables) {
 // still holds its index.
 func (n *Service) readPage(out *api.VariableList, q *api.ReadVariables, caller string) bool {
 	for size := 0; ; {
-		keys := q.Keys[len(out.Values):]
+		keys := q.Keys[len(out.Values):] // the keys that have no value yet
 		keys = keys[:min(len(keys), keysPerView)]
 		isHeld := false
 		n.store.FSM.View(func(now *scheduler.State) {

@@ -73,11 +73,14 @@ func (x *change) loadContent(further int64) (now content, release func(), err er
 		now.busy = isBusy(s, x.q.Namespace) || x.q.Rendezvous != ""
 		now.takesEngine = takesEngine(s, x.q.Namespace)
 		list, _ := variableItems(s, x.q.Namespace, x.q.Key)
+		// If the old value may hold functions, the set can remove them. It must know which other
+		// variables still need them.
 		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
 			withFunctions = variablesWithFunctions(s, x.q.Namespace, x.q.Key)
 		}
 		now.stored = append(list, declarations(s, x.q.Namespace)...)
 	})
+	// Unless the JSON is compared, only the first chunk of a large value is loaded.
 	needed := min(now.stored.ChunkedBytes(), chunk.MaxBytes)
 	compares := x.comparesJSON(now.stored)
 	if compares {
@@ -101,9 +104,10 @@ func (x *change) loadContent(further int64) (now content, release func(), err er
 	return now, release, nil
 }
 
-// comparesJSON reports whether a set needs all of the old value. A set from JSON needs it in two
-// cases: a type has the mark gotypes.InGoForm, so that the JSON may only repeat its old value; or
-// the value has data that JSON does not show, which the set must not clear.
+// comparesJSON reports whether a set needs all of the old value. A set from JSON (neither Unit nor
+// Prepared) needs it in two cases. Either a type has the mark gotypes.InGoForm, so that the JSON
+// may only repeat its old value. Or the value has gaps: data that JSON does not show, such as a
+// field with the tag `json:"-"`, which the set must not clear.
 func (x *change) comparesJSON(list values.ItemList) bool {
 	needsWhole := func(it record.Item) bool {
 		if it.Manifest == nil || !namespace.IsVariable(it.Key) {
@@ -133,7 +137,7 @@ func givenText(q *api.SetKey) (record.Item, error) {
 		return record.Item{Value: q.Json}, nil
 	}
 	limit := uint64(MaxSetBytes)
-	if q.Unit {
+	if q.Unit { // an encoded Go value instead of JSON
 		limit = namespace.DefaultMaxValue
 	}
 	m, err := transfer.DecodeManifest(q.Parts)
@@ -178,15 +182,18 @@ func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.
 	x.notice = ""
 	d, err := given.Set(now.items, x.q.Key)
 	switch {
-	case errors.Is(err, namespace.ErrReadsItself):
+	case errors.Is(err, namespace.ErrReadsItself): // a method of the variable's type decodes the JSON
 		return x.planByWorker(given)
+	// The client must encode the value for this type, and call again.
 	case errors.Is(err, namespace.ErrOtherForm):
 		return nil, otherFormError{given.Form(now.items, x.q.Key)}
 	case err != nil:
 		return nil, x.refuse(err)
 	}
 	old := now.items["v/"+x.q.Key]
-	if d.Empty() && (now.busy || prepared != nil) { // an earlier task may change the value, or only its beginning is the same
+	// Write the variable although it seems unchanged: an earlier task may change the value, or only
+	// the beginnings of the values were compared.
+	if d.Empty() && (now.busy || prepared != nil) {
 		d.Put = map[string][]byte{"v/" + x.q.Key: old}
 	}
 	if !now.busy && x.n.values.Unchanged(now.stored, d, prepared) {
@@ -204,13 +211,14 @@ func (x *change) planGiven(now *content, given namespace.Given, prepared *chunk.
 	}
 	switch {
 	case x.q.Rendezvous != "" && !now.takesEngine && onlyAdds(d, now.items):
-		// The round of a loop changes the version, and a second try would lose its place and need
-		// its client.
+		// The set waits for the rendezvous of its group, and a loop's round can change the version
+		// meanwhile. A second try would lose its place and need its client. So the change requires
+		// only that its names are unused.
 		delta.Require = append(declarationsOf(now.items, d.Put["v/"+x.q.Key]), unusedNames(d)...)
 	case old == nil || len(d.Delete) > 0 || changesTypes(d, old):
 		// Another task may take a name, need a function that this change removes, or rely on a type
 		// that it changes. So the change fits only this version.
-		delta.At = now.version + 1
+		delta.At = now.version + 1 // At counts from 1, because 0 means any version
 	}
 	if !d.Empty() {
 		now.version++
@@ -233,6 +241,7 @@ func onlyAdds(d namespace.Delta, items namespace.Items) bool {
 // unusedNames returns the conditions under which no other item has one of the names in a delta.
 func unusedNames(d namespace.Delta) (absent []record.Item) {
 	for _, key := range slices.Sorted(maps.Keys(d.Put)) {
+		// An item without a value requires that the key is absent.
 		for _, blocker := range namespace.KeysOfName(key) {
 			absent = append(absent, record.Item{Key: blocker})
 		}
@@ -321,8 +330,8 @@ func isBusy(s *scheduler.State, name string) bool {
 	return len(loops) > 0
 }
 
-// takesEngine reports whether a set gives its default engine to a namespace. See
-// taskopts.ChooseEngine.
+// takesEngine reports whether a set gives its default engine to a namespace. It does so only for an
+// empty namespace without a deployment.
 func takesEngine(s *scheduler.State, name string) bool {
 	ns := s.Namespace(name)
 	isEmpty := ns == nil || ns.Items == 0

@@ -92,6 +92,7 @@ func (n *Service) setTogether(ns string, list []*change) {
 			ended <- struct{}{}
 			continue
 		}
+		// The request leaves the queue when it is answered, or starts again for any reason.
 		end := sync.OnceFunc(func() { ended <- struct{}{} })
 		x.again = func() { end(); x.start() }
 		x.c.OnRestart(end)

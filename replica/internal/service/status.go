@@ -49,14 +49,16 @@ func (n *Service) answerStatus(c *route.Call) {
 	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
 }
 
-// askEvery is the time between two questions of an idle client in a farm with few workers. The
-// questions slow down like heartbeats, up to the same interval. Each handler worker has a client,
-// which connects first, so the clients of this node count too.
+// askEvery is the time between two status requests of an idle client in a farm with few workers.
+// With many workers the requests slow down like heartbeats, up to the slowest heartbeat. Each
+// handler worker has a client, which connects before the worker does. So the clients of this node
+// count too.
 const askEvery = 2 * streams.BeatTime
 
 // memberStatus answers the regular question of a client. Its cost does not depend on the number of
 // workers or queues.
 func (n *Service) memberStatus() *api.Status {
+	// The first flag asks only for the addresses of the members.
 	v := &api.Status{Cluster: n.store.Cluster(), Nodes: n.members.Nodes(n.life.Ctx, true, false)}
 	v.Leader, _, v.Term = n.store.Log.Leader()
 	n.store.FSM.View(func(s *scheduler.State) {
@@ -134,9 +136,10 @@ func usableDiskSpace(nodes []*api.NodeInfo) uint64 {
 	}
 	space := uint64(math.MaxUint64)
 	for _, x := range nodes {
-		if x.LeastRoom == 0 {
+		if x.LeastRoom == 0 { // its disk is not known
 			continue
 		}
+		// Room is the free space, and below LeastRoom the farm refuses new work.
 		free := x.Room - min(x.Room, x.LeastRoom)
 		if !x.Copies.GetShared() {
 			free /= onHost[host(x)]
@@ -155,7 +158,7 @@ func limitLabels(workers []*api.WorkerInfo) {
 	size := 0
 	for _, w := range workers {
 		for _, thing := range w.Has {
-			size += len(thing) + 4
+			size += len(thing) + 4 // the text, and an estimate for its encoding
 		}
 		for name := range w.Offers.GetCounted() {
 			size += 2 * (len(name) + 9) // it can be booked too

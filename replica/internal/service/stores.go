@@ -55,7 +55,7 @@ func (w *storeWaits) end(command string) {
 // awaitStores asks the loops that a command affects to store, and waits for them. It reports
 // whether the command can follow. Otherwise the call needs no further answer.
 func (n *Service) awaitStores(c *route.Call, cmd record.Command) bool {
-	c.ReleaseCredit()
+	c.ReleaseCredit() // take the call out of the budget of requests while it waits
 	key := string(store.Encode(cmd))
 	for {
 		waited := n.storeWaits.renew(key, time.Now())
@@ -65,7 +65,7 @@ func (n *Service) awaitStores(c *route.Call, cmd record.Command) bool {
 		case err != nil:
 			n.router.Retry(c, err)
 			return false
-		case need.Awaited == "":
+		case need.Awaited == "": // no loop has anything left to store
 			n.storeWaits.end(key)
 			return true
 		case waited >= patience && dropsRounds:

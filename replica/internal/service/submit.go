@@ -15,7 +15,7 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	if s.RoomWait > 0 && c.RoomWait == nil {
+	if s.RoomWait > 0 && c.RoomWait == nil { // the client is willing to wait while the farm is full
 		c.RoomWait = newRoomWait(s, *cmd)
 		if n.waitingRoom.mustWait(c) {
 			n.waitingRoom.add(c, "")
@@ -42,9 +42,11 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 		n.store.FSM.View(func(state *scheduler.State) { state.SetDetached(cmd) })
 	}
 	if s.NoReceipt && s.Namespace != "" {
+		// The flag is set only if the farm keeps receipts at all.
 		n.store.FSM.View(func(state *scheduler.State) { cmd.Naming.NoReceipt, _ = state.Ledgers().AreKept() })
 	}
 	cmd.Follows, cmd.Step = s.Follows, s.Step
+	// Unreported means that the client may wait for the outcome without telling the farm.
 	cmd.Awaited, cmd.Unreported = s.Awaited, !s.ReportsWaits
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
@@ -58,6 +60,7 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 			n.router.Retry(c, err)
 		case r.Code == record.OK:
 			n.answerNewTask(c, s, r.Order)
+		// Detail names another task that holds the unique key.
 		case r.Code == record.Duplicate && r.Detail != "":
 			n.show(c, apiconv.ShowKeyHolder(r.Detail))
 		case r.Code == record.Duplicate:
@@ -105,7 +108,7 @@ func (n *Service) submitAndWait(c *route.Call, cmd *record.Submit, then func(*re
 			case n.waiters.remove(w):
 				then(t)
 			}
-		case r.Code == record.Duplicate && r.Detail == "" && err == nil:
+		case r.Code == record.Duplicate && r.Detail == "" && err == nil: // a task with this ID exists
 			if other := n.otherWork(cmd); other != "" {
 				n.waiters.remove(w)
 				n.refuseOtherWork(c, other)
@@ -123,6 +126,8 @@ func (n *Service) submitAndWait(c *route.Call, cmd *record.Submit, then func(*re
 			n.router.Retry(c, err)
 		case r.Code == record.Duplicate: // another task holds the unique key
 			n.waitForKeyOwner(c, cmd, r.Detail)
+		// Start again if a set has got a receipt meanwhile, or if chunks that the node has uploaded
+		// for its own change have expired.
 		case r.Code == record.Stale, r.Code == record.Missing && cmd.Kind != record.Run && cmd.Timers == nil:
 			n.router.Forward(c) // a set has got a receipt, or the task's chunks have expired: start again
 		default:

@@ -21,7 +21,8 @@ func (n *Service) changeTrust(c *route.Call, change func(*route.Call) error) {
 		n.router.Retry(c, err)
 		return
 	}
-	n.members.AwaitSpread(n.life.Ctx, false) // a late node learns it from the log
+	// Do not wait for nodes that do not answer. They learn the settings from the log.
+	n.members.AwaitSpread(n.life.Ctx, false)
 	n.show(c, func(s *scheduler.State) *api.Reply {
 		return &api.Reply{Result: &api.Reply_Security{Security: apiconv.Security(s, c.By)}}
 	})

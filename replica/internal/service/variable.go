@@ -48,7 +48,7 @@ func (n *Service) encodedVariable(now, s *scheduler.State, q *api.GetKey) (*api.
 	for _, it := range list {
 		items[it.Key] = it.Value
 		if it.Manifest != nil {
-			items[it.Key] = s.Part(it.Manifest.Chunks[0])
+			items[it.Key] = s.Part(it.Manifest.Chunks[0]) // the first chunk has the head of the variable
 		}
 	}
 	u, err := namespace.LocateValue(items, q.Key)
@@ -58,6 +58,7 @@ func (n *Service) encodedVariable(now, s *scheduler.State, q *api.GetKey) (*api.
 	v := &api.Variable{Type: u.Type, Version: version, Unit: u.Data, Root: uint64(u.Root)}
 	for _, it := range list {
 		if it.Key == u.Item && it.Manifest != nil {
+			// The client reads the chunks, and skips the head at their start.
 			v.Unit, v.Parts, v.Skip = nil, transfer.EncodeManifest(it.Manifest), uint64(u.Skip)
 		}
 	}
@@ -77,9 +78,9 @@ func isBasicType(t string) bool {
 	return false
 }
 
-// jsonMethods returns the methods with which the namespace's types encode themselves as JSON.
-// It returns none for yaegi, because encoding/json does not find the methods of its types.
-// On both engines it adds the marks value.InGoForm.
+// jsonMethods returns the methods with which the namespace's types encode themselves as JSON. It
+// returns none for yaegi, because encoding/json does not find the methods of its types. On both
+// engines it adds the marks gotypes.InGoForm, which count like methods.
 func jsonMethods(s *scheduler.State, ns string) (names []string) {
 	compiled := false
 	var marks []string
@@ -101,7 +102,7 @@ func jsonMethods(s *scheduler.State, ns string) (names []string) {
 // sendJSON answers with the value as JSON.
 func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, version uint64) {
 	items, release, err := n.values.LoadItems(list)
-	if errors.Is(err, values.ErrChanged) {
+	if errors.Is(err, values.ErrChanged) { // the variable has changed while its chunks were read
 		items, release, err = n.values.FindAndLoad(func(s *scheduler.State) values.ItemList {
 			list, version = n.itemsToRead(s, shown(s, q.Namespace), q)
 			return list
@@ -143,6 +144,7 @@ func (n *Service) itemsToRead(now, s *scheduler.State, q *api.GetKey) (list valu
 		return nil, 0
 	}
 	head := namespace.UnitHeads([]string{q.Key}, map[string]string{q.Key: zero.Type})[0]
+	// Make up an item with the field's zero value.
 	return values.ItemList{{Key: "v/" + q.Key, Value: append(head, zero.Unit...)}}, object.Version
 }
 

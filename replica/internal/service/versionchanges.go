@@ -29,6 +29,7 @@ func listChanges(ns string) apiconv.View {
 
 func itemChanges(items []record.ChangedItem) (out []*api.ItemChange) {
 	for _, it := range items {
+		// A key is "v/NAME" for a variable and "d/NAME" for a declaration.
 		kind, name, _ := strings.Cut(it.Key, "/")
 		change := "changed"
 		switch {

@@ -23,9 +23,9 @@ type waiter struct {
 	stream *route.Stream
 	then   func(ending)
 	timer  *time.Timer // set by setTimeout; otherwise nil
-	gone   bool
+	gone   bool        // it was called or removed
 
-	held  bool         // see hold
+	held  bool         // the submission has no result yet, so the waiter must not be called
 	early *record.Task // newest task that has ended while the waiter was held
 }
 

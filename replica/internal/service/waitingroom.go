@@ -69,7 +69,8 @@ func placeOf(c *route.Call) place {
 	return p
 }
 
-// newRoomWait returns the wait of a submission that arrives now.
+// newRoomWait returns the wait of a submission that arrives now. RoomWaited is the time that its
+// client has already waited.
 func newRoomWait(s *api.Submit, task record.Submit) *route.RoomWait {
 	now := time.Now()
 	task.Body = nil
@@ -95,7 +96,7 @@ func (r *waitingRoom) mustWait(c *route.Call) bool {
 
 // add lets a submission wait. A submission that has waited before returns to its old position.
 func (r *waitingRoom) add(c *route.Call, why string) {
-	c.ReleaseCredit()
+	c.ReleaseCredit() // take the call out of the budget of requests while it waits
 	s := c.GetSubmit()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -164,13 +165,13 @@ func (r *waitingRoom) takeFinished(free func(*record.Submit) int, now time.Time)
 		kept := line[:0]
 		for _, c := range line {
 			switch {
-			case c.Stream.IsClosed():
+			case c.Stream.IsClosed(): // the client has left: drop the submission
 			case !now.Before(c.RoomWait.Until): // the client may have given up
 				late = append(late, c)
-			case c.RoomWait.Recalled:
+			case c.RoomWait.Recalled: // a placeholder lets nobody behind it pass
 				n = 0
 				kept = append(kept, c)
-			case n > 0 && c.RoomWait.Emptied:
+			case n > 0 && c.RoomWait.Emptied: // it has its turn, but lacks its work: recall it
 				n = 0
 				late = append(late, c)
 				kept = append(kept, placeholder(c))
@@ -275,7 +276,8 @@ func (n *Service) refusedSubmit(c *route.Call, r record.Result) {
 	if r.Full && c.RoomWait != nil {
 		n.store.FSM.View(func(s *scheduler.State) {
 			memory := s.Memory()
-			c.RoomWait.ForMemory = memory.Max > 0 && problem.Near(memory.Used, memory.Max) // tasks may have ended since the refusal
+			// The cause is an estimate, because tasks may have ended since the refusal.
+			c.RoomWait.ForMemory = memory.Max > 0 && problem.Near(memory.Used, memory.Max)
 		})
 		n.waitingRoom.add(c, r.Detail)
 		return

@@ -45,6 +45,7 @@ func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 		}
 		final <- r.GetTask()
 	}
+	// A wait for the task, as a client would send it, delivers the finished task.
 	n.router.Handle([]*route.Call{wait})
 	var state *api.Event // the last state that was sent
 	for {

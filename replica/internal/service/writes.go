@@ -16,7 +16,7 @@ import (
 
 // Write carries out a call that changes the state. This node leads, or led a moment ago.
 func (n *Service) Write(c *route.Call) {
-	if n.values.NeedsAgain(attachedTo(c.Call)) {
+	if n.values.NeedsAgain(attachedTo(c.Call)) { // the client must upload a chunk of its attachments again
 		c.FailWith(warning.MissingChunks("the leader has no intact file for a chunk"))
 		return
 	}
@@ -67,7 +67,8 @@ func (n *Service) Write(c *route.Call) {
 	}
 }
 
-// dropBody returns the body of the task that removes a namespace.
+// dropBody returns the body of the task that removes a namespace. The byte 1 also cancels the
+// timers that others have set for the namespace.
 func dropBody(q *api.DropNamespace) []byte {
 	if q.GetCancel() {
 		return []byte{1}
@@ -90,6 +91,7 @@ func (n *Service) operate(c *route.Call, o *apiconv.Operation) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		cmd, err = o.Command(s, now)
 		isPossible := err == nil && cmd != nil
+		// Loops that the command affects must first commit their rounds.
 		concernsLoops = isPossible && len(s.StoresBefore(cmd).Loops) > 0 && s.Permits(c.By, cmd).Code == record.OK
 	})
 	switch refused, hasCode := errors.AsType[*transfer.RefusedError](err); {
@@ -116,7 +118,7 @@ func (n *Service) proposeOperation(c *route.Call, o *apiconv.Operation, cmd reco
 			n.life.Go(func() { n.answerOperation(c, o, r, n.finishCancelling(cmd)) })
 			return
 		}
-		if err == nil && r.Leftover {
+		if err == nil && r.Leftover { // only a failed loop whose namespaces were removed is in the way
 			n.life.Go(func() { n.replaceLoop(c, r) })
 			return
 		}
@@ -136,6 +138,7 @@ func (n *Service) replaceLoop(c *route.Call, refusal record.Result) {
 	n.router.Forward(c)
 }
 
+// stillCancels reports whether a command has tasks left to cancel, which later log entries do.
 func (n *Service) stillCancels(cmd record.Command) (more bool) {
 	n.store.FSM.View(func(s *scheduler.State) { more = s.StillCancels(cmd) })
 	return more
@@ -145,7 +148,7 @@ func (n *Service) stillCancels(cmd record.Command) (more bool) {
 // client may rely.
 func (n *Service) finishCancelling(cmd record.Command) (err error) {
 	for err == nil && n.stillCancels(cmd) {
-		err = n.store.Commit(n.life.Ctx, &record.Tick{})
+		err = n.store.Commit(n.life.Ctx, &record.Tick{}) // each further log entry continues the work
 	}
 	return err
 }

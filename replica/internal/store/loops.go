@@ -39,6 +39,7 @@ func (n *Store) RequestStores(ctx context.Context, cmd record.Command) (record.N
 	}
 	for until := time.Now().Add(StoreRequestEvery); ; {
 		need = n.StoresBefore(cmd)
+		// Awaited names a loop that has yet to store.
 		if need.Awaited == "" || time.Now().After(until) || !background.Sleep(ctx, storePoll) {
 			return need, ctx.Err()
 		}

@@ -46,6 +46,7 @@ func (n *Store) checkCommand(cmd record.Command) record.Result {
 	if !scheduler.CanLend(cmd) {
 		return record.Result{Code: record.OK}
 	}
+	// CanLend is true only for a command with a token.
 	as, verdict := cmd.(*record.As), record.Result{Code: record.OK}
 	n.FSM.View(func(s *scheduler.State) { verdict = s.LendingAllowed(as.Token, as.Command) })
 	return verdict
@@ -119,7 +120,7 @@ func (n *Store) ProposeAll(ctx context.Context, cmds []record.Command, done func
 	results := make([]record.Result, len(cmds))
 	var failed atomic.Pointer[error]
 	var left atomic.Int64
-	left.Store(int64(len(cmds)) + 1)
+	left.Store(int64(len(cmds)) + 1) // one more, so that done cannot run before the loop has ended
 	finishOne := func(err error) {
 		if err != nil {
 			failed.CompareAndSwap(nil, &err)

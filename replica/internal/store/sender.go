@@ -11,10 +11,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// The log serves commands in their order, so one sender can delay all others. A worker that empties
-// a backlog of mails has thousands of tasks in advance, and reports them faster than the nodes can
-// store them. Each other command would wait behind all these reports. A call needs two commands,
-// and one more for each task that has its slot first.
+// The log serves commands in their order, so one sender can delay all others. For example, a worker
+// that sends a backlog of emails has thousands of tasks in advance, and reports them faster than
+// the nodes can store them. Each other command would wait behind all these reports. A client's call
+// suffers that wait repeatedly: it needs two commands, and one more for each task that gets the
+// worker's slot first.
 //
 // So a sender has a window: it keeps only as many commands in the log as the log answers within
 // targetDelay. Its further commands wait outside, where other senders can pass them. For example,
@@ -54,6 +55,7 @@ func (s *Sender) Propose(ctx context.Context, cmd record.Command, done func(reco
 	if s.enqueue(ctx, p) {
 		return nil
 	}
+	// If the queues have no space, the command must still follow the queued ones.
 	if err := s.Flush(ctx); err != nil {
 		return err
 	}
@@ -95,6 +97,7 @@ func (s *Sender) send(cmd []byte, weight int, done func(record.Result, error)) e
 	size, sent := len(cmd), time.Now()
 	position := s.count(1, size, weight)
 	err := s.store.Log.ProposeWeighted(cmd, weight, func(r logtypes.Result, err error) {
+		// The log has answered position commands in that time. Scale this number to targetDelay.
 		s.window.Store(position * int64(targetDelay) / int64(max(time.Since(sent), 1)))
 		s.count(-1, -size, -weight)
 		background.Signal(s.answered)

@@ -8,8 +8,9 @@ import (
 )
 
 // The commands beyond a window must not wait in the stream of their worker, because a broken stream
-// loses its unread messages. If a mail worker crashed, thousands of reported mails would be sent a
-// second time. So the leader keeps reading, and the commands wait in the queue of their sender.
+// loses its unread messages. If a worker that sends emails crashed, thousands of reported emails
+// would be sent a second time. So the leader keeps reading, and the commands wait in the queue of
+// their sender.
 
 // maxQueuedBytes limits the queues of all senders. No queued command is too large for the log.
 const maxQueuedBytes = min(8<<20, MaxEntry)

@@ -14,6 +14,8 @@ type Machine interface {
 	EndView()
 	Applied() uint64
 	WaitApplied(ctx context.Context, index uint64) error
+	// Pin and Hold keep the content of the present log index, and return that index. Hold does so
+	// for a scan, a long read of many namespaces, until Release.
 	Pin() uint64
 	Hold(scan uint64) uint64
 	Release(scan, index uint64)
@@ -38,7 +40,7 @@ func (m State) View(fn func(*scheduler.State)) {
 func (m State) ViewAt(fn func(s *scheduler.State, index uint64)) {
 	s, index := m.BeginView()
 	defer m.EndView()
-	if s != nil {
+	if s != nil { // nil after the machine has been closed
 		fn(s, index)
 	}
 }

@@ -30,8 +30,8 @@ type Store struct {
 	// reign is nil unless this node leads. Its channel is closed when the node ceases to lead.
 	reign atomic.Pointer[chan struct{}]
 
-	sentBytes      atomic.Int64 // see maxSentBytes
-	queuedBytes    atomic.Int64 // see maxQueuedBytes
+	sentBytes      atomic.Int64 // of the unanswered commands of all senders
+	queuedBytes    atomic.Int64 // of the commands in the queues of all senders
 	singleCommands atomic.Int64 // unanswered commands without a Sender
 }
 

@@ -178,7 +178,7 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 	after := before.Clone()
 	for _, q := range sets {
 		given := GivenBy(q, q.Json, warn)
-		if len(after) == 0 && !isDeployed { // see taskopts.ChooseEngine
+		if len(after) == 0 && !isDeployed { // only an empty namespace takes the default engine
 			given.Engine = q.DefaultEngine
 		}
 		d, err := given.Set(after, q.Key)
@@ -188,6 +188,7 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int,
 		if err != nil { // not a conflict, because another try would fail too
 			return errs.Final(api.Code_INVALID, "%s", NamespaceError(w.Namespace, q.Key, err).Message)
 		}
+		// The set changes nothing.
 		if key := "v/" + q.Key; bytes.Equal(before[key], after[key]) && n.Unchanged(list, d, nil) {
 			continue
 		}

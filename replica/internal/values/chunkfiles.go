@@ -37,6 +37,8 @@ func BelongsInLog(size int, beginning func() []byte) bool {
 
 // beginsVariable reports whether b starts with the head of a variable.
 func beginsVariable(b []byte) bool {
+	// Parse b as the item of a variable with any name. It has an owner if it shares another's
+	// memory.
 	_, err := namespace.LocateValue(namespace.Items{"v/x": b}, "x")
 	return err == nil || namespace.Owner(b) != ""
 }
@@ -47,6 +49,7 @@ func (n *Values) commitMessage(ctx context.Context, owner string, message []chun
 	var inLog, ofFiles []*record.Upload
 	var files []chunk.Chunk
 	for _, c := range message {
+		// A staged chunk is a file already.
 		if c.Staged == "" && (n.store.InMemory || BelongsInLog(len(c.Bytes), func() []byte { return c.Bytes })) {
 			inLog = append(inLog, &record.Upload{Owner: owner, Hash: c.Hash, Bytes: c.Bytes})
 			continue

@@ -60,7 +60,7 @@ func uploadError(r record.Result) error {
 	switch {
 	case r.Code == record.OK, r.Code == record.Duplicate:
 		return nil
-	case r.Code == record.Stale:
+	case r.Code == record.Stale: // the nodes may have removed the file before its commit
 		return errFenced
 	case r.Full:
 		return &transfer.RefusedError{Err: warning.UploadsFull(r.Detail)}

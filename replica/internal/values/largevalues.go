@@ -109,7 +109,7 @@ func (n *Values) LoadItem(it record.Item) ([]byte, error) {
 	b, err := transfer.AssembleIfFits(*it.Manifest, record.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return n.ReadChunks(n.ctx, hashes, have)
 	})
-	if errors.Is(err, chunk.ErrMismatch) {
+	if errors.Is(err, chunk.ErrMismatch) { // a chunk has vanished, because the value was replaced
 		return nil, fmt.Errorf("%w: %w", ErrChanged, err)
 	}
 	return b, err

@@ -54,11 +54,12 @@ func (n *Values) NeedsAgain(a *api.Attachments) bool {
 			return true
 		}
 	}
+	// PlainShared and PlainInput are copies without file attributes, from clients of release 0.11.
 	return n.lacksFiles(a.Shared) || n.lacksFiles(a.Input) || n.lacksFiles(a.PlainShared) || n.lacksFiles(a.PlainInput)
 }
 
 func (n *Values) lacksFiles(m *api.Manifest) bool {
-	if m.GetSize() < chunk.MinBytes {
+	if m.GetSize() < chunk.MinBytes { // so short a value is in the log, and has no file
 		return false
 	}
 	id := chunk.HashOf(m.Hashes)

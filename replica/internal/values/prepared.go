@@ -52,7 +52,7 @@ func (c *checkedItems) once(m *chunk.Manifest, check func() error) error {
 }
 
 // CheckPrepared checks the data of a variable's item that a client has uploaded, and returns its
-// first chunk. The errors are namespace.ErrBadValue, and those of LoadItems.
+// first chunk. The error is namespace.ErrBadValue, or an error of LoadItems.
 func (n *Values) CheckPrepared(m *chunk.Manifest) (first []byte, err error) {
 	var isComplete bool
 	n.store.FSM.View(func(s *scheduler.State) {
@@ -96,7 +96,7 @@ func (n *Values) areEqual(uploaded, stored *chunk.Manifest) bool {
 	if stored.Size != uploaded.Size {
 		return false
 	}
-	same := 0
+	same := 0 // number of equal chunks at the start, which need no reading
 	for same < min(len(uploaded.Chunks), len(stored.Chunks)) && uploaded.Chunks[same] == stored.Chunks[same] {
 		same++
 	}
@@ -114,7 +114,7 @@ func (n *Values) areEqual(uploaded, stored *chunk.Manifest) bool {
 		}
 		size := min(len(unread[0]), len(unread[1]))
 		if size == 0 || !bytes.Equal(unread[0][:size], unread[1][:size]) {
-			return len(unread[0])+len(unread[1]) == 0
+			return len(unread[0])+len(unread[1]) == 0 // equal only if both have ended
 		}
 		unread[0], unread[1] = unread[0][size:], unread[1][size:]
 	}

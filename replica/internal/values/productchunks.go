@@ -34,6 +34,7 @@ func (f *chunkFinder) inProducts(s *scheduler.State, tasks []*record.Task) (redu
 	return reducing
 }
 
+// inSet marks the wanted chunks that are in a set as found.
 func (f *chunkFinder) inSet(chunks map[chunk.Hash]bool) {
 	for h, found := range f.found {
 		if !found && chunks[h] {
@@ -55,6 +56,7 @@ func eachManifest(s *scheduler.State, t *record.Task, earlier int, from uint64, 
 	read := 0
 	for x := range s.Pipelines.Products(t, earlier, from) {
 		switch {
+		// A batch has one manifest for all its products; a skipped input has none.
 		case x.Task == last || x.Skip != "":
 			continue
 		case read == producersPerRead:

@@ -21,6 +21,7 @@ func (n *Values) LoadReplaced(it record.Item) ([]byte, error) {
 	if err := n.ReadChunks(n.ctx, it.Manifest.Chunks[:1], func(_ chunk.Hash, b []byte) { first = b }); err != nil {
 		return nil, err
 	}
+	// The first chunk does not hold the whole type.
 	if _, err := codec.TypeString(first[len(namespace.VariableHead(first)):], 0); err != nil {
 		return n.LoadItem(it)
 	}

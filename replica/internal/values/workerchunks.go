@@ -27,6 +27,7 @@ func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 			for _, m := range s.FilesOfCheckpoints(t.ID) {
 				f.in(m)
 			}
+			// The task reads the present, and not a pinned log index.
 			if index := apiconv.ReadAt(t); index == 0 {
 				f.inNamespaces(s, t.Namespaces(), f.scanned)
 			} else if past := n.store.FSM.Pinned(index, t.Namespaces()).AfterRounds(t.Namespaces(), s.Membership); past != nil {
@@ -58,6 +59,7 @@ type chunkFinder struct {
 	attached map[*chunk.Manifest]bool // attachments that were read
 }
 
+// in marks the wanted chunks of a manifest as found. m can be nil.
 func (f *chunkFinder) in(m *chunk.Manifest) {
 	if m == nil {
 		return

@@ -30,6 +30,7 @@ func (n *Values) AddWritingCalls(submits ...*record.Submit) {
 			continue
 		}
 		imports := c.Options.Sharing.Imports
+		// Skip a cell with too many imports, and one whose imports are all marked already.
 		if len(imports) > record.MaxImports || !slices.ContainsFunc(imports, func(im record.Import) bool { return !im.Written }) {
 			continue
 		}
@@ -58,6 +59,8 @@ func (n *Values) membersOf(name string) *nsimport.Members {
 	})
 	declarations, _ := namespace.Declarations(items) // without them, each call counts as a write
 	for _, d := range declarations {
+		// The key of a method is "Type.Method". Other keys can list several names, separated by
+		// commas.
 		switch _, method, _ := strings.Cut(d.Key, "."); d.Kind {
 		case "import":
 			m.UsesLibrary = m.UsesLibrary || d.Source == nsimport.Library

@@ -92,12 +92,12 @@ func (h *Hub) storeOutput(o *api.Output) (first bool) {
 }
 
 // dropIfFinished drops the output and progress of a task that has already finished. They can
-// arrive after the end of the task, when ended has run and nothing else would remove them. The
+// arrive after the end of the task, when Ended has run and nothing else would remove them. The
 // caller must not hold mu, because isUnfinished locks the state, and the apply path locks first
 // the state and then mu.
 func (h *Hub) dropIfFinished(task string) {
 	if h.isUnfinished(task) {
-		return // ended will remove them
+		return // Ended will remove them
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -179,6 +179,7 @@ func (h *Hub) SendStates(a store.Applied) {
 	}
 }
 
+// returnsTasks reports whether a command can put running tasks back into their queues.
 func returnsTasks(c record.Command) bool {
 	switch record.WithoutToken(c).(type) {
 	case *record.WorkerLost, *record.WorkerUp, *record.OrderWorker, *record.Return:
@@ -218,8 +219,9 @@ func (h *Hub) Watch(id string, state record.TaskState) (*Watcher, error) {
 	h.OpenWatches.Add(1)
 	t := h.task(id)
 	t.state = state
+	// The channel also has space for the state and the progress.
 	w := &Watcher{Events: make(chan *api.Event, watcherBuffer+len(t.outputs)+2)}
-	if state != 0 && !state.Final() {
+	if state != 0 && !state.Final() { // the state is 0 for a task that does not exist
 		w.Events <- &api.Event{Event: &api.Event_State{State: state.String()}}
 	}
 	for _, o := range t.outputs {

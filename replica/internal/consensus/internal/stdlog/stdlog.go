@@ -17,7 +17,9 @@ import (
 // init restores each setting that still has the value from capnslog.
 func init() {
 	output, flags := before.Output, before.Flags
-	if fromCapnslog(output) { // with a module path that sorts after capnslog, package before comes too late
+	// Package before has not seen the original settings. That happens if the path of this module
+	// sorts after capnslog.
+	if fromCapnslog(output) {
 		output, flags = os.Stderr, log.LstdFlags
 	}
 	if log.Prefix() == "" {
