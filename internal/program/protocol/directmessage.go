@@ -48,9 +48,9 @@ func (m *Method) appendFurther(b []byte, g *frame.Gather) []byte {
 	}
 	b = wire.AppendUint(append(b, furtherMark), uint64(len(m.Further)))
 	for i := range m.Further {
-		l := &m.Further[i]
-		b = wire.AppendString(wire.AppendString(b, l.Task), l.Call)
-		b = l.Posts.append(g.AppendBlobs(b, l.Arguments))
+		message := &m.Further[i]
+		b = wire.AppendString(wire.AppendString(b, message.Task), message.Call)
+		b = message.Posts.append(g.AppendBlobs(b, message.Arguments))
 	}
 	return b
 }

@@ -89,8 +89,10 @@ func openOwnFile(root *os.Root, e bundle.Entry) *os.File {
 func overwrite(file *os.File, e bundle.Entry, content io.Reader) error {
 	_, err := io.Copy(file, content)
 	err = errors.Join(err, file.Truncate(e.Size))
+	// A regular file has the kind bundle.File or bundle.Executable, and this bit decides which.
+	const ownerExecute fs.FileMode = 0o100
 	if info, statErr := file.Stat(); statErr == nil && bundle.KindOf(info.Mode()) != e.Kind {
-		err = errors.Join(err, file.Chmod(info.Mode()^fs.FileMode(0o100)))
+		err = errors.Join(err, file.Chmod(info.Mode()^ownerExecute))
 	}
 	if e.Mode != 0 {
 		err = errors.Join(err, file.Chmod(e.Mode))
