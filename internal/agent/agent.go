@@ -22,7 +22,7 @@ type Config struct {
 	Incarnation uint64   // must increase with each start of the worker
 	Slots       int      // attempts that run at the same time, in all executors together
 	Has         []string // capabilities in addition to those of the executors, such as labels
-	Host        uint64   // see api.Hello.Host
+	Host        uint64   // hash of the name of the worker's machine; 0 if unknown
 	Log         *slog.Logger
 
 	// Offers is what attempts can ask for. It must be valid.
@@ -41,7 +41,7 @@ type Config struct {
 	// waiting attempts and interrupts the running ones. 0 means never.
 	AwayLeases int
 	// Patience is the longest time for which the farm should wait for an attempt while the worker
-	// is silent, as in api.Hello. See Awaited.
+	// is silent, as in api.Hello. Awaited applies this limit.
 	Patience time.Duration
 
 	// Ends is the time at which draining is over at the latest. The agent takes no attempt whose
@@ -61,10 +61,11 @@ type Config struct {
 
 	// Chunks transfers large values. If it is nil, reports must not have chunks, and the agent
 	// returns attempts in namespaces with large values.
-	Chunks        ChunkStore
-	GetChunks     transfer.Get // lets Download work without Chunks; can be nil
-	ItemBytes     uint64       // greatest size of one large value of a namespace
-	CacheBytes    int64        // memory for namespaces; if it is full, unused ones are removed
+	Chunks     ChunkStore
+	GetChunks  transfer.Get // lets Download work without Chunks; can be nil
+	ItemBytes  uint64       // greatest size of one large value of a namespace
+	CacheBytes int64        // memory for namespaces; if it is full, unused ones are removed
+	// WorkingCopies limits the memory for the uncommitted state of loops.
 	WorkingCopies attempts.WorkingCopyLimits
 }
 
@@ -79,7 +80,7 @@ type Agent struct {
 	loops        sync.WaitGroup // goroutines for which Run waits
 	drainSignal  chan struct{}  // contains a token if the state changed while the agent drains
 	stopping     chan struct{}  // closed when the agent begins to drain
-	lastEnded    chan struct{}  // contains a token when the last attempt has ended, see StartNoMore
+	lastEnded    chan struct{}  // contains a token when Run can end after StartNoMore
 	// uploadSignals has a channel for each lane. It contains a token if uploads wait there.
 	uploadSignals [attempts.Lanes]chan struct{}
 	largeUpload   chan struct{} // contains a token during an upload of the large lane, also of a checkpoint
@@ -93,22 +94,22 @@ type Agent struct {
 	use       *api.Use // as the leader knows it; nil before the first change
 	uses      map[kinds.Name]kindUse
 	booked    map[kinds.Name]attempts.BookedUse
-	loan      int64 // bytes that followLoan has borrowed
-	running   int   // slots with an attempt
-	pooled    int   // those of them that deployments have for themselves, see attempts.Pool
-	withheld  int   // slots that executors occupy without an attempt
-	held      int   // running attempts whose code has ended, see Hold
-	resized   bool  // the leader has been told another number of slots
-	lastBegun bool  // see StartNoMore
-	endMoved  bool  // the last Hello has an outdated lifetime
-	isolation string
+	loan      int64  // bytes that the worker's own process has borrowed from the offer
+	running   int    // slots with an attempt
+	pooled    int    // the running slots that belong to the pool of a deployment
+	withheld  int    // slots that executors occupy without an attempt
+	held      int    // running attempts whose code has ended, and whose reports follow
+	resized   bool   // the leader has been told another number of slots
+	lastBegun bool   // StartNoMore has been called
+	endMoved  bool   // the last Hello has an outdated lifetime
+	isolation string // level of confinement, as last given to SetIsolation
 	connected bool
 	drainEnds time.Time // when the timeout of a drain is over
 	awaySince time.Time // when the agent lost the leader; zero while it has one
 	lease     time.Duration
 	maxBundle int64         // size up to which the leader takes a bundle in its report
 	heardAt   time.Time     // arrival of the leader's last message
-	warnedAt  time.Time     // see warnUnanswered
+	warnedAt  time.Time     // when the agent last told the leader that heartbeats get no answer
 	patience  time.Duration // Config.Patience, after the leader has confirmed it
 	ticker    ticker
 	budget    memoryBudget
@@ -199,7 +200,9 @@ func (g *Agent) Run(ctx context.Context) error {
 	disconnected := make(chan error, 1)
 	g.loops.Go(func() {
 		err := connection.Run(inner)
-		if leaderstream.Stopped(err) { // the attempts have moved, so a drain is over too
+		if leaderstream.Stopped(err) {
+			// An operator has stopped the worker, and its attempts have moved, so a drain ends at
+			// once.
 			g.EndBy(time.Now())
 		}
 		disconnected <- err
@@ -241,14 +244,16 @@ func (g *Agent) tick(now time.Time) {
 	g.warnOfAbsence(now)
 	if g.full() || g.tracker.Draining {
 		g.tracker.ReturnWaiting(now.Add(-g.cfg.ReturnAfter))
-	} else if g.blocked {
+	} else if g.blocked { // a slot is free, but an attempt waits for its resources
 		g.tracker.ReturnWaiting(now.Add(-max(g.cfg.ReturnAfter, ResourceWait)))
 	}
 	g.returnPooled(now)
 	g.review()
 	if idle := g.tracker.TakeIdleWorkingCopies(now); idle != nil {
+		// The leader answers which of these working copies it has dropped.
 		g.outbox.Add(func(m *api.FromWorker) { m.IdleDrafts = idle })
 	}
+	// Reads run on copies of namespaces, which have their own limit.
 	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
 	g.Dispatch()
 	g.mu.Unlock()

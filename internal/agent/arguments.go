@@ -14,7 +14,7 @@ import (
 
 // Arguments has the results and files of earlier jobs, as arguments for the calls of a function.
 type Arguments struct {
-	arguments.Stage
+	arguments.Stage // what all inputs get from the earlier jobs
 	// Inputs has the packed results for each input. If the results are large, the list is shorter
 	// than the task's batch of inputs. The task then runs only these inputs, and leaves the rest to
 	// a later task.
@@ -38,6 +38,7 @@ func (g *Agent) ReadArguments(ctx context.Context, a *attempts.Attempt, want Wan
 	for i, feed := range a.Assign.Feeds {
 		list.Jobs = append(list.Jobs, feed.Job)
 		add := list.addOwn
+		// Each input gets all products of that job, and not only the product at its position.
 		if feed.All {
 			list.Lists, add = append(list.Lists, nil), list.addCommon
 		}
@@ -48,7 +49,9 @@ func (g *Agent) ReadArguments(ctx context.Context, a *attempts.Attempt, want Wan
 			return nil, err
 		}
 	}
-	if len(list.Inputs) < count && mapjob.YieldAfter(a.Assign, a.Work) == 0 { // the leader divides a failed batch
+	// addOwn has shortened the batch, but this attempt must run all its inputs. So the task fails,
+	// and the leader divides a failed batch.
+	if len(list.Inputs) < count && mapjob.YieldAfter(a.Assign, a.Work) == 0 {
 		const text = "the inputs of the batch get more than %s from earlier jobs: give each task fewer inputs (--chunk)"
 		return nil, mapjob.InputErrorf(mapjob.TooLarge, text, resources.FormatSize(mapjob.MaxBatchBytes))
 	}
@@ -65,7 +68,7 @@ func (list *Arguments) addOwn(feed *api.Feed, p Product) (err error) {
 	i := int(p.Position - feed.First)
 	switch {
 	case i >= len(list.Inputs):
-		return errEnough
+		return errEnough // the batch has been shortened
 	case p.Refusal != nil:
 		list.refuse(i, p.Refusal)
 	case len(list.Inputs[i])+len(p.JSON) > mapjob.MaxArgumentBytes:
@@ -79,7 +82,7 @@ func (list *Arguments) addOwn(feed *api.Feed, p Product) (err error) {
 			list.Files[i] = append(list.Files[i], mapjob.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files})
 		}
 	}
-	if list.bytes > mapjob.MaxBatchBytes {
+	if list.bytes > mapjob.MaxBatchBytes { // the batch ends with this input
 		clear(list.Inputs[i+1:])
 		list.Inputs = list.Inputs[:i+1]
 		return errEnough
@@ -103,7 +106,7 @@ func (list *Arguments) addCommon(feed *api.Feed, p Product) (err error) {
 	}
 	if p.Files != nil {
 		files := mapjob.Files{Job: feed.Job, Position: p.Position, Bundle: p.Files}
-		if feed.Shared {
+		if feed.Shared { // other inputs of the stage may get these files too
 			list.CommonFiles = append(list.CommonFiles, files)
 		} else { // the stage has one input
 			list.Files[0] = append(list.Files[0], files)

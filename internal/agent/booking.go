@@ -95,7 +95,8 @@ func (b *bookings) release(a *attempts.Attempt) {
 
 func (b *bookings) free(g Grant) {
 	b.sum.Remove(g.Amounts)
-	for name, own := range g.Units { // they have the order of the offer
+	// The granted units have the order of the offer, so one pass finds them all.
+	for name, own := range g.Units {
 		for i, unit := range b.units[name] {
 			if len(own) > 0 && own[0] == unit {
 				b.taken[name][i], own = false, own[1:]
@@ -118,6 +119,8 @@ func (g *Agent) FreeMemory() int64 { return g.bookings.sum.Free(g.bookings.offer
 func (g *Agent) Retain(a *attempts.Attempt) (release func()) {
 	b, grant := g.bookings, g.Granted(a)
 	delete(b.grants, a)
-	b.sum.Add(resources.Amounts{}) // the end of the attempt removes this instead of its grant
+	// The end of the attempt calls release, which finds no grant and removes an empty request from
+	// the sum. This empty request balances that removal.
+	b.sum.Add(resources.Amounts{})
 	return func() { b.free(grant) }
 }

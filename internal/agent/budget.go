@@ -40,7 +40,7 @@ const (
 	ownBytes = 24 << 20
 )
 
-// Worth says how much work the eviction of an idle process would destroy.
+// Worth ranks an idle process by the work that its eviction would destroy.
 type Worth int
 
 // The worths, in ascending order.
@@ -81,8 +81,8 @@ type memoryBudget struct {
 	busy         []*Entry  // the entries that an attempt has claimed, see Entry.Claim
 	reports      []transit // the reports with large changes
 	dying        []Process // evicted, and perhaps still in memory
-	lastTicket   uint64
-	isWatched    bool // a timer will call watch
+	lastTicket   uint64    // newest number given to an attempt that waits for its turn
+	isWatched    bool      // a timer will call watch
 	garbage      gcpace.Trimmer
 }
 
@@ -158,7 +158,8 @@ func (g *Agent) transitBytes() (bytes int64) {
 	c := &g.budget
 	c.reports = slices.DeleteFunc(c.reports, transit.isOver)
 	for _, t := range c.reports {
-		if !t.attempt.InStoreInterval() { // a working copy has no undo
+		// A task in a store interval keeps no old variables to undo it.
+		if !t.attempt.InStoreInterval() {
 			bytes += t.bytes
 		}
 	}
@@ -177,16 +178,18 @@ func (g *Agent) usedBytes() int64 {
 // While a namespace is loaded or stored, it leaves room for the growth until the next measurement.
 func (g *Agent) evict() {
 	t, c := g.tracker, &g.budget
-	if t.Limits.Offered == 0 {
+	if t.Limits.Offered == 0 { // no limit
 		return
 	}
+	// Ceiling is the offer plus half of attempts.ReserveBytes, and Plan is the offer plus a
+	// quarter.
 	limit := t.Limits.Ceiling()
 	if slices.ContainsFunc(c.busy, (*Entry).isConverting) {
 		limit = t.Limits.Plan()
 	}
 	for _, e := range c.busy {
 		if !e.waits() {
-			limit -= max(e.expected-e.bytes, 0)
+			limit -= max(e.expected-e.bytes, 0) // the growth that is still expected of this process
 		}
 	}
 	excess := func() int64 { return g.usedBytes() - limit }
@@ -198,6 +201,8 @@ func (g *Agent) evict() {
 			e.measure()
 		}
 	}
+	// First drop the chunks of loops that the farm has too, then shrink the cache to its share,
+	// then evict idle processes, and only then empty the rest of the cache.
 	t.Shed(g.ownShare(excess()))
 	t.Shrink(g.ownShare(min(excess(), t.LoadedBytes-limit/cachePart)))
 	for excess() > 0 {
@@ -257,8 +262,8 @@ func (c *memoryBudget) chooseVictim(now time.Time) (victim *Entry) {
 	return victim
 }
 
-// review measures the processes with a claim, and restores the limit. The caller must hold the
-// lock.
+// review measures the processes that run an attempt, and aborts those whose namespace is too large
+// by itself. Then it evicts until the budget is within its limit. The caller must hold the lock.
 func (g *Agent) review() {
 	for _, e := range g.budget.busy {
 		e.measure()
@@ -292,6 +297,7 @@ func (g *Agent) watch() {
 // trim returns the garbage of the worker's own process to the system, if the budget lacks the room
 // for it. The garbage of a node belongs to its --own-memory. The caller must not hold the lock.
 func (g *Agent) trim() {
+	// IsStated means that the operator has set --memory.
 	if !g.cfg.WorkingCopies.IsStated || g.cfg.Node != "" {
 		return
 	}

@@ -32,8 +32,8 @@ type claim struct {
 	phase   gcpace.Phase
 	stores  bool // it has begun to store, or waits to
 
-	ticket              uint64 // its place among the waiting attempts; 0 unless it waits
-	awaitsWorkingCopies bool
+	ticket              uint64 // place among the attempts that wait for a turn; 0 unless it waits
+	awaitsWorkingCopies bool   // it waits until loops have stored their working copies
 
 	held     int64 // memory that the process has measured for its namespace
 	garbage  int64 // memory that the code of tasks has left in the process
@@ -54,6 +54,8 @@ func (e *Entry) Claim(a *attempts.Attempt, held int64) {
 		return
 	}
 	e.claim = claim{attempt: a, held: held}
+	// A process holds each variable twice, encoded and decoded, so the variables take half of held.
+	// A stateful process usually keeps its changes without encoding them.
 	if a.StatefulProcess() == nil {
 		e.changing = max(min(held/2, a.Namespace.ItemBytes), a.Namespace.SmallBytes)
 	}
@@ -99,13 +101,13 @@ func (e *Entry) Enter(phase gcpace.Phase, held int64, stop func() bool) (goal in
 	case e.phase == gcpace.Storing: // the process has collected its garbage
 		e.held, e.garbage = held, 0
 		e.planStore(held)
-	default:
+	default: // the process begins to store
 		e.garbage = max(e.bytes-e.held, 0)
 		e.planStore(held)
 		e.beginStore(stop)
 	}
 	e.phase = phase
-	if !e.isLarge() {
+	if !e.isLarge() { // the budget does not follow the phases of a small namespace
 		e.phase = gcpace.Running
 		return math.MaxInt64, nil
 	}
@@ -114,8 +116,8 @@ func (e *Entry) Enter(phase gcpace.Phase, held int64, stop func() bool) (goal in
 	return e.heapGoal(), e.refuseIfTooLarge()
 }
 
-// planStore assumes that all values in the process have changed. They are the part of its memory
-// that is not encoded.
+// planStore estimates the variables that the store must encode, and assumes that all of them have
+// changed. They take the memory in use, less the encoded copy of the old variables.
 func (e *Entry) planStore(inUse int64) {
 	e.changing = inUse - min(e.attempt.Namespace.ItemBytes, e.held/2)
 }
@@ -168,12 +170,13 @@ func (g *Agent) beforeFetch(a *attempts.Attempt, items map[string]*attempts.Larg
 	var size int64
 	for _, x := range items {
 		size += int64(x.Size())
-		if x.Chunks() == nil {
+		if x.Chunks() == nil { // the item is not downloaded yet
 			e.fetching += int64(x.Size())
 		}
 	}
 	e.measure()
 	if !e.stores && size > 0 {
+		// The process holds the variables twice, encoded and decoded.
 		if err := e.refuseBeyond(2*size + e.ownBytes()); err != nil {
 			return e, err
 		}
@@ -221,7 +224,8 @@ func (e *Entry) heapGoal() int64 {
 	return goal / goalStep * goalStep
 }
 
-// refuseIfTooLarge returns the refusal of an attempt whose namespace exceeds the limit by itself.
+// refuseIfTooLarge refuses the attempt if its namespace alone exceeds the limit. It returns this
+// refusal or an earlier one, or nil.
 func (e *Entry) refuseIfTooLarge() error {
 	if e.phase == gcpace.Running && !e.stores {
 		return e.refusal
@@ -233,6 +237,8 @@ func (e *Entry) refuseIfTooLarge() error {
 	return e.refuseBeyond(inProcess + e.ownBytes() + e.agent.ownShare(e.received+e.passing))
 }
 
+// refuseBeyond refuses the attempt if the operator has set --memory and the needed bytes exceed its
+// ceiling. It returns the attempt's first refusal, or nil.
 func (e *Entry) refuseBeyond(needed int64) error {
 	l := &e.agent.tracker.Limits
 	if e.refusal == nil && l.IsStated && needed > l.Ceiling() {

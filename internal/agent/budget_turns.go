@@ -41,6 +41,7 @@ func (e *Entry) awaitTurn(stop func() bool) {
 	g := e.agent
 	g.budget.lastTicket++
 	e.ticket = g.budget.lastTicket
+	// A read of a deployed object never waits for a turn.
 	for began := time.Now(); !e.attempt.IsRead(); {
 		isShort := e.isLarge() && g.plannedBytes(e) > g.tracker.Limits.Plan()
 		e.awaitsWorkingCopies = isShort && time.Since(began) < workingCopyTimeout && e.mayAwaitWorkingCopies()
@@ -74,12 +75,12 @@ func (e *Entry) mustLetPass(isShort bool) bool {
 		switch {
 		case other == e, !other.isLarge(), other.attempt.IsRead():
 			return false
-		case !other.waits():
+		case !other.waits(): // the other attempt has its turn
 			return isShort && (other.stores || !e.stores)
 		case e.stores, e.attempt.InStoreInterval() && !other.attempt.InStoreInterval():
 			return false
 		}
-		return other.ticket < e.ticket || (isShort && other.stores)
+		return other.ticket < e.ticket || (isShort && other.stores) // both wait
 	})
 }
 
@@ -153,6 +154,7 @@ func (e *Entry) peakBytes() int64 { return max(e.bytes, e.planned) + e.ownBytes(
 // isLarge reports whether the attempt has so many variables that it takes turns, and that the
 // budget measures it often. The memory of a smaller attempt counts after its end.
 func (e *Entry) isLarge() bool {
+	// A process holds each variable twice, so the variables take half of held.
 	return e.changing >= largeChange || e.held/2 >= attempts.LargeWorkingCopyBytes
 }
 

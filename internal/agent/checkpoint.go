@@ -79,12 +79,12 @@ func (g *Agent) LoadCheckpointFiles(ctx context.Context, a *attempts.Attempt, in
 func (g *Agent) checkpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte, files *api.Manifest) (*api.CheckpointReply, error) {
 	for ctx.Err() == nil {
 		switch r := g.askCheckpoint(ctx, a, input, data, files); {
-		case r == nil:
+		case r == nil: // ctx has ended
 		case r.Error != nil:
 			return r, &CheckpointError{r.Error.Code, r.Error.Message}
 		case r.Wait <= 0:
 			return r, nil
-		default:
+		default: // the leader has done nothing, and asks for a new request after r.Wait
 			select {
 			case <-time.After(time.Duration(r.Wait)):
 			case <-ctx.Done():

@@ -57,7 +57,8 @@ func DescribeShortage(err error) string {
 	return ""
 }
 
-// WorkingCopyShortage is like DescribeShortage, for api.Complete.Shortage.
+// WorkingCopyShortage returns the reason why the working copies of a loop do not fit into this
+// worker, for api.Complete.Shortage. It returns "" unless err is a *headroom.Error.
 func (g *Agent) WorkingCopyShortage(err error) string {
 	e, isRefusal := errors.AsType[*headroom.Error](err)
 	_, isOversized := errors.AsType[oversized](err)
@@ -93,6 +94,7 @@ func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespac
 				checked = held
 			}
 		}
+		// IsCrowded means that other attempts will free the missing memory.
 		neverFits := headroom.IsRefusal(err) && !g.IsCrowded(ns, err)
 		if (transfer.IsLost(err) || neverFits) && g.refuseWaiting(ns, key, m, err) {
 			delay = TransferDelayMin
@@ -119,6 +121,7 @@ func (g *Agent) refuseWaiting(ns *attempts.CachedNamespace, key string, m *chunk
 	defer g.mu.Unlock()
 	for a := ns.WaitingFor(key, m); a != nil; a = ns.WaitingFor(key, m) {
 		if why := DescribeShortage(err); why != "" {
+			// UNFIT uses no retry.
 			g.endUnstarted(a, api.Ending_UNFIT, "limit", advice.Join(why+" on worker "+g.cfg.ID, ShortageAdvice))
 		} else {
 			g.refuse(a, fmt.Sprintf("cannot fetch %s of namespace %s: %v", key, ns.Name, err))

@@ -9,8 +9,8 @@ import (
 )
 
 // leaderTimeout limits the last wait of an agent whose time for draining is over. The agent then
-// waits for reports that are nearly ready (see Hold), for a leader, and for uploads. It covers an
-// election.
+// waits for reports that are nearly ready (counted by Hold), for a leader, and for uploads. It
+// covers an election.
 const leaderTimeout = 2 * time.Second
 
 // HandOverTime is the longest time that Run needs after Config.DrainTimeout and Config.Grace.
@@ -56,8 +56,8 @@ func (g *Agent) canHandOver() bool {
 }
 
 // returnUnfinished ends the running attempts and gives them back, which counts as neither a failure
-// nor a loss. It skips the attempts of an Interrupter: they have ignored the interruption, and may
-// still have effects.
+// nor a loss. It skips the attempts of an executor that implements Interrupter, because these
+// attempts have ignored the interruption, and may still have effects.
 func (g *Agent) returnUnfinished() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -78,8 +78,9 @@ func (g *Agent) beginDrain() {
 	g.ReturnWaiting()
 }
 
-// dropWorkingCopies makes a draining agent return the attempts that continue its working copies
-// too.
+// dropWorkingCopies gives up the working copies, the rounds that loops have not stored. Until then,
+// a draining agent still runs the attempts that continue them. From now on it returns these
+// attempts.
 func (g *Agent) dropWorkingCopies() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

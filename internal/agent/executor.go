@@ -36,7 +36,8 @@ type Service interface {
 	// Run maintains the resources. When the agent has drained, ctx ends, and Run releases them and
 	// returns.
 	Run(ctx context.Context)
-	// Tick is called regularly, see TickInterval.
+	// Tick is called regularly: every TickInterval, or less often on an idle worker and in a large
+	// farm.
 	Tick(now time.Time)
 }
 

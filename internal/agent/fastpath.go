@@ -16,7 +16,8 @@ import (
 // Attacher is an executor that can move the arguments of messages into chunks. The agent needs one
 // for the messages that the fast path has not delivered, whichever executor has sent them.
 type Attacher interface {
-	// Attach is an attempts.AttachFunc. The agent does not hold the lock.
+	// Attach moves the arguments of the largest messages into chunks, until the subtasks have at
+	// most the given number of bytes. The agent does not hold the lock.
 	Attach(subtasks []*api.Submit, bytes int) ([]chunk.Chunk, error)
 }
 

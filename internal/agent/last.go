@@ -21,8 +21,9 @@ func (g *Agent) StartNoMore() {
 	g.followLast()
 }
 
-// followLast ends Run when the leader has answered the report of the last attempt. A drain would
-// give a large upload or an election only a limited time.
+// followLast lets Run end after StartNoMore, once no attempt runs and the leader has answered all
+// reports. Run does not drain earlier, because a drain would give a large upload or an election
+// only a limited time.
 func (g *Agent) followLast() {
 	if g.lastBegun && g.idle() && g.tracker.Count(attempts.Reported) == 0 {
 		signal(g.lastEnded)

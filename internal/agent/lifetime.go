@@ -30,7 +30,7 @@ func (g *Agent) lifetime() int64 {
 	if g.cfg.Ends.IsZero() {
 		return 0
 	}
-	return int64(max(time.Until(g.cfg.Ends), 1))
+	return int64(max(time.Until(g.cfg.Ends), 1)) // 0 would mean no limit
 }
 
 // outlasts reports whether an attempt has a stated duration that reaches beyond Config.Ends. The
@@ -43,6 +43,8 @@ func (g *Agent) outlasts(a *attempts.Attempt) bool {
 // can change meanwhile.
 func (g *Agent) waitWithinDrain(done func() bool) (ok bool) {
 	var limit time.Time // as the last check has seen it
+	// Each pass waits until the last seen limit. The first pass has the zero limit, and only reads
+	// the real one.
 	for changed := true; changed && !ok; {
 		g.waitUntil(time.Until(limit), func() bool {
 			current := g.drainEnds

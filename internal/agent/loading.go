@@ -50,6 +50,7 @@ func (g *Agent) IsCrowded(own *attempts.CachedNamespace, err error) bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	// Unfinished loads and the attempts of other namespaces will free these bytes.
 	return g.loads.arriving.Load()+g.tracker.BusyBytes(own) > e.Missing
 }
 
@@ -73,7 +74,7 @@ func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[s
 	}
 	l := load{agent: g, attempt: a, items: map[string]*attempts.LargeItem{}, stop: stop}
 	for key, x := range items {
-		if x.Chunks() == nil {
+		if x.Chunks() == nil { // not downloaded yet
 			l.items[key] = x
 			l.bytes += int64(x.Size())
 		}
@@ -92,7 +93,7 @@ func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[s
 		if err == nil || transfer.IsLost(err) || headroom.IsRefusal(err) || stop() {
 			return err
 		}
-		if a.IsRead() {
+		if a.IsRead() { // the farm may no longer have the chunks of the version that the read needs
 			return fmt.Errorf("%w: %w", ErrReadAgain, err)
 		}
 		g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", a.Namespace.Name, "error", err, "retry_in", delay)
@@ -170,7 +171,7 @@ func (l load) fetch(ctx context.Context) error {
 		laterBytes -= int64(l.items[key].Size())
 		chunks, err := l.download(ctx, l.items[key], count)
 		if refusal, ok := errors.AsType[*headroom.Error](err); ok {
-			refusal.Missing += laterBytes
+			refusal.Missing += laterBytes // the remaining items need memory too
 		}
 		if err != nil {
 			return fmt.Errorf("cannot fetch %s of namespace %s: %w", key, l.attempt.Namespace.Name, err)

@@ -17,7 +17,7 @@ func (g *Agent) hear(m *api.ToWorker, now time.Time) {
 	for _, i := range m.Instructions {
 		switch do := i.Do.(type) {
 		case *api.Instruction_Welcome:
-			g.patience = 0
+			g.patience = 0 // a new stream has no patience until its leader confirms one
 		case *api.Instruction_Patience:
 			g.patience = time.Duration(do.Patience)
 		}

@@ -36,8 +36,8 @@ func (g *Agent) returnPooled(now time.Time) {
 	}
 }
 
-// PoolMemory returns the bytes of the offer that the attempts in ordinary slots leave to pools.
-// These attempts count with their requirements or their measured use, whichever is more. The
+// PoolMemory returns the bytes of the worker's offer that are left for pools. It subtracts the
+// attempts in ordinary slots, with their requirements or their measured use, whichever is more. The
 // argument pooled is the part of the worker's measured use that belongs to pools.
 func (g *Agent) PoolMemory(offered, pooled int64) int64 {
 	return offered - max(g.bookings.sum.Asked().Memory, g.use.GetMemory()-pooled)

@@ -26,8 +26,8 @@ const (
 // productCache keeps the products of earlier jobs that many attempts need: the pages in which the
 // leader sends them, and the results that are stored in chunks. It is safe for concurrent use.
 type productCache struct {
-	inUse *semaphore.Weighted // see productUseBytes
-	asked *semaphore.Weighted // see mapjob.MaxPageRequests
+	inUse *semaphore.Weighted // bytes of large results in use, up to productUseBytes
+	asked *semaphore.Weighted // unanswered requests for pages, up to mapjob.MaxPageRequests
 
 	mu      sync.Mutex
 	entries map[any]*productEntry
@@ -85,7 +85,7 @@ func (c *productCache) entry(key any) *productEntry {
 func (c *productCache) count(key any, e *productEntry, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.remove(key) // after a slow load it can have another entry, or none
+	c.remove(key) // during a slow load, the key can have lost its entry or got another one
 	e.bytes, e.lastUse = bytes, time.Now()
 	c.entries[key], c.bytes = e, c.bytes+bytes
 	if c.bytes <= productCacheBytes {

@@ -82,7 +82,8 @@ func productOf(a *attempts.Attempt, job string, position uint64, r *api.ProductR
 	if want.Files {
 		p.Files = r.Files
 	}
-	isHere := a.Assign.Folder != "" // files then stay in the folder of the client
+	// The stage runs with --here, so files stay in the folder of the client.
+	isHere := a.Assign.Folder != ""
 	switch {
 	case p.Missing != "":
 		const text = "the result of input %d of job %s has no JSON, because %s: let its function return less, or plain data"
@@ -112,7 +113,7 @@ func (g *Agent) withResults(ctx context.Context, feed *api.Feed, r *api.ProductR
 	defer g.products.inUse.Release(weight)
 	load := func() (*api.Outcome, int64, error) {
 		o, err := g.downloadResults(ctx, r.LargeResult)
-		if headroom.IsRefusal(err) {
+		if headroom.IsRefusal(err) { // empty the cache, and try once more
 			g.products.dropUnusedSince(time.Now())
 			o, err = g.downloadResults(ctx, r.LargeResult)
 		}
@@ -120,7 +121,7 @@ func (g *Agent) withResults(ctx context.Context, feed *api.Feed, r *api.ProductR
 	}
 	var results *api.Outcome
 	var err error
-	if r.Partial || feed.Shared {
+	if r.Partial || feed.Shared { // other inputs need the same large result
 		results, err = cached(ctx, g.products, largeResultKey(r.LargeResult.Hashes), load)
 	} else {
 		results, _, err = load()
@@ -177,7 +178,7 @@ func (g *Agent) productPage(ctx context.Context, a *attempts.Attempt, index int,
 		return reply, int64(proto.Size(reply) + rangeOverhead*len(reply.GetProducts())), err
 	}
 	feed := a.Assign.Feeds[index]
-	if !feed.Shared {
+	if !feed.Shared { // only the pages of a shared feed serve other attempts too
 		reply, _, err := load()
 		return reply.GetProducts(), err
 	}
@@ -223,7 +224,7 @@ func (g *Agent) askForPage(ctx context.Context, q *api.ProductRequest) (*api.Pro
 	g.mu.Unlock()
 	select {
 	case reply := <-call.replies:
-		if len(reply.Products) == 0 {
+		if len(reply.Products) == 0 { // the leader's answer if it does not know the attempt
 			return nil, errNotHeld
 		}
 		return reply, nil

@@ -23,7 +23,8 @@ const copiesPart = 4
 // read that has had to wait can ask for chunks that will never come.
 var ErrReadAgain = errors.New("the worker cannot get this version of the object")
 
-// readSlots returns api.Hello.ReadSlots. The caller must hold the lock.
+// readSlots returns the number of reads that the worker announces in its Hello. It is 0 if the
+// worker cannot run reads. The caller must hold the lock.
 func (g *Agent) readSlots() uint32 {
 	if g.executors[kinds.Program] == nil || g.cfg.Chunks == nil || g.cfg.IsLast != nil {
 		return 0
@@ -36,7 +37,7 @@ func (g *Agent) startReads() {
 	if !g.tracker.HasReads() {
 		return
 	}
-	if g.blocked {
+	if g.blocked { // an attempt waits for resources, which abandoned reads may hold
 		g.tracker.ReleaseUnitsOfReads()
 	}
 	now := time.Now()
@@ -70,6 +71,7 @@ func (g *Agent) startRead(a *attempts.Attempt) attempts.Execution {
 		a.HoldsUnits = true
 		g.bookings.book(a)
 	} else if !requirement.None() {
+		// Granted returns this grant, but the sum of the bookings does not count it.
 		g.bookings.grants[a] = Grant{Amounts: requirement}
 	}
 	x.Start(a)
@@ -86,8 +88,8 @@ func (g *Agent) finishRead(a *attempts.Attempt, r attempts.Report) {
 	g.tracker.FinishRead(a, r)
 }
 
-// fetchForReads is fetchLargeItems for a copy. After an error the leader sends the reads again,
-// with the present version of the namespace.
+// fetchForReads is fetchLargeItems for the copy of a namespace on which reads run. After an error
+// the leader sends the reads again, with the present version of the namespace.
 func (g *Agent) fetchForReads(ctx context.Context, ns *attempts.CachedNamespace) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

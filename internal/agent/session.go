@@ -25,7 +25,7 @@ func (g session) Connected() *api.Hello {
 	h.Offers = g.bookings.message()
 	g.tracker.FillHello(h)
 	h.Patience = int64(g.cfg.Patience)
-	h.Paced = true
+	h.Paced = true // a leader of release 0.11 sends a new pace only with this flag
 	h.ReadSlots = g.readSlots()
 	h.Host = g.cfg.Host
 	h.Lifetime, g.endMoved = g.lifetime(), false
@@ -106,6 +106,7 @@ func (g *Agent) resume(w *api.Welcome) {
 	}
 }
 
+// setPace adopts the lease and the interval of heartbeats that the leader has set.
 func (g *Agent) setPace(w *api.Welcome) {
 	g.lease, g.ticker.slowness = time.Duration(w.Lease), leaderstream.Slowness(time.Duration(w.Beat))
 }

@@ -15,15 +15,15 @@ import (
 // there are free slots. An executor calls it when it has freed a slot or can start attempts again.
 // The caller must hold the lock.
 func (g *Agent) Dispatch() {
-	g.tracker.Evict(g.cfg.CacheBytes)
+	g.tracker.Evict(g.cfg.CacheBytes) // fits the namespaces into the cache
 	g.followLoan()
-	g.evict()
-	g.startReads() // first, because the end of their turn lets a call start
+	g.evict()      // fits the processes and the cache into the memory budget
+	g.startReads() // first, because a call of an object waits for the end of its reads' turn
 	g.startAttempts()
 	for _, p := range g.tracker.Pools() {
 		g.startPooled(p)
 	}
-	g.startReads() // the start of a call permits the next turn
+	g.startReads() // again, because the start of a call permits the reads' next turn
 	g.followLast()
 	g.signalUploads()
 	g.signalDrain()
@@ -40,6 +40,8 @@ func (g *Agent) freeSlots() int { return g.cfg.Slots - g.withheld - (g.running -
 // reserves these resources and a slot, so that later attempts overtake it only if they cannot delay
 // it.
 func (g *Agent) startAttempts() {
+	// passed has the attempts that go back into the queue, and unready the kinds whose executors
+	// cannot start attempts now. claims has the attempts that reserve a slot and resources.
 	passed, unready := make([]*attempts.Attempt, 0, 4), make([]kinds.Name, 0, 4) // small enough for the stack
 	claims := make([]*attempts.Attempt, 0, 4)
 	for len(claims) < g.freeSlots() && len(unready) < len(g.executors) {
@@ -52,7 +54,7 @@ func (g *Agent) startAttempts() {
 			continue
 		}
 		switch e := g.executorFor(a); {
-		case e == nil:
+		case e == nil: // executorFor has returned or failed the attempt
 		case slices.Contains(unready, e.Kind()):
 			passed = append(passed, a)
 		case !g.bookings.fits(a):
@@ -91,7 +93,7 @@ func (g *Agent) executorFor(a *attempts.Attempt) Executor {
 // occupy gives an attempt its slot and its resources.
 func (g *Agent) occupy(a *attempts.Attempt) {
 	g.running++
-	if a.Pooled {
+	if a.Pooled { // it uses a slot of its deployment, and books nothing
 		g.pooled++
 	} else {
 		g.bookings.book(a)
@@ -161,7 +163,7 @@ func (g *Agent) Unstart(a *attempts.Attempt) {
 }
 
 // Encoded is like Unstart, for an attempt whose process has run no code, and has only encoded the
-// changes of a working copy. See attempts.Tracker.Encoded.
+// changes of a working copy. The tracker adds these changes to the working copy.
 func (g *Agent) Encoded(a *attempts.Attempt, process attempts.Process, changes attempts.ItemDelta) {
 	g.vacate(a)
 	g.tracker.Encoded(a, process, changes, time.Now())
@@ -170,7 +172,7 @@ func (g *Agent) Encoded(a *attempts.Attempt, process attempts.Process, changes a
 // ReturnWaiting gives all attempts that have not started back to the leader. The caller must hold
 // the lock.
 func (g *Agent) ReturnWaiting() {
-	g.tracker.ReturnWaiting(time.Time{})
+	g.tracker.ReturnWaiting(time.Time{}) // the zero time means all
 	for _, p := range g.tracker.Pools() {
 		g.tracker.ReturnWaitingIn(p, time.Time{})
 	}

@@ -35,7 +35,7 @@ func (g *Agent) runTicks(ctx context.Context) {
 // tickPause returns the time between two ticks. Ticks send output and progress, so in a farm with
 // many workers they slow down like heartbeats. The caller must hold the lock.
 func (g *Agent) tickPause() time.Duration {
-	pause := min(TickInterval, g.cfg.ReturnAfter/2+1)
+	pause := min(TickInterval, g.cfg.ReturnAfter/2+1) // the 1 keeps the pause positive
 	switch held := g.tracker.Len(); {
 	case held > g.running: // an attempt may wait for a slot
 		return pause

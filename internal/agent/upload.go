@@ -70,11 +70,13 @@ func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
 	for i, a := range group {
 		g.mu.Lock()
 		up := a.Upload()
-		carried := a.CanCarry(g.maxBundle) && !g.tracker.Draining // a drain waits longer for uploads than for reports
+		// A small bundle can travel in the report. A draining agent uploads it instead, because a
+		// drain waits longer for uploads than for reports.
+		carried := a.CanCarry(g.maxBundle) && !g.tracker.Draining
 		g.mu.Unlock()
 		errs[i] = u.AddChunks(up.Chunks...)
 		switch {
-		case errs[i] != nil:
+		case errs[i] != nil: // handled below
 		case carried:
 			files[i], errs[i] = g.carry(a, up.Files)
 		case up.Files != nil:

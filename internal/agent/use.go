@@ -36,14 +36,15 @@ func (g *Agent) SetUseOf(kind kinds.Name, millicpus uint32, memory int64) {
 	}
 }
 
-// SetBookedUse records what the running attempts of a kind use of their requests for memory. The
-// caller must hold the lock.
+// SetBookedUse records how much of their requested memory the running attempts of a kind really
+// use. The caller must hold the lock.
 func (g *Agent) SetBookedUse(kind kinds.Name, use attempts.BookedUse) {
 	old, sum := g.booked[kind], &g.tracker.Booked
 	g.booked[kind] = use
 	sum.Foreign += use.Foreign - old.Foreign
 	sum.Rounds += use.Rounds - old.Rounds
-	if use.Foreign > old.Foreign { // working copies may have to make room
+	// Tasks outside store intervals use more, so working copies may have to make room.
+	if use.Foreign > old.Foreign {
 		g.Dispatch()
 	}
 }
@@ -66,15 +67,17 @@ func noticeable(told, is, least int64) bool {
 	return max(is-told, told-is) > max(told/10, least) || is == 0 && told != 0
 }
 
-// MustCollect is attempts.Tracker.MustCollect. The caller must hold the lock.
+// MustCollect reports whether the process of an attempt must collect its garbage after the task,
+// and measure itself. The caller must hold the lock.
 func (g *Agent) MustCollect(a *attempts.Attempt) bool { return g.tracker.MustCollect(a) }
 
-// HasRoomForStatefulProcess is attempts.Tracker.HasRoomForStatefulProcess. The caller must hold the
-// lock.
+// HasRoomForStatefulProcess reports whether a further small working copy can have a process of its
+// own. The caller must hold the lock.
 func (g *Agent) HasRoomForStatefulProcess() bool { return g.tracker.HasRoomForStatefulProcess() }
 
-// followLoan adjusts the memory limit of the worker's own process by the memory that it borrows
-// from the offer for working copies, see attempts.Tracker.Loan. The caller must hold the lock.
+// followLoan adjusts the memory limit of the worker's own process to its loan. The loan is the
+// memory that this process borrows for working copies from the memory offered to tasks. The caller
+// must hold the lock.
 func (g *Agent) followLoan() {
 	if loan := g.tracker.Loan(); loan != g.loan {
 		memory.Borrow(loan - g.loan)

@@ -48,9 +48,11 @@ type Attempt struct {
 	Started   time.Time
 	Base      uint64 // version of the namespace before the attempt; for a transaction, the sum of its versions
 
-	Pooled      bool // it uses a slot of its deployment, see Pool
+	Pooled      bool // it uses one of the slots that its deployment has for itself
 	LacksMemory bool // the worker has refused it memory, so its task will probably start again
-	NeedsStores bool // its code can wait, import namespaces or save checkpoints that must last, see MustCheckCode
+	// NeedsStores means that the code can wait, import namespaces or save checkpoints that must
+	// last. Its loop must then store each round.
+	NeedsStores bool
 	HoldsUnits  bool // it is a read that has booked a counted resource; the agent sets this
 
 	// OnFastPath means that the tracker has created the attempt for one superstep, and that the
@@ -74,7 +76,7 @@ type Attempt struct {
 	report           Report
 	undo             *ItemDelta // restores the namespace to Base; nil if nothing changed
 	position         uint64     // position among all arrivals and reports
-	inStep           bool       // its task belongs to a step; this outlasts Assign
+	inStep           bool       // its task belongs to a step; this stays when Finish clears Assign
 	urgent           bool       // the report does not wait for others
 	sent             bool       // the report was sent on this stream
 	uploaded         bool       // the cluster has the chunks
@@ -89,16 +91,17 @@ type Attempt struct {
 	abandonment
 	storeIntervalPlace
 	mayRepeat  bool  // its loop has store intervals, although the attempt can be an ordinary one
-	storeBytes int64 // its part of workingCopyMemory.storeBytes
+	storeBytes int64 // bytes that it has reserved to pass its variables through the worker
 	// Lender is set for a read during which the calls of its object wait. It is the namespace of
 	// these calls, whose decoded fields the read can then use.
 	Lender *CachedNamespace
 
 	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot
-	follower *Attempt  // transaction that waits for this one, see series.go
+	follower *Attempt  // transaction that waits for this attempt, and starts with its namespaces
 	pinned   bool      // it reads an earlier version of its namespaces, so it is in no series
-	// The report has an upload. The follower waits for the leader's answer, because its report must
-	// not overtake this one, and it gets large values from the farm.
+	// waitsForCommit means that the report has an upload. The follower then waits for the leader's
+	// answer, because its report must not overtake this one, and it gets large values from the
+	// farm.
 	waitsForCommit bool
 }
 
@@ -123,7 +126,7 @@ type Report struct {
 	FileEntries []bundle.Entry // of Files; only in a step
 
 	// In a store interval, an executor with processes names the process in which a successful
-	// attempt has run. Kept means that this process has not encoded the changes, see
+	// attempt has run. Kept means that this process has not encoded the changes, which needs
 	// Attempt.MayKeep.
 	Process Process
 	Kept    bool

@@ -28,12 +28,15 @@ func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *ap
 	case a.OnFastPath:
 		answer(a.keepCheckpoint(input, data, files))
 		return c
+	// The attempt loads a checkpoint, but its task has never saved one.
 	case len(data) == 0 && !a.Assign.HasCheckpoint && !a.saves:
 		answer(&api.CheckpointReply{})
 		return c
 	}
 	a.saves = a.saves || len(data) > 0
-	t.lastCheckpointCall++ // not a number of the attempt, because the worker can return an attempt and get it again
+	// The tracker numbers the requests, and not the attempt, because the worker can return an
+	// attempt and get it again.
+	t.lastCheckpointCall++
 	c.Request = &api.CheckpointRequest{Number: t.lastCheckpointCall, Task: a.Task, Attempt: a.Number, Input: input, Epoch: a.Assign.Epoch, Base: a.Base,
 		Basis: basisOf(a.Assign), Data: data, Files: files, KnowsFiles: true}
 	t.checkpointCalls = append(t.checkpointCalls, c)
@@ -62,7 +65,7 @@ func (t *Tracker) Withdraw(c *CheckpointCall) {
 	t.checkpointCalls = slices.DeleteFunc(t.checkpointCalls, func(x *CheckpointCall) bool { return x == c })
 }
 
-// answerCall passes a reply to its call.
+// answerCheckpoint passes a reply to its call.
 func (t *Tracker) answerCheckpoint(r *api.CheckpointReply) {
 	if i := slices.IndexFunc(t.checkpointCalls, func(c *CheckpointCall) bool { return c.Request.Number == r.GetNumber() }); i >= 0 {
 		c := t.checkpointCalls[i]
@@ -71,7 +74,7 @@ func (t *Tracker) answerCheckpoint(r *api.CheckpointReply) {
 	}
 }
 
-// endCalls answers the calls of an attempt that no longer runs.
+// endCheckpointCalls answers the calls of an attempt that no longer runs.
 func (t *Tracker) endCheckpointCalls(a *Attempt) {
 	for _, c := range slices.Clone(t.checkpointCalls) {
 		if c.attempt == a {
@@ -82,10 +85,12 @@ func (t *Tracker) endCheckpointCalls(a *Attempt) {
 }
 
 // basisOf returns a hash of the parts of an assignment that can differ between the attempts of a
-// task: its imports and the results of its dependencies. The scheduler adds a namespace that the
-// worker keeps, and the content versions of a transaction that it has assigned in advance. In a
-// store interval the version does not identify the namespace, so the hash includes the working
-// copy.
+// task: its imports and the results of its dependencies. The scheduler accepts a checkpoint
+// together with this hash.
+//
+// The scheduler itself adds the version of a namespace that the worker keeps, and the content
+// versions of a transaction that it has assigned in advance. In a store interval the version does
+// not identify the content of the namespace, so the hash includes the place in the working copy.
 func basisOf(in *api.Assign) []byte {
 	interval := in.Step.GetStretch()
 	if in.Shared == nil && len(in.After) == 0 && interval == 0 {
@@ -93,6 +98,7 @@ func basisOf(in *api.Assign) []byte {
 	}
 	h := sha256.New()
 	if interval != 0 {
+		// Draft counts the earlier tasks in the working copy.
 		h.Write(wire.AppendUint(wire.AppendUint(nil, interval), in.Step.Draft))
 	}
 	for _, d := range in.After {

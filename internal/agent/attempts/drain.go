@@ -3,7 +3,8 @@ package attempts
 // A loop stores after its present round when one of its workers drains. Until then, the worker runs
 // the tasks that continue its working copies, because no other worker can.
 
-// staysInDrain reports whether a draining worker runs an attempt that has not started.
+// staysInDrain reports whether a draining worker runs an attempt that has not started. It does so
+// if earlier tasks have succeeded in the attempt's working copy.
 func (t *Tracker) staysInDrain(a *Attempt) bool { return a.workingCopy > 0 && !t.DropsWorkingCopies }
 
 // HasWorkingCopies reports whether a loop would lose rounds if the worker ended now, and can store

@@ -31,9 +31,9 @@ import (
 // fastPaths is the part of a Tracker that runs the fast path.
 type fastPaths struct {
 	byNumber map[uint64]*fastPath
-	calls    int              // waiting and running ones; Tracker.attempts lacks them
+	calls    int              // number of waiting and running calls, which are not in Tracker.attempts
 	stream   uint64           // counts the streams
-	pieces   superstep.Joiner // of the present stream
+	pieces   superstep.Joiner // joins the pieces of a batch on the present stream
 }
 
 // fastPath is this worker's share of one run on the fast path. It exists for as long as it has a
@@ -74,10 +74,10 @@ func (s *fastPath) hasBegun() bool { return s.byPosition != nil }
 
 // member is a namespace on the fast path.
 type member struct {
-	fastPath *fastPath
-	ns       *CachedNamespace
-	position int
-	templates
+	fastPath  *fastPath
+	ns        *CachedNamespace
+	position  int
+	templates // the assignment and the work that its calls reuse
 
 	call     *Attempt // nil between two supersteps
 	reporter *Attempt // the reporting task, if it has arrived during a call
@@ -87,7 +87,7 @@ type member struct {
 	report Report   // of the part, or of the call that has failed
 	files  []Report // of the direct messages that have created files
 	failed bool
-	voted  bool
+	voted  bool // a call has called farm.VoteToStop
 
 	// These fields describe the last superstep.
 	inbox          []superstep.DirectMessage
@@ -105,7 +105,7 @@ const openingWait = 5 * time.Second
 // openingTime returns openingWait if a task that opens a run is next in the namespace, and
 // otherwise 0.
 func (ns *CachedNamespace) openingTime() time.Duration {
-	if len(ns.queue) > 0 && ns.queue[0].opens != 0 {
+	if len(ns.queue) > 0 && ns.queue[0].opens != 0 { // it is the number of the run to open
 		return openingWait
 	}
 	return 0
@@ -138,6 +138,7 @@ func (a *Attempt) reportWithoutCode() Report {
 // keepStatefulProcess completes the report of an attempt that has needed no process.
 func (a *Attempt) keepStatefulProcess(r *Report) {
 	r.Process, r.Kept = a.StatefulProcess(), a.StatefulProcess() != nil
+	// The process is unchanged, so its last measurements still hold.
 	r.Held, r.Resident = a.Namespace.memory.held, a.Namespace.memory.resident
 }
 
@@ -152,6 +153,7 @@ func (t *Tracker) gather(s *fastPath, b *superstep.Batch) bool {
 			return false
 		}
 		m := ns.fastPathMember
+		// The conversion also rejects a negative position.
 		isInGroup := uint(m.position) < uint(len(place.Group)) && place.Group[m.position] == name
 		hasSamePlace := len(m.part.Step.Group) == len(place.Group) && m.part.Step.Round == b.Round
 		if !isInGroup || !hasSamePlace || byPosition[m.position] != nil {
@@ -182,7 +184,7 @@ func (t *Tracker) meetFastPath(m *member) {
 		t.loseMember(m, "a task has come before the report of a sprint")
 		return
 	}
-	t.leaveFastPath(m) // the loop has done without the fast-path run
+	t.leaveFastPath(m) // no superstep has run, so the working copy stays valid
 }
 
 // loseMember gives up the working copy of a member. While supersteps run, the other members depend

@@ -42,10 +42,12 @@ func templatesOf(in *api.Assign, work *api.Work) templates {
 	place := in.Step
 	// These fields describe only the opening task, not the calls.
 	in.Work, in.Load, in.Order, in.HasCheckpoint, in.OtherCode = nil, nil, 0, false, ""
-	in.Step = nil // a copy of the group for each member would take quadratic time
+	// Keep Step out of the clone, because a copy of the group for each member would take quadratic
+	// time.
+	in.Step = nil
 	message := proto.CloneOf(in)
 	in.Step, message.Step = place, place
-	message.After, message.Left = nil, 0
+	message.After, message.Left = nil, 0 // a message has no dependencies and no deadline
 	if attached := message.Attached; attached != nil {
 		attached.Input, attached.PlainInput = nil, nil
 	}
@@ -56,7 +58,7 @@ func templatesOf(in *api.Assign, work *api.Work) templates {
 	p.messageWork = &api.Work{IsMessage: true, Args: work.Args, FileAttributes: work.FileAttributes, DefaultEngine: work.DefaultEngine}
 	p.messageWork.KeepFiles, p.messageWork.KeepFailedFiles = work.KeepFiles, work.KeepFailedFiles
 	p.messageWork.Leftovers = work.Leftovers
-	place.OpensSprint = 0
+	place.OpensSprint = 0 // the calls do not open a run
 	return p
 }
 
@@ -80,6 +82,7 @@ func (t *Tracker) queueCall(m *member) {
 	// As for the tasks of the loop, FallsBack decides whether the working copy survives a removal
 	// of its namespace.
 	a.mayRemove = m.part.Step.FallsBack
+	// A call is always a first attempt.
 	a.Number, a.storeInterval, a.workingCopy = 1, ns.workingCopy.storeInterval, ns.workingCopy.tasks
 	if at.Superstep == 0 {
 		a.Task, a.Assign, a.Work = m.partID(at.Round), m.part, m.partWork
@@ -180,12 +183,13 @@ func (m *member) record(a *Attempt, r Report) {
 	isPart := s.at.Superstep == 0
 	m.usage.Cpu += r.Usage.GetCpu()
 	m.usage.PeakMemory = max(m.usage.PeakMemory, r.Usage.GetPeakMemory())
+	// Of the values, the loop history gets only the value of the part at position 0.
 	m.callOutputs.add(r.Outcome, isPart && m.position == 0 && r.Ending == api.Ending_SUCCESS)
 	if !isPart {
 		m.begun += 1 + a.FurtherBegun
 		m.numbered += uint64(1 + a.FurtherBegun)
 	}
-	if a.spoilsWorkingCopy(&r) { // the working copy is lost, see finishInWorkingCopy
+	if a.spoilsWorkingCopy(&r) { // finishInWorkingCopy has given up the working copy
 		if !isPart {
 			m.nameDirectMessage(r.Complete, &m.inbox[m.begun-1])
 		}
@@ -210,7 +214,7 @@ func (m *member) record(a *Attempt, r Report) {
 	}
 	r.Submits = nil
 	m.report = r
-	if r.Files != nil || r.Complete.Files != nil {
+	if r.Files != nil || r.Complete.Files != nil { // files end the run after this round
 		s.exitWith(superstep.AfterRound)
 	}
 }

@@ -18,7 +18,8 @@ func (m *member) keepFiles(r *Report) {
 		return
 	}
 	last := len(m.files) - 1
-	if last >= 0 && bytes.Equal(m.files[last].Outcome.GetFileNames(), r.Outcome.GetFileNames()) { // it replaces all of them
+	// Equal hashes of the names mean that this message replaces all files of the previous one.
+	if last >= 0 && bytes.Equal(m.files[last].Outcome.GetFileNames(), r.Outcome.GetFileNames()) {
 		m.files[last].release()
 		m.files = m.files[:last]
 	}

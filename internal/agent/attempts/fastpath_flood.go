@@ -49,7 +49,7 @@ func (s *fastPath) refuseFlood(r *Report) {
 // "".
 func (c *sentCounts) add(subtasks []*api.Submit, members []*member) string {
 	c.all += len(subtasks)
-	if c.all <= superstep.MaxReceived {
+	if c.all <= superstep.MaxReceived { // no receiver can be full yet
 		return ""
 	}
 	if c.byReceiver == nil {

@@ -60,10 +60,11 @@ func (p *templates) isDirectMessage(x *api.Submit) bool {
 	return x.Work != nil && !hasOptions(x) && isPlainMessage(x.Work) && p.runsLikePart(x)
 }
 
-// runsLikePart reports whether a message needs the code and the worker of the parts, and no ID of
-// its own.
+// runsLikePart reports whether a message can run with the code, the grants and the files of the
+// loop's parts. Its ID must also begin with the loop's ID, because the call replaces it.
 func (p *templates) runsLikePart(x *api.Submit) bool {
 	for _, need := range x.Needs {
+		// A need for a feature level does not keep a message from the fast path.
 		if !kinds.IsLevel(need) && !slices.Contains(p.part.Grants, need) {
 			return false
 		}
@@ -76,6 +77,7 @@ func (p *templates) runsLikePart(x *api.Submit) bool {
 
 // hasOptions reports whether a subtask sets any option that a direct message cannot express.
 func hasOptions(x *api.Submit) bool {
+	// The bitwise OR of numbers is 0 only if all of them are 0.
 	times := x.Timeout | x.Delay | x.Linger | x.Backoff | x.BackoffMax | x.Deadline | x.Within | x.At | x.Keep | x.Duration
 	numbers := x.RoomWait | x.RoomWaited | x.Memory | int64(x.Retries|x.Cpus) | int64(x.Priority|x.FailAfterLosses)
 	texts := len(x.Job) + len(x.Queue) + len(x.Key) + len(x.AfterWhen) + len(x.Trace) + len(x.ReuseJob) + len(x.Follows) + len(x.Step)

@@ -34,7 +34,8 @@ func hasText(o *api.Outcome) bool {
 	return len(o.GetStdout())+len(o.GetStderr())+len(o.GetNotice())+len(o.GetDiscarded()) > 0
 }
 
-// add adds the outcome of a call, which can be nil, if the loop history wants a part of it.
+// add records the outcome of a call, which can be nil, if it has text for the loop history. With
+// the flag withValue, it also records the beginning of the call's value.
 func (n *callOutputs) add(o *api.Outcome, withValue bool) {
 	withValue = withValue && len(o.GetValue())+len(o.GetValueShown()) > 0
 	if !withValue && !hasText(o) {
@@ -58,7 +59,7 @@ func (n *callOutputs) limit(bytes int) {
 	}
 }
 
-// all returns the call outputs. If some are missing, the first one says so.
+// all returns the call outputs. If older ones were dropped, it begins with a notice of that gap.
 func (n *callOutputs) all() [][]byte {
 	if !n.isCut {
 		return n.list

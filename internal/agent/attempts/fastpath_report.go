@@ -20,7 +20,7 @@ import (
 // superstep, and stands in for the call: it counts as started, and its cancellation stops the call.
 
 // ReportsFastPath reports whether the attempt reports a run of the fast path. Next returns such an
-// attempt only if its messages are too large for a report, see StartReport.
+// attempt only if its messages are too large for a report. The caller then uses StartReport.
 func (a *Attempt) ReportsFastPath() bool { return a.reports != 0 }
 
 // awaitCalls lets a reporting task that has just arrived wait for the call of its member, if there
@@ -48,7 +48,7 @@ func (t *Tracker) showCall(m *member) {
 // stopCalls handles the cancellation of a waiting task. If the task stands in for a call, stopCalls
 // stops that call and returns true.
 func (t *Tracker) stopCalls(a *Attempt) bool {
-	if a.reports == 0 {
+	if a.reports == 0 { // it reports no fast-path run
 		return false
 	}
 	m := a.Namespace.fastPathMember
@@ -66,16 +66,18 @@ func (m *member) isCancelled() bool {
 // followCancellation ends the call of a member whose reporting task is cancelled.
 func (t *Tracker) followCancellation(m *member) {
 	switch {
-	case m == nil || !m.isCancelled():
+	case m == nil || !m.isCancelled(): // nothing is cancelled
 	case m.call.State == Running:
 		m.call.execution.Cancel()
-	default:
+	default: // the call still waits for a slot
 		t.Return(m.reporter)
 		t.dropMember(m, "a task of the namespace was cancelled")
 	}
 }
 
-// admitReport is admit for a task that reports a fast-path run.
+// admitReport handles a task that reports a fast-path run, when that task is next in its namespace.
+// It returns true if the task needs a slot, to move large messages into chunks. Otherwise it ends
+// the task at once.
 func (t *Tracker) admitReport(a *Attempt) bool {
 	m := a.Namespace.fastPathMember
 	cause := t.whyLost(a)
@@ -93,7 +95,7 @@ func (t *Tracker) admitReport(a *Attempt) bool {
 	default:
 		t.endUnrun(a, t.takeReport(a))
 	}
-	if m != nil && m.ns.fastPathMember == m {
+	if m != nil && m.ns.fastPathMember == m { // takeReport has not taken the member out of the run
 		t.loseMember(m, "the sprint could not be reported")
 	}
 	return false
@@ -130,7 +132,7 @@ func (t *Tracker) takeReport(a *Attempt) Report {
 	m.report = Report{}
 	t.leaveFastPath(m)
 	r.Usage = &api.Usage{Cpu: m.usage.Cpu, PeakMemory: m.usage.PeakMemory}
-	if m.fastPath.unheard {
+	if m.fastPath.unheard { // the leader has not used the last answer, which had the call outputs
 		m.callOutputs.limit(maxReportedCallOutputBytes)
 		r.Notes = m.callOutputs.all()
 	}

@@ -15,7 +15,7 @@ import (
 // receivePiece handles a piece of a batch. It returns false if the batch is invalid.
 func (t *Tracker) receivePiece(p *api.WavePiece) bool {
 	whole, err := t.fastPaths.pieces.Add(p.GetData(), p.GetRest(), superstep.MaxBytes)
-	if whole == nil {
+	if whole == nil { // more pieces follow, or the piece is invalid
 		return err == nil
 	}
 	b, err := superstep.DecodeBatch(whole)
@@ -35,7 +35,7 @@ func (t *Tracker) followBatch(b *superstep.Batch) {
 		t.out.Answer(refusal.Encode())
 	case s != nil && b.Order == superstep.Abandon:
 		t.dropFastPath(s, "the leader has given up the sprint")
-	case isOver:
+	case isOver: // the run has ended, and the order needs no answer
 	case b.Order == superstep.End:
 		t.endFastPath(s, b)
 	default:
@@ -47,6 +47,7 @@ func (t *Tracker) followBatch(b *superstep.Batch) {
 // runSuperstep begins the superstep of a batch, unless that has happened.
 func (t *Tracker) runSuperstep(s *fastPath, b *superstep.Batch) {
 	switch {
+	// The superstep has already begun.
 	case b.Order == superstep.Repeat && s.hasBegun() && b.Place == s.at:
 	case !s.isFollowedBy(b): // a new leader can begin a fast-path run that its predecessor has run
 		t.loseFastPath(s, "the leader has sent a wave out of turn")
@@ -65,15 +66,15 @@ func (t *Tracker) runSuperstep(s *fastPath, b *superstep.Batch) {
 // for a superstep in which it has no calls, so the numbers of the supersteps can have gaps.
 func (s *fastPath) isFollowedBy(b *superstep.Batch) bool {
 	switch {
-	case s.busy > 0, s.exit.EndsSuperstep():
+	case s.busy > 0, s.exit.EndsSuperstep(): // the last superstep still runs, or has ended the run
 		return false
 	case b.Superstep == 0 && len(b.DirectMessages) > 0:
 		return false
 	case !s.hasBegun():
 		return b.Superstep == 0
-	case len(b.Members) > 0:
+	case len(b.Members) > 0: // only the first batch names the members
 		return false
-	case s.local > 0:
+	case s.local > 0: // local messages wait, so no superstep can be skipped
 		return b.Round == s.at.Round && b.Superstep == s.at.Superstep+1
 	case b.Superstep == 0:
 		return b.Round == s.at.Round+1 && s.exit == superstep.NoExit
@@ -96,7 +97,8 @@ func (t *Tracker) beginSuperstep(s *fastPath, b *superstep.Batch) {
 	s.forgetSuperstep()
 	for _, m := range s.members {
 		if b.Superstep == 0 {
-			m.report, m.voted = Report{}, false // it holds no files, which would have ended the run
+			// The old report needs no release, because files would have ended the run.
+			m.report, m.voted = Report{}, false
 		}
 		if b.Superstep == 0 || len(m.inbox) > 0 {
 			s.busy++
@@ -177,7 +179,7 @@ func (t *Tracker) answerIfDone(s *fastPath) {
 	switch {
 	case uint64(size) > s.room, max(len(outgoing), len(a.CallOutputs)) > superstep.MaxDirectMessages:
 		s.exitWith(superstep.FullSuperstep)
-	case t.Draining, t.shortageOf(t.workingCopies.open) != "":
+	case t.Draining, t.shortageOf(t.workingCopies.open) != "": // the loop must store
 		s.exitWith(superstep.AfterRound)
 	}
 	a.Exit = s.exit
@@ -202,11 +204,12 @@ func (t *Tracker) answer(s *fastPath, a *superstep.Answer) {
 // that no superstep has begun to deliver.
 func (t *Tracker) endFastPath(s *fastPath, b *superstep.Batch) {
 	isInRound := s.hasBegun() && b.Round == s.at.Round
+	// Unheard means that the leader has not used this worker's answer to the superstep.
 	hasAnswered := s.busy == 0 && !b.Unheard
 	isLastSuperstep := b.Superstep == s.at.Superstep && (hasAnswered || b.Unheard)
 	hasNoCalls := b.Superstep > s.at.Superstep && hasAnswered && s.local == 0 && !s.exit.EndsSuperstep()
 	switch {
-	case isInRound && isLastSuperstep:
+	case isInRound && isLastSuperstep: // all undelivered messages stay
 	case isInRound && hasNoCalls: // other workers have delivered its direct messages
 		s.forgetSuperstep()
 	default:

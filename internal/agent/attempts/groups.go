@@ -14,7 +14,7 @@ type groupSlots [round.GroupSlots][]string
 // left out.
 func (g *groupSlots) complete(p *api.StepPlace) {
 	switch {
-	case p == nil || p.GroupSlot >= round.GroupSlots:
+	case p == nil || p.GroupSlot >= round.GroupSlots: // no step, or no valid slot
 	case len(p.Group) > 0:
 		g[p.GroupSlot] = p.Group
 	default:

@@ -40,8 +40,8 @@ type lanes struct {
 	arrivals uint64 // of candidates
 
 	inStoreIntervals   int            // running attempts in the lanes of store intervals
-	outsideSteps       int            // running attempts of the ordinary lane that have come before the loops
-	nonLoopSlots       int            // according to the last non-loop task
+	outsideSteps       int            // running attempts of the ordinary lane that belong to no step
+	nonLoopSlots       int            // limit of running non-loop tasks, as the last one states it
 	nonLoopByNamespace map[string]int // non-loop tasks in any phase, by their namespaces; "" has the private ones
 }
 
@@ -125,7 +125,8 @@ func (l *lanes) roomFor(a *Attempt, slots int) int {
 	return room
 }
 
-// mayStart reports whether an attempt outside store intervals leaves the slots that loops keep.
+// mayStart reports whether an attempt outside store intervals can start without taking a slot that
+// loops keep.
 func (l *lanes) mayStart(a *Attempt, slots int) bool {
 	hasLimit := a.isNonLoopTask || a.Assign.StretchSlots > 0
 	return !hasLimit || l.roomFor(a, slots) > 0
@@ -162,7 +163,7 @@ func (t *Tracker) Next() *Attempt {
 			return nil
 		}
 		switch a := t.next(&c.queue); {
-		case a == nil:
+		case a == nil: // the lane had only outdated candidates, and is empty now
 		case a.InStoreInterval(), t.lanes.mayStart(a, t.slots):
 			return a
 		default:

@@ -19,11 +19,11 @@ import (
 type LargeItem struct {
 	manifest  chunk.Manifest
 	beginning []byte
-	chunks    atomic.Pointer[[]chunk.Chunk] // nil before SetChunks, and after Tracker.shed
+	chunks    atomic.Pointer[[]chunk.Chunk] // nil before SetChunks, or freed to save memory
 	inherited []bool                        // for each chunk: whether the base of the patch had it; nil without a patch
 
-	// After SplitItem or SetChunks, chunks share buffers, in which a replaced chunk keeps using
-	// memory.
+	// After SplitItem or SetChunks, chunks share buffers. A chunk that a patch has replaced keeps
+	// using its part of such a buffer.
 	separate bool // each chunk has its own memory
 	replaced int  // bytes of all replaced chunks
 }
@@ -41,7 +41,8 @@ func (a *Attempt) Cutting() chunk.Cutting {
 	return chunk.Short
 }
 
-// IsLarge reports whether a worker with chunks keeps an item as a LargeItem.
+// IsLarge reports whether a worker with chunks keeps an item as a LargeItem. Only variables
+// qualify, whose keys begin with "v/".
 func IsLarge(key string, size int) bool {
 	return size >= chunk.LargeBytes && strings.HasPrefix(key, "v/")
 }
@@ -161,6 +162,7 @@ func (d *ItemDelta) items() (put []*api.Item) {
 
 func (r *Report) addChunksOf(x *LargeItem) {
 	for i, c := range x.Chunks() {
+		// An earlier version has the chunk, so the farm probably has it.
 		if x.inherited != nil && x.inherited[i] {
 			r.inherited = append(r.inherited, c)
 		} else {

@@ -17,7 +17,9 @@ import (
 // contain bytes that have only moved.
 func (x *LargeItem) withoutMoves(edits changes.Patch) (out changes.Patch) {
 	for len(edits) > 0 {
-		n, sampled := 1, 1 // the edits of a series, and those at its beginning
+		// A series has n edits that lie close together. Its sample is the edits in its first
+		// pieceBytes.
+		n, sampled := 1, 1
 		for ; n < len(edits) && edits[n].From-edits[n-1].To < comparedBytes; n++ {
 			if edits[n].From-edits[0].From < pieceBytes {
 				sampled++
@@ -36,8 +38,8 @@ func (x *LargeItem) withoutMoves(edits changes.Patch) (out changes.Patch) {
 	return out
 }
 
-// narrowSeries is narrow for adjacent edits. It returns them unchanged unless it saves half of
-// their bytes.
+// narrowSeries joins adjacent edits into one, and calls narrow for it. It returns the edits
+// unchanged unless that saves half of their bytes.
 func (x *LargeItem) narrowSeries(edits changes.Patch) (_ changes.Patch, isShorter bool) {
 	from, to := edits[0].From, edits[len(edits)-1].To
 	size := to - from + max(edits.Growth(), 0)
@@ -113,7 +115,9 @@ type blockFinder struct {
 	growth int    // by how much they are longer than the old ones
 	shift  int    // by how much the last found block has moved
 
-	misses, searchedAt int // blocks since that one: until now, and until the last search
+	// misses counts the missing blocks since the last found one, and searchedAt is that count at
+	// the last search.
+	misses, searchedAt int
 	vainSearches       int
 }
 

@@ -55,6 +55,8 @@ func (x *LargeItem) apply(edits changes.Patch, cutting chunk.Cutting) *LargeItem
 	for _, c := range x.Chunks() {
 		to := from + len(c.Bytes)
 		touched := done > from
+		// Apply the edits that begin in this chunk. The last chunk also takes those at the end of
+		// the item.
 		for ; len(edits) > 0 && (edits[0].From < to || to == x.Size()); edits = edits[1:] {
 			out.write(c.Bytes[done-from : edits[0].From-from])
 			out.write(edits[0].Bytes)
@@ -70,7 +72,8 @@ func (x *LargeItem) apply(edits changes.Patch, cutting chunk.Cutting) *LargeItem
 	}
 	out.finish()
 	replaced, separate := x.replaced+x.Size()-out.reused, x.separate
-	if !separate && replaced > x.Size()/wasteShare && headroom.Check(int64(out.reused)) == nil { // without memory, a later patch tries again
+	// Without the memory for the copies, a later patch tries again.
+	if !separate && replaced > x.Size()/wasteShare && headroom.Check(int64(out.reused)) == nil {
 		separate = true
 		for i, isOld := range out.old {
 			if isOld {
@@ -88,7 +91,7 @@ func (x *LargeItem) apply(edits changes.Patch, cutting chunk.Cutting) *LargeItem
 type cutter struct {
 	cutting chunk.Cutting
 	chunks  []chunk.Chunk // the new ones get their hashes in finish
-	old     []bool        // for each chunk
+	old     []bool        // for each chunk: whether it is reused
 	reused  int           // bytes of the old chunks
 
 	run          [][]byte // bytes after the last chunk that are not cut yet
@@ -104,7 +107,9 @@ func (c *cutter) write(b []byte) {
 // chunk.
 func (c *cutter) reuse(old chunk.Chunk) {
 	isTooShort := c.size > 0 && c.size < chunk.MinBytes
-	if len(c.chunks) == 0 { // also after an edit that has removed the first chunk, because the second can be a long one
+	// The first chunk must hold the beginning of the variable. If an edit has removed that chunk,
+	// the run is empty but exists. The second chunk is then cut anew, because it can be a long one.
+	if len(c.chunks) == 0 {
 		isTooShort = len(c.run) > 0 && c.size < beginningBytes
 	}
 	if isTooShort {
@@ -122,6 +127,7 @@ func (c *cutter) cutRun() {
 	if c.edited > c.size/2 {
 		most = c.cutting.MaxBytes()
 	}
+	// The first chunk has a smaller limit.
 	if len(c.chunks) == 0 && c.size >= chunk.MaxFirstBytes+chunk.MinBytes {
 		c.take(chunk.MaxFirstBytes)
 	}

@@ -69,7 +69,7 @@ func (ns *CachedNamespace) recordArrival(l *api.Load, epoch uint64) {
 	switch {
 	case ns.Epoch != 0 && ns.Epoch != epoch: // it was here before, and then had another home worker
 		cause = warning.SlowMoved
-	case l.Since == 0:
+	case l.Since == 0: // the leader has sent the whole namespace
 		cause = warning.SlowArrived
 	}
 	for _, it := range l.Items {

@@ -37,13 +37,13 @@ type CachedNamespace struct {
 	missing        map[string]*chunk.Manifest // values in chunks that are still being fetched, or their beginnings; attempts wait for them
 	loads          map[string]variableLoad    // by the keys of large variables
 	fetching       bool
-	countedBytes   int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
-	loadedBytes    int64 // likewise for Tracker.LoadedBytes
-	recent         *list.Element
-	workingCopy    *workingCopy // nil unless a store interval has changed the namespace, see workingcopy.go
-	fastPathMember *member      // nil unless the working copy is on the fast path, see fastpath.go
+	countedBytes   int64         // estimated memory in bytes, as counted in Tracker.MemoryBytes
+	loadedBytes    int64         // likewise for Tracker.LoadedBytes
+	recent         *list.Element // its place in Tracker.recent
+	workingCopy    *workingCopy  // nil unless a store interval has changed the namespace
+	fastPathMember *member       // nil unless the working copy is on the fast path
 
-	// See workingcopy_memory.go.
+	// These fields count the memory of a namespace in store intervals.
 	member             *list.Element // in workingCopyMemory.members, or nil
 	memory             statefulProcessMemory
 	changedBytes       int64            // the most that one task or store of a loop has changed
@@ -106,7 +106,7 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 		ns = nil
 	}
 	switch {
-	case in.Load == nil:
+	case in.Load == nil: // the leader assumes that the worker has the namespace
 		if ns == nil || ns.Epoch != in.Epoch {
 			return false
 		}
@@ -162,7 +162,7 @@ func (t *Tracker) load(ns *CachedNamespace, in *api.Assign) bool {
 		d.SplitLarge()
 	}
 	var update *Update
-	if l.Since == 0 {
+	if l.Since == 0 { // the leader has sent all items
 		ns.Items, ns.ItemBytes, ns.SmallBytes, ns.DeclarationsHash = make(map[string][]byte, len(l.Items)), 0, 0, 0
 		ns.Large, ns.missing = map[string]*LargeItem{}, missing
 	} else {
@@ -253,6 +253,7 @@ func (ns *CachedNamespace) countItem(k string, v []byte, sign int) {
 // was never sent. The leader still waits for the attempt if the earlier report was committed.
 func (t *Tracker) returnUndone(a *Attempt) {
 	t.Return(a)
+	// The worker's content is behind, so the leader must send the namespace again.
 	t.out.Forgot(a.Namespace.Name)
 }
 
@@ -348,9 +349,11 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 	if t.workingCopies.open == 0 {
 		t.workingCopies.mostChanging = 0
 	}
+	// 64 bytes estimate the overhead of an item.
 	n := ns.ItemBytes + NamespaceBytes + int64(len(ns.Items))*64
 	t.LoadedBytes += n - absent - ns.loadedBytes
 	ns.loadedBytes = n - absent
+	// Other namespaces count in full, also with the chunks that are not downloaded.
 	if ns.inStoreIntervals() {
 		n -= absent
 	}
@@ -382,20 +385,21 @@ func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
 
 // Evict fits the namespaces into a cache of so many bytes. It first frees the chunks that the farm
 // has too, and then removes the least recently used namespaces without attempts. Open working
-// copies stay, see workingcopy_memory.go.
+// copies stay.
 func (t *Tracker) Evict(cacheBytes int64) {
 	t.workingCopies.cacheBytes = cacheBytes
-	t.relieve()
+	t.relieve() // gives up a store interval if the working copies cannot wait for a store
 	t.updateLoan()
 	t.MakeRoom(cacheBytes)
 	t.updateLoan()
 }
 
-// MakeRoom is like Evict, but only for the present moment.
+// MakeRoom frees chunks and namespaces like Evict, but does not record cacheBytes as the size of
+// the cache.
 func (t *Tracker) MakeRoom(cacheBytes int64) {
 	d := &t.workingCopies
-	limit := cacheBytes + d.pinned
-	if t.Limits.Own > 0 { // a store arrives in a frame, which is then copied
+	limit := cacheBytes + d.pinned // open working copies cannot be evicted, so they come on top
+	if t.Limits.Own > 0 {          // a store arrives in a frame, which is then copied
 		limit = min(limit, max(t.Limits.Own, cacheBytes)+d.borrowed-2*d.storeBytes)
 	}
 	t.limitMembers(limit)

@@ -18,13 +18,15 @@ type slotQueue struct {
 	head       int
 }
 
+// push adds a candidate. It can put the candidate at the front only if pop has left room there, and
+// otherwise appends it.
 func (q *slotQueue) push(c candidate, front bool) {
 	if front && q.head > 0 {
 		q.head--
 		q.candidates[q.head] = c
 		return
 	}
-	if q.head > 64 && q.head > len(q.candidates)/2 {
+	if q.head > 64 && q.head > len(q.candidates)/2 { // most of the array is unused
 		q.candidates = append(q.candidates[:0], q.candidates[q.head:]...)
 		q.head = 0
 	}
@@ -106,7 +108,7 @@ func (t *Tracker) next(q *slotQueue) *Attempt {
 			ns.waitsIn = nil
 			if !ns.canStart() || t.queueFor(ns.queue[0]) != q {
 				t.enqueue(ns) // its first attempt may have changed
-			} else if a := ns.queue[0]; t.admit(a) {
+			} else if a := ns.queue[0]; t.admit(a) { // otherwise admit has dealt with the attempt
 				return a
 			}
 		}
@@ -175,6 +177,7 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 		}
 	}
 	for _, a := range t.Attempts() { // likewise in a series
+		// A transaction lacks a.Shared while it waits for its predecessor.
 		if a.State == Waiting && a.Assign.Shared != nil && a.Shared == nil && late(a.Arrived) {
 			t.Return(a)
 		}
@@ -200,7 +203,7 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time, owed int) {
 			return a.State == Waiting
 		}
 		ns := c.namespace
-		if ns.waitsIn != q {
+		if ns.waitsIn != q { // an outdated entry
 			return false
 		}
 		var stay time.Duration
@@ -214,6 +217,7 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time, owed int) {
 		if t.Draining {
 			mustLeave = t.DropsWorkingCopies
 		}
+		// The attempt continues a working copy, which cannot move.
 		if ns.canStart() && ns.queue[0].workingCopy > 0 && !mustLeave {
 			return true
 		}

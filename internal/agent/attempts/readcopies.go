@@ -20,8 +20,8 @@ type readCopy struct {
 	readTurn
 	waiting []*Attempt
 	active  int  // running reads
-	spare   int  // those of them in spare slots
-	inLine  bool // it is in a readLine
+	spare   int  // the running reads that are abandoned and in spare slots
+	inLine  bool // it waits in the queue of its deployment
 	used    time.Time
 	changed time.Time // arrival of its version
 
@@ -45,7 +45,7 @@ func (t *Tracker) updateCopy(in *api.Assign) *readCopy {
 	}
 	c.used = t.now
 	r.recent.MoveToFront(c.recent)
-	if in.Load == nil {
+	if in.Load == nil { // the leader assumes that the copy is up to date
 		return c
 	}
 	earlier := maps.Clone(c.Large)
@@ -102,7 +102,7 @@ func (r *reads) count(c *readCopy) {
 
 // copyOf returns the copy with the given content, or nil if it has been dropped.
 func (r *reads) copyOf(ns *CachedNamespace) *readCopy {
-	if ns.recent == nil {
+	if ns.recent == nil { // DropCopy has cleared it
 		return nil
 	}
 	return r.copies[ns.Name]
@@ -155,7 +155,7 @@ func (t *Tracker) EvictCopies(limit int64, now time.Time) {
 	for e := r.recent.Back(); e != nil; {
 		c := e.Value.(*readCopy)
 		e = e.Prev()
-		fits := r.bytes <= limit || e == nil
+		fits := r.bytes <= limit || e == nil // e is nil for the newest copy
 		if fits && now.Sub(c.used) < copyTime {
 			return
 		}

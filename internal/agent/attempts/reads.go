@@ -14,11 +14,11 @@ type reads struct {
 	byNumber map[uint64]*Attempt
 	running  []*Attempt  // in the order of their starts, including the abandoned ones
 	lines    []*readLine // one for each deployment; the next one to get a slot comes first
-	turns    []*readCopy // copies whose reads hold back the calls of their object, see readTurn
-	held     int         // reports since the last one that could not wait
+	turns    []*readCopy // copies whose reads have the turn, so that the calls of their object wait
+	held     int         // number of reports that have waited since the last one that was sent at once
 
 	abandoned []*Attempt  // the running reads for which nobody waits, in the order in which their callers left
-	spare     int         // those of them in spare slots
+	spare     int         // number of abandoned reads in spare slots, which are extra slots for them
 	refused   []*readCopy // whose reads lacked resources in the last call of StartReads
 
 	hasTimedWait bool // a wait for a turn can end without a further event
@@ -39,6 +39,7 @@ func (t *Tracker) assignRead(in *api.Assign) {
 	}
 	c := t.updateCopy(in) // also for a refused read, because later reads build on its load
 	if c == nil {
+		// INCOMPLETE asks for the whole namespace.
 		t.out.Report(&api.Complete{Read: in.Read, Ending: api.Ending_INCOMPLETE})
 		return
 	}
@@ -95,12 +96,12 @@ func (t *Tracker) FinishRead(a *Attempt, r Report) {
 	if a.inSpareSlot {
 		t.reads.setSpare(a, false)
 	}
-	if !a.isEnding {
+	if !a.isEnding { // the read has finished by itself, so its method needs no extra time
 		delete(a.readOf.leeways, a.Work.GetCall())
 	}
 	r.release()
 	switch {
-	case a.State != Running:
+	case a.State != Running: // abandoned: nobody waits for the report
 	case r.Complete == nil:
 		t.returnRead(a, "it is stopping")
 	default:

@@ -55,12 +55,12 @@ func (t *Tracker) reviewAbandoned() (again bool) {
 		crowdsObject := len(c.waiting) > 0 && !c.isLarge() && !t.isBelowHalf(c)
 		isNeeded := (lacksSlot || crowdsObject) && !a.inSpareSlot
 		switch {
-		case a.isEnding:
+		case a.isEnding: // already discarded
 		case t.Draining, t.delaysCall(a), t.delaysOtherObject(a):
 			a.discardRead()
 		case isNeeded && t.takeOverSpareSlot(a):
 			again = true // a waiting read can start in the freed slot
-		case !isNeeded && !t.excludesReads(a):
+		case !isNeeded && !t.excludesReads(a): // it is in nobody's way
 		case !isNeeded && c.keepsWaitingFor(a, t.now):
 			again = true
 		default:
@@ -85,6 +85,8 @@ func (t *Tracker) fillSpareSlots() {
 func (t *Tracker) takeOverSpareSlot(a *Attempt) bool {
 	for _, old := range t.reads.abandoned {
 		isOtherMethod := old.readOf == a.readOf && old.Work.GetCall() != a.Work.GetCall()
+		// Each object has at most one spare slot, so an object that has one can only pass it to
+		// another of its methods.
 		isRival := old.inSpareSlot && (a.readOf.spare == 0 || isOtherMethod)
 		tenure := min(max(old.leeway(), leastLeeway), taskopts.ReadTimeout)
 		if isRival && t.now.Sub(old.Started) >= tenure {

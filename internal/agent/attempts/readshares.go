@@ -30,7 +30,7 @@ type readLine struct {
 	deployment string
 	copies     []*readCopy // that wait for a slot; each returns to the end after one read
 	running    int
-	spare      int // the running reads in spare slots
+	spare      int // the running reads that are abandoned and in spare slots, so they do not count
 }
 
 func (l *readLine) hasWaitingReads() bool {
@@ -72,7 +72,8 @@ func (t *Tracker) hasSlot(l *readLine) bool {
 // isBelowHalf reports whether an object uses less than half of the slots for reads.
 func (t *Tracker) isBelowHalf(c *readCopy) bool { return c.active-c.spare < t.ReadSlots()/2 }
 
-// isBusyWithQuickReads reports whether the next read must wait, see SlowRead.
+// isBusyWithQuickReads reports whether the next read must wait, because as many reads as the worker
+// has ordinary slots have run for less than SlowRead.
 func (t *Tracker) isBusyWithQuickReads() bool {
 	running := t.reads.running
 	i := len(running) - max(t.slots, 1)
@@ -96,6 +97,7 @@ func (t *Tracker) startWaitingReads(start func(*Attempt) Execution) (again bool)
 	r.hasTimedWait, r.refused = false, nil
 	r.turns = slices.DeleteFunc(r.turns, func(c *readCopy) bool { return !t.useTurn(c, start) })
 	r.lines = slices.DeleteFunc(r.lines, (*readLine).isUnused)
+	// Rotate the lines until a whole pass has started no read.
 	for passed := 0; passed < len(r.lines); passed++ {
 		l := r.lines[0]
 		mayStart := len(l.copies) > 0 && t.hasSlot(l)
@@ -105,7 +107,7 @@ func (t *Tracker) startWaitingReads(start func(*Attempt) Execution) (again bool)
 		copy(r.lines, r.lines[1:])
 		r.lines[len(r.lines)-1] = l
 		if mayStart && t.startInLine(l, start) {
-			passed = -1
+			passed = -1 // the count begins again
 		}
 	}
 	return r.hasTimedWait
@@ -120,7 +122,7 @@ func (t *Tracker) startInLine(l *readLine, start func(*Attempt) Execution) bool 
 		l.copies, c.inLine = l.copies[1:], false
 		before := c.active
 		switch mayStart := len(c.waiting) > 0 && (c.isLarge() || t.isBelowHalf(c)); {
-		case !mayStart:
+		case !mayStart: // no read waits, or the object has its half of the slots
 		case t.takesTurns(c):
 			t.takeTurn(c, start)
 		default:

@@ -22,7 +22,8 @@ import (
 // would take. That is its patience, such as 50 ms for 500 kB. If a call or a read takes longer, the
 // reads run apart for a while: on fields of their own, beside the calls and beside each other. They
 // also do so if they crowd on a version that has lasted long, because one decoding then serves
-// many. The reads of a small object with a cache always run apart, see CachedNamespace.ReadsApart.
+// many. The reads of a small object with a cache always run apart; its executor sets
+// CachedNamespace.ReadsApart.
 //
 // Turns only save memory and time. A read on any other process would give the same answer.
 
@@ -108,7 +109,7 @@ func (t *Tracker) takeTurn(c *readCopy, start func(*Attempt) Execution) {
 	}
 	c.hasTurn, c.nextCall = true, nil
 	if ns := t.namespaces[c.Name]; ns != nil {
-		ns.lent = true
+		ns.lent = true // no call starts during the turn
 	}
 	if t.useTurn(c, start) {
 		t.reads.turns = append(t.reads.turns, c)
@@ -122,10 +123,12 @@ func (t *Tracker) useTurn(c *readCopy, start func(*Attempt) Execution) bool {
 	ns := t.namespaces[c.Name]
 	var goesOn bool
 	switch {
+	// A read of the turn still runs.
 	case c.current != nil && slices.Contains(t.reads.running, c.current):
 		isAwaited := len(c.waiting) > 0 || (ns != nil && len(ns.queue) > 0)
 		goesOn = !isAwaited || (t.takesTurns(c) && t.keepsWaiting(c, c.current.Started))
-	case len(c.waiting) == 0:
+	case len(c.waiting) == 0: // no read is left, so the turn ends
+	// The process does not have the committed fields yet.
 	case ns != nil && (ns.running != nil || len(ns.unsettled) > 0):
 		goesOn = t.waitsForCalls(c)
 	default:
@@ -163,7 +166,7 @@ func (t *Tracker) endTurn(c *readCopy, ns *CachedNamespace) {
 		case len(ns.queue) == 0:
 		case c.isLarge():
 			c.nextCall = ns.queue[0]
-		default: // the calls share their log entries, as they do without reads
+		default: // all waiting calls go first, so that they share their log entries
 			c.nextCall = ns.queue[len(ns.queue)-1]
 		}
 		t.enqueue(ns)

@@ -16,6 +16,7 @@ const minBacklog = 2
 func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	t.now = now
 	t.leaveSlot(a)
+	// The attempt has shown that its loop must store each round.
 	if r.Complete != nil && a.isUndraftable(r.Ending) {
 		r.Undraftable = true
 	}
@@ -45,7 +46,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 		if a.InStoreInterval() {
 			t.updateMemory(ns)
 		}
-		if wanted && a.mayRepeat {
+		if wanted && a.mayRepeat { // its loop has store intervals
 			t.nameShortage(a, place)
 		}
 		t.enqueue(ns)
@@ -54,7 +55,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 		t.sendReport(a)
 		a.waitsForCommit = r.hasUpload()
 		if !a.waitsForCommit {
-			t.passOn(a)
+			t.passOn(a) // lets the next transaction of a series start
 		}
 	}
 }
@@ -79,6 +80,7 @@ func (t *Tracker) applyReport(a *Attempt) {
 	switch {
 	case r.Ending == api.Ending_FAILURE, r.Ending == api.Ending_INCOMPLETE, r.Ending == api.Ending_UNFIT, r.Ending == api.Ending_DISTURBED:
 		ns.blockedBy = a
+	// A removal needs the leader's answer, unless the working copy goes on after it.
 	case r.Removes && !a.mayRemove:
 		ns.blockedBy = a
 	case a.InStoreInterval(): // the working copy has the changes
@@ -126,7 +128,7 @@ func (t *Tracker) sendUnsettled(ns *CachedNamespace) {
 // empty. 100 cells then need two messages instead of seven.
 func (t *Tracker) send(a *Attempt) bool {
 	r := &a.report
-	backlog := minBacklog + t.held
+	backlog := minBacklog + t.held // t.held counts the reports that already wait
 	if a.inStep && !t.hasNewWork && !a.uploaded {
 		backlog = 1
 	}

@@ -11,7 +11,7 @@ func (t *Tracker) Decline(a *Attempt) {
 }
 
 // ReturnUnfinished gives back the attempts whose reports still wait for an upload. It also discards
-// and returns the running attempts for which endsAtOnce is true.
+// and returns the running attempts for which the function endsAtOnce returns true.
 func (t *Tracker) ReturnUnfinished(endsAtOnce func(*Attempt) bool) {
 	for _, a := range t.attemptsAndCalls() {
 		hasUnsentReport := a.State == Reported && !a.sent

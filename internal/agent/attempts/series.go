@@ -30,6 +30,7 @@ func (a *Attempt) receiveShared(shared *api.Shared) {
 // follow lets a transaction wait for its predecessor. If that is impossible, it gives the
 // transaction back to the leader.
 func (t *Tracker) follow(a, before *Attempt) {
+	// A pinned transaction reads an earlier version, so it is in no series.
 	if before == nil || before.pinned || a.pinned {
 		t.Return(a)
 		return

@@ -44,19 +44,19 @@ type Tracker struct {
 	slots              int
 	now                time.Time // time of the current step
 	attempts           map[Key]*Attempt
-	nameBytes          int
+	nameBytes          int    // size of the names of all attempts, up to MaxNameBytes
 	position           uint64 // position of the last arrival or report
 	lanes              lanes  // for the ordinary slots
 	pools              []*Pool
-	held               int  // reports since the last one that could not wait
-	hasNewWork         bool // an attempt has arrived since then
+	held               int  // reports that have waited since the last urgent one
+	hasNewWork         bool // an attempt has arrived since that report
 	jobSpecs           jobSpecCache
 	groups             groupSlots
 	uploads            [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
 	namespaces         map[string]*CachedNamespace
 	recent             list.List // of *CachedNamespace, the most recently used one first
 	fetches            []*CachedNamespace
-	lastContent        uint64
+	lastContent        uint64            // newest value of CachedNamespace.Content
 	checkpointCalls    []*CheckpointCall // in the order of their numbers
 	lastCheckpointCall uint64            // number of the newest one
 	reads              reads
@@ -64,7 +64,7 @@ type Tracker struct {
 
 	workingCopies workingCopyMemory
 	rounds        map[string]*roundSize // of loops with store intervals, by their first namespaces
-	askedAt       time.Time             // see TakeIdleWorkingCopies
+	askedAt       time.Time             // when the worker last asked the leader about idle working copies
 
 }
 
@@ -150,11 +150,11 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 	t.now = now
 	switch do := i.Do.(type) {
 	case *api.Instruction_Assign:
-		if do.Assign.Read == 0 {
+		if do.Assign.Read == 0 { // no read, but the attempt of a task
 			return t.assign(do.Assign)
 		}
 		t.assignRead(do.Assign)
-	case *api.Instruction_Piece:
+	case *api.Instruction_Piece: // a piece of a fast-path batch
 		return t.receivePiece(do.Piece)
 	case *api.Instruction_EndRead:
 		t.endRead(t.reads.byNumber[do.EndRead])
@@ -164,7 +164,7 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 		t.void(t.attempts[keyOf(do.Voided)])
 	case *api.Instruction_Stop:
 		t.stop(t.attempts[keyOf(do.Stop)])
-	case *api.Instruction_Missing:
+	case *api.Instruction_Missing: // the farm lacks chunks of the report
 		t.repeatReport(t.attempts[keyOf(do.Missing)])
 	case *api.Instruction_Checkpoint:
 		t.answerCheckpoint(do.Checkpoint)
@@ -210,18 +210,18 @@ func (t *Tracker) assign(in *api.Assign) bool {
 			return false
 		}
 	}
-	a.pinned = a.Work.GetReadAt() != 0
+	a.pinned = a.Work.GetReadAt() != 0 // it reads an earlier version of its namespaces
 	if in.Shared != nil && in.Shared.Follows == nil {
 		a.receiveShared(in.Shared)
 	}
 	switch {
 	case t.Draining && !t.staysInDrain(a), t.nameBytes > MaxNameBytes:
 		t.Return(a)
-	case in.Shared.GetFollows() != nil:
+	case in.Shared.GetFollows() != nil: // a transaction in a series
 		t.follow(a, t.attempts[keyOf(in.Shared.Follows)])
 	case a.Namespace == nil:
 		t.pushNew(t.queueFor(a), candidate{attempt: a})
-	case a.reports != 0:
+	case a.reports != 0: // it reports a fast-path run
 		t.awaitCalls(a)
 		t.enqueue(a.Namespace)
 	default:
@@ -237,10 +237,10 @@ func (t *Tracker) nextPosition() uint64 {
 
 // settle removes an attempt whose report the leader has accepted.
 //
-// The leader can treat a reported success as a failure. Then version, which is the version
-// of the namespace plus 1, shows that the namespace did not change. If no later attempt has
-// used the changes, they are undone here. Otherwise the leader refuses the reports of the
-// later attempts and loads the namespace again.
+// The argument version is the committed version of the namespace plus 1. The leader can treat a
+// reported success as a failure, and then version is a.Base+1: the namespace did not change. If no
+// later attempt has used the changes, they are undone here. Otherwise the leader refuses the
+// reports of the later attempts and loads the namespace again.
 func (t *Tracker) settle(a *Attempt, version uint64) {
 	if a == nil || a.State != Reported {
 		return
@@ -264,6 +264,7 @@ func (t *Tracker) settle(a *Attempt, version uint64) {
 	if ns.blockedBy == a {
 		ns.blockedBy = nil
 	}
+	// The worker has exactly the committed version.
 	if len(ns.unsettled) == 0 && version == ns.Version+1 {
 		t.followCommit(ns)
 	}
@@ -346,7 +347,7 @@ func (t *Tracker) remove(a *Attempt) {
 		}
 	}
 	if a.State == Reported {
-		t.passOn(a)
+		t.passOn(a) // lets the next transaction of a series start
 	} else if next := a.takeFollower(); next != nil {
 		t.Return(next)
 	}

@@ -94,8 +94,8 @@ func (t *Tracker) Uploaded(a *Attempt, files *api.Manifest) {
 }
 
 // CanCarry reports whether the report can contain its bundle, given the limit of the leader. A
-// report that has been sent cannot: the leader has missed its files, and only an upload waits until
-// the farm has room.
+// report that has been sent cannot, and such a report has Complete.Files. It is repeated because
+// the leader has missed its files, and only an upload waits until the farm has room.
 func (a *Attempt) CanCarry(limit int64) bool {
 	return a.report.Files != nil && a.report.Files.Size() <= limit && a.report.Complete.Files == nil
 }

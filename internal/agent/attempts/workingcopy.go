@@ -51,10 +51,10 @@ func (r WorkingCopyRef) IsDropped() bool { return r.workingCopy != nil && r.work
 // storeIntervalPlace is the place of an attempt in a store interval, as in api.StepPlace. It is
 // zero outside.
 type storeIntervalPlace struct {
-	// workingCopy is the number of tasks that have succeeded in the working copy before the
-	// attempt.
+	// storeInterval is the number of the interval. workingCopy is the number of tasks that have
+	// succeeded in the working copy before the attempt.
 	storeInterval, workingCopy uint64
-	stores                     bool
+	stores                     bool   // it runs no code, and reports the working copy
 	mayRemove                  bool   // the working copy goes on after a removal of its namespace
 	opens, reports             uint64 // number of the run on the fast path that the attempt opens or reports, or 0
 }
@@ -75,10 +75,11 @@ func (a *Attempt) InStoreInterval() bool { return a.storeInterval != 0 }
 // Tracker.Encoded.
 func (a *Attempt) Stores() bool { return a.stores }
 
-// MustCheckCode reports whether an executor must set NeedsStores before it runs the attempt. Only
-// the parts of a loop bring code into a store interval, so the first one speaks for the whole
-// working copy.
+// MustCheckCode reports whether an executor must examine the attempt's code, and set NeedsStores,
+// before it runs the attempt. Only the parts of a loop bring code into a store interval, so the
+// check of the first part holds for the whole working copy.
 func (a *Attempt) MustCheckCode() bool {
+	// FallsBack means that the loop can fall back to ordinary rounds.
 	if a.Namespace == nil || !a.Assign.GetStep().GetFallsBack() || a.Work.GetIsMessage() {
 		return false
 	}
@@ -87,8 +88,8 @@ func (a *Attempt) MustCheckCode() bool {
 }
 
 // KeepsCheckpoints reports whether the loop of the attempt must run ordinary rounds if its code can
-// save a checkpoint. The end of a store interval takes the checkpoints with it, and only the user
-// can accept that.
+// save a checkpoint. A checkpoint does not outlast its store interval. That is acceptable only if
+// the user has set the time between two stores.
 func (a *Attempt) KeepsCheckpoints() bool { return a.Assign.GetStep().GetHasDefaultInterval() }
 
 // isUndraftable reports whether an attempt that ends has shown that its loop must store each round,
@@ -193,11 +194,11 @@ func (t *Tracker) admit(a *Attempt) bool {
 		t.endUnrun(a, lostReport(cause))
 	case a.opens != 0 && a.Work != nil:
 		t.openFastPath(a)
-	case !a.stores:
+	case !a.stores: // an ordinary part or message
 		return true
 	case a.StatefulProcess() != nil:
 		return t.mayEncode(a)
-	default:
+	default: // a store whose changes are all in the items
 		t.endUnrun(a, a.reportWithoutCode())
 	}
 	return false
@@ -206,7 +207,7 @@ func (t *Tracker) admit(a *Attempt) bool {
 // whyLost returns the reason why the worker lacks the working copy that an attempt names, or "".
 func (t *Tracker) whyLost(a *Attempt) string {
 	switch d := a.Namespace.workingCopy; {
-	case a.storeInterval == t.workingCopies.lostStoreInterval:
+	case a.storeInterval == t.workingCopies.lostStoreInterval: // given up for lack of memory
 		return t.workingCopies.lostBecause
 	case d == nil && a.workingCopy == 0:
 		return ""
@@ -251,7 +252,7 @@ func (t *Tracker) finishInWorkingCopy(a *Attempt, r *Report) {
 	}
 	d := ns.workingCopy
 	r.Stretch, r.Draft = d.storeInterval, d.tasks
-	if !a.OnFastPath {
+	if !a.OnFastPath { // calls of the fast path do not count
 		d.tasks++
 	}
 	d.statefulProcess, d.used = nil, t.now
@@ -300,6 +301,7 @@ func (t *Tracker) addToWorkingCopy(ns *CachedNamespace, changes ItemDelta) {
 	}
 	for _, key := range slices.AppendSeq(slices.Clone(changes.Delete), maps.Keys(changes.Put)) {
 		if _, known := ns.workingCopy.changed[key]; !known {
+			// Record whether the key exists before its first change.
 			_, ns.workingCopy.changed[key] = ns.Items[key]
 		}
 	}
@@ -317,7 +319,7 @@ func (t *Tracker) store(ns *CachedNamespace, r *Report) {
 			all.PutLarge(key, large)
 		case exists:
 			all.Put[key] = item
-		case ns.workingCopy.changed[key]:
+		case ns.workingCopy.changed[key]: // deleted, and the committed version has the key
 			all.Delete = append(all.Delete, key)
 		}
 	}

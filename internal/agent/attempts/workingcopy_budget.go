@@ -23,14 +23,15 @@ func (ns *CachedNamespace) absentBytes() (bytes int64) {
 // Recount updates the counted memory of a namespace after a download of large variables.
 func (t *Tracker) Recount(ns *CachedNamespace) { t.updateMemory(ns) }
 
-// IsApart reports whether the worker's own process has memory apart from the offer, see AllowLoan.
+// IsApart reports whether the worker's own process has a memory limit of its own, apart from the
+// memory that the worker offers to tasks.
 func (l *WorkingCopyLimits) IsApart() bool { return l.isApart }
 
 // TakenFromOffer returns the part of the worker's --memory that the namespaces in the worker's own
 // process use.
 func (t *Tracker) TakenFromOffer() int64 {
 	if t.Limits.isApart {
-		return t.Loan()
+		return t.Loan() // only the borrowed memory comes from the offer
 	}
 	return t.LoadedBytes
 }
@@ -68,6 +69,7 @@ func (t *Tracker) Shrink(bytes int64) {
 		ns := e.Value.(*CachedNamespace)
 		e = e.Prev()
 		switch {
+		// Large variables take most of the namespace's memory.
 		case ns.loadedBytes > 2*ns.SmallBytes && len(ns.Large) > 0:
 			t.shed(ns)
 		case !ns.inStoreIntervals():

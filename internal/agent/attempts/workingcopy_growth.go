@@ -16,9 +16,9 @@ const runtimeBytes = 2 << 20
 
 // statefulProcessMemory is the memory of the last process of a namespace, in bytes.
 type statefulProcessMemory struct {
-	held     int64 // as in Report
-	resident int64 // as in Report
-	fresh    int64 // as in Report
+	held     int64 // measured by the process for the namespace
+	resident int64 // growth of the process since its start, including garbage
+	fresh    int64 // private memory of the process at its start
 	encoded  int64 // held at the last time when the items had all variables
 }
 

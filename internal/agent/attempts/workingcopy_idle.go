@@ -57,7 +57,7 @@ func (t *Tracker) releaseIdleMembers(now time.Time) {
 		switch ns := e.Value.(*CachedNamespace); {
 		case ns.hasUnreportedRounds():
 			isOpen[ns.workingCopy.storeInterval] = true
-		case ns.inUse():
+		case ns.inUse(): // a task waits or runs, so the loop goes on
 		case ns.workingCopy == nil || now.Sub(ns.workingCopy.used) >= idleWorkingCopyTime:
 			idle = append(idle, ns)
 		}

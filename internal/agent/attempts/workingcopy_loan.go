@@ -49,6 +49,7 @@ func (t *Tracker) updateLoan() {
 	if d.pinned == 0 {
 		d.mostPinned = 0
 	}
+	// beyondOwn returns the excess over Limits.Own, rounded up to whole steps.
 	beyondOwn := func(bytes int64) int64 { return max(bytes-t.Limits.Own+loanStep-1, 0) / loanStep * loanStep }
 	needed := beyondOwn(d.pinned + int64(t.slots)*d.mostPinned + loanStep)
 	inUse := min(d.borrowed, beyondOwn(t.MemoryBytes))

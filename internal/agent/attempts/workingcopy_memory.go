@@ -48,7 +48,7 @@ type WorkingCopyLimits struct {
 	Own        int64  // for pinned bytes
 	OwnSetting string // names the source of Own for the user
 
-	// See AllowLoan.
+	// AllowLoan sets these fields.
 	isApart     bool  // Own is no part of the offer
 	maxLoan     int64 // for pinned bytes beyond Own
 	loanSetting string
@@ -66,9 +66,9 @@ type BookedUse struct {
 	Rounds  int64 // attempts in stateful processes, beyond their variables
 }
 
-// Add counts a running attempt that has booked some memory, and whose process is so large. It
-// leaves out the tasks of loops that load or store variables, because no round of a store interval
-// has that cost.
+// Add counts a running attempt that has booked some bytes, and whose process has the given resident
+// size. It leaves out the tasks of loops that load or store variables, because no round of a store
+// interval has that cost.
 func (u *BookedUse) Add(a *Attempt, booked, resident int64) {
 	switch {
 	case !a.mayRepeat:
@@ -105,12 +105,12 @@ type workingCopyMemory struct {
 	// 200,000 others.
 	members list.List
 
-	stores      []*Attempt // admitted by beginStore, until the leader's answer
-	storeBytes  int64      // their variables
-	afterStores []*CachedNamespace
-	cacheBytes  int64 // as in the last call of Evict
-	borrowed    int64 // for pinned bytes beyond WorkingCopyLimits.Own
-	mostPinned  int64 // of one namespace, since the worker last had no pinned bytes
+	stores      []*Attempt         // admitted by beginStore, until the leader's answer
+	storeBytes  int64              // their variables
+	afterStores []*CachedNamespace // namespaces that wait for the end of one of these stores
+	cacheBytes  int64              // as in the last call of Evict
+	borrowed    int64              // for pinned bytes beyond WorkingCopyLimits.Own
+	mostPinned  int64              // of one namespace, since the worker last had no pinned bytes
 	// mostChanging is the greatest result of changingBytes since the worker last had no open
 	// working copy.
 	mostChanging int64
@@ -255,7 +255,7 @@ func (t *Tracker) lackOfOwnMemory() string {
 // refuseIfFull gives up a store interval whose next working copy would not fit. That interval has
 // only just begun.
 func (t *Tracker) refuseIfFull(a *Attempt) {
-	if a.workingCopy > 0 || a.Namespace.workingCopy != nil {
+	if a.workingCopy > 0 || a.Namespace.workingCopy != nil { // the working copy already exists
 		return
 	}
 	if bytes := t.workingCopies.open + a.Namespace.variableBytes(); t.exceedsOffer(bytes) {
@@ -330,6 +330,7 @@ func (t *Tracker) shed(ns *CachedNamespace) {
 
 // dropChunks is shed for a namespace whose chunks no executor is using.
 func (t *Tracker) dropChunks(ns *CachedNamespace) {
+	// The farm may not have the chunks of an unsettled report that has changes.
 	hasChanges := func(a *Attempt) bool { return !a.InStoreInterval() || a.stores }
 	isRead := t.reads.copies[ns.Name] != nil // the copy can share the items
 	if isRead || slices.ContainsFunc(ns.unsettled, hasChanges) {

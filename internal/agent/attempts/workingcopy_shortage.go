@@ -44,12 +44,12 @@ func (t *Tracker) nameShortage(a *Attempt, place *api.StepPlace) {
 	switch c, ns := a.report.Complete, a.Namespace; {
 	case c.Ending == api.Ending_DRAFT_LOST && a.InStoreInterval() && a.storeInterval == t.workingCopies.lostStoreInterval:
 		c.Shortage = t.workingCopies.lostBecause
-	case c.Ending != api.Ending_SUCCESS:
+	case c.Ending != api.Ending_SUCCESS: // other failures say nothing about memory
 	case a.stores:
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
 	case a.InStoreInterval():
 		c.Shortage = t.shortageOf(t.workingCopies.open)
-	default:
+	default: // a task of an ordinary round
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
 		c.Shortage = t.shortageWith(t.workingCopies.open+t.measureRound(ns, place), max(t.workingCopies.mostChanging, ns.changedBytes))
 	}

@@ -25,6 +25,7 @@ func (t *Tracker) mayEncode(a *Attempt) bool {
 // task, it needs twice their size as free memory. Its whole memory is twice WorkingCopyLimits.Own.
 func (t *Tracker) mayRunOrdinary(a *Attempt) bool {
 	d, own, bytes := &t.workingCopies, t.Limits.Own, a.Namespace.ItemBytes
+	// mayRepeat means that the attempt's loop has store intervals.
 	if !a.mayRepeat || own == 0 || bytes <= max(d.cacheBytes/2, LargeWorkingCopyBytes) {
 		return true
 	}
@@ -48,7 +49,7 @@ func (t *Tracker) beginStore(a *Attempt, bytes int64, mustWait bool) bool {
 		d.afterStores = append(d.afterStores, a.Namespace)
 		return false
 	}
-	a.storeBytes = max(bytes, 1)
+	a.storeBytes = max(bytes, 1) // 0 would mean that the attempt is not admitted
 	d.stores = append(d.stores, a)
 	d.storeBytes += a.storeBytes
 	t.Evict(d.cacheBytes)

@@ -50,6 +50,8 @@ func (b *backoff) next(now time.Time) time.Duration {
 		return jitter(dialDelayMin)
 	}
 	factor := Slowness(b.beat)
+	// The limit grows to a tenth of the outage so far. Below the limit, the delay doubles with each
+	// failure.
 	limit := max(time.Duration(factor)*dialDelayMax, min(now.Sub(b.since)/10, outageDelayMax))
 	return jitter(min(time.Duration(factor)*dialDelayMin<<min(b.failures-1, 8), limit))
 }

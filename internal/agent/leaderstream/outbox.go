@@ -12,18 +12,19 @@ import (
 )
 
 const (
-	batchBytes = 1 << 20 // bytes of reports that one message contains before the next one begins
+	batchBytes = 1 << 20 // size of the reports at which a message is full
 
 	// maxOutputBytes limits the output that waits for the stream. Further output is
 	// dropped, so that attempts never wait for the leader.
 	maxOutputBytes = 1 << 20
 	elementBytes   = 128                  // estimated bytes of the small fields of an element
 	sendDelay      = 8 * time.Millisecond // time that messages without urgency wait for others
-	// A message with reports waits for up to maxDelays times sendDelay. That is less than the work
-	// which a worker gets in advance. Otherwise each short command would cost a log entry.
+	// A message with reports waits for up to maxDelays times sendDelay. Without that wait, each
+	// short command would cost a log entry. The wait is shorter than the work that a worker gets in
+	// advance.
 	maxDelays = 6
-	// Less output than delayedOutputBytes is not urgent. Its message would take the waiting reports
-	// along.
+	// Output of less than delayedOutputBytes is not urgent. If it were sent at once, its message
+	// would take the waiting reports along.
 	delayedOutputBytes = 16 << 10
 )
 
@@ -40,12 +41,12 @@ type Outbox struct {
 	outputBytes  int             // bytes of output in next
 	wake         chan struct{}   // contains a token if there is something to send
 	delayed      bool            // something waits for sendDelay
-	timer        *time.Timer     // for sendDelay; see timerRunning
+	timer        *time.Timer     // for sendDelay; nil before its first use
 	timerRunning bool
 	delays       int // times that sendDelay has passed for the next message
 
 	checkpoints []*api.CheckpointRequest // requests for the next messages
-	pieces      []*api.WavePiece         // of answers on the fast path, for the next messages
+	pieces      []*api.WavePiece         // pieces of the answers on the fast path, for the next messages
 }
 
 // NewOutbox returns a closed outbox. It drops all messages until Open.

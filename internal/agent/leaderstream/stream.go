@@ -229,8 +229,9 @@ func watchSilence(s Stream, first time.Duration, cancel context.CancelCauseFunc)
 func (t *silenceTimer) heard(limit time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// Progressed also clears its flag, so the bytes of this message do not count as progress later.
 	if t.progress != nil {
-		t.progress.Progressed() // these bytes belong to the message
+		t.progress.Progressed()
 	}
 	t.limit = cmp.Or(limit, t.limit)
 	t.timer.Reset(t.limit)

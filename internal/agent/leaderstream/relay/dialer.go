@@ -122,13 +122,13 @@ func (d *Dialer) race(ctx context.Context, addr string) (net.Conn, error) {
 			return nil, cmp.Or(first, ctx.Err())
 		case err := <-failed:
 			first = cmp.Or(first, err)
-			if status.Code(err) == codes.Unavailable {
+			if status.Code(err) == codes.Unavailable { // the relay has lost this leader too
 				return nil, first
 			}
 			running--
 		case <-slow.C:
 		}
-		if running > 1 {
+		if running > 1 { // the direct connection and a relay are both being tried
 			continue
 		}
 		if via := d.takeRelay(addr); via != "" {
@@ -170,6 +170,7 @@ func (d *Dialer) takeRelay(addr string) (via string) {
 		failed = time.Now()
 		d.reached[addr] = failed
 	}
+	// If the address was never reached, failed is the zero time, so there is no wait.
 	if d.hint.leader == addr && time.Since(failed) >= deathWait {
 		via, d.hint.via = d.hint.via, ""
 	}

@@ -47,14 +47,14 @@ type answer struct {
 	channel  *credential.Channel // only if the node is a leader that the worker can use; the receiver must close it
 }
 
-// search is one search for the leader. It asks one node first, and more when that one does not lead
-// to the goal. So a node that hangs delays it little, and a worker rarely connects to more than two
-// nodes.
+// search is one search for the leader. It asks one node first, and further nodes after each error
+// and each askNextAfter. So a node that hangs delays it little, and a worker rarely connects to
+// more than two nodes.
 type search struct {
 	*Link
 	ctx     context.Context
 	cluster string // empty until the worker has found its first leader
-	named   string // ID of the farm in the first answer, to which the named addresses belong
+	named   string // ID of the farm in the first answer; the addresses in the answers belong to it
 	answers chan answer
 	asked   map[string]bool
 	waiting []string  // addresses that have not been asked, in order
@@ -87,6 +87,7 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 		case a := <-s.answers:
 			if a.channel != nil {
 				l.remember(a.location)
+				// The node is a leader that the worker can use.
 				return &route{a.channel, a.addr, a.location.Cluster}, nil
 			}
 			if err := s.refusalIn(a); err != nil {
@@ -229,7 +230,7 @@ func (s *search) keepAsking(addr, cluster string) {
 		case s.answers <- a:
 		}
 		if a.channel != nil {
-			channel = nil
+			channel = nil // the receiver owns the channel now, so hangUp must not close it
 			return
 		}
 		if time.Since(began) > slowAfter {
@@ -263,7 +264,7 @@ func olderFarm(evidence string) error {
 // farm, only that farm can refuse it: another one may have taken the address of a node. But the
 // search also ends if only another farm has answered for some time.
 func (s *search) refusalIn(a answer) error {
-	first := s.cluster == ""
+	first := s.cluster == "" // the worker has not found its farm yet
 	if a.err == nil && a.location.Cluster != "" {
 		s.successor = credential.Successor{}
 	} else if !first && slices.Contains(s.cfg.Join, a.addr) {

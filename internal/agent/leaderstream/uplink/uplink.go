@@ -45,7 +45,7 @@ type Link struct {
 	cfg     Config
 	dialer  *relay.Dialer
 	leader  atomic.Pointer[route] // of the newest stream; nil before the first
-	refresh time.Duration         // see followMembers
+	refresh time.Duration         // longest time between two questions to the leader for the members
 
 	mu      sync.Mutex
 	cluster string   // ID of the farm that the worker has found first
@@ -82,7 +82,7 @@ func (l *Link) connect(addr string, options ...grpc.DialOption) (*credential.Cha
 	return credential.Dial(addr, l.cfg.Token.Handshake, slices.Concat(dialOptions, options)...)
 }
 
-// withCluster is outgoing for the farm that the worker has found first.
+// withCluster returns the context for a call to the farm that the worker has found first.
 func (l *Link) withCluster(ctx context.Context) context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
